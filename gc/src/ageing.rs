@@ -63,7 +63,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
 
     /// Moves all files that are due, beginning with the shard at which the last round was stopped.
     /// Returns how long the search for them took.
-    pub(crate) async fn run(
+    pub(crate) async fn move_due_files(
         mut self,
         position: &PositionFile,
         memory: &mut AgeingMemory,
@@ -102,7 +102,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
             (self.next_due, self.is_unsettled) = (None, false);
             let failures = self.stats.failures;
             let result = self.visit_shard(shard, now).await;
-            self.note(shard, result);
+            self.record_result(shard, result);
             if self.stats.failures == failures && !self.is_unsettled {
                 memory.insert(shard, (state, self.next_due));
             }
@@ -138,19 +138,19 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                 counts = counts.plus(usage.counts);
                 usages.insert(shard, usage);
             });
-            self.note(shard, noted);
+            self.record_result(shard, noted);
         }
         (usages, counts)
     }
 
     /// One failure must not keep other files on flash.
-    fn note(&mut self, place: impl Display, result: Result<(), ClientError>) {
+    fn record_result(&mut self, place: impl Display, result: Result<(), ClientError>) {
         match result {
             Ok(()) => {}
             Err(ClientError::Refused(Refusal::NotFound | Refusal::Changed)) => {
                 self.is_unsettled = true
             }
-            Err(error) => self.stats.fail(format!("{place}: {error}")),
+            Err(error) => self.stats.record_failure(format!("{place}: {error}")),
         }
     }
 
@@ -159,7 +159,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
         while pages.has_more {
             for dir in pages.read_next(self.healer).await? {
                 let result = self.visit_directory(dir, now).await;
-                self.note(dir, result);
+                self.record_result(dir, result);
             }
         }
         Ok(())
@@ -187,9 +187,9 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                 let has_blocks = file.inode.kind() == InodeKind::File && file.physical_bytes > 0;
                 if has_blocks && age.is_due(&file, now) {
                     let result = self.move_file(file.inode).await;
-                    self.note(file.inode, result);
+                    self.record_result(file.inode, result);
                 } else if has_blocks {
-                    self.next_due = self.next_due.into_iter().chain(age.due(&file)).min();
+                    self.next_due = self.next_due.into_iter().chain(age.due_at(&file)).min();
                 }
             }
             after = page.cursor().filter(|_| page.more);
@@ -210,7 +210,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                 if result.is_err() {
                     self.work.limit.take(size).await; // it may have read its blocks
                 }
-                self.note(file, result);
+                self.record_result(file, result);
                 if self.stats.failures > failures {
                     self.stuck += size;
                 }
@@ -224,12 +224,12 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     async fn move_extent(&mut self, file: InodeId, mut extent: Extent) -> Result<(), ClientError> {
         let offset = extent.offset;
         for _ in 0..=blocks_of(&extent).len() {
-            let step = AgeingStep::of(&self.healer.map(), &extent);
+            let step = AgeingStep::for_extent(&self.healer.map(), &extent);
             self.is_unsettled |= step != AgeingStep::Done;
             match step {
                 AgeingStep::Done => return Ok(()),
                 AgeingStep::NoRoom => {
-                    self.stats.fail(format!("{file}: {NO_ROOM}"));
+                    self.stats.record_failure(format!("{file}: {NO_ROOM}"));
                     return Ok(());
                 }
                 AgeingStep::Assign => {
@@ -245,7 +245,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                     let moved = moved?;
                     self.stats.blocks += moved.blocks;
                     self.stats.bytes += moved.bytes;
-                    self.work.transfer(2 * moved.bytes).await; // read and written
+                    self.work.throttle_transfer(2 * moved.bytes).await; // read and written
                 }
             }
             extent = extent_at(self.healer, file, offset)

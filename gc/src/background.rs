@@ -47,8 +47,8 @@ pub(crate) async fn heal_loop(
     let (mut memory, mut complained) = (heal::HealMemory::default(), false);
     loop {
         let began = Instant::now();
-        let stats = heal::pass(&healer, patience, &mut memory).await;
-        metrics.healed(&stats);
+        let stats = heal::run_pass(&healer, patience, &mut memory).await;
+        metrics.record_repair(&stats);
         if stats.blocks > 0 {
             let took_ms = began.elapsed().as_millis() as u64;
             let (blocks, bytes, waiting) = (stats.blocks, stats.bytes, stats.waiting);
@@ -66,7 +66,7 @@ pub(crate) async fn heal_loop(
             );
         }
         complained = stats.failures > 0;
-        let pause = stats.pause(interval);
+        let pause = stats.next_pause(interval);
         tokio::time::sleep(pause.min(interval)).await;
         let rest = pause.saturating_sub(interval);
         let _or_woken = tokio::time::timeout(rest, wakeups.repair.notified()).await;
@@ -85,11 +85,11 @@ pub(crate) async fn heal_reported_loop(
     let (began, mut attempts) = (Instant::now(), RecentAttempts::default());
     loop {
         let asked = Instant::now();
-        match client.registry(ListDamageReporters).await {
+        match client.call_registry(ListDamageReporters).await {
             Ok(servers) => {
                 let stats =
-                    reported::round(&healer, &servers, &mut attempts, began.elapsed()).await;
-                metrics.reported(&stats);
+                    reported::run_round(&healer, &servers, &mut attempts, began.elapsed()).await;
+                metrics.record_reported(&stats);
                 if stats.damaged > 0 {
                     wakeups.census.notify_one();
                     let (damaged, healed) = (stats.damaged, stats.healed.blocks);
@@ -110,8 +110,8 @@ pub(crate) async fn probe_loop(client: &Client, args: &Args, work: &WorkControl)
     let (began, mut probes) = (Instant::now(), ServerProbes::default());
     loop {
         let asked = began.elapsed();
-        let chosen = probes.choose(&reported::one_service_of_each_process(&client.map()));
-        let ask = async |(node, service)| match healer.damaged(service).await {
+        let chosen = probes.choose_servers(&reported::one_service_per_process(&client.map()));
+        let ask = async |(node, service)| match healer.list_damaged(service).await {
             Err(ClientError::Unreachable { .. } | ClientError::Deadline { .. }) => Some(node),
             Ok(_) | Err(_) => None,
         };
@@ -140,7 +140,7 @@ async fn report_unreachable(client: &Client, mut nodes: BTreeSet<NodeId>) {
 /// Waits for the next round of moving blocks.
 async fn wait_to_move(args: &Args, work: &WorkControl) {
     tokio::time::sleep(Duration::from_secs(args.balance_every_s)).await;
-    work.give_way().await;
+    work.yield_to_urgent().await;
 }
 
 pub(crate) async fn ageing_loop(client: &Client, args: &Args, work: &WorkControl) {
@@ -153,7 +153,8 @@ pub(crate) async fn ageing_loop(client: &Client, args: &Args, work: &WorkControl
         wait_to_move(args, work).await;
         let file = PositionFile::new(&args.dir, "ageing");
         let searched =
-            Box::pin(AgeingRound::new(client, &healer, work).run(&file, &mut memory)).await;
+            Box::pin(AgeingRound::new(client, &healer, work).move_due_files(&file, &mut memory))
+                .await;
         tokio::time::sleep((searched * AGEING_REST_FACTOR).min(AGEING_REST_MAX)).await;
     }
 }
@@ -166,7 +167,7 @@ pub(crate) async fn balance_loop(client: &Client, args: &Args, work: &WorkContro
     loop {
         work.left.set(0);
         wait_to_move(args, work).await;
-        let round = Box::pin(balance::round(client, &healer, work));
+        let round = Box::pin(balance::run_round(client, &healer, work));
         if let Ok(Err(error)) = tokio::time::timeout(BALANCE_ROUND_MAX, round).await {
             tracing::warn!(%error, "rebalancing failed; the next round continues it");
         }
@@ -194,7 +195,7 @@ pub(crate) async fn scrub_loop(
     work.left.set(bytes_from(&healer, position).await);
     loop {
         let count = |stats: ScrubStats| {
-            metrics.scrubbed(&stats);
+            metrics.record_scrub(&stats);
             if stats.damaged > 0 {
                 wakeups.census.notify_one();
             }

@@ -20,7 +20,7 @@ const DISKS_PARALLEL: usize = 4;
 const PAGE: u32 = 256;
 
 /// Moves this collector's share of the blocks that disks have above the average.
-pub(crate) async fn round(
+pub(crate) async fn run_round(
     client: &Client,
     healer: &impl ScrubCluster,
     work: &WorkControl,
@@ -29,7 +29,8 @@ pub(crate) async fn round(
     let shards: Vec<_> = ShardId::all()
         .filter(|shard| healer.is_mine(*shard))
         .collect();
-    let plans = [StorageClass::Flash, StorageClass::Hdd].map(|class| BalancePlan::of(&map, class));
+    let plans =
+        [StorageClass::Flash, StorageClass::Hdd].map(|class| BalancePlan::for_class(&map, class));
     let mut disks = Vec::new();
     for plan in &plans {
         disks.extend(plan.excess.iter().map(|(&source, excess)| FullDisk {
@@ -43,7 +44,7 @@ pub(crate) async fn round(
     }
     work.left
         .set(disks.iter().map(|disk| disk.left.get()).sum());
-    let moves = stream::iter(&disks).map(|disk| disk.relieve(&shards));
+    let moves = stream::iter(&disks).map(|disk| disk.move_excess(&shards));
     let results: Vec<_> = moves.buffer_unordered(DISKS_PARALLEL).collect().await;
     results.into_iter().collect()
 }
@@ -59,7 +60,7 @@ struct FullDisk<'a, H> {
 }
 
 impl<H: ScrubCluster> FullDisk<'_, H> {
-    async fn relieve(&self, shards: &[ShardId]) -> Result<(), ClientError> {
+    async fn move_excess(&self, shards: &[ShardId]) -> Result<(), ClientError> {
         for shard in shards {
             let mut pages = InodeList::FilesOn(self.source).pages(*shard, PAGE);
             while pages.has_more && self.left.get() > 0 {
@@ -84,9 +85,9 @@ impl<H: ScrubCluster> FullDisk<'_, H> {
     }
 
     async fn move_block(&self, file: InodeId, extent: &Extent) -> Result<(), ClientError> {
-        let Some(index) = self
-            .plan
-            .movable(&self.healer.map(), blocks_of(extent), self.source)
+        let Some(index) =
+            self.plan
+                .movable_block(&self.healer.map(), blocks_of(extent), self.source)
         else {
             return Ok(());
         };
@@ -106,8 +107,8 @@ impl<H: ScrubCluster> FullDisk<'_, H> {
             Err(error) => return Err(error),
         };
         let before = self.left.replace(self.left.get().saturating_sub(bytes));
-        self.work.advance(before.min(bytes));
-        self.work.transfer(2 * bytes).await; // read and written
+        self.work.record_progress(before.min(bytes));
+        self.work.throttle_transfer(2 * bytes).await; // read and written
         Ok(())
     }
 }

@@ -36,7 +36,7 @@ pub enum Erasure {
 /// The collector's interface to the cluster.
 pub trait Cluster: ShardReader {
     /// Performs any change.
-    async fn any_change(
+    async fn send_change(
         &self,
         shard: ShardId,
         change: ShardChange,
@@ -48,7 +48,7 @@ pub trait Cluster: ShardReader {
         shard: ShardId,
         change: C,
     ) -> Result<C::Reply, ClientError> {
-        let reply = self.any_change(shard, change.into()).await?;
+        let reply = self.send_change(shard, change.into()).await?;
         reply.try_into().map_err(|_| unexpected_reply(shard))
     }
 
@@ -71,7 +71,7 @@ pub trait Cluster: ShardReader {
     ) -> Result<(), ClientError>;
 
     /// Erases a block.
-    async fn erase(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure;
+    async fn erase_block(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure;
 }
 
 /// The real cluster.
@@ -106,7 +106,7 @@ impl ShardReader for RemoteCluster {
 }
 
 impl Cluster for RemoteCluster {
-    async fn any_change(
+    async fn send_change(
         &self,
         shard: ShardId,
         change: ShardChange,
@@ -116,12 +116,12 @@ impl Cluster for RemoteCluster {
 
     async fn set_aside(&self, file: InodeId, place: EntryName) -> Result<(), ClientError> {
         self.client
-            .cdc(CdcOperation::SetAside { file, place })
+            .run_transaction(CdcOperation::SetAside { file, place })
             .await
     }
 
     async fn retention_locks(&self) -> RetentionLocks {
-        let settings = self.client.registry(GetSettings);
+        let settings = self.client.call_registry(GetSettings);
         settings.await.unwrap_or_default().retention_locks
     }
 
@@ -134,10 +134,10 @@ impl Cluster for RemoteCluster {
         shard: ShardId,
         forwards: &[ExtentForward],
     ) -> Result<(), ClientError> {
-        forwards::store(&self.client, shard, forwards).await
+        forwards::store_forwards(&self.client, shard, forwards).await
     }
 
-    async fn erase(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {
+    async fn erase_block(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {
         let service = block.facts.service;
         if !self.may_answer(service) {
             return Erasure::ServiceDown;
@@ -153,14 +153,14 @@ impl Cluster for RemoteCluster {
             .await
         {
             Ok((BlockReply::Erased { proof }, _)) => Erasure::Erased(proof),
-            Err(ClientError::Block { refusal, .. }) => refused(refusal),
+            Err(ClientError::Block { refusal, .. }) => classify_refusal(refusal),
             Ok(_) | Err(_) => Erasure::ServiceDown,
         }
     }
 }
 
 /// Distinguishes refusals of the whole service from refusals of one block.
-fn refused(refusal: BlockRefusal) -> Erasure {
+fn classify_refusal(refusal: BlockRefusal) -> Erasure {
     match refusal {
         BlockRefusal::WrongService | BlockRefusal::DiskFailed(_) | BlockRefusal::Overloaded => {
             Erasure::ServiceDown

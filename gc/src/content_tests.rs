@@ -95,9 +95,9 @@ fn a_pass_ends_drafts_as_their_terms_say() {
     let foreign = terms(at(dir, "f"), Some(file), DraftFate::SetAside);
     let NewTransient { file: foreign, .. } = save(&cluster, foreign);
     let mut memory = PassMemory::default();
-    assert_eq!(run(pass::run(&cluster, &mut memory)).stats.drafts, 0);
+    assert_eq!(run(pass::run_pass(&cluster, &mut memory)).stats.drafts, 0);
     cluster.wait_ms(DRAFT_MS);
-    let stats = run(pass::run(&cluster, &mut memory)).stats;
+    let stats = run(pass::run_pass(&cluster, &mut memory)).stats;
     assert_eq!((stats.drafts, stats.files, stats.failure), (3, 0, None));
     assert_eq!(cluster.lookup(ROOT, "new"), Some(shown));
     assert_eq!(cluster.only_snapshot(ROOT).inode, local);
@@ -114,7 +114,7 @@ fn watch(
 ) -> Option<u64> {
     seconds.into_iter().find(|second| {
         cluster.wait_ms(1000);
-        let stats = run(watch.look(cluster, Duration::from_secs(*second)));
+        let stats = run(watch.visit_due_shards(cluster, Duration::from_secs(*second)));
         assert_eq!(stats.failure, None);
         stats.drafts > 0
     })
@@ -169,7 +169,7 @@ fn the_loop_sets_aside_an_old_version_that_the_client_has_left() {
 
 fn heal(cluster: &TestCluster) -> HealStats {
     let patience = Duration::from_secs(600);
-    run(heal::pass(cluster, patience, &mut Default::default()))
+    run(heal::run_pass(cluster, patience, &mut Default::default()))
 }
 
 fn is_on(cluster: &TestCluster, file: InodeId, service: BlockServiceId) -> bool {
@@ -247,7 +247,7 @@ fn erased_blocks_of_replaced_content_are_no_damage() {
     });
     replace_and_erase(&cluster, file, 1);
     let mut attempts = RecentAttempts::default();
-    let stats = run(reported::round(
+    let stats = run(reported::run_round(
         &cluster,
         &cluster.servers_with_damage(),
         &mut attempts,
@@ -278,7 +278,7 @@ fn merged_blocks_are_erased_only_after_their_forward_is_stored() {
         mtime: None,
     };
     cluster.must(file.shard(), commit);
-    let collect = || run(pass::run(&cluster, &mut PassMemory::default())).stats;
+    let collect = || run(pass::run_pass(&cluster, &mut PassMemory::default())).stats;
     cluster.forwards.replace(None);
     assert_eq!((collect().failures, cluster.erased.borrow().len()), (1, 0));
     cluster.forwards.replace(Some(Vec::new()));

@@ -61,24 +61,24 @@ impl WorkControl {
     }
 
     /// Waits while more urgent work runs.
-    pub(crate) async fn give_way(&self) {
+    pub(crate) async fn yield_to_urgent(&self) {
         let mut gives_way = self.gives_way.subscribe();
         drop(gives_way.wait_for(|gives_way| !gives_way).await); // `self` keeps it open
     }
 
     /// Waits for more urgent work and for the limit, and counts the bytes.
-    pub(crate) async fn transfer(&self, bytes: u64) {
-        self.give_way().await;
+    pub(crate) async fn throttle_transfer(&self, bytes: u64) {
+        self.yield_to_urgent().await;
         self.limit.take(bytes).await;
-        self.count(bytes);
+        self.count_bytes(bytes);
     }
 
-    pub(crate) fn count(&self, bytes: u64) {
+    pub(crate) fn count_bytes(&self, bytes: u64) {
         self.bytes.set(self.bytes.get().saturating_add(bytes));
     }
 
     /// Notes that so much less is left.
-    pub(crate) fn advance(&self, done: u64) {
+    pub(crate) fn record_progress(&self, done: u64) {
         self.left.set(self.left.get().saturating_sub(done));
     }
 
@@ -87,7 +87,7 @@ impl WorkControl {
     }
 
     /// Runs endless work. A pause drops it at any point, and it begins anew afterwards.
-    pub(crate) async fn run(&self, work: impl AsyncFn()) {
+    pub(crate) async fn run_pausable(&self, work: impl AsyncFn()) {
         let mut paused = self.paused.subscribe();
         while paused.wait_for(|paused| !paused).await.is_ok() {
             tokio::select! {
@@ -98,7 +98,7 @@ impl WorkControl {
         }
     }
 
-    fn obey(&self, status: Option<&WorkStatus>) {
+    fn apply_status(&self, status: Option<&WorkStatus>) {
         self.limit.set_rate(
             status
                 .and_then(|status| status.limit)
@@ -125,7 +125,7 @@ impl WorkControls {
         }))
     }
 
-    pub(crate) fn of(&self, kind: WorkKind) -> &WorkControl {
+    pub(crate) fn for_kind(&self, kind: WorkKind) -> &WorkControl {
         &self.0[kind as usize]
     }
 
@@ -134,14 +134,14 @@ impl WorkControls {
         let (client, began) = (client.with_timeout(TIMEOUT), Instant::now());
         loop {
             let progress = WorkKind::ALL.map(|kind| {
-                let work = self.of(kind);
+                let work = self.for_kind(kind);
                 let sample = WorkSample {
                     at: began.elapsed(),
                     bytes: work.bytes.get(),
                     left: work.left.get().saturating_add(work.stuck.get()),
                 };
-                let progress = work.history.borrow_mut().note(sample);
-                metrics.progressed(kind, &progress);
+                let progress = work.history.borrow_mut().add_sample(sample);
+                metrics.record_progress(kind, &progress);
                 metrics
                     .paused
                     .get_or_create(&[("work", kind.name())])
@@ -152,30 +152,30 @@ impl WorkControls {
                 node,
                 progress: progress.into(),
             };
-            match client.registry(request).await {
-                Ok(all) => self.obey(&all),
+            match client.call_registry(request).await {
+                Ok(all) => self.apply_statuses(&all),
                 Err(error) => tracing::debug!(%error, "the progress was not reported"),
             }
-            self.rank(&progress[WorkKind::Repair as usize].1);
+            self.prioritize_repair(&progress[WorkKind::Repair as usize].1);
             tokio::time::sleep(REPORT_EVERY).await;
         }
     }
 
     /// Stops and continues the moving of blocks.
-    fn rank(&self, repair: &WorkProgress) {
+    fn prioritize_repair(&self, repair: &WorkProgress) {
         // Repair comes first, unless it is stuck: it may wait for the space that moving frees.
         let is_repairing = repair.left > 0 && repair.bytes_per_second > 0;
         // Without collection, a disk would give away more and stay as full.
-        let waits = is_repairing || self.of(WorkKind::Collect).is_paused();
+        let waits = is_repairing || self.for_kind(WorkKind::Collect).is_paused();
         for kind in [WorkKind::Balance, WorkKind::Convert] {
-            self.of(kind).gives_way.send_replace(waits);
+            self.for_kind(kind).gives_way.send_replace(waits);
         }
     }
 
-    fn obey(&self, all: &[WorkStatus]) {
+    fn apply_statuses(&self, all: &[WorkStatus]) {
         for kind in WorkKind::ALL {
-            self.of(kind)
-                .obey(all.iter().find(|status| status.kind == kind));
+            self.for_kind(kind)
+                .apply_status(all.iter().find(|status| status.kind == kind));
         }
     }
 }
@@ -190,18 +190,18 @@ mod tests {
     async fn blocks_do_not_move_while_repair_makes_progress() {
         let all = WorkControls(WorkKind::ALL.map(|_| WorkControl::new(0)));
         let moves = |(left, bytes_per_second)| {
-            all.rank(&WorkProgress {
+            all.prioritize_repair(&WorkProgress {
                 left,
                 bytes_per_second,
                 seconds_left: None,
             });
-            all.of(WorkKind::Balance)
-                .transfer(1)
+            all.for_kind(WorkKind::Balance)
+                .throttle_transfer(1)
                 .now_or_never()
                 .is_some()
         };
         assert!(!moves((0, 0)), "collection is paused");
-        all.obey(&[]);
+        all.apply_statuses(&[]);
         assert_eq!([(5, 1), (5, 0), (0, 1)].map(moves), [false, true, true]);
     }
 }

@@ -24,7 +24,7 @@ use tokio::sync::{Semaphore, watch};
 use crate::Args;
 use crate::control::WorkControl;
 use crate::healer::RemoteHealCluster;
-use crate::planning::{blocks_of, conversion_obstacle, conversion_parts, conversion_rest};
+use crate::planning::{blocks_of, conversion_backoff, conversion_obstacle, conversion_parts};
 use crate::position_file::PositionFile;
 use crate::shard_reader::is_outdated;
 
@@ -78,7 +78,7 @@ pub(crate) async fn convert_loop(client: &Client, args: &Args, work: &WorkContro
                 work.left.set(0);
             }
             work.stuck.set(stuck);
-            let rest = conversion_rest(stuck_rounds);
+            let rest = conversion_backoff(stuck_rounds);
             stuck_rounds = if stuck > 0 {
                 stuck_rounds.saturating_add(1)
             } else {
@@ -87,12 +87,12 @@ pub(crate) async fn convert_loop(client: &Client, args: &Args, work: &WorkContro
             let _rested_or_asked = tokio::time::timeout(rest, requests.changed()).await;
         }
     };
-    tokio::join!(ask_loop(client, &sender), serve);
+    tokio::join!(poll_requests(client, &sender), serve);
 }
 
-async fn ask_loop(client: &Client, requests: &watch::Sender<ConversionRequests>) {
+async fn poll_requests(client: &Client, requests: &watch::Sender<ConversionRequests>) {
     loop {
-        match client.registry(GetSettings).await {
+        match client.call_registry(GetSettings).await {
             Ok(ClusterSettings { conversions, .. }) => {
                 let is_new = |(scope, request): (&ConversionScope, &ConversionRequest)| {
                     requests.borrow().get(scope).map(|old| old.requested) != Some(request.requested)
@@ -162,7 +162,7 @@ impl<'a> ConversionRound<'a> {
         let is_resumed = saved.is_some();
         let position = match saved {
             Some(saved) => Some(saved),
-            None => (!self.count(|_| true).await.is_empty()).then(|| ConversionPosition {
+            None => (!self.count_outdated(|_| true).await.is_empty()).then(|| ConversionPosition {
                 request,
                 left: self.work.left.get(),
                 walk: ConversionWalk::new(self.scope),
@@ -170,15 +170,15 @@ impl<'a> ConversionRound<'a> {
         };
         let mut open = ConversionParts::new();
         if let Some(position) = position {
-            self.convert(position, file).await;
+            self.convert_files(position, file).await;
             // Two directories may want different schemes for one file, and would take turns for
             // ever. After a whole walk without a failure, such a file has had its turn.
             open = self
-                .count(|file| is_resumed || file.attributes.links == 1)
+                .count_outdated(|file| is_resumed || file.attributes.links == 1)
                 .await;
         }
         open.extend(self.failed.take());
-        let is_reported = self.report(&open).await;
+        let is_reported = self.report_finished(&open).await;
         self.work
             .left
             .get()
@@ -186,7 +186,7 @@ impl<'a> ConversionRound<'a> {
     }
 
     /// Counts the outdated bytes as work that is left. Returns the parts in which a file counts.
-    async fn count(&self, counts: impl Fn(&OutdatedFile) -> bool) -> ConversionParts {
+    async fn count_outdated(&self, counts: impl Fn(&OutdatedFile) -> bool) -> ConversionParts {
         let (left, open) = (&self.work.left, RefCell::new(ConversionParts::new()));
         let mut walk = ConversionWalk::new(self.scope);
         left.set(0);
@@ -195,14 +195,14 @@ impl<'a> ConversionRound<'a> {
                 let bytes = file.extents.iter().map(|outdated| outdated.extent.size);
                 left.set(bytes.fold(left.get(), u64::saturating_add));
                 open.borrow_mut()
-                    .insert(ConversionPart::of(file.attributes.inode));
+                    .insert(ConversionPart::of_file(file.attributes.inode));
             }
         };
-        while self.step(&mut walk, &count).await {}
+        while self.visit_batch(&mut walk, &count).await {}
         open.take()
     }
 
-    async fn convert(&self, mut position: ConversionPosition, file: &PositionFile) {
+    async fn convert_files(&self, mut position: ConversionPosition, file: &PositionFile) {
         self.work.left.set(position.left);
         let convert = async |file: OutdatedFile| {
             stream::iter(&file.extents)
@@ -213,7 +213,7 @@ impl<'a> ConversionRound<'a> {
         };
         let mut saved = Instant::now();
         file.save(Some(&position));
-        while self.step(&mut position.walk, &convert).await {
+        while self.visit_batch(&mut position.walk, &convert).await {
             if saved.elapsed() > SAVE_EVERY {
                 (position.left, saved) = (self.work.left.get(), Instant::now());
                 file.save(Some(&position));
@@ -223,18 +223,22 @@ impl<'a> ConversionRound<'a> {
     }
 
     /// Visits the next files of a walk. Returns false at its end.
-    async fn step(&self, walk: &mut ConversionWalk, visit: &impl AsyncFn(OutdatedFile)) -> bool {
-        match walk.next(self.client).await {
+    async fn visit_batch(
+        &self,
+        walk: &mut ConversionWalk,
+        visit: &impl AsyncFn(OutdatedFile),
+    ) -> bool {
+        match walk.next_batch(self.client).await {
             None => return false,
             Some(Ok(mut batch)) => {
-                batch.retain(|file| self.parts.contains(&ConversionPart::of(file)));
-                for (file, error) in batch.visit(self.client, visit).await {
-                    self.fail(file, error);
+                batch.retain(|file| self.parts.contains(&ConversionPart::of_file(file)));
+                for (file, error) in batch.visit_outdated(self.client, visit).await {
+                    self.record_failure(file, error);
                 }
             }
             Some(Err(error)) => {
                 self.failed.borrow_mut().extend(&self.parts);
-                self.fail(self.scope.dir, error);
+                self.record_failure(self.scope.dir, error);
             }
         }
         true
@@ -247,23 +251,23 @@ impl<'a> ConversionRound<'a> {
             .memory
             .acquire_many(mib.clamp(EXTENT_MIB_MIN, CONTENT_MIB_MAX))
             .await;
-        self.work.give_way().await;
+        self.work.yield_to_urgent().await;
         if let Some(obstacle) = conversion_obstacle(&self.client.map(), outdated) {
-            return self.fail(file, obstacle);
+            return self.record_failure(file, obstacle);
         }
         let first = blocks_of(extent).first().map(|block| block.block);
         if !self.busy.borrow_mut().insert(first) {
-            return self.postpone(file, extent.size);
+            return self.postpone_extent(file, extent.size);
         }
         match self.convert_within_limit(owner, outdated).await {
-            Ok(()) => self.work.advance(extent.size),
+            Ok(()) => self.work.record_progress(extent.size),
             Err(ClientError::Refused(Refusal::Changed | Refusal::NotFound)) => {
-                self.postpone(file, extent.size);
+                self.postpone_extent(file, extent.size);
             }
             Err(_) if is_outdated(&self.healer, file, extent).await => {
-                self.postpone(file, extent.size);
+                self.postpone_extent(file, extent.size);
             }
-            Err(error) => self.fail(file, error),
+            Err(error) => self.record_failure(file, error),
         }
         self.busy.borrow_mut().remove(&first);
     }
@@ -284,25 +288,29 @@ impl<'a> ConversionRound<'a> {
         self.client
             .convert_extent(eggs_client::FileInDirectory { dir, file }, outdated)
             .await?;
-        self.work.count(traffic);
+        self.work.count_bytes(traffic);
         self.converted_bytes.update(|bytes| bytes + size);
         Ok(())
     }
 
     /// Leaves an extent to the next round, which finds out whether it is still outdated.
-    fn postpone(&self, file: InodeId, size: u64) {
-        self.failed.borrow_mut().insert(ConversionPart::of(file));
-        self.work.advance(size);
+    fn postpone_extent(&self, file: InodeId, size: u64) {
+        self.failed
+            .borrow_mut()
+            .insert(ConversionPart::of_file(file));
+        self.work.record_progress(size);
     }
 
-    fn fail(&self, file: InodeId, failure: impl Display) {
-        self.failed.borrow_mut().insert(ConversionPart::of(file));
+    fn record_failure(&self, file: InodeId, failure: impl Display) {
+        self.failed
+            .borrow_mut()
+            .insert(ConversionPart::of_file(file));
         let mut first = self.first_failure.borrow_mut();
         first.get_or_insert_with(|| format!("{file}: {failure}"));
     }
 
     /// Tells the registry which parts are finished. Returns false if it has not heard that.
-    async fn report(&self, open: &ConversionParts) -> bool {
+    async fn report_finished(&self, open: &ConversionParts) -> bool {
         let (path, bytes) = (&self.request.path, self.converted_bytes.get());
         if bytes > 0 {
             tracing::info!(path, bytes, "converted files");

@@ -37,7 +37,7 @@ impl DirectoryCache {
     }
 
     /// Fetches a directory; `None` if it does not exist.
-    pub async fn fetch(
+    pub async fn fetch_directory(
         &self,
         cluster: &impl Cluster,
         dir: InodeId,
@@ -49,7 +49,7 @@ impl DirectoryCache {
             Ok(ShardReply::Directory(info)) => {
                 let mut known = self.known.borrow_mut();
                 if known.len() < KNOWN_MAX {
-                    let own = SnapshotPolicy::among(&info.policies);
+                    let own = SnapshotPolicy::find_in(&info.policies);
                     let parent = info.parent;
                     known.insert(dir, Inheritance { parent, own });
                 }
@@ -106,10 +106,13 @@ impl DirectoryCache {
         if let Some(known) = known {
             return Ok(known);
         }
-        let info = self.fetch(cluster, dir).await?.ok_or(Refusal::NotFound)?;
+        let info = self
+            .fetch_directory(cluster, dir)
+            .await?
+            .ok_or(Refusal::NotFound)?;
         Ok(Inheritance {
             parent: info.parent,
-            own: SnapshotPolicy::among(&info.policies),
+            own: SnapshotPolicy::find_in(&info.policies),
         })
     }
 }

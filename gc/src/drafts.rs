@@ -49,18 +49,22 @@ impl Default for DraftWatch {
 
 impl DraftWatch {
     /// Looks at the shards that are due. `now` is measured from any fixed moment.
-    pub(crate) async fn look(&mut self, cluster: &impl Cluster, now: Duration) -> PassStats {
+    pub(crate) async fn visit_due_shards(
+        &mut self,
+        cluster: &impl Cluster,
+        now: Duration,
+    ) -> PassStats {
         let shards = ShardId::all().zip(&mut self.0);
         let looks = shards
             .filter(|(_, watch)| watch.due <= now)
             .map(|(shard, watch)| async move {
                 let mut stats = PassStats::default();
                 let pause = match cluster.is_mine(shard) {
-                    true => watch.look(cluster, shard, &mut stats).await,
+                    true => watch.end_due_drafts(cluster, shard, &mut stats).await,
                     false => Ok(RETRY), // another collector may leave it to this one
                 };
                 let pause = pause.unwrap_or_else(|error| {
-                    stats.fail(error);
+                    stats.record_failure(error);
                     RETRY
                 });
                 watch.due = now + pause.clamp(PAUSE, LOOK_EVERY);
@@ -75,7 +79,7 @@ impl DraftWatch {
     }
 
     /// When the next look is due.
-    pub(crate) fn due(&self) -> Duration {
+    pub(crate) fn next_due(&self) -> Duration {
         let due = self.0.iter().map(|watch| watch.due).min();
         due.unwrap_or_default()
     }
@@ -83,7 +87,7 @@ impl DraftWatch {
 
 impl ShardWatch {
     /// Ends the drafts that are due. Returns the time until the next deadline of a draft.
-    async fn look(
+    async fn end_due_drafts(
         &mut self,
         cluster: &impl Cluster,
         shard: ShardId,
@@ -124,7 +128,7 @@ impl ShardWatch {
 pub(crate) async fn draft_loop(cluster: &impl Cluster) {
     let (began, mut watch) = (Instant::now(), DraftWatch::default());
     loop {
-        let stats = watch.look(cluster, began.elapsed()).await;
+        let stats = watch.visit_due_shards(cluster, began.elapsed()).await;
         if stats.drafts > 0 {
             let drafts = stats.drafts;
             tracing::info!(drafts, "ended drafts that their owners had left");
@@ -133,6 +137,6 @@ pub(crate) async fn draft_loop(cluster: &impl Cluster) {
         if let Some(failure) = &stats.failure {
             tracing::debug!(failure, "a look for drafts was incomplete");
         }
-        tokio::time::sleep(watch.due().saturating_sub(began.elapsed())).await;
+        tokio::time::sleep(watch.next_due().saturating_sub(began.elapsed())).await;
     }
 }

@@ -29,7 +29,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(3600);
 
 /// Stores forwards of a shard on up to [`COPIES`] disks.
-pub(crate) async fn store(
+pub(crate) async fn store_forwards(
     client: &Client,
     shard: ShardId,
     forwards: &[ExtentForward],
@@ -82,7 +82,7 @@ pub(crate) async fn renew_loop(client: &Client, cluster: &RemoteCluster, args: &
         }
         let disks = map.services.iter().map(|info| info.service);
         let sources: Vec<_> = disks.filter(|disk| cluster.may_answer(*disk)).collect();
-        match renew(client, &map, &sources).await {
+        match renew_copies(client, &map, &sources).await {
             Ok(()) => (done, pause) = (gone, LOOK_EVERY),
             Err(error) => {
                 tracing::debug!(%error, "some forwards get their copies later");
@@ -94,7 +94,7 @@ pub(crate) async fn renew_loop(client: &Client, cluster: &RemoteCluster, args: &
 
 /// Counts the copies of each forward, and adds those that are missing. A disk that fails does not
 /// delay the others.
-async fn renew(
+async fn renew_copies(
     client: &Client,
     map: &ClusterMap,
     sources: &[BlockServiceId],
@@ -107,7 +107,7 @@ async fn renew(
             let holder = (state != Some(ServiceState::Decommissioned)).then_some(service);
             let count = async |forwards: Vec<ExtentForward>| {
                 for forward in &forwards {
-                    census.count(forward, holder, CENSUS_FORWARDS_MAX);
+                    census.count_copy(forward, holder, CENSUS_FORWARDS_MAX);
                 }
             };
             match read_log(client, service, count).await {
@@ -115,7 +115,7 @@ async fn renew(
                 Err(error) => outcome = Err(error),
             }
         }
-        let next = census.end(CENSUS_FORWARDS_MAX);
+        let next = census.finish_range(CENSUS_FORWARDS_MAX);
         let best = |shard: ShardId| -> Vec<BlockServiceId> {
             let disks = forward_disks(map, shard.0.into()).into_iter();
             let disks = disks.filter(|disk| staying.contains(disk));
@@ -180,8 +180,13 @@ struct ForwardCensus {
 
 impl ForwardCensus {
     /// Counts a copy. One on a disk that leaves has no `holder`.
-    fn count(&mut self, forward: &ExtentForward, holder: Option<BlockServiceId>, limit: usize) {
-        let hash = PieceId::of(&encode(forward));
+    fn count_copy(
+        &mut self,
+        forward: &ExtentForward,
+        holder: Option<BlockServiceId>,
+        limit: usize,
+    ) {
+        let hash = PieceId::of_bytes(&encode(forward));
         if Some(hash) > self.after {
             let holders = self.holders.entry(hash).or_default();
             let holder = holder.filter(|disk| !holders.contains(disk));
@@ -193,7 +198,7 @@ impl ForwardCensus {
     }
 
     /// Keeps only the forwards that lack copies. Returns the next census if this one is full.
-    fn end(&mut self, limit: usize) -> Option<Self> {
+    fn finish_range(&mut self, limit: usize) -> Option<Self> {
         let next = (self.holders.len() == limit).then(|| Self {
             after: self.holders.keys().next_back().copied(),
             holders: BTreeMap::new(),
@@ -210,7 +215,7 @@ impl ForwardCensus {
     ) -> BTreeMap<BlockServiceId, Vec<ExtentForward>> {
         let mut missing: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for forward in forwards {
-            if let Some(holders) = self.holders.remove(&PieceId::of(&encode(forward)))
+            if let Some(holders) = self.holders.remove(&PieceId::of_bytes(&encode(forward)))
                 && let Some(disks) = forward.files.first().and_then(|id| best.get(&id.shard()))
             {
                 for disk in disks.iter().filter(|disk| !holders.contains(disk)) {
@@ -235,7 +240,7 @@ mod tests {
         let forward = |start| ExtentForward {
             files: vec![InodeId::ROOT],
             cause: ForwardCause::Conversion,
-            from: ExtentFingerprint::of(layout, &[]),
+            from: ExtentFingerprint::of_blocks(layout, &[]),
             start,
             size: 1,
             to: ForwardTarget::Hole,
@@ -248,12 +253,12 @@ mod tests {
             let (mut next, mut added) = (Some(ForwardCensus::default()), [0; 6]);
             while let Some(mut census) = next {
                 for forward in forwards.iter().chain(&forwards) {
-                    census.count(forward, None, limit);
+                    census.count_copy(forward, None, limit);
                     for disk in 1..=forward.start {
-                        census.count(forward, Some(BlockServiceId(disk)), limit);
+                        census.count_copy(forward, Some(BlockServiceId(disk)), limit);
                     }
                 }
-                next = census.end(limit);
+                next = census.finish_range(limit);
                 for (disk, copies) in census.take_missing(&forwards, &best) {
                     added[disk.0 as usize] += copies.len();
                 }

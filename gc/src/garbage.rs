@@ -27,7 +27,7 @@ pub(crate) struct SilentServices(RefCell<BTreeSet<BlockServiceId>>);
 
 /// Erases garbage, starting where the last pass ended. Skips blocks that cannot be erased, so a
 /// dead disk does not delay the others.
-pub(crate) async fn erase(
+pub(crate) async fn erase_garbage(
     cluster: &impl Cluster,
     down: &SilentServices,
     shard: ShardId,
@@ -80,7 +80,7 @@ async fn erase_page(
     stats: &mut PassStats,
 ) -> (Vec<ErasedBlock>, u64) {
     let mut erasures = stream::iter(blocks)
-        .map(|block| async move { (block, erase_one(cluster, down, block).await) })
+        .map(|block| async move { (block, erase_block(cluster, down, block).await) })
         .buffer_unordered(PARALLEL);
     let (mut erased, mut bytes) = (Vec::new(), 0);
     while let Some((block, erasure)) = erasures.next().await {
@@ -97,14 +97,18 @@ async fn erase_page(
             Erasure::Refused(refusal) => {
                 stats.blocks_left += 1;
                 let service = block.facts.service;
-                stats.fail(format!("erase a block on service {service}: {refusal}"));
+                stats.record_failure(format!("erase a block on service {service}: {refusal}"));
             }
         }
     }
     (erased, bytes)
 }
 
-async fn erase_one(cluster: &impl Cluster, down: &SilentServices, block: &GarbageBlock) -> Erasure {
+async fn erase_block(
+    cluster: &impl Cluster,
+    down: &SilentServices,
+    block: &GarbageBlock,
+) -> Erasure {
     let service = block.facts.service;
     // Without the service's key, the shard cannot sign a certificate. The service is new to the
     // shard, or was removed.
@@ -114,7 +118,7 @@ async fn erase_one(cluster: &impl Cluster, down: &SilentServices, block: &Garbag
     if down.0.borrow().contains(&service) {
         return Erasure::ServiceDown;
     }
-    let erasure = cluster.erase(block, certificate).await;
+    let erasure = cluster.erase_block(block, certificate).await;
     if erasure == Erasure::ServiceDown {
         down.0.borrow_mut().insert(service);
     }

@@ -44,7 +44,7 @@ const PASS_BLOCKS_MAX: u64 = 65_536;
 pub struct HealMemory(Option<(LostServices, RepairShare, u8)>);
 
 /// Heals lost blocks of this collector's files. A disk is lost after it was silent for `patience`.
-pub async fn pass(
+pub async fn run_pass(
     healer: &impl HealCluster,
     patience: Duration,
     memory: &mut HealMemory,
@@ -53,13 +53,13 @@ pub async fn pass(
     let map = match healer.current_map().await {
         Ok(map) => map,
         Err(error) => {
-            stats.fail(error);
+            stats.record_failure(error);
             healer.map()
         }
     };
     let pass = HealPass {
         healer,
-        lost: LostServices::of(&map, patience),
+        lost: LostServices::from_map(&map, patience),
         share: healer.repair_share(),
         slots: HealSlots::default(),
         stats: RefCell::new(stats),
@@ -131,13 +131,13 @@ struct LostFiles {
 impl<H: HealCluster> HealPass<'_, H> {
     /// Begins with all margins up to this one. Returns the margin that it has reached.
     async fn run(&self, margin: u8) -> u8 {
-        let found = self.find().await;
+        let found = self.find_lost_files().await;
         let listed = self.files_left.get();
         self.healer.note_files_left(listed);
         let files = self.stats.borrow().files;
         let blocks_max = (files / PASS_SHARE).clamp(PASS_BLOCKS_MIN, PASS_BLOCKS_MAX);
         self.blocks_max.set(blocks_max);
-        self.heal(async |sender| {
+        self.repair_found(async |sender| {
             let files = stream::iter(&found.endangered);
             files
                 .for_each_concurrent(FILES_PARALLEL, |(_, file)| {
@@ -148,13 +148,14 @@ impl<H: HealCluster> HealPass<'_, H> {
         .await;
         let mut margins = MarginRange(0, margin);
         loop {
-            self.sweep(&found.shards, &found.services, margins).await;
+            self.sweep_services(&found.shards, &found.services, margins)
+                .await;
             match self.next_margin.take() {
                 Some(next) if !self.is_over() => margins = MarginRange(margins.1 + 1, next),
                 Some(_) | None => break,
             }
         }
-        self.sweep(&found.shards, &self.lost.leaving, MarginRange(0, u8::MAX))
+        self.sweep_services(&found.shards, &self.lost.leaving, MarginRange(0, u8::MAX))
             .await;
         let is_over = self.is_over();
         let mut stats = self.stats.borrow_mut();
@@ -165,14 +166,14 @@ impl<H: HealCluster> HealPass<'_, H> {
         margins.1
     }
 
-    async fn sweep(
+    async fn sweep_services(
         &self,
         shards: &[ShardId],
         services: &BTreeSet<BlockServiceId>,
         margins: MarginRange,
     ) {
         for service in services {
-            self.heal(async |sender| {
+            self.repair_found(async |sender| {
                 let search =
                     |shard: &ShardId| self.search_shard(*shard, *service, margins, &sender);
                 stream::iter(shards)
@@ -187,12 +188,12 @@ impl<H: HealCluster> HealPass<'_, H> {
         self.stats.borrow().blocks >= self.blocks_max.get()
     }
 
-    fn fail(&self, error: &ClientError) {
-        self.stats.borrow_mut().fail(error);
+    fn record_failure(&self, error: &ClientError) {
+        self.stats.borrow_mut().record_failure(error);
     }
 
     /// Asks all shards which files are on lost disks.
-    async fn find(&self) -> LostFiles {
+    async fn find_lost_files(&self) -> LostFiles {
         let mut all = LostFiles::default();
         let mut answers = stream::iter(self.share.shards())
             .map(|shard| async move { (shard, self.find_in_shard(shard).await) })
@@ -201,7 +202,7 @@ impl<H: HealCluster> HealPass<'_, H> {
             let (files, services) = match answer {
                 Ok(found) => found,
                 Err(error) => {
-                    self.fail(&error);
+                    self.record_failure(&error);
                     continue;
                 }
             };
@@ -256,7 +257,7 @@ impl<H: HealCluster> HealPass<'_, H> {
     }
 
     /// Heals extents while `search` finds them.
-    async fn heal(&self, search: impl AsyncFnOnce(mpsc::Sender<LostExtent>)) {
+    async fn repair_found(&self, search: impl AsyncFnOnce(mpsc::Sender<LostExtent>)) {
         if self.is_over() {
             return;
         }
@@ -284,7 +285,7 @@ impl<H: HealCluster> HealPass<'_, H> {
         while pages.has_more && !self.is_over() {
             let page = match self.read_own_files(&mut pages).await {
                 Ok(page) => page,
-                Err(error) => return self.fail(&error),
+                Err(error) => return self.record_failure(&error),
             };
             // A large file is on few disks, so several files take turns.
             stream::iter(page.into_iter().take_while(|_| !self.is_over()))
@@ -325,7 +326,7 @@ impl<H: HealCluster> HealPass<'_, H> {
             let (page, rest) = match read_extents(self.healer, file, offset).await {
                 Ok(page) => page,
                 Err(error) => {
-                    self.fail(&error);
+                    self.record_failure(&error);
                     break;
                 }
             };
@@ -363,7 +364,7 @@ impl<H: HealCluster> HealPass<'_, H> {
                     .lost
                     .margin(extent)
                     .is_some_and(|margin| margin < least);
-                !is_known && !was_tried && self.lost.first(extent, lost) == Some(service)
+                !is_known && !was_tried && self.lost.most_urgent(extent, lost) == Some(service)
             }
         }
     }
@@ -383,7 +384,7 @@ pub(crate) async fn heal_blocks(
         stats.waiting += count(lost);
         return;
     }
-    match healer.heal(file, extent, &indexes).await {
+    match healer.repair_extent(file, extent, &indexes).await {
         Ok(healed) => {
             stats.blocks += healed.blocks;
             stats.bytes += healed.bytes;
@@ -393,14 +394,14 @@ pub(crate) async fn heal_blocks(
             // The file was deleted or changed, or another collector healed it.
             Refusal::Changed | Refusal::NotFound => {}
             Refusal::NoSpace { .. } => stats.waiting += count(lost),
-            other => stats.fail(other),
+            other => stats.record_failure(other),
         },
         Err(_) if is_outdated(healer, file, extent).await => {}
         Err(ClientError::TooFewBlocks { .. }) => stats.waiting += count(lost),
         Err(error @ ClientError::Damaged { .. }) => {
             stats.beyond += 1;
-            stats.fail(error);
+            stats.record_failure(error);
         }
-        Err(error) => stats.fail(error),
+        Err(error) => stats.record_failure(error),
     }
 }

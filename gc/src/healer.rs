@@ -34,7 +34,7 @@ pub trait HealCluster: ShardReader {
     fn repair_share(&self) -> RepairShare;
 
     /// Rebuilds blocks of an extent; see [`Client::heal_extent`].
-    async fn heal(
+    async fn repair_extent(
         &self,
         file: InodeId,
         extent: &Extent,
@@ -51,10 +51,10 @@ pub(crate) trait ScrubCluster: HealCluster {
     fn is_mine(&self, shard: ShardId) -> bool;
 
     /// Lets the block service read and verify a block.
-    async fn check(&self, block: &ExtentBlock, bytes: u64) -> BlockCondition;
+    async fn check_block(&self, block: &ExtentBlock, bytes: u64) -> BlockCondition;
 
     /// Records the results of checks in the metadata.
-    async fn mark(&self, marks: MarkBlocks) -> Result<(), ClientError>;
+    async fn mark_blocks(&self, marks: MarkBlocks) -> Result<(), ClientError>;
 
     /// See [`Client::report_if_absent`].
     async fn report_if_absent(&self, _block: &ExtentBlock) -> Result<(), ClientError> {
@@ -67,10 +67,11 @@ pub(crate) trait ScrubCluster: HealCluster {
     }
 
     /// Returns where blocks lie on their disk. Returns no positions if the service cannot tell.
-    async fn locate(&self, service: BlockServiceId, blocks: Vec<BlockId>) -> Vec<u64>;
+    async fn locate_blocks(&self, service: BlockServiceId, blocks: Vec<BlockId>) -> Vec<u64>;
 
     /// Lists confirmed damage on all disks of the process that serves `service`.
-    async fn damaged(&self, service: BlockServiceId) -> Result<Vec<DamagedBlock>, ClientError>;
+    async fn list_damaged(&self, service: BlockServiceId)
+    -> Result<Vec<DamagedBlock>, ClientError>;
 }
 
 /// The real cluster.
@@ -107,19 +108,19 @@ impl HealCluster for RemoteHealCluster<'_> {
     }
 
     fn repair_share(&self) -> RepairShare {
-        RepairShare::of(&self.client.map(), self.node)
+        RepairShare::for_collector(&self.client.map(), self.node)
     }
 
-    async fn heal(
+    async fn repair_extent(
         &self,
         file: InodeId,
         extent: &Extent,
         indexes: &[u8],
     ) -> Result<Healed, ClientError> {
-        let traffic = HealTraffic::of(extent, indexes.len());
+        let traffic = HealTraffic::for_extent(extent, indexes.len());
         self.work.limit.take(traffic.charged).await;
         let healed = self.client.heal_extent(file, extent, indexes).await?;
-        self.work.count(traffic.bytes);
+        self.work.count_bytes(traffic.bytes);
         Ok(healed)
     }
 
@@ -133,11 +134,11 @@ impl ScrubCluster for RemoteHealCluster<'_> {
         is_shard_of(&self.client.map(), self.node, shard)
     }
 
-    async fn check(&self, block: &ExtentBlock, bytes: u64) -> BlockCondition {
+    async fn check_block(&self, block: &ExtentBlock, bytes: u64) -> BlockCondition {
         self.client.check_block(block, bytes).await
     }
 
-    async fn mark(&self, marks: MarkBlocks) -> Result<(), ClientError> {
+    async fn mark_blocks(&self, marks: MarkBlocks) -> Result<(), ClientError> {
         self.client.shard_change(marks.file.shard(), marks).await
     }
 
@@ -149,7 +150,7 @@ impl ScrubCluster for RemoteHealCluster<'_> {
         !self.work.is_paused()
     }
 
-    async fn locate(&self, service: BlockServiceId, blocks: Vec<BlockId>) -> Vec<u64> {
+    async fn locate_blocks(&self, service: BlockServiceId, blocks: Vec<BlockId>) -> Vec<u64> {
         let request = BlockRequest::Locate { service, blocks };
         match self
             .client
@@ -161,7 +162,10 @@ impl ScrubCluster for RemoteHealCluster<'_> {
         }
     }
 
-    async fn damaged(&self, service: BlockServiceId) -> Result<Vec<DamagedBlock>, ClientError> {
+    async fn list_damaged(
+        &self,
+        service: BlockServiceId,
+    ) -> Result<Vec<DamagedBlock>, ClientError> {
         let request = BlockRequest::Damaged { service };
         match self
             .client

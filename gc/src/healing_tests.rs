@@ -31,7 +31,7 @@ fn run<T>(future: impl Future<Output = T>) -> T {
 }
 
 fn heal(cluster: &TestCluster) -> HealStats {
-    run(heal::pass(cluster, PATIENCE, &mut Default::default()))
+    run(heal::run_pass(cluster, PATIENCE, &mut Default::default()))
 }
 
 fn scrub(cluster: &TestCluster) -> ScrubStats {
@@ -67,7 +67,7 @@ fn services(cluster: &TestCluster, file: InodeId) -> BTreeSet<BlockServiceId> {
 fn collect(cluster: &TestCluster) {
     let mut memory = PassMemory::default();
     for _ in 0..5 {
-        run(crate::pass::run(cluster, &mut memory));
+        run(crate::pass::run_pass(cluster, &mut memory));
     }
 }
 
@@ -165,7 +165,7 @@ fn scrub_finds_and_repairs_damaged_blocks() {
 }
 
 fn reported(cluster: &TestCluster, attempts: &mut RecentAttempts, at_s: u64) -> ScrubStats {
-    run(reported::round(
+    run(reported::run_round(
         cluster,
         &cluster.servers_with_damage(),
         attempts,
@@ -397,7 +397,7 @@ fn an_extent_moves_block_by_block_if_hard_disks_have_room_for_all() {
     let file = cluster.write(ROOT, "f");
     let flash = services(&cluster, file);
     let extent = || run(extent_at(&cluster, file, 0)).unwrap().unwrap();
-    let step = || AgeingStep::of(&cluster.map(), &extent());
+    let step = || AgeingStep::for_extent(&cluster.map(), &extent());
     let others = (1..)
         .map(BlockServiceId)
         .filter(|disk| !flash.contains(disk));
@@ -410,7 +410,7 @@ fn an_extent_moves_block_by_block_if_hard_disks_have_room_for_all() {
     run(cluster.change(file.shard(), AssignToHdd { file, offset: 0 })).unwrap();
     for first in 0..3 {
         assert_eq!(step(), AgeingStep::Move((first..3).collect()));
-        run(cluster.heal(file, &extent(), &[first])).unwrap();
+        run(cluster.repair_extent(file, &extent(), &[first])).unwrap();
     }
     assert_eq!((step(), services(&cluster, file)), (AgeingStep::Done, hard));
     collect(&cluster);
@@ -438,7 +438,7 @@ fn a_half_moved_extent_is_repaired_on_flash_while_hard_disks_are_full() {
     hard_disks_have(1 << 30);
     let extent = run(extent_at(&cluster, file, 0)).unwrap().unwrap();
     assert_eq!(
-        AgeingStep::of(&cluster.map(), &extent),
+        AgeingStep::for_extent(&cluster.map(), &extent),
         AgeingStep::NoRoom,
         "the headroom"
     );

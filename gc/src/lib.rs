@@ -58,9 +58,9 @@ mod transients;
 
 pub use args::Args;
 pub use cluster::{Cluster, Erasure};
-pub use heal::{HealMemory, pass as heal_pass};
+pub use heal::{HealMemory, run_pass as heal_pass};
 pub use healer::HealCluster;
-pub use pass::{PassMemory, PassResult, run as pass};
+pub use pass::{PassMemory, PassResult, run_pass as pass};
 pub use run::main;
 pub use shard_reader::ShardReader;
 pub use stats::{HealStats, PassStats};

@@ -46,22 +46,22 @@ metric_table! {
 
 impl GcMetrics {
     /// Notes the progress of one kind of work.
-    pub fn progressed(&self, kind: WorkKind, progress: &WorkProgress) {
+    pub fn record_progress(&self, kind: WorkKind, progress: &WorkProgress) {
         let label = [("work", kind.name())];
         self.rate
             .get_or_create(&label)
-            .set(gauge(progress.bytes_per_second));
+            .set(to_gauge(progress.bytes_per_second));
         self.time_left
             .get_or_create(&label)
-            .set(gauge(progress.seconds_left.unwrap_or(0)));
+            .set(to_gauge(progress.seconds_left.unwrap_or(0)));
     }
 
     /// Adds the statistics of a healing pass.
-    pub fn healed(&self, stats: &HealStats) {
+    pub fn record_repair(&self, stats: &HealStats) {
         self.count_healed(stats);
-        self.files_to_heal.set(gauge(stats.files));
-        self.unhealed.set(gauge(stats.waiting));
-        self.beyond.set(gauge(stats.beyond));
+        self.files_to_heal.set(to_gauge(stats.files));
+        self.unhealed.set(to_gauge(stats.waiting));
+        self.beyond.set(to_gauge(stats.beyond));
     }
 
     pub(crate) fn count_healed(&self, stats: &HealStats) {
@@ -71,21 +71,21 @@ impl GcMetrics {
     }
 
     /// Adds the statistics of a part of a scrub.
-    pub fn scrubbed(&self, stats: &ScrubStats) {
+    pub fn record_scrub(&self, stats: &ScrubStats) {
         self.scrubbed_bytes.inc_by(stats.bytes);
         self.damaged.inc_by(stats.damaged);
         self.count_healed(&stats.healed);
     }
 
     /// Adds the statistics of healing reported damage.
-    pub fn reported(&self, stats: &ScrubStats) {
+    pub fn record_reported(&self, stats: &ScrubStats) {
         self.reported.inc_by(stats.damaged);
         self.damaged.inc_by(stats.damaged);
         self.count_healed(&stats.healed);
     }
 
     /// Adds the statistics of a collection pass.
-    pub fn count(&self, stats: &PassStats) {
+    pub fn record_pass(&self, stats: &PassStats) {
         self.passes.inc();
         self.files.inc_by(stats.files);
         self.snapshots.inc_by(stats.snapshots);
@@ -93,16 +93,16 @@ impl GcMetrics {
         self.blocks.inc_by(stats.blocks);
         self.bytes.inc_by(stats.bytes);
         self.failures.inc_by(stats.failures);
-        self.blocks_left.set(gauge(stats.blocks_left));
-        self.waiting.set(gauge(stats.waiting));
+        self.blocks_left.set(to_gauge(stats.blocks_left));
+        self.waiting.set(to_gauge(stats.waiting));
     }
 }
 
 /// The date of the cluster, in seconds since 1970.
 pub(crate) fn timestamp() -> i64 {
-    gauge(eggs_rpc::clock::date().0 / 1000)
+    to_gauge(eggs_rpc::clock::date().0 / 1000)
 }
 
-fn gauge(count: u64) -> i64 {
+fn to_gauge(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

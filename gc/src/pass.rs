@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::directories::DirectoryCache;
 use crate::planning::{InheritanceVersion, PassFacts, ShardMemory};
 use crate::shard_reader::read_usages;
-use crate::shard_visit::{PassContext, visit};
+use crate::shard_visit::{PassContext, visit_shard};
 use crate::stats::PassStats;
 
 /// Shards that are visited at the same time.
@@ -40,14 +40,14 @@ pub struct PassResult {
 }
 
 /// Runs one pass over all shards.
-pub async fn run(cluster: &impl Cluster, memory: &mut PassMemory) -> PassResult {
+pub async fn run_pass(cluster: &impl Cluster, memory: &mut PassMemory) -> PassResult {
     let started = Instant::now();
     let mut stats = PassStats::default();
     let mut usages: Vec<Option<Usage>> = vec![None; SHARD_COUNT];
     for (shard, answer) in read_usages(cluster).await {
         match answer {
             Ok(usage) => usages[usize::from(shard.0)] = Some(usage),
-            Err(error) => stats.fail(error),
+            Err(error) => stats.record_failure(error),
         }
     }
     let known = usages.iter().zip(&memory.shards);
@@ -84,7 +84,7 @@ pub async fn run(cluster: &impl Cluster, memory: &mut PassMemory) -> PassResult 
             };
             return None;
         }
-        Some(visit(&shared, shard, usage, memory))
+        Some(visit_shard(&shared, shard, usage, memory))
     });
     let mut visits = stream::iter(visits).buffer_unordered(VISITS_PARALLEL);
     while let Some(visited) = visits.next().await {

@@ -26,7 +26,7 @@ const PARALLEL: usize = 4;
 
 /// Asks the block servers that have reported damage for their lists, and heals what is due. `now`
 /// is measured from any fixed moment.
-pub(crate) async fn round(
+pub(crate) async fn run_round(
     healer: &impl ScrubCluster,
     servers: &[NodeId],
     attempts: &mut RecentAttempts,
@@ -36,16 +36,16 @@ pub(crate) async fn round(
     if servers.is_empty() {
         return stats;
     }
-    let services = one_service_of_each_process(&healer.map());
+    let services = one_service_per_process(&healer.map());
     let mut answers = stream::iter(servers.iter().filter_map(|node| services.get(node)))
-        .map(|service| healer.damaged(*service))
+        .map(|service| healer.list_damaged(*service))
         .buffer_unordered(ASKED_AT_ONCE);
     let mut reported = Vec::<DamagedBlock>::new();
     while let Some(answer) = answers.next().await {
         reported.extend(answer.unwrap_or_default()); // the next round asks again
     }
     reported.retain(|block| healer.is_mine(block.file.shard()));
-    let due = attempts.due(&reported, now);
+    let due = attempts.select_due(&reported, now);
     let mut healing = stream::iter(&due)
         .map(|extent| heal_reported(healer, extent))
         .buffer_unordered(PARALLEL);
@@ -56,7 +56,7 @@ pub(crate) async fn round(
     stats
 }
 
-pub(crate) fn one_service_of_each_process(map: &ClusterMap) -> BTreeMap<NodeId, BlockServiceId> {
+pub(crate) fn one_service_per_process(map: &ClusterMap) -> BTreeMap<NodeId, BlockServiceId> {
     let mut chosen: BTreeMap<NodeId, BlockServiceId> = BTreeMap::new();
     for info in &map.services {
         match info.state {
@@ -90,7 +90,7 @@ pub(crate) async fn heal_damaged(
 ) -> ScrubStats {
     let mut stats = ScrubStats::default();
     let found = extent_at(healer, file, offset).await;
-    let Ok(Some(extent)) = found.map_err(|error| stats.healed.fail(error)) else {
+    let Ok(Some(extent)) = found.map_err(|error| stats.healed.record_failure(error)) else {
         return stats;
     };
     let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
@@ -122,7 +122,7 @@ pub(crate) async fn heal_damaged(
     if let Some(marks) = marks_for(file, offset, &checked) {
         tracing::warn!(%file, offset, blocks = ?damaged, "blocks are damaged; rebuilding them");
         let marked = async {
-            healer.mark(marks).await?;
+            healer.mark_blocks(marks).await?;
             for (block, _) in checked.iter().filter(|one| is_damaged(one)) {
                 healer.report_if_absent(block).await?;
             }
@@ -131,7 +131,7 @@ pub(crate) async fn heal_damaged(
         match marked.await {
             // The file is being written, or has changed.
             Ok(()) | Err(ClientError::Refused(Refusal::Changed | Refusal::NotFound)) => {}
-            Err(error) => stats.healed.fail(error),
+            Err(error) => stats.healed.record_failure(error),
         }
     }
     if healer.may_heal() {
@@ -148,7 +148,7 @@ async fn check_blocks(
 ) {
     for (block, found) in blocks {
         if block.state.was_stored() && is_wanted(block) {
-            *found = healer.check(block, bytes).await;
+            *found = healer.check_block(block, bytes).await;
         }
     }
 }

@@ -51,20 +51,20 @@ pub(crate) async fn review_loop(
     let healer = RemoteHealCluster::new(client, args.node(), work);
     let mut known = BTreeMap::new();
     loop {
-        if let Err(error) = round(client, &healer, &mut known, metrics).await {
+        if let Err(error) = run_round(client, &healer, &mut known, metrics).await {
             tracing::debug!(%error, "a review of disks was incomplete; trying again");
         }
         tokio::time::sleep(PAUSE).await;
     }
 }
 
-async fn round(
+async fn run_round(
     client: &Client,
     healer: &impl ScrubCluster,
     known: &mut BTreeMap<(BlockServiceId, Epoch), UnfinishedFiles>,
     metrics: &GcMetrics,
 ) -> Result<(), ClientError> {
-    let reviews: Vec<DiskReview> = client.registry(ListReviews).await?;
+    let reviews: Vec<DiskReview> = client.call_registry(ListReviews).await?;
     let key = |review: &DiskReview| (review.service, review.began);
     known.retain(|old, _| reviews.iter().any(|review| key(review) == *old));
     if !reviews.is_empty() {
@@ -85,7 +85,7 @@ async fn round(
             for shard in some {
                 match review_shard(healer, review, *shard, unfinished, &mut stats).await {
                     Ok(is_done) => shards.extend(is_done.then_some(*shard)),
-                    Err(error) => stats.fail(error),
+                    Err(error) => stats.record_failure(error),
                 }
             }
             metrics.count_healed(&stats);
@@ -99,7 +99,7 @@ async fn round(
                     began,
                     shards,
                 };
-                client.registry(progress).await?;
+                client.call_registry(progress).await?;
             }
         }
     }
@@ -153,7 +153,10 @@ async fn review_files(
     let mut left = Vec::new();
     while let Some((file, found, healed)) = reviewed.next().await {
         *stats += healed;
-        if !found.map_err(|error| stats.fail(error)).unwrap_or(false) {
+        if !found
+            .map_err(|error| stats.record_failure(error))
+            .unwrap_or(false)
+        {
             left.push(file);
         }
     }
@@ -206,11 +209,11 @@ async fn heal_absent(
         return true;
     }
     let ids = expected.iter().map(|(_, block, _)| block.block).collect();
-    let positions = healer.locate(service, ids).await;
+    let positions = healer.locate_blocks(service, ids).await;
     let mut has_all = positions.len() == expected.len();
     for ((offset, block, bytes), position) in expected.into_iter().zip(positions) {
         // Some file systems tell no positions, so only a check proves the absence.
-        if position == 0 && healer.check(block, bytes).await != BlockCondition::Intact {
+        if position == 0 && healer.check_block(block, bytes).await != BlockCondition::Intact {
             has_all = false;
             *stats += heal_damaged(healer, file, offset, is_there).await.healed;
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Context;
 use eggs_client::{Client, ClientConfig, ClientError};
 use eggs_cluster::{
-    AnnounceEnd, ClusterClient, Condition, Member, ProcessLocation, announce, location_of,
+    AnnounceEnd, ClusterClient, Condition, Member, ProcessLocation, announce_process, location_of,
 };
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
@@ -67,7 +67,7 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     let rpc = eggs_rpc::Client::new(credentials.clone(), &program, ClientLimits::default());
     let registry = ClusterClient::new(rpc, args.registry.clone());
     registry.keep_credentials();
-    let announcing = announce(registry, member, Condition::default, stop.clone());
+    let announcing = announce_process(registry, member, Condition::default, stop.clone());
     let config = ClientConfig::new(args.registry.clone(), credentials, &program);
     let pace = PassSchedule {
         interval: Duration::from_millis(args.interval_ms),
@@ -77,29 +77,31 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
         health.set_ready();
         let remote = RemoteCluster::new(&client, node);
         let all = WorkControls::new(&args);
-        let [repair, balance, scrub, collect, convert] = WorkKind::ALL.map(|kind| all.of(kind));
+        let [repair, balance, scrub, collect, convert] =
+            WorkKind::ALL.map(|kind| all.for_kind(kind));
         let wakeups = Wakeups::default();
         tokio::join!(
             all.report_loop(&client, node, &table),
-            collect.run(async || collect_loop(&remote, pace, collect, &table).await),
+            collect.run_pausable(async || collect_loop(&remote, pace, collect, &table).await),
             draft_loop(&remote),
             Box::pin(renew_loop(&client, &remote, &args)),
-            convert.run(async || convert_loop(&client, &args, convert).await),
-            repair.run(async || heal_loop(&client, &args, repair, &table, &wakeups).await),
+            convert.run_pausable(async || convert_loop(&client, &args, convert).await),
+            repair.run_pausable(async || heal_loop(&client, &args, repair, &table, &wakeups).await),
             // Damage is marked and counted also while repair is paused.
             heal_reported_loop(&client, &args, repair, &table, &wakeups),
             Box::pin(probe_loop(&client, &args, repair)),
             Box::pin(census_loop(&client, &args, &wakeups)),
-            repair.run(async || Box::pin(review_loop(&client, &args, repair, &table)).await),
-            balance.run(async || balance_loop(&client, &args, balance).await),
-            balance.run(async || ageing_loop(&client, &args, balance).await),
-            scrub.run(async || scrub_loop(&client, &args, scrub, &table, &wakeups).await),
+            repair
+                .run_pausable(async || Box::pin(review_loop(&client, &args, repair, &table)).await),
+            balance.run_pausable(async || balance_loop(&client, &args, balance).await),
+            balance.run_pausable(async || ageing_loop(&client, &args, balance).await),
+            scrub.run_pausable(async || scrub_loop(&client, &args, scrub, &table, &wakeups).await),
         );
         Ok(())
     };
     let work = async {
         tokio::select! {
-            result = in_each_founding(config, work) => result,
+            result = restart_after_recovery(config, work) => result,
             end = announcing => match end {
                 AnnounceEnd::Stopped => Ok(()),
                 end @ (AnnounceEnd::WrongLevel { .. } | AnnounceEnd::Copy(_)) => Err(end.into()),
@@ -113,7 +115,7 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
 
 /// Starts `work` again after each recovery, with new connections. What it has learned from a lost
 /// majority, such as certificates to erase blocks, can then reach no block server.
-async fn in_each_founding(
+async fn restart_after_recovery(
     config: ClientConfig,
     work: impl AsyncFn(ClientConfig) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
@@ -121,10 +123,10 @@ async fn in_each_founding(
     loop {
         let gate = FoundingGate::in_memory(founding, FoundingRule::Bound { invited: None });
         let mut config = config.clone();
-        config.credentials = config.credentials.behind(&gate);
+        config.credentials = config.credentials.with_gate(&gate);
         founding = tokio::select! {
             biased;
-            newer = gate.superseded() => newer,
+            newer = gate.wait_superseded() => newer,
             result = work(config) => return result,
         };
     }
@@ -162,9 +164,9 @@ async fn collect_loop(
             stats,
             facts,
             is_complete,
-        } = pass::run(cluster, &mut memory).await;
-        metrics.count(&stats);
-        work.count(stats.bytes);
+        } = pass::run_pass(cluster, &mut memory).await;
+        metrics.record_pass(&stats);
+        work.count_bytes(stats.bytes);
         work.left.set(stats.blocks_left);
         metrics.pass_seconds.observe(facts.took.as_secs_f64());
         if is_complete {
@@ -193,6 +195,6 @@ async fn collect_loop(
             );
         }
         complained = stats.failures > 0;
-        tokio::time::sleep(pace.pause(&facts)).await;
+        tokio::time::sleep(pace.pause_after(&facts)).await;
     }
 }

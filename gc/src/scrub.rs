@@ -105,7 +105,7 @@ pub(crate) async fn scrub_batch(
     while listed.is_ok() && batch.items < BATCH_ITEMS && !position.is_end() {
         listed = batch.add_page(*position).await.map(|next| *position = next);
     }
-    batch.sweep().await;
+    batch.sweep_disks().await;
     listed
 }
 
@@ -162,7 +162,7 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
         while let Some(offset) = next {
             // A huge file needs several sweeps.
             if self.items - swept > BATCH_ITEMS {
-                self.sweep().await;
+                self.sweep_disks().await;
                 swept = self.items;
             }
             let (page, rest) = read_extents(self.healer, file, offset).await?;
@@ -191,7 +191,7 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
         }
     }
 
-    async fn sweep(&mut self) {
+    async fn sweep_disks(&mut self) {
         let disks = stream::iter(std::mem::take(&mut self.disks));
         disks
             .for_each_concurrent(DISKS_PARALLEL, |(disk, blocks)| {
@@ -201,7 +201,7 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
         self.suspects.take();
     }
 
-    fn serves(&self, disk: BlockServiceId) -> bool {
+    fn is_readable(&self, disk: BlockServiceId) -> bool {
         self.healer
             .map()
             .service(disk)
@@ -211,34 +211,37 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
     async fn sweep_disk(&self, disk: BlockServiceId, mut blocks: Vec<ListedBlock>) {
         for some in blocks
             .chunks_mut(LOCATE_BLOCKS_MAX)
-            .filter(|_| self.serves(disk))
+            .filter(|_| self.is_readable(disk))
         {
             let ids = some.iter().map(|listed| listed.block.block).collect();
-            for (listed, position) in some.iter_mut().zip(self.healer.locate(disk, ids).await) {
+            for (listed, position) in some
+                .iter_mut()
+                .zip(self.healer.locate_blocks(disk, ids).await)
+            {
                 listed.on_disk = position;
             }
         }
         blocks.sort_by_key(|listed| listed.on_disk);
-        for listed in blocks.iter().filter(|_| self.serves(disk)) {
-            self.verify(listed).await;
+        for listed in blocks.iter().filter(|_| self.is_readable(disk)) {
+            self.verify_block(listed).await;
         }
     }
 
-    async fn verify(&self, listed: &ListedBlock) {
+    async fn verify_block(&self, listed: &ListedBlock) {
         let (bytes, (file, offset)) = (listed.bytes, listed.extent);
         // Checks that fail wait as well. Otherwise a short outage would skip the rest of a disk.
-        self.work.transfer(bytes).await;
-        self.work.advance(bytes);
+        self.work.throttle_transfer(bytes).await;
+        self.work.record_progress(bytes);
         let mut stats = ScrubStats {
             blocks: 1,
             bytes,
             ..ScrubStats::default()
         };
-        match self.healer.check(&listed.block, bytes).await {
+        match self.healer.check_block(&listed.block, bytes).await {
             BlockCondition::Unknown => return,
             BlockCondition::Damaged if self.suspects.borrow_mut().insert(listed.extent) => {
                 let found = heal_damaged(self.healer, file, offset, |block| {
-                    self.serves(block.service)
+                    self.is_readable(block.service)
                 })
                 .await;
                 (stats.damaged, stats.healed) = (found.damaged, found.healed);

@@ -21,7 +21,7 @@ async fn logged_time(
     known: &Usage,
     memory: &mut ShardMemory,
 ) -> Result<Time, ClientError> {
-    if !memory.wants_time_logged(known) {
+    if !memory.should_log_time(known) {
         return Ok(known.logged);
     }
     cluster.change(shard, AdvanceTime).await?;
@@ -42,14 +42,14 @@ pub(crate) struct PassContext<'a, C> {
 }
 
 /// Visits one shard. The order matters: snapshots leave transient files, and these leave garbage.
-pub(crate) async fn visit<C: Cluster>(
+pub(crate) async fn visit_shard<C: Cluster>(
     shared: &PassContext<'_, C>,
     shard: ShardId,
     usage: &Usage,
     memory: &mut ShardMemory,
 ) -> PassStats {
     let mut stats = PassStats::default();
-    let wanted = memory.wanted(usage);
+    let wanted = memory.wanted_scope(usage);
     let facts = ExpiryFacts {
         now: usage.now,
         snapshots: usage.counts.snapshots,
@@ -76,13 +76,13 @@ pub(crate) async fn visit<C: Cluster>(
             transients::destroy_expired(cluster, shard, memory, &mut stats).await?;
         }
         if wanted.garbage || stats.files > 0 {
-            garbage::erase(cluster, &shared.down, shard, memory, &mut stats).await?;
+            garbage::erase_garbage(cluster, &shared.down, shard, memory, &mut stats).await?;
         }
         Ok::<_, ClientError>(())
     };
     if let Err(error) = result.await {
         memory.unfinished = true;
-        stats.fail(error);
+        stats.record_failure(error);
     }
     stats
 }

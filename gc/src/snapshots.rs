@@ -100,7 +100,7 @@ impl<C: Cluster> ExpirySearch<'_, C> {
                 next_due: found.next_due,
                 is_waiting: found.unfinished || found.stats.waiting > 0,
             };
-            memory.expiries.note(dir, expiry);
+            memory.expiries.record_directory(dir, expiry);
             memory.unfinished |= found.unfinished;
             *stats += found.stats;
         }
@@ -110,7 +110,7 @@ impl<C: Cluster> ExpirySearch<'_, C> {
         let (cluster, directories) = (self.cluster, self.directories);
         let mut found = DirectoryResult::default();
         let snapshots = directories
-            .fetch(cluster, dir)
+            .fetch_directory(cluster, dir)
             .await?
             .map(|info| info.snapshots);
         if snapshots.unwrap_or(0) == 0 {
@@ -130,11 +130,11 @@ impl<C: Cluster> ExpirySearch<'_, C> {
             after = snapshots.last().filter(|_| more).map(|it| it.key.clone());
             snapshots.into_iter().for_each(|old| plan.push(old));
             if after.is_none() {
-                plan.end();
+                plan.finish();
             }
             let due = plan.take_due();
             collected += due.len();
-            self.collect(dir, due, &mut found).await;
+            self.collect_versions(dir, due, &mut found).await;
             if after.is_none() {
                 break;
             }
@@ -147,7 +147,12 @@ impl<C: Cluster> ExpirySearch<'_, C> {
         Ok(found)
     }
 
-    async fn collect(&self, dir: InodeId, due: Vec<DueSnapshot>, found: &mut DirectoryResult) {
+    async fn collect_versions(
+        &self,
+        dir: InodeId,
+        due: Vec<DueSnapshot>,
+        found: &mut DirectoryResult,
+    ) {
         let mut results = stream::iter(due)
             .map(|due| self.collect_one(dir, due))
             .buffer_unordered(SNAPSHOTS_PARALLEL);
@@ -165,7 +170,7 @@ impl<C: Cluster> ExpirySearch<'_, C> {
                 Err(ClientError::Refused(Refusal::NoSnapshot | Refusal::NotFound)) => {}
                 Err(error) => {
                     found.unfinished = true;
-                    found.stats.fail(error);
+                    found.stats.record_failure(error);
                 }
             }
         }
@@ -209,7 +214,7 @@ impl<C: Cluster> ExpirySearch<'_, C> {
             }
             CollectSteps::Directory => {
                 // Check first, so that a refused change never enters the log.
-                if let Some(info) = directories.fetch(cluster, inode).await? {
+                if let Some(info) = directories.fetch_directory(cluster, inode).await? {
                     if !info.removed || info.snapshots > 0 || info.attributes.size > 0 {
                         return Ok(CollectResult::Waiting);
                     }
@@ -236,7 +241,7 @@ impl DirectoryResult {
             unfinished: true,
             ..Self::default()
         };
-        found.stats.fail(error);
+        found.stats.record_failure(error);
         found
     }
 }

@@ -35,7 +35,7 @@ impl PassStats {
     }
 
     /// Counts a failure.
-    pub fn fail(&mut self, failure: impl ToString) {
+    pub fn record_failure(&mut self, failure: impl ToString) {
         self.failures += 1;
         self.failure.get_or_insert_with(|| failure.to_string());
     }
@@ -81,13 +81,13 @@ pub struct HealStats {
 }
 
 impl HealStats {
-    pub(crate) fn fail(&mut self, failure: impl ToString) {
+    pub(crate) fn record_failure(&mut self, failure: impl ToString) {
         self.failures += 1;
         self.failure.get_or_insert_with(|| failure.to_string());
     }
 
     /// The pause after the pass. It is longer if all lost blocks wait for space or other blocks.
-    pub fn pause(&self, interval: Duration) -> Duration {
+    pub fn next_pause(&self, interval: Duration) -> Duration {
         if self.unfinished {
             Duration::ZERO
         } else if self.blocks == 0 && self.waiting + self.failures > 0 {

@@ -25,7 +25,9 @@ use eggs_proto::{
     NodeInfo, Policy, ProcessRole, Refusal, RequestId, Scheme, ServiceKey, ServiceState, ShardId,
     SnapshotPolicy, Statement, StorageClass, Time, TransactionId, decode, encode,
 };
-use eggs_shard::{PrepareContext, QueryContext, ShardMachine, finish, prepare, query};
+use eggs_shard::{
+    PrepareContext, QueryContext, ShardMachine, answer_query, prepare_command, sign_reply,
+};
 
 use crate::cluster::{Cluster, Erasure};
 use crate::healer::{BlockCondition, HealCluster, ScrubCluster};
@@ -185,7 +187,7 @@ impl TestCluster {
         let context = PrepareContext {
             map: &map,
             keys: &key_of,
-            most_free: eggs_proto::MostFree::of(&map),
+            most_free: eggs_proto::MostFree::from_map(&map),
             shares: &eggs_shard::Shares::ALL_FULL,
             entropy,
             origin,
@@ -193,7 +195,7 @@ impl TestCluster {
         };
         let mut stores = self.stores.borrow_mut();
         let store = &mut stores[usize::from(shard.0)];
-        let command = prepare(shard, store, &context, change).unwrap()?;
+        let command = prepare_command(shard, store, &context, change).unwrap()?;
         let header = CommandHeader::at(
             self.now.get(),
             Some(RequestId {
@@ -207,7 +209,7 @@ impl TestCluster {
         store.commit(&applied.changes);
         let mut answer: Result<ShardReply, Refusal> = decode(&applied.replies[0]).unwrap();
         if let Ok(reply) = &mut answer {
-            finish(reply, &key_of);
+            sign_reply(reply, &key_of);
         }
         answer
     }
@@ -218,7 +220,7 @@ impl TestCluster {
             origin: PeerRole::Server,
             now: self.now.get().plus_ms(self.ahead_ms.get()),
         };
-        query(
+        answer_query(
             shard,
             &self.stores.borrow()[usize::from(shard.0)],
             &context,
@@ -598,10 +600,10 @@ impl HealCluster for TestCluster {
     }
 
     fn repair_share(&self) -> RepairShare {
-        RepairShare::of(&self.map.borrow(), self.node.get())
+        RepairShare::for_collector(&self.map.borrow(), self.node.get())
     }
 
-    async fn heal(
+    async fn repair_extent(
         &self,
         file: InodeId,
         extent: &Extent,
@@ -623,7 +625,7 @@ impl HealCluster for TestCluster {
             Some(key.sign(Statement::Written, &place.facts))
         };
         loop {
-            event = match healing.next(event) {
+            event = match healing.next_action(event) {
                 HealAction::Change(change) => {
                     HealEvent::Changed(self.change(file.shard(), change).await?)
                 }
@@ -640,7 +642,7 @@ impl ScrubCluster for TestCluster {
         Cluster::is_mine(self, shard)
     }
 
-    async fn check(&self, block: &ExtentBlock, _bytes: u64) -> BlockCondition {
+    async fn check_block(&self, block: &ExtentBlock, _bytes: u64) -> BlockCondition {
         self.checked.borrow_mut().push(*block);
         let is_rotten = self.rotten.borrow().contains(&block.block);
         match (self.down.borrow().contains(&block.service), is_rotten) {
@@ -650,19 +652,22 @@ impl ScrubCluster for TestCluster {
         }
     }
 
-    async fn mark(&self, marks: eggs_proto::shard::MarkBlocks) -> Result<(), ClientError> {
+    async fn mark_blocks(&self, marks: eggs_proto::shard::MarkBlocks) -> Result<(), ClientError> {
         self.change(marks.file.shard(), marks).await
     }
 
     /// These disks fill from their end.
-    async fn locate(&self, _: BlockServiceId, blocks: Vec<eggs_proto::BlockId>) -> Vec<u64> {
+    async fn locate_blocks(&self, _: BlockServiceId, blocks: Vec<eggs_proto::BlockId>) -> Vec<u64> {
         let absent = self.rotten.borrow();
         let position =
             |block: &eggs_proto::BlockId| if absent.contains(block) { 0 } else { !block.0 };
         blocks.iter().map(position).collect()
     }
 
-    async fn damaged(&self, service: BlockServiceId) -> Result<Vec<DamagedBlock>, ClientError> {
+    async fn list_damaged(
+        &self,
+        service: BlockServiceId,
+    ) -> Result<Vec<DamagedBlock>, ClientError> {
         if self.down.borrow().contains(&service) {
             return Err(ClientError::UnknownService(service));
         }
@@ -689,7 +694,7 @@ impl Cluster for TestCluster {
         is_shard_of(&self.map.borrow(), self.node.get(), shard)
     }
 
-    async fn any_change(
+    async fn send_change(
         &self,
         shard: ShardId,
         change: ShardChange,
@@ -720,7 +725,7 @@ impl Cluster for TestCluster {
         Ok(())
     }
 
-    async fn erase(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {
+    async fn erase_block(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {
         let facts = &block.facts;
         if self.down.borrow().contains(&facts.service) {
             return Erasure::ServiceDown;

@@ -25,7 +25,7 @@ fn pass(cluster: &TestCluster, memory: &mut PassMemory) -> PassResult {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .build()
         .unwrap();
-    runtime.block_on(pass::run(cluster, memory))
+    runtime.block_on(pass::run_pass(cluster, memory))
 }
 
 /// The counters of an empty cluster.

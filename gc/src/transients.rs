@@ -44,7 +44,7 @@ pub(crate) async fn destroy_expired(
         memory.unfinished |= stats.failures > failures;
         let files = due.iter().filter(|info| info.draft.is_none());
         let results: Vec<_> = stream::iter(files)
-            .map(|info| destroy(cluster, info.file))
+            .map(|info| destroy_file(cluster, info.file))
             .buffer_unordered(PARALLEL)
             .collect()
             .await;
@@ -57,7 +57,7 @@ pub(crate) async fn destroy_expired(
                 )) => {}
                 Err(error) => {
                     memory.unfinished = true;
-                    stats.fail(error);
+                    stats.record_failure(error);
                 }
             }
         }
@@ -74,7 +74,7 @@ pub(crate) async fn destroy_expired(
     Ok(())
 }
 
-async fn destroy(cluster: &impl Cluster, file: InodeId) -> Result<(), ClientError> {
+async fn destroy_file(cluster: &impl Cluster, file: InodeId) -> Result<(), ClientError> {
     loop {
         // Each request destroys a part of the file.
         let progress = cluster.change(file.shard(), DestroyTransient { file });
@@ -97,7 +97,7 @@ pub(crate) async fn end_drafts(
     while let Some(result) = ends.next().await {
         match result {
             Ok(ended) => stats.drafts += u64::from(ended),
-            Err(error) => stats.fail(error),
+            Err(error) => stats.record_failure(error),
         }
     }
 }
@@ -108,7 +108,7 @@ async fn end_draft(
     file: InodeId,
     place: &EntryName,
 ) -> Result<bool, ClientError> {
-    let ended = match destroy(cluster, file).await {
+    let ended = match destroy_file(cluster, file).await {
         Err(ClientError::Refused(Refusal::NeedsCoordinator)) => {
             cluster.set_aside(file, place.clone()).await
         }

@@ -3,7 +3,7 @@
 use eggs_proto::Scheme;
 
 use crate::CodingError;
-use crate::field::{coefficient, combine};
+use crate::field::{combine_cells, lagrange_coefficient};
 
 /// Codes stripes of one scheme. Cells are numbered `0..D` for data and from `D` for parity.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ impl Codec {
             let wanted = scheme.data + p;
             points
                 .iter()
-                .map(|&point| coefficient(&points, point, wanted))
+                .map(|&point| lagrange_coefficient(&points, point, wanted))
                 .collect()
         };
         let parity = (0..scheme.parity).map(row).collect();
@@ -59,7 +59,7 @@ impl Codec {
                 .map(|c| c.len())
                 .chain(parity.iter().map(|c| c.len())),
         )?;
-        combine(&self.parity, data, parity);
+        combine_cells(&self.parity, data, parity);
         Ok(())
     }
 
@@ -80,29 +80,29 @@ impl Codec {
                 .map(|(_, c)| c.len())
                 .chain(wanted.iter().map(|(_, c)| c.len())),
         )?;
-        let points = self.points(used.iter().map(|(cell, _)| *cell))?;
+        let points = self.field_points(used.iter().map(|(cell, _)| *cell))?;
         for (at, point) in points.iter().enumerate() {
             if points[..at].contains(point) {
                 return Err(CodingError::Twice((*point).into()));
             }
         }
-        let wanted_points = self.points(wanted.iter().map(|(cell, _)| *cell))?;
+        let wanted_points = self.field_points(wanted.iter().map(|(cell, _)| *cell))?;
         let rows: Vec<Vec<u8>> = wanted_points
             .iter()
             .map(|&wanted| {
-                let column = |&point| coefficient(&points, point, wanted);
+                let column = |&point| lagrange_coefficient(&points, point, wanted);
                 points.iter().map(column).collect()
             })
             .collect();
         let inputs: Vec<&[u8]> = used.iter().map(|(_, bytes)| *bytes).collect();
         let mut outputs: Vec<&mut [u8]> =
             wanted.iter_mut().map(|(_, bytes)| &mut **bytes).collect();
-        combine(&rows, &inputs, &mut outputs);
+        combine_cells(&rows, &inputs, &mut outputs);
         Ok(())
     }
 
     /// Cell numbers as field elements.
-    fn points(&self, cells: impl Iterator<Item = usize>) -> Result<Vec<u8>, CodingError> {
+    fn field_points(&self, cells: impl Iterator<Item = usize>) -> Result<Vec<u8>, CodingError> {
         cells
             .map(|cell| match u8::try_from(cell) {
                 Ok(point) if cell < self.scheme.blocks() => Ok(point),

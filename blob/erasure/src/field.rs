@@ -8,7 +8,7 @@ const PIECE_BYTES: usize = 8 << 10;
 
 /// Lagrange's coefficient: the factor of the value at `point` in the value at `wanted`, if the
 /// values at all `points` are known. The points differ, and `point` is one of them.
-pub(crate) fn coefficient(points: &[u8], point: u8, wanted: u8) -> u8 {
+pub(crate) fn lagrange_coefficient(points: &[u8], point: u8, wanted: u8) -> u8 {
     points
         .iter()
         .filter(|&&k| k != point)
@@ -17,7 +17,7 @@ pub(crate) fn coefficient(points: &[u8], point: u8, wanted: u8) -> u8 {
 
 /// `output[o] = Σ coefficients[o][i] · inputs[i]`. All buffers have the same length, and there is a
 /// coefficient for each output and input.
-pub(crate) fn combine(coefficients: &[Vec<u8>], inputs: &[&[u8]], outputs: &mut [&mut [u8]]) {
+pub(crate) fn combine_cells(coefficients: &[Vec<u8>], inputs: &[&[u8]], outputs: &mut [&mut [u8]]) {
     let length = outputs.first().map_or(0, |output| output.len());
     let mut from = 0;
     while from < length {

@@ -88,16 +88,16 @@ pub(crate) struct PendingCheck {
 
 impl DamageReports {
     /// Takes a client's report of a damaged block.
-    pub(crate) fn receive(
+    pub(crate) fn receive_report(
         &self,
         block: BlockId,
         owner: BlockOwner,
         now: Instant,
     ) -> ReportDecision {
         let mut state = self.0.lock();
-        state.forget(now);
-        if let Some(owners) = state.owners(block) {
-            remember(owners, owner);
+        state.forget_expired(now);
+        if let Some(owners) = state.owners_mut(block) {
+            remember_owner(owners, owner);
             return ReportDecision::Known;
         }
         if state.resting.contains_key(&block) {
@@ -118,7 +118,7 @@ impl DamageReports {
     }
 
     /// Forgets a block that was erased.
-    pub(crate) fn erased(&self, block: BlockId) {
+    pub(crate) fn forget_block(&self, block: BlockId) {
         self.0.lock().damaged.remove(&block);
     }
 
@@ -128,9 +128,9 @@ impl DamageReports {
     }
 
     /// All damaged blocks with each of their owners.
-    pub(crate) fn all(&self, now: Instant) -> Vec<(BlockId, BlockOwner)> {
+    pub(crate) fn list_damaged(&self, now: Instant) -> Vec<(BlockId, BlockOwner)> {
         let mut state = self.0.lock();
-        state.forget(now);
+        state.forget_expired(now);
         let blocks = state.damaged.iter();
         blocks
             .flat_map(|(block, known)| known.owners.iter().map(|owner| (*block, *owner)))
@@ -144,7 +144,7 @@ impl PendingCheck {
     }
 
     /// Records the result of the check.
-    pub(crate) fn found(self, finding: CheckResult, now: Instant) {
+    pub(crate) fn record_result(self, finding: CheckResult, now: Instant) {
         let mut state = self.damage.0.lock();
         let owners = state.checking.remove(&self.block).unwrap_or_default();
         match finding {
@@ -171,7 +171,7 @@ impl Drop for PendingCheck {
 
 impl ReportState {
     /// The owners of a damaged or pending block.
-    fn owners(&mut self, block: BlockId) -> Option<&mut Vec<BlockOwner>> {
+    fn owners_mut(&mut self, block: BlockId) -> Option<&mut Vec<BlockOwner>> {
         let Self {
             damaged, checking, ..
         } = self;
@@ -179,7 +179,7 @@ impl ReportState {
         known.or_else(|| checking.get_mut(&block))
     }
 
-    fn forget(&mut self, now: Instant) {
+    fn forget_expired(&mut self, now: Instant) {
         let fresh = |known: &KnownDamage| now.saturating_duration_since(known.since) < REMEMBERED;
         self.damaged.retain(|_, known| fresh(known));
         self.resting.retain(|_, until| *until > now);
@@ -187,7 +187,7 @@ impl ReportState {
 }
 
 /// Adds an owner; the oldest one makes room.
-fn remember(owners: &mut Vec<BlockOwner>, owner: BlockOwner) {
+fn remember_owner(owners: &mut Vec<BlockOwner>, owner: BlockOwner) {
     if owners.contains(&owner) {
         return;
     }
@@ -206,7 +206,7 @@ mod tests {
     }
 
     fn look(damage: &DamageReports, block: u64, now: Instant) -> PendingCheck {
-        match damage.receive(BlockId(block), owner(0), now) {
+        match damage.receive_report(BlockId(block), owner(0), now) {
             ReportDecision::Check(checking) => checking,
             other => panic!("{other:?}"),
         }
@@ -216,29 +216,29 @@ mod tests {
     fn only_confirmed_damage_is_listed_until_erased() {
         let (damage, now) = (DamageReports::default(), Instant::now());
         let (bad, good) = (look(&damage, 1, now), look(&damage, 2, now));
-        assert_eq!(damage.all(now), []);
-        bad.found(CheckResult::Damaged, now);
-        good.found(CheckResult::Intact, now);
-        assert_eq!(damage.all(now), [(BlockId(1), owner(0))]);
-        damage.erased(BlockId(1));
-        assert_eq!((damage.all(now), damage.len()), (vec![], 0));
+        assert_eq!(damage.list_damaged(now), []);
+        bad.record_result(CheckResult::Damaged, now);
+        good.record_result(CheckResult::Intact, now);
+        assert_eq!(damage.list_damaged(now), [(BlockId(1), owner(0))]);
+        damage.forget_block(BlockId(1));
+        assert_eq!((damage.list_damaged(now), damage.len()), (vec![], 0));
     }
 
     #[test]
     fn duplicate_reports_cause_one_check() {
         let (damage, now) = (DamageReports::default(), Instant::now());
-        let receive = |block, now| damage.receive(BlockId(block), owner(0), now);
+        let receive = |block, now| damage.receive_report(BlockId(block), owner(0), now);
         let checking = look(&damage, 1, now);
         assert!(matches!(receive(1, now), ReportDecision::Known));
-        checking.found(CheckResult::Intact, now);
+        checking.record_result(CheckResult::Intact, now);
         assert!(matches!(receive(1, now), ReportDecision::Known));
-        look(&damage, 1, now + REST).found(CheckResult::Damaged, now + REST);
+        look(&damage, 1, now + REST).record_result(CheckResult::Damaged, now + REST);
         assert!(matches!(receive(1, now + REST * 2), ReportDecision::Known));
         // Given up before its turn.
         drop(look(&damage, 2, now));
         drop(look(&damage, 2, now));
         // What was not healed is looked at anew.
-        look(&damage, 1, now + REST + REMEMBERED).found(CheckResult::Intact, now);
+        look(&damage, 1, now + REST + REMEMBERED).record_result(CheckResult::Intact, now);
         assert_eq!(damage.len(), 0);
     }
 
@@ -247,15 +247,19 @@ mod tests {
         let (damage, now) = (DamageReports::default(), Instant::now());
         let checking = look(&damage, 1, now);
         assert!(matches!(
-            damage.receive(BlockId(1), owner(1), now),
+            damage.receive_report(BlockId(1), owner(1), now),
             ReportDecision::Known
         ));
-        checking.found(CheckResult::Damaged, now);
+        checking.record_result(CheckResult::Damaged, now);
         for offset in 2..100 {
-            damage.receive(BlockId(1), owner(offset), now);
+            damage.receive_report(BlockId(1), owner(offset), now);
         }
-        damage.receive(BlockId(1), owner(7), now);
-        let owners: Vec<u64> = damage.all(now).iter().map(|(_, owner)| owner.1).collect();
+        damage.receive_report(BlockId(1), owner(7), now);
+        let owners: Vec<u64> = damage
+            .list_damaged(now)
+            .iter()
+            .map(|(_, owner)| owner.1)
+            .collect();
         assert_eq!(owners, [97, 98, 99, 7]);
     }
 
@@ -265,17 +269,17 @@ mod tests {
         let mut checking: Vec<_> = (0..CHECKS_MAX as u64)
             .map(|block| look(&damage, block, now))
             .collect();
-        let receive = |block, now| damage.receive(BlockId(block), owner(0), now);
+        let receive = |block, now| damage.receive_report(BlockId(block), owner(0), now);
         assert!(matches!(receive(1000, now), ReportDecision::TooMany));
         checking.clear();
         for block in 0..DAMAGED_MAX as u64 {
-            look(&damage, block, now).found(CheckResult::Damaged, now);
+            look(&damage, block, now).record_result(CheckResult::Damaged, now);
         }
         assert!(matches!(receive(1000, now), ReportDecision::TooMany));
-        damage.erased(BlockId(0));
-        look(&damage, 1000, now).found(CheckResult::Unknown, now);
+        damage.forget_block(BlockId(0));
+        look(&damage, 1000, now).record_result(CheckResult::Unknown, now);
         for block in 1001..1001 + 2 * RESTING_MAX as u64 {
-            look(&damage, block, now).found(CheckResult::Intact, now);
+            look(&damage, block, now).record_result(CheckResult::Intact, now);
         }
         assert!(damage.0.lock().resting.len() <= RESTING_MAX);
     }
@@ -284,9 +288,9 @@ mod tests {
     fn blocks_that_cannot_be_healed_make_room_for_new_reports() {
         let (damage, now) = (DamageReports::default(), Instant::now());
         for block in 0..DAMAGED_MAX as u64 {
-            look(&damage, block, now).found(CheckResult::Damaged, now);
+            look(&damage, block, now).record_result(CheckResult::Damaged, now);
         }
-        let decision = damage.receive(BlockId(1000), owner(0), now + FETCHED);
+        let decision = damage.receive_report(BlockId(1000), owner(0), now + FETCHED);
         assert!(matches!(decision, ReportDecision::Check(_)));
     }
 }

@@ -31,7 +31,7 @@ pub(crate) fn find_device(directory: &Path) -> DiskDevice {
 /// Describes the block device `MAJOR:MINOR`. `root` holds `sys` and `run`.
 fn describe_device(root: &Path, number: &str) -> Option<DiskDevice> {
     let device = fs::canonicalize(root.join("sys/dev/block").join(number)).ok()?;
-    let path = match attribute(&device, "dm/name") {
+    let path = match read_attribute(&device, "dm/name") {
         Some(name) => format!("/dev/mapper/{name}"),
         None => format!("/dev/{}", device.file_name()?.to_string_lossy()),
     };
@@ -43,8 +43,8 @@ fn describe_device(root: &Path, number: &str) -> Option<DiskDevice> {
     Some(DiskDevice {
         directory: String::new(),
         device: to_label(&path),
-        model: of_all(model),
-        serial: of_all(serial),
+        model: of_all(read_model),
+        serial: of_all(read_serial),
     })
 }
 
@@ -59,7 +59,7 @@ fn mounted_device(root: &Path, directory: &Path) -> Option<DiskDevice> {
     let (source, _) = above.max_by_key(|(_, point)| point.len())?;
     let node = fs::canonicalize(root.join("dev").join(source.strip_prefix("/dev/")?)).ok()?;
     let class = root.join("sys/class/block").join(node.file_name()?);
-    describe_device(root, &attribute(&class, "dev")?)
+    describe_device(root, &read_attribute(&class, "dev")?)
 }
 
 /// The whole drives that hold a partition or a volume.
@@ -80,26 +80,26 @@ fn drives_under(device: &Path, layers: u32) -> Vec<PathBuf> {
 
 /// udev knows the number on the label of most drives. Without it, NVMe and virtio have a file, and
 /// SCSI and SATA have the page "unit serial number" with a header of four bytes.
-fn serial(root: &Path, drive: &Path) -> Option<String> {
+fn read_serial(root: &Path, drive: &Path) -> Option<String> {
     let scsi = || {
         let page = fs::read(drive.join("device/vpd_pg80")).ok()?;
         non_empty(&String::from_utf8_lossy(page.get(4..)?))
     };
     udev_property(root, drive, "ID_SCSI_SERIAL")
         .or_else(|| udev_property(root, drive, "ID_SERIAL_SHORT"))
-        .or_else(|| attribute(drive, "device/serial"))
-        .or_else(|| attribute(drive, "serial"))
+        .or_else(|| read_attribute(drive, "device/serial"))
+        .or_else(|| read_attribute(drive, "serial"))
         .or_else(scsi)
 }
 
 /// udev comes first, because sysfs cuts the model of a SATA drive to 16 characters.
-fn model(root: &Path, drive: &Path) -> Option<String> {
+fn read_model(root: &Path, drive: &Path) -> Option<String> {
     let whole = udev_property(root, drive, "ID_MODEL").map(|model| model.replace('_', " "));
-    whole.or_else(|| attribute(drive, "device/model"))
+    whole.or_else(|| read_attribute(drive, "device/model"))
 }
 
 fn udev_property(root: &Path, drive: &Path, name: &str) -> Option<String> {
-    let file = format!("run/udev/data/b{}", attribute(drive, "dev")?);
+    let file = format!("run/udev/data/b{}", read_attribute(drive, "dev")?);
     let (properties, prefix) = (
         fs::read_to_string(root.join(file)).ok()?,
         format!("E:{name}="),
@@ -108,7 +108,7 @@ fn udev_property(root: &Path, drive: &Path, name: &str) -> Option<String> {
     lines.find_map(|line| non_empty(line.strip_prefix(&prefix)?))
 }
 
-fn attribute(device: &Path, name: &str) -> Option<String> {
+fn read_attribute(device: &Path, name: &str) -> Option<String> {
     non_empty(&fs::read_to_string(device.join(name)).ok()?)
 }
 

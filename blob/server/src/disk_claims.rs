@@ -41,7 +41,7 @@ impl DiskStanding {
     }
 
     /// Returns true if the disk is in its place, and then renews its mark if that is due. Blocks.
-    pub(crate) fn inspect(&self, disk: &Disk) -> bool {
+    pub(crate) fn inspect_disk(&self, disk: &Disk) -> bool {
         let (service, path) = (disk.service(), disk.path().display());
         let is_missing = !disk.inspect_presence();
         match (

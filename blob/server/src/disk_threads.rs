@@ -56,7 +56,7 @@ pub(crate) enum WorkKind {
 
 impl WorkKind {
     /// The kind of a read or write. The only servers that ask for them are the collectors.
-    pub const fn asked_by(self, role: PeerRole) -> Self {
+    pub const fn for_role(self, role: PeerRole) -> Self {
         match role {
             PeerRole::Client => self,
             PeerRole::Server => Self::Repair,
@@ -123,7 +123,7 @@ impl DiskThreads {
     }
 
     /// Queues a job. Fails if the queue is full or the disk is stuck.
-    pub fn submit(
+    pub fn submit_job(
         &self,
         work: WorkKind,
         job: impl FnOnce() + Send + 'static,
@@ -163,7 +163,7 @@ impl PoolShared {
         let thread = std::thread::Builder::new()
             .name(self.name.clone())
             .stack_size(STACK_BYTES);
-        if let Err(error) = thread.spawn(move || shared.work()) {
+        if let Err(error) = thread.spawn(move || shared.run_worker()) {
             // The job waits for another thread, or its request expires.
             self.state.lock().threads -= 1;
             tracing::warn!(disk = self.name, %error, "cannot start a thread");
@@ -171,11 +171,11 @@ impl PoolShared {
     }
 
     /// The main loop of a thread.
-    fn work(&self) {
+    fn run_worker(&self) {
         let mut state = self.state.lock();
         while let Some((kind, job)) = self.wait_for_job(&mut state) {
             // Another thread has to watch the jobs that still give way.
-            if (0..KINDS).any(|kind| state.allowed(kind)) {
+            if (0..KINDS).any(|kind| state.can_start(kind)) {
                 self.wake.notify_one();
             }
             drop(state);
@@ -183,7 +183,7 @@ impl PoolShared {
             // The panic was logged. The waiting request notices the closed channel.
             let _ = catch_unwind(AssertUnwindSafe(job));
             state = self.state.lock();
-            state.finish(kind, began, Instant::now());
+            state.finish_job(kind, began, Instant::now());
         }
         state.threads -= 1;
     }
@@ -193,11 +193,11 @@ impl PoolShared {
         let end = Instant::now() + IDLE;
         while !state.stopping {
             let now = Instant::now();
-            if let Some(job) = state.next(now) {
+            if let Some(job) = state.next_job(now) {
                 return Some(job);
             }
-            let waiting = (0..KINDS).filter(|kind| state.allowed(*kind));
-            let due = waiting.map(|kind| state.due(kind)).min();
+            let waiting = (0..KINDS).filter(|kind| state.can_start(*kind));
+            let due = waiting.map(|kind| state.due_at(kind)).min();
             let until = due.or((now < end).then_some(end))?;
             state.idle += 1;
             self.wake.wait_until(state, until);
@@ -208,7 +208,7 @@ impl PoolShared {
 }
 
 impl PoolState {
-    fn allowed(&self, kind: usize) -> bool {
+    fn can_start(&self, kind: usize) -> bool {
         !self.queues[kind].is_empty() && self.running[kind] < THREADS_PER_KIND_MAX[kind]
     }
 
@@ -217,17 +217,17 @@ impl PoolState {
     }
 
     /// When the next job of a kind runs even on a busy disk.
-    fn due(&self, kind: usize) -> Instant {
+    fn due_at(&self, kind: usize) -> Instant {
         self.moved[kind] + self.patience[kind]
     }
 
     fn may_run(&self, kind: usize, now: Instant) -> bool {
         let is_idle = |other: usize| self.running[other] == 0 && self.queues[other].is_empty();
-        self.allowed(kind) && (now >= self.due(kind) || (0..kind).all(is_idle))
+        self.can_start(kind) && (now >= self.due_at(kind) || (0..kind).all(is_idle))
     }
 
     /// Takes the next job; the kinds take turns.
-    fn next(&mut self, now: Instant) -> Option<(usize, Job)> {
+    fn next_job(&mut self, now: Instant) -> Option<(usize, Job)> {
         let mut kinds = (1..=KINDS).map(|step| (self.turn + step) % KINDS);
         let kind = kinds.find(|kind| self.may_run(*kind, now))?;
         let job = self.queues[kind].pop_front()?;
@@ -237,7 +237,7 @@ impl PoolState {
         Some((kind, job))
     }
 
-    fn finish(&mut self, kind: usize, began: Instant, now: Instant) {
+    fn finish_job(&mut self, kind: usize, began: Instant, now: Instant) {
         self.running[kind] -= 1;
         self.moved[kind] = now;
         self.patience[kind] = ((now - began) * PATIENCE_FACTOR[kind]).min(PATIENCE_MAX);
@@ -268,17 +268,17 @@ mod tests {
         // Threads take jobs from the queue, so submit until all allowed threads are busy and the
         // queue is full.
         while accepted < THREADS_PER_KIND_MAX[WorkKind::Write as usize] + 4 {
-            match pool.submit(WorkKind::Write, stuck(done.clone())) {
+            match pool.submit_job(WorkKind::Write, stuck(done.clone())) {
                 Ok(()) => accepted += 1,
                 Err(Overloaded) => std::thread::yield_now(),
             }
         }
         assert_eq!(
-            pool.submit(WorkKind::Write, stuck(done.clone())),
+            pool.submit_job(WorkKind::Write, stuck(done.clone())),
             Err(Overloaded)
         );
         let read = done.clone();
-        pool.submit(WorkKind::Read, move || read.send("read").unwrap())
+        pool.submit_job(WorkKind::Read, move || read.send("read").unwrap())
             .unwrap();
         assert_eq!(finished.recv_timeout(LONG), Ok("read"));
         (0..accepted).for_each(|_| release.send(()).unwrap());
@@ -297,8 +297,8 @@ mod tests {
             }
             let began = now;
             now += Duration::from_millis(10);
-            for (kind, _) in std::iter::from_fn(|| state.next(began)).collect::<Vec<_>>() {
-                state.finish(kind, began, now);
+            for (kind, _) in std::iter::from_fn(|| state.next_job(began)).collect::<Vec<_>>() {
+                state.finish_job(kind, began, now);
                 rounds[kind] += 1;
             }
         }
@@ -318,12 +318,12 @@ mod tests {
         let pool = DiskThreads::new("test".to_owned(), 4);
         pool.0.state.lock().patience[WorkKind::Repair as usize] = Duration::from_millis(50);
         let (_release, gate) = mpsc::channel::<()>();
-        pool.submit(WorkKind::Write, move || {
+        pool.submit_job(WorkKind::Write, move || {
             let _ = gate.recv();
         })
         .unwrap();
         let (done, finished) = mpsc::channel();
-        pool.submit(WorkKind::Repair, move || done.send(()).unwrap())
+        pool.submit_job(WorkKind::Repair, move || done.send(()).unwrap())
             .unwrap();
         assert_eq!(finished.recv_timeout(LONG), Ok(()));
     }
@@ -335,7 +335,7 @@ mod tests {
         let gate = Arc::new(Mutex::new(gate));
         for _ in 0..=THREADS_PER_KIND_MAX[WorkKind::Read as usize] {
             let gate = gate.clone();
-            pool.submit(WorkKind::Read, move || {
+            pool.submit_job(WorkKind::Read, move || {
                 let _ = gate.lock().recv();
             })
             .unwrap();
@@ -345,9 +345,9 @@ mod tests {
             assert!(started.elapsed() < LONG, "nobody notices");
             std::thread::sleep(Duration::from_millis(20));
         }
-        assert_eq!(pool.submit(WorkKind::Read, || ()), Err(Overloaded));
+        assert_eq!(pool.submit_job(WorkKind::Read, || ()), Err(Overloaded));
         let (done, finished) = mpsc::channel();
-        pool.submit(WorkKind::Write, move || done.send(()).unwrap())
+        pool.submit_job(WorkKind::Write, move || done.send(()).unwrap())
             .unwrap();
         finished.recv_timeout(LONG).unwrap();
         drop(release);
@@ -355,16 +355,16 @@ mod tests {
             assert!(started.elapsed() < LONG, "it stays stuck");
             std::thread::sleep(Duration::from_millis(20));
         }
-        pool.submit(WorkKind::Read, || ()).unwrap();
+        pool.submit_job(WorkKind::Read, || ()).unwrap();
     }
 
     #[test]
     fn a_panic_costs_one_job() {
         let pool = DiskThreads::new("test".to_owned(), 4);
         let (done, finished) = mpsc::channel();
-        pool.submit(WorkKind::Read, || panic!("on purpose"))
+        pool.submit_job(WorkKind::Read, || panic!("on purpose"))
             .unwrap();
-        pool.submit(WorkKind::Read, move || done.send(()).unwrap())
+        pool.submit_job(WorkKind::Read, move || done.send(()).unwrap())
             .unwrap();
         assert_eq!(finished.recv_timeout(LONG), Ok(()));
     }
@@ -373,7 +373,7 @@ mod tests {
     fn dropping_the_pool_ends_its_threads() {
         let pool = DiskThreads::new("test".to_owned(), 4);
         let (done, finished) = mpsc::channel();
-        pool.submit(WorkKind::Read, move || done.send(()).unwrap())
+        pool.submit_job(WorkKind::Read, move || done.send(()).unwrap())
             .unwrap();
         finished.recv_timeout(LONG).unwrap();
         let shared = Arc::downgrade(&pool.0);

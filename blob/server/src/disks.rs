@@ -70,10 +70,10 @@ impl ServedDisks {
             };
             match (opened, known.note_of(&path)) {
                 (Ok(disk), _) => {
-                    known.note(&path, disk.service());
+                    known.record_disk(&path, disk.service());
                     disks.push(disk);
                 }
-                (Err(error), Some(note)) if error.is_of_the_disk() => {
+                (Err(error), Some(note)) if error.is_disk_fault() => {
                     left_out += 1;
                     tracing::error!(%error, note = %note.display(), "a disk is left out: mount or repair it \
                         and start eggsblocks again, or delete the file in `note` to initialize an empty disk there");
@@ -164,41 +164,42 @@ impl ServedDisks {
     }
 
     /// The latest latencies for the registry. Does not access the disks.
-    pub fn paces(&self) -> Vec<DiskPace> {
-        self.all().map(|served| served.pace()).collect()
+    pub fn latencies(&self) -> Vec<DiskPace> {
+        self.all().map(|served| served.latencies()).collect()
     }
 
     /// Returns true if a disk has confirmed damage that a reader reported.
     pub fn has_damage(&self) -> bool {
         let now = std::time::Instant::now();
-        self.all().any(|served| !served.damage.all(now).is_empty())
+        self.all()
+            .any(|served| !served.damage.list_damaged(now).is_empty())
     }
 
     /// Updates the report of every disk on its own threads.
-    pub(crate) fn look(&self) {
+    pub(crate) fn refresh_reports(&self) {
         for served in self.all() {
             let disk = served.clone();
             // An overloaded disk updates its report the next time.
             let _ = served
                 .pool
-                .submit(WorkKind::Background, move || disk.look());
+                .submit_job(WorkKind::Background, move || disk.refresh_report());
         }
     }
 
     /// Removes expired tombstones of every disk.
-    pub(crate) fn sweep(&self) {
+    pub(crate) fn sweep_tombstones(&self) {
         for served in self.all() {
             let disk = served.clone();
-            let _ = served.pool.submit(WorkKind::Background, move || {
-                disk.disk.sweep(eggs_rpc::clock::earliest_date());
+            let _ = served.pool.submit_job(WorkKind::Background, move || {
+                disk.disk.sweep_tombstones(eggs_rpc::clock::earliest_date());
             });
         }
     }
 }
 
 impl ServedDisk {
-    fn look(&self) {
-        if !self.standing.inspect(&self.disk) {
+    fn refresh_report(&self) {
+        if !self.standing.inspect_disk(&self.disk) {
             *self.report.lock() = None;
             return;
         }
@@ -228,7 +229,7 @@ impl ServedDisk {
     }
 
     /// Latencies of the last minute.
-    pub(crate) fn pace(&self) -> DiskPace {
+    pub(crate) fn latencies(&self) -> DiskPace {
         DiskPace {
             service: self.disk.service(),
             reads: self.reads.lock().latency(Instant::now()),

@@ -28,7 +28,7 @@ impl IdentityReads {
     }
 
     /// Waits for memory of the identity's share, and then of the common budget.
-    pub(crate) async fn take(
+    pub(crate) async fn reserve_memory(
         &self,
         identity: &str,
         common: &MemoryBudget,
@@ -36,18 +36,18 @@ impl IdentityReads {
         bytes: u64,
     ) -> Result<MemoryReservation, Overloaded> {
         let own = self
-            .share_of(identity)
-            .take(service, bytes.min(SHARE_BYTES))
+            .budget_of(identity)
+            .reserve(service, bytes.min(SHARE_BYTES))
             .await?;
         let wider = if bytes > SHARE_BYTES {
             &self.oversized
         } else {
             common
         };
-        Ok(wider.take(service, bytes).await?.together_with(own))
+        Ok(wider.reserve(service, bytes).await?.together_with(own))
     }
 
-    fn share_of(&self, identity: &str) -> MemoryBudget {
+    fn budget_of(&self, identity: &str) -> MemoryBudget {
         let mut shares = self.shares.lock();
         if shares.len() > IDENTITIES_MAX {
             shares.retain(|_, share| share.is_in_use());
@@ -69,7 +69,8 @@ mod tests {
     fn an_identity_that_keeps_its_pages_leaves_memory_for_another() {
         let (reads, common) = (IdentityReads::new(), MemoryBudget::new(4 * SHARE_BYTES));
         let take = |identity, bytes| {
-            let taking = std::pin::pin!(reads.take(identity, &common, BlockServiceId(1), bytes));
+            let taking =
+                std::pin::pin!(reads.reserve_memory(identity, &common, BlockServiceId(1), bytes));
             match taking.poll(&mut Context::from_waker(Waker::noop())) {
                 Poll::Ready(taken) => taken.ok(),
                 Poll::Pending => None,

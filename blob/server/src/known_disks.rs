@@ -55,7 +55,7 @@ impl KnownDisks {
     }
 
     /// Notes the disk at a path. A failure is only logged, because the disk works without a note.
-    pub(crate) fn note(&mut self, path: &Path, service: BlockServiceId) {
+    pub(crate) fn record_disk(&mut self, path: &Path, service: BlockServiceId) {
         let note = self.dir.join(service.to_string());
         let former = self.notes.insert(path.to_owned(), note.clone());
         if former.as_ref() == Some(&note) {
@@ -90,7 +90,7 @@ mod tests {
         let (one, other) = (Path::new("/disks/one"), Path::new("/disks/other"));
         let services = [1, 2, 3].map(BlockServiceId);
         let known = || KnownDisks::read(dir.path()).unwrap();
-        let note = |path, service| known().note(path, service);
+        let note = |path, service| known().record_disk(path, service);
         let names = || -> Vec<Option<OsString>> {
             let known = known();
             let name = |path| known.note_of(path)?.file_name().map(Into::into);

@@ -28,12 +28,12 @@ impl LatencyWindow {
 
     /// Records a successful operation that has ended `now`.
     pub(crate) fn record(&mut self, now: Instant, took: Duration) {
-        self.advance(now);
+        self.advance_to(now);
         self.micros.record(took.as_micros() as u64);
     }
 
     pub(crate) fn latency(&mut self, now: Instant) -> Latency {
-        self.advance(now);
+        self.advance_to(now);
         let narrow = |value| u32::try_from(value).unwrap_or(u32::MAX);
         Latency {
             count: narrow(self.micros.total()),
@@ -43,7 +43,7 @@ impl LatencyWindow {
         }
     }
 
-    fn advance(&mut self, now: Instant) {
+    fn advance_to(&mut self, now: Instant) {
         let slot = now.duration_since(self.since).as_secs() / SLOT.as_secs();
         for _ in self.slot..slot.min(self.slot + SLOTS) {
             self.micros.advance(());

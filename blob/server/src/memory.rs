@@ -40,7 +40,7 @@ pub(crate) fn tune_allocator() {
 
 /// Returns free memory to the system. Meant for idle times.
 #[allow(unsafe_code)]
-pub(crate) fn give_back() {
+pub(crate) fn trim_heap() {
     #[cfg(target_env = "gnu")]
     // SAFETY: malloc_trim locks for itself and may be called at any time.
     unsafe {

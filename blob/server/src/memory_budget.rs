@@ -83,7 +83,7 @@ impl MemoryBudget {
     }
 
     /// Reserves memory for a disk if it may have that much now.
-    pub fn try_take(
+    pub fn try_reserve(
         &self,
         service: BlockServiceId,
         bytes: u64,
@@ -105,12 +105,12 @@ impl MemoryBudget {
     }
 
     /// Waits for memory for a disk. Fails if too many requests wait already.
-    pub async fn take(
+    pub async fn reserve(
         &self,
         service: BlockServiceId,
         bytes: u64,
     ) -> Result<MemoryReservation, Overloaded> {
-        if let Ok(share) = self.try_take(service, bytes) {
+        if let Ok(share) = self.try_reserve(service, bytes) {
             return Ok(share);
         }
         let _waiting = self.wait_for(service)?;
@@ -118,7 +118,7 @@ impl MemoryBudget {
             let mut freed = std::pin::pin!(self.0.freed.notified());
             // Register before the attempt, so that no release is missed.
             freed.as_mut().enable();
-            if let Ok(share) = self.try_take(service, bytes) {
+            if let Ok(share) = self.try_reserve(service, bytes) {
                 return Ok(share);
             }
             freed.await;
@@ -166,7 +166,7 @@ mod tests {
     const WELL: BlockServiceId = BlockServiceId(2);
 
     fn greedy(shares: &MemoryBudget, service: BlockServiceId) -> Vec<MemoryReservation> {
-        std::iter::from_fn(|| shares.try_take(service, 1).ok()).collect()
+        std::iter::from_fn(|| shares.try_reserve(service, 1).ok()).collect()
     }
 
     #[test]
@@ -187,22 +187,22 @@ mod tests {
     #[test]
     fn full_reservation_succeeds_when_the_budget_is_unused() {
         let shares = MemoryBudget::new(1000);
-        assert!(shares.try_take(SLOW, 1001).is_err());
-        let all = shares.try_take(SLOW, 1000).unwrap();
-        assert!(shares.try_take(WELL, 1).is_err());
+        assert!(shares.try_reserve(SLOW, 1001).is_err());
+        let all = shares.try_reserve(SLOW, 1000).unwrap();
+        assert!(shares.try_reserve(WELL, 1).is_err());
         drop(all);
-        assert!(shares.try_take(WELL, 1).is_ok());
+        assert!(shares.try_reserve(WELL, 1).is_ok());
     }
 
     #[tokio::test]
     async fn released_memory_wakes_a_bounded_queue_of_waiters() {
         let shares = MemoryBudget::new(100);
-        let first = shares.take(SLOW, 50).await.unwrap();
+        let first = shares.reserve(SLOW, 50).await.unwrap();
         let mut waiting = Vec::new();
         for _ in 0..WAITING_MAX {
             let shares = shares.clone();
             waiting.push(tokio::spawn(async move {
-                shares.take(SLOW, 50).await.map(drop)
+                shares.reserve(SLOW, 50).await.map(drop)
             }));
         }
         let all_wait = async {
@@ -213,7 +213,7 @@ mod tests {
         tokio::time::timeout(Duration::from_secs(30), all_wait)
             .await
             .unwrap();
-        assert_eq!(shares.take(SLOW, 50).await.err(), Some(Overloaded));
+        assert_eq!(shares.reserve(SLOW, 50).await.err(), Some(Overloaded));
         drop(first);
         for waited in waiting {
             assert_eq!(waited.await.unwrap(), Ok(()));

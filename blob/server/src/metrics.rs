@@ -35,7 +35,7 @@ metric_table! {
 }
 
 /// The name of a refusal in metrics.
-pub(crate) const fn reason(refusal: &BlockRefusal) -> &'static str {
+pub(crate) const fn refusal_label(refusal: &BlockRefusal) -> &'static str {
     match refusal {
         BlockRefusal::NotFound => "not_found",
         BlockRefusal::WrongService => "wrong_service",

@@ -42,8 +42,8 @@ impl ServedDisk {
         let (done, mut answer) = oneshot::channel();
         let place = Arc::new(Mutex::new(Some(timed)));
         let queued = place.clone();
-        self.pool.submit(work, move || {
-            if let Some(run) = take(&queued) {
+        self.pool.submit_job(work, move || {
+            if let Some(run) = take_job(&queued) {
                 let _ = done.send(request.run(run)); // the request may have been cancelled
             }
         })?;
@@ -56,11 +56,11 @@ impl ServedDisk {
                     return Err(BlockRefusal::DiskFailed("the request failed".to_owned()));
                 }
                 Err(_) if Instant::now() >= deadline => {
-                    drop(take(&place));
+                    drop(take_job(&place));
                     return Err(BlockRefusal::Overloaded);
                 }
                 // A running job may still succeed, so only a queued one is cancelled.
-                Err(_) if self.pool.is_stuck(work) && take(&place).is_some() => {
+                Err(_) if self.pool.is_stuck(work) && take_job(&place).is_some() => {
                     return Err(BlockRefusal::Overloaded);
                 }
                 Err(_) => {}
@@ -70,6 +70,6 @@ impl ServedDisk {
 }
 
 /// Takes a queued job out of its entry.
-fn take<F>(place: &Mutex<Option<F>>) -> Option<F> {
+fn take_job<F>(place: &Mutex<Option<F>>) -> Option<F> {
     place.lock().take()
 }

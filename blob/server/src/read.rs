@@ -39,7 +39,7 @@ pub(crate) struct PageRequest {
 
 impl BlockService {
     /// Reads pages of a block.
-    pub(crate) async fn read(
+    pub(crate) async fn read_block(
         &self,
         peer: &Peer,
         wanted: PageRequest,
@@ -51,16 +51,18 @@ impl BlockService {
             page,
             pages,
         } = wanted;
-        let work = WorkKind::Read.asked_by(peer.role);
-        let share = self.share(peer, work, service, pages, deadline).await?;
+        let work = WorkKind::Read.for_role(peer.role);
+        let share = self
+            .reserve_memory(peer, work, service, pages, deadline)
+            .await?;
         let answer = match self.read_cached(wanted)? {
-            Some(read) => answer(read, share),
+            Some(read) => pages_response(read, share),
             None => {
                 let pipes = self.pipes.clone();
                 let run = move |disk: &Disk| {
-                    Ok(match disk.pin(block, page, pages, &pipes)? {
-                        Some(pinned) => sent_from_pipes(pinned, share),
-                        None => answer(disk.read(block, page, pages)?, share),
+                    Ok(match disk.pin_pages(block, page, pages, &pipes)? {
+                        Some(pinned) => piped_response(pinned, share),
+                        None => pages_response(disk.read(block, page, pages)?, share),
                     })
                 };
                 let served = self.disks.get(service).ok_or(BlockRefusal::WrongService)?;
@@ -93,7 +95,7 @@ impl BlockService {
             }
         };
         if recorded == checksum {
-            return self.read(peer, wanted, deadline).await;
+            return self.read_block(peer, wanted, deadline).await;
         }
         let identity = peer.identity.as_ref();
         let name = identity.map_or("none", |identity| identity.name.as_str());
@@ -118,7 +120,7 @@ impl BlockService {
     }
 
     /// Waits for memory for the pages.
-    async fn share(
+    async fn reserve_memory(
         &self,
         peer: &Peer,
         work: WorkKind,
@@ -143,10 +145,10 @@ impl BlockService {
             match &peer.identity {
                 Some(identity) => {
                     self.identity_reads
-                        .take(&identity.name, budget, service, bytes)
+                        .reserve_memory(&identity.name, budget, service, bytes)
                         .await
                 }
-                None => budget.take(service, bytes).await,
+                None => budget.reserve(service, bytes).await,
             }
         };
         match timeout_at(deadline, taking).await {
@@ -156,7 +158,7 @@ impl BlockService {
     }
 }
 
-fn answer(read: BlockPages, share: MemoryReservation) -> BlockResponse {
+fn pages_response(read: BlockPages, share: MemoryReservation) -> BlockResponse {
     let BlockPages { bytes, checksums } = read;
     let payload = with_reservation(bytes, share).into();
     (BlockReply::Pages { checksums }, payload)
@@ -174,15 +176,15 @@ impl PayloadSource for PinnedPayload {
     }
 
     fn send(&mut self, socket: BorrowedFd<'_>) -> io::Result<usize> {
-        self.pages.send(socket)
+        self.pages.send_to(socket)
     }
 
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        self.pages.read(into)
+        self.pages.read_into(into)
     }
 }
 
-fn sent_from_pipes(mut pages: PinnedPages, share: MemoryReservation) -> BlockResponse {
+fn piped_response(mut pages: PinnedPages, share: MemoryReservation) -> BlockResponse {
     let checksums = std::mem::take(&mut pages.checksums);
     let pinned = PinnedPayload {
         pages,

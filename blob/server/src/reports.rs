@@ -14,7 +14,7 @@ use crate::disk_threads::WorkKind;
 use crate::{BlockMetrics, ServedDisk, ServedDisks};
 
 /// Takes a report and schedules the check. The reply does not wait for it.
-pub(crate) fn receive(
+pub(crate) fn receive_report(
     served: &Arc<ServedDisk>,
     metrics: &BlockMetrics,
     block: BlockId,
@@ -25,7 +25,7 @@ pub(crate) fn receive(
         let label = [("result", what)];
         metrics.reports.get_or_create(&label).inc();
     };
-    let checking = match served.damage.receive(block, owner, Instant::now()) {
+    let checking = match served.damage.receive_report(block, owner, Instant::now()) {
         ReportDecision::Known => {
             count("known");
             return Ok(BlockReply::Noted);
@@ -37,20 +37,20 @@ pub(crate) fn receive(
         ReportDecision::Check(checking) => checking,
     };
     let (disk, results) = (served.clone(), metrics.reports.clone());
-    served.pool.submit(WorkKind::Scrub, move || {
-        let finding = look(&disk.disk, checking.block());
-        let label = [("result", name(finding))];
+    served.pool.submit_job(WorkKind::Scrub, move || {
+        let finding = check_block(&disk.disk, checking.block());
+        let label = [("result", result_label(finding))];
         results.get_or_create(&label).inc();
         if finding == CheckResult::Damaged {
             tracing::warn!(%service, %block, "a block that a reader reported is damaged");
         }
-        checking.found(finding, Instant::now());
+        checking.record_result(finding, Instant::now());
     })?;
     Ok(BlockReply::Noted)
 }
 
-fn look(disk: &Disk, block: BlockId) -> CheckResult {
-    match disk.check(block) {
+fn check_block(disk: &Disk, block: BlockId) -> CheckResult {
+    match disk.check_block(block) {
         Ok(_) => CheckResult::Intact,
         Err(StoreError::Refused(
             BlockRefusal::NotFound
@@ -62,7 +62,7 @@ fn look(disk: &Disk, block: BlockId) -> CheckResult {
     }
 }
 
-const fn name(finding: CheckResult) -> &'static str {
+const fn result_label(finding: CheckResult) -> &'static str {
     match finding {
         CheckResult::Intact => "whole",
         CheckResult::Damaged => "found",
@@ -72,14 +72,14 @@ const fn name(finding: CheckResult) -> &'static str {
 
 /// Lists damaged blocks of all disks. Each call starts with another disk, because a reply has
 /// limited length.
-pub(crate) fn damaged(disks: &ServedDisks, turn: &AtomicUsize) -> BlockReply {
+pub(crate) fn list_damaged(disks: &ServedDisks, turn: &AtomicUsize) -> BlockReply {
     let mut in_turn: Vec<_> = disks.all().collect();
     let first = turn.fetch_add(1, Ordering::Relaxed) % in_turn.len().max(1);
     in_turn.rotate_left(first);
     let now = Instant::now();
     let blocks = in_turn.into_iter().flat_map(|served| {
         let service = served.disk.service();
-        let all = served.damage.all(now).into_iter();
+        let all = served.damage.list_damaged(now).into_iter();
         all.map(move |(block, (file, offset))| DamagedBlock {
             service,
             block,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use eggs_cluster::{
-    AnnounceEnd, ClusterClient, Condition, Member, ProcessLocation, announce, location_of,
+    AnnounceEnd, ClusterClient, Condition, Member, ProcessLocation, announce_process, location_of,
     report_activity,
 };
 use eggs_durable::replace_file;
@@ -22,7 +22,7 @@ use eggs_rpc::{
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::service::show;
+use crate::service::update_gauges;
 use crate::{Args, BlockMetrics, BlockService, ServedDisks, ServiceLimits, memory};
 
 /// Time between updates of the disks' reports.
@@ -49,7 +49,7 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
         .with_context(|| format!("create directory {}", args.dir.display()))?;
     // After a recovery, the collectors of the lost hosts can no longer connect.
     let gate = FoundingGate::in_directory(&args.dir, FoundingRule::Follows, replace_file);
-    let credentials = credentials.behind(&gate.context("read the founding of the cluster")?);
+    let credentials = credentials.with_gate(&gate.context("read the founding of the cluster")?);
     let disks = ServedDisks::open(&args)?;
     let metrics = Metrics::new("eggsblocks");
     let table = BlockMetrics::register(&metrics);
@@ -62,7 +62,7 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     };
     let meter = ActivityMeter::default();
     let server = Server::bind(args.listen, credentials.clone(), limits, service.clone())?
-        .metered(meter.clone())
+        .with_meter(meter.clone())
         .protecting_clients(match args.clear_content {
             true => WireProtection::Clear,
             false => WireProtection::Encrypted,
@@ -95,7 +95,9 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     let registry = ClusterClient::new(rpc, args.registry);
     registry.keep_credentials();
     let cluster = registry.clone();
-    service.admit_restricted(move |identity| (cluster.admit(identity), cluster.limits(identity)));
+    service.admit_restricted(move |identity| {
+        (cluster.admit_client(identity), cluster.limits_of(identity))
+    });
     let (cluster, stopped) = (registry.clone(), stop.clone());
     tokio::spawn(async move { cluster.keep_fresh(stopped).await });
     let reporting = report_activity(registry.clone(), member.node, meter, stop.clone());
@@ -104,21 +106,21 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     let condition = move || Condition {
         leads: Vec::new(),
         services: reported.reports(),
-        paces: reported.paces(),
+        paces: reported.latencies(),
         has_damage: reported.has_damage(),
     };
-    let announcing = tokio::spawn(announce(registry, member, condition, stop.clone()));
-    tokio::spawn(upkeep(disks, table, stop.clone()));
+    let announcing = tokio::spawn(announce_process(registry, member, condition, stop.clone()));
+    tokio::spawn(run_upkeep(disks, table, stop.clone()));
     eggs_obs::notify_started();
     health.set_ready();
     tracing::info!(%address, "serving");
-    let ended = end_if_refused(announcing, stop.clone());
+    let ended = exit_if_refused(announcing, stop.clone());
     let ((), ended) = tokio::join!(server.run(stop), ended);
     ended
 }
 
 /// Stops the process if the registry refuses its program, or finds it to be a copy.
-async fn end_if_refused(
+async fn exit_if_refused(
     announcing: JoinHandle<AnnounceEnd>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
@@ -132,20 +134,20 @@ async fn end_if_refused(
 }
 
 /// Updates reports, removes expired tombstones, and returns free memory after a burst of work.
-async fn upkeep(disks: ServedDisks, metrics: BlockMetrics, stop: CancellationToken) {
+async fn run_upkeep(disks: ServedDisks, metrics: BlockMetrics, stop: CancellationToken) {
     let (mut moved, mut kept) = (0, false);
     for looks in 0u32.. {
-        disks.look();
+        disks.refresh_reports();
         let moved_now = metrics.written.get() + metrics.read.get();
         let idle = moved_now == moved;
         if idle && kept {
-            memory::give_back();
+            memory::trim_heap();
         }
         (moved, kept) = (moved_now, !idle);
         if looks.is_multiple_of(LOOKS_PER_SWEEP) {
-            disks.sweep();
+            disks.sweep_tombstones();
         }
-        show(&metrics, &disks);
+        update_gauges(&metrics, &disks);
         tokio::select! {
             () = stop.cancelled() => return,
             () = tokio::time::sleep(LOOK) => {}

@@ -9,13 +9,15 @@ pub(crate) fn locate_blocks(disk: &Disk, blocks: &[BlockId]) -> Result<BlockRepl
     if blocks.len() > LOCATE_BLOCKS_MAX {
         return Err(BlockRefusal::Malformed.into());
     }
-    let positions = blocks.iter().map(|id| disk.position(*id).unwrap_or(0));
+    let positions = blocks
+        .iter()
+        .map(|id| disk.device_position(*id).unwrap_or(0));
     let positions = positions.collect();
     Ok(BlockReply::Positions { positions })
 }
 
 /// Reads the checksums that the footers of these blocks have.
-pub(crate) fn describe(disk: &Disk, blocks: &[BlockId]) -> Result<BlockReply, StoreError> {
+pub(crate) fn describe_blocks(disk: &Disk, blocks: &[BlockId]) -> Result<BlockReply, StoreError> {
     if blocks.len() > DESCRIBE_BLOCKS_MAX {
         return Err(BlockRefusal::Malformed.into());
     }

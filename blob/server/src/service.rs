@@ -23,7 +23,7 @@ use crate::disk_threads::WorkKind::{Background, Scrub};
 use crate::disk_threads::{Overloaded, WorkKind};
 use crate::identity_reads::IdentityReads;
 use crate::memory_budget::MemoryBudget;
-use crate::metrics::reason;
+use crate::metrics::refusal_label;
 use crate::read::PageRequest;
 use crate::{BlockMetrics, ServedDisks, reports, search};
 
@@ -111,7 +111,7 @@ impl BlockService {
         let _ = self.admission.set(Box::new(rule)); // the first one stays
     }
 
-    async fn answer(
+    async fn answer_request(
         &self,
         peer: &Peer,
         request: Request,
@@ -124,7 +124,7 @@ impl BlockService {
             Err(_) => return ("malformed", Err(BlockRefusal::Malformed)),
         };
         name_request(message.kind());
-        let kind = kind(&message);
+        let kind = request_label(&message);
         if let Some(identity) = &peer.identity
             && !needs::permits_block(&message)
         {
@@ -133,10 +133,10 @@ impl BlockService {
         if !request.payload.is_empty() && !matches!(message, BlockRequest::Write { .. }) {
             return (kind, Err(BlockRefusal::Malformed));
         }
-        (kind, self.dispatch(peer, message, request).await)
+        (kind, self.dispatch_request(peer, message, request).await)
     }
 
-    async fn dispatch(
+    async fn dispatch_request(
         &self,
         peer: &Peer,
         message: BlockRequest,
@@ -161,7 +161,7 @@ impl BlockService {
                     expiry,
                     certificate,
                 };
-                self.write(peer, order, payload, deadline).await?
+                self.write_block(peer, order, payload, deadline).await?
             }
             BlockRequest::Read {
                 service,
@@ -178,7 +178,7 @@ impl BlockService {
                 };
                 return match checksum {
                     Some(checksum) => self.read_known(peer, wanted, checksum, deadline).await,
-                    None => self.read(peer, wanted, deadline).await,
+                    None => self.read_block(peer, wanted, deadline).await,
                 };
             }
             BlockRequest::Erase {
@@ -195,13 +195,13 @@ impl BlockService {
                 let damage = served.damage.clone();
                 let job = move |disk: &Disk| {
                     let proof = disk.erase(&order, clock::earliest_date())?;
-                    damage.erased(facts.block);
+                    damage.forget_block(facts.block);
                     Ok(BlockReply::Erased { proof })
                 };
                 served.run_job(WorkKind::Write, deadline, job).await?
             }
             BlockRequest::Check { service, block } => {
-                let job = move |disk: &Disk| disk.check(block);
+                let job = move |disk: &Disk| disk.check_block(block);
                 let found = disk(service)?.run_job(Scrub, deadline, job).await?;
                 let (checksum, size) = (found.checksum, found.size);
                 BlockReply::Checked { checksum, size }
@@ -212,13 +212,13 @@ impl BlockService {
                 limit,
             } => {
                 let served = disk_for_server(service)?;
-                let job = move |disk: &Disk| disk.list(after, limit);
+                let job = move |disk: &Disk| disk.list_blocks(after, limit);
                 let BlockList { blocks, more } = served.run_job(Background, deadline, job).await?;
                 BlockReply::Blocks { blocks, more }
             }
             BlockRequest::Describe { service, blocks } => {
                 let served = disk_for_server(service)?;
-                let job = move |disk: &Disk| search::describe(disk, &blocks);
+                let job = move |disk: &Disk| search::describe_blocks(disk, &blocks);
                 served.run_job(Background, deadline, job).await?
             }
             BlockRequest::StoreForwards { service, forwards } => {
@@ -242,16 +242,16 @@ impl BlockService {
                 block,
                 file,
                 offset,
-            } => reports::receive(disk(service)?, &self.metrics, block, (file, offset))?,
+            } => reports::receive_report(disk(service)?, &self.metrics, block, (file, offset))?,
             BlockRequest::Damaged { service } => {
                 disk_for_server(service)?;
-                reports::damaged(&self.disks, &self.turn)
+                reports::list_damaged(&self.disks, &self.turn)
             }
         };
         Ok((reply, Bulk::default()))
     }
 
-    async fn write(
+    async fn write_block(
         &self,
         peer: &Peer,
         order: WriteOrder,
@@ -262,10 +262,12 @@ impl BlockService {
         let bytes = payload.len() as u64;
         // The payload is in memory already. Without this limit, a slow disk would take the memory
         // of the others.
-        let work = WorkKind::Write.asked_by(peer.role);
-        let share = self.writing.try_take(service, bytes)?;
+        let work = WorkKind::Write.for_role(peer.role);
+        let share = self.writing.try_reserve(service, bytes)?;
         let of_repair = (work == WorkKind::Repair)
-            .then(|| (self.repair_writing).try_take(service, bytes.min(REPAIR_WRITING_BYTES_MAX)))
+            .then(|| {
+                (self.repair_writing).try_reserve(service, bytes.min(REPAIR_WRITING_BYTES_MAX))
+            })
             .transpose()?;
         let date = clock::date_for_certificate(order.expiry, deadline).await;
         let run = move |disk: &Disk| {
@@ -299,9 +301,9 @@ impl Handler for BlockService {
             };
         }
         let started = Instant::now();
-        let (kind, result) = self.answer(peer, request).await;
+        let (kind, result) = self.answer_request(peer, request).await;
         if let Err(denial @ BlockRefusal::Denied(_)) = &result {
-            self.audit.denied(peer, kind, denial);
+            self.audit.log_denial(peer, kind, denial);
         }
         let labels = [("kind", kind)];
         self.metrics.requests.get_or_create(&labels).inc();
@@ -310,10 +312,10 @@ impl Handler for BlockService {
         let (result, payload): (BlockResult, Bulk) = match result {
             Ok((reply, payload)) => (Ok(reply), payload),
             Err(refusal) => {
-                let labels = [("reason", reason(&refusal))];
+                let labels = [("reason", refusal_label(&refusal))];
                 self.metrics.refusals.get_or_create(&labels).inc();
                 if refusal.is_suspicious() {
-                    peer.complain(&refusal);
+                    peer.log_violation(&refusal);
                 }
                 (Err(refusal), Bulk::default())
             }
@@ -324,18 +326,18 @@ impl Handler for BlockService {
         }
     }
 
-    fn admit(&self, identity: &ClientIdentity) -> AdmissionVerdict {
+    fn admit_client(&self, identity: &ClientIdentity) -> AdmissionVerdict {
         let rule = self.admission.get();
         rule.map_or(AdmissionVerdict::NotReady, |rule| rule(identity).0)
     }
 
-    fn limits(&self, identity: &ClientIdentity) -> RateLimits {
+    fn limits_of(&self, identity: &ClientIdentity) -> RateLimits {
         let rule = self.admission.get();
         rule.map(|rule| rule(identity).1).unwrap_or_default()
     }
 }
 
-const fn kind(message: &BlockRequest) -> &'static str {
+const fn request_label(message: &BlockRequest) -> &'static str {
     match message {
         BlockRequest::Write { .. } => "write",
         BlockRequest::Read { .. } => "read",
@@ -351,7 +353,7 @@ const fn kind(message: &BlockRequest) -> &'static str {
 }
 
 /// Updates the gauges of the disks.
-pub(crate) fn show(metrics: &BlockMetrics, disks: &ServedDisks) {
+pub(crate) fn update_gauges(metrics: &BlockMetrics, disks: &ServedDisks) {
     let usages: Vec<_> = disks.all().filter_map(|served| served.usage()).collect();
     let sum = |part: fn(&eggs_block_store::DiskUsage) -> u64| {
         i64::try_from(usages.iter().map(part).sum::<u64>()).unwrap_or(i64::MAX)
@@ -363,7 +365,7 @@ pub(crate) fn show(metrics: &BlockMetrics, disks: &ServedDisks) {
     metrics.tombstones.set(sum(|usage| usage.tombstones));
     metrics.io_errors.set(sum(|usage| usage.io_errors));
     for served in disks.all() {
-        let pace = served.pace();
+        let pace = served.latencies();
         let label = [("disk", served.name)];
         let p95 = |of: eggs_proto::registry::Latency| i64::from(of.p95_us);
         metrics.read_p95.get_or_create(&label).set(p95(pace.reads));

@@ -39,40 +39,40 @@ impl Disk {
     /// Keeps a file open, unless the block was erased after the open call. An open file would keep
     /// the erased block's space.
     pub(crate) fn keep_open(&self, block: BlockId, file: Arc<BlockFile>) {
-        self.open.keep(block, file.clone());
+        self.open.keep_open(block, file.clone());
         // `erase` first removes the name, and then the file from the open ones. So one of both
         // sides notices.
         let is_gone = match file.packed {
-            Some(place) => self.packs.find(block) != Some(place),
+            Some(place) => self.packs.find_block(block) != Some(place),
             None => file.file.metadata().is_ok_and(|found| found.nlink() == 0),
         };
         if is_gone {
-            self.open.forget(block);
+            self.open.forget_block(block);
         }
     }
 
     /// The file that has a block, and its place if that file is a pack.
-    fn locate(&self, block: BlockId) -> (PathBuf, Option<PackPlace>) {
-        match self.packs.find(block) {
-            Some(place) => (self.paths.pack(place.pack), Some(place)),
-            None => (self.paths.block(block), None),
+    fn locate_block(&self, block: BlockId) -> (PathBuf, Option<PackPlace>) {
+        match self.packs.find_block(block) {
+            Some(place) => (self.paths.pack_file(place.pack), Some(place)),
+            None => (self.paths.block_file(block), None),
         }
     }
 
     /// Opens a block's file by its name, to see the state on the disk.
     pub(crate) fn open_block_by_name(&self, block: BlockId) -> Result<BlockFile, StoreError> {
-        let (path, packed) = self.locate(block);
+        let (path, packed) = self.locate_block(block);
         let file = match File::open(path) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.refuse_if_missing()?;
                 return Err(BlockRefusal::NotFound.into());
             }
-            Err(error) => return Err(self.failed("open a block file", error)),
+            Err(error) => return Err(self.count_error("open a block file", error)),
         };
         let found = file
             .metadata()
-            .map_err(|error| self.failed("stat a block file", error))?;
+            .map_err(|error| self.count_error("stat a block file", error))?;
         BlockFile::new(file, &found, packed).ok_or(BlockRefusal::Damaged.into())
     }
 
@@ -81,7 +81,7 @@ impl Disk {
         // Opening a FIFO or a device would also wait.
         let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK;
         let resolve = ResolveFlags::CACHED;
-        let (path, packed) = self.locate(block);
+        let (path, packed) = self.locate_block(block);
         let file = File::from(openat2(CWD, &path, flags, Mode::empty(), resolve).ok()?);
         let found = file.metadata().ok().filter(Metadata::is_file)?;
         BlockFile::new(file, &found, packed)
@@ -99,7 +99,7 @@ impl Disk {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 Err(BlockRefusal::Damaged.into())
             }
-            Err(error) => Err(self.failed("read a block file", error)),
+            Err(error) => Err(self.count_error("read a block file", error)),
         }
     }
 }

@@ -29,7 +29,7 @@ pub struct BlockSummary {
 impl Disk {
     /// Reads and verifies a whole block. Refuses with `Damaged` if a checksum or length is wrong,
     /// and with `Unreadable` if the disk reports a read error, or denies access to the file.
-    pub fn check(&self, block: BlockId) -> Result<BlockSummary, StoreError> {
+    pub fn check_block(&self, block: BlockId) -> Result<BlockSummary, StoreError> {
         self.check_file(block).map_err(|error| match &error {
             StoreError::Io { source, .. }
                 if is_medium_error(source) || source.kind() == ErrorKind::PermissionDenied =>
@@ -47,7 +47,7 @@ impl Disk {
     /// Checks in this order need short seeks. Returns `None` if the block cannot be opened.
     ///
     /// [FIEMAP]: https://docs.kernel.org/filesystems/fiemap.html
-    pub fn position(&self, block: BlockId) -> Option<u64> {
+    pub fn device_position(&self, block: BlockId) -> Option<u64> {
         let opened = self.open_block_by_name(block).ok()?;
         let offset = opened.data_offset();
         let mut extents = Fiemap::new(&opened.file).map_while(Result::ok);
@@ -70,7 +70,7 @@ impl Disk {
             .filter(|footer| footer.block == block && footer.size == opened.size)
             .filter(|footer| footer.sums == Checksum::of_block(sums))
             .ok_or(BlockRefusal::Damaged)?;
-        if self.sum_up(block, &opened, sums)? != footer.checksum {
+        if self.verify_pages(block, &opened, sums)? != footer.checksum {
             return Err(BlockRefusal::Damaged.into());
         }
         Ok(BlockSummary {
@@ -80,7 +80,7 @@ impl Disk {
     }
 
     /// Verifies every page and returns the checksum over all data.
-    fn sum_up(
+    fn verify_pages(
         &self,
         block: BlockId,
         opened: &BlockFile,

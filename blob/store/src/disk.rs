@@ -61,7 +61,7 @@ impl Disk {
     /// Creates a disk in an empty directory and opens it. Creates the directory if missing.
     pub fn create(path: &Path, options: &DiskOptions) -> Result<Self, OpenError> {
         make_directory(path).map_err(OpenError::io("create disk directory", path))?;
-        let lock = lock(path)?;
+        let lock = lock_directory(path)?;
         let paths = DiskPaths::new(path);
         // An interrupted creation leaves these directories, but no label.
         let ours = [&paths.tmp, &paths.gone, &paths.blocks];
@@ -82,7 +82,7 @@ impl Disk {
             make(dir)?;
         }
         for slot in 0..SLOTS {
-            make(&paths.slot(slot))?;
+            make(&paths.slot_dir(slot))?;
         }
         // The label comes last. It means that everything else is durable.
         for dir in [&paths.blocks, &paths.root] {
@@ -91,12 +91,12 @@ impl Disk {
         let label = DiskLabel::generate(options.class, options.domain)
             .map_err(OpenError::io("draw random numbers for", &paths.label))?;
         label.write(&paths)?;
-        Self::start(paths, *options, label, lock)
+        Self::load_contents(paths, *options, label, lock)
     }
 
     /// Opens an existing disk.
     pub fn open(path: &Path, options: &DiskOptions) -> Result<Self, OpenError> {
-        let lock = lock(path)?;
+        let lock = lock_directory(path)?;
         let paths = DiskPaths::new(path);
         let mut label = DiskLabel::read(&paths)?;
         if label.class != options.class {
@@ -112,7 +112,7 @@ impl Disk {
             label.domain = options.domain;
             label.write(&paths)?;
         }
-        Self::start(paths, *options, label, lock)
+        Self::load_contents(paths, *options, label, lock)
     }
 
     /// Opens a disk, or creates one if the directory is missing or empty.
@@ -124,7 +124,7 @@ impl Disk {
         }
     }
 
-    fn start(
+    fn load_contents(
         paths: DiskPaths,
         options: DiskOptions,
         label: DiskLabel,
@@ -137,7 +137,7 @@ impl Disk {
             forwards: Mutex::default(),
             packing: OnceLock::new(),
             presence: DiskPresence::open(&paths)?,
-            counters: DiskCounters::scan(&paths)?,
+            counters: DiskCounters::scan_disk(&paths)?,
             tombstones: TombstoneSet::load(&paths)?,
             tombstone_sync: SharedSync::default(),
             open: OpenBlocks::default(),
@@ -185,19 +185,19 @@ impl Disk {
     }
 
     /// Removes expired tombstones and returns their number.
-    pub fn sweep(&self, now: Time) -> usize {
+    pub fn sweep_tombstones(&self, now: Time) -> usize {
         if self.refuse_if_missing().is_err() {
             return 0;
         }
-        self.tombstones.sweep(&self.paths, now)
+        self.tombstones.remove_expired(&self.paths, now)
     }
 
-    pub(crate) fn slot(&self, block: BlockId) -> &BlockDirectory {
+    pub(crate) fn directory_of(&self, block: BlockId) -> &BlockDirectory {
         &self.slots[slot_of(block)]
     }
 
     /// Fails if the disk is fenced or missing. Each change calls it before and after its work.
-    pub(crate) fn refuse_changes(&self) -> Result<(), StoreError> {
+    pub(crate) fn check_writable(&self) -> Result<(), StoreError> {
         if self.is_fenced() {
             return Err(StoreError::Fenced);
         }
@@ -205,18 +205,22 @@ impl Disk {
     }
 
     /// Counts an I/O error.
-    pub(crate) fn failed(&self, action: &'static str, source: io::Error) -> StoreError {
+    pub(crate) fn count_error(&self, action: &'static str, source: io::Error) -> StoreError {
         self.counters.io_errors.fetch_add(1, Ordering::Relaxed);
         tracing::warn!(disk = %self.paths.root.display(), error = %source, "failed to {action}");
         StoreError::Io { action, source }
     }
 
     /// Counts a failed change, and fences the disk if further changes would fail, too.
-    pub(crate) fn failed_change(&self, action: &'static str, source: io::Error) -> StoreError {
+    pub(crate) fn count_failed_change(
+        &self,
+        action: &'static str,
+        source: io::Error,
+    ) -> StoreError {
         if prevents_changes(&source) {
             self.fence(action, source)
         } else {
-            self.failed(action, source)
+            self.count_error(action, source)
         }
     }
 
@@ -226,11 +230,11 @@ impl Disk {
             tracing::error!(disk = %self.paths.root.display(), service = %self.label.service, action,
                 error = %source, "a write or fsync failed: the disk takes no writes until you check it and restart eggsblocks");
         }
-        self.failed(action, source)
+        self.count_error(action, source)
     }
 }
 
-fn lock(path: &Path) -> Result<File, OpenError> {
+fn lock_directory(path: &Path) -> Result<File, OpenError> {
     let dir = File::open(path).map_err(OpenError::io("open disk directory", path))?;
     match flock(&dir, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(dir),

@@ -34,12 +34,12 @@ impl Disk {
         if !self.label.key.verify(statement, facts, &order.certificate) {
             return Err(BlockRefusal::BadCertificate.into());
         }
-        self.refuse_changes()?;
+        self.check_writable()?;
         // The tombstone comes first, so a crash never leaves an erased block without one.
         let buried = self
             .tombstones
-            .bury(&self.paths, facts.block, order.write_expiry, now)
-            .map_err(|error| self.failed_change("make a tombstone", error))?;
+            .add_tombstone(&self.paths, facts.block, order.write_expiry, now)
+            .map_err(|error| self.count_failed_change("make a tombstone", error))?;
         match buried {
             TombstoneStorage::OnDisk => self
                 .tombstone_sync
@@ -47,7 +47,7 @@ impl Disk {
                 .map_err(|error| self.fence("sync the directory of tombstones", error))?,
             TombstoneStorage::InMemory => {}
         }
-        let names = self.slot(facts.block).names.lock();
+        let names = self.directory_of(facts.block).names.lock();
         // Two writes can store both kinds, just when packs are allowed or full.
         let was_packed = self.erase_packed(facts.block)?;
         let was_file = self.remove_file(facts.block)?;
@@ -56,22 +56,22 @@ impl Disk {
         if was_file || !was_packed {
             self.sync_slot(facts.block)?;
         }
-        self.refuse_changes()?;
+        self.check_writable()?;
         Ok(self.label.key.sign(Statement::Erased, facts))
     }
 
     /// Returns false if the block has no file.
     fn remove_file(&self, block: BlockId) -> Result<bool, StoreError> {
-        let path = self.paths.block(block);
+        let path = self.paths.block_file(block);
         let length = fs::metadata(&path).map(|found| found.len());
         match length.and_then(|length| fs::remove_file(&path).map(|()| length)) {
             Ok(length) => {
-                self.open.forget(block);
-                self.counters.removed(counted_bytes(length));
+                self.open.forget_block(block);
+                self.counters.remove_block(counted_bytes(length));
                 Ok(true)
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-            Err(error) => Err(self.failed_change("remove a block file", error)),
+            Err(error) => Err(self.count_failed_change("remove a block file", error)),
         }
     }
 }

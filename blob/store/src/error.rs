@@ -63,7 +63,7 @@ pub enum OpenError {
 
 impl OpenError {
     /// Returns true if the disk is missing or broken. Otherwise the options are wrong.
-    pub const fn is_of_the_disk(&self) -> bool {
+    pub const fn is_disk_fault(&self) -> bool {
         match self {
             Self::Io { .. } | Self::NotADisk { .. } | Self::DamagedLabel { .. } => true,
             Self::InUse { .. }

@@ -103,7 +103,7 @@ pub(crate) fn le_u64(bytes: &[u8], at: usize) -> u64 {
 
 /// The trailer of a block file, and the checksum of the data. Each step of a few pages is summed up
 /// twice while it is in the L1 cache: page by page, and as part of the whole.
-pub fn trailer(block: BlockId, data: &[u8]) -> (Vec<u8>, Checksum) {
+pub fn build_trailer(block: BlockId, data: &[u8]) -> (Vec<u8>, Checksum) {
     let pages = data.len() / PAGE_BYTES;
     let mut out = Vec::with_capacity(pages * SUM_BYTES + FOOTER_BYTES);
     let mut whole = BlockSum::default();

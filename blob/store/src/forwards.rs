@@ -44,7 +44,7 @@ pub(crate) struct OpenForwards {
 impl Disk {
     /// Stores forwards durably. It may use the reserve, because erasures wait for it.
     pub fn store_forwards(&self, forwards: &[ExtentForward]) -> Result<(), StoreError> {
-        self.refuse_changes()?;
+        self.check_writable()?;
         let body = encode(&forwards);
         let length = body.len() as u64;
         if length > FILE_BYTES_MAX {
@@ -55,10 +55,10 @@ impl Disk {
         let mut current = self.forwards.lock();
         let mut open = match current.take() {
             Some(open) if open.bytes < FILE_BYTES_MAX => open,
-            Some(_) | None => self.begin_forwards()?,
+            Some(_) | None => self.rotate_forwards()?,
         };
         let written = open.file.write_all(&frame);
-        written.map_err(|error| self.failed_change("append forwards", error))?;
+        written.map_err(|error| self.count_failed_change("append forwards", error))?;
         let synced = open.file.sync_data();
         synced.map_err(|error| self.fence("sync forwards", error))?;
         open.bytes += frame.len() as u64;
@@ -72,7 +72,7 @@ impl Disk {
         &self,
         from: u64,
     ) -> Result<Option<(u64, Vec<ExtentForward>)>, StoreError> {
-        let failed = |error| self.failed("read forwards", error);
+        let failed = |error| self.count_error("read forwards", error);
         let files = self.forward_files().map_err(failed)?;
         let Some((number, path)) = files.range(from..).next() else {
             return Ok(None);
@@ -91,8 +91,8 @@ impl Disk {
     }
 
     /// Removes the oldest files if the log is too large, and creates the next one.
-    fn begin_forwards(&self) -> Result<OpenForwards, StoreError> {
-        let failed = |error| self.failed_change("begin a file of forwards", error);
+    fn rotate_forwards(&self) -> Result<OpenForwards, StoreError> {
+        let failed = |error| self.count_failed_change("begin a file of forwards", error);
         let dir = &self.paths.forwards;
         fs::create_dir_all(dir).map_err(failed)?;
         let files = self.forward_files().map_err(failed)?;

@@ -27,7 +27,7 @@ pub enum DiskLayout {
 }
 
 impl DiskLayout {
-    const fn of_version(version: u32) -> Option<Self> {
+    const fn from_version(version: u32) -> Option<Self> {
         match version {
             1 => Some(Self::Files),
             2 => Some(Self::FilesAndPacks),
@@ -102,7 +102,7 @@ impl DiskLabel {
         };
         let version: VersionOnly =
             serde_json::from_slice(&bytes).map_err(|e| damaged(e.to_string()))?;
-        if DiskLayout::of_version(version.format_version).is_none() {
+        if DiskLayout::from_version(version.format_version).is_none() {
             return Err(OpenError::Version {
                 path: path(),
                 found: version.format_version,
@@ -145,7 +145,7 @@ impl DiskLabel {
             key: ServiceKey::new(key),
             class: text.class,
             domain: FailureDomainId(text.failure_domain),
-            layout: DiskLayout::of_version(text.format_version)?,
+            layout: DiskLayout::from_version(text.format_version)?,
         })
     }
 }

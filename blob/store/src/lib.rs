@@ -45,7 +45,7 @@ pub use check::BlockSummary;
 pub use disk::Disk;
 pub use erase::EraseOrder;
 pub use error::{OpenError, StoreError};
-pub use format::{BadFooter, FOOTER_BYTES, Footer, data_bytes, trailer};
+pub use format::{BadFooter, FOOTER_BYTES, Footer, build_trailer, data_bytes};
 pub use label::{DiskLabel, DiskLayout};
 pub use list::BlockList;
 pub use options::DiskOptions;

@@ -23,14 +23,14 @@ pub struct BlockList {
 
 impl Disk {
     /// Lists blocks after `after` in order of their ids, at most `limit` and [`LIST_BLOCKS_MAX`].
-    pub fn list(&self, after: Option<BlockId>, limit: u32) -> Result<BlockList, StoreError> {
+    pub fn list_blocks(&self, after: Option<BlockId>, limit: u32) -> Result<BlockList, StoreError> {
         let limit = limit.clamp(1, LIST_BLOCKS_MAX) as usize;
         // The sizes of files are looked up at the end.
-        let packed = self.packs.list(after, limit + 1).into_iter();
+        let packed = self.packs.list_blocks(after, limit + 1).into_iter();
         let mut first: BTreeMap<_, _> = packed.map(|(block, size)| (block, Some(size))).collect();
         for slot in 0..SLOTS {
-            let failed = |error| self.failed("list a directory of blocks", error);
-            for entry in fs::read_dir(self.paths.slot(slot)).map_err(failed)? {
+            let failed = |error| self.count_error("list a directory of blocks", error);
+            for entry in fs::read_dir(self.paths.slot_dir(slot)).map_err(failed)? {
                 let name = entry.map_err(failed)?.file_name();
                 let Some(block) = name.to_str().and_then(parse_block) else {
                     continue;
@@ -50,7 +50,7 @@ impl Disk {
             if let Some(size) = packed {
                 return Some((block, size));
             }
-            let found = fs::metadata(self.paths.block(block)).ok()?;
+            let found = fs::metadata(self.paths.block_file(block)).ok()?;
             Some((block, data_bytes(found.len()).unwrap_or(0)))
         });
         Ok(BlockList {

@@ -4,7 +4,7 @@
 //!
 //! **Invariant:** at most twice [`GENERATION_MAX`] files are open.
 //!
-//! **Invariant:** a lookup ([`OpenBlocks::with`]) never closes a file. Closing an erased file frees
+//! **Invariant:** a lookup ([`OpenBlocks::with_file`]) never closes a file. Closing an erased file frees
 //! its space, which takes time.
 
 use std::collections::HashMap;
@@ -32,25 +32,25 @@ impl OpenBlocks {
     /// The file of a block, if it is open.
     pub fn get(&self, block: BlockId) -> Option<Arc<BlockFile>> {
         let mut generations = self.0.lock();
-        generations.find(block).cloned()
+        generations.find_file(block).cloned()
     }
 
     /// Calls `look` with the open file of a block. Other threads wait meanwhile.
-    pub fn with<T>(&self, block: BlockId, look: impl FnOnce(&BlockFile) -> T) -> Option<T> {
+    pub fn with_file<T>(&self, block: BlockId, look: impl FnOnce(&BlockFile) -> T) -> Option<T> {
         let mut generations = self.0.lock();
-        generations.find(block).map(|file| look(file))
+        generations.find_file(block).map(|file| look(file))
     }
 
     /// Keeps a file open.
-    pub fn keep(&self, block: BlockId, file: Arc<BlockFile>) {
+    pub fn keep_open(&self, block: BlockId, file: Arc<BlockFile>) {
         let mut generations = self.0.lock();
-        let closed = generations.add(block, file);
+        let closed = generations.add_file(block, file);
         drop(generations);
         drop(closed);
     }
 
     /// Removes the file of an erased block.
-    pub fn forget(&self, block: BlockId) {
+    pub fn forget_block(&self, block: BlockId) {
         let mut generations = self.0.lock();
         let closed = (
             generations.young.remove(&block),
@@ -62,7 +62,7 @@ impl OpenBlocks {
 }
 
 impl FileGenerations {
-    fn find(&mut self, block: BlockId) -> Option<&Arc<BlockFile>> {
+    fn find_file(&mut self, block: BlockId) -> Option<&Arc<BlockFile>> {
         // A used file moves to the young generation if there is room. Otherwise it stays in the old
         // one, so that no file is closed here.
         if self.young.len() < GENERATION_MAX
@@ -74,7 +74,11 @@ impl FileGenerations {
     }
 
     /// Adds a file and returns the files to close.
-    fn add(&mut self, block: BlockId, file: Arc<BlockFile>) -> HashMap<BlockId, Arc<BlockFile>> {
+    fn add_file(
+        &mut self,
+        block: BlockId,
+        file: Arc<BlockFile>,
+    ) -> HashMap<BlockId, Arc<BlockFile>> {
         let mut closed = HashMap::new();
         if self.young.len() >= GENERATION_MAX {
             closed = std::mem::replace(&mut self.old, std::mem::take(&mut self.young));
@@ -100,16 +104,16 @@ mod tests {
     #[test]
     fn file_cache_is_bounded_and_keeps_used_files_open() {
         let open = OpenBlocks::default();
-        open.keep(BlockId(0), file());
+        open.keep_open(BlockId(0), file());
         for block in 1..10 * GENERATION_MAX as u64 {
-            open.keep(BlockId(block), file());
+            open.keep_open(BlockId(block), file());
             assert!(open.get(BlockId(0)).is_some(), "closed at {block}");
             let generations = open.0.lock();
             assert!(generations.young.len() <= GENERATION_MAX);
             assert!(generations.old.len() <= GENERATION_MAX);
         }
         assert!(open.get(BlockId(1)).is_none());
-        open.forget(BlockId(0));
-        assert!(open.with(BlockId(0), |file| file.size).is_none());
+        open.forget_block(BlockId(0));
+        assert!(open.with_file(BlockId(0), |file| file.size).is_none());
     }
 }

@@ -46,19 +46,19 @@ impl DiskPaths {
         }
     }
 
-    pub fn slot(&self, slot: usize) -> PathBuf {
+    pub fn slot_dir(&self, slot: usize) -> PathBuf {
         self.blocks.join(format!("{slot:02x}"))
     }
 
-    pub fn block(&self, block: BlockId) -> PathBuf {
-        self.slot(slot_of(block)).join(block.to_string())
+    pub fn block_file(&self, block: BlockId) -> PathBuf {
+        self.slot_dir(slot_of(block)).join(block.to_string())
     }
 
-    pub fn pack(&self, number: u32) -> PathBuf {
+    pub fn pack_file(&self, number: u32) -> PathBuf {
         self.packs.join(format!("{number:016x}"))
     }
 
-    pub fn tombstone(&self, block: BlockId, until: Time) -> PathBuf {
+    pub fn tombstone_file(&self, block: BlockId, until: Time) -> PathBuf {
         self.gone.join(format!("{block}-{:016x}", until.0))
     }
 }
@@ -101,8 +101,8 @@ mod tests {
         let paths = DiskPaths::new(Path::new("/d"));
         let block = BlockId(0x1234_5678_9abc_def0);
         let name = |path: PathBuf| path.file_name().unwrap().to_str().unwrap().to_owned();
-        assert_eq!(parse_block(&name(paths.block(block))), Some(block));
-        let tombstone = name(paths.tombstone(block, Time(77)));
+        assert_eq!(parse_block(&name(paths.block_file(block))), Some(block));
+        let tombstone = name(paths.tombstone_file(block, Time(77)));
         assert_eq!(parse_tombstone(&tombstone), Some((block, Time(77))));
         for bad in ["", "1", "+000000000000001", "000000000000000A", "x"] {
             assert_eq!(parse_block(bad), None, "{bad}");

@@ -14,7 +14,7 @@ use rustix::pipe::{SpliceFlags, splice};
 
 use crate::access::BlockFile;
 use crate::pipes::{PIPE_BYTES, Pipe, PipePool};
-use crate::read::{PageRange, checksums};
+use crate::read::{PageRange, parse_checksums};
 use crate::{Disk, StoreError};
 
 /// Pages of a block in pipes, in order.
@@ -35,7 +35,7 @@ struct PipedPages {
 impl Disk {
     /// Like [`Disk::read`], but without a copy. Returns `None` if there are too few pipes, or if
     /// the file system does not support it.
-    pub fn pin(
+    pub fn pin_pages(
         &self,
         block: BlockId,
         page: u32,
@@ -44,25 +44,25 @@ impl Disk {
     ) -> Result<Option<PinnedPages>, StoreError> {
         let opened = self.open_block(block)?;
         let page_range = opened.page_range(page, pages)?;
-        let Some(taken) = pipes.take(page_range.bytes) else {
+        let Some(taken) = pipes.take_pipes(page_range.bytes) else {
             return Ok(None);
         };
         let mut pages = PipedPages {
             pipes: taken.into(),
             home: pipes.clone(),
         };
-        if !self.fill(&mut pages, &opened, &page_range)? {
+        if !self.fill_pipes(&mut pages, &opened, &page_range)? {
             return Ok(None);
         }
         let sums = self.read_to_vec(&opened, page_range.sums_offset, page_range.sums_bytes)?;
         Ok(Some(PinnedPages {
-            checksums: checksums(&sums),
+            checksums: parse_checksums(&sums),
             pages,
         }))
     }
 
     /// Moves pages into the pipes. Returns `false` if the file system or the pipes do not allow it.
-    fn fill(
+    fn fill_pipes(
         &self,
         pages: &mut PipedPages,
         file: &BlockFile,
@@ -94,7 +94,7 @@ impl Disk {
                     Err(Errno::INTR) => {}
                     Err(Errno::INVAL | Errno::AGAIN) => return Ok(false),
                     Err(error) => {
-                        return Err(self.failed("read a block file", io::Error::from(error)));
+                        return Err(self.count_error("read a block file", io::Error::from(error)));
                     }
                 }
             }
@@ -111,7 +111,7 @@ impl PinnedPages {
 
     /// Sends some bytes to a non-blocking socket. Returns `WouldBlock` if the socket takes none
     /// now.
-    pub fn send(&mut self, socket: BorrowedFd<'_>) -> io::Result<usize> {
+    pub fn send_to(&mut self, socket: BorrowedFd<'_>) -> io::Result<usize> {
         let more = self.pages.pipes.len() > 1;
         let Some(pipe) = self.pages.pipes.front_mut() else {
             return Ok(0);
@@ -122,28 +122,28 @@ impl PinnedPages {
             SpliceFlags::NONBLOCK
         };
         let sent = splice(&pipe.read, None, socket, None, pipe.held, flags)?;
-        self.taken(sent);
+        self.consume_bytes(sent);
         Ok(sent)
     }
 
     /// Copies some bytes out of the pipes.
-    pub fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+    pub fn read_into(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let Some(pipe) = self.pages.pipes.front() else {
             return Ok(0);
         };
         let len = into.len().min(pipe.held);
         let read = rustix::io::read(&pipe.read, &mut into[..len])?;
-        self.taken(read);
+        self.consume_bytes(read);
         Ok(read)
     }
 
     /// Counts bytes that have left the first pipe. An empty pipe returns to its pool.
-    fn taken(&mut self, bytes: usize) {
+    fn consume_bytes(&mut self, bytes: usize) {
         if let Some(pipe) = self.pages.pipes.front_mut() {
             pipe.held = pipe.held.saturating_sub(bytes);
             if pipe.held == 0 {
                 let empty = self.pages.pipes.pop_front();
-                self.pages.home.give_back(empty);
+                self.pages.home.return_pipes(empty);
             }
         }
     }
@@ -151,6 +151,6 @@ impl PinnedPages {
 
 impl Drop for PipedPages {
     fn drop(&mut self) {
-        self.home.give_back(self.pipes.drain(..));
+        self.home.return_pipes(self.pipes.drain(..));
     }
 }

@@ -39,7 +39,7 @@ struct PoolState {
 impl PipePool {
     /// Takes enough pipes for this many bytes. Returns `None` if there are too few; the caller then
     /// copies the bytes.
-    pub(crate) fn take(&self, bytes: usize) -> Option<Vec<Pipe>> {
+    pub(crate) fn take_pipes(&self, bytes: usize) -> Option<Vec<Pipe>> {
         let wanted = bytes.div_ceil(PIPE_BYTES);
         let mut state = self.0.lock();
         let new = wanted.saturating_sub(state.idle.len());
@@ -49,7 +49,7 @@ impl PipePool {
         let at = state.idle.len() - (wanted - new);
         let mut taken = state.idle.split_off(at);
         for _ in 0..new {
-            match make() {
+            match create_pipe() {
                 Some(pipe) => {
                     state.made += 1;
                     taken.push(pipe);
@@ -66,7 +66,7 @@ impl PipePool {
     }
 
     /// Returns pipes to the pool. Pipes that still contain data are closed.
-    pub(crate) fn give_back(&self, pipes: impl IntoIterator<Item = Pipe>) {
+    pub(crate) fn return_pipes(&self, pipes: impl IntoIterator<Item = Pipe>) {
         let mut state = self.0.lock();
         for pipe in pipes {
             if pipe.held == 0 {
@@ -78,7 +78,7 @@ impl PipePool {
     }
 }
 
-fn make() -> Option<Pipe> {
+fn create_pipe() -> Option<Pipe> {
     let (read, write) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK).ok()?;
     let size = fcntl_setpipe_size(&write, PIPE_BYTES).ok()?;
     (size >= PIPE_BYTES).then_some(Pipe {
@@ -95,16 +95,16 @@ mod tests {
     #[test]
     fn pool_is_bounded_and_reuses_only_empty_pipes() {
         let pipes = PipePool::default();
-        let all = pipes.take(PIPES_MAX * PIPE_BYTES).unwrap();
+        let all = pipes.take_pipes(PIPES_MAX * PIPE_BYTES).unwrap();
         assert_eq!(all.len(), PIPES_MAX);
-        assert!(pipes.take(1).is_none());
+        assert!(pipes.take_pipes(1).is_none());
         let first = all[0].read.try_clone().unwrap();
         let mut all = all;
         all[1].held = 5;
-        pipes.give_back(all);
+        pipes.return_pipes(all);
         assert_eq!(pipes.0.lock().made, PIPES_MAX - 1);
         assert!(pipes.0.lock().idle.iter().all(|pipe| pipe.held == 0));
-        assert_eq!(pipes.take(PIPE_BYTES + 1).unwrap().len(), 2);
+        assert_eq!(pipes.take_pipes(PIPE_BYTES + 1).unwrap().len(), 2);
         drop(first);
     }
 }

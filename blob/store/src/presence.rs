@@ -97,7 +97,7 @@ impl Disk {
         let stored = self.presence.stored.lock();
         let is_gone = |path: &Path| fs::metadata(path).is_err_and(|error| is_absence(&error));
         let is_foreign = is_gone(&self.paths.label)
-            || is_gone(&self.paths.slot(0))
+            || is_gone(&self.paths.slot_dir(0))
             || read_mark(&self.paths.mark).is_ok_and(|found| found != *stored);
         self.presence
             .is_foreign
@@ -122,7 +122,7 @@ impl Disk {
         let presence = &self.presence;
         let mut stored = presence.stored.lock();
         let (old, is_confirmed) = *presence.mark.lock();
-        let may_write = is_confirmed && self.refuse_changes().is_ok();
+        let may_write = is_confirmed && self.check_writable().is_ok();
         if !may_write || !presence.is_written.swap(false, Ordering::AcqRel) {
             return Ok(false);
         }

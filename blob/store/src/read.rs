@@ -39,7 +39,7 @@ impl Disk {
         let sums = self.read_to_vec(&opened, page_range.sums_offset, page_range.sums_bytes)?;
         Ok(BlockPages {
             bytes: bytes.into(),
-            checksums: checksums(&sums),
+            checksums: parse_checksums(&sums),
         })
     }
 
@@ -52,7 +52,9 @@ impl Disk {
         page: u32,
         pages: u32,
     ) -> Result<Option<BlockPages>, StoreError> {
-        let known = self.open.with(block, |file| file.cached_pages(page, pages));
+        let known = self
+            .open
+            .with_file(block, |file| file.cached_pages(page, pages));
         if let Some(known) = known {
             return known;
         }
@@ -90,7 +92,7 @@ impl Disk {
                 Ok(0) => return Err(BlockRefusal::Damaged.into()),
                 Ok(_) | Err(rustix::io::Errno::INTR) => {}
                 Err(error) => {
-                    return Err(self.failed("read a block file", io::Error::from(error)));
+                    return Err(self.count_error("read a block file", io::Error::from(error)));
                 }
             }
         }
@@ -124,12 +126,12 @@ impl BlockFile {
             && self.read_cached(&mut sums, page_range.sums_offset);
         Ok(all.then(|| BlockPages {
             bytes: bytes.into(),
-            checksums: checksums(&sums),
+            checksums: parse_checksums(&sums),
         }))
     }
 }
 
-pub(crate) fn checksums(sums: &[u8]) -> Vec<Checksum> {
+pub(crate) fn parse_checksums(sums: &[u8]) -> Vec<Checksum> {
     let sums = sums.chunks_exact(SUM_BYTES);
     sums.map(|sum| Checksum(le_u64(sum, 0))).collect()
 }

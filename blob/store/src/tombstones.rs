@@ -58,7 +58,7 @@ impl TombstoneSet {
     }
 
     /// Refuses writes of a block until all its certificates have expired.
-    pub fn bury(
+    pub fn add_tombstone(
         &self,
         paths: &DiskPaths,
         block: BlockId,
@@ -74,7 +74,7 @@ impl TombstoneSet {
             .entry(block)
             .and_modify(|time| *time = until.max(*time))
             .or_insert(until);
-        let path = paths.tombstone(block, until);
+        let path = paths.tombstone_file(block, until);
         match OpenOptions::new()
             .write(true)
             .create(true)
@@ -91,7 +91,7 @@ impl TombstoneSet {
     }
 
     /// Removes expired tombstones. After a crash, the next sweep removes the rest.
-    pub fn sweep(&self, paths: &DiskPaths, now: Time) -> usize {
+    pub fn remove_expired(&self, paths: &DiskPaths, now: Time) -> usize {
         let old: Vec<_> = self
             .until
             .lock()
@@ -99,7 +99,7 @@ impl TombstoneSet {
             .collect();
         for (block, time) in &old {
             // The next open reads leftover files again, and a later sweep removes them.
-            let _ = fs::remove_file(paths.tombstone(*block, *time));
+            let _ = fs::remove_file(paths.tombstone_file(*block, *time));
         }
         old.len()
     }

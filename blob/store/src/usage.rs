@@ -64,16 +64,16 @@ impl Drop for SpaceReservation<'_> {
 
 impl DiskCounters {
     /// Counts the blocks of a disk.
-    pub fn scan(paths: &DiskPaths) -> Result<Self, OpenError> {
+    pub fn scan_disk(paths: &DiskPaths) -> Result<Self, OpenError> {
         let counters = Self::default();
         for slot in 0..SLOTS {
-            let dir = paths.slot(slot);
+            let dir = paths.slot_dir(slot);
             let failed = || OpenError::io("count blocks in", &dir);
             for entry in fs::read_dir(&dir).map_err(failed())? {
                 let entry = entry.map_err(failed())?;
                 if entry.file_name().to_str().and_then(parse_block).is_some() {
                     let length = entry.metadata().map_err(failed())?.len();
-                    counters.added(counted_bytes(length));
+                    counters.add_block(counted_bytes(length));
                 }
             }
         }
@@ -81,13 +81,13 @@ impl DiskCounters {
     }
 
     /// Counts a new block with so many bytes of data.
-    pub fn added(&self, bytes: u64) {
+    pub fn add_block(&self, bytes: u64) {
         self.blocks.fetch_add(1, Ordering::Relaxed);
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// Counts the removal of a block with so many bytes of data.
-    pub fn removed(&self, bytes: u64) {
+    pub fn remove_block(&self, bytes: u64) {
         self.blocks.fetch_sub(1, Ordering::Relaxed);
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
@@ -107,7 +107,7 @@ impl Disk {
         let pending = counters.pending.load(Ordering::Relaxed);
         Ok(DiskUsage {
             capacity_bytes: file_system.total.min(cap),
-            available_bytes: self.fair_share(&file_system).saturating_sub(pending),
+            available_bytes: self.fair_capacity(&file_system).saturating_sub(pending),
             used_bytes: counters.bytes.load(Ordering::Relaxed),
             blocks: counters.blocks.load(Ordering::Relaxed),
             tombstones: self.tombstones.len() as u64,
@@ -121,7 +121,7 @@ impl Disk {
         let counters = &self.counters;
         let pending = counters.pending.fetch_add(bytes, Ordering::Relaxed);
         let room = SpaceReservation { counters, bytes };
-        let available = self.available(&self.file_system()?);
+        let available = self.available_bytes(&self.file_system()?);
         if pending.saturating_add(bytes) > available {
             return Err(BlockRefusal::NoSpace.into());
         }
@@ -129,7 +129,7 @@ impl Disk {
     }
 
     /// Bytes for blocks, without regard to writes in progress.
-    fn available(&self, file_system: &FileSystemSpace) -> u64 {
+    fn available_bytes(&self, file_system: &FileSystemSpace) -> u64 {
         let reserve = self.options.reserve_of(file_system.total);
         let cap = self.options.capacity_bytes_max.unwrap_or(u64::MAX);
         let used = self.counters.bytes.load(Ordering::Relaxed);
@@ -141,21 +141,21 @@ impl Disk {
 
     /// Bytes that the disk may promise. Disks that share a file system each promise only their
     /// share of its free space. Otherwise they would promise the same bytes.
-    fn fair_share(&self, file_system: &FileSystemSpace) -> u64 {
+    fn fair_capacity(&self, file_system: &FileSystemSpace) -> u64 {
         let Some(cap) = self.options.capacity_bytes_max else {
-            return self.available(file_system);
+            return self.available_bytes(file_system);
         };
         let reserve = self.options.reserve_of(file_system.total);
         let free = file_system.free.saturating_sub(reserve);
         let total = u128::from(file_system.total.max(1));
         let share = u128::from(free) * u128::from(cap.min(file_system.total)) / total;
         // The share never exceeds `free`.
-        self.available(file_system).min(share as u64)
+        self.available_bytes(file_system).min(share as u64)
     }
 
     fn file_system(&self) -> Result<FileSystemSpace, StoreError> {
         let stat = rustix::fs::statvfs(&self.paths.root)
-            .map_err(|error| self.failed("ask for free space", io::Error::from(error)))?;
+            .map_err(|error| self.count_error("ask for free space", io::Error::from(error)))?;
         Ok(FileSystemSpace {
             total: stat.f_blocks.saturating_mul(stat.f_frsize),
             free: stat.f_bavail.saturating_mul(stat.f_frsize),

@@ -12,7 +12,7 @@ use eggs_proto::{
     BlockFacts, BlockId, MacTag, Statement, Time, WritePermission, is_certificate_valid,
 };
 
-use crate::format::{file_bytes, is_block_size, trailer};
+use crate::format::{build_trailer, file_bytes, is_block_size};
 use crate::paths::slot_of;
 use crate::usage::counted_bytes;
 use crate::write_contents::{WriteMode, write_contents};
@@ -72,17 +72,17 @@ impl Disk {
         let facts = &order.facts;
         let permission = self.admit_write(order, payload, now)?;
         let _writing = self.claim_block(facts.block, permission)?;
-        let (trailer, checksum) = trailer(facts.block, payload);
+        let (trailer, checksum) = build_trailer(facts.block, payload);
         if checksum != facts.checksum {
             return Err(BlockRefusal::BadPayload.into());
         }
-        self.refuse_changes()?;
-        let found = self.stored_copy(facts)?;
+        self.check_writable()?;
+        let found = self.verify_stored(facts)?;
         if found == StoredCopy::Damaged && permission == WritePermission::Granted {
             return Err(BlockRefusal::Damaged.into()); // it may have had other content
         }
-        let is_packed = self.packs.find(facts.block).is_some();
-        if is_packed || (found == StoredCopy::Missing && self.packs_new(facts.size)) {
+        let is_packed = self.packs.find_block(facts.block).is_some();
+        if is_packed || (found == StoredCopy::Missing && self.should_pack(facts.size)) {
             self.write_packed(facts.block, payload, &trailer)?;
         } else if found == StoredCopy::Whole {
             // An earlier write may have been interrupted before its name was durable.
@@ -91,10 +91,10 @@ impl Disk {
             let length = file_bytes(facts.size);
             let _room = self.reserve_space(length)?;
             let mut temporary = self.write_temporary(facts.block, payload, &trailer)?;
-            self.publish(facts.block, &mut temporary, length)?;
+            self.publish_block(facts.block, &mut temporary, length)?;
             self.sync_slot(facts.block)?;
         }
-        self.refuse_changes()?;
+        self.check_writable()?;
         self.presence.note_write();
         Ok(self.label.key.sign(Statement::Written, facts))
     }
@@ -140,12 +140,12 @@ impl Disk {
     }
 
     /// Verifies what the disk has of the block.
-    fn stored_copy(&self, facts: &BlockFacts) -> Result<StoredCopy, StoreError> {
+    fn verify_stored(&self, facts: &BlockFacts) -> Result<StoredCopy, StoreError> {
         let certified = BlockSummary {
             size: facts.size,
             checksum: facts.checksum,
         };
-        match self.check(facts.block) {
+        match self.check_block(facts.block) {
             Ok(found) if found == certified => Ok(StoredCopy::Whole),
             // A shard uses each block id once, and a granted block keeps its first content.
             Ok(_) => Err(BlockRefusal::BadPayload.into()),
@@ -172,54 +172,54 @@ impl Disk {
             .create_new(true)
             .mode(0o600)
             .open(&temporary.path)
-            .map_err(|error| self.write_failed(error))?;
-        let mode = WriteMode::of(payload, self.options.direct_bytes_min);
-        write_contents(&file, payload, trailer, mode).map_err(|error| self.write_failed(error))?;
+            .map_err(|error| self.fail_write(error))?;
+        let mode = WriteMode::for_buffer(payload, self.options.direct_bytes_min);
+        write_contents(&file, payload, trailer, mode).map_err(|error| self.fail_write(error))?;
         file.sync_data()
             .map_err(|error| self.fence("sync a block file", error))?;
         Ok(temporary)
     }
 
     /// Gives a complete file its final name.
-    fn publish(
+    fn publish_block(
         &self,
         block: BlockId,
         temporary: &mut TemporaryFile,
         length: u64,
     ) -> Result<(), StoreError> {
-        let slot = self.slot(block);
-        let path = self.paths.block(block);
+        let slot = self.directory_of(block);
+        let path = self.paths.block_file(block);
         let _names = slot.names.lock();
         // Check again under the lock: the block may have been erased meanwhile.
         if self.tombstones.contains(block) {
             return Err(BlockRefusal::WasErased.into());
         }
         let replaced = fs::metadata(&path).ok().map(|found| found.len());
-        fs::rename(&temporary.path, &path).map_err(|error| self.write_failed(error))?;
+        fs::rename(&temporary.path, &path).map_err(|error| self.fail_write(error))?;
         temporary.published = true;
         if let Some(replaced) = replaced {
-            self.open.forget(block);
-            self.counters.removed(counted_bytes(replaced));
+            self.open.forget_block(block);
+            self.counters.remove_block(counted_bytes(replaced));
         }
-        self.counters.added(counted_bytes(length));
+        self.counters.add_block(counted_bytes(length));
         Ok(())
     }
 
     /// Makes the name of a block, or its absence, durable.
     pub(crate) fn sync_slot(&self, block: BlockId) -> Result<(), StoreError> {
-        self.slot(block)
+        self.directory_of(block)
             .sync
-            .sync(|| sync_directory(&self.paths.slot(slot_of(block))))
+            .sync(|| sync_directory(&self.paths.slot_dir(slot_of(block))))
             .map_err(|error| self.fence("sync a directory of blocks", error))
     }
 
     /// A full disk is a refusal. Nothing was acknowledged, so the disk is not fenced.
-    pub(crate) fn write_failed(&self, error: io::Error) -> StoreError {
+    pub(crate) fn fail_write(&self, error: io::Error) -> StoreError {
         match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
                 BlockRefusal::NoSpace.into()
             }
-            _ => self.failed_change("write a block file", error),
+            _ => self.count_failed_change("write a block file", error),
         }
     }
 }

@@ -25,7 +25,7 @@ pub(crate) enum WriteMode {
 impl WriteMode {
     /// Chooses direct writes for buffers of at least `direct_bytes_min`. Disks accept only whole,
     /// aligned pages.
-    pub fn of(data: &[u8], direct_bytes_min: u64) -> Self {
+    pub fn for_buffer(data: &[u8], direct_bytes_min: u64) -> Self {
         let aligned = (data.as_ptr() as usize | data.len()).is_multiple_of(PAGE_BYTES);
         if aligned && data.len() as u64 >= direct_bytes_min {
             Self::Direct
@@ -127,7 +127,7 @@ mod tests {
     fn only_large_whole_pages_use_direct_io() {
         let (memory, from) = pages(8, 0);
         let mode = |from: usize, len: usize| {
-            WriteMode::of(&memory[from..from + len], 4 * PAGE_BYTES as u64)
+            WriteMode::for_buffer(&memory[from..from + len], 4 * PAGE_BYTES as u64)
         };
         assert_eq!(mode(from, 4 * PAGE_BYTES), WriteMode::Direct);
         assert_eq!(mode(from, 3 * PAGE_BYTES), WriteMode::Cached);

@@ -44,7 +44,7 @@ pub async fn measure(
     }
     let name = Name::new("bench-data").context("name a file")?;
     let linked = writer
-        .link(&name, Replace::Files, AttributeChange::default())
+        .publish_as(&name, Replace::Files, AttributeChange::default())
         .await
         .context("link")?;
     meter.finish("library: write", gigabytes, report)?;

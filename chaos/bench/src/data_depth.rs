@@ -150,7 +150,9 @@ impl DataPlan<'_> {
                 writer.write(bytes).await.context("write")?;
             }
             let change = AttributeChange::default();
-            let linked = writer.link(&name(file)?, Replace::Files, change).await;
+            let linked = writer
+                .publish_as(&name(file)?, Replace::Files, change)
+                .await;
             Ok(linked.context("link")?.inode)
         })
         .await
@@ -241,7 +243,7 @@ impl DataPlan<'_> {
                     writer.write(content).await.context("write")?;
                     let change = AttributeChange::default();
                     let linked = writer
-                        .link(&name(format!("{worker}-{n}"))?, Replace::Never, change)
+                        .publish_as(&name(format!("{worker}-{n}"))?, Replace::Never, change)
                         .await;
                     made.push(linked.context("link")?.inode);
                 }
@@ -249,9 +251,9 @@ impl DataPlan<'_> {
             }
         };
         let work = async { try_join_all((0..64).map(one)).await };
-        let requests = self.client.requests();
+        let requests = self.client.request_count();
         let (files, took) = self.timed(work).await?;
-        let wrote = self.client.requests() - requests;
+        let wrote = self.client.request_count() - requests;
         let files = files.concat();
         let count = files.len().max(1) as f64;
         let what = "files of 10 KiB, 64 clients";
@@ -270,9 +272,9 @@ impl DataPlan<'_> {
             .chunks(files.len().div_ceil(64).max(1))
             .map(<[_]>::to_vec);
         let work = async { try_join_all(parts.map(one)).await };
-        let requests = self.client.requests();
+        let requests = self.client.request_count();
         let (_, took) = self.timed(work).await?;
-        let each = (self.client.requests() - requests) as f64 / count;
+        let each = (self.client.request_count() - requests) as f64 / count;
         show_files(&format!("{what}: read"), count, &took, report);
         report.add(&format!("{what}: read, requests"), each, "each");
         let stored = stored_bytes(self.cluster)?.saturating_sub(stored_before) as f64;

@@ -49,7 +49,7 @@ async fn round(client: &Client, prefix: &str, content: &[u8]) -> Result<Vec<Dura
         let name = name(format!("{prefix}{n}"))?;
         let change = AttributeChange::default();
         writer
-            .link(&name, Replace::Files, change)
+            .publish_as(&name, Replace::Files, change)
             .await
             .context("link")?;
         took.push(began.elapsed());

@@ -50,7 +50,7 @@ pub async fn create(client: &Client, dir: InodeId, name: &Name) -> Result<()> {
     let mut writer = client.create(dir, ATTRIBUTES, "bench");
     writer.write(&[7; 100]).await.context("write")?;
     writer
-        .link(name, Replace::Never, AttributeChange::default())
+        .publish_as(name, Replace::Never, AttributeChange::default())
         .await
         .context("link")
         .map(drop)

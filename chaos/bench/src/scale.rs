@@ -220,7 +220,7 @@ async fn measure_fleet(cluster: &TestCluster, count: u32, report: &mut BenchRepo
         })
     };
     let hosts: Vec<_> = (0..count).map(host).collect();
-    let upgrade: UpgradeStatus = client.registry(GetUpgradeStatus).await?;
+    let upgrade: UpgradeStatus = client.call_registry(GetUpgradeStatus).await?;
     eprintln!("registering {count} hosts");
     let registering = stream::iter(&hosts).map(|host| host.register(&upgrade));
     registering.buffer_unordered(64).try_collect::<()>().await?;

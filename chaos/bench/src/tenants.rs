@@ -56,7 +56,7 @@ pub fn measure(
     let quiet = runtime.block_on(Client::connect(quiet))?;
     let map = quiet.cluster().map();
     let servers = map.nodes.iter().filter_map(|info| {
-        let address = quiet.cluster().address(info.node)?;
+        let address = quiet.cluster().address_of(info.node)?;
         Some((address, request_kind(info.node.role())?))
     });
     let hostile = HostilePeers {

@@ -34,7 +34,7 @@ fn command(replica: &FuzzedReplica, message: &Message<'_>) -> Option<CdcCommand>
                 None
             }
             CdcRequest::Audit { after, limit } => {
-                eggs_cdc::audit(&replica.store, after, limit).expect("the state can be read");
+                eggs_cdc::check_page(&replica.store, after, limit).expect("the state can be read");
                 None
             }
             CdcRequest::RepairParent { dir, known, parent } => {
@@ -54,7 +54,7 @@ fn command(replica: &FuzzedReplica, message: &Message<'_>) -> Option<CdcCommand>
 }
 
 fn pending(replica: &FuzzedReplica) -> Vec<eggs_cdc::NextStep> {
-    eggs_cdc::pending(&replica.store, None, usize::MAX).expect("the state can be read")
+    eggs_cdc::pending_steps(&replica.store, None, usize::MAX).expect("the state can be read")
 }
 
 /// Refuses all steps. All transactions must end then.

@@ -4,7 +4,7 @@ use eggs_proto::Time;
 use eggs_proto::registry::{ConfirmName, RaiseLevel, RegistryCall, RegistryRequest};
 use eggs_registry_state::{
     ClusterActivity, ClusterView, Observation, RegistryChange, RegistryCommand, RegistryMachine,
-    STALE_MS, SlowRules, health,
+    STALE_MS, SlowRules, check_health,
 };
 
 use crate::messages::{read, split};
@@ -33,7 +33,7 @@ pub fn registry(bytes: &[u8]) {
         let view = ClusterView::read(&replica.store).expect("the state can be read");
         assert!(view.map.epoch >= epoch, "the epoch went back");
         epoch = view.map.epoch;
-        health(&view);
+        check_health(&view);
     }
 }
 
@@ -47,7 +47,7 @@ fn command_of(call: RegistryCall) -> Option<(Option<eggs_proto::RequestId>, Regi
             beats: vec![heartbeat],
         }),
         RegistryRequest::ReportActivity(it) => {
-            RegistryCommand::NoteActivity(ClusterActivity::sum([(it.node, &it.report)]))
+            RegistryCommand::NoteActivity(ClusterActivity::sum_reports([(it.node, &it.report)]))
         }
         RegistryRequest::ReportLatencies(report) => RegistryCommand::NoteLatencies {
             rules: SlowRules::default(),

@@ -63,7 +63,12 @@ fn answer(
                 origin,
                 now: replica.now,
             };
-            return fine(eggs_shard::query(SHARD, &replica.store, &context, &query));
+            return fine(eggs_shard::answer_query(
+                SHARD,
+                &replica.store,
+                &context,
+                &query,
+            ));
         }
         // Who says how many own a file has looked at all names; that there are no others cannot be
         // checked.
@@ -79,13 +84,18 @@ fn answer(
     let context = PrepareContext {
         map: &map,
         keys: &|_| Some(key()),
-        most_free: eggs_proto::MostFree::of(&map),
+        most_free: eggs_proto::MostFree::from_map(&map),
         shares: &eggs_shard::Shares::ALL_FULL,
         entropy: [7; 32], // always the same, so that the fuzzer can learn cookies
         origin,
         now: replica.now,
     };
-    let command = fine(eggs_shard::prepare(SHARD, &replica.store, &context, change))?;
+    let command = fine(eggs_shard::prepare_command(
+        SHARD,
+        &replica.store,
+        &context,
+        change,
+    ))?;
     let reply = replica.apply(&ShardMachine { shard: SHARD }, Some(id), encode(&command));
     decode(&reply).expect("a machine's replies can be read")
 }

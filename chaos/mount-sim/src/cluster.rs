@@ -11,7 +11,9 @@ use eggs_proto::{
     Refusal, RequestId, ShardId, Time, decode, encode,
 };
 use eggs_shard::leader::{ShardLeader, ShardView};
-use eggs_shard::{PrepareContext, QueryContext, ShardMachine, Shares, prepare, query};
+use eggs_shard::{
+    PrepareContext, QueryContext, ShardMachine, Shares, answer_query, prepare_command,
+};
 
 pub(crate) const SHARD: ShardId = ShardId(0);
 /// The names that programs use.
@@ -115,13 +117,13 @@ impl SimShard {
         let context = PrepareContext {
             map: &self.map,
             keys: &|_| None,
-            most_free: MostFree::of(&self.map),
+            most_free: MostFree::from_map(&self.map),
             shares: &Shares::ALL_FULL,
             entropy,
             origin,
             now: self.now,
         };
-        let command = prepare(SHARD, &self.store, &context, change).expect(NO_FAULT)?;
+        let command = prepare_command(SHARD, &self.store, &context, change).expect(NO_FAULT)?;
         let command = command.on_behalf_of(client, SHARD, &self.store);
         let body = encode(&command.expect(NO_FAULT));
         let header = CommandHeader::at(self.now, Some(id));
@@ -140,7 +142,7 @@ impl SimShard {
             origin,
             now: self.now,
         };
-        query(SHARD, &self.store, &context, asked).expect(NO_FAULT)
+        answer_query(SHARD, &self.store, &context, asked).expect(NO_FAULT)
     }
 
     /// The file that has a name now.

@@ -167,7 +167,7 @@ impl LoanRun {
                 if let (Some(reply), Some(loan)) =
                     (self.fly(&mut host.batch, runs)?, &mut host.loan)
                 {
-                    loan.answered(reply.ok().map(expected).as_ref());
+                    loan.on_reply(reply.ok().map(expected).as_ref());
                     if loan.has_ended() {
                         (host.loan, host.uploads) = (None, Vec::new());
                     }
@@ -182,7 +182,7 @@ impl LoanRun {
                     return Ok(());
                 };
                 if let Some((number, file)) = host.uploads.pop() {
-                    loan.uploaded(number, Some(file));
+                    loan.on_upload(number, Some(file));
                 } else if let Some(batch) = loan.next_batch(now) {
                     host.batch = Some(self.flight(host.id, batch.into()));
                 }
@@ -250,7 +250,9 @@ impl LoanRun {
         uploads: &mut Vec<(ChangeNumber, FinishedFile)>,
     ) -> Verdict {
         let (name, other, stored) = (self.name(), self.name(), self.stored());
-        let seen = loan.name(&name).unwrap_or(stored.get(&name).copied());
+        let seen = loan
+            .lookup_name(&name)
+            .unwrap_or(stored.get(&name).copied());
         let promises = self.promises.as_ref().filter(|it| it.holder == holder);
         let promises = promises.ok_or("a host has changed a directory that is not its own")?;
         let mut state = promises.states.back().cloned().unwrap_or_default();
@@ -261,12 +263,15 @@ impl LoanRun {
             None => {
                 let file = self.finished_file(holder);
                 state.insert(name.clone(), file.content.file);
-                uploads.extend(loan.publish(name, file.content.file).map(|it| (it, file)));
+                uploads.extend(
+                    loan.queue_publish(name, file.content.file)
+                        .map(|it| (it, file)),
+                );
             }
-            Some(_) if name == other || self.dice.percent(50) => drop(loan.unlink(name)),
+            Some(_) if name == other || self.dice.percent(50) => drop(loan.queue_unlink(name)),
             Some(inode) => {
                 state.insert(other.clone(), inode);
-                loan.rename(name, other, inode);
+                loan.queue_rename(name, other, inode);
             }
         }
         self.counts.changes += 1;
@@ -295,19 +300,21 @@ impl LoanRun {
 
     fn step(&mut self, pending: &mut PendingRequest) -> LeaderStep {
         let (now, shard) = (self.shard.instant(), &mut self.shard);
-        let step = shard.leader.step(now, &shard.store, pending);
+        let step = shard.leader.step_request(now, &shard.store, pending);
         step.expect(NO_FAULT)
     }
 
     fn finish(&mut self, pending: PendingRequest) {
         let now = self.shard.instant();
-        self.shard.leader.finish(now, pending, Fate::Applied);
+        self.shard
+            .leader
+            .finish_request(now, pending, Fate::Applied);
     }
 
     fn poll(&mut self, host: &mut Host) {
         let Some(loan) = &mut host.loan else { return };
         let (owner, answered) = (host.id, host.answered);
-        let new = || PendingRequest::poll(RecallRequest { owner, answered }, Duration::MAX);
+        let new = || PendingRequest::for_poll(RecallRequest { owner, answered }, Duration::MAX);
         let mut pending = host.poll.take().unwrap_or_else(new);
         let LeaderStep::Recall(recall) = self.step(&mut pending) else {
             return host.poll = Some(pending);
@@ -323,7 +330,7 @@ impl LoanRun {
     fn meet(&self, name: &Name) -> Option<PendingRequest> {
         let (name, sender) = (name.clone(), QuerySender::Peer(PeerRole::Client));
         let query = ShardQuery::Lookup { dir: DIR, name };
-        PendingRequest::query(self.shard.view(), sender, &query, None).expect(NO_FAULT)
+        PendingRequest::for_query(self.shard.view(), sender, &query, None).expect(NO_FAULT)
     }
 
     fn look_up(&mut self, host: &mut Host) -> Verdict {
@@ -364,7 +371,7 @@ impl LoanRun {
         flight.stage = match std::mem::replace(&mut flight.stage, FlightStage::Sent) {
             FlightStage::Sent => {
                 let view = self.shard.view();
-                let pending = PendingRequest::change(
+                let pending = PendingRequest::for_change(
                     view,
                     self.shard.instant(),
                     flight.id.client,

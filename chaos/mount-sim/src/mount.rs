@@ -203,7 +203,7 @@ impl SimMount {
                 }
                 let mut file = self.lock_file(&node).await;
                 if !file.core.differs_from_cluster() {
-                    file.core.refresh();
+                    file.core.request_refresh();
                 }
                 self.settle(&mut file).await?;
             } else if stored.is_some_and(|stored| stored != current.content()) {
@@ -282,7 +282,7 @@ impl SimMount {
             return Err(Refusal::NotFound.into());
         }
         if !file.core.differs_from_cluster() {
-            file.core.refresh();
+            file.core.request_refresh();
             self.settle(&mut file).await?;
         }
         if file.links == 0 && !file.core.has_writers() {
@@ -294,11 +294,11 @@ impl SimMount {
             || self.world.plan.plants(PlantedBug::PolicyIgnored)
             || self.content(&file).await?.iter().all(|byte| *byte == 0);
         let access = match is_free {
-            true => Some(WriteAccess::free(mode)),
+            true => Some(WriteAccess::unrestricted(mode)),
             false => WriteAccess::by_policy(self.world.plan.policy, mode, file.core.size()),
         };
         file.core
-            .opened(open.facts.handle, access.ok_or(SimError::ReadOnly)?);
+            .on_open(open.facts.handle, access.ok_or(SimError::ReadOnly)?);
         if open.facts.flags.truncates {
             self.resize_locked(&mut file, open, open.facts.opener, None)
                 .await?;
@@ -309,7 +309,7 @@ impl SimMount {
     pub async fn read(&self, open: &FileDescription) -> SimResult<Vec<u8>> {
         let mut file = self.lock_file(&open.node).await;
         if file.core.has_unsaved_appends() {
-            file.core.store();
+            file.core.make_durable();
             self.settle(&mut file).await?;
         } else if !file.core.differs_from_cluster() && self.world.dice.percent(50) {
             let current = self.world.stat(self.id, file.inode).await?;
@@ -352,7 +352,7 @@ impl SimMount {
         let end = file.written.len().max(range.end as usize);
         file.written.resize(end, 0);
         file.written[offset as usize..range.end as usize].fill(value);
-        file.core.wrote(TableOwner(process), position, len);
+        file.core.on_write(TableOwner(process), position, len);
         if file.core.has_unsaved_appends() {
             self.world
                 .spawn(self.id, self.clone().store_appends(open.node.clone()));
@@ -364,7 +364,7 @@ impl SimMount {
         self.world.sleep(self.world.dice.below(400)).await;
         let mut file = self.lock_file(&node).await;
         if file.core.has_unsaved_appends() {
-            file.core.store();
+            file.core.make_durable();
             let _the_close_tries_again = self.settle(&mut file).await;
         }
     }
@@ -396,8 +396,8 @@ impl SimMount {
             .borrow_mut()
             .resized(&open.facts, size.unwrap_or(0));
         match size {
-            Some(size) => file.core.resize(open.facts.handle, size),
-            None => file.core.replace(),
+            Some(size) => file.core.on_resize(open.facts.handle, size),
+            None => file.core.on_replace(),
         }
         if size.unwrap_or(0) == 0 {
             file.began_by = process;
@@ -437,7 +437,7 @@ impl SimMount {
             close.began = self.is_contained || [0, close.owner.0].contains(&file.began_by);
             close.killed &= !self.is_contained && !plan.plants(PlantedBug::KillOverlooked);
             close.redirects &= !self.is_contained;
-            file.core.closed(close);
+            file.core.on_close(close);
             stored = self.settle(&mut file).await;
         }
         let all = LockRange::whole(LockSpace::Record, LockKind::Exclusive);
@@ -449,7 +449,7 @@ impl SimMount {
 
     pub async fn sync(&self, open: &FileDescription) -> SimResult<()> {
         let mut file = self.lock_file(&open.node).await;
-        file.core.synced();
+        file.core.on_fsync();
         self.settle(&mut file).await
     }
 
@@ -477,7 +477,7 @@ impl SimMount {
         if let Some((ticket, gate)) = turn {
             let mut file = self.lock_with(node, ticket).await;
             self.note(|| format!("RELEASE of handle {}", open.facts.handle));
-            file.core.released(open.facts.handle);
+            file.core.on_release(open.facts.handle);
             file.closing = Some(gate);
             let stored = self.settle(&mut file).await;
             self.world.oracle.borrow_mut().demand_success(&stored);
@@ -521,7 +521,10 @@ impl SimMount {
         };
         loop {
             self.world.wait_until(|| self.has_draft()).await;
-            let (poll, mut last) = (PendingRequest::poll(request, Duration::from_secs(2)), None);
+            let (poll, mut last) = (
+                PendingRequest::for_poll(request, Duration::from_secs(2)),
+                None,
+            );
             self.world.pass_leader(poll, |step| last = Some(step)).await;
             self.world.dawdle().await;
             if let Some(LeaderStep::Recall(Some(recall))) = last {
@@ -564,7 +567,7 @@ impl SimMount {
             return Ok(None);
         }
         let mut file = self.lock_file(&open.node).await;
-        file.core.refresh();
+        file.core.request_refresh();
         self.settle(&mut file).await.map(|()| Some(file.inode))
     }
 
@@ -577,11 +580,11 @@ impl SimMount {
         let ticket = self.locks.borrow_mut().entry(inode).or_default().0.ticket();
         let _turn = ticket.wait(&self.world).await;
         let held = self.locks.borrow()[&inode].1.clone();
-        let Ok(next) = held.after(request) else {
+        let Ok(next) = held.after_request(request) else {
             return Ok(false);
         };
         let mut result = Ok(true);
-        if held.lets_others_in(&next) && !self.world.plan.plants(PlantedBug::UnlockBeforeShowing) {
+        if held.releases_bytes(&next) && !self.world.plan.plants(PlantedBug::UnlockBeforeShowing) {
             let mut file = self.lock_file(&open.node).await;
             file.core.prepare_unlock();
             result = self.settle(&mut file).await.map(|()| true);
@@ -630,7 +633,7 @@ impl SimMount {
                     .borrow_mut()
                     .session_at(self.id, node.id)
                     .renamed = true;
-                file.core.show();
+                file.core.make_visible();
                 self.settle(&mut file).await?;
             }
         }
@@ -665,13 +668,13 @@ impl SimMount {
             .borrow_mut()
             .session_at(self.id, file.node.id)
             .removed = true;
-        file.core.unlinked();
+        file.core.on_unlink();
         self.settle(&mut file).await
     }
 }
 
 fn follow_appends(file: &mut FileState, current: &Attributes) {
-    if file.core.grew(current.content()) {
+    if file.core.follow_growth(current.content()) {
         file.base = Some(StoredContent::of(current));
     }
 }

@@ -33,7 +33,7 @@ impl World {
         self.maybe_time_out(client)?;
         loop {
             self.dawdle().await;
-            let pending = PendingRequest::change(
+            let pending = PendingRequest::for_change(
                 self.shard.borrow().view(),
                 self.shard.borrow().instant(),
                 client,
@@ -59,7 +59,7 @@ impl World {
     pub async fn ask(&self, client: u64, asked: ShardQuery) -> SimResult<ShardReply> {
         self.maybe_time_out(client)?;
         self.dawdle().await;
-        let pending = PendingRequest::query(
+        let pending = PendingRequest::for_query(
             self.shard.borrow().view(),
             QuerySender::Peer(PeerRole::Client),
             &asked,
@@ -115,14 +115,16 @@ impl World {
             let shard = &mut *self.shard.borrow_mut();
             let step = shard
                 .leader
-                .step(shard.instant(), &shard.store, &mut pending);
+                .step_request(shard.instant(), &shard.store, &mut pending);
             let step = step.expect(NO_FAULT);
             report(step);
             !matches!(step, LeaderStep::Wait(..))
         })
         .await;
         let shard = &mut *self.shard.borrow_mut();
-        shard.leader.finish(shard.instant(), pending, Fate::Applied);
+        shard
+            .leader
+            .finish_request(shard.instant(), pending, Fate::Applied);
     }
 
     /// Ends the drafts and other transient files whose deadlines have passed.

@@ -21,7 +21,7 @@ pub(crate) async fn announce(client: Client) {
     let mut event = AnnounceEvent::Resumed;
     let mut registrations = 0;
     loop {
-        event = match announcer.next(event) {
+        event = match announcer.next_action(event) {
             AnnounceAction::Register => {
                 let id = client.next_id();
                 let request = client.sim.with(|world| world.registration(node));

@@ -105,7 +105,7 @@ impl Client {
             let now_us = self.sim.now_us();
             let leader = self.leaders.borrow().get(&group).copied();
             let Some(target) = order
-                .choose(&members, leader)
+                .choose_replica(&members, leader)
                 .filter(|_| now_us < deadline_us)
             else {
                 return Err(Failure::TooLate);
@@ -127,7 +127,7 @@ impl Client {
                 return Err(Failure::Refused(Refusal::Forbidden));
             }
             self.leaders.borrow_mut().remove(&group);
-            if order.note(next, target) == RetryPause::Yes {
+            if order.record_attempt(next, target) == RetryPause::Yes {
                 self.sim.sleep_us(pause_us).await;
                 pause_us = (pause_us * 2).min(PAUSE_US_MAX);
             }

@@ -82,7 +82,7 @@ impl World {
         let process = self.processes.get_mut(&node).filter(|process| process.up);
         if let (Some(process), Some(date)) = (process, agreed_date(&heard)) {
             let monotonic = Duration::from_micros(self.now_us);
-            process.memory.date.adopt(date, monotonic);
+            process.memory.date.adopt_date(date, monotonic);
         }
     }
 

@@ -28,7 +28,7 @@ pub(crate) async fn collect_for_ever(client: Client) {
         let began_us = cluster.0.sim.now_us();
         let PassResult { stats, facts, .. } = eggs_gc::pass(&cluster, &mut memory).await;
         let took = Duration::from_micros(cluster.0.sim.now_us() - began_us);
-        let pause = pace.pause(&PassFacts { took, ..facts });
+        let pause = pace.pause_after(&PassFacts { took, ..facts });
         cluster.0.sim.with(|world| {
             for (count, what) in [
                 (stats.files, "files"),
@@ -88,7 +88,7 @@ impl Cluster for Simulated {
         true
     }
 
-    async fn any_change(
+    async fn send_change(
         &self,
         shard: ShardId,
         change: ShardChange,
@@ -121,7 +121,7 @@ impl Cluster for Simulated {
         Err(error(Failure::TooLate))
     }
 
-    async fn erase(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {
+    async fn erase_block(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {
         let request = BlockRequest::Erase {
             facts: block.facts,
             write_expiry: block.write_expiry,

@@ -197,12 +197,12 @@ impl World {
         };
         let keys = &known.memory.keys;
         let finished = answer.map(|mut reply| {
-            eggs_shard::finish(&mut reply, &|service| keys.get(&service).cloned());
+            eggs_shard::sign_reply(&mut reply, &|service| keys.get(&service).cloned());
             reply
         });
         let answer = finished.map_err(CallError::Refused);
         if let Some(shard) = group.shard() {
-            self.change_ended(process, shard, caller, ChangeFate::of(&answer));
+            self.change_ended(process, shard, caller, ChangeFate::from_answer(&answer));
         }
         self.respond(process, caller, Response::Shard(answer));
     }

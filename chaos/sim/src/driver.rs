@@ -88,7 +88,7 @@ impl DriverShell {
                 monotonic: Duration::from_micros(world.now_us),
             };
             let state = world.group(GroupId::CDC).known_to(self.process);
-            match driver.next(event, clocks, state) {
+            match driver.next_action(event, clocks, state) {
                 Ok(action) => Some(action),
                 Err(fault) => {
                     world.violate(|| format!("{driver:?} met a fault: {fault}"));
@@ -121,7 +121,7 @@ impl DriverShell {
             if let Err(CallError::NotLeader { leader: named }) = &answer {
                 *leader = *named;
             }
-            if let Some(outcome) = StepOutcome::of_answer(answer) {
+            if let Some(outcome) = StepOutcome::from_answer(answer) {
                 return DriverEvent::Answered(outcome);
             }
         }
@@ -152,18 +152,18 @@ impl World {
 
     /// Leaders of the coordinator look for transactions that have no driver.
     pub(crate) fn search_transactions(&mut self, node: NodeId) {
-        self.with_driven(node, |driven, state| driven.search(state));
+        self.with_driven(node, |driven, state| driven.find_undriven(state));
     }
 
     /// A transaction was begun by a process that leads the coordinator.
     pub(crate) fn transaction_begun(&mut self, node: NodeId, transaction: TransactionId) {
         self.with_driven(node, |driven, _| {
-            Ok(driven.begin(transaction).into_iter().collect())
+            Ok(driven.begin_driving(transaction).into_iter().collect())
         });
     }
 
     fn driver_ended(&mut self, node: NodeId, transaction: TransactionId) {
-        self.with_driven(node, |driven, state| driven.end(transaction, state));
+        self.with_driven(node, |driven, state| driven.end_driving(transaction, state));
     }
 
     /// Starts drivers for the transactions that `decide` names.

@@ -33,7 +33,7 @@ pub(crate) async fn heal_for_ever(client: Client) {
         let stats = eggs_gc::heal_pass(&cluster, SILENCE_MAX, &mut memory).await;
         let sim = &cluster.0.sim;
         sim.with(|world| world.note_healing(&stats));
-        let pause = stats.pause(INTERVAL);
+        let pause = stats.next_pause(INTERVAL);
         sim.sleep_us(pause.as_micros() as u64).await;
     }
 }
@@ -77,7 +77,7 @@ impl HealCluster for SimulatedHealer {
         RepairShare::ALL
     }
 
-    async fn heal(
+    async fn repair_extent(
         &self,
         file: InodeId,
         extent: &Extent,
@@ -108,7 +108,7 @@ pub(crate) async fn heal_extent(
     };
     let mut event = HealEvent::Begun;
     loop {
-        event = match healing.next(event) {
+        event = match healing.next_action(event) {
             HealAction::Change(change) => {
                 HealEvent::Changed(client.change(file.shard(), change, deadline_us).await?)
             }

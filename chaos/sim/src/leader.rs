@@ -47,7 +47,7 @@ impl World {
                 let answer = self.shard_query(to, shard, query, arrived.origin)?;
                 let (origin, reply) = (arrived.origin, answer.as_ref().ok());
                 let pending = self.decide_as_leader(to, shard, |_, _, store| {
-                    PendingRequest::query(
+                    PendingRequest::for_query(
                         view(shard, store),
                         QuerySender::Peer(origin),
                         query,
@@ -64,7 +64,7 @@ impl World {
             ShardRequest::AwaitRecall(poll) => {
                 self.require_majority(to, shard)?;
                 let timeout = Duration::from_micros(arrived.deadline_us - self.now_us);
-                return Ok(Err(PendingRequest::poll(*poll, timeout)));
+                return Ok(Err(PendingRequest::for_poll(*poll, timeout)));
             }
             ShardRequest::Change {
                 id, client, change, ..
@@ -73,7 +73,7 @@ impl World {
         let elected_us = self.group(GroupId::of_shard(shard)).elected_us;
         let since = self.origin + Duration::from_micros(elected_us);
         let pending = self.decide_as_leader(to, shard, |_, _, store| {
-            PendingRequest::change(view(shard, store), since, client, change)
+            PendingRequest::for_change(view(shard, store), since, client, change)
         });
         pending.map(Err)
     }
@@ -106,7 +106,7 @@ impl World {
     fn step(&mut self, arrived: ArrivedRequest, mut pending: PendingRequest, timer_us: u64) {
         let (to, shard) = (arrived.to, arrived.call.shard);
         let step = self.decide_as_leader(to, shard, |leader, now, store| {
-            leader.rules.step(now, store, &mut pending)
+            leader.rules.step_request(now, store, &mut pending)
         });
         let answer = match (step, &arrived.call.request) {
             (Ok(LeaderStep::Wait(ticket, until)), request) => {
@@ -171,7 +171,7 @@ impl World {
 
     fn finish(&mut self, to: NodeId, shard: ShardId, pending: PendingRequest, fate: Fate) {
         let _cannot_fail = self.decide_as_leader(to, shard, |leader, now, _| {
-            leader.rules.finish(now, pending, fate);
+            leader.rules.finish_request(now, pending, fate);
             Ok(())
         });
     }
@@ -190,7 +190,9 @@ impl World {
         let reply = self.decide_as_leader(to, shard, |leader, now, store| {
             let until = now + LEASE_MAX;
             let reign = Reign { epoch, until };
-            let reply = leader.rules.grant(now, view(shard, store), reign, wanted)?;
+            let reply = leader
+                .rules
+                .grant_lease(now, view(shard, store), reign, wanted)?;
             // Few directories of a run grow old, so all count as old.
             let (view, date) = (view(shard, store), Time(u64::MAX >> 24));
             let record = wanted

@@ -29,14 +29,14 @@ impl World {
         let held = held.map_err(|fault| CallError::Unavailable(fault.to_string()))?;
         let mut view = AccessView::default();
         loop {
-            match check.next(&mut view, held) {
+            match check.evaluate(&mut view, held) {
                 Ok(()) => {
                     self.watch_permitted(&identity, request);
                     return Ok(());
                 }
                 Err(AccessStop::Ask(query)) => {
                     let answer = self.ask_at_once(&query);
-                    check.note(&mut view, query, answer, Duration::ZERO);
+                    check.record_answer(&mut view, query, answer, Duration::ZERO);
                 }
                 Err(AccessStop::Refuse(refusal)) => {
                     let (kind, why) = (request.kind(), label(&refusal));
@@ -61,11 +61,11 @@ impl World {
         let mut check = QuotaCheck::new(QuotaDemand::Adds { dir, charge });
         let mut view = QuotaView::default();
         let verdict = loop {
-            match check.next(&view, &map.quotas, Duration::ZERO) {
+            match check.evaluate(&view, &map.quotas, Duration::ZERO) {
                 Ok(verdict) => break verdict,
                 Err(query) => {
                     let answer = self.ask_at_once(&query);
-                    check.note(&mut view, query, answer, Duration::ZERO);
+                    check.record_answer(&mut view, query, answer, Duration::ZERO);
                 }
             }
         };

@@ -126,7 +126,7 @@ impl World {
             };
             let fits = *wanted.get_or_insert(step.shard == shard);
             let outcome = if fits {
-                match step.call().request {
+                match step.shard_call().request {
                     ShardRequest::Change { id, change, .. } => {
                         self.change_now(step.shard, id, change)
                     }
@@ -175,7 +175,7 @@ impl World {
         };
         let group = GroupId::of_shard(shard);
         let state = &self.group(group).state;
-        let prepared = eggs_shard::prepare(shard, state, &context, change.clone());
+        let prepared = eggs_shard::prepare_command(shard, state, &context, change.clone());
         let Ok(Ok(command)) = prepared else {
             return StepOutcome::Refused(Refusal::Unsupported);
         };

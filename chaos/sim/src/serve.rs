@@ -10,7 +10,7 @@ use eggs_proto::registry::{Heartbeat, RegistryCall, RegistryReply, RegistryReque
 use eggs_proto::shard::{ShardChange, ShardQuery, ShardReply};
 use eggs_proto::{CallError, CallResult, GroupId, NodeId, Refusal, RequestId, ShardId, encode};
 use eggs_registry_state::{ClusterView, RegistryChange, RegistryCommand};
-use eggs_shard::leader::{Admission, admit};
+use eggs_shard::leader::{Admission, admit_change};
 use eggs_shard::{PrepareContext, QueryContext, ShardCommand};
 
 use crate::coverage::label;
@@ -93,7 +93,7 @@ impl World {
             origin,
             now,
         };
-        let answer = eggs_shard::query(shard, &self.group(group).state, &context, query);
+        let answer = eggs_shard::answer_query(shard, &self.group(group).state, &context, query);
         match answer {
             Ok(answer) => {
                 if let Err(refusal) = &answer {
@@ -119,7 +119,7 @@ impl World {
         origin: PeerRole,
     ) -> CallResult<Vec<u8>> {
         let quota = self.check_quotas(to, shard, change);
-        match admit(eggs_shard::growth(change), origin, SpaceLevel::Ample, quota) {
+        match admit_change(eggs_shard::growth(change), origin, SpaceLevel::Ample, quota) {
             Admission::Propose => self.prepare(to, shard, change.clone(), origin),
             Admission::RefuseInLog(refusal) => Ok(encode(&ShardCommand::refused(refusal))),
             Admission::RefuseAtOnce(refusal) => Err(refusal.into()),
@@ -158,13 +158,13 @@ impl World {
         let context = PrepareContext {
             map: &process.memory.map,
             keys: &|service| keys.get(&service).cloned(),
-            most_free: eggs_proto::MostFree::of(&process.memory.map),
+            most_free: eggs_proto::MostFree::from_map(&process.memory.map),
             shares: &eggs_shard::Shares::ALL_FULL,
             entropy,
             origin,
             now,
         };
-        match eggs_shard::prepare(shard, group.behind(), &context, change) {
+        match eggs_shard::prepare_command(shard, group.behind(), &context, change) {
             Ok(Ok(command)) => Ok(encode(&command)),
             Ok(Err(refusal)) => {
                 let state = format!("refused {kind}: {}", label(&refusal));

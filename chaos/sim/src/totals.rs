@@ -7,7 +7,8 @@ use eggs_proto::shard::{ShardChange, ShardReply};
 use eggs_proto::tree::FileWatch;
 use eggs_proto::{GroupId, ShardId};
 use eggs_shard::trees::{
-    GATHER, ReportRound, ReportSchedule, RoundAction, RoundEvent, RoundResult, TreeWork, pending,
+    GATHER, ReportRound, ReportSchedule, RoundAction, RoundEvent, RoundResult, TreeWork,
+    pending_work,
 };
 
 use crate::client::Client;
@@ -37,7 +38,7 @@ pub(crate) async fn keep_totals(client: Client) {
     let mut schedule = ReportSchedule::default();
     let now = || Duration::from_micros(client.sim.now_us());
     loop {
-        wait_for_change(&client, schedule.wait(now())).await;
+        wait_for_change(&client, schedule.max_wait(now())).await;
         client.sim.sleep_us(GATHER.as_micros() as u64).await;
         let now_us = client.sim.now_us();
         for (_, target, change) in late.extract_if(.., |(at_us, _, _)| *at_us <= now_us) {
@@ -45,7 +46,7 @@ pub(crate) async fn keep_totals(client: Client) {
             let _ = client.change(target, change, deadline_us).await; // old by now
         }
         let (changed, led) = client.sim.with(|world| world.changed_and_led(&client));
-        for shard in schedule.due(changed, led, now()) {
+        for shard in schedule.due_shards(changed, led, now()) {
             let result = match client.sim.with(|world| world.owed(&client, shard)) {
                 Some(work) => {
                     let wanted = work.wanted.clone();
@@ -58,7 +59,7 @@ pub(crate) async fn keep_totals(client: Client) {
                 }
                 None => RoundResult::Done,
             };
-            schedule.ended(shard, result, now());
+            schedule.end_round(shard, result, now());
         }
     }
 }
@@ -88,7 +89,7 @@ async fn round(
     let mut round = ReportRound::new(shard, work);
     let mut event = RoundEvent::Begun;
     loop {
-        event = match round.next(event) {
+        event = match round.next_action(event) {
             RoundAction::Change(target, change) => {
                 let is_report = matches!(change, ShardChange::ReportTrees(_));
                 let is_watch = matches!(change, ShardChange::WatchFiles(_));
@@ -150,7 +151,7 @@ impl World {
     fn owed(&mut self, client: &Client, shard: ShardId) -> Option<TreeWork> {
         let group = GroupId::of_shard(shard);
         let state = self.group(group).known_to(client.node);
-        match pending(shard, state, DIRECTORIES_MAX) {
+        match pending_work(shard, state, DIRECTORIES_MAX) {
             Ok(work) => Some(work),
             Err(fault) => {
                 self.violate(|| format!("{group}: what it owes is a fault: {fault}"));

@@ -57,7 +57,8 @@ pub async fn check_clocks(client: &Client) -> AdminResult<ClockReport> {
     Ok(ClockReport {
         date_ms: date,
         wrong: wrong.collect(),
-        this_host_ahead_ms: ClockSkew::of(eggs_rpc::clock::wall(), date).map(|skew| skew.ahead_ms),
+        this_host_ahead_ms: ClockSkew::between(eggs_rpc::clock::wall(), date)
+            .map(|skew| skew.ahead_ms),
     })
 }
 
@@ -135,8 +136,10 @@ pub async fn reset_future_dates(
         _ if applied => format!("moved the dates of {what} to the present"),
         _ => format!("{what} have dates in the future; add --apply to move them to the present"),
     });
-    let receipt = receipt.with("inodes", inodes).with("names", names);
-    Ok(receipt.with("applied", applied))
+    let receipt = receipt
+        .with_value("inodes", inodes)
+        .with_value("names", names);
+    Ok(receipt.with_value("applied", applied))
 }
 
 #[derive(Default)]
@@ -177,7 +180,7 @@ impl DateRepair<'_> {
             let times = [all.mtime, all.ctime, all.atime, all.created];
             if times.into_iter().any(|time| self.future.contains(time)) {
                 self.found.inodes.update(|count| count + 1);
-                self.apply(ShardRepair::InodeDates { inode }).await?;
+                self.apply_fix(ShardRepair::InodeDates { inode }).await?;
             }
         }
         if inode.is_directory() {
@@ -185,7 +188,7 @@ impl DateRepair<'_> {
             for name in names.unwrap_or_default() {
                 self.found.names.update(|count| count + 1);
                 let reset = ShardRepair::NameDates { dir: inode, name };
-                self.apply(reset).await.if_found()?;
+                self.apply_fix(reset).await.if_found()?;
             }
         }
         Ok(())
@@ -208,7 +211,7 @@ impl DateRepair<'_> {
         Ok(names)
     }
 
-    async fn apply(self, repair: ShardRepair) -> Result<(), ClientError> {
+    async fn apply_fix(self, repair: ShardRepair) -> Result<(), ClientError> {
         const UNFINISHED: ShardReply = ShardReply::Progress(JobProgress { finished: false });
         if self.mode == Intent::Do {
             let shard = repair.shard();

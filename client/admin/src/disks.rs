@@ -86,11 +86,13 @@ pub async fn set_disk_state(
     service: BlockServiceId,
     state: ServiceState,
 ) -> AdminResult<ChangeReceipt> {
-    let changed = client.registry(SetServiceState { service, state }).await;
+    let changed = client
+        .call_registry(SetServiceState { service, state })
+        .await;
     changed.context(format!("set the state of disk {service}"))?;
     let receipt = ChangeReceipt::new(format!("disk {service} is {}", show_state(state)));
-    let receipt = receipt.with("service", service.to_string());
-    Ok(receipt.with("state", state))
+    let receipt = receipt.with_value("service", service.to_string());
+    Ok(receipt.with_value("state", state))
 }
 
 impl DiskReport {

@@ -112,9 +112,9 @@ pub async fn drain_disks(
         ),
     };
     Ok(ChangeReceipt::new(message)
-        .with("services", to_strings(disks))
-        .with("files_left", left)
-        .with("seconds", begin.elapsed().as_secs_f64()))
+        .with_value("services", to_strings(disks))
+        .with_value("files_left", left)
+        .with_value("seconds", begin.elapsed().as_secs_f64()))
 }
 
 /// Returns the width of the widest erasure scheme in the root directory's policy.

@@ -39,7 +39,7 @@ impl ChangeReceipt {
         Self { message, values }
     }
 
-    pub(crate) fn with(mut self, name: &'static str, value: impl Serialize) -> Self {
+    pub(crate) fn with_value(mut self, name: &'static str, value: impl Serialize) -> Self {
         let value = serde_json::to_value(value).expect("the values have no composite map keys");
         self.values.insert(name, value);
         self

@@ -31,7 +31,7 @@ pub(crate) async fn fetch_map(client: &Client) -> AdminResult<Arc<ClusterMap>> {
 /// # Errors
 /// Fails if the registry is unreachable.
 pub async fn fetch_settings(client: &Client) -> AdminResult<ClusterSettings> {
-    let settings = client.registry(GetSettings).await;
+    let settings = client.call_registry(GetSettings).await;
     settings.context("read the settings")
 }
 
@@ -77,7 +77,7 @@ pub(crate) async fn ask_server(
     node: NodeId,
     request: &MetaRequest,
 ) -> AdminResult<Result<MetaReply, String>> {
-    match client.meta(node, request).await {
+    match client.call_meta(node, request).await {
         Ok(Err(CallError::Forbidden)) => Err(AdminError::NeedsClusterSecret),
         Ok(reply) => Ok(reply.map_err(|error| error.to_string())),
         Err(error) => Ok(Err(error.to_string())),

@@ -42,7 +42,7 @@ struct InstalledVersion {
 /// # Errors
 /// Fails if the registry is unreachable.
 pub async fn fetch_versions(client: &Client, ignored: &[NodeId]) -> AdminResult<UpgradeReport> {
-    let status = client.registry(GetUpgradeStatus).await;
+    let status = client.call_registry(GetUpgradeStatus).await;
     let mut status: UpgradeStatus = status.context("fetch the versions")?;
     status.processes.retain(|it| !ignored.contains(&it.node));
     Ok(UpgradeReport::new(&status))
@@ -82,7 +82,7 @@ pub async fn finish_upgrade(
             reject!("{node} still has replicas: replace it first with `eggscli meta replace`");
         }
     }
-    match client.registry(RaiseLevel { level }).await {
+    match client.call_registry(RaiseLevel { level }).await {
         Err(ClientError::Refused(Refusal::Unsupported)) => reject!(
             "the upgrade is not finished: a process with an older version has started meanwhile; \
              see `eggscli upgrade status`"

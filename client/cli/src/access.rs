@@ -17,11 +17,11 @@ use crate::known_registry::KnownRegistry;
 const PROBE: Duration = Duration::from_secs(2);
 
 /// The addresses of the registry, and the credentials.
-fn entrance(args: &GlobalOptions) -> Result<(Vec<SocketAddr>, Credentials), VerbFailure> {
-    let mut registry = addresses(&args.registry)?;
-    let credentials = credentials(args, &registry)?;
-    let known = KnownRegistry::of(registry[0]);
-    for address in known.read() {
+fn resolve_access(args: &GlobalOptions) -> Result<(Vec<SocketAddr>, Credentials), VerbFailure> {
+    let mut registry = parse_addresses(&args.registry)?;
+    let credentials = load_credentials(args, &registry)?;
+    let known = KnownRegistry::for_address(registry[0]);
+    for address in known.read_addresses() {
         if !registry.contains(&address) {
             registry.push(address);
         }
@@ -31,27 +31,27 @@ fn entrance(args: &GlobalOptions) -> Result<(Vec<SocketAddr>, Credentials), Verb
 
 /// Prepares requests to single processes, which need no leader of the registry.
 pub(crate) fn connect_without_leader(args: &GlobalOptions) -> Result<ClusterClient, VerbFailure> {
-    let (registry, credentials) = entrance(args)?;
+    let (registry, credentials) = resolve_access(args)?;
     let rpc = eggs_rpc::Client::new(credentials, "eggscli", ClientLimits::default());
     Ok(ClusterClient::new(rpc, registry))
 }
 
 /// Connects with the options of the command line.
 pub(crate) async fn connect(args: &GlobalOptions) -> Result<Client, VerbFailure> {
-    let (registry, credentials) = entrance(args)?;
-    let known = KnownRegistry::of(registry[0]);
+    let (registry, credentials) = resolve_access(args)?;
+    let known = KnownRegistry::for_address(registry[0]);
     let mut config = ClientConfig::new(registry, credentials, "eggscli");
     config.read_from = args.read_from;
     config.timeout = Duration::from_secs(args.timeout);
     config.connect_timeout = config.connect_timeout.min(config.timeout);
-    config.cache = cache(args)?;
+    config.cache = open_cache(args)?;
     let connected = Client::connect(config).await;
     let client = connected.context(format!("connect to the cluster at {}", args.registry))?;
-    known.write(&client.map());
+    known.write_addresses(&client.map());
     Ok(client)
 }
 
-fn cache(args: &GlobalOptions) -> Result<Option<ReadCache>, VerbFailure> {
+fn open_cache(args: &GlobalOptions) -> Result<Option<ReadCache>, VerbFailure> {
     let Some(dir) = &args.cache else {
         return Ok(None);
     };
@@ -64,7 +64,7 @@ fn cache(args: &GlobalOptions) -> Result<Option<ReadCache>, VerbFailure> {
     ReadCache::open_unless_in_use(dir, args.cache_size).map_err(failed)
 }
 
-pub(crate) fn addresses(text: &str) -> Result<Vec<SocketAddr>, VerbFailure> {
+pub(crate) fn parse_addresses(text: &str) -> Result<Vec<SocketAddr>, VerbFailure> {
     let mut all = Vec::new();
     for part in text
         .split(',')
@@ -86,7 +86,10 @@ pub(crate) fn addresses(text: &str) -> Result<Vec<SocketAddr>, VerbFailure> {
     Ok(all)
 }
 
-fn credentials(args: &GlobalOptions, registry: &[SocketAddr]) -> Result<Credentials, VerbFailure> {
+fn load_credentials(
+    args: &GlobalOptions,
+    registry: &[SocketAddr],
+) -> Result<Credentials, VerbFailure> {
     let (path, role) = match (&args.cluster_secret_file, &args.secret_file) {
         (Some(path), _) => (path.clone(), PeerRole::Server),
         (None, Some(path)) => (path.clone(), PeerRole::Client),
@@ -133,16 +136,19 @@ mod tests {
 
     #[test]
     fn addresses_are_split() {
-        assert_eq!(addresses("127.0.0.1:1, 127.0.0.1:2").unwrap().len(), 2);
+        assert_eq!(
+            parse_addresses("127.0.0.1:1, 127.0.0.1:2").unwrap().len(),
+            2
+        );
         assert!(matches!(
-            addresses("nonsense"),
+            parse_addresses("nonsense"),
             Err(VerbFailure::Said {
                 exit: ExitStatus::Usage,
                 ..
             })
         ));
         assert!(matches!(
-            addresses(""),
+            parse_addresses(""),
             Err(VerbFailure::Said {
                 exit: ExitStatus::Usage,
                 ..

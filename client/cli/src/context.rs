@@ -51,7 +51,7 @@ impl CommandSession {
     /// Flushes the disk cache. Returns the cluster map, which is empty if the verb never connected.
     pub(crate) async fn close(&self) -> Arc<ClusterMap> {
         if let Some(cache) = self.client.get().and_then(Client::cache) {
-            cache.settle(CACHE_SETTLES).await;
+            cache.wait_for_writes(CACHE_SETTLES).await;
         }
         self.client.get().map(Client::map).unwrap_or_default()
     }
@@ -72,7 +72,7 @@ impl VerbContext {
     }
 
     /// Resolves a path.
-    pub(crate) async fn resolve(
+    pub(crate) async fn resolve_path(
         &self,
         path: &OsStr,
         follow: FollowLast,
@@ -90,12 +90,12 @@ impl VerbContext {
     }
 
     /// Resolves the path of a directory.
-    pub(crate) async fn directory(
+    pub(crate) async fn resolve_directory(
         &self,
         path: &OsStr,
         action: &'static str,
     ) -> Result<Resolved, VerbFailure> {
-        let found = self.resolve(path, FollowLast::Yes, action).await?;
+        let found = self.resolve_path(path, FollowLast::Yes, action).await?;
         if found.inode.is_directory() {
             return Ok(found);
         }
@@ -113,6 +113,6 @@ pub(crate) fn masked_attributes(mode: u32) -> NewAttributes {
 }
 
 /// Formats a path or name.
-pub(crate) fn show(path: &OsStr) -> String {
+pub(crate) fn show_path(path: &OsStr) -> String {
     String::from_utf8_lossy(path.as_bytes()).into_owned()
 }

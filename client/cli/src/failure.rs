@@ -99,7 +99,7 @@ impl VerbFailure {
         } else {
             ExitStatus::Failed
         };
-        let advice = advice(error);
+        let advice = advice_for(error);
         Self::new(exit, format!("cannot {action}: {error}{advice}"))
     }
 }
@@ -142,7 +142,7 @@ impl From<eggs_rpc::BadCredential> for VerbFailure {
 }
 
 /// Advice for the user. Empty, or begins with `; `.
-fn advice(error: &ClientError) -> &'static str {
+fn advice_for(error: &ClientError) -> &'static str {
     match error {
         ClientError::Refused(refusal) => match refusal {
             Refusal::NotFound => "; check the path with `eggscli ls`",

@@ -17,23 +17,23 @@ pub(crate) struct KnownRegistry {
 
 impl KnownRegistry {
     /// The remembered addresses for a cluster, by one of its addresses.
-    pub(crate) fn of(address: SocketAddr) -> Self {
+    pub(crate) fn for_address(address: SocketAddr) -> Self {
         let path = default_secret_path(address).map(|path| path.with_extension("registry"));
         Self { path }
     }
 
     /// Reads the addresses. Empty if none are known.
-    pub(crate) fn read(&self) -> Vec<SocketAddr> {
+    pub(crate) fn read_addresses(&self) -> Vec<SocketAddr> {
         let text = self
             .path
             .as_ref()
             .and_then(|path| std::fs::read_to_string(path).ok());
-        parse(&text.unwrap_or_default())
+        parse_lines(&text.unwrap_or_default())
     }
 
     /// Stores the addresses of the map if they are new. Errors are ignored, because a missing file
     /// does no harm.
-    pub(crate) fn write(&self, map: &ClusterMap) {
+    pub(crate) fn write_addresses(&self, map: &ClusterMap) {
         let Some(path) = self
             .path
             .as_ref()
@@ -41,8 +41,8 @@ impl KnownRegistry {
         else {
             return;
         };
-        let addresses = addresses(map);
-        if addresses.is_empty() || addresses == self.read() {
+        let addresses = registry_addresses(map);
+        if addresses.is_empty() || addresses == self.read_addresses() {
             return;
         }
         let lines: String = addresses
@@ -56,14 +56,14 @@ impl KnownRegistry {
     }
 }
 
-fn parse(text: &str) -> Vec<SocketAddr> {
+fn parse_lines(text: &str) -> Vec<SocketAddr> {
     text.lines()
         .filter_map(|line| line.parse().ok())
         .take(ADDRESSES_MAX)
         .collect()
 }
 
-fn addresses(map: &ClusterMap) -> Vec<SocketAddr> {
+fn registry_addresses(map: &ClusterMap) -> Vec<SocketAddr> {
     let nodes = map
         .nodes
         .iter()
@@ -84,7 +84,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = Some(dir.path().join("a.registry"));
         let known = KnownRegistry { path };
-        assert_eq!(known.read(), []);
+        assert_eq!(known.read_addresses(), []);
         let node = |role, index, address: &str| NodeInfo {
             node: NodeId::new(role, index),
             address: address.to_owned(),
@@ -99,16 +99,16 @@ mod tests {
             ],
             ..ClusterMap::default()
         };
-        known.write(&map);
+        known.write_addresses(&map);
         let expected: Vec<SocketAddr> = ["127.0.0.1:1", "127.0.0.1:2"]
             .map(|a| a.parse().unwrap())
             .into();
-        assert_eq!(known.read(), expected);
+        assert_eq!(known.read_addresses(), expected);
         assert_eq!(
             std::fs::read_dir(dir.path()).unwrap().count(),
             1,
             "nothing else is left"
         );
-        assert_eq!(parse("x\n127.0.0.1:1\n\n"), expected[..1]);
+        assert_eq!(parse_lines("x\n127.0.0.1:1\n\n"), expected[..1]);
     }
 }

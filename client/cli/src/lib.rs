@@ -112,6 +112,6 @@ async fn run_traced<T>(session: &CommandSession, work: impl Future<Output = T>) 
     let began = Instant::now();
     let done = request.scope(work).await;
     let map = session.close().await;
-    trace.print(&map, began.elapsed(), session.options.format());
+    trace.print_steps(&map, began.elapsed(), session.options.format());
     done
 }

@@ -55,7 +55,7 @@ impl OutputFormat {
         };
         let mut output = VerbOutput::new();
         if !text.is_empty() {
-            output.line(text.strip_suffix('\n').unwrap_or(&text))?;
+            output.write_line(text.strip_suffix('\n').unwrap_or(&text))?;
         }
         output.finish()?;
         Ok(status)
@@ -82,18 +82,23 @@ impl ListingPrinter {
         }
     }
 
-    pub(crate) fn print(&mut self, item: &(impl Serialize + Display)) -> Result<(), VerbFailure> {
+    pub(crate) fn print_item(
+        &mut self,
+        item: &(impl Serialize + Display),
+    ) -> Result<(), VerbFailure> {
         let is_first = std::mem::take(&mut self.is_empty);
         if self.format == OutputFormat::Text {
-            return self.output.line(item.to_string());
+            return self.output.write_line(item.to_string());
         }
-        self.output.bytes(if is_first { b"[\n" } else { b",\n" })?;
-        self.output.bytes(to_json(item).as_bytes())
+        self.output
+            .write_bytes(if is_first { b"[\n" } else { b",\n" })?;
+        self.output.write_bytes(to_json(item).as_bytes())
     }
 
     pub(crate) fn finish(mut self) -> VerbResult {
         if self.format == OutputFormat::Json {
-            self.output.line(if self.is_empty { "[]" } else { "\n]" })?;
+            self.output
+                .write_line(if self.is_empty { "[]" } else { "\n]" })?;
         }
         self.output.finish()?;
         Ok(ExitStatus::Fine)
@@ -116,7 +121,7 @@ impl VerbOutput {
 
     /// For the results of a long search, with a bar that counts the searched names. A terminal gets
     /// each line at once. With a pipe the bar is hidden: the next program may use the terminal.
-    pub(crate) fn searching() -> (Self, ProgressBar) {
+    pub(crate) fn for_search() -> (Self, ProgressBar) {
         let (mut output, stdout) = (Self::new(), io::stdout());
         let kind = rustix::fs::fstat(&stdout).map(|stat| FileType::from_raw_mode(stat.st_mode));
         if kind == Ok(FileType::Fifo) {
@@ -127,13 +132,13 @@ impl VerbOutput {
         (output, bar)
     }
 
-    pub(crate) fn line(&mut self, line: impl AsRef<[u8]>) -> Result<(), VerbFailure> {
-        self.bytes(line.as_ref())?;
-        self.bytes(b"\n")?;
+    pub(crate) fn write_line(&mut self, line: impl AsRef<[u8]>) -> Result<(), VerbFailure> {
+        self.write_bytes(line.as_ref())?;
+        self.write_bytes(b"\n")?;
         match &self.bar {
             Some(bar) => bar
                 .suspend(|| self.stdout.flush())
-                .map_err(|error| failed(&error)),
+                .map_err(|error| stdout_failure(&error)),
             None => Ok(()),
         }
     }
@@ -146,8 +151,10 @@ impl VerbOutput {
         record: &impl Serialize,
     ) -> Result<(), VerbFailure> {
         match format {
-            OutputFormat::Text => self.line(text),
-            OutputFormat::Json => self.line(serde_json::to_vec(record).expect("keys are strings")),
+            OutputFormat::Text => self.write_line(text),
+            OutputFormat::Json => {
+                self.write_line(serde_json::to_vec(record).expect("keys are strings"))
+            }
         }
     }
 
@@ -158,21 +165,23 @@ impl VerbOutput {
         text: &str,
     ) -> Result<(), VerbFailure> {
         match format {
-            OutputFormat::Text => self.line(text),
+            OutputFormat::Text => self.write_line(text),
             OutputFormat::Json => Ok(()),
         }
     }
 
-    pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Result<(), VerbFailure> {
-        self.stdout.write_all(bytes).map_err(|error| failed(&error))
+    pub(crate) fn write_bytes(&mut self, bytes: &[u8]) -> Result<(), VerbFailure> {
+        self.stdout
+            .write_all(bytes)
+            .map_err(|error| stdout_failure(&error))
     }
 
     /// Must be called at the end. Otherwise buffered output is lost silently.
     pub(crate) fn finish(mut self) -> Result<(), VerbFailure> {
-        self.stdout.flush().map_err(|error| failed(&error))
+        self.stdout.flush().map_err(|error| stdout_failure(&error))
     }
 }
 
-fn failed(error: &io::Error) -> VerbFailure {
+fn stdout_failure(error: &io::Error) -> VerbFailure {
     VerbFailure::local("write to", "the standard output", error)
 }

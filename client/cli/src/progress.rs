@@ -20,10 +20,10 @@ pub(crate) fn show_step(step: ProgressStep) -> Box<dyn StepProgress> {
     const GROUPS: &str = "{bar:20} {pos} of {len} groups{prefix}";
     let bar = match step {
         ProgressStep::Items(label, total) => count_bar(label, total),
-        ProgressStep::Groups(total) => styled(ProgressBar::new(total as u64), GROUPS),
+        ProgressStep::Groups(total) => styled_bar(ProgressBar::new(total as u64), GROUPS),
         ProgressStep::Bytes(total) => copy_bar("verified".into(), total),
         ProgressStep::Search => search_bar(),
-        ProgressStep::Wait => styled(ProgressBar::no_length(), "{spinner} waiting{prefix}"),
+        ProgressStep::Wait => styled_bar(ProgressBar::no_length(), "{spinner} waiting{prefix}"),
     };
     let prints_lines = bar.is_hidden() && matches!(step, ProgressStep::Groups(_));
     let last_line = Cell::new(prints_lines.then(Instant::now));
@@ -56,7 +56,7 @@ impl StepProgress for StepBar {
 /// Shows the bytes of a copy, with the remaining time if the total is known.
 pub(crate) fn copy_bar(what: String, total: Option<u64>) -> ProgressBar {
     const TEMPLATE: &str = "{msg}: {binary_bytes}, {binary_bytes_per_sec}";
-    let bar = styled(ProgressBar::no_length(), TEMPLATE).with_message(what);
+    let bar = styled_bar(ProgressBar::no_length(), TEMPLATE).with_message(what);
     if let Some(total) = total {
         show_total(&bar, total);
     }
@@ -67,22 +67,22 @@ pub(crate) fn copy_bar(what: String, total: Option<u64>) -> ProgressBar {
 pub(crate) fn show_total(bar: &ProgressBar, total: u64) {
     const TEMPLATE: &str =
         "{msg}: {bar:20} {percent}% of {binary_total_bytes}, {binary_bytes_per_sec}, {eta} left";
-    styled(bar.clone(), TEMPLATE).set_length(total);
+    styled_bar(bar.clone(), TEMPLATE).set_length(total);
 }
 
 /// Shows how many things are done, with the remaining time.
 pub(crate) fn count_bar(what: &'static str, total: u64) -> ProgressBar {
     const TEMPLATE: &str = "{msg}: {bar:20} {pos} of {len}, {eta} left";
-    styled(ProgressBar::new(total), TEMPLATE).with_message(what)
+    styled_bar(ProgressBar::new(total), TEMPLATE).with_message(what)
 }
 
 /// Shows how many names a search has seen.
 pub(crate) fn search_bar() -> ProgressBar {
-    styled(ProgressBar::no_length(), "{human_pos} names in {elapsed}")
+    styled_bar(ProgressBar::no_length(), "{human_pos} names in {elapsed}")
 }
 
 /// Dropping the bar removes it from the terminal.
-pub(crate) fn styled(bar: ProgressBar, template: &str) -> ProgressBar {
+pub(crate) fn styled_bar(bar: ProgressBar, template: &str) -> ProgressBar {
     let style = ProgressStyle::with_template(template).expect("the templates are valid");
     bar.with_style(style.progress_chars("=> "))
         .with_finish(ProgressFinish::AndClear)

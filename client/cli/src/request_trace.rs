@@ -38,7 +38,7 @@ impl CommandTrace {
     }
 
     /// Prints the steps to standard error, if they are wanted. `map` names the processes.
-    pub(crate) fn print(&self, map: &ClusterMap, took: Duration, format: OutputFormat) {
+    pub(crate) fn print_steps(&self, map: &ClusterMap, took: Duration, format: OutputFormat) {
         let Some(recorder) = &self.recorder else {
             return;
         };
@@ -47,8 +47,8 @@ impl CommandTrace {
         let took_us = u32::try_from(took.as_micros()).unwrap_or(u32::MAX);
         match format {
             OutputFormat::Text => {
-                eprintln!("trace {}: {}", self.id, milliseconds(took_us));
-                for line in text(&steps, took_us) {
+                eprintln!("trace {}: {}", self.id, show_ms(took_us));
+                for line in render_text(&steps, took_us) {
                     eprintln!("{line}");
                 }
             }
@@ -56,7 +56,7 @@ impl CommandTrace {
                 let trace = json!({
                     "trace": self.id.to_string(),
                     "took_us": took_us,
-                    "steps": document(&steps),
+                    "steps": render_json(&steps),
                 });
                 eprintln!("{trace:#}");
             }
@@ -77,12 +77,12 @@ fn name_process(step: &mut TraceStep, map: &ClusterMap) {
 }
 
 /// Splits a list of steps after each one with its parts.
-fn trees(steps: &[TraceStep]) -> Vec<&[TraceStep]> {
+fn split_trees(steps: &[TraceStep]) -> Vec<&[TraceStep]> {
     let top = steps.first().map_or(0, |step| step.depth);
     steps.chunk_by(|_, next| next.depth > top).collect()
 }
 
-fn document(steps: &[TraceStep]) -> Value {
+fn render_json(steps: &[TraceStep]) -> Value {
     let each = |tree: &[TraceStep]| {
         let (step, parts) = tree.split_first()?;
         Some(json!({
@@ -90,13 +90,13 @@ fn document(steps: &[TraceStep]) -> Value {
             "began_us": step.began_us,
             "took_us": step.took_us,
             "failure": step.failure,
-            "steps": document(parts),
+            "steps": render_json(parts),
         }))
     };
-    trees(steps).into_iter().filter_map(each).collect()
+    split_trees(steps).into_iter().filter_map(each).collect()
 }
 
-fn text(steps: &[TraceStep], total_us: u32) -> Vec<String> {
+fn render_text(steps: &[TraceStep], total_us: u32) -> Vec<String> {
     let mut rows = TextTable::new(">|>|");
     add_rows(&mut rows, steps, total_us);
     let own = total_us.saturating_sub(covered_us(steps));
@@ -105,10 +105,10 @@ fn text(steps: &[TraceStep], total_us: u32) -> Vec<String> {
 }
 
 fn add_rows(rows: &mut TextTable, steps: &[TraceStep], total_us: u32) {
-    let trees = trees(steps);
+    let trees = split_trees(steps);
     let mut kinds: BTreeMap<&str, Vec<&TraceStep>> = BTreeMap::new();
     for tree in &trees {
-        kinds.entry(kind(&tree[0])).or_default().push(&tree[0]);
+        kinds.entry(step_kind(&tree[0])).or_default().push(&tree[0]);
     }
     // Failures come first, then the longest.
     let weight = |step: &&TraceStep| Reverse((step.failure.is_some(), step.took_us));
@@ -117,7 +117,7 @@ fn add_rows(rows: &mut TextTable, steps: &[TraceStep], total_us: u32) {
         .for_each(|alike| alike.sort_by_key(weight));
     for tree in trees {
         let step = &tree[0];
-        let alike = &kinds[kind(step)];
+        let alike = &kinds[step_kind(step)];
         let rank = alike.iter().position(|other| std::ptr::eq(*other, step));
         if rank.is_none_or(|rank| rank > ALIKE_MAX) {
             continue;
@@ -125,7 +125,7 @@ fn add_rows(rows: &mut TextTable, steps: &[TraceStep], total_us: u32) {
         let indent = "  ".repeat(step.depth.into());
         if rank == Some(ALIKE_MAX) {
             let more = alike.len() - ALIKE_MAX;
-            let name = format!("{indent}the longest of {more} more {}", kind(step));
+            let name = format!("{indent}the longest of {more} more {}", step_kind(step));
             add_row(rows, step.took_us, total_us, &name);
             continue;
         }
@@ -137,23 +137,23 @@ fn add_rows(rows: &mut TextTable, steps: &[TraceStep], total_us: u32) {
 }
 
 /// Steps of the same kind have names with the same end, as in `disk 0249dd2399419387 Write`.
-fn kind(step: &TraceStep) -> &str {
+fn step_kind(step: &TraceStep) -> &str {
     step.name.rsplit(' ').next().unwrap_or_default()
 }
 
 fn add_row(rows: &mut TextTable, took_us: u32, total_us: u32, name: &str) {
     let percent = f64::from(took_us) * 100.0 / f64::from(total_us.max(1));
-    rows.add_row(&[&milliseconds(took_us), &format!("{percent:.0}%"), &name]);
+    rows.add_row(&[&show_ms(took_us), &format!("{percent:.0}%"), &name]);
 }
 
-fn milliseconds(us: u32) -> String {
+fn show_ms(us: u32) -> String {
     format!("{:.1} ms", f64::from(us) / 1e3)
 }
 
 /// The time in which at least one of the top steps ran.
 fn covered_us(steps: &[TraceStep]) -> u32 {
     let (mut covered, mut end) = (0, 0);
-    for tree in trees(steps) {
+    for tree in split_trees(steps) {
         let step = &tree[0];
         let ends = step.began_us.saturating_add(step.took_us);
         covered += ends.saturating_sub(end.max(step.began_us));
@@ -205,8 +205,8 @@ mod tests {
             "2.0 ms  20%  encode",
             "6.0 ms  60%  eggscli itself",
         ];
-        assert_eq!(text(&steps, 10_000), expected);
-        let json = document(&steps);
+        assert_eq!(render_text(&steps, 10_000), expected);
+        let json = render_json(&steps);
         assert_eq!(json[0]["steps"][1]["name"], "shard2");
         assert_eq!(json[1]["took_us"], 2_000);
     }
@@ -228,7 +228,7 @@ mod tests {
             " 98.0 ms  10%  disk 98 Write",
             " 99.0 ms  10%  disk 99 Write",
         ];
-        let shown = text(&steps, 1_000_000);
+        let shown = render_text(&steps, 1_000_000);
         assert_eq!(shown[..4], expected[..4]);
     }
 }

@@ -37,7 +37,7 @@ pub async fn tour(client: &Client) -> Result<(), Box<dyn Error>> {
     }
     let name = Name::new(b"numbers")?;
     let linked = writer
-        .link(&name, Replace::Never, AttributeChange::default())
+        .publish_as(&name, Replace::Never, AttributeChange::default())
         .await?;
 
     // Resolve the path and read any range. A reader keeps its content, and tasks may share it.

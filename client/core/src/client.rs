@@ -103,7 +103,7 @@ impl Client {
             weak_self: weak_self.clone(),
             config,
         });
-        inner.cluster.refresh(connect_timeout).await?;
+        inner.cluster.refresh_map(connect_timeout).await?;
         // A server process keeps its credential by itself.
         if inner.config.credentials.holder().process_role().is_none() {
             if let Err(error) = inner.cluster.check_in().await {
@@ -138,7 +138,7 @@ impl Client {
 
     /// Returns the cached cluster map. While the client is in use, it is a few seconds old at most.
     pub fn map(&self) -> Arc<ClusterMap> {
-        self.inner.cluster.touch();
+        self.inner.cluster.refresh_if_stale();
         self.inner.cluster.map()
     }
 
@@ -161,7 +161,7 @@ impl Client {
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn reload_map(&self) -> Result<Arc<ClusterMap>, ClientError> {
-        self.inner.cluster.reload(self.timeout).await?;
+        self.inner.cluster.reload_map(self.timeout).await?;
         Ok(self.inner.cluster.map())
     }
 
@@ -182,12 +182,12 @@ impl Client {
     pub async fn disk_conditions(
         &self,
     ) -> Result<Vec<eggs_proto::registry::DiskCondition>, ClientError> {
-        Ok(self.inner.cluster.disks(self.timeout).await?)
+        Ok(self.inner.cluster.fetch_disks(self.timeout).await?)
     }
 
     /// Number of requests that this client and its clones sent to any server. Failed attempts
     /// count.
-    pub fn requests(&self) -> u64 {
+    pub fn request_count(&self) -> u64 {
         self.inner.cluster.rpc().calls()
     }
 
@@ -213,7 +213,7 @@ impl Client {
 impl Inner {
     pub(crate) fn next_request_id(&self) -> RequestId {
         RequestId {
-            client: self.leases.client(),
+            client: self.leases.client_id(),
             sequence: self.sequence.fetch_add(1, Ordering::Relaxed),
         }
     }
@@ -226,7 +226,7 @@ impl Inner {
     }
 
     /// Returns a handle for background tasks; `None` while the last client is being dropped.
-    pub(crate) fn shared(&self) -> Option<Arc<Self>> {
+    pub(crate) fn shared_handle(&self) -> Option<Arc<Self>> {
         self.weak_self.upgrade()
     }
 }

@@ -29,7 +29,7 @@ struct PlaceGenerations {
 
 impl FilePlaces {
     /// Returns where a file is, if its shard may not know.
-    pub(crate) fn of(&self, file: InodeId) -> Option<FilePlace> {
+    pub(crate) fn get(&self, file: InodeId) -> Option<FilePlace> {
         let places = self.0.lock();
         let known = places.young.get(&file).or_else(|| places.old.get(&file));
         known.cloned()
@@ -56,7 +56,7 @@ impl FilePlaces {
     }
 
     /// Notes the names in an answer.
-    pub(crate) fn learn(&self, query: &ShardQuery, reply: &ShardReply) {
+    pub(crate) fn learn_names(&self, query: &ShardQuery, reply: &ShardReply) {
         match (query, reply) {
             (ShardQuery::Lookup { dir, name }, ShardReply::Dentry(dentry)) => {
                 self.put_name(*dir, name, dentry);
@@ -116,7 +116,7 @@ impl FilePlaces {
 }
 
 /// The file whose place a change needs.
-pub(crate) const fn subject(change: &ShardChange) -> Option<InodeId> {
+pub(crate) const fn subject_of(change: &ShardChange) -> Option<InodeId> {
     match change {
         ShardChange::SetAttributes(SetAttributes { inode, .. })
         | ShardChange::SetXattr(SetXattr { inode, .. })
@@ -146,15 +146,15 @@ mod tests {
             created: Time(0),
             attributes: None,
         };
-        let learn = |dentry| places.learn(&query, &ShardReply::Dentry(dentry));
+        let learn = |dentry| places.learn_names(&query, &ShardReply::Dentry(dentry));
         let (file, dir) = (dentry(InodeKind::File, 1), dentry(InodeKind::Directory, 2));
         learn(file);
         learn(dir);
-        assert!(matches!(places.of(file.inode), Some(FilePlace::Name(_))));
-        assert_eq!(places.of(dir.inode), None);
+        assert!(matches!(places.get(file.inode), Some(FilePlace::Name(_))));
+        assert_eq!(places.get(dir.inode), None);
         for number in 2..3 * GENERATION_MAX as u64 {
             learn(dentry(InodeKind::File, number));
         }
-        assert_eq!(places.of(file.inode), None);
+        assert_eq!(places.get(file.inode), None);
     }
 }

@@ -93,7 +93,7 @@ impl From<&BlockRefusal> for RefusedRead {
 
 impl Inner {
     /// Reports a bad block in the background. Its service checks it soon and has it healed.
-    pub(crate) fn report(&self, place: ExtentPosition, block: &ExtentBlock) {
+    pub(crate) fn report_block(&self, place: ExtentPosition, block: &ExtentBlock) {
         if block.state == BlockState::Damaged {
             return; // the shard has it already
         }
@@ -107,7 +107,7 @@ impl Inner {
             return; // the next read reports it
         };
         reports.recent.insert(known, (), AGAIN);
-        let (Some(inner), Some(())) = (self.shared(), reports.recent.get(known)) else {
+        let (Some(inner), Some(())) = (self.shared_handle(), reports.recent.get(known)) else {
             return;
         };
         let request = BlockRequest::Report {
@@ -118,7 +118,9 @@ impl Inner {
         };
         self.runtime.spawn(async move {
             let _held = permit;
-            let told = inner.block(service, &request, Bytes::new(), TIMEOUT).await;
+            let told = inner
+                .call_block(service, &request, Bytes::new(), TIMEOUT)
+                .await;
             if let Err(error) = told {
                 tracing::debug!(%service, %block, %error, "cannot report a damaged block");
                 inner.reports.recent.insert(known, (), RETRY);

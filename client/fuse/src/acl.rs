@@ -8,7 +8,7 @@ const TAGS: [u16; 3] = [0x01, 0x04, 0x20];
 
 /// The permission bits that equal an ACL, as the kernel passes it. `None` if it names users or
 /// groups.
-pub fn permissions(acl: &[u8]) -> Option<u32> {
+pub fn permission_bits(acl: &[u8]) -> Option<u32> {
     let (version, entries) = acl.split_first_chunk::<4>()?;
     let is_plain = entries.len() == TAGS.len() * ENTRY_BYTES;
     if u32::from_le_bytes(*version) != VERSION || !is_plain {
@@ -42,10 +42,13 @@ mod tests {
 
     #[test]
     fn only_an_acl_without_names_is_a_mode() {
-        assert_eq!(permissions(&acl(&[(1, 6), (4, 4), (0x20, 0)])), Some(0o640));
+        assert_eq!(
+            permission_bits(&acl(&[(1, 6), (4, 4), (0x20, 0)])),
+            Some(0o640)
+        );
         let with_user = acl(&[(1, 6), (2, 7), (4, 4), (0x10, 7), (0x20, 0)]);
-        assert_eq!(permissions(&with_user), None);
-        assert_eq!(permissions(&acl(&[(1, 6), (4, 9), (0x20, 0)])), None);
-        assert_eq!(permissions(&[]), None);
+        assert_eq!(permission_bits(&with_user), None);
+        assert_eq!(permission_bits(&acl(&[(1, 6), (4, 9), (0x20, 0)])), None);
+        assert_eq!(permission_bits(&[]), None);
     }
 }

@@ -10,7 +10,7 @@ use fuser::{
     ReplyEmpty, ReplyEntry, ReplyXattr, Request,
 };
 
-use crate::attr::{SeenAttributes, file_attr, inode};
+use crate::attr::{SeenAttributes, file_attr, to_inode};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::ops::{OpenedAs, OpenedFile};
@@ -43,16 +43,16 @@ pub(crate) fn entry_attr(seen: &SeenAttributes) -> FileAttr {
 
 /// The kernel's cache time-out for the remaining time of a lease. It expires without help, so a
 /// paused mount leaves no stale entries.
-const fn time_out(guaranteed: Duration) -> Duration {
+const fn cache_ttl(guaranteed: Duration) -> Duration {
     guaranteed.saturating_sub(LEASE_MARGIN)
 }
 
 /// How long the kernel may use attributes.
-fn attributes_time_out(fs: &FileSystem, seen: &SeenAttributes) -> Duration {
+fn attributes_ttl(fs: &FileSystem, seen: &SeenAttributes) -> Duration {
     if seen.is_volatile {
         Duration::ZERO
     } else {
-        time_out(fs.cluster.attributes_last(&seen.attributes))
+        cache_ttl(fs.cluster.attributes_ttl(&seen.attributes))
     }
 }
 
@@ -63,7 +63,7 @@ impl From<Errno> for fuser::Errno {
 }
 
 impl Caller {
-    pub(crate) fn of(request: &Request) -> Self {
+    pub(crate) fn from_request(request: &Request) -> Self {
         Self {
             pid: request.pid(),
             // The kernel leaves them out only on id-mapped mounts, which this file system does not
@@ -77,7 +77,7 @@ impl Caller {
 /// Checks a name that came from the kernel.
 pub(crate) fn entry_name(dir: INodeNo, name: &OsStr) -> FsResult<EntryName> {
     Ok(EntryName {
-        dir: inode(dir)?,
+        dir: to_inode(dir)?,
         name: Name::new(name.as_bytes())?,
     })
 }
@@ -110,11 +110,11 @@ pub(crate) fn answer_lookup(
     place: &EntryName,
     outcome: FsResult<SeenAttributes>,
 ) {
-    let name_time_out = |inode| time_out(fs.cluster.name_lasts(place, inode));
+    let name_time_out = |inode| cache_ttl(fs.cluster.name_ttl(place, inode));
     match outcome {
         Ok(seen) => {
             let inode = seen.attributes.inode;
-            let (mut name, mut kept) = (name_time_out(Some(inode)), attributes_time_out(fs, &seen));
+            let (mut name, mut kept) = (name_time_out(Some(inode)), attributes_ttl(fs, &seen));
             if inode.kind() == InodeKind::File {
                 name = name.min(kept);
             }
@@ -138,7 +138,7 @@ pub(crate) fn answer_attributes(
     outcome: FsResult<SeenAttributes>,
 ) {
     match outcome {
-        Ok(seen) => reply.attr(&attributes_time_out(fs, &seen), &shown_attr(fs, &seen)),
+        Ok(seen) => reply.attr(&attributes_ttl(fs, &seen), &shown_attr(fs, &seen)),
         Err(errno) => reply.error(errno.into()),
     }
 }

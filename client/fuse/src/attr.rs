@@ -35,7 +35,7 @@ impl SeenAttributes {
     pub(crate) fn closed(attributes: Attributes) -> Self {
         Self {
             attributes,
-            node: node(attributes.inode),
+            node: to_node(attributes.inode),
             is_volatile: false,
         }
     }
@@ -51,7 +51,7 @@ impl SeenAttributes {
 }
 
 /// The number by which the kernel knows an inode.
-pub fn node(inode: InodeId) -> INodeNo {
+pub fn to_node(inode: InodeId) -> INodeNo {
     if inode == InodeId::ROOT {
         INodeNo::ROOT
     } else {
@@ -59,9 +59,9 @@ pub fn node(inode: InodeId) -> INodeNo {
     }
 }
 
-/// A node of an inode. The first one is [`node`].
+/// A node of an inode. The first one is [`to_node`].
 pub fn further_node(inode: InodeId, number: u64) -> INodeNo {
-    INodeNo(node(inode).0 | number << INODE_BITS)
+    INodeNo(to_node(inode).0 | number << INODE_BITS)
 }
 
 /// A nonzero number for programs that need 32-bit inode numbers. Files that one shard made one
@@ -72,7 +72,7 @@ pub const fn short_number(node: INodeNo) -> INodeNo {
 }
 
 /// The inode of a FUSE node id.
-pub fn inode(node: INodeNo) -> FsResult<InodeId> {
+pub fn to_inode(node: INodeNo) -> FsResult<InodeId> {
     if node == INodeNo::ROOT {
         return Ok(InodeId::ROOT);
     }
@@ -100,7 +100,7 @@ pub fn file_attr(attributes: &Attributes) -> FileAttr {
         None => (attributes.size, 0),
     };
     FileAttr {
-        ino: node(attributes.inode),
+        ino: to_node(attributes.inode),
         size,
         blocks: if size == 0 {
             0
@@ -162,7 +162,7 @@ pub fn now() -> FileTime {
 }
 
 /// Attributes after a change that this mount makes now.
-pub fn changed(old: Attributes, change: AttributeChange) -> Attributes {
+pub fn with_change(old: Attributes, change: AttributeChange) -> Attributes {
     let now = now();
     let known = |time: Option<NewTime>, old| match time {
         Some(NewTime::At(time)) => time,
@@ -193,10 +193,10 @@ mod tests {
 
     #[test]
     fn only_the_root_has_another_number() {
-        assert_eq!(node(InodeId::ROOT).0, 1);
-        assert_eq!(inode(INodeNo(1)), Ok(InodeId::ROOT));
+        assert_eq!(to_node(InodeId::ROOT).0, 1);
+        assert_eq!(to_inode(INodeNo(1)), Ok(InodeId::ROOT));
         let file = InodeId::new(InodeKind::File, eggs_proto::ShardId(7), 42);
-        assert_eq!(inode(node(file)), Ok(file));
-        assert_eq!(inode(INodeNo(2)), Err(Errno::STALE));
+        assert_eq!(to_inode(to_node(file)), Ok(file));
+        assert_eq!(to_inode(INodeNo(2)), Err(Errno::STALE));
     }
 }

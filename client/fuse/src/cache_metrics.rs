@@ -25,18 +25,18 @@ metric_table! {
 }
 
 /// Copies the counters of a cache into the metrics, for as long as the process lives.
-pub async fn show_cache(metrics: CacheMetrics, cache: ReadCache) {
+pub async fn export_cache_metrics(metrics: CacheMetrics, cache: ReadCache) {
     let mut shown = CacheStatistics::default();
     loop {
         let now = cache.statistics();
-        metrics.add(&shown, &now);
+        metrics.add_delta(&shown, &now);
         shown = now;
         tokio::time::sleep(LOOK).await;
     }
 }
 
 impl CacheMetrics {
-    fn add(&self, before: &CacheStatistics, now: &CacheStatistics) {
+    fn add_delta(&self, before: &CacheStatistics, now: &CacheStatistics) {
         self.hits.inc_by(now.hits - before.hits);
         self.hit_bytes.inc_by(now.hit_bytes - before.hit_bytes);
         self.misses.inc_by(now.misses - before.misses);
@@ -71,8 +71,8 @@ mod tests {
             used_bytes: 7,
             ..first
         };
-        table.add(&CacheStatistics::default(), &first);
-        table.add(&first, &second);
+        table.add_delta(&CacheStatistics::default(), &first);
+        table.add_delta(&first, &second);
         let text = metrics.encode();
         for line in [
             "eggs_cache_hits_total 5",

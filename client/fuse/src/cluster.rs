@@ -50,7 +50,7 @@ impl Cluster {
     }
 
     /// The inode of the cluster for one of the mount.
-    pub(crate) fn inside(&self, inode: InodeId) -> InodeId {
+    pub(crate) fn to_cluster(&self, inode: InodeId) -> InodeId {
         if inode == InodeId::ROOT {
             self.root
         } else {
@@ -59,7 +59,7 @@ impl Cluster {
     }
 
     /// The inode of the mount for one of the cluster.
-    fn outside(&self, inode: InodeId) -> InodeId {
+    fn to_mount(&self, inode: InodeId) -> InodeId {
         if inode == self.root {
             InodeId::ROOT
         } else {
@@ -67,23 +67,23 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn place(&self, place: &EntryName) -> EntryName {
+    pub(crate) fn cluster_entry(&self, place: &EntryName) -> EntryName {
         EntryName {
-            dir: self.inside(place.dir),
+            dir: self.to_cluster(place.dir),
             name: place.name.clone(),
         }
     }
 
-    fn shown(&self, attributes: Attributes) -> Attributes {
+    fn mount_attributes(&self, attributes: Attributes) -> Attributes {
         Attributes {
-            inode: self.outside(attributes.inode),
+            inode: self.to_mount(attributes.inode),
             ..attributes
         }
     }
 }
 
 /// The attributes of a new inode, computed without a request. The kernel does not cache them.
-pub(crate) fn made(inode: InodeId, size: usize, new: NewAttributes) -> Attributes {
+pub(crate) fn created_attributes(inode: InodeId, size: usize, new: NewAttributes) -> Attributes {
     let time = now();
     Attributes {
         inode,
@@ -109,7 +109,7 @@ impl Cluster {
         after: Option<DirectoryCursor>,
         limit: u32,
     ) -> FsResult<Page> {
-        let dir = self.inside(dir);
+        let dir = self.to_cluster(dir);
         if after.is_none()
             && let Some(entries) = self.client.list_leased(dir).await
         {
@@ -120,17 +120,17 @@ impl Cluster {
     }
 
     /// For how long no other client changes these attributes.
-    pub(crate) fn attributes_last(&self, attributes: &Attributes) -> Duration {
-        let inode = self.inside(attributes.inode);
-        self.client.attributes_last(&Attributes {
+    pub(crate) fn attributes_ttl(&self, attributes: &Attributes) -> Duration {
+        let inode = self.to_cluster(attributes.inode);
+        self.client.attributes_ttl(&Attributes {
             inode,
             ..*attributes
         })
     }
 
     /// For how long no other client changes what a name refers to.
-    pub(crate) fn name_lasts(&self, place: &EntryName, inode: Option<InodeId>) -> Duration {
-        (self.client).name_lasts(self.inside(place.dir), &place.name, inode)
+    pub(crate) fn name_ttl(&self, place: &EntryName, inode: Option<InodeId>) -> Duration {
+        (self.client).name_ttl(self.to_cluster(place.dir), &place.name, inode)
     }
 
     pub(crate) async fn add_name(
@@ -139,13 +139,13 @@ impl Cluster {
         inode: InodeId,
         target: &EntryName,
     ) -> FsResult<()> {
-        let (source, target) = (self.place(source), self.place(target));
+        let (source, target) = (self.cluster_entry(source), self.cluster_entry(target));
         Ok(self.client.add_name(source, target, inode).await?)
     }
 
     /// How programs may change the files of a directory.
     pub(crate) async fn edit_policy(&self, dir: InodeId) -> FsResult<EditPolicy> {
-        match self.client.policies(self.inside(dir)).await {
+        match self.client.policies(self.to_cluster(dir)).await {
             Ok(policies) => Ok(policies.edit),
             Err(ClientError::Refused(Refusal::NotFound)) => Ok(EditPolicy::Append),
             Err(error) => Err(error.into()),
@@ -154,7 +154,7 @@ impl Cluster {
 
     /// Refuses if a retention lock forbids changing the content of the files of a directory.
     pub(crate) async fn check_rewritable(&self, dir: InodeId) -> FsResult<()> {
-        match self.client.is_retention_locked(self.inside(dir)).await {
+        match self.client.is_retention_locked(self.to_cluster(dir)).await {
             Ok(true) => Err(Errno::PERM),
             Ok(false) | Err(ClientError::Refused(Refusal::NotFound)) => Ok(()),
             Err(error) => Err(error.into()),
@@ -168,7 +168,10 @@ impl Cluster {
             files,
             old_bytes: 0,
         };
-        Ok(self.client.check_quota(self.inside(dir), charge).await?)
+        Ok(self
+            .client
+            .check_quota(self.to_cluster(dir), charge)
+            .await?)
     }
 
     /// Refuses if the identity of the mount may not commit to a file. A turn needs the same right.
@@ -188,7 +191,7 @@ impl Cluster {
     }
 
     pub(crate) async fn lookup(&self, place: &EntryName) -> FsResult<Attributes> {
-        let dir = self.inside(place.dir);
+        let dir = self.to_cluster(place.dir);
         let dentry = self.client.lookup(dir, &place.name).await?;
         match dentry.attributes {
             Some(attributes) => Ok(attributes),
@@ -197,8 +200,8 @@ impl Cluster {
     }
 
     pub(crate) async fn stat(&self, inode: InodeId) -> FsResult<Attributes> {
-        let found = self.client.stat(self.inside(inode)).await;
-        Ok(self.shown(found?))
+        let found = self.client.stat(self.to_cluster(inode)).await;
+        Ok(self.mount_attributes(found?))
     }
 
     pub(crate) async fn make_directory(
@@ -206,25 +209,25 @@ impl Cluster {
         place: &EntryName,
         new: NewAttributes,
     ) -> FsResult<Attributes> {
-        let dir = self.inside(place.dir);
+        let dir = self.to_cluster(place.dir);
         let inode = self.client.make_directory(dir, &place.name, new).await;
-        Ok(made(inode?, 0, new))
+        Ok(created_attributes(inode?, 0, new))
     }
 
     pub(crate) async fn remove_directory(&self, place: &EntryName) -> FsResult<()> {
-        let dir = self.inside(place.dir);
+        let dir = self.to_cluster(place.dir);
         Ok(self.client.remove_directory(dir, &place.name).await?)
     }
 
     pub(crate) async fn unlink(&self, place: &EntryName) -> FsResult<()> {
-        let dir = self.inside(place.dir);
+        let dir = self.to_cluster(place.dir);
         Ok(self.client.unlink(dir, &place.name, None).await?)
     }
 
     pub(crate) async fn rename(&self, rename: &RenameRequest) -> FsResult<()> {
         let entries = RenameEntry {
-            source: self.place(&rename.source),
-            target: self.place(&rename.target),
+            source: self.cluster_entry(&rename.source),
+            target: self.cluster_entry(&rename.target),
         };
         Ok(self.client.rename(entries, rename.replace).await?)
     }
@@ -235,9 +238,9 @@ impl Cluster {
         target: &[u8],
         new: NewAttributes,
     ) -> FsResult<Attributes> {
-        let dir = self.inside(place.dir);
+        let dir = self.to_cluster(place.dir);
         let inode = self.client.symlink(dir, &place.name, target, new).await;
-        Ok(made(inode?, target.len(), new))
+        Ok(created_attributes(inode?, target.len(), new))
     }
 
     pub(crate) async fn set_attributes(
@@ -245,17 +248,20 @@ impl Cluster {
         inode: InodeId,
         change: AttributeChange,
     ) -> FsResult<Attributes> {
-        let changed = self.client.set_attributes(self.inside(inode), change).await;
-        Ok(self.shown(changed?))
+        let changed = self
+            .client
+            .set_attributes(self.to_cluster(inode), change)
+            .await;
+        Ok(self.mount_attributes(changed?))
     }
 
     pub(crate) async fn parent(&self, dir: InodeId) -> FsResult<InodeId> {
-        let info = self.client.directory(self.inside(dir)).await;
-        Ok(self.outside(info?.parent))
+        let info = self.client.directory_info(self.to_cluster(dir)).await;
+        Ok(self.to_mount(info?.parent))
     }
 
-    pub(crate) async fn space(&self, dir: InodeId) -> FsResult<FreeSpace> {
-        let quotas = self.client.quotas(self.inside(dir)).await?;
+    pub(crate) async fn free_space(&self, dir: InodeId) -> FsResult<FreeSpace> {
+        let quotas = self.client.quotas(self.to_cluster(dir)).await?;
         let files = quotas.iter().filter(|quota| quota.free_files().is_some());
         let files = files.min_by_key(|quota| quota.free_files());
         let bytes = quotas.iter().filter(|quota| quota.free_bytes().is_some());

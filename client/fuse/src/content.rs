@@ -120,11 +120,11 @@ impl FileContent {
                 }
                 match stream.filter(|_| *sequential && *start == 0 && kept == 0) {
                     Some(stream) => self.begin_stream(stream).await?,
-                    None => self.spill(file).await?,
+                    None => self.spill_to_disk(file).await?,
                 }
             }
             WrittenBytes::Stream(open) if !open.is_sealed && offset >= open.writer.len() => {}
-            WrittenBytes::Stream(_) | WrittenBytes::Copied(_) => self.spill(file).await?,
+            WrittenBytes::Stream(_) | WrittenBytes::Copied(_) => self.spill_to_disk(file).await?,
             WrittenBytes::Spool(_) | WrittenBytes::Lost(_) => {}
         }
         match &self.written {
@@ -151,10 +151,12 @@ impl FileContent {
     }
 
     /// The file is about to be cut to this size.
-    pub(crate) async fn cut(&mut self, file: &OpenFile, size: u64) -> FsResult<()> {
+    pub(crate) async fn truncate(&mut self, file: &OpenFile, size: u64) -> FsResult<()> {
         match &mut self.written {
             _ if size == 0 => self.replace_written(WrittenBytes::NONE),
-            WrittenBytes::Stream(open) if size < open.writer.len() => self.spill(file).await?,
+            WrittenBytes::Stream(open) if size < open.writer.len() => {
+                self.spill_to_disk(file).await?
+            }
             WrittenBytes::Memory { start, bytes, .. } => {
                 bytes.truncate(size.saturating_sub(*start) as usize);
             }
@@ -256,7 +258,7 @@ impl FileContent {
 
     /// Writes the whole file front to back. With `current`, that content takes the place of all
     /// bytes that this mount has not written.
-    pub(crate) async fn upload(
+    pub(crate) async fn upload_all(
         &mut self,
         file: &OpenFile,
         current: Option<Arc<FileReader>>,
@@ -329,7 +331,7 @@ impl FileContent {
     }
 
     /// Moves the written bytes to a local file.
-    async fn spill(&mut self, file: &OpenFile) -> FsResult<()> {
+    async fn spill_to_disk(&mut self, file: &OpenFile) -> FsResult<()> {
         let spool = SpoolFile::create(self.spool_dir.clone()).await?;
         let ranges: Vec<_> = file
             .unsaved()
@@ -390,6 +392,6 @@ async fn write_sparsely(
 async fn write_zeros(writer: &mut FileWriter, zeros: &mut u64) -> FsResult<()> {
     match std::mem::take(zeros) {
         0 => Ok(()),
-        missing => Ok(writer.hole(missing).await?),
+        missing => Ok(writer.write_hole(missing).await?),
     }
 }

@@ -62,7 +62,7 @@ impl OpenDirectory {
 
     /// Passes the entries after `offset` to `fits`, until it returns false. `new_files` returns the
     /// files that only this mount knows, right before each request to the cluster.
-    pub(crate) async fn read<F: Future<Output = Vec<ListEntry>>>(
+    pub(crate) async fn read_entries<F: Future<Output = Vec<ListEntry>>>(
         &self,
         cluster: &Cluster,
         new_files: impl Fn() -> F,
@@ -106,8 +106,8 @@ impl OpenDirectory {
             let from = cursor.after.clone();
             // Taken first: a file that is queued or shown meanwhile is in one of the two.
             let new_files = new_files().await;
-            cursor.fetch(cluster, self.dir).await?;
-            cursor.merge(new_files, from.as_ref());
+            cursor.fetch_page(cluster, self.dir).await?;
+            cursor.merge_local(new_files, from.as_ref());
         }
     }
 }
@@ -125,7 +125,7 @@ impl Cursor {
         };
     }
 
-    async fn fetch(&mut self, cluster: &Cluster, dir: InodeId) -> FsResult<()> {
+    async fn fetch_page(&mut self, cluster: &Cluster, dir: InodeId) -> FsResult<()> {
         let listing = cluster.list(dir, self.after.clone(), FETCH).await?;
         self.after = listing.cursor().or(self.after.take());
         self.finished = !listing.more;
@@ -134,7 +134,7 @@ impl Cursor {
     }
 
     /// Adds the files that only this mount knows to the page that begins after `from`.
-    fn merge(&mut self, mut written: Vec<ListEntry>, from: Option<&DirectoryCursor>) {
+    fn merge_local(&mut self, mut written: Vec<ListEntry>, from: Option<&DirectoryCursor>) {
         written.retain(|new| {
             let begun = from.is_none_or(|from| is_after(new, from));
             let reached = self.finished || !self.after.as_ref().is_some_and(|to| is_after(new, to));

@@ -8,7 +8,7 @@ use eggs_proto::InodeId;
 use fuser::{INodeNo, Notifier};
 use parking_lot::Mutex;
 
-use crate::attr::{node, short_number};
+use crate::attr::{short_number, to_node};
 use crate::cluster::Cluster;
 use crate::drafts::RecallListeners;
 use crate::groups::InheritedGroups;
@@ -80,9 +80,9 @@ impl FileSystem {
     /// The inode number that programs see.
     pub(crate) fn shown_number(&self, inode: InodeId) -> INodeNo {
         if self.settings.inode32 {
-            short_number(node(inode))
+            short_number(to_node(inode))
         } else {
-            node(inode)
+            to_node(inode)
         }
     }
 

@@ -17,7 +17,7 @@ pub struct InheritedGroups(Mutex<HashMap<InodeId, Option<u32>>>);
 
 impl InheritedGroups {
     /// Records the group of a directory whose attributes the kernel receives. Ignores other inodes.
-    pub fn note(&self, attributes: &Attributes) {
+    pub fn record_directory(&self, attributes: &Attributes) {
         if attributes.inode.is_directory() {
             let group = (attributes.mode & libc::S_ISGID != 0).then_some(attributes.gid);
             self.0.lock().insert(attributes.inode, group);
@@ -25,7 +25,7 @@ impl InheritedGroups {
     }
 
     /// The kernel forgot an inode.
-    pub fn forget(&self, inode: InodeId) {
+    pub fn forget_inode(&self, inode: InodeId) {
         if inode.is_directory() {
             self.0.lock().remove(&inode);
         }
@@ -34,7 +34,7 @@ impl InheritedGroups {
     /// Returns the group that a directory passes on, if it does.
     pub async fn find_group(&self, cluster: &Cluster, dir: InodeId) -> FsResult<Option<u32>> {
         if !self.0.lock().contains_key(&dir) {
-            self.note(&cluster.stat(dir).await?);
+            self.record_directory(&cluster.stat(dir).await?);
         }
         Ok(self.0.lock().get(&dir).copied().flatten())
     }

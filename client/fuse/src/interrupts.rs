@@ -47,7 +47,7 @@ impl RequestInterrupts {
             if future::poll_immediate(&mut work).await.is_some() {
                 return;
             }
-            let mut killed = pin!(interrupts.watch(id, Some(thread)).wait());
+            let mut killed = pin!(interrupts.watch_request(id, Some(thread)).wait());
             match future::select(work, &mut killed).await {
                 Either::Left(((), _)) => {}
                 Either::Right(((), _)) => {
@@ -60,10 +60,10 @@ impl RequestInterrupts {
     /// Watches a request for any signal. Has to be called before the handler of the request
     /// returns.
     pub fn watch_signals(&self, request: &Request) -> InterruptWatch {
-        self.watch(request.request_id(), None)
+        self.watch_request(request.request_id(), None)
     }
 
-    fn watch(&self, request: RequestId, thread: Option<u32>) -> InterruptWatch {
+    fn watch_request(&self, request: RequestId, thread: Option<u32>) -> InterruptWatch {
         let (sender, receiver) = oneshot::channel();
         let waiting = WaitingRequest {
             thread,

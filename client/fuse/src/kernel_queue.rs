@@ -25,7 +25,7 @@ impl KernelQueue {
         let (answer, answered) = std::sync::mpsc::sync_channel::<()>(1);
         let thread = || std::thread::Builder::new().name("fuse-queue".to_owned());
         thread().spawn(move || {
-            give_up_descriptors();
+            unshare_descriptors();
             while asked.recv().is_ok() {
                 let _no_such_attribute = rustix::fs::getxattr(&point, ATTRIBUTE, &mut [0u8; 0][..]);
                 let _ = answer.send(());
@@ -55,7 +55,7 @@ impl KernelQueue {
 /// Gives this thread a table of descriptors without `/dev/fuse`. If the process is killed while the
 /// thread waits for the mount, the device is closed all the same, and that ends the wait. Otherwise
 /// the process would wait for itself for ever. Before Linux 5.9 this does nothing.
-fn give_up_descriptors() {
+fn unshare_descriptors() {
     // SAFETY: the call unshares the table first, so other threads keep all their descriptors. This
     // thread owns none, and uses none afterwards: it only waits on channels, which are futexes.
     unsafe {

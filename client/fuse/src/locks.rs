@@ -52,7 +52,7 @@ impl MountLocks {
         }
     }
 
-    pub(crate) async fn of(&self, file: InodeId) -> LocksTurn<'_> {
+    pub(crate) async fn lock_file(&self, file: InodeId) -> LocksTurn<'_> {
         let ranges = self.files.lock().entry(file).or_default().clone();
         LocksTurn {
             locks: self,

@@ -50,7 +50,7 @@ impl LookupCache {
     }
 
     /// The system call of the lookup ended, and the thread made another one.
-    pub fn forget(&self, thread: u32) {
+    pub fn forget_thread(&self, thread: u32) {
         self.0.lock().remove(&thread);
     }
 }
@@ -91,7 +91,7 @@ mod tests {
         std::thread::sleep(AGE_MAX);
         assert_eq!(recent.get(7, inode(1)), None, "too old");
         recent.put(7, attributes);
-        recent.forget(7);
+        recent.forget_thread(7);
         assert_eq!(recent.get(7, inode(1)), None, "opened");
         recent.put(0, attributes);
         assert_eq!(recent.get(0, inode(1)), None, "perhaps another thread");

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::{CommandFactory as _, Parser};
 use eggs_client::{Client, ClientConfig, ReadCache, ReadFrom, parse_size};
-use eggs_fuse::cache_metrics::{CacheMetrics, show_cache};
+use eggs_fuse::cache_metrics::{CacheMetrics, export_cache_metrics};
 use eggs_fuse::mount::{Access, mount};
 use eggs_fuse::{Cluster, FileSystem, MountSettings, mount_metrics};
 use eggs_obs::http::{HttpServer, routes};
@@ -81,14 +81,14 @@ fn main() -> ExitCode {
     eggs_obs::generate_if_asked(Arguments::command);
     let arguments = Arguments::parse();
     eggs_obs::run_program("eggsfuse", arguments.log, None, |stop| {
-        serve(arguments, stop)
+        serve_mount(arguments, stop)
     })
 }
 
-async fn serve(arguments: Arguments, stop: CancellationToken) -> anyhow::Result<()> {
+async fn serve_mount(arguments: Arguments, stop: CancellationToken) -> anyhow::Result<()> {
     let health = Health::default();
     let metrics = Metrics::new("eggsfuse");
-    mount_metrics::register(&metrics);
+    mount_metrics::register_metrics(&metrics);
     if let Some(address) = arguments.http {
         let server = HttpServer::bind(address).await?;
         let routes = routes(metrics.clone(), health.clone());
@@ -100,7 +100,10 @@ async fn serve(arguments: Arguments, stop: CancellationToken) -> anyhow::Result<
         None => None,
     };
     if let Some(cache) = &cache {
-        tokio::spawn(show_cache(CacheMetrics::register(&metrics), cache.clone()));
+        tokio::spawn(export_cache_metrics(
+            CacheMetrics::register(&metrics),
+            cache.clone(),
+        ));
     }
     let Some(client) = connect(&arguments, cache, &stop).await? else {
         return Ok(());
@@ -131,7 +134,7 @@ async fn serve(arguments: Arguments, stop: CancellationToken) -> anyhow::Result<
             tracing::info!("unmounted");
             Ok(())
         }
-        ended = mount.ended() => {
+        ended = mount.wait_unmounted() => {
             tracing::info!("unmounted by another program");
             mount.store_files(STOP_MAX).await;
             ended.context("read requests of the kernel")

@@ -92,7 +92,7 @@ pub async fn mount(fs: Arc<FileSystem>, point: &Path, access: Access) -> Result<
         .open(DEVICE)
         .map_err(MountError::Device)?;
     let point = std::path::absolute(point).map_err(unusable)?;
-    prepare(&point)?;
+    prepare_mount_point(&point)?;
     let runtime = Handle::current();
     let tasks = TaskTracker::new();
     let skin = FuseAdapter::new(fs.clone(), runtime.clone(), tasks.clone());
@@ -100,7 +100,7 @@ pub async fn mount(fs: Arc<FileSystem>, point: &Path, access: Access) -> Result<
         point: point.clone(),
         source,
     };
-    let mut session = Session::new(skin, &point, &config(access)).map_err(refused)?;
+    let mut session = Session::new(skin, &point, &mount_config(access)).map_err(refused)?;
     let queue = KernelQueue::start(point.clone()).map_err(refused)?;
     fs.set_kernel(session.notifier(), queue);
     let unmounter = session.unmount_callable();
@@ -117,14 +117,14 @@ pub async fn mount(fs: Arc<FileSystem>, point: &Path, access: Access) -> Result<
         ended,
         tasks,
     };
-    mount.answers().await.map_err(refused)?;
+    mount.probe_stat().await.map_err(refused)?;
     if let Some(found) = mounted_at(&point) {
         raise_read_ahead(&found.device);
     }
     Ok(mount)
 }
 
-fn config(access: Access) -> Config {
+fn mount_config(access: Access) -> Config {
     let mut config = Config::default();
     config.mount_options = vec![
         MountOption::FSName("eggsfs".to_owned()),
@@ -147,7 +147,7 @@ impl Mount {
     }
 
     /// Resolves when the directory is unmounted from outside.
-    pub async fn ended(&mut self) -> io::Result<()> {
+    pub async fn wait_unmounted(&mut self) -> io::Result<()> {
         match (&mut self.ended).await {
             Ok(result) => result,
             Err(_) => Err(io::Error::other("the thread that reads requests panicked")),
@@ -155,7 +155,7 @@ impl Mount {
     }
 
     /// Sends one `stat` through the mount and waits for the answer.
-    async fn answers(&self) -> io::Result<()> {
+    async fn probe_stat(&self) -> io::Result<()> {
         let point = self.point.clone();
         let asked = tokio::task::spawn_blocking(move || std::fs::metadata(point).map(drop));
         match asked.await {
@@ -178,7 +178,7 @@ impl Mount {
     /// Unmounts, lazily if it is in use, and waits at most `patience` for requests under way.
     pub async fn unmount(mut self, patience: Duration) {
         // A request through the same queue: files that were closed before are being shown now.
-        let _ = tokio::time::timeout(Duration::from_secs(1), self.answers()).await;
+        let _ = tokio::time::timeout(Duration::from_secs(1), self.probe_stat()).await;
         self.tasks.close();
         let _ = tokio::time::timeout(patience, self.tasks.wait()).await;
         if let Err(error) = self.unmounter.unmount() {
@@ -187,17 +187,17 @@ impl Mount {
                 tracing::warn!(point = %self.point.display(), %error, "cannot unmount; run `umount -l` on the mount point");
             }
         } else {
-            let _ = tokio::time::timeout(Duration::from_secs(1), self.ended()).await;
+            let _ = tokio::time::timeout(Duration::from_secs(1), self.wait_unmounted()).await;
         }
         self.store_files(patience).await;
     }
 }
 
 /// Makes sure that the mount point is an empty directory without a working mount.
-fn prepare(point: &Path) -> Result<(), MountError> {
+fn prepare_mount_point(point: &Path) -> Result<(), MountError> {
     for _ in 0..DEAD_MAX {
         let path = point.to_owned();
-        match answer(move || std::fs::metadata(path)) {
+        match run_with_timeout(move || std::fs::metadata(path)) {
             None => return Err(MountError::Hung(point.to_owned())),
             Some(Err(error)) if error.raw_os_error() == Some(libc::ENOTCONN) => {
                 tracing::info!(point = %point.display(), "removing the dead mount of an earlier process");
@@ -224,7 +224,7 @@ fn prepare(point: &Path) -> Result<(), MountError> {
 }
 
 /// Runs a call that may hang on a dead mount. After the time-out, abandons its thread.
-fn answer<T: Send + 'static>(ask: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+fn run_with_timeout<T: Send + 'static>(ask: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || drop(sender.send(ask())));
     receiver.recv_timeout(ANSWER_MAX).ok()
@@ -259,7 +259,7 @@ fn find_mount(table: &[u8], point: &Path) -> Option<MountEntry> {
     let mut matching = lines.filter_map(|line| {
         let fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
         let dash = fields.iter().position(|field| *field == b"-")?;
-        let at = unescape(fields.get(4)?);
+        let at = unescape_octal(fields.get(4)?);
         (Path::new(&at) == point).then_some(MountEntry {
             device: text(fields.get(2)?),
             kind: text(fields.get(dash + 1)?),
@@ -269,7 +269,7 @@ fn find_mount(table: &[u8], point: &Path) -> Option<MountEntry> {
 }
 
 /// Space, tab, newline and backslash are written as `\ooo`.
-fn unescape(field: &[u8]) -> OsString {
+fn unescape_octal(field: &[u8]) -> OsString {
     let mut bytes = Vec::with_capacity(field.len());
     let mut rest = field;
     while let [first, tail @ ..] = rest {
@@ -305,20 +305,26 @@ mod tests {
         let found = find_mount(table, Path::new("/mnt/a b")).unwrap();
         assert_eq!((&*found.device, &*found.kind), ("0:45", "fuse.eggsfs"));
         assert_eq!(find_mount(table, Path::new("/mnt")), None);
-        assert_eq!(unescape(b"a\\134b\\").as_bytes(), b"a\\b\\");
+        assert_eq!(unescape_octal(b"a\\134b\\").as_bytes(), b"a\\b\\");
     }
 
     #[test]
     fn a_mount_point_must_be_an_empty_directory() {
         let dir = tempfile::tempdir().unwrap();
-        assert!(prepare(dir.path()).is_ok());
+        assert!(prepare_mount_point(dir.path()).is_ok());
         std::fs::write(dir.path().join("x"), "x").unwrap();
-        assert!(matches!(prepare(dir.path()), Err(MountError::NotEmpty(_))));
+        assert!(matches!(
+            prepare_mount_point(dir.path()),
+            Err(MountError::NotEmpty(_))
+        ));
         let inside = dir.path().join("x");
-        assert!(matches!(prepare(&inside), Err(MountError::Unusable { .. })));
+        assert!(matches!(
+            prepare_mount_point(&inside),
+            Err(MountError::Unusable { .. })
+        ));
         let missing = dir.path().join("y");
         assert!(matches!(
-            prepare(&missing),
+            prepare_mount_point(&missing),
             Err(MountError::Unusable { .. })
         ));
     }

@@ -80,7 +80,7 @@ static TIMES: [OnceLock<Histogram>; MountOperation::LABELS.len()] =
     [const { OnceLock::new() }; MountOperation::LABELS.len()];
 
 /// Adds the metrics of the mount to those of the process.
-pub fn register(metrics: &Metrics) {
+pub fn register_metrics(metrics: &Metrics) {
     METRICS.get_or_init(|| MountMetrics::register(metrics));
 }
 
@@ -112,7 +112,7 @@ mod tests {
     fn events_are_counted_after_registration() {
         add_to(|all| &all.failures, 1);
         let metrics = Metrics::new("test");
-        register(&metrics);
+        register_metrics(&metrics);
         add_to(|all| &all.failures, 1);
         add_to(|all| &all.lost_files, 1);
         add_to(|all| &all.read_bytes, 5);

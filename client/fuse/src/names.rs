@@ -12,7 +12,7 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::{Attributes, ContentStamp, DEPTH_MAX, InodeId};
 use fuser::INodeNo;
 
-use crate::attr::{SeenAttributes, inode, node};
+use crate::attr::{SeenAttributes, to_inode, to_node};
 
 /// Most names remembered of one inode.
 const NAMES_MAX: usize = 16;
@@ -40,30 +40,32 @@ struct KnownInode {
 
 impl NameTable {
     fn known(&self, id: INodeNo) -> Option<&KnownInode> {
-        self.inodes.get(&inode(id).ok()?)
+        self.inodes.get(&to_inode(id).ok()?)
     }
 
     fn known_mut(&mut self, id: INodeNo) -> Option<&mut KnownInode> {
-        self.inodes.get_mut(&inode(id).ok()?)
+        self.inodes.get_mut(&to_inode(id).ok()?)
     }
 
     /// The kernel was told that `place` refers to a node, and counts a reference.
-    pub(crate) fn looked_up(&mut self, place: EntryName, seen: &SeenAttributes) {
-        let Ok(inode) = inode(seen.node) else { return };
-        self.referenced(seen.node);
+    pub(crate) fn record_lookup(&mut self, place: EntryName, seen: &SeenAttributes) {
+        let Ok(inode) = to_inode(seen.node) else {
+            return;
+        };
+        self.add_reference(seen.node);
         self.note_attributes(seen);
         if seen.attributes.links == 1 {
             let places = self.known(seen.node).map(|known| known.places.clone());
             for other in places.iter().flatten().filter(|other| **other != place) {
-                self.removed(other);
+                self.clear_place(other);
             }
         }
-        self.assign(place, inode);
+        self.assign_place(place, inode);
     }
 
     /// The kernel was told of a node without a name, and counts a reference.
-    pub(crate) fn referenced(&mut self, id: INodeNo) {
-        if let Ok(inode) = inode(id) {
+    pub(crate) fn add_reference(&mut self, id: INodeNo) {
+        if let Ok(inode) = to_inode(id) {
             self.inodes.entry(inode).or_default().lookups += 1;
         }
     }
@@ -77,7 +79,7 @@ impl NameTable {
 
     /// The kernel dropped references. Returns the inode if it has none left.
     pub(crate) fn forget(&mut self, id: INodeNo, lookups: u64) -> Option<InodeId> {
-        let (inode, known) = (inode(id).ok()?, self.known_mut(id)?);
+        let (inode, known) = (to_inode(id).ok()?, self.known_mut(id)?);
         known.lookups = known.lookups.saturating_sub(lookups);
         if known.lookups > 0 {
             return None;
@@ -120,7 +122,7 @@ impl NameTable {
 
     /// The path of a name from the root of the mount, for people.
     pub(crate) fn path(&self, place: &EntryName) -> String {
-        let above = |place: &&EntryName| self.last_place(node(place.dir));
+        let above = |place: &&EntryName| self.last_place(to_node(place.dir));
         let names = std::iter::successors(Some(place), above).take(DEPTH_MAX);
         names.fold(String::new(), |path, place| {
             format!("/{}{path}", place.name)
@@ -133,44 +135,44 @@ impl NameTable {
     }
 
     /// The name was removed, not given to another inode.
-    pub(crate) fn unlinked(&mut self, place: &EntryName) {
-        let inode = self.inode(place);
-        self.removed(place);
+    pub(crate) fn record_unlink(&mut self, place: &EntryName) {
+        let inode = self.inode_at(place);
+        self.clear_place(place);
         if let Some(known) = inode.and_then(|inode| self.inodes.get_mut(&inode)) {
             known.removed = known.places.is_empty();
         }
     }
 
     /// The inode that was last seen at a place.
-    pub(crate) fn inode(&self, place: &EntryName) -> Option<InodeId> {
+    pub(crate) fn inode_at(&self, place: &EntryName) -> Option<InodeId> {
         self.places.get(place).copied()
     }
 
     /// The inode of `source` is now at `target`.
-    pub(crate) fn renamed(&mut self, source: &EntryName, target: EntryName) {
-        let moved = self.inode(source);
-        self.removed(source);
-        self.unlinked(&target);
+    pub(crate) fn record_rename(&mut self, source: &EntryName, target: EntryName) {
+        let moved = self.inode_at(source);
+        self.clear_place(source);
+        self.record_unlink(&target);
         if let Some(inode) = moved {
-            self.assign(target, inode);
+            self.assign_place(target, inode);
         }
     }
 
     /// Both places changed their inodes.
-    pub(crate) fn exchanged(&mut self, a: &EntryName, b: &EntryName) {
-        let (at_a, at_b) = (self.inode(a), self.inode(b));
-        self.removed(a);
-        self.removed(b);
+    pub(crate) fn record_exchange(&mut self, a: &EntryName, b: &EntryName) {
+        let (at_a, at_b) = (self.inode_at(a), self.inode_at(b));
+        self.clear_place(a);
+        self.clear_place(b);
         if let Some(inode) = at_a {
-            self.assign(b.clone(), inode);
+            self.assign_place(b.clone(), inode);
         }
         if let Some(inode) = at_b {
-            self.assign(a.clone(), inode);
+            self.assign_place(a.clone(), inode);
         }
     }
 
     /// The place refers to no inode now.
-    fn removed(&mut self, place: &EntryName) {
+    fn clear_place(&mut self, place: &EntryName) {
         if let Some(inode) = self.places.remove(place)
             && let Some(known) = self.inodes.get_mut(&inode)
         {
@@ -178,9 +180,9 @@ impl NameTable {
         }
     }
 
-    fn assign(&mut self, place: EntryName, inode: InodeId) {
-        let before = self.inode(&place);
-        self.removed(&place);
+    fn assign_place(&mut self, place: EntryName, inode: InodeId) {
+        let before = self.inode_at(&place);
+        self.clear_place(&place);
         if let Some(known) = before.and_then(|before| self.inodes.get_mut(&before)) {
             known.former = Some(place.clone());
         }
@@ -219,7 +221,11 @@ mod tests {
             mtime: None,
             atime: None,
         };
-        let made = crate::cluster::made(InodeId::new(InodeKind::File, ShardId(0), counter), 0, new);
+        let made = crate::cluster::created_attributes(
+            InodeId::new(InodeKind::File, ShardId(0), counter),
+            0,
+            new,
+        );
         SeenAttributes::closed(Attributes { links, ..made })
     }
 
@@ -228,9 +234,9 @@ mod tests {
         let (mut names, first) = (NameTable::default(), file(1, 200));
         let second =
             SeenAttributes::open(further_node(first.attributes.inode, 1), first.attributes);
-        names.looked_up(place("a"), &second);
+        names.record_lookup(place("a"), &second);
         for number in 0..100 {
-            names.looked_up(place(&number.to_string()), &first);
+            names.record_lookup(place(&number.to_string()), &first);
         }
         assert_eq!(names.places.len(), NAMES_MAX);
         assert_eq!(names.forget(first.node, 100), None);
@@ -241,13 +247,13 @@ mod tests {
     #[test]
     fn rename_moves_the_name_and_unnames_the_replaced_inode() {
         let (mut names, winner, loser) = (NameTable::default(), file(1, 1), file(2, 1));
-        names.looked_up(place("a"), &winner);
-        names.looked_up(place("b"), &loser);
-        names.renamed(&place("a"), place("b"));
+        names.record_lookup(place("a"), &winner);
+        names.record_lookup(place("b"), &loser);
+        names.record_rename(&place("a"), place("b"));
         assert_eq!(names.last_place(winner.node), Some(&place("b")));
         assert!(names.is_removed(loser.node) && !names.is_removed(winner.node));
         names.forget(loser.node, 1);
-        assert_eq!(names.inode(&place("b")), Some(winner.attributes.inode));
+        assert_eq!(names.inode_at(&place("b")), Some(winner.attributes.inode));
         assert_eq!(names.path(&place("b")), "/b");
     }
 
@@ -255,7 +261,7 @@ mod tests {
     fn pages_stay_only_for_the_same_node_and_content() {
         let (mut names, seen) = (NameTable::default(), file(1, 1));
         let content = Some(seen.attributes.content());
-        names.looked_up(place("a"), &seen);
+        names.record_lookup(place("a"), &seen);
         assert!(!names.renew_pages(seen.node, content));
         assert!(!names.renew_pages(seen.node, content));
         assert!(names.renew_pages(further_node(seen.attributes.inode, 1), content));

@@ -113,7 +113,7 @@ impl FileNode {
             view.loan.clone().filter(|_| view.is_queued)
         };
         if let Some(loan) = queued_in {
-            loan.hurry(); // the state stays locked until the batch is answered
+            loan.flush_now(); // the state stays locked until the batch is answered
         }
         self.state.clone().lock_owned().await
     }
@@ -123,7 +123,7 @@ impl FileNode {
         let mut stalled = self.is_stalled.subscribe();
         tokio::select! {
             biased;
-            slot = self.lock_slot() => loaded(slot),
+            slot = self.lock_slot() => require_loaded(slot),
             _ = stalled.wait_for(|stalled| *stalled) => Err(Errno::IO),
         }
     }
@@ -139,7 +139,7 @@ impl FileNode {
     }
 }
 
-pub(crate) fn loaded(slot: OwnedMutexGuard<Option<FileState>>) -> FsResult<LockedFile> {
+pub(crate) fn require_loaded(slot: OwnedMutexGuard<Option<FileState>>) -> FsResult<LockedFile> {
     OwnedMutexGuard::try_map(slot, Option::as_mut).map_err(|_| Errno::STALE)
 }
 

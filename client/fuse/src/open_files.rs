@@ -46,7 +46,7 @@ impl OpenFiles {
     }
 
     /// Counts a user of a node. It refers to `inode` if it is not open yet.
-    pub(crate) fn acquire(&self, id: INodeNo, inode: InodeId) -> Arc<FileNode> {
+    pub(crate) fn acquire_node(&self, id: INodeNo, inode: InodeId) -> Arc<FileNode> {
         let tables = &mut *self.0.lock();
         let used = tables.nodes.entry(id).or_insert_with(|| {
             let node = Arc::new(FileNode::new(id));
@@ -59,7 +59,7 @@ impl OpenFiles {
     }
 
     /// Drops a user of a node. Returns true if it was the last one.
-    pub(crate) fn release(&self, node: &FileNode) -> bool {
+    pub(crate) fn release_node(&self, node: &FileNode) -> bool {
         let mut tables = self.0.lock();
         let Some(used) = tables.nodes.get_mut(&node.id) else {
             return false;
@@ -105,7 +105,7 @@ impl OpenFiles {
     /// Enters the name of a new file. Returns false if another one has it.
     pub(crate) fn enter_name(&self, place: &EntryName, node: &Arc<FileNode>) -> bool {
         let mut tables = self.0.lock();
-        let key = tables.key(place);
+        let key = tables.name_key(place);
         let files = tables.new_files.entry(place.dir).or_default();
         files.entry(key).or_insert_with(|| node.clone()).id == node.id
     }
@@ -113,7 +113,7 @@ impl OpenFiles {
     /// Removes the name of a file that is no longer new.
     pub(crate) fn leave_name(&self, place: &EntryName, node: &FileNode) {
         let mut tables = self.0.lock();
-        let key = tables.key(place);
+        let key = tables.name_key(place);
         let Some(files) = tables.new_files.get_mut(&place.dir) else {
             return;
         };
@@ -126,10 +126,10 @@ impl OpenFiles {
     }
 
     /// The new file with this name.
-    pub(crate) fn at(&self, place: &EntryName) -> Option<Arc<FileNode>> {
+    pub(crate) fn new_file_at(&self, place: &EntryName) -> Option<Arc<FileNode>> {
         let tables = self.0.lock();
         let files = tables.new_files.get(&place.dir)?;
-        files.get(&tables.key(place)).cloned()
+        files.get(&tables.name_key(place)).cloned()
     }
 
     /// The new files of a directory, in the order of listings.
@@ -171,7 +171,7 @@ impl OpenFiles {
     }
 
     /// All open files.
-    pub(crate) fn all(&self) -> Vec<Arc<FileNode>> {
+    pub(crate) fn all_nodes(&self) -> Vec<Arc<FileNode>> {
         let tables = self.0.lock();
         tables
             .nodes
@@ -182,7 +182,7 @@ impl OpenFiles {
 }
 
 impl FileTables {
-    fn key(&self, place: &EntryName) -> (NameHash, Name) {
+    fn name_key(&self, place: &EntryName) -> (NameHash, Name) {
         let dir = if place.dir == InodeId::ROOT {
             self.root
         } else {

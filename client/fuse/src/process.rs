@@ -21,32 +21,35 @@ pub(crate) fn is_same(thread: u32, other: u32) -> bool {
 /// Returns true if a signal is about to end the process of a thread. The kernel then marks SIGKILL
 /// as pending for each of its threads.
 pub(crate) fn is_being_killed(thread: u32) -> bool {
-    let status = read(thread, "status");
-    let pending = value(&status, "SigPnd:").and_then(|mask| u64::from_str_radix(mask, 16).ok());
+    let status = read_proc_file(thread, "status");
+    let pending =
+        status_value(&status, "SigPnd:").and_then(|mask| u64::from_str_radix(mask, 16).ok());
     pending.is_some_and(|mask| mask & SIGKILL_BIT != 0)
 }
 
 /// Returns true if a thread exits because of a signal. It gives up its memory before its
 /// descriptors.
 pub(crate) fn dies_by_signal(thread: u32) -> bool {
-    value(&read(thread, "status"), "VmSize:").is_none() && ends_by_signal(&read(thread, "stat"))
+    status_value(&read_proc_file(thread, "status"), "VmSize:").is_none()
+        && ends_by_signal(&read_proc_file(thread, "stat"))
 }
 
 /// Returns true if the standard output or error of a thread has one of these inode numbers.
 pub(crate) fn has_as_output(thread: u32, numbers: &[u64]) -> bool {
     ["fdinfo/1", "fdinfo/2"].iter().any(|descriptor| {
-        let number = value(&read(thread, descriptor), "ino:").and_then(|text| text.parse().ok());
+        let number = status_value(&read_proc_file(thread, descriptor), "ino:")
+            .and_then(|text| text.parse().ok());
         number.is_some_and(|number| numbers.contains(&number))
     })
 }
 
 /// Empty if the mount cannot see the thread. The name of a process need not be UTF-8.
-fn read(thread: u32, file: &str) -> String {
+fn read_proc_file(thread: u32, file: &str) -> String {
     let bytes = std::fs::read(format!("/proc/{thread}/{file}")).unwrap_or_default();
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-fn value<'a>(text: &'a str, key: &str) -> Option<&'a str> {
+fn status_value<'a>(text: &'a str, key: &str) -> Option<&'a str> {
     let found = text.lines().find_map(|line| line.strip_prefix(key));
     found.map(str::trim)
 }

@@ -29,7 +29,7 @@ pub struct BarrierWait(Vec<CancellationToken>);
 
 impl PublishBarrier {
     /// Blocks later requests for these inodes until the gate is dropped.
-    pub fn close(&self, bars: impl IntoIterator<Item = InodeId>) -> PublishGate {
+    pub fn block_inodes(&self, bars: impl IntoIterator<Item = InodeId>) -> PublishGate {
         let bars = Vec::from_iter(bars);
         let token = CancellationToken::new();
         let mut gates = self.0.lock();
@@ -44,7 +44,7 @@ impl PublishBarrier {
     }
 
     /// What a request that touches these inodes has to wait for.
-    pub fn before(&self, inodes: &[InodeId]) -> BarrierWait {
+    pub fn pending_for(&self, inodes: &[InodeId]) -> BarrierWait {
         let gates = self.0.lock();
         if gates.is_empty() {
             return BarrierWait::default();
@@ -54,7 +54,7 @@ impl PublishBarrier {
     }
 
     /// What a request that touches everything has to wait for.
-    pub fn all(&self) -> BarrierWait {
+    pub fn all_pending(&self) -> BarrierWait {
         BarrierWait(self.0.lock().values().flatten().cloned().collect())
     }
 }
@@ -93,9 +93,9 @@ mod tests {
     async fn barrier_blocks_later_requests_and_cleans_up_on_drop() {
         let file = InodeId::new(InodeKind::File, ShardId(0), 1);
         let gates = PublishBarrier::default();
-        let gate = gates.close([InodeId::ROOT, file]);
-        assert!(gates.before(&[]).0.is_empty());
-        let mut waiting = tokio_test_future(gates.before(&[file]));
+        let gate = gates.block_inodes([InodeId::ROOT, file]);
+        assert!(gates.pending_for(&[]).0.is_empty());
+        let mut waiting = tokio_test_future(gates.pending_for(&[file]));
         assert!(
             futures::poll!(&mut waiting).is_pending(),
             "the gate is closed"

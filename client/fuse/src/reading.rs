@@ -34,7 +34,7 @@ struct FailedRead {
 
 impl HandleReader {
     /// The handle's own reader of this content.
-    pub(crate) fn of(&self, stored: &FileReader) -> Arc<FileReader> {
+    pub(crate) fn for_content(&self, stored: &FileReader) -> Arc<FileReader> {
         let mut own = self.own.lock();
         own.take_if(|own| own.content() != stored.content());
         own.get_or_insert_with(|| stored.fork()).clone()
@@ -45,7 +45,7 @@ impl HandleReader {
         if let Some(errno) = self.recent_failure(&range) {
             return Err(errno);
         }
-        let read = self.of(stored).read_at(offset, len as usize).await;
+        let read = self.for_content(stored).read_at(offset, len as usize).await;
         read.map_err(Errno::from).inspect_err(|&errno| {
             let mut failed = self.failed.lock();
             if failed.len() < FAILURES_MAX {

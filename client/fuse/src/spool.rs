@@ -17,19 +17,19 @@ pub struct SpoolFile(Arc<File>);
 impl SpoolFile {
     /// Makes an empty one in `dir`.
     pub async fn create(dir: Arc<Path>) -> FsResult<Self> {
-        blocking(move || Ok(Self(Arc::new(tempfile::tempfile_in(dir)?)))).await
+        run_blocking(move || Ok(Self(Arc::new(tempfile::tempfile_in(dir)?)))).await
     }
 
     /// Writes all of `data`.
     pub async fn write(&self, offset: u64, data: Bytes) -> FsResult<()> {
         let file = self.0.clone();
-        blocking(move || file.write_all_at(&data, offset)).await
+        run_blocking(move || file.write_all_at(&data, offset)).await
     }
 
     /// Reads exactly `len` bytes, which must be there.
     pub async fn read(&self, offset: u64, len: usize) -> FsResult<Bytes> {
         let file = self.0.clone();
-        blocking(move || {
+        run_blocking(move || {
             let mut data = vec![0; len];
             file.read_exact_at(&mut data, offset)?;
             Ok(data.into())
@@ -38,7 +38,7 @@ impl SpoolFile {
     }
 }
 
-async fn blocking<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> FsResult<T> {
     match tokio::task::spawn_blocking(work).await {

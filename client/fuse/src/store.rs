@@ -44,7 +44,7 @@ type StepResult<T> = Result<T, StepError>;
 impl FileSystem {
     /// Executes all steps that are due. If an append takes too long, this fails, and the append
     /// continues in the background with the file locked.
-    pub(crate) async fn settle(
+    pub(crate) async fn settle_file(
         self: &Arc<Self>,
         node: &Arc<FileNode>,
         mut file: LockedFile,
@@ -87,10 +87,10 @@ impl FileSystem {
             if step != FileStep::Publish {
                 self.leave_loan(&mut file).await;
                 node.view.lock().loan = None;
-                self.loans.drain(file.place.dir).await;
+                self.loans.drain_directory(file.place.dir).await;
             }
-            let executed = self.execute(node, &mut file, &step, &mut turn).await;
-            let (outcome, errno) = judge(executed, &step, file.draft.is_some());
+            let executed = self.execute_step(node, &mut file, &step, &mut turn).await;
+            let (outcome, errno) = classify_result(executed, &step, file.draft.is_some());
             tracing::trace!(file = %file.attributes.inode, ?step, ?outcome, "step");
             if !file.core.finish_step(&step, outcome) {
                 tracing::warn!(name = %file.place.name, file = %file.attributes.inode, %errno, "cannot store a file");
@@ -126,7 +126,7 @@ impl FileSystem {
         }
     }
 
-    async fn execute(
+    async fn execute_step(
         self: &Arc<Self>,
         node: &Arc<FileNode>,
         file: &mut FileState,
@@ -135,7 +135,7 @@ impl FileSystem {
     ) -> StepResult<ContentStamp> {
         let (client, inode) = (&self.cluster.client, file.attributes.inode);
         let mut target = CommitTarget {
-            dir: self.cluster.inside(file.place.dir),
+            dir: self.cluster.to_cluster(file.place.dir),
             file: inode,
             draft: None,
             turn: turn.as_ref(),
@@ -143,9 +143,13 @@ impl FileSystem {
         };
         let stored = match *step {
             FileStep::SaveDraft(fate) => return self.save_draft(node, file, fate).await,
-            FileStep::Publish => return Ok(self.publish(node, file).await?),
+            FileStep::Publish => return Ok(self.publish_lent(node, file).await?),
             FileStep::RenewDraft(fate) => {
-                file.draft.as_ref().ok_or(Errno::IO)?.renew(fate).await?;
+                file.draft
+                    .as_ref()
+                    .ok_or(Errno::IO)?
+                    .renew_with(fate)
+                    .await?;
                 return Ok(file.attributes.content());
             }
             FileStep::EndDraft(fate) => return self.end_draft(node, file, fate).await,
@@ -157,7 +161,7 @@ impl FileSystem {
                     Err(ClientError::Refused(_)) => (holder, saved.version) = (inode, holder),
                     set_aside_or_named => drop(set_aside_or_named?),
                 }
-                file.content.base = Some(client.reader(holder, None, saved));
+                file.content.base = Some(client.reader_for(holder, None, saved));
                 return Ok(saved);
             }
             FileStep::Append(_, Some(fate)) | FileStep::ReplaceDraft(fate) => {
@@ -168,22 +172,22 @@ impl FileSystem {
                     cookie,
                     at_deadline,
                 });
-                draft.expect(DraftFate::SetAside).await;
-                let saved = self.commit(file, step, target).await?;
-                file.draft.as_ref().ok_or(Errno::IO)?.expect(fate).await;
-                return Ok(self.rebase(file, &saved, Some(cookie)));
+                draft.set_fate(DraftFate::SetAside).await;
+                let saved = self.commit_content(file, step, target).await?;
+                file.draft.as_ref().ok_or(Errno::IO)?.set_fate(fate).await;
+                return Ok(self.rebase_content(file, &saved, Some(cookie)));
             }
             FileStep::Append(_, None)
             | FileStep::Extend(_)
             | FileStep::Replace(_)
-            | FileStep::Merge(_) => self.commit(file, step, target).await?,
+            | FileStep::Merge(_) => self.commit_content(file, step, target).await?,
             FileStep::FetchCurrent => {
                 if turn.is_none() {
                     *turn = Some(client.take_turn(inode).await?);
                 }
                 return Ok(client.stat(inode).await?.content());
             }
-            FileStep::Join => return self.join(node, file).await,
+            FileStep::Join => return self.join_existing(node, file).await,
             FileStep::Touch => {
                 let change = AttributeChange {
                     mtime: Some(file.mtime.map_or(NewTime::Now, NewTime::At)),
@@ -204,11 +208,11 @@ impl FileSystem {
             node.is_outdated.store(true, Ordering::Release);
         }
         file.attributes = stored;
-        Ok(self.rebase(file, &stored, None))
+        Ok(self.rebase_content(file, &stored, None))
     }
 
     /// Makes the content of an inode the base.
-    fn rebase(
+    fn rebase_content(
         &self,
         file: &mut FileState,
         of: &Attributes,
@@ -218,12 +222,16 @@ impl FileSystem {
         let is_same =
             base.is_some_and(|base| (base.inode(), base.content()) == (of.inode, of.content()));
         if !is_same || cookie.is_some() || file.draft.is_some() {
-            file.content.base = Some(self.cluster.client.reader(of.inode, cookie, of.content()));
+            file.content.base = Some(self.cluster.client.reader_for(
+                of.inode,
+                cookie,
+                of.content(),
+            ));
         }
         of.content()
     }
 
-    async fn commit(
+    async fn commit_content(
         &self,
         file: &mut FileState,
         step: &FileStep,
@@ -243,7 +251,7 @@ impl FileSystem {
                 return Ok(client.extend(target, &base, &bytes).await?);
             }
             FileStep::Merge(current) => {
-                let current = client.reader(target.file, None, *current);
+                let current = client.reader_for(target.file, None, *current);
                 (Some(current), KeepOld::Always)
             }
             FileStep::Replace(keep) => (None, *keep),
@@ -252,19 +260,19 @@ impl FileSystem {
         let expected = current.as_ref().or(base.as_ref()).map(|old| old.content());
         let old = ReplacedContent {
             base: expected.filter(|_| target.draft.is_none()),
-            place: self.cluster.place(&file.place),
+            place: self.cluster.cluster_entry(&file.place),
             keep,
         };
         if current.is_none()
             && let Some((stream, _)) = file.content.sealed_stream(&file.core, target.file).await?
         {
-            return Ok(stream.replace(target, old).await?);
+            return Ok(stream.replace_content(target, old).await?);
         }
         let mut writer = client.create_content(target.dir, target.file);
         file.content
-            .upload(&file.core, current, &mut writer)
+            .upload_all(&file.core, current, &mut writer)
             .await?;
-        Ok(writer.replace(target, old).await?)
+        Ok(writer.replace_content(target, old).await?)
     }
 
     async fn save_draft(
@@ -273,7 +281,10 @@ impl FileSystem {
         file: &mut FileState,
         at_deadline: DraftFate,
     ) -> StepResult<ContentStamp> {
-        let (client, place) = (&self.cluster.client, self.cluster.place(&file.place));
+        let (client, place) = (
+            &self.cluster.client,
+            self.cluster.cluster_entry(&file.place),
+        );
         let replaces = (!file.core.is_new()).then_some(file.attributes.inode);
         let near = replaces.unwrap_or(place.dir);
         let (attributes, ctime) = (new_attributes(&file.attributes), file.attributes.ctime);
@@ -294,7 +305,7 @@ impl FileSystem {
                 None => {
                     own = file.content.inode.take_if(|inode| inode.is_empty());
                     let content = own.as_mut().unwrap_or(&mut spare);
-                    file.content.upload(&file.core, None, content).await?;
+                    file.content.upload_all(&file.core, None, content).await?;
                     (content, file.content.inode.as_mut())
                 }
             };
@@ -328,7 +339,7 @@ impl FileSystem {
         }
         let cookie = draft.cookie;
         file.draft = Some(self.keep_draft(draft));
-        Ok(self.rebase(file, &saved, Some(cookie)))
+        Ok(self.rebase_content(file, &saved, Some(cookie)))
     }
 
     async fn end_draft(
@@ -344,7 +355,7 @@ impl FileSystem {
                 self.become_inode(node, file, ended.inode);
                 file.attributes = ended;
             }
-            DraftFate::SetAside if file.core.gives_draft_up() && ended.size > 0 => {
+            DraftFate::SetAside if file.core.is_abandoning_draft() && ended.size > 0 => {
                 mount_metrics::add_to(|all| &all.set_aside, 1);
                 let path = self.names.lock().path(&file.place);
                 let replace = if file.core.is_new() { "" } else { " --replace" };
@@ -356,12 +367,19 @@ impl FileSystem {
             }
             DraftFate::SetAside => {}
         }
-        Ok(self.rebase(file, &ended, None))
+        Ok(self.rebase_content(file, &ended, None))
     }
 
-    async fn join(&self, node: &Arc<FileNode>, file: &mut FileState) -> StepResult<ContentStamp> {
+    async fn join_existing(
+        &self,
+        node: &Arc<FileNode>,
+        file: &mut FileState,
+    ) -> StepResult<ContentStamp> {
         file.closing = None; // the other host may have to recall this one
-        let (client, place) = (&self.cluster.client, self.cluster.place(&file.place));
+        let (client, place) = (
+            &self.cluster.client,
+            self.cluster.cluster_entry(&file.place),
+        );
         let found = match client.lookup(place.dir, &place.name).await {
             Err(error) if error.is_not_found() => {
                 return Err(ClientError::Refused(Refusal::Changed).into());
@@ -396,7 +414,7 @@ impl FileSystem {
 }
 
 /// What the result of a step means, and the error for a program if the mount gives up.
-fn judge(
+fn classify_result(
     executed: StepResult<ContentStamp>,
     step: &FileStep,
     has_draft: bool,

@@ -38,31 +38,36 @@ struct ExpectedFile {
 
 impl WalkAhead {
     /// Notes a read. Returns its bytes if they were fetched ahead.
-    pub(crate) async fn read(
+    pub(crate) async fn read_prefetched(
         &self,
         client: &Client,
         reader: &FileReader,
         range: Range<u64>,
     ) -> Option<Bytes> {
-        let whole = self.note(client, reader, range.start)?.await?;
+        let whole = self.record_read(client, reader, range.start)?.await?;
         let within = |offset: u64| offset.min(whole.len() as u64) as usize;
         Some(whole.slice(within(range.start)..within(range.end)))
     }
 
-    fn note(&self, client: &Client, reader: &FileReader, offset: u64) -> Option<FetchedBytes> {
+    fn record_read(
+        &self,
+        client: &Client,
+        reader: &FileReader,
+        offset: u64,
+    ) -> Option<FetchedBytes> {
         let mut expected = self.0.lock();
-        let own = expected.iter().find(|it| it.is(reader));
+        let own = expected.iter().find(|it| it.is_same_content(reader));
         let (is_in_order, bytes) = (own.is_some(), own.and_then(|it| it.bytes.clone()));
         if offset > 0 {
             return bytes;
         }
         let count = if is_in_order { AHEAD } else { 1 };
         for next in client.following_files(reader.inode(), count) {
-            let known = expected.iter().position(|it| it.is(&next));
+            let known = expected.iter().position(|it| it.is_same_content(&next));
             let mut bytes = known.and_then(|at| expected.remove(at)?.bytes);
             let (file, content) = (next.inode(), next.content());
             if bytes.is_none() && is_in_order && next.size() <= FILE_BYTES_MAX {
-                bytes = Some(fetch(next));
+                bytes = Some(prefetch_file(next));
             }
             expected.truncate(FILES_MAX - 1);
             expected.push_front(ExpectedFile {
@@ -76,13 +81,13 @@ impl WalkAhead {
 }
 
 impl ExpectedFile {
-    fn is(&self, reader: &FileReader) -> bool {
+    fn is_same_content(&self, reader: &FileReader) -> bool {
         (self.file, self.content) == (reader.inode(), reader.content())
     }
 }
 
 /// After a failure, the program's own read tries again and gets the error.
-fn fetch(reader: Arc<FileReader>) -> FetchedBytes {
+fn prefetch_file(reader: Arc<FileReader>) -> FetchedBytes {
     let read = async move { reader.read_at(0, FILE_BYTES_MAX as usize).await.ok() };
     let task = AbortOnDropHandle::new(tokio::spawn(eggs_trace::inherit(read)));
     task.map(|joined| joined.ok().flatten()).boxed().shared()

@@ -30,7 +30,7 @@ pub enum XattrNamespace {
 
 impl XattrNamespace {
     /// Returns the namespace of a name.
-    pub fn of(name: &[u8]) -> Self {
+    pub fn from_name(name: &[u8]) -> Self {
         let belongs = |prefix: &[u8]| name.starts_with(prefix) && name.len() > prefix.len();
         if belongs(b"user.") {
             Self::User
@@ -44,8 +44,8 @@ impl XattrNamespace {
     }
 
     /// Checks a name for `getxattr`.
-    pub fn readable(name: &[u8]) -> FsResult<XattrName> {
-        match Self::of(name) {
+    pub fn readable_name(name: &[u8]) -> FsResult<XattrName> {
+        match Self::from_name(name) {
             Self::User | Self::Trusted => xattr_name(name),
             Self::Security => Err(Errno::NODATA),
             Self::Other => Err(Errno::OPNOTSUPP),
@@ -53,8 +53,8 @@ impl XattrNamespace {
     }
 
     /// Checks a name for `setxattr` or `removexattr`.
-    pub fn writable(name: &[u8]) -> FsResult<XattrName> {
-        match Self::of(name) {
+    pub fn writable_name(name: &[u8]) -> FsResult<XattrName> {
+        match Self::from_name(name) {
             Self::User | Self::Trusted => xattr_name(name),
             Self::Security | Self::Other => Err(Errno::OPNOTSUPP),
         }
@@ -66,7 +66,7 @@ fn xattr_name(name: &[u8]) -> FsResult<XattrName> {
 }
 
 /// What the flags of `setxattr` mean.
-pub fn mode(flags: i32) -> FsResult<XattrMode> {
+pub fn parse_mode(flags: i32) -> FsResult<XattrMode> {
     match flags {
         0 => Ok(XattrMode::Set),
         libc::XATTR_CREATE => Ok(XattrMode::Create),
@@ -76,10 +76,10 @@ pub fn mode(flags: i32) -> FsResult<XattrMode> {
 }
 
 /// What `listxattr` returns: names that end with NUL.
-pub fn list<'a>(names: impl Iterator<Item = &'a XattrName>, uid: u32) -> Vec<u8> {
+pub fn encode_list<'a>(names: impl Iterator<Item = &'a XattrName>, uid: u32) -> Vec<u8> {
     let mut list = Vec::new();
     for name in names {
-        let shown = match XattrNamespace::of(name.as_bytes()) {
+        let shown = match XattrNamespace::from_name(name.as_bytes()) {
             XattrNamespace::User => true,
             XattrNamespace::Trusted => uid == 0,
             XattrNamespace::Security | XattrNamespace::Other => false, // set by other means
@@ -93,7 +93,7 @@ pub fn list<'a>(names: impl Iterator<Item = &'a XattrName>, uid: u32) -> Vec<u8>
 }
 
 /// Sets an attribute of a new file in memory, with the same checks as a shard.
-pub fn set(all: &mut Xattrs, xattr: Xattr, mode: XattrMode) -> FsResult<()> {
+pub fn set_local(all: &mut Xattrs, xattr: Xattr, mode: XattrMode) -> FsResult<()> {
     let Xattr { name, value } = xattr;
     if value.len() > XATTR_VALUE_BYTES_MAX {
         return Err(Errno::RANGE);
@@ -129,52 +129,55 @@ mod tests {
 
     #[test]
     fn only_two_namespaces_are_kept() {
-        assert_eq!(XattrNamespace::readable(b"user.a"), Ok(name("user.a")));
+        assert_eq!(XattrNamespace::readable_name(b"user.a"), Ok(name("user.a")));
         assert_eq!(
-            XattrNamespace::writable(b"trusted.a"),
+            XattrNamespace::writable_name(b"trusted.a"),
             Ok(name("trusted.a"))
         );
         assert_eq!(
-            XattrNamespace::readable(b"security.capability"),
+            XattrNamespace::readable_name(b"security.capability"),
             Err(Errno::NODATA)
         );
-        let set = XattrNamespace::writable(b"security.capability");
+        let set = XattrNamespace::writable_name(b"security.capability");
         assert_eq!(set, Err(Errno::OPNOTSUPP));
         for other in [&b"system.posix_acl_access"[..], b"user.", b"a", b""] {
-            assert_eq!(XattrNamespace::readable(other), Err(Errno::OPNOTSUPP));
+            assert_eq!(XattrNamespace::readable_name(other), Err(Errno::OPNOTSUPP));
         }
         let long = [b"user.".as_slice(), &[b'x'; 255]].concat();
-        assert_eq!(XattrNamespace::readable(&long), Err(Errno::RANGE));
+        assert_eq!(XattrNamespace::readable_name(&long), Err(Errno::RANGE));
     }
 
     #[test]
     fn list_terminates_names_with_nul_and_hides_trusted_names() {
         let names = ["trusted.t", "user.a", "user.b"].map(name);
-        assert_eq!(list(names.iter(), 0), b"trusted.t\0user.a\0user.b\0");
-        assert_eq!(list(names.iter(), 5), b"user.a\0user.b\0");
+        assert_eq!(encode_list(names.iter(), 0), b"trusted.t\0user.a\0user.b\0");
+        assert_eq!(encode_list(names.iter(), 5), b"user.a\0user.b\0");
     }
 
     #[test]
     fn flags_and_limits_are_those_of_the_servers() {
         let mut all = Xattrs::new();
-        let replace = mode(libc::XATTR_REPLACE).unwrap();
+        let replace = parse_mode(libc::XATTR_REPLACE).unwrap();
         assert_eq!(
-            set(&mut all, xattr("user.a", 1), replace),
+            set_local(&mut all, xattr("user.a", 1), replace),
             Err(Errno::NODATA)
         );
-        let create = mode(libc::XATTR_CREATE).unwrap();
-        assert_eq!(set(&mut all, xattr("user.a", 1), create), Ok(()));
-        assert_eq!(set(&mut all, xattr("user.a", 1), create), Err(Errno::EXIST));
-        assert_eq!(set(&mut all, xattr("user.a", 2), replace), Ok(()));
-        assert_eq!(mode(3), Err(Errno::INVAL));
+        let create = parse_mode(libc::XATTR_CREATE).unwrap();
+        assert_eq!(set_local(&mut all, xattr("user.a", 1), create), Ok(()));
+        assert_eq!(
+            set_local(&mut all, xattr("user.a", 1), create),
+            Err(Errno::EXIST)
+        );
+        assert_eq!(set_local(&mut all, xattr("user.a", 2), replace), Ok(()));
+        assert_eq!(parse_mode(3), Err(Errno::INVAL));
         let large = XATTR_VALUE_BYTES_MAX;
-        let any = mode(0).unwrap();
-        let refused = set(&mut all, xattr("user.b", large + 1), any);
+        let any = parse_mode(0).unwrap();
+        let refused = set_local(&mut all, xattr("user.b", large + 1), any);
         assert_eq!(refused, Err(Errno::RANGE));
         for text in ["user.a", "user.b", "user.c"] {
-            assert_eq!(set(&mut all, xattr(text, large), any), Ok(()));
+            assert_eq!(set_local(&mut all, xattr(text, large), any), Ok(()));
         }
-        let full = set(&mut all, xattr("user.d", large), any);
+        let full = set_local(&mut all, xattr("user.d", large), any);
         assert_eq!(full, Err(Errno::NOSPC));
         assert_eq!(all.len(), 3);
     }

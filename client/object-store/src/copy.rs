@@ -3,7 +3,7 @@
 use eggs_client::{ClientError, EntryName, Refusal, RenameEntry, Replace};
 
 use crate::directories::RACES_MAX;
-use crate::object_error::{failed, leads_nowhere};
+use crate::object_error::{is_missing_path, key_error};
 use crate::{BadKey, FoundObject, ObjectError, ObjectKey, ObjectTree, PutCondition};
 
 impl ObjectTree {
@@ -18,8 +18,8 @@ impl ObjectTree {
         to: &ObjectKey,
         condition: PutCondition,
     ) -> Result<FoundObject, ObjectError> {
-        let properties = self.describe(&mut from).await?;
-        let mut writer = self.begin(to, &properties).await?;
+        let properties = self.describe_object(&mut from).await?;
+        let mut writer = self.begin_object(to, &properties).await?;
         writer.copy_from(&from, 0..from.version.size).await?;
         if let Some(record) = &from.record {
             writer.set_digest(record.digest.clone(), &self.parts_of(&from).await?);
@@ -40,17 +40,19 @@ impl ObjectTree {
         replace: Replace,
     ) -> Result<(), ObjectError> {
         if let Some(key) = [from, to].into_iter().find(|key| key.is_directory()) {
-            return Err(key.refuse(BadKey::Directory));
+            return Err(key.bad_key(BadKey::Directory));
         }
         for _ in 0..RACES_MAX {
             // Directories have names as well, but are no objects.
-            self.find(from).await?;
-            let dir = self.directory(from.directories()).await;
+            self.find_object(from).await?;
+            let dir = self.find_directory(from.directories()).await;
             let source = EntryName {
-                dir: dir.map_err(failed(from))?.ok_or_else(|| from.missing())?,
+                dir: dir
+                    .map_err(key_error(from))?
+                    .ok_or_else(|| from.not_found())?,
                 name: from.name().clone(),
             };
-            let dir = self.directory_for(to).await?;
+            let dir = self.ensure_directory(to).await?;
             let name = to.name().clone();
             let target = EntryName { dir, name };
             if source == target && replace != Replace::Never {
@@ -59,7 +61,7 @@ impl ObjectTree {
             let entry = RenameEntry { source, target };
             match self.client.rename(entry, replace).await {
                 Ok(()) => {
-                    self.prune(from.directories()).await;
+                    self.prune_directories(from.directories()).await;
                     return Ok(());
                 }
                 Err(ClientError::Refused(Refusal::Exists | Refusal::IsDirectory)) => {
@@ -69,10 +71,10 @@ impl ObjectTree {
                     }
                 }
                 // The source is gone, or the directory of the target.
-                Err(error) if leads_nowhere(&error) => {}
-                Err(error) => return Err(failed(from)(error)),
+                Err(error) if is_missing_path(&error) => {}
+                Err(error) => return Err(key_error(from)(error)),
             }
         }
-        Err(self.contended(to).await)
+        Err(self.contention_error(to).await)
     }
 }

@@ -15,7 +15,7 @@ use eggs_client::{
     RemovalCondition, SortedEntry, SortedListing,
 };
 
-use crate::object_error::{failed, leads_nowhere};
+use crate::object_error::{is_missing_path, key_error};
 use crate::properties::xattr_name;
 use crate::record::RECORD;
 use crate::{KeyListing, ObjectError, ObjectKey, ObjectTree, Versioning};
@@ -50,25 +50,28 @@ pub(crate) fn is_directory(entry: &SortedEntry) -> bool {
 
 impl ObjectTree {
     /// The directory at the end of a way; `None` if there is none.
-    pub(crate) async fn directory(&self, names: &[Name]) -> Result<Option<InodeId>, ClientError> {
+    pub(crate) async fn find_directory(
+        &self,
+        names: &[Name],
+    ) -> Result<Option<InodeId>, ClientError> {
         if names.is_empty() {
             return Ok(Some(self.root));
         }
-        match self.client.descend(self.root, names).await {
+        match self.client.lookup_names(self.root, names).await {
             Ok(dentry) => Ok(Some(dentry.inode).filter(|inode| inode.is_directory())),
-            Err(error) if leads_nowhere(&error) => Ok(None),
+            Err(error) if is_missing_path(&error) => Ok(None),
             Err(error) => Err(error),
         }
     }
 
     /// The directory that an object is going to be in. Missing directories are made as implicit
     /// ones. For a key that ends with `/`, it is the directory of that name.
-    pub(crate) async fn directory_for(&self, key: &ObjectKey) -> Result<InodeId, ObjectError> {
+    pub(crate) async fn ensure_directory(&self, key: &ObjectKey) -> Result<InodeId, ObjectError> {
         let names = match key.is_directory() {
             true => key.names(),
             false => key.directories().to_vec(),
         };
-        if let Some(dir) = self.directory(&names).await.map_err(failed(key))? {
+        if let Some(dir) = self.find_directory(&names).await.map_err(key_error(key))? {
             return Ok(dir);
         }
         let implicit = NewAttributes {
@@ -84,16 +87,16 @@ impl ObjectTree {
                     }
                     // Another client has removed a directory on the way.
                     Err(error) if error.is_not_found() => continue 'attempts,
-                    made => made.map_err(failed(key))?,
+                    made => made.map_err(key_error(key))?,
                 };
             }
             return Ok(dir);
         }
-        Err(self.contended(key).await)
+        Err(self.contention_error(key).await)
     }
 
     /// Says why a writer has never found its directory in place.
-    pub(crate) async fn contended(&self, key: &ObjectKey) -> ObjectError {
+    pub(crate) async fn contention_error(&self, key: &ObjectKey) -> ObjectError {
         let (tree, key) = (self.to_string(), key.to_string());
         let root = Self::open(self.client.clone(), &self.path).await;
         match root.is_ok_and(|now| now.root == self.root) {
@@ -130,7 +133,7 @@ impl ObjectTree {
 
     /// Removes the implicit directories at the end of a way that have become empty. Listings hide
     /// those that stay, so a failure is no error.
-    pub(crate) async fn prune(&self, way: &[Name]) {
+    pub(crate) async fn prune_directories(&self, way: &[Name]) {
         for end in (1..=way.len()).rev() {
             match self.prune_last(&way[..end]).await {
                 Ok(true) => {}
@@ -148,7 +151,7 @@ impl ObjectTree {
         if self.versioning != Versioning::Off {
             return Ok(false);
         }
-        let found = self.client.descend(self.root, way).await?;
+        let found = self.client.lookup_names(self.root, way).await?;
         let is_spent = |own: &Attributes| own.size == 0 && is_implicit(own);
         if !found.attributes.as_ref().is_some_and(is_spent)
             || !self.is_unwanted(found.inode).await?
@@ -156,7 +159,7 @@ impl ObjectTree {
         {
             return Ok(false);
         }
-        let parent = self.directory(above).await?.ok_or(Refusal::NotFound)?;
+        let parent = self.find_directory(above).await?.ok_or(Refusal::NotFound)?;
         self.remove_unstored(parent, name, found.inode).await?;
         Ok(true)
     }
@@ -204,7 +207,7 @@ impl ObjectTree {
     ) -> Result<bool, ObjectError> {
         let top = match self.client.lookup(dir, key.name()).await {
             Err(error) if error.is_not_found() => return Ok(true),
-            found => found.map_err(failed(key))?.inode,
+            found => found.map_err(key_error(key))?.inode,
         };
         if !top.is_directory() {
             return Ok(false);
@@ -216,7 +219,7 @@ impl ObjectTree {
             return Err(key.in_the_way());
         }
         let found = vec![(dir, key.name().clone(), top)];
-        match self.remove_empty(found).await.map_err(failed(key))? {
+        match self.remove_empty(found).await.map_err(key_error(key))? {
             true => Ok(true),
             false => Err(key.in_the_way()),
         }
@@ -227,7 +230,7 @@ impl ObjectTree {
             return Ok(false);
         }
         let mut walk = self.list_versions(KeyListing::default()).await?;
-        while let Some(entry) = walk.next().await? {
+        while let Some(entry) = walk.next_entry().await? {
             if !entry.key().ends_with('/') {
                 return Ok(true);
             }

@@ -11,7 +11,7 @@ use eggs_client::{
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 
 use crate::directories::is_implicit;
-use crate::object_error::{failed, leads_nowhere};
+use crate::object_error::{is_missing_path, key_error};
 use crate::record::{RECORD, StoredRecord};
 use crate::{ObjectError, ObjectKey, ObjectRecord, ObjectTree, ObjectVersion};
 
@@ -29,7 +29,7 @@ pub struct FoundObject {
     /// When the key got this content. Renames and changes of attributes count as well, so it never
     /// goes back.
     pub modified: FileTime,
-    /// What its writer has recorded. Listings and [`ObjectTree::describe`] fill it in.
+    /// What its writer has recorded. Listings and [`ObjectTree::describe_object`] fill it in.
     pub record: Option<ObjectRecord>,
     /// The content of an object whose key ends with `/`.
     pub(crate) inline: Bytes,
@@ -86,13 +86,13 @@ impl FoundObject {
 
     /// Says why a request about this object has failed. It may have been replaced and collected
     /// since it was found.
-    pub(crate) fn error(&self, error: ClientError) -> ObjectError {
+    pub(crate) fn map_error(&self, error: ClientError) -> ObjectError {
         match error {
             ClientError::Refused(Refusal::NotFound | Refusal::NoSnapshot) => {
                 let key = self.key.clone();
                 ObjectError::NotFound { key }
             }
-            other => failed(&self.key)(other),
+            other => key_error(&self.key)(other),
         }
     }
 }
@@ -102,24 +102,29 @@ impl ObjectTree {
     ///
     /// # Errors
     /// `NotFound` if there is none. Also the [common errors](crate#errors). A retry is safe.
-    pub async fn find(&self, key: &ObjectKey) -> Result<FoundObject, ObjectError> {
-        self.current(key).await?.ok_or_else(|| key.missing())
+    pub async fn find_object(&self, key: &ObjectKey) -> Result<FoundObject, ObjectError> {
+        self.current_object(key)
+            .await?
+            .ok_or_else(|| key.not_found())
     }
 
     /// The object that has a key now, if there is one.
     ///
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
-    pub async fn current(&self, key: &ObjectKey) -> Result<Option<FoundObject>, ObjectError> {
+    pub async fn current_object(
+        &self,
+        key: &ObjectKey,
+    ) -> Result<Option<FoundObject>, ObjectError> {
         let find = async {
-            let dentry = self.client.descend(self.root, &key.names()).await?;
+            let dentry = self.client.lookup_names(self.root, &key.names()).await?;
             if !key.is_directory() {
                 return Ok(FoundObject::of_file(key.to_string(), &dentry, None));
             }
             let Some(own) = dentry.attributes.filter(|own| own.inode.is_directory()) else {
                 return Ok(None);
             };
-            let record = self.xattr(own.inode, RECORD).await?;
+            let record = self.read_xattr(own.inode, RECORD).await?;
             Ok(FoundObject::of_directory(
                 key.as_str(),
                 &own,
@@ -127,8 +132,8 @@ impl ObjectTree {
             ))
         };
         match find.await {
-            Err(error) if leads_nowhere(&error) => Ok(None),
-            found => found.map_err(failed(key)),
+            Err(error) if is_missing_path(&error) => Ok(None),
+            found => found.map_err(key_error(key)),
         }
     }
 
@@ -138,9 +143,9 @@ impl ObjectTree {
     /// # Errors
     /// `NotFound` if the version was collected. Also the [common errors](crate#errors). A retry is
     /// safe.
-    pub async fn read(&self, object: &FoundObject) -> Result<Arc<FileReader>, ObjectError> {
+    pub async fn open_reader(&self, object: &FoundObject) -> Result<Arc<FileReader>, ObjectError> {
         let opened = self.client.open_version(object.inode, object.version.id);
-        opened.await.map_err(|error| object.error(error))
+        opened.await.map_err(|error| object.map_error(error))
     }
 
     /// Streams a range of the bytes of an object. The range must be within the object.
@@ -148,7 +153,7 @@ impl ObjectTree {
     /// # Errors
     /// `NotFound` if the version was collected. Also the [common errors](crate#errors). A retry is
     /// safe.
-    pub async fn stream(
+    pub async fn stream_range(
         &self,
         object: &FoundObject,
         range: Range<u64>,
@@ -159,7 +164,7 @@ impl ObjectTree {
                 .slice(range.start as usize..range.end as usize);
             return Ok(stream::iter([Ok(bytes)]).boxed());
         }
-        let bytes = self.read(object).await?.stream(range);
-        Ok(bytes.map_err(failed(&object.key)).boxed())
+        let bytes = self.open_reader(object).await?.stream(range);
+        Ok(bytes.map_err(key_error(&object.key)).boxed())
     }
 }

@@ -3,7 +3,7 @@
 use eggs_client::{FileTime, InodeId, InodeKind, Snapshot, SnapshotKind, Time, was_shown};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
-use crate::object_error::failed;
+use crate::object_error::key_error;
 use crate::{
     FoundObject, ObjectError, ObjectKey, ObjectTree, ObjectVersion, VersionId, Versioning,
 };
@@ -16,7 +16,7 @@ const IN_FLIGHT: usize = 16;
 pub struct KeyHistory {
     /// The key.
     pub key: String,
-    /// The entries. [`ObjectTree::resolve`] describes them.
+    /// The entries. [`ObjectTree::resolve_entries`] describes them.
     pub entries: Vec<HistoryEntry>,
 }
 
@@ -51,7 +51,7 @@ impl KeyVersion {
     /// Its id in a tree with versioning.
     pub fn id(&self) -> VersionId {
         match self {
-            Self::Object(object) => VersionId::of(object),
+            Self::Object(object) => VersionId::of_object(object),
             Self::Marker { id, .. } => *id,
         }
     }
@@ -80,7 +80,7 @@ fn is_listed(old: &Snapshot, since: Time) -> bool {
 /// Puts together what three reads have found: the object before, the snapshots in the order of
 /// their removal, and the object after. A version that has become current in between, or has ceased
 /// to be, appears exactly once.
-fn merge(
+fn merge_history(
     before: Option<FoundObject>,
     old: Vec<Snapshot>,
     after: Option<FoundObject>,
@@ -109,9 +109,9 @@ impl ObjectTree {
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn history(&self, key: &ObjectKey) -> Result<KeyHistory, ObjectError> {
-        let before = self.current(key).await?;
-        let dir = self.directory(key.directories()).await;
-        let dir = dir.map_err(failed(key))?;
+        let before = self.current_object(key).await?;
+        let dir = self.find_directory(key.directories()).await;
+        let dir = dir.map_err(key_error(key))?;
         self.history_in(dir.filter(|_| !key.is_directory()), key, before)
             .await
     }
@@ -127,11 +127,11 @@ impl ObjectTree {
             Some(dir) => self.client.history(dir, key.name()).await,
             None => Ok(Vec::new()),
         };
-        let old = old.map_err(failed(key))?;
-        let after = self.current(key).await?;
+        let old = old.map_err(key_error(key))?;
+        let after = self.current_object(key).await?;
         Ok(KeyHistory {
             key: key.to_string(),
-            entries: merge(before, old, after, self.versioning.since()),
+            entries: merge_history(before, old, after, self.versioning.since()),
         })
     }
 
@@ -139,20 +139,20 @@ impl ObjectTree {
     ///
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
-    pub async fn resolve(
+    pub async fn resolve_entries(
         &self,
         key: &str,
         entries: &[HistoryEntry],
     ) -> Result<Vec<KeyVersion>, ObjectError> {
         let each: Vec<_> = entries
             .iter()
-            .map(|entry| self.resolve_one(key, entry))
+            .map(|entry| self.resolve_entry(key, entry))
             .collect();
         let all: Vec<_> = stream::iter(each).buffered(IN_FLIGHT).try_collect().await?;
         Ok(all.into_iter().flatten().collect())
     }
 
-    async fn resolve_one(
+    async fn resolve_entry(
         &self,
         key: &str,
         entry: &HistoryEntry,
@@ -170,13 +170,13 @@ impl ObjectTree {
                 SnapshotKind::Version | SnapshotKind::Discarded => {
                     let version = match self.client.stat(old.inode).await {
                         Err(error) if error.is_not_found() => return Ok(None),
-                        found => found.map_err(failed(&key))?.content().into(),
+                        found => found.map_err(key_error(&key))?.content().into(),
                     };
                     FoundObject::new(key.to_owned(), old.inode, version, old.key.created.into())
                 }
             },
         };
-        match self.describe(&mut object).await {
+        match self.describe_object(&mut object).await {
             Err(ObjectError::NotFound { .. }) => Ok(None),
             described => described.map(|_| Some(KeyVersion::Object(object))),
         }
@@ -186,7 +186,7 @@ impl ObjectTree {
     ///
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
-    pub async fn locate(
+    pub async fn locate_version(
         &self,
         history: &KeyHistory,
         id: VersionId,
@@ -203,7 +203,9 @@ impl ObjectTree {
             order.extend(others);
         }
         let each = order.into_iter().map(|at| async move {
-            let version = self.resolve_one(&history.key, &history.entries[at]).await?;
+            let version = self
+                .resolve_entry(&history.key, &history.entries[at])
+                .await?;
             Ok::<_, ObjectError>(version.map(|version| (at, version)))
         });
         let mut each = stream::iter(each.collect::<Vec<_>>()).buffered(IN_FLIGHT);
@@ -219,19 +221,19 @@ impl ObjectTree {
     ///
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
-    pub async fn version(
+    pub async fn get_version(
         &self,
         key: &ObjectKey,
         id: VersionId,
     ) -> Result<Option<KeyVersion>, ObjectError> {
         if self.versioning != Versioning::Off {
-            let found = self.locate(&self.history(key).await?, id).await?;
+            let found = self.locate_version(&self.history(key).await?, id).await?;
             return Ok(found.map(|(_, version)| version));
         }
-        match self.current(key).await? {
+        match self.current_object(key).await? {
             Some(object) if id == VersionId::Null => {
                 let entry = HistoryEntry::Found(object);
-                self.resolve_one(key.as_str(), &entry).await
+                self.resolve_entry(key.as_str(), &entry).await
             }
             Some(_) | None => Ok(None),
         }
@@ -248,7 +250,7 @@ impl ObjectTree {
         key: &ObjectKey,
         version: ObjectVersion,
     ) -> Result<FoundObject, ObjectError> {
-        if let Some(current) = self.current(key).await?
+        if let Some(current) = self.current_object(key).await?
             && let Some(found) = self.as_version(current, version).await?
         {
             return Ok(found);
@@ -256,13 +258,13 @@ impl ObjectTree {
         let mut entries = self.history(key).await?.entries;
         entries.sort_by_key(|entry| entry.inode() != version.id);
         for entry in &entries {
-            if let Some(KeyVersion::Object(old)) = self.resolve_one(key.as_str(), entry).await?
+            if let Some(KeyVersion::Object(old)) = self.resolve_entry(key.as_str(), entry).await?
                 && let Some(found) = self.as_version(old, version).await?
             {
                 return Ok(found);
             }
         }
-        Err(key.missing())
+        Err(key.not_found())
     }
 
     /// The object as it was when it had this version; `None` if it never had, or that is gone.
@@ -280,7 +282,7 @@ impl ObjectTree {
         let size = match (is_same, is_first) {
             (true, _) => size,
             (false, false) => return Ok(None),
-            (false, true) => match self.read(&wanted).await {
+            (false, true) => match self.open_reader(&wanted).await {
                 Err(ObjectError::NotFound { .. }) => return Ok(None),
                 reader => reader?.size(),
             },
@@ -339,7 +341,7 @@ mod tests {
                 .map(|at| old(at, SnapshotKind::Version))
                 .collect()
         };
-        let merged = |before, old, after| shown(&merge(before, old, after, Time(0)));
+        let merged = |before, old, after| shown(&merge_history(before, old, after, Time(0)));
         assert_eq!(merged(object(2), versions(1), object(2)), "2 1");
         assert_eq!(merged(object(2), versions(1), object(3)), "3 2 1");
         assert_eq!(merged(object(2), versions(2), object(3)), "3 2 1");
@@ -355,6 +357,6 @@ mod tests {
             old(3, SnapshotKind::Discarded),
             old(4, SnapshotKind::Marker),
         ];
-        assert_eq!(shown(&merge(None, all, None, Time(20))), "4 2");
+        assert_eq!(shown(&merge_history(None, all, None, Time(20))), "4 2");
     }
 }

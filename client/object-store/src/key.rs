@@ -44,14 +44,14 @@ impl ObjectKey {
     /// # Errors
     /// `BadKey` with the rule that the text breaks.
     pub fn new(text: &str) -> Result<Self, ObjectError> {
-        Self::check(text).map_err(|why| ObjectError::BadKey {
+        Self::parse(text).map_err(|why| ObjectError::BadKey {
             key: text.to_owned(),
             why,
         })
     }
 
-    fn check(text: &str) -> Result<Self, BadKey> {
-        let mut directories = names(text.strip_suffix('/').unwrap_or(text))?;
+    fn parse(text: &str) -> Result<Self, BadKey> {
+        let mut directories = split_names(text.strip_suffix('/').unwrap_or(text))?;
         let name = directories.pop().ok_or(BadName::Empty)?;
         Ok(Self {
             text: text.to_owned(),
@@ -70,12 +70,12 @@ impl ObjectKey {
         self.text.ends_with('/')
     }
 
-    pub(crate) fn refuse(&self, why: BadKey) -> ObjectError {
+    pub(crate) fn bad_key(&self, why: BadKey) -> ObjectError {
         let key = self.to_string();
         ObjectError::BadKey { key, why }
     }
 
-    pub(crate) fn missing(&self) -> ObjectError {
+    pub(crate) fn not_found(&self) -> ObjectError {
         let key = self.to_string();
         ObjectError::NotFound { key }
     }
@@ -115,7 +115,7 @@ pub(crate) fn text_of(name: &Name) -> Option<&str> {
 }
 
 /// The parts of a path, none of which is empty or reserved.
-pub(crate) fn names(text: &str) -> Result<Vec<Name>, BadKey> {
+pub(crate) fn split_names(text: &str) -> Result<Vec<Name>, BadKey> {
     if text.len() > KEY_BYTES_MAX {
         return Err(BadKey::TooLong);
     }
@@ -153,7 +153,7 @@ mod tests {
             (long.as_str(), BadKey::TooLong),
         ];
         for (text, why) in cases {
-            assert_eq!(ObjectKey::check(text), Err(why), "{text:.40}");
+            assert_eq!(ObjectKey::parse(text), Err(why), "{text:.40}");
         }
     }
 }

@@ -12,8 +12,8 @@ use eggs_client::{InodeId, NameScope, SortedEntry, SortedListing, SortedPage};
 use futures::future::{BoxFuture, FutureExt as _, try_join_all};
 
 use crate::directories::{is_directory, is_implicit, listing_of};
-use crate::key::{KEY_BYTES_MAX, names, text_of};
-use crate::object_error::failed;
+use crate::key::{KEY_BYTES_MAX, split_names, text_of};
+use crate::object_error::key_error;
 use crate::{FoundObject, KeyHistory, ObjectError, ObjectKey, ObjectTree, Versioning};
 
 /// Entries of a directory that are looked into at the same time.
@@ -110,7 +110,7 @@ impl ObjectTree {
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn list(&self, listing: KeyListing<'_>) -> Result<KeyWalk, ObjectError> {
-        self.walk(listing, NameScope::Current).await
+        self.start_walk(listing, NameScope::Current).await
     }
 
     /// Begins a listing of versions. With versioning, it has a [`KeyEntry::History`] for each key
@@ -122,12 +122,12 @@ impl ObjectTree {
         match self.versioning {
             Versioning::Off => self.list(listing).await,
             Versioning::Enabled { .. } | Versioning::Suspended { .. } => {
-                self.walk(listing, NameScope::WithOld).await
+                self.start_walk(listing, NameScope::WithOld).await
             }
         }
     }
 
-    async fn walk(
+    async fn start_walk(
         &self,
         listing: KeyListing<'_>,
         scope: NameScope,
@@ -155,9 +155,9 @@ impl KeyWalk {
     /// # Errors
     /// Only the [common errors](crate#errors). To retry, begin a new listing after the last key:
     /// this one would skip entries.
-    pub async fn next(&mut self) -> Result<Option<KeyEntry>, ObjectError> {
+    pub async fn next_entry(&mut self) -> Result<Option<KeyEntry>, ObjectError> {
         let mut passed = 0;
-        while let Some(entry) = self.walk.next().await? {
+        while let Some(entry) = self.walk.next_entry().await? {
             let Some(common) = common_prefix(entry.key(), &self.prefix, &self.delimiter) else {
                 return Ok(Some(entry));
             };
@@ -182,7 +182,7 @@ impl TreeWalk {
     async fn seek(&mut self, prefix: &str, after: &[u8]) -> Result<(), ObjectError> {
         self.levels.clear();
         let (path, begin) = prefix.split_at(prefix.rfind('/').map_or(0, |slash| slash + 1));
-        let way = path.strip_suffix('/').map_or(Ok(Vec::new()), names);
+        let way = path.strip_suffix('/').map_or(Ok(Vec::new()), split_names);
         let after = match after.strip_prefix(path.as_bytes()) {
             Some(after) => Some(&after[..after.len().min(KEY_BYTES_MAX)]),
             None if after < path.as_bytes() => None,
@@ -192,15 +192,26 @@ impl TreeWalk {
         let (Ok(way), ..=KEY_BYTES_MAX) = (way, prefix.len()) else {
             return Ok(());
         };
-        if let Some(dir) = self.tree.directory(&way).await.map_err(failed(&prefix))? {
-            let mut level = self.level(dir, path.to_owned(), begin, after);
-            level.fetch(&self.tree, self.wanted).await?;
+        if let Some(dir) = self
+            .tree
+            .find_directory(&way)
+            .await
+            .map_err(key_error(&prefix))?
+        {
+            let mut level = self.new_level(dir, path.to_owned(), begin, after);
+            level.fetch_page(&self.tree, self.wanted).await?;
             self.levels.push(level);
         }
         Ok(())
     }
 
-    fn level(&self, dir: InodeId, path: String, begin: &str, after: Option<&[u8]>) -> WalkLevel {
+    fn new_level(
+        &self,
+        dir: InodeId,
+        path: String,
+        begin: &str,
+        after: Option<&[u8]>,
+    ) -> WalkLevel {
         let from = after.map_or(Vec::new(), |after| {
             match after.iter().position(|byte| *byte == b'/') {
                 Some(slash) => after[..=slash].to_vec(), // the directory that leads there
@@ -223,7 +234,7 @@ impl TreeWalk {
         }
     }
 
-    async fn next(&mut self) -> Result<Option<KeyEntry>, ObjectError> {
+    async fn next_entry(&mut self) -> Result<Option<KeyEntry>, ObjectError> {
         while let Some(level) = self.levels.last_mut() {
             match level.ready.pop_front() {
                 Some(WalkStep::Entry(entry)) => {
@@ -234,13 +245,13 @@ impl TreeWalk {
                 None => match level.page.front() {
                     Some(entry) if self.scope == NameScope::Current && !is_directory(entry) => {
                         let entry = level.page.pop_front();
-                        let object = entry.and_then(|entry| level.object(&entry));
+                        let object = entry.and_then(|entry| level.object_of(&entry));
                         let step = object.map(KeyEntry::Object).map(WalkStep::Entry);
                         level.ready.extend(step);
                     }
                     Some(_) => self.look_ahead().await?,
                     None if level.listing.is_none() => drop(self.levels.pop()),
-                    None => _ = level.fetch(&self.tree, self.wanted).await?,
+                    None => _ = level.fetch_page(&self.tree, self.wanted).await?,
                 },
             }
         }
@@ -257,7 +268,9 @@ impl TreeWalk {
             wanted => wanted.min(AHEAD),
         };
         let entries: Vec<_> = level.page.drain(..count.min(level.page.len())).collect();
-        let looks = entries.iter().map(|entry| self.look_into(&level, entry));
+        let looks = entries
+            .iter()
+            .map(|entry| self.classify_entry(&level, entry));
         let steps = try_join_all(looks.collect::<Vec<_>>()).await?;
         level.ready.extend(steps.into_iter().flatten());
         self.levels.push(level);
@@ -265,7 +278,7 @@ impl TreeWalk {
     }
 
     /// What an entry of a directory is to the listing.
-    async fn look_into(
+    async fn classify_entry(
         &self,
         level: &WalkLevel,
         entry: &SortedEntry,
@@ -274,33 +287,33 @@ impl TreeWalk {
             return Ok(None);
         };
         let Some(dentry) = entry.dentry.filter(|_| is_directory(entry)) else {
-            return self.look_at_file(level, entry, name).await;
+            return self.classify_file(level, entry, name).await;
         };
         let path = format!("{}{name}/", level.path);
         let after = level.after.as_deref();
         let after = after.and_then(|after| after.strip_prefix(name.as_bytes())?.strip_prefix(b"/"));
-        let mut below = self.level(dentry.inode, path.clone(), "", after);
+        let mut below = self.new_level(dentry.inode, path.clone(), "", after);
         if !self.is_rolled {
             below
-                .fetch(&self.tree, self.wanted.min(AHEAD_NAMES))
+                .fetch_page(&self.tree, self.wanted.min(AHEAD_NAMES))
                 .await?;
             return Ok(Some(WalkStep::Directory(below)));
         }
         if after.is_some_and(<[u8]>::is_empty) {
             return Ok(None); // the listing goes on behind this prefix
         }
-        let is_explicit = below.fetch(&self.tree, 1).await? && after.is_none();
+        let is_explicit = below.fetch_page(&self.tree, 1).await? && after.is_none();
         let is_shown = is_explicit || self.has_entry(below).await?;
         Ok(is_shown.then_some(WalkStep::Entry(KeyEntry::Prefix(path))))
     }
 
-    async fn look_at_file(
+    async fn classify_file(
         &self,
         level: &WalkLevel,
         entry: &SortedEntry,
         name: &str,
     ) -> Result<Option<WalkStep>, ObjectError> {
-        let object = level.object(entry);
+        let object = level.object_of(entry);
         let found = match (self.scope, ObjectKey::new(&format!("{}{name}", level.path))) {
             (NameScope::WithOld, Ok(key)) => {
                 let history = self.tree.history_in(Some(level.dir), &key, object).await?;
@@ -320,14 +333,14 @@ impl TreeWalk {
             wanted: 1,
             levels: vec![level],
         };
-        async move { Ok(walk.next().await?.is_some()) }.boxed()
+        async move { Ok(walk.next_entry().await?.is_some()) }.boxed()
     }
 }
 
 impl WalkLevel {
     /// Fetches the next page: at least `wanted` names, and twice as many as the last time. Returns
     /// true if the directory exists and is not implicit.
-    async fn fetch(&mut self, tree: &ObjectTree, wanted: usize) -> Result<bool, ObjectError> {
+    async fn fetch_page(&mut self, tree: &ObjectTree, wanted: usize) -> Result<bool, ObjectError> {
         let Some(mut listing) = self.listing.take() else {
             return Ok(false);
         };
@@ -341,7 +354,7 @@ impl WalkLevel {
             more,
         } = match tree.client.list_sorted(listing.clone()).await {
             Err(error) if error.is_not_found() => return Ok(false), // removed meanwhile
-            page => page.map_err(failed(&self.path))?,
+            page => page.map_err(key_error(&self.path))?,
         };
         if is_first && self.after.is_none() && listing.prefix.is_empty() && !self.path.is_empty() {
             let object = FoundObject::of_directory(&self.path, &own, own_xattr.as_deref());
@@ -357,7 +370,7 @@ impl WalkLevel {
     }
 
     /// The object of an entry, if it is a file with a name that a key can have.
-    fn object(&self, entry: &SortedEntry) -> Option<FoundObject> {
+    fn object_of(&self, entry: &SortedEntry) -> Option<FoundObject> {
         let key = [self.path.as_str(), text_of(&entry.name)?].concat();
         FoundObject::of_file(key, entry.dentry.as_ref()?, entry.xattr.as_deref())
     }

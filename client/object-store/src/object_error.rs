@@ -90,7 +90,7 @@ pub enum ObjectError {
 }
 
 /// For `map_err`: what EggsFS said about a key.
-pub(crate) fn failed(key: &dyn fmt::Display) -> impl Fn(ClientError) -> ObjectError + use<> {
+pub(crate) fn key_error(key: &dyn fmt::Display) -> impl Fn(ClientError) -> ObjectError + use<> {
     let key = key.to_string();
     move |cause| ObjectError::Failed {
         key: key.clone(),
@@ -99,7 +99,7 @@ pub(crate) fn failed(key: &dyn fmt::Display) -> impl Fn(ClientError) -> ObjectEr
 }
 
 /// Whether a way ended early: a name is missing, or is no directory.
-pub(crate) fn leads_nowhere(error: &ClientError) -> bool {
+pub(crate) fn is_missing_path(error: &ClientError) -> bool {
     matches!(
         error,
         ClientError::Refused(Refusal::NotFound | Refusal::NotDirectory)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use eggs_client::{Client, FollowLast, InodeId, NewAttributes, Refusal};
 
-use crate::object_error::failed;
+use crate::object_error::key_error;
 use crate::uploads::SpoolDirectories;
 use crate::{KeyListing, KeyWalk, ObjectError, ObjectKey, Versioning};
 
@@ -76,9 +76,9 @@ impl ObjectTree {
     /// retry is safe.
     pub async fn open(client: Client, path: &str) -> Result<Self, ObjectError> {
         let found = client.resolve(path, FollowLast::Yes).await;
-        let found = found.map_err(failed(&path))?;
+        let found = found.map_err(key_error(&path))?;
         if !found.inode.is_directory() {
-            return Err(failed(&path)(Refusal::NotDirectory.into()));
+            return Err(key_error(&path)(Refusal::NotDirectory.into()));
         }
         Ok(Self {
             client,
@@ -104,7 +104,10 @@ impl ObjectTree {
     /// `NotFound` if there is no such directory. Also the [common errors](crate#errors). A retry is
     /// safe.
     pub async fn subtree(&self, key: &ObjectKey) -> Result<Self, ObjectError> {
-        self.enter(key).await?.with_stored_versioning().await
+        self.enter_subtree(key)
+            .await?
+            .with_stored_versioning()
+            .await
     }
 
     /// Begins a listing of a subtree. This saves the request for its versioning, which does not
@@ -118,14 +121,17 @@ impl ObjectTree {
         key: &ObjectKey,
         listing: KeyListing<'_>,
     ) -> Result<KeyWalk, ObjectError> {
-        self.enter(key).await?.list(listing).await
+        self.enter_subtree(key).await?.list(listing).await
     }
 
     /// A subtree that still has the versioning of this tree.
-    async fn enter(&self, key: &ObjectKey) -> Result<Self, ObjectError> {
-        let dir = self.directory(&key.names()).await.map_err(failed(key))?;
+    async fn enter_subtree(&self, key: &ObjectKey) -> Result<Self, ObjectError> {
+        let dir = self
+            .find_directory(&key.names())
+            .await
+            .map_err(key_error(key))?;
         Ok(Self {
-            root: dir.ok_or_else(|| key.missing())?,
+            root: dir.ok_or_else(|| key.not_found())?,
             path: format!("{}/{key}", self.path.trim_end_matches('/')),
             ..self.clone()
         })

@@ -9,7 +9,7 @@ use eggs_client::{
 use futures::future::try_join_all;
 
 use crate::directories::RACES_MAX;
-use crate::object_error::{failed, leads_nowhere};
+use crate::object_error::{is_missing_path, key_error};
 use crate::record::{StoredRecord, encode_parts};
 use crate::{
     BadKey, FoundObject, ObjectDigest, ObjectError, ObjectKey, ObjectProperties, ObjectRecord,
@@ -56,13 +56,13 @@ impl ObjectTree {
     /// # Errors
     /// `BadAttribute` if a property is unsupported or too large. Also the
     /// [common errors](crate#errors). A retry is safe.
-    pub async fn begin(
+    pub async fn begin_object(
         &self,
         key: &ObjectKey,
         properties: &ObjectProperties,
     ) -> Result<ObjectWriter, ObjectError> {
-        let xattrs = properties.xattrs(key)?;
-        let dir = self.directory_for(key).await?;
+        let xattrs = properties.to_xattrs(key)?;
+        let dir = self.ensure_directory(key).await?;
         Ok(ObjectWriter {
             xattrs,
             ..self.writer_in(dir, key)
@@ -95,14 +95,14 @@ impl ObjectWriter {
     /// again.
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), ObjectError> {
         self.prepare_for(bytes.len() as u64).await?;
-        self.file.write(bytes).await.map_err(failed(&self.key))
+        self.file.write(bytes).await.map_err(key_error(&self.key))
     }
 
     /// Appends a range of an object of this cluster. Large extents that follow the policies of the
     /// target are shared instead of copied, if both are on one shard.
     ///
     /// # Errors
-    /// As [`ObjectWriter::write`] and [`ObjectTree::read`]. To retry, begin the object again.
+    /// As [`ObjectWriter::write`] and [`ObjectTree::open_reader`]. To retry, begin the object again.
     pub async fn copy_from(
         &mut self,
         object: &FoundObject,
@@ -113,9 +113,9 @@ impl ObjectWriter {
             return self.write(bytes).await;
         }
         self.prepare_for(range.end - range.start).await?;
-        let reader = self.tree.read(object).await?;
+        let reader = self.tree.open_reader(object).await?;
         let copied = self.file.append_from(&reader, range).await;
-        copied.map_err(failed(&object.key))
+        copied.map_err(key_error(&object.key))
     }
 
     /// Gives the file its inode before content leaves the memory of the writer. Another client may
@@ -125,19 +125,19 @@ impl ObjectWriter {
             return Ok(());
         }
         if self.key.is_directory() {
-            return Err(self.key.refuse(BadKey::Directory));
+            return Err(self.key.bad_key(BadKey::Directory));
         }
         for _ in 0..RACES_MAX {
-            if self.reserve().await? {
+            if self.reserve_inode().await? {
                 return Ok(());
             }
             self.follow_directory().await?;
         }
-        Err(self.tree.contended(&self.key).await)
+        Err(self.tree.contention_error(&self.key).await)
     }
 
     /// Gives the file its inode. Returns false if the directory is gone.
-    pub(crate) async fn reserve(&mut self) -> Result<bool, ObjectError> {
+    pub(crate) async fn reserve_inode(&mut self) -> Result<bool, ObjectError> {
         if !self.is_reserved {
             self.is_reserved = has_inode(&mut self.file, &self.key).await?;
         }
@@ -177,7 +177,7 @@ impl ObjectWriter {
     /// # Errors
     /// Only the [common errors](crate#errors). No retry is needed, because the data expires.
     pub async fn abort(self) -> Result<(), ObjectError> {
-        self.file.scrap().await.map_err(failed(&self.key))
+        self.file.scrap().await.map_err(key_error(&self.key))
     }
 
     /// Makes the object visible, if the condition holds.
@@ -190,7 +190,7 @@ impl ObjectWriter {
         for _ in 0..RACES_MAX {
             let finished = match self.key.is_directory() {
                 true => self.mark_directory(condition).await?,
-                false => self.link_file(condition).await?,
+                false => self.try_publish(condition).await?,
             };
             if let Some(object) = finished {
                 self.tree.discard_older_nulls(&self.key).await?;
@@ -198,31 +198,31 @@ impl ObjectWriter {
             }
             self.follow_directory().await?;
         }
-        Err(self.tree.contended(&self.key).await)
+        Err(self.tree.contention_error(&self.key).await)
     }
 
     /// Returns `None` if the directory is gone, or a directory was in the way and is gone now.
-    async fn link_file(
+    async fn try_publish(
         &mut self,
         condition: PutCondition,
     ) -> Result<Option<FoundObject>, ObjectError> {
-        match self.seal().await {
+        match self.store_xattrs().await {
             Err(error) if error.is_not_found() => return Ok(None),
-            sealed => sealed.map_err(failed(&self.key))?,
+            sealed => sealed.map_err(key_error(&self.key))?,
         }
         let size = self.len();
         let name = self.key.name();
         let unchanged = AttributeChange::default();
         let published = match condition {
-            PutCondition::Always => self.file.link(name, Replace::Files, unchanged).await,
-            PutCondition::Absent => self.file.link(name, Replace::Never, unchanged).await,
-            PutCondition::Is(version) => self.link_over(version).await,
+            PutCondition::Always => self.file.publish_as(name, Replace::Files, unchanged).await,
+            PutCondition::Absent => self.file.publish_as(name, Replace::Never, unchanged).await,
+            PutCondition::Is(version) => self.publish_over(version).await,
         };
         let key = self.key.to_string();
         let refusal = match published {
-            Ok(linked) => return Ok(Some(self.found(linked, size))),
+            Ok(linked) => return Ok(Some(self.published_object(linked, size))),
             Err(ClientError::Refused(refusal)) => refusal,
-            Err(error) => return Err(failed(&key)(error)),
+            Err(error) => return Err(key_error(&key)(error)),
         };
         match (refusal, condition) {
             (Refusal::Changed, _) => Err(ObjectError::Changed { key }),
@@ -233,14 +233,14 @@ impl ObjectWriter {
                     false => Err(ObjectError::Exists { key }),
                 }
             }
-            (other, _) => Err(failed(&key)(other.into())),
+            (other, _) => Err(key_error(&key)(other.into())),
         }
     }
 
-    async fn link_over(&mut self, before: ObjectVersion) -> Result<Linked, ClientError> {
+    async fn publish_over(&mut self, before: ObjectVersion) -> Result<Linked, ClientError> {
         let names = self.key.names();
-        let found = match self.tree.client.descend(self.tree.root, &names).await {
-            Err(error) if leads_nowhere(&error) => return Err(Refusal::Changed.into()),
+        let found = match self.tree.client.lookup_names(self.tree.root, &names).await {
+            Err(error) if is_missing_path(&error) => return Err(Refusal::Changed.into()),
             found => found?,
         };
         let content = found.attributes.map(|attributes| attributes.content());
@@ -257,7 +257,7 @@ impl ObjectWriter {
     }
 
     pub(crate) async fn publish(&mut self, target: PublishTarget) -> Result<Linked, ClientError> {
-        self.seal().await?;
+        self.store_xattrs().await?;
         let publication = Publication {
             target,
             attributes: self.tree.owner.of_file(),
@@ -267,7 +267,11 @@ impl ObjectWriter {
     }
 
     /// The object that was published.
-    pub(crate) fn found(&self, Linked { inode, created }: Linked, size: u64) -> FoundObject {
+    pub(crate) fn published_object(
+        &self,
+        Linked { inode, created }: Linked,
+        size: u64,
+    ) -> FoundObject {
         let version = ObjectVersion { id: inode, size };
         FoundObject {
             record: self.record.clone(),
@@ -276,11 +280,11 @@ impl ObjectWriter {
     }
 
     /// Gives the file its extended attributes, all at once, before it becomes visible.
-    async fn seal(&mut self) -> Result<(), ClientError> {
+    async fn store_xattrs(&mut self) -> Result<(), ClientError> {
         if self.is_sealed || self.xattrs.is_empty() && self.record.is_none() {
             return Ok(());
         }
-        let id = self.file.reserve().await?;
+        let id = self.file.reserve_inode().await?;
         let size = self.len();
         let record = self.record.clone();
         let record = record
@@ -299,9 +303,9 @@ impl ObjectWriter {
     ) -> Result<Option<FoundObject>, ObjectError> {
         let (tree, key, dir) = (&self.tree, &self.key, self.dir);
         let record = self.record.clone();
-        let record = record.ok_or_else(|| key.refuse(BadKey::Directory))?;
+        let record = record.ok_or_else(|| key.bad_key(BadKey::Directory))?;
         let content = self.file.read_at(0, DIRECTORY_CONTENT_BYTES_MAX).await;
-        let content = content.map_err(failed(key))?;
+        let content = content.map_err(key_error(key))?;
         let size = content.len() as u64;
         let record = StoredRecord::encode(ObjectVersion { id: dir, size }, record, content.into());
         let mode = match condition {
@@ -319,15 +323,18 @@ impl ObjectWriter {
                 let key = key.to_string();
                 Err(ObjectError::Exists { key })
             }
-            Err(error) if !error.is_not_found() => Err(failed(key)(error)),
-            Ok(_) | Err(_) => Ok(tree.current(key).await?.filter(|found| found.inode == dir)),
+            Err(error) if !error.is_not_found() => Err(key_error(key)(error)),
+            Ok(_) | Err(_) => Ok(tree
+                .current_object(key)
+                .await?
+                .filter(|found| found.inode == dir)),
         }
     }
 
     /// Makes the directory of the key again, after another client has deleted its last object. A
     /// file can be published only on its shard, so the content moves if that is another one.
     async fn follow_directory(&mut self) -> Result<(), ObjectError> {
-        let dir = self.tree.directory_for(&self.key).await?;
+        let dir = self.tree.ensure_directory(&self.key).await?;
         if dir == self.dir {
             return Ok(());
         }
@@ -337,8 +344,8 @@ impl ObjectWriter {
         }
         while moved.len() < self.len() {
             let bytes = self.file.read_at(moved.len(), MOVED_BYTES).await;
-            let written = moved.write(&bytes.map_err(failed(&self.key))?).await;
-            written.map_err(failed(&self.key))?;
+            let written = moved.write(&bytes.map_err(key_error(&self.key))?).await;
+            written.map_err(key_error(&self.key))?;
         }
         (self.dir, self.file, self.is_sealed) = (dir, moved, false);
         Ok(())
@@ -346,8 +353,8 @@ impl ObjectWriter {
 }
 
 async fn has_inode(file: &mut FileWriter, key: &ObjectKey) -> Result<bool, ObjectError> {
-    match file.reserve().await {
+    match file.reserve_inode().await {
         Err(error) if error.is_not_found() => Ok(false),
-        reserved => reserved.map(|_| true).map_err(failed(key)),
+        reserved => reserved.map(|_| true).map_err(key_error(key)),
     }
 }

@@ -9,7 +9,7 @@ use object_store::{Attribute, Attributes};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::object_error::failed;
+use crate::object_error::key_error;
 use crate::record::{PARTS, RECORD, StoredRecord, decode_parts};
 use crate::{FoundObject, ObjectError, ObjectKey, ObjectTree, PartSummary};
 
@@ -59,7 +59,7 @@ impl From<Attributes> for ObjectProperties {
 
 impl ObjectProperties {
     /// The extended attributes that stand for them. Leaves room for the record and the parts.
-    pub(crate) fn xattrs(&self, key: &ObjectKey) -> Result<Vec<Xattr>, ObjectError> {
+    pub(crate) fn to_xattrs(&self, key: &ObjectKey) -> Result<Vec<Xattr>, ObjectError> {
         let bad = |attribute: String| ObjectError::BadAttribute {
             key: key.to_string(),
             attribute,
@@ -80,11 +80,15 @@ impl ObjectProperties {
                 value: value.as_bytes().to_vec(),
             });
         }
-        all.extend(self.expires.clone().map(|date| xattr(EXPIRES, date.into())));
+        all.extend(
+            self.expires
+                .clone()
+                .map(|date| new_xattr(EXPIRES, date.into())),
+        );
         if !self.tags.is_empty() {
-            all.push(xattr(TAGS, json(&self.tags)));
+            all.push(new_xattr(TAGS, to_json(&self.tags)));
         }
-        let own = [RECORD, PARTS].map(|name| xattr(name, Vec::new()));
+        let own = [RECORD, PARTS].map(|name| new_xattr(name, Vec::new()));
         let pairs = all.iter().chain(&own);
         if xattrs_fit(pairs.map(|xattr| (&xattr.name, xattr.value.as_slice()))) {
             Ok(all)
@@ -94,7 +98,7 @@ impl ObjectProperties {
     }
 
     /// The properties that extended attributes stand for. Others are left out.
-    pub(crate) fn of(xattrs: &[Xattr]) -> Self {
+    pub(crate) fn from_xattrs(xattrs: &[Xattr]) -> Self {
         let mut properties = Self::default();
         for xattr in xattrs {
             let name = std::str::from_utf8(xattr.name.as_bytes());
@@ -124,19 +128,19 @@ impl ObjectTree {
     /// # Errors
     /// `NotFound` if the object was collected. Also the [common errors](crate#errors). A retry is
     /// safe.
-    pub async fn describe(
+    pub async fn describe_object(
         &self,
         object: &mut FoundObject,
     ) -> Result<ObjectProperties, ObjectError> {
         let all = self.client.xattrs(object.inode).await;
-        let all = all.map_err(|error| object.error(error))?;
+        let all = all.map_err(|error| object.map_error(error))?;
         if !object.inode.is_directory() {
             let mut found = all.iter();
             let found = found.find(|xattr| xattr.name.as_bytes() == RECORD.as_bytes());
             object.record =
                 found.and_then(|xattr| StoredRecord::of_file(&xattr.value, object.version));
         }
-        Ok(ObjectProperties::of(&all))
+        Ok(ObjectProperties::from_xattrs(&all))
     }
 
     /// The parts of a described object, in order. It has none if it was written in one piece.
@@ -148,8 +152,8 @@ impl ObjectTree {
         let Some(count @ 1..) = object.record.as_ref().map(|record| record.digest.parts) else {
             return Ok(Vec::new());
         };
-        let bytes = self.xattr(object.inode, PARTS).await;
-        let bytes = bytes.map_err(|error| object.error(error))?;
+        let bytes = self.read_xattr(object.inode, PARTS).await;
+        let bytes = bytes.map_err(|error| object.map_error(error))?;
         let parts = bytes.and_then(|bytes| decode_parts(&bytes, count, object.version.size));
         Ok(parts.unwrap_or_default())
     }
@@ -164,9 +168,9 @@ impl ObjectTree {
         object: &FoundObject,
         tags: &ObjectTags,
     ) -> Result<(), ObjectError> {
-        let value = (!tags.is_empty()).then(|| json(tags));
+        let value = (!tags.is_empty()).then(|| to_json(tags));
         let set = self.set_xattr(object.inode, TAGS, value).await;
-        set.map_err(|error| object.error(error))
+        set.map_err(|error| object.map_error(error))
     }
 
     /// Reads a setting of this tree: JSON in the extended attribute `user.eggs.NAME` of its
@@ -174,9 +178,14 @@ impl ObjectTree {
     ///
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
-    pub async fn setting<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, ObjectError> {
-        let bytes = self.xattr(self.root, &format!("user.eggs.{name}")).await;
-        let bytes = bytes.map_err(failed(self))?;
+    pub async fn read_setting<T: DeserializeOwned>(
+        &self,
+        name: &str,
+    ) -> Result<Option<T>, ObjectError> {
+        let bytes = self
+            .read_xattr(self.root, &format!("user.eggs.{name}"))
+            .await;
+        let bytes = bytes.map_err(key_error(self))?;
         Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
     }
 
@@ -191,11 +200,11 @@ impl ObjectTree {
         value: Option<&T>,
     ) -> Result<(), ObjectError> {
         let name = format!("user.eggs.{name}");
-        let set = self.set_xattr(self.root, &name, value.map(json)).await;
-        set.map_err(failed(self))
+        let set = self.set_xattr(self.root, &name, value.map(to_json)).await;
+        set.map_err(key_error(self))
     }
 
-    pub(crate) async fn xattr(
+    pub(crate) async fn read_xattr(
         &self,
         inode: InodeId,
         name: &str,
@@ -215,7 +224,7 @@ impl ObjectTree {
     ) -> Result<(), ClientError> {
         let done = match value {
             Some(value) => {
-                let xattr = xattr(name, value);
+                let xattr = new_xattr(name, value);
                 self.client.set_xattr(inode, xattr, XattrMode::Set).await
             }
             None => self.client.remove_xattr(inode, &xattr_name(name)).await,
@@ -229,8 +238,9 @@ impl ObjectTree {
     /// Removes the properties that a directory has as an object.
     pub(crate) async fn clear_properties(&self, dir: InodeId) -> Result<(), ClientError> {
         let all = self.client.xattrs(dir).await?;
-        let is_property =
-            |one: &&Xattr| ObjectProperties::of(std::slice::from_ref(*one)) != Default::default();
+        let is_property = |one: &&Xattr| {
+            ObjectProperties::from_xattrs(std::slice::from_ref(*one)) != Default::default()
+        };
         let names: Vec<_> = all.iter().filter(is_property).collect();
         for Xattr { name, value: _ } in names {
             self.set_xattr(dir, &name.to_string(), None).await?;
@@ -243,12 +253,12 @@ pub(crate) fn xattr_name(name: &str) -> XattrName {
     XattrName::new(name).expect("the name is a short text")
 }
 
-pub(crate) fn xattr(name: &str, value: Vec<u8>) -> Xattr {
+pub(crate) fn new_xattr(name: &str, value: Vec<u8>) -> Xattr {
     let name = xattr_name(name);
     Xattr { name, value }
 }
 
-pub(crate) fn json(value: &impl Serialize) -> Vec<u8> {
+pub(crate) fn to_json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("texts and numbers can be encoded")
 }
 
@@ -268,8 +278,8 @@ mod tests {
             expires: Some("soon".to_owned()),
             tags: [("a".to_owned(), "\"b\"".to_owned())].into(),
         };
-        let xattrs = properties.xattrs(&ObjectKey::new("a").unwrap()).unwrap();
-        assert_eq!(ObjectProperties::of(&xattrs), properties);
+        let xattrs = properties.to_xattrs(&ObjectKey::new("a").unwrap()).unwrap();
+        assert_eq!(ObjectProperties::from_xattrs(&xattrs), properties);
     }
 
     #[test]
@@ -282,7 +292,8 @@ mod tests {
             many,
         ] {
             let attributes: Attributes = all.into_iter().map(|one| (one, "x")).collect();
-            let refused = ObjectProperties::from(attributes).xattrs(&ObjectKey::new("a").unwrap());
+            let refused =
+                ObjectProperties::from(attributes).to_xattrs(&ObjectKey::new("a").unwrap());
             assert!(matches!(refused, Err(ObjectError::BadAttribute { .. })));
         }
     }

@@ -9,7 +9,7 @@ use eggs_client::Xattr;
 use eggs_client::proto::XATTR_VALUE_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 
-use crate::properties::xattr;
+use crate::properties::new_xattr;
 use crate::{ObjectVersion, UploadId};
 
 pub(crate) const RECORD: &str = "user.eggs.object";
@@ -98,7 +98,7 @@ impl StoredRecord {
             record,
             content,
         };
-        xattr(RECORD, encode(&stored))
+        new_xattr(RECORD, encode(&stored))
     }
 
     /// The record of a file. Returns `None` if the bytes are none, or name another content.
@@ -133,7 +133,7 @@ pub(crate) fn encode_parts(parts: &[PartSummary]) -> Xattr {
     if encode(&stored).len() > XATTR_VALUE_BYTES_MAX {
         stored.checksums.clear();
     }
-    xattr(PARTS, encode(&stored))
+    new_xattr(PARTS, encode(&stored))
 }
 
 /// Returns `None` unless the bytes describe `count` parts of `size` bytes in all.

@@ -7,7 +7,7 @@ use eggs_client::{
 
 use crate::directories::{IMPLICIT, RACES_MAX};
 use crate::history::HistoryEntry;
-use crate::object_error::{failed, leads_nowhere};
+use crate::object_error::{is_missing_path, key_error};
 use crate::record::RECORD;
 use crate::{FoundObject, KeyVersion, ObjectError, ObjectKey, ObjectTree, VersionId, Versioning};
 
@@ -19,12 +19,12 @@ impl ObjectTree {
     /// time-out may delete a newer object of this key.
     pub async fn remove(&self, key: &ObjectKey) -> Result<(), ObjectError> {
         for _ in 0..RACES_MAX {
-            match self.unlink(key, &self.find(key).await?).await {
+            match self.unlink_object(key, &self.find_object(key).await?).await {
                 Err(ObjectError::Changed { .. }) => {}
                 removed => return removed,
             }
         }
-        Err(self.contended(key).await)
+        Err(self.contention_error(key).await)
     }
 
     /// Deletes a key as S3 does. A key without an object is no error. With versioning, the key gets
@@ -45,14 +45,14 @@ impl ObjectTree {
             Versioning::Suspended { .. } => MarkerKind::Null,
             Versioning::Off => {
                 let removed = match expected {
-                    Some(object) => self.unlink(key, object).await,
+                    Some(object) => self.unlink_object(key, object).await,
                     None => self.remove(key).await,
                 };
-                return unless_gone(removed).map(|()| None);
+                return ignore_not_found(removed).map(|()| None);
             }
         };
         let change = MarkDeleted {
-            dir: match self.directory_for(key).await {
+            dir: match self.ensure_directory(key).await {
                 // A file is on the way, so the key has no object and can have no marker.
                 Err(ObjectError::InTheWay { .. }) => return Ok(None),
                 dir => dir?,
@@ -62,7 +62,7 @@ impl ObjectTree {
             kind,
         };
         let marker = self.client.mark_deleted(change).await;
-        let marker = marker.map_err(|error| changed(key, error))?.inode;
+        let marker = marker.map_err(|error| changed_error(key, error))?.inode;
         self.discard_older_nulls(key).await?;
         Ok(Some(match kind {
             MarkerKind::Numbered => VersionId::Marker(marker),
@@ -83,19 +83,19 @@ impl ObjectTree {
     ) -> Result<(), ObjectError> {
         let inode = match (version, self.versioning) {
             (KeyVersion::Object(object), Versioning::Off) => {
-                return unless_gone(self.unlink(key, object).await);
+                return ignore_not_found(self.unlink_object(key, object).await);
             }
             (KeyVersion::Object(_), _) if key.is_directory() => {
                 return self.unmark_directory(key).await;
             }
             (KeyVersion::Object(object), _) => object.inode,
             (KeyVersion::Marker { id, inode, .. }, _) => match id {
-                VersionId::Absence(_) => return self.restore(key, *inode).await,
+                VersionId::Absence(_) => return self.restore_deleted(key, *inode).await,
                 VersionId::Null | VersionId::Content(_) | VersionId::Marker(_) => *inode,
             },
         };
-        let dir = self.directory(key.directories()).await;
-        let Some(dir) = dir.map_err(failed(key))? else {
+        let dir = self.find_directory(key.directories()).await;
+        let Some(dir) = dir.map_err(key_error(key))? else {
             return Ok(());
         };
         // A key that a mount has deleted has no marker that would stop the shard from restoring.
@@ -112,13 +112,13 @@ impl ObjectTree {
         match self.client.discard_version(change).await {
             // Another client has deleted it.
             Err(ClientError::Refused(Refusal::NoSnapshot | Refusal::NotFound)) => Ok(()),
-            discarded => discarded.map_err(failed(key)),
+            discarded => discarded.map_err(key_error(key)),
         }
     }
 
     /// Returns true if this file is the newest version of a key, and was deleted outside of S3.
     async fn is_absence_above(&self, key: &ObjectKey, file: InodeId) -> Result<bool, ObjectError> {
-        if self.current(key).await?.is_some() {
+        if self.current_object(key).await?.is_some() {
             return Ok(false);
         }
         let entries = self.history(key).await?.entries;
@@ -131,7 +131,7 @@ impl ObjectTree {
             return Ok(());
         }
         let history = self.history(key).await?;
-        let mut all = self.resolve(&history.key, &history.entries).await?;
+        let mut all = self.resolve_entries(&history.key, &history.entries).await?;
         all.retain(|version| version.id() == VersionId::Null);
         for older in all.iter().skip(1) {
             self.delete_version(key, older).await?;
@@ -140,21 +140,27 @@ impl ObjectTree {
     }
 
     /// Takes the name from the file of an object.
-    async fn unlink(&self, key: &ObjectKey, object: &FoundObject) -> Result<(), ObjectError> {
+    async fn unlink_object(
+        &self,
+        key: &ObjectKey,
+        object: &FoundObject,
+    ) -> Result<(), ObjectError> {
         if key.is_directory() {
             return self.unmark_directory(key).await;
         }
-        let dir = self.directory(key.directories()).await;
-        let dir = dir.map_err(failed(key))?.ok_or_else(|| key.missing())?;
+        let dir = self.find_directory(key.directories()).await;
+        let dir = dir
+            .map_err(key_error(key))?
+            .ok_or_else(|| key.not_found())?;
         match self
             .client
             .unlink(dir, key.name(), Some(object.inode))
             .await
         {
-            Err(error) if leads_nowhere(&error) => return Err(key.missing()),
-            removed => removed.map_err(|error| changed(key, error))?,
+            Err(error) if is_missing_path(&error) => return Err(key.not_found()),
+            removed => removed.map_err(|error| changed_error(key, error))?,
         }
-        self.prune(key.directories()).await;
+        self.prune_directories(key.directories()).await;
         Ok(())
     }
 
@@ -162,7 +168,7 @@ impl ObjectTree {
     async fn unmark_directory(&self, key: &ObjectKey) -> Result<(), ObjectError> {
         let (way, implicit) = (key.names(), Some(NewTime::At(IMPLICIT)));
         let unmark = async {
-            let dir = self.directory(&way).await?.ok_or(Refusal::NotFound)?;
+            let dir = self.find_directory(&way).await?.ok_or(Refusal::NotFound)?;
             let change = AttributeChange {
                 atime: implicit,
                 ..AttributeChange::default()
@@ -173,19 +179,19 @@ impl ObjectTree {
         };
         match unmark.await {
             Err(error) if error.is_not_found() => return Ok(()),
-            unmarked => unmarked.map_err(failed(key))?,
+            unmarked => unmarked.map_err(key_error(key))?,
         }
-        self.prune(&way).await;
+        self.prune_directories(&way).await;
         Ok(())
     }
 
     /// Gives the key back to a file that a program outside of S3 has deleted, unless the key has
     /// changed since.
-    async fn restore(&self, key: &ObjectKey, file: InodeId) -> Result<(), ObjectError> {
+    async fn restore_deleted(&self, key: &ObjectKey, file: InodeId) -> Result<(), ObjectError> {
         let history = self.history(key).await?;
-        let dir = self.directory(key.directories()).await;
+        let dir = self.find_directory(key.directories()).await;
         let (Some(dir), [HistoryEntry::Absence(old), ..]) =
-            (dir.map_err(failed(key))?, history.entries.as_slice())
+            (dir.map_err(key_error(key))?, history.entries.as_slice())
         else {
             return Ok(());
         };
@@ -195,24 +201,24 @@ impl ObjectTree {
         let restored = self.client.undelete(dir, old, key.name(), Replace::Never);
         match restored.await {
             Err(ClientError::Refused(Refusal::Exists | Refusal::NoSnapshot)) => Ok(()),
-            restored => restored.map_err(failed(key)),
+            restored => restored.map_err(key_error(key)),
         }
     }
 }
 
 /// Deleting what is not there is no error.
-fn unless_gone(removed: Result<(), ObjectError>) -> Result<(), ObjectError> {
+fn ignore_not_found(removed: Result<(), ObjectError>) -> Result<(), ObjectError> {
     match removed {
         Err(ObjectError::NotFound { .. }) => Ok(()),
         removed => removed,
     }
 }
 
-fn changed(key: &ObjectKey, error: ClientError) -> ObjectError {
+fn changed_error(key: &ObjectKey, error: ClientError) -> ObjectError {
     match error {
         ClientError::Refused(Refusal::Changed) => ObjectError::Changed {
             key: key.to_string(),
         },
-        other => failed(key)(other),
+        other => key_error(key)(other),
     }
 }

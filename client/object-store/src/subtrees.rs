@@ -3,7 +3,7 @@
 use eggs_client::{ClientError, FileTime, Policy, Refusal, SnapshotPolicy};
 
 use crate::key::text_of;
-use crate::object_error::failed;
+use crate::object_error::key_error;
 use crate::{ObjectError, ObjectKey, ObjectTree, Versioning};
 
 /// Most directories that are listed.
@@ -14,10 +14,10 @@ impl ObjectTree {
     ///
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
-    pub async fn subtrees(&self) -> Result<Vec<(String, FileTime)>, ObjectError> {
+    pub async fn list_subtrees(&self) -> Result<Vec<(String, FileTime)>, ObjectError> {
         let entries = self.client.list_subdirectories(self.root, SUBTREES_MAX);
         let mut found = Vec::new();
-        for entry in entries.await.map_err(failed(self))? {
+        for entry in entries.await.map_err(key_error(self))? {
             found.extend(
                 text_of(&entry.name).map(|name| (name.to_owned(), entry.dentry.created.into())),
             );
@@ -34,7 +34,7 @@ impl ObjectTree {
     /// [common errors](crate#errors). A retry is safe, but fails with `Exists` if the first attempt
     /// succeeded.
     pub async fn make_subtree(&self, key: &ObjectKey) -> Result<(), ObjectError> {
-        let dir = self.directory_for(key).await?;
+        let dir = self.ensure_directory(key).await?;
         let attributes = self.owner.of_directory();
         match self
             .client
@@ -43,14 +43,14 @@ impl ObjectTree {
         {
             Err(ClientError::Refused(Refusal::Exists)) => {
                 let found = self.client.lookup(dir, key.name()).await;
-                let found = found.map_err(failed(key))?.inode;
+                let found = found.map_err(key_error(key))?.inode;
                 let key = key.to_string();
                 match found.is_directory() {
                     true => Err(ObjectError::Exists { key }),
                     false => Err(ObjectError::InTheWay { key }),
                 }
             }
-            made => made.map(drop).map_err(failed(key)),
+            made => made.map(drop).map_err(key_error(key)),
         }
     }
 
@@ -62,10 +62,12 @@ impl ObjectTree {
     /// attempt succeeded.
     pub async fn remove_subtree(&self, key: &ObjectKey) -> Result<(), ObjectError> {
         let tree = self.subtree(key).await?;
-        let dir = self.directory(key.directories()).await;
-        let dir = dir.map_err(failed(key))?.ok_or_else(|| key.missing())?;
+        let dir = self.find_directory(key.directories()).await;
+        let dir = dir
+            .map_err(key_error(key))?
+            .ok_or_else(|| key.not_found())?;
         if !self.make_room(dir, key).await? {
-            return Err(key.missing());
+            return Err(key.not_found());
         }
         if tree.versioning == Versioning::Off {
             return Ok(());
@@ -81,7 +83,7 @@ impl ObjectTree {
         };
         match end_hold.await {
             Err(ClientError::Refused(Refusal::Denied(_) | Refusal::NotFound)) => Ok(()),
-            ended => ended.map_err(failed(key)),
+            ended => ended.map_err(key_error(key)),
         }
     }
 }

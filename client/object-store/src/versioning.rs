@@ -6,7 +6,7 @@ use std::str::FromStr;
 use eggs_client::{AttributeChange, ClientError, InodeId, Policy, Refusal, SnapshotPolicy, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::object_error::failed;
+use crate::object_error::key_error;
 use crate::object_version::BadVersion;
 use crate::{FoundObject, ObjectError, ObjectTree, ObjectVersion};
 
@@ -70,7 +70,7 @@ pub enum VersionId {
 
 impl VersionId {
     /// The id of a described object in a tree with versioning.
-    pub fn of(object: &FoundObject) -> Self {
+    pub fn of_object(object: &FoundObject) -> Self {
         let is_null = object.record.as_ref().is_some_and(|record| record.is_null);
         match is_null || object.inode.is_directory() {
             true => Self::Null,
@@ -115,7 +115,7 @@ impl ObjectTree {
     }
 
     pub(crate) async fn with_stored_versioning(self) -> Result<Self, ObjectError> {
-        let versioning = self.setting(SETTING).await?.unwrap_or(Versioning::Off);
+        let versioning = self.read_setting(SETTING).await?.unwrap_or(Versioning::Off);
         Ok(Self { versioning, ..self })
     }
 
@@ -147,7 +147,7 @@ impl ObjectTree {
                 .set_attributes(root, AttributeChange::default())
                 .await
         };
-        let changed = keep_all.await.map_err(failed(self))?.ctime;
+        let changed = keep_all.await.map_err(key_error(self))?.ctime;
         let since = match self.versioning {
             Versioning::Off => Time(u64::try_from(changed.0 / 1_000_000).unwrap_or_default()),
             Versioning::Enabled { since } | Versioning::Suspended { since } => since,

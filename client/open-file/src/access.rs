@@ -25,7 +25,7 @@ pub struct WriteAccess {
 
 impl WriteAccess {
     /// The rights to a file that has no stored byte, or that the open truncates.
-    pub const fn free(mode: WriteMode) -> Self {
+    pub const fn unrestricted(mode: WriteMode) -> Self {
         Self {
             mode,
             fixed_bytes: 0,

@@ -29,12 +29,12 @@ pub enum ByteSource {
 }
 
 impl ChangedBytes {
-    pub(crate) fn write(&mut self, range: Range<u64>) {
+    pub(crate) fn record_write(&mut self, range: Range<u64>) {
         self.end = self.end.max(range.end);
         self.written.insert(range);
     }
 
-    pub(crate) fn cut(&mut self, size: u64) {
+    pub(crate) fn truncate(&mut self, size: u64) {
         self.written.remove(size..u64::MAX);
         self.cut = Some(self.cut.map_or(size, |cut| cut.min(size)));
         self.end = size;

@@ -51,14 +51,14 @@ pub struct DescriptorClose {
 impl OpenFile {
     /// A handle was opened for writing. An appender needs the name, so that all hosts append to one
     /// inode.
-    pub fn opened(&mut self, handle: u64, access: WriteAccess) {
+    pub fn on_open(&mut self, handle: u64, access: WriteAccess) {
         self.handles.insert(handle, access);
         if access.mode == WriteMode::Append {
-            self.show();
+            self.make_visible();
         }
     }
 
-    /// Comes before [`OpenFile::wrote`], with the steps in between. The end of the file may move
+    /// Comes before [`OpenFile::on_write`], with the steps in between. The end of the file may move
     /// meanwhile.
     pub fn prepare_write(&mut self, position: WritePosition) {
         if let Some(replacement) = &mut self.replacement {
@@ -74,10 +74,10 @@ impl OpenFile {
             WritePosition::End if self.appended => grown >= GROWTH_BYTES,
             _ if self.draft.is_some() => base > 0 && grown >= GROWTH_BYTES,
             // Appends and other changes are merged differently, so they are not stored together.
-            _ => self.appended != self.appends(position),
+            _ => self.appended != self.is_append(position),
         };
         if is_due {
-            self.store();
+            self.make_durable();
         }
     }
 
@@ -90,14 +90,14 @@ impl OpenFile {
     }
 
     /// A process has written `len` bytes, at least one.
-    pub fn wrote(&mut self, owner: TableOwner, position: WritePosition, len: u64) {
+    pub fn on_write(&mut self, owner: TableOwner, position: WritePosition, len: u64) {
         let offset = self.offset_of(position);
         let range: Range<u64> = offset..offset.saturating_add(len);
-        self.appended = self.appends(position);
-        self.change(owner, |changes| changes.write(range.clone()));
+        self.appended = self.is_append(position);
+        self.record_change(owner, |changes| changes.record_write(range.clone()));
     }
 
-    /// Comes before [`OpenFile::replace`] and [`OpenFile::resize`], with the steps in between. What
+    /// Comes before [`OpenFile::on_replace`] and [`OpenFile::on_resize`], with the steps in between. What
     /// a `close` or `fsync` has acknowledged does not vanish with the draft.
     pub fn prepare_resize(&mut self, size: u64) {
         let is_new = self.is_new();
@@ -107,7 +107,7 @@ impl OpenFile {
         match &mut self.replacement {
             Some(old) if size == 0 && self.draft.is_some() && self.base.is_some_and(has_bytes) => {
                 if old.at_deadline(is_new) == DraftFate::Show {
-                    self.show();
+                    self.make_visible();
                 } else {
                     self.conflict = Some(WriteConflict::DraftEmptied);
                 }
@@ -118,49 +118,49 @@ impl OpenFile {
 
     /// A process has opened the file with `O_TRUNC`. The new content is hidden until the last
     /// close, unless a process appends to the file.
-    pub fn replace(&mut self) {
+    pub fn on_replace(&mut self) {
         if !self.has_appenders() {
             self.replacement = Some(Replacement {
                 overwrites: true,
                 ..Replacement::default()
             });
         }
-        self.cut(0);
+        self.truncate(0);
         if self.replacement.is_some() {
             self.writers.clear();
         }
     }
 
-    /// Comes before [`OpenFile::replace`] if the mount has not followed the file, which now has
+    /// Comes before [`OpenFile::on_replace`] if the mount has not followed the file, which now has
     /// this content in the cluster. Truncating it is no longer a mere change of its time.
-    pub fn replaces(&mut self, current: ContentStamp) {
+    pub fn set_replaced(&mut self, current: ContentStamp) {
         if current.size > 0 && self.draft.is_none() && self.base_size() == 0 {
             self.base = None;
         }
     }
 
     /// A process has given the file a size through a handle.
-    pub fn resize(&mut self, handle: u64, size: u64) {
+    pub fn on_resize(&mut self, handle: u64, size: u64) {
         let mode = self.handles.get(&handle).map(|access| access.mode);
         if size == 0 && mode == Some(WriteMode::WriteOnly) && self.size() > 0 {
-            self.replace();
+            self.on_replace();
         } else if size < self.size() {
-            self.cut(size);
+            self.truncate(size);
         } else if size > self.size() {
             self.appended = false;
-            self.change(TableOwner::UNKNOWN, |changes| changes.extend(size));
+            self.record_change(TableOwner::UNKNOWN, |changes| changes.extend(size));
         }
     }
 
     /// FLUSH. The close of a writer stores. That of a process that has only inherited the
     /// descriptor costs nothing.
-    pub fn closed(&mut self, close: DescriptorClose) {
+    pub fn on_close(&mut self, close: DescriptorClose) {
         let wrote = [close.owner, TableOwner::UNKNOWN];
         let wrote = wrote.iter().any(|owner| self.writers.contains(owner));
         let is_empty = self.size() == 0;
         let Some(replacement) = &mut self.replacement else {
             if wrote {
-                self.store();
+                self.make_durable();
             }
             return;
         };
@@ -180,13 +180,13 @@ impl OpenFile {
                 CloseKind::InPeace
             });
             if !self.is_deferred {
-                self.store();
+                self.make_durable();
             }
         }
     }
 
     /// The new file is in a borrowed directory, where its name is free. A `close` stores nothing.
-    pub fn defer(&mut self) {
+    pub fn defer_store(&mut self) {
         self.is_deferred = true;
     }
 
@@ -194,48 +194,48 @@ impl OpenFile {
     pub fn stop_deferring(&mut self) {
         let was_closed = (self.replacement.as_ref()).is_some_and(|new| new.closed.is_some());
         if std::mem::take(&mut self.is_deferred) && was_closed {
-            self.store();
+            self.make_durable();
         }
     }
 
     /// A file that was created with `O_EXCL` has lost its loan before it could reserve its name. It
     /// must not replace a file that another host has created meanwhile.
-    pub fn missed_reservation(&mut self) {
+    pub fn on_missed_reservation(&mut self) {
         self.needs_free_name = true;
     }
 
     /// Another host has taken the name of a new file since its draft was saved. Joining that file
     /// in a `close` keeps the last RELEASE a single step, which a recall can wait for.
-    pub fn lost_name(&mut self) {
+    pub fn on_lost_name(&mut self) {
         self.conflict = Some(WriteConflict::NameTaken);
-        self.store();
+        self.make_durable();
     }
 
     /// `fsync`.
-    pub fn synced(&mut self) {
+    pub fn on_fsync(&mut self) {
         if let Some(replacement) = &mut self.replacement {
             replacement.synced = true;
         }
-        self.store();
+        self.make_durable();
     }
 
     /// Makes all changes durable.
-    pub fn store(&mut self) {
-        self.aim_at(StoreGoal::Durable);
+    pub fn make_durable(&mut self) {
+        self.raise_goal(StoreGoal::Durable);
     }
 
     /// Makes all changes visible, because a program renames or links the file.
-    pub fn show(&mut self) {
-        self.aim_at(StoreGoal::Shown);
+    pub fn make_visible(&mut self) {
+        self.raise_goal(StoreGoal::Shown);
     }
 
     /// RELEASE: the last descriptor and the last mapping of a handle are gone.
-    pub fn released(&mut self, handle: u64) {
+    pub fn on_release(&mut self, handle: u64) {
         if self.handles.remove(&handle).is_none() || !self.handles.is_empty() {
             return;
         }
         let replacement = self.replacement.as_ref();
-        self.aim_at(match replacement.map(|new| new.at_release(self.is_new())) {
+        self.raise_goal(match replacement.map(|new| new.at_release(self.is_new())) {
             Some(DraftFate::SetAside) => StoreGoal::SetAside,
             Some(DraftFate::Show) | None => StoreGoal::Shown,
         });
@@ -244,14 +244,14 @@ impl OpenFile {
     /// A program wants a lock. All hosts have to lock one inode.
     pub fn prepare_lock(&mut self) {
         if self.is_new() {
-            self.aim_at(StoreGoal::Named);
+            self.raise_goal(StoreGoal::Named);
         }
     }
 
     /// A program has got a lock, or opens the file. It sees what other hosts have committed.
-    pub fn refresh(&mut self) {
+    pub fn request_refresh(&mut self) {
         if self.replacement.is_none() {
-            self.store();
+            self.make_durable();
         }
         self.reloads = true;
     }
@@ -261,13 +261,13 @@ impl OpenFile {
     pub fn prepare_unlock(&mut self) {
         let replacement = self.replacement.as_ref();
         if replacement.is_none_or(|new| new.at_release(self.is_new()) == DraftFate::Show) {
-            self.show();
+            self.make_visible();
         }
     }
 
     /// The cluster shows this content. Returns true if another host has appended to the base, which
     /// now follows.
-    pub fn grew(&mut self, content: ContentStamp) -> bool {
+    pub fn follow_growth(&mut self, content: ContentStamp) -> bool {
         let continues =
             |base: ContentStamp| base.version == content.version && base.size < content.size;
         let follows = !self.differs_from_cluster() && self.base.is_some_and(continues);
@@ -278,7 +278,7 @@ impl OpenFile {
     }
 
     /// A program has removed the name of a new file, or has renamed another file over it.
-    pub fn unlinked(&mut self) {
+    pub fn on_unlink(&mut self) {
         if self.is_new() {
             self.naming = FileNaming::Nameless;
         }
@@ -286,30 +286,30 @@ impl OpenFile {
 
     /// A program gives a nameless file a name. If that is taken, the steps fail and the file stays
     /// nameless.
-    pub fn linked(&mut self) {
+    pub fn on_link(&mut self) {
         (self.naming, self.needs_free_name) = (FileNaming::New, true);
         self.replacement.get_or_insert_default();
         self.unsaved.get_or_insert_default();
-        self.show();
+        self.make_visible();
     }
 
     /// Returns true if a write goes to the end of the file, wherever other hosts have moved that.
-    pub fn appends(&self, position: WritePosition) -> bool {
+    pub fn is_append(&self, position: WritePosition) -> bool {
         let is_at_end = !matches!(position, WritePosition::At(_));
         is_at_end && self.replacement.is_none() && self.naming == FileNaming::Shown
     }
 
-    fn cut(&mut self, size: u64) {
+    fn truncate(&mut self, size: u64) {
         if size == 0 {
             for access in self.handles.values_mut() {
                 access.fixed_bytes = 0;
             }
         }
         self.appended = false;
-        self.change(TableOwner::UNKNOWN, |changes| changes.cut(size));
+        self.record_change(TableOwner::UNKNOWN, |changes| changes.truncate(size));
     }
 
-    fn change(&mut self, owner: TableOwner, change: impl Fn(&mut ChangedBytes)) {
+    fn record_change(&mut self, owner: TableOwner, change: impl Fn(&mut ChangedBytes)) {
         change(self.unsaved.get_or_insert_default());
         change(&mut self.unshown);
         let is_crowded = self.writers.len() >= WRITERS_MAX;

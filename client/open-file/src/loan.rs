@@ -96,7 +96,7 @@ impl DirectoryLoan {
     }
 
     /// What a name stands for after the queued changes. `None` if the shard knows that.
-    pub fn name(&self, wanted: &Name) -> Option<Option<InodeId>> {
+    pub fn lookup_name(&self, wanted: &Name) -> Option<Option<InodeId>> {
         self.queue.iter().rev().find_map(|queued| match queued {
             QueuedChange::Uploading(name, inode) => (name == wanted).then_some(Some(*inode)),
             QueuedChange::Ready(change) => {
@@ -107,15 +107,15 @@ impl DirectoryLoan {
         })
     }
 
-    /// Queues a closed file under a free name. [`DirectoryLoan::uploaded`] must follow. Returns
+    /// Queues a closed file under a free name. [`DirectoryLoan::on_upload`] must follow. Returns
     /// `None` if the loan is over.
-    pub fn publish(&mut self, name: Name, inode: InodeId) -> Option<ChangeNumber> {
-        self.last_published = self.push(QueuedChange::Uploading(name, inode));
+    pub fn queue_publish(&mut self, name: Name, inode: InodeId) -> Option<ChangeNumber> {
+        self.last_published = self.queue_change(QueuedChange::Uploading(name, inode));
         self.last_published
     }
 
     /// The content of a queued file is stored, or with `None` it cannot be.
-    pub fn uploaded(&mut self, number: ChangeNumber, file: Option<FinishedFile>) {
+    pub fn on_upload(&mut self, number: ChangeNumber, file: Option<FinishedFile>) {
         let index = number.0.checked_sub(self.applied + 1);
         let Some(queued) = index.and_then(|index| self.queue.get_mut(index as usize)) else {
             return;
@@ -132,16 +132,21 @@ impl DirectoryLoan {
     }
 
     /// Queues the removal of a name that stands for a file. Returns `None` if the loan is over.
-    pub fn unlink(&mut self, name: Name) -> Option<ChangeNumber> {
-        self.push(QueuedChange::Ready(LentChange::Unlink { name }))
+    pub fn queue_unlink(&mut self, name: Name) -> Option<ChangeNumber> {
+        self.queue_change(QueuedChange::Ready(LentChange::Unlink { name }))
     }
 
     /// Queues a rename between two names that stand for different files, or to a free name. A file
     /// that was just closed under a temporary name never gets that name. Returns `None` if the loan
     /// is over.
-    pub fn rename(&mut self, source: Name, target: Name, inode: InodeId) -> Option<ChangeNumber> {
+    pub fn queue_rename(
+        &mut self,
+        source: Name,
+        target: Name,
+        inode: InodeId,
+    ) -> Option<ChangeNumber> {
         let is_unsent = self.queue.len() > self.sent.map_or(0, |sent| sent.changes);
-        let is_first_name = self.last_published == Some(self.last());
+        let is_first_name = self.last_published == Some(self.last_change());
         if let Some(
             QueuedChange::Uploading(name, _)
             | QueuedChange::Ready(LentChange::Publish { name, .. }),
@@ -153,7 +158,7 @@ impl DirectoryLoan {
             *name = target;
             return self.last_published.take();
         }
-        self.push(QueuedChange::Ready(LentChange::Rename {
+        self.queue_change(QueuedChange::Ready(LentChange::Rename {
             source,
             target,
             inode,
@@ -161,7 +166,7 @@ impl DirectoryLoan {
     }
 
     /// The number of the last change.
-    pub fn last(&self) -> ChangeNumber {
+    pub fn last_change(&self) -> ChangeNumber {
         ChangeNumber(self.applied + self.queue.len() as u64)
     }
 
@@ -177,7 +182,7 @@ impl DirectoryLoan {
 
     /// The mount begins to return the directory. It has to store the new files that are still open,
     /// and then call [`DirectoryLoan::close`].
-    pub fn recall(&mut self) {
+    pub fn on_recall(&mut self) {
         self.phase = self.phase.max(LoanPhase::Recalled);
     }
 
@@ -191,7 +196,7 @@ impl DirectoryLoan {
         self.phase == LoanPhase::Ended
     }
 
-    /// The batch to send now, if any. [`DirectoryLoan::answered`] must follow.
+    /// The batch to send now, if any. [`DirectoryLoan::on_reply`] must follow.
     pub fn next_batch(&mut self, now: Duration) -> Option<LoanBatch> {
         if self.sent.is_some() || self.has_ended() {
             return None;
@@ -232,7 +237,7 @@ impl DirectoryLoan {
     }
 
     /// Takes the reply to the last batch; `None` if the shard has refused it or has not answered.
-    pub fn answered(&mut self, reply: Option<&AppliedBatch>) {
+    pub fn on_reply(&mut self, reply: Option<&AppliedBatch>) {
         let (Some(sent), Some(reply)) = (self.sent.take(), reply) else {
             self.phase = LoanPhase::Ended;
             return;
@@ -251,10 +256,10 @@ impl DirectoryLoan {
         self.queue.clear();
     }
 
-    fn push(&mut self, change: QueuedChange) -> Option<ChangeNumber> {
+    fn queue_change(&mut self, change: QueuedChange) -> Option<ChangeNumber> {
         matches!(self.phase, LoanPhase::Open | LoanPhase::Recalled).then(|| {
             self.queue.push_back(change);
-            self.last()
+            self.last_change()
         })
     }
 }

@@ -37,7 +37,7 @@ pub struct FileLocks(Vec<HeldLock>);
 
 impl FileLocks {
     /// A lock of another owner that conflicts with this one.
-    pub fn conflict(&self, wanted: &HeldLock) -> Option<HeldLock> {
+    pub fn find_conflict(&self, wanted: &HeldLock) -> Option<HeldLock> {
         let mut others = self.0.iter().filter(|held| held.owner != wanted.owner);
         others
             .find(|held| held.range.conflicts_with(&wanted.range))
@@ -45,15 +45,15 @@ impl FileLocks {
     }
 
     /// The locks after a request, or the lock that is in its way.
-    pub fn after(&self, request: LockRequest) -> Result<Self, HeldLock> {
+    pub fn after_request(&self, request: LockRequest) -> Result<Self, HeldLock> {
         let mut next = self.clone();
         match request {
             LockRequest::Take(wanted) => {
-                self.conflict(&wanted).map_or(Ok(()), Err)?;
-                next.remove(wanted.owner, &wanted.range);
+                self.find_conflict(&wanted).map_or(Ok(()), Err)?;
+                next.remove_range(wanted.owner, &wanted.range);
                 next.0.push(wanted);
             }
-            LockRequest::End(owner, range) => next.remove(owner, &range),
+            LockRequest::End(owner, range) => next.remove_range(owner, &range),
             LockRequest::Release(handle) => next.0.retain(|held| held.handle != handle),
         }
         Ok(next)
@@ -66,7 +66,7 @@ impl FileLocks {
 
     /// Returns true if other hosts can lock bytes after the change to `next` that this mount had to
     /// itself. Its changes have to be visible before.
-    pub fn lets_others_in(&self, next: &Self) -> bool {
+    pub fn releases_bytes(&self, next: &Self) -> bool {
         let left = next.ranges();
         let stays = |old: &LockRange| {
             left.iter().any(|new| {
@@ -95,7 +95,7 @@ impl FileLocks {
         all
     }
 
-    fn remove(&mut self, owner: u64, gone: &LockRange) {
+    fn remove_range(&mut self, owner: u64, gone: &LockRange) {
         let meant = |held: &mut HeldLock| held.owner == owner && held.range.overlaps(gone);
         for held in self.0.extract_if(.., meant).collect::<Vec<_>>() {
             let (mut before, mut after) = (held, held);

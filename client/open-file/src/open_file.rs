@@ -189,7 +189,7 @@ impl OpenFile {
     }
 
     /// Returns true if the draft is being set aside because its writer has not finished.
-    pub fn gives_draft_up(&self) -> bool {
+    pub fn is_abandoning_draft(&self) -> bool {
         self.goal == StoreGoal::SetAside && self.conflict.is_none()
     }
 
@@ -208,7 +208,7 @@ impl OpenFile {
         self.replacement.is_some()
     }
 
-    /// Returns true if appended bytes wait for [`OpenFile::store`]. Their offsets are not final, so
+    /// Returns true if appended bytes wait for [`OpenFile::make_durable`]. Their offsets are not final, so
     /// the shell stores them before a read. It also does so a moment after they were written.
     pub const fn has_unsaved_appends(&self) -> bool {
         self.unsaved.is_some() && self.appended
@@ -228,7 +228,7 @@ impl OpenFile {
         handles.any(|access| access.mode == WriteMode::Append)
     }
 
-    pub(crate) fn aim_at(&mut self, goal: StoreGoal) {
+    pub(crate) fn raise_goal(&mut self, goal: StoreGoal) {
         self.goal = self.goal.max(goal);
     }
 }

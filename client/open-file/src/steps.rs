@@ -85,7 +85,7 @@ impl OpenFile {
     pub fn finish_step(&mut self, step: &FileStep, outcome: StepOutcome) -> bool {
         let conflict = match outcome {
             StepOutcome::Done(content) => {
-                self.succeed(step, content);
+                self.on_success(step, content);
                 return true;
             }
             // Later changes are lost with it, so it must not appear. It is kept for `undelete`.
@@ -98,7 +98,7 @@ impl OpenFile {
             StepOutcome::NameTaken | StepOutcome::Failed
                 if self.needs_free_name && self.is_new() =>
             {
-                self.unlinked();
+                self.on_unlink();
                 return false;
             }
             StepOutcome::NameTaken => Some(WriteConflict::NameTaken),
@@ -197,7 +197,7 @@ impl OpenFile {
         }
     }
 
-    fn succeed(&mut self, step: &FileStep, content: ContentStamp) {
+    fn on_success(&mut self, step: &FileStep, content: ContentStamp) {
         match *step {
             FileStep::SaveDraft(fate)
             | FileStep::ReplaceDraft(fate)
@@ -208,13 +208,13 @@ impl OpenFile {
             FileStep::RenewDraft(fate) => self.draft = Some(fate),
             FileStep::EndDraft(DraftFate::Show) | FileStep::Publish => {
                 (self.draft, self.naming, self.is_deferred) = (None, FileNaming::Shown, false);
-                self.committed(content);
+                self.on_commit(content);
                 self.end_replacement();
             }
             FileStep::EndDraft(DraftFate::SetAside) | FileStep::FindDraft => {
                 // The base is no longer the file, so it may not pass for an empty one.
                 (self.draft, self.base) = (None, Some(content).filter(|base| base.size > 0));
-                let is_final = self.gives_draft_up();
+                let is_final = self.is_abandoning_draft();
                 self.conflict = self
                     .conflict
                     .filter(|left| *left == WriteConflict::NameTaken);
@@ -227,10 +227,10 @@ impl OpenFile {
             FileStep::Append(_, None)
             | FileStep::Extend(_)
             | FileStep::Replace(_)
-            | FileStep::Merge(_) => self.committed(content),
-            FileStep::Touch => self.committed(self.base.unwrap_or(content)),
+            | FileStep::Merge(_) => self.on_commit(content),
+            FileStep::Touch => self.on_commit(self.base.unwrap_or(content)),
             FileStep::FetchCurrent => self.conflict = Some(WriteConflict::MergesWith(content)),
-            FileStep::Join => self.join(content),
+            FileStep::Join => self.join_existing(content),
             FileStep::Reload => {
                 (self.base, self.reloads) = (Some(content), false);
                 // Another host has filled the empty file that this mount has created or truncated.
@@ -239,7 +239,7 @@ impl OpenFile {
         }
     }
 
-    fn committed(&mut self, content: ContentStamp) {
+    fn on_commit(&mut self, content: ContentStamp) {
         (self.base, self.unsaved, self.conflict) = (Some(content), None, None);
         self.unshown = ChangedBytes::default();
         if self.replacement.is_none() {
@@ -261,7 +261,7 @@ impl OpenFile {
             });
     }
 
-    fn join(&mut self, current: ContentStamp) {
+    fn join_existing(&mut self, current: ContentStamp) {
         (self.naming, self.conflict) = (FileNaming::Shown, None);
         if self.replacement.as_ref().is_some_and(|new| new.overwrites) {
             return;
@@ -283,7 +283,7 @@ impl OpenFile {
         // The step may have changed the draft all the same, so the next one replaces all of it.
         let size = self.size();
         if let (Some(unsaved), Some(_)) = (&mut self.unsaved, self.draft) {
-            unsaved.cut(size);
+            unsaved.truncate(size);
         }
         let is_storing = self.unsaved.is_some() && !matches!(step, FileStep::EndDraft(_));
         match (self.handles.is_empty(), self.draft) {
@@ -301,7 +301,7 @@ impl OpenFile {
     fn drop_changes(&mut self) {
         (self.unsaved, self.replacement) = (None, None);
         self.unshown = ChangedBytes::default();
-        self.unlinked();
+        self.on_unlink();
         self.reloads = !self.is_nameless();
     }
 }

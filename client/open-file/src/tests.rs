@@ -44,9 +44,9 @@ fn run_steps(file: &mut OpenFile, steps: &[(FileStep, StepOutcome)]) {
 
 fn truncated(size: u64) -> OpenFile {
     let mut file = OpenFile::existing(sized(size));
-    file.opened(1, WriteAccess::free(WriteMode::WriteOnly));
-    file.replace();
-    file.synced();
+    file.on_open(1, WriteAccess::unrestricted(WriteMode::WriteOnly));
+    file.on_replace();
+    file.on_fsync();
     file
 }
 
@@ -54,40 +54,52 @@ fn truncated(size: u64) -> OpenFile {
 fn unlock_and_conversion_split_a_lock() {
     use LockKind::{Exclusive, Shared};
     let whole = FileLocks::default()
-        .after(take(1, record(0, 99, Exclusive)))
+        .after_request(take(1, record(0, 99, Exclusive)))
         .unwrap();
     let split = whole
-        .after(LockRequest::End(1, record(10, 19, Shared)))
+        .after_request(LockRequest::End(1, record(10, 19, Shared)))
         .unwrap();
     assert_eq!(
         split.ranges(),
         [record(0, 9, Exclusive), record(20, 99, Exclusive)]
     );
-    assert!(whole.lets_others_in(&split));
-    assert!(!split.lets_others_in(&whole));
+    assert!(whole.releases_bytes(&split));
+    assert!(!split.releases_bytes(&whole));
 
-    let converted = whole.after(take(1, record(50, 99, Shared))).unwrap();
+    let converted = whole
+        .after_request(take(1, record(50, 99, Shared)))
+        .unwrap();
     assert_eq!(
         converted.ranges(),
         [record(50, 99, Shared), record(0, 49, Exclusive)]
     );
-    assert!(whole.lets_others_in(&converted));
-    assert!(converted.after(take(2, record(49, 50, Shared))).is_err());
-    assert!(converted.after(take(2, record(50, 50, Shared))).is_ok());
+    assert!(whole.releases_bytes(&converted));
+    assert!(
+        converted
+            .after_request(take(2, record(49, 50, Shared)))
+            .is_err()
+    );
+    assert!(
+        converted
+            .after_request(take(2, record(50, 50, Shared)))
+            .is_ok()
+    );
 
-    let filled = split.after(take(2, record(10, 19, Exclusive))).unwrap();
+    let filled = split
+        .after_request(take(2, record(10, 19, Exclusive)))
+        .unwrap();
     assert_eq!(filled.ranges(), whole.ranges());
-    assert_eq!(filled.after(LockRequest::Release(2)), Ok(split));
+    assert_eq!(filled.after_request(LockRequest::Release(2)), Ok(split));
 }
 
 #[test]
 fn truncated_bytes_read_as_zeros() {
     use ByteSource::{Base, Hole, Written};
     let mut changes = ChangedBytes::default();
-    changes.write(10..20);
-    changes.write(40..60);
-    changes.cut(50);
-    changes.write(70..80);
+    changes.record_write(10..20);
+    changes.record_write(40..60);
+    changes.truncate(50);
+    changes.record_write(70..80);
     assert_eq!(changes.size(100), 80);
     let piece = |start, base_size| changes.first_piece(&(start..80), base_size);
     let pieces = [0, 10, 20, 40, 50, 70].map(|start| piece(start, 100));
@@ -109,8 +121,8 @@ fn truncated_bytes_read_as_zeros() {
 #[test]
 fn only_bytes_directly_after_the_base_are_growth() {
     let mut changes = ChangedBytes::default();
-    changes.write(10..20);
-    changes.write(20..30);
+    changes.record_write(10..20);
+    changes.record_write(20..30);
     assert_eq!(
         [9, 10, 11].map(|base| changes.growth(base)),
         [None, Some(10..30), None]
@@ -141,17 +153,17 @@ fn empty_replacement_ignores_writes_of_another_host() {
         &mut file,
         &[(FileStep::Touch, StepOutcome::Done(sized(50)))],
     );
-    assert!(!file.grew(sized(60)));
-    file.wrote(TableOwner(1), WritePosition::At(0), 5);
+    assert!(!file.follow_growth(sized(60)));
+    file.on_write(TableOwner(1), WritePosition::At(0), 5);
     assert_eq!(file.size(), 5);
 }
 
 #[test]
 fn second_truncation_removes_writes_of_another_host() {
     let mut file = truncated(0);
-    file.replaces(sized(50));
-    file.replace();
-    file.store();
+    file.set_replaced(sized(50));
+    file.on_replace();
+    file.make_durable();
     assert_eq!(
         file.next_step(),
         Some(FileStep::SaveDraft(DraftFate::SetAside))
@@ -163,13 +175,13 @@ fn draft_is_replaced_after_a_change_with_an_unknown_outcome() {
     let (mut file, fate) = (truncated(50), DraftFate::SetAside);
     let done = |size| StepOutcome::Done(sized(size));
     run_steps(&mut file, &[(FileStep::SaveDraft(fate), done(0))]);
-    file.wrote(TableOwner(1), WritePosition::At(0), 5);
-    file.synced();
+    file.on_write(TableOwner(1), WritePosition::At(0), 5);
+    file.on_fsync();
     let append = FileStep::Append(0..5, Some(fate));
     assert_eq!(file.next_step().as_ref(), Some(&append));
     assert!(!file.finish_step(&append, StepOutcome::Failed));
     run_steps(&mut file, &[]);
-    file.synced();
+    file.on_fsync();
     run_steps(&mut file, &[(FileStep::ReplaceDraft(fate), done(5))]);
 }
 
@@ -178,7 +190,7 @@ fn truncation_survives_the_deadline_of_its_empty_draft() {
     use DraftFate::{SetAside, Show};
     let (mut file, empty) = (truncated(50), StepOutcome::Done(sized(0)));
     run_steps(&mut file, &[(FileStep::SaveDraft(SetAside), empty)]);
-    file.released(1);
+    file.on_release(1);
     let steps = [
         (FileStep::EndDraft(Show), StepOutcome::DraftEnded),
         (FileStep::FindDraft, empty),

@@ -15,12 +15,12 @@ pub struct RestartBackoff {
 
 impl RestartBackoff {
     /// Records a start.
-    pub fn started(&mut self, now: u64) {
+    pub fn record_start(&mut self, now: u64) {
         self.started = now;
     }
 
     /// Records a death, and sets the delay until the next start.
-    pub fn died(&mut self, now: u64) {
+    pub fn record_exit(&mut self, now: u64) {
         if now.saturating_sub(self.started) >= SETTLED_MS {
             self.failures = 0;
         }
@@ -57,8 +57,8 @@ mod tests {
         let mut now = 0;
         let mut waits = Vec::new();
         for _ in 0..8 {
-            backoff.started(now);
-            backoff.died(now);
+            backoff.record_start(now);
+            backoff.record_exit(now);
             let begin = now;
             while !backoff.may_start(now) {
                 now += 100;
@@ -66,8 +66,8 @@ mod tests {
             waits.push(now - begin);
         }
         assert_eq!(waits, [200, 400, 800, 1600, 3200, 6400, 10_000, 10_000]);
-        backoff.started(now);
-        backoff.died(now + SETTLED_MS);
+        backoff.record_start(now);
+        backoff.record_exit(now + SETTLED_MS);
         assert!(backoff.may_start(now + SETTLED_MS + FIRST_MS));
         assert_eq!(backoff.failures(), 1);
     }

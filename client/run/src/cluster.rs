@@ -13,7 +13,7 @@ use crate::args::StartArgs;
 use crate::layout::ClusterLayout;
 use crate::manifest::{self, ClusterShape, RegistryState};
 use crate::plan::{
-    ClusterAddresses, JoiningProcess, PlanInputs, ProcessSpec, RegistryFounding, plan,
+    ClusterAddresses, JoiningProcess, PlanInputs, ProcessSpec, RegistryFounding, plan_processes,
 };
 use crate::ports::FreePorts;
 use crate::progress::StartProgress;
@@ -26,20 +26,20 @@ use crate::{control, files, lock, mounts, orphans, preflight, ready, secrets};
 const TICK: Duration = Duration::from_millis(100);
 
 /// Starts the cluster, and supervises it until a signal ends it.
-pub async fn run(layout: &ClusterLayout, args: &StartArgs) -> Result<()> {
-    preflight::directories(layout)?;
-    let _lock = lock::take(layout)?;
-    let (shape, registry) = manifest::open(&layout.manifest(), args)?;
+pub async fn run_cluster(layout: &ClusterLayout, args: &StartArgs) -> Result<()> {
+    preflight::create_directories(layout)?;
+    let _lock = lock::try_acquire(layout)?;
+    let (shape, registry) = manifest::open_or_create(&layout.manifest_file(), args)?;
     let progress = if args.detached {
-        StartProgress::Detached(layout.progress())
+        StartProgress::Detached(layout.progress_file())
     } else {
-        StartProgress::Shown(RefCell::default(), layout.progress())
+        StartProgress::Shown(RefCell::default(), layout.progress_file())
     };
-    progress.say("stopping processes left over from an earlier start");
-    orphans::end(layout).await?;
-    control::finish(layout)?;
+    progress.show_line("stopping processes left over from an earlier start");
+    orphans::stop_all(layout).await?;
+    control::clean_up(layout)?;
     let mut signals = StopSignals::new()?;
-    let (mut supervisor, current) = prepare(layout, args, shape, registry)?;
+    let (mut supervisor, current) = prepare_cluster(layout, args, shape, registry)?;
     let has_run = matches!(registry, RegistryState::Founded) && !args.found_anew;
     let outcome = if has_run && args.no_wait {
         supervisor.release_mount();
@@ -62,19 +62,19 @@ pub async fn run(layout: &ClusterLayout, args: &StartArgs) -> Result<()> {
             {
                 eprintln!("eggsrun: {error:#}; make a directory with `eggscli mkdir /NAME`");
             }
-            manifest::founded(&layout.manifest())?;
-            supervisor.amend(ProcessSpec::note_founded);
-            announce(layout, &current);
-            files::write_durably(&layout.run().join("ready"), b"", 0o644)?;
-            look_after(layout, &mut supervisor, current, &mut signals).await
+            manifest::mark_founded(&layout.manifest_file())?;
+            supervisor.amend_specs(ProcessSpec::note_founded);
+            print_banner(layout, &current);
+            files::write_durably(&layout.run_dir().join("ready"), b"", 0o644)?;
+            supervise_cluster(layout, &mut supervisor, current, &mut signals).await
         }
         Ok(RegistryServes::No) => Ok(()),
         Err(error) => Err(error),
     };
-    supervisor.stop(|line| progress.say(line)).await;
+    supervisor.stop_all(|line| progress.show_line(line)).await;
     progress.finish();
-    files::remove(&layout.run().join("ready"))?;
-    control::finish(layout)?;
+    files::remove_if_exists(&layout.run_dir().join("ready"))?;
+    control::clean_up(layout)?;
     result
 }
 
@@ -83,13 +83,13 @@ enum RegistryServes {
     No,
 }
 
-fn prepare(
+fn prepare_cluster(
     layout: &ClusterLayout,
     args: &StartArgs,
     shape: ClusterShape,
     registry: RegistryState,
 ) -> Result<(ProcessSupervisor, RunningCluster)> {
-    let addresses = addresses(args, shape)?;
+    let addresses = choose_addresses(args, shape)?;
     let mount = mount(layout, args)?;
     let disks = shape.failure_domains * (shape.hdd_per_domain + shape.flash_per_domain);
     let inputs = PlanInputs {
@@ -102,13 +102,16 @@ fn prepare(
         },
         addresses: &addresses,
         mount: mount.clone(),
-        disk_capacity_bytes: preflight::disk_share(layout, disks)?,
+        disk_capacity_bytes: preflight::disk_capacity(layout, disks)?,
     };
-    let mut specs = plan(&inputs);
+    let mut specs = plan_processes(&inputs);
     let roster = ProcessRoster::read(layout)?;
     specs.retain(|spec| !roster.left.contains(&spec.name));
     let mut ports = FreePorts::new()?;
-    for node in roster.present().filter_map(|name| roster::node(name)) {
+    for node in roster
+        .present_members()
+        .filter_map(|name| roster::node_of(name))
+    {
         let joiner = JoiningProcess {
             layout,
             registry: &addresses.registry,
@@ -116,18 +119,18 @@ fn prepare(
             roster: &roster,
             node,
         };
-        specs.push(joiner.spec(ports.any()?));
+        specs.push(joiner.spec(ports.claim_any()?));
     }
     specs.sort_by_key(|spec| spec.program);
-    files::remove(&layout.roster_changed())?;
+    files::remove_if_exists(&layout.roster_changed())?;
     let current = RunningCluster {
         names: specs.iter().map(|spec| spec.name.clone()).collect(),
         registry: addresses.registry.clone(),
         http: addresses.http.clone(),
         mount,
-        published_secret: secrets::publish(layout, addresses.registry[0])?,
+        published_secret: secrets::link_default(layout, addresses.registry[0])?,
     };
-    secrets::ensure(layout, &current.names)?;
+    secrets::ensure_credentials(layout, &current.names)?;
     current.write(layout)?;
     let supervision = if args.no_supervise {
         RestartPolicy::LeaveDead
@@ -140,15 +143,19 @@ fn prepare(
     ))
 }
 
-fn addresses(args: &StartArgs, shape: ClusterShape) -> Result<ClusterAddresses> {
+fn choose_addresses(args: &StartArgs, shape: ClusterShape) -> Result<ClusterAddresses> {
     let mut ports = FreePorts::new()?;
-    let mut registry = vec![ports.exactly(args.registry_port, "--registry-port")?];
-    let mut http = vec![ports.exactly(args.http_port, "--http-port")?];
+    let mut registry = vec![ports.claim_exact(args.registry_port, "--registry-port")?];
+    let mut http = vec![ports.claim_exact(args.http_port, "--http-port")?];
     for n in 1..shape.meta_replicas as u16 {
-        registry.push(ports.preferably(args.registry_port.saturating_add(n))?);
-        http.push(ports.preferably(args.http_port.saturating_add(n))?);
+        registry.push(ports.claim_preferred(args.registry_port.saturating_add(n))?);
+        http.push(ports.claim_preferred(args.http_port.saturating_add(n))?);
     }
-    let mut some = |count| (0..count).map(|_| ports.any()).collect::<Result<Vec<_>>>();
+    let mut some = |count| {
+        (0..count)
+            .map(|_| ports.claim_any())
+            .collect::<Result<Vec<_>>>()
+    };
     Ok(ClusterAddresses {
         registry,
         http,
@@ -163,7 +170,7 @@ fn mount(layout: &ClusterLayout, args: &StartArgs) -> Result<Option<PathBuf>> {
         return Ok(None);
     }
     let path = args.mount.clone().unwrap_or_else(|| layout.default_mount());
-    preflight::mount_point(&path).map(Some)
+    preflight::prepare_mount_point(&path).map(Some)
 }
 
 async fn bring_up(
@@ -175,8 +182,8 @@ async fn bring_up(
 ) -> Result<RegistryServes> {
     let watch = RefCell::new(StartWatch::new(Instant::now()));
     let mut tick = tokio::time::interval(TICK);
-    let serving = ready::wait(layout, current.registry.clone(), shape, |stage| {
-        watch.borrow_mut().note(stage, Instant::now());
+    let serving = ready::wait_for_cluster(layout, current.registry.clone(), shape, |stage| {
+        watch.borrow_mut().record_stage(stage, Instant::now());
     });
     tokio::pin!(serving);
     let mut cluster_serves = false;
@@ -188,21 +195,21 @@ async fn bring_up(
                 }
                 cluster_serves = true;
                 supervisor.release_mount();
-                watch.borrow_mut().note(StartStage::Mount, Instant::now());
+                watch.borrow_mut().record_stage(StartStage::Mount, Instant::now());
             }
             _ = tick.tick() => {
                 supervisor.tick()?;
-                if let Some(why) = supervisor.hopeless() {
+                if let Some(why) = supervisor.crash_looping() {
                     bail!("the cluster does not start: {why}");
                 }
                 let (watch, now) = (watch.borrow(), Instant::now());
-                progress.say(&watch.describe(now));
-                if let Some(stall) = watch.stall(now) {
-                    bail!("{stall}: see the logs in {}", layout.logs().display());
+                progress.show_line(&watch.describe(now));
+                if let Some(stall) = watch.describe_stall(now) {
+                    bail!("{stall}: see the logs in {}", layout.log_dir().display());
                 }
             }
         }
-        if cluster_serves && mount_serves(layout, current) {
+        if cluster_serves && is_mount_ready(layout, current) {
             return Ok(RegistryServes::Yes);
         }
     }
@@ -226,14 +233,14 @@ async fn give_root_to_user(layout: &ClusterLayout, current: &RunningCluster) -> 
         .context("give the root directory to this user")
 }
 
-fn mount_serves(layout: &ClusterLayout, current: &RunningCluster) -> bool {
+fn is_mount_ready(layout: &ClusterLayout, current: &RunningCluster) -> bool {
     current
         .mount
         .as_ref()
-        .is_none_or(|path| layout.mounted().exists() && mounts::is_mounted(path))
+        .is_none_or(|path| layout.mounted_marker().exists() && mounts::is_mounted(path))
 }
 
-fn announce(layout: &ClusterLayout, current: &RunningCluster) {
+fn print_banner(layout: &ClusterLayout, current: &RunningCluster) {
     println!("EggsFS is running.");
     if let Some(mount) = &current.mount {
         println!("  mount      {}", mount.display());
@@ -241,7 +248,7 @@ fn announce(layout: &ClusterLayout, current: &RunningCluster) {
     if let Some(address) = current.http.first() {
         println!("  dashboard  http://{address}/");
     }
-    println!("  logs       {}", layout.logs().display());
+    println!("  logs       {}", layout.log_dir().display());
     println!();
     println!("Try, in another shell:");
     if let Some(mount) = &current.mount {
@@ -258,7 +265,7 @@ fn announce(layout: &ClusterLayout, current: &RunningCluster) {
     println!("  eggsrun --dir {} status", layout.dir().display());
 }
 
-async fn look_after(
+async fn supervise_cluster(
     layout: &ClusterLayout,
     supervisor: &mut ProcessSupervisor,
     mut current: RunningCluster,
@@ -270,8 +277,8 @@ async fn look_after(
             () = signals.next() => return Ok(()),
             _ = tick.tick() => {
                 if layout.roster_changed().exists() {
-                    files::remove(&layout.roster_changed())?;
-                    muster(layout, supervisor, &mut current)?;
+                    files::remove_if_exists(&layout.roster_changed())?;
+                    apply_roster(layout, supervisor, &mut current)?;
                 }
                 supervisor.tick()?;
             }
@@ -280,7 +287,7 @@ async fn look_after(
 }
 
 /// Starts processes that joined, and ends those that left.
-fn muster(
+fn apply_roster(
     layout: &ClusterLayout,
     supervisor: &mut ProcessSupervisor,
     current: &mut RunningCluster,
@@ -288,11 +295,13 @@ fn muster(
     let roster = ProcessRoster::read(layout)?;
     let names = supervisor.names();
     let mut ports = FreePorts::new()?;
-    let new = roster.present().filter(|name| !names.contains(name));
+    let new = roster
+        .present_members()
+        .filter(|name| !names.contains(name));
     for name in names.iter().filter(|name| roster.left.contains(name)) {
-        supervisor.dismiss(name)?;
+        supervisor.remove_process(name)?;
     }
-    for node in new.filter_map(|name| roster::node(name)) {
+    for node in new.filter_map(|name| roster::node_of(name)) {
         let joiner = JoiningProcess {
             layout,
             registry: &current.registry,
@@ -300,8 +309,8 @@ fn muster(
             roster: &roster,
             node,
         };
-        secrets::ensure(layout, &[node.to_string()])?;
-        supervisor.add(joiner.spec(ports.any()?));
+        secrets::ensure_credentials(layout, &[node.to_string()])?;
+        supervisor.add_process(joiner.spec(ports.claim_any()?));
     }
     current.names = supervisor.names();
     current.names.retain(|name| !roster.left.contains(name));

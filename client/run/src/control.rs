@@ -10,10 +10,10 @@ use crate::process::{self, ProcessCondition};
 use crate::{files, layout::ClusterLayout, lock, mounts, orphans, running_cluster::RunningCluster};
 
 /// Kills a process. It stays dead.
-pub async fn kill(layout: &ClusterLayout, name: &str) -> Result<()> {
-    let pid = find(layout, name)?;
-    fs::write(layout.down(name), "").with_context(|| format!("mark {name} as down"))?;
-    process::send(pid, Signal::KILL)?;
+pub async fn kill_process(layout: &ClusterLayout, name: &str) -> Result<()> {
+    let pid = find_pid(layout, name)?;
+    fs::write(layout.down_marker(name), "").with_context(|| format!("mark {name} as down"))?;
+    process::send_signal(pid, Signal::KILL)?;
     if !orphans::wait_for(&[pid], Duration::from_secs(30)).await {
         bail!("{name} (pid {pid}) did not exit within 30 s after SIGKILL");
     }
@@ -21,9 +21,9 @@ pub async fn kill(layout: &ClusterLayout, name: &str) -> Result<()> {
 }
 
 /// Pauses a process with SIGSTOP.
-pub async fn pause(layout: &ClusterLayout, name: &str) -> Result<()> {
-    let pid = find(layout, name)?;
-    process::send(pid, Signal::STOP)?;
+pub async fn pause_process(layout: &ClusterLayout, name: &str) -> Result<()> {
+    let pid = find_pid(layout, name)?;
+    process::send_signal(pid, Signal::STOP)?;
     wait_until(name, || {
         process::condition_of(pid) == ProcessCondition::Paused
     })
@@ -31,9 +31,9 @@ pub async fn pause(layout: &ClusterLayout, name: &str) -> Result<()> {
 }
 
 /// Continues a paused process.
-pub async fn resume(layout: &ClusterLayout, name: &str) -> Result<()> {
-    let pid = find(layout, name)?;
-    process::send(pid, Signal::CONT)?;
+pub async fn resume_process(layout: &ClusterLayout, name: &str) -> Result<()> {
+    let pid = find_pid(layout, name)?;
+    process::send_signal(pid, Signal::CONT)?;
     wait_until(name, || {
         process::condition_of(pid) != ProcessCondition::Paused
     })
@@ -41,10 +41,10 @@ pub async fn resume(layout: &ClusterLayout, name: &str) -> Result<()> {
 }
 
 /// Asks the supervisor to start a process.
-pub async fn start(layout: &ClusterLayout, name: &str) -> Result<()> {
+pub async fn start_process(layout: &ClusterLayout, name: &str) -> Result<()> {
     RunningCluster::read_supervised(layout)?;
-    known(layout, name)?;
-    if let Some(pid) = process::living(layout, name) {
+    check_known(layout, name)?;
+    if let Some(pid) = process::live_pid(layout, name) {
         if process::condition_of(pid) == ProcessCondition::Paused {
             bail!(
                 "{name} is paused: 'eggsrun --dir {} resume {name}' resumes it",
@@ -53,22 +53,22 @@ pub async fn start(layout: &ClusterLayout, name: &str) -> Result<()> {
         }
         bail!("{name} is running already");
     }
-    files::remove(&layout.down(name))?;
-    let request = layout.run().join(format!("{name}.start"));
+    files::remove_if_exists(&layout.down_marker(name))?;
+    let request = layout.run_dir().join(format!("{name}.start"));
     fs::write(&request, "").with_context(|| format!("ask for a start of {name}"))?;
-    wait_until(name, || process::living(layout, name).is_some()).await
+    wait_until(name, || process::live_pid(layout, name).is_some()).await
 }
 
 /// Stops the whole cluster.
-pub async fn stop(layout: &ClusterLayout) -> Result<()> {
+pub async fn stop_cluster(layout: &ClusterLayout) -> Result<()> {
     let Some(supervisor) = lock::holder(layout)? else {
-        if orphans::names(layout).is_ok_and(|names| !names.is_empty()) {
-            orphans::end(layout).await?;
-            return finish(layout);
+        if orphans::process_names(layout).is_ok_and(|names| !names.is_empty()) {
+            orphans::stop_all(layout).await?;
+            return clean_up(layout);
         }
         bail!("no cluster is running in {}", layout.dir().display());
     };
-    process::send(supervisor, Signal::TERM)?;
+    process::send_signal(supervisor, Signal::TERM)?;
     let has_exited = || !matches!(lock::holder(layout), Ok(Some(_)));
     if !process::poll_until(Duration::from_secs(120), has_exited).await {
         bail!("eggsrun (pid {supervisor}) did not exit within 120 s: see its log");
@@ -77,20 +77,20 @@ pub async fn stop(layout: &ClusterLayout) -> Result<()> {
 }
 
 /// Removes files of the cluster outside its directory.
-pub fn finish(layout: &ClusterLayout) -> Result<()> {
+pub fn clean_up(layout: &ClusterLayout) -> Result<()> {
     if let Some(current) = RunningCluster::read(layout)? {
         if let Some(mount) = &current.mount {
             mounts::detach(mount);
         }
         if let Some(secret) = &current.published_secret {
-            files::remove(secret)?;
+            files::remove_if_exists(secret)?;
         }
     }
-    files::remove(&layout.mounted())?;
-    files::remove(&layout.current())
+    files::remove_if_exists(&layout.mounted_marker())?;
+    files::remove_if_exists(&layout.state_file())
 }
 
-fn known(layout: &ClusterLayout, name: &str) -> Result<()> {
+fn check_known(layout: &ClusterLayout, name: &str) -> Result<()> {
     let names = RunningCluster::read(layout)?
         .map(|current| current.names)
         .unwrap_or_default();
@@ -103,9 +103,9 @@ fn known(layout: &ClusterLayout, name: &str) -> Result<()> {
     Ok(())
 }
 
-fn find(layout: &ClusterLayout, name: &str) -> Result<Pid> {
-    known(layout, name)?;
-    process::living(layout, name).with_context(|| format!("{name} is not running"))
+fn find_pid(layout: &ClusterLayout, name: &str) -> Result<Pid> {
+    check_known(layout, name)?;
+    process::live_pid(layout, name).with_context(|| format!("{name} is not running"))
 }
 
 async fn wait_until(name: &str, done: impl FnMut() -> bool) -> Result<()> {

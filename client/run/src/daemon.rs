@@ -10,12 +10,12 @@ use crate::{files, layout::ClusterLayout, lock, preflight, progress};
 
 /// Returns when the cluster is healthy and mounted. The supervisor keeps running.
 pub async fn start(layout: &ClusterLayout) -> Result<()> {
-    preflight::directories(layout)?;
-    drop(lock::take(layout)?); // the supervisor takes it again
-    let ready = layout.run().join("ready");
-    files::remove(&ready)?;
-    files::remove(&layout.progress())?;
-    let log_path = layout.log("eggsrun");
+    preflight::create_directories(layout)?;
+    drop(lock::try_acquire(layout)?); // the supervisor takes it again
+    let ready = layout.run_dir().join("ready");
+    files::remove_if_exists(&ready)?;
+    files::remove_if_exists(&layout.progress_file())?;
+    let log_path = layout.log_file("eggsrun");
     let log = OpenOptions::new()
         .create(true)
         .append(true)
@@ -23,7 +23,7 @@ pub async fn start(layout: &ClusterLayout) -> Result<()> {
         .with_context(|| format!("open {}", log_path.display()))?;
     let begin = log.metadata().context("look at the log")?.len();
     let mut child = Command::new(std::env::current_exe().context("find this program")?)
-        .args(arguments(layout))
+        .args(supervisor_arguments(layout))
         .stdin(Stdio::null())
         .stdout(log.try_clone().context("share the log")?)
         .stderr(log)
@@ -33,12 +33,12 @@ pub async fn start(layout: &ClusterLayout) -> Result<()> {
     loop {
         if ready.exists() {
             drop(line);
-            print!("{}", said_since(layout, begin));
+            print!("{}", log_since(layout, begin));
             return Ok(());
         }
         if let Some(status) = child.try_wait().context("wait for the supervisor")? {
             drop(line);
-            let said = said_since(layout, begin);
+            let said = log_since(layout, begin);
             let reason = said
                 .lines()
                 .rfind(|line| line.starts_with("eggsrun: cannot"))
@@ -51,7 +51,7 @@ pub async fn start(layout: &ClusterLayout) -> Result<()> {
                 ),
             }
         }
-        if let Ok(text) = fs::read_to_string(layout.progress()) {
+        if let Ok(text) = fs::read_to_string(layout.progress_file()) {
             line.set(&text);
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -59,7 +59,7 @@ pub async fn start(layout: &ClusterLayout) -> Result<()> {
 }
 
 /// The arguments for the supervisor: our own, with an absolute directory.
-fn arguments(layout: &ClusterLayout) -> Vec<String> {
+fn supervisor_arguments(layout: &ClusterLayout) -> Vec<String> {
     let mut out = vec![
         format!("--dir={}", layout.dir().display()),
         "--detached".into(),
@@ -76,8 +76,8 @@ fn arguments(layout: &ClusterLayout) -> Vec<String> {
     out
 }
 
-fn said_since(layout: &ClusterLayout, begin: u64) -> String {
-    let text = fs::read(layout.log("eggsrun")).unwrap_or_default();
+fn log_since(layout: &ClusterLayout, begin: u64) -> String {
+    let text = fs::read(layout.log_file("eggsrun")).unwrap_or_default();
     let from = usize::try_from(begin).unwrap_or(usize::MAX).min(text.len());
     String::from_utf8_lossy(&text[from..]).into_owned()
 }

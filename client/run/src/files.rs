@@ -20,7 +20,7 @@ pub fn write_durably(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
 }
 
 /// Removes a file, if it exists.
-pub fn remove(path: &Path) -> Result<()> {
+pub fn remove_if_exists(path: &Path) -> Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(error).with_context(|| format!("remove {}", path.display()))

@@ -18,78 +18,78 @@ impl ClusterLayout {
         &self.dir
     }
 
-    pub fn manifest(&self) -> PathBuf {
+    pub fn manifest_file(&self) -> PathBuf {
         self.dir.join("eggsrun.json")
     }
 
     /// Processes that joined or left.
-    pub fn roster(&self) -> PathBuf {
+    pub fn roster_file(&self) -> PathBuf {
         self.dir.join("crew.json")
     }
 
     /// Exists while the supervisor must read the roster again.
     pub fn roster_changed(&self) -> PathBuf {
-        self.run().join("crew.changed")
+        self.run_dir().join("crew.changed")
     }
 
-    pub fn run(&self) -> PathBuf {
+    pub fn run_dir(&self) -> PathBuf {
         self.dir.join("run")
     }
 
-    pub fn logs(&self) -> PathBuf {
+    pub fn log_dir(&self) -> PathBuf {
         self.dir.join("log")
     }
 
-    pub fn data(&self, name: &str) -> PathBuf {
+    pub fn data_dir(&self, name: &str) -> PathBuf {
         self.dir.join("data").join(name)
     }
 
-    pub fn secrets(&self) -> PathBuf {
+    pub fn secrets_dir(&self) -> PathBuf {
         self.dir.join("secret")
     }
 
     pub fn cluster_secret(&self) -> PathBuf {
-        self.secrets().join("cluster")
+        self.secrets_dir().join("cluster")
     }
 
     pub fn client_secret(&self) -> PathBuf {
-        self.secrets().join("client")
+        self.secrets_dir().join("client")
     }
 
     pub fn default_mount(&self) -> PathBuf {
         self.dir.join("mnt")
     }
 
-    pub fn pid(&self, name: &str) -> PathBuf {
-        self.run().join(format!("{name}.pid"))
+    pub fn pid_file(&self, name: &str) -> PathBuf {
+        self.run_dir().join(format!("{name}.pid"))
     }
 
-    pub fn log(&self, name: &str) -> PathBuf {
-        self.logs().join(format!("{name}.log"))
+    pub fn log_file(&self, name: &str) -> PathBuf {
+        self.log_dir().join(format!("{name}.log"))
     }
 
     /// Exists while a process must stay dead.
-    pub fn down(&self, name: &str) -> PathBuf {
-        self.run().join(format!("{name}.down"))
+    pub fn down_marker(&self, name: &str) -> PathBuf {
+        self.run_dir().join(format!("{name}.down"))
     }
 
     /// Locked by the supervisor.
-    pub fn lock(&self) -> PathBuf {
-        self.run().join("eggsrun.lock")
+    pub fn lock_file(&self) -> PathBuf {
+        self.run_dir().join("eggsrun.lock")
     }
 
     /// The current work of the supervisor as text, for `--daemon` and `status`.
-    pub fn progress(&self) -> PathBuf {
-        self.run().join("progress")
+    pub fn progress_file(&self) -> PathBuf {
+        self.run_dir().join("progress")
     }
 
     /// Facts about the running cluster.
-    pub fn current(&self) -> PathBuf {
-        self.run().join("current.json")
+    pub fn state_file(&self) -> PathBuf {
+        self.run_dir().join("current.json")
     }
 
     /// Written by eggsfuse when the mount answers.
-    pub fn mounted(&self) -> PathBuf {
-        self.run().join("mounted")
+    pub fn mounted_marker(&self) -> PathBuf {
+        self.run_dir().join("mounted")
     }
 }

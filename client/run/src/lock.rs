@@ -15,8 +15,8 @@ pub struct ClusterLock {
 }
 
 /// Takes the lock. Fails if another supervisor has it.
-pub fn take(layout: &ClusterLayout) -> Result<ClusterLock> {
-    let path = layout.lock();
+pub fn try_acquire(layout: &ClusterLayout) -> Result<ClusterLock> {
+    let path = layout.lock_file();
     let mut file = OpenOptions::new()
         .create(true)
         .truncate(false)
@@ -39,7 +39,7 @@ pub fn take(layout: &ClusterLayout) -> Result<ClusterLock> {
 
 /// The supervisor of the directory, if there is one.
 pub fn holder(layout: &ClusterLayout) -> Result<Option<Pid>> {
-    let path = layout.lock();
+    let path = layout.lock_file();
     if !path.exists() {
         return Ok(None);
     }

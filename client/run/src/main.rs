@@ -69,23 +69,25 @@ fn run(dir: PathBuf, cli: Cli) -> Result<u8> {
     runtime.block_on(async {
         match cli.command {
             None if cli.start.daemon => daemon::start(&layout).await?,
-            None => cluster::run(&layout, &cli.start).await?,
+            None => cluster::run_cluster(&layout, &cli.start).await?,
             Some(Command::Status { json }) => {
                 let format = if json {
                     status::OutputFormat::Json
                 } else {
                     status::OutputFormat::Text
                 };
-                return status::status(&layout, format).await;
+                return status::print_status(&layout, format).await;
             }
-            Some(Command::Stop) => control::stop(&layout).await?,
-            Some(Command::Kill { name }) => control::kill(&layout, &name).await?,
-            Some(Command::Pause { name }) => control::pause(&layout, &name).await?,
-            Some(Command::Resume { name }) => control::resume(&layout, &name).await?,
-            Some(Command::Start { name }) => control::start(&layout, &name).await?,
-            Some(Command::Add { role }) => println!("{}", membership::add(&layout, role).await?),
-            Some(Command::Remove { name }) => membership::remove(&layout, &name).await?,
-            Some(Command::Replace { name }) => membership::replace(&layout, &name).await?,
+            Some(Command::Stop) => control::stop_cluster(&layout).await?,
+            Some(Command::Kill { name }) => control::kill_process(&layout, &name).await?,
+            Some(Command::Pause { name }) => control::pause_process(&layout, &name).await?,
+            Some(Command::Resume { name }) => control::resume_process(&layout, &name).await?,
+            Some(Command::Start { name }) => control::start_process(&layout, &name).await?,
+            Some(Command::Add { role }) => {
+                println!("{}", membership::add_member(&layout, role).await?)
+            }
+            Some(Command::Remove { name }) => membership::remove_member(&layout, &name).await?,
+            Some(Command::Replace { name }) => membership::replace_member(&layout, &name).await?,
         }
         Ok(0)
     })

@@ -51,7 +51,7 @@ struct ClusterManifest {
 
 impl ClusterShape {
     /// The shape in the options. `base` fills the gaps.
-    fn asked(args: &StartArgs, base: Self) -> Self {
+    fn from_args(args: &StartArgs, base: Self) -> Self {
         let replicas = args
             .meta_replicas
             .as_deref()
@@ -66,9 +66,9 @@ impl ClusterShape {
 }
 
 /// Reads the manifest, or writes one into a new directory.
-pub fn open(path: &Path, args: &StartArgs) -> Result<(ClusterShape, RegistryState)> {
+pub fn open_or_create(path: &Path, args: &StartArgs) -> Result<(ClusterShape, RegistryState)> {
     let Some(manifest) = read_whole(path)? else {
-        let shape = ClusterShape::asked(args, ClusterShape::default());
+        let shape = ClusterShape::from_args(args, ClusterShape::default());
         if shape.hdd_per_domain + shape.flash_per_domain == 0 {
             bail!("a failure domain needs a disk: give --hdd-per-domain or --flash-per-domain");
         }
@@ -76,7 +76,7 @@ pub fn open(path: &Path, args: &StartArgs) -> Result<(ClusterShape, RegistryStat
         return Ok((shape, RegistryState::New));
     };
     let stored = manifest.shape;
-    let asked = ClusterShape::asked(args, stored);
+    let asked = ClusterShape::from_args(args, stored);
     if asked != stored {
         bail!(
             "{} holds a cluster of another shape ({stored:?}): omit these options to start it, \
@@ -88,7 +88,7 @@ pub fn open(path: &Path, args: &StartArgs) -> Result<(ClusterShape, RegistryStat
 }
 
 /// Records that the registry serves.
-pub fn founded(path: &Path) -> Result<()> {
+pub fn mark_founded(path: &Path) -> Result<()> {
     match read_whole(path)? {
         Some(manifest) if manifest.registry == RegistryState::New => {
             write(path, manifest.shape, RegistryState::Founded)
@@ -107,7 +107,7 @@ fn write(path: &Path, shape: ClusterShape, registry: RegistryState) -> Result<()
 }
 
 /// Reads the shape, if there is a manifest.
-pub fn read(path: &Path) -> Result<Option<ClusterShape>> {
+pub fn read_shape(path: &Path) -> Result<Option<ClusterShape>> {
     Ok(read_whole(path)?.map(|manifest| manifest.shape))
 }
 
@@ -137,7 +137,7 @@ mod tests {
     fn manifest_records_the_founding() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("label.json");
-        founded(&path).unwrap();
+        mark_founded(&path).unwrap();
         assert!(!path.exists(), "only of a cluster that there is");
         fs::write(
             &path,
@@ -146,7 +146,7 @@ mod tests {
         .unwrap();
         let old = read_whole(&path).unwrap().unwrap();
         assert_eq!(old.registry, RegistryState::New);
-        founded(&path).unwrap();
+        mark_founded(&path).unwrap();
         let manifest = read_whole(&path).unwrap().unwrap();
         assert_eq!(
             (manifest.shape, manifest.registry),

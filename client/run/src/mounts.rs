@@ -11,11 +11,11 @@ pub fn is_mounted(path: &Path) -> bool {
     let table = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
     table
         .lines()
-        .any(|line| line.split(' ').nth(1).map(unescape).as_deref() == path.to_str())
+        .any(|line| line.split(' ').nth(1).map(unescape_octal).as_deref() == path.to_str())
 }
 
 /// Decodes the octal escapes of `/proc/self/mounts`.
-fn unescape(text: &str) -> String {
+fn unescape_octal(text: &str) -> String {
     let mut parts = text.split('\\');
     let mut out = parts.next().unwrap_or_default().as_bytes().to_vec();
     for part in parts {
@@ -61,6 +61,6 @@ mod tests {
     fn root_is_mounted_and_escaped_blanks_are_decoded() {
         assert!(is_mounted(Path::new("/")));
         assert!(!is_mounted(Path::new("/not a mount")));
-        assert_eq!(unescape("/a\\040b\\011c"), "/a b\tc");
+        assert_eq!(unescape_octal("/a\\040b\\011c"), "/a b\tc");
     }
 }

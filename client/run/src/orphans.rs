@@ -11,7 +11,7 @@ use crate::process::{self, ProcessCondition};
 use crate::{files, layout::ClusterLayout};
 
 /// Names of all processes with a pid file.
-pub fn names(layout: &ClusterLayout) -> Result<Vec<String>> {
+pub fn process_names(layout: &ClusterLayout) -> Result<Vec<String>> {
     let files = list_run_files(layout)?;
     let names = files.iter().filter_map(|file| file.strip_suffix(".pid"));
     Ok(names.map(str::to_owned).collect())
@@ -19,29 +19,29 @@ pub fn names(layout: &ClusterLayout) -> Result<Vec<String>> {
 
 fn list_run_files(layout: &ClusterLayout) -> Result<Vec<String>> {
     let name = |entry: io::Result<DirEntry>| Ok(entry?.file_name().to_string_lossy().into_owned());
-    let names = fs::read_dir(layout.run()).and_then(|entries| entries.map(name).collect());
-    names.with_context(|| format!("list {}", layout.run().display()))
+    let names = fs::read_dir(layout.run_dir()).and_then(|entries| entries.map(name).collect());
+    names.with_context(|| format!("list {}", layout.run_dir().display()))
 }
 
 /// Ends all orphans, and removes their requests.
-pub async fn end(layout: &ClusterLayout) -> Result<()> {
-    let names = names(layout)?;
+pub async fn stop_all(layout: &ClusterLayout) -> Result<()> {
+    let names = process_names(layout)?;
     let pids: Vec<Pid> = names
         .iter()
-        .filter_map(|name| process::living(layout, name))
+        .filter_map(|name| process::live_pid(layout, name))
         .collect();
     for pid in &pids {
         process::request_exit(*pid)?;
     }
     if !wait_for(&pids, Duration::from_secs(15)).await {
         for pid in &pids {
-            process::send(*pid, Signal::KILL)?;
+            process::send_signal(*pid, Signal::KILL)?;
         }
         wait_for(&pids, Duration::from_secs(15)).await;
     }
     for file in list_run_files(layout)? {
         if let Some((_, "pid" | "down" | "start")) = file.rsplit_once('.') {
-            files::remove(&layout.run().join(file))?;
+            files::remove_if_exists(&layout.run_dir().join(file))?;
         }
     }
     Ok(())

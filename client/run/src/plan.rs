@@ -93,26 +93,26 @@ pub struct PlanInputs<'a> {
 }
 
 /// All processes, in starting order.
-pub fn plan(inputs: &PlanInputs<'_>) -> Vec<ProcessSpec> {
+pub fn plan_processes(inputs: &PlanInputs<'_>) -> Vec<ProcessSpec> {
     let mut specs = Vec::new();
     for id in 0..inputs.addresses.registry.len() {
-        specs.push(registry(inputs, id));
+        specs.push(registry_spec(inputs, id));
     }
     for (program, prefix, peers) in [
         (ServerProgram::Shard, "shard", &inputs.addresses.shards),
         (ServerProgram::Cdc, "cdc", &inputs.addresses.cdc),
     ] {
-        specs.extend((0..peers.len()).map(|id| meta(inputs, program, prefix, id, peers)));
+        specs.extend((0..peers.len()).map(|id| meta_spec(inputs, program, prefix, id, peers)));
     }
     for (id, address) in inputs.addresses.blocks.iter().enumerate() {
-        specs.push(blocks(inputs, id, *address));
+        specs.push(blocks_spec(inputs, id, *address));
     }
-    specs.push(gc(inputs));
+    specs.push(gc_spec(inputs));
     specs.extend(
         inputs
             .mount
             .as_ref()
-            .map(|mount| fuse(inputs, mount.display().to_string())),
+            .map(|mount| fuse_spec(inputs, mount.display().to_string())),
     );
     specs
 }
@@ -139,13 +139,13 @@ impl JoiningProcess<'_> {
             ..
         } = self;
         let name = node.to_string();
-        let dir = layout.data(&name);
+        let dir = layout.data_dir(&name);
         let mut args = vec![
             format!("--id={}", node.index()),
             format!("--dir={}", dir.display()),
             "--join".to_owned(),
-            secret(layout, &node.to_string()),
-            rebuild(),
+            secret_option(layout, &node.to_string()),
+            rebuild_option(),
         ];
         let place = (0..registry.len()).find(|place| roster.holder(*place) == *node);
         let program = match (node.role(), place) {
@@ -163,7 +163,7 @@ impl JoiningProcess<'_> {
                 args.push(format!("--listen={address}"));
                 args.push(METRICS.into());
                 args.push(format!("--peers={}={address}", node.index()));
-                args.push(format!("--registry={}", listed(registry)));
+                args.push(format!("--registry={}", address_list(registry)));
                 match role {
                     ProcessRole::Cdc => ServerProgram::Cdc,
                     ProcessRole::Registry
@@ -182,17 +182,17 @@ impl JoiningProcess<'_> {
     }
 }
 
-fn registry(inputs: &PlanInputs<'_>, id: usize) -> ProcessSpec {
+fn registry_spec(inputs: &PlanInputs<'_>, id: usize) -> ProcessSpec {
     let name = format!("shuckle{id}");
     let mut args = vec![
         format!("--id={id}"),
-        format!("--dir={}", inputs.layout.data(&name).display()),
+        format!("--dir={}", inputs.layout.data_dir(&name).display()),
         format!("--listen={}", inputs.addresses.registry[id]),
         format!("--http={}", inputs.addresses.http[id]),
         OPEN_DASHBOARD.into(),
-        format!("--peers={}", numbered(&inputs.addresses.registry)),
-        secret(inputs.layout, &name),
-        rebuild(),
+        format!("--peers={}", numbered_addresses(&inputs.addresses.registry)),
+        secret_option(inputs.layout, &name),
+        rebuild_option(),
     ];
     match inputs.founding {
         RegistryFounding::First => {}
@@ -206,7 +206,7 @@ fn registry(inputs: &PlanInputs<'_>, id: usize) -> ProcessSpec {
     }
 }
 
-fn meta(
+fn meta_spec(
     inputs: &PlanInputs<'_>,
     program: ServerProgram,
     prefix: &str,
@@ -216,13 +216,13 @@ fn meta(
     let name = format!("{prefix}{id}");
     let args = vec![
         format!("--id={id}"),
-        format!("--dir={}", inputs.layout.data(&name).display()),
+        format!("--dir={}", inputs.layout.data_dir(&name).display()),
         format!("--listen={}", peers[id]),
         METRICS.into(),
-        format!("--peers={}", numbered(peers)),
-        format!("--registry={}", listed(&inputs.addresses.registry)),
-        secret(inputs.layout, &name),
-        rebuild(),
+        format!("--peers={}", numbered_addresses(peers)),
+        format!("--registry={}", address_list(&inputs.addresses.registry)),
+        secret_option(inputs.layout, &name),
+        rebuild_option(),
     ];
     ProcessSpec {
         name,
@@ -233,21 +233,21 @@ fn meta(
 
 /// All directories are below the directory of the cluster, which has a manifest. So an empty one is
 /// lost, not on an unmounted disk.
-fn rebuild() -> String {
+fn rebuild_option() -> String {
     format!("--rebuild-empty-after={REBUILD_EMPTY_AFTER_S}")
 }
 
-fn blocks(inputs: &PlanInputs<'_>, id: usize, address: SocketAddr) -> ProcessSpec {
+fn blocks_spec(inputs: &PlanInputs<'_>, id: usize, address: SocketAddr) -> ProcessSpec {
     let name = format!("blocks{id}");
-    let dir = inputs.layout.data(&name);
+    let dir = inputs.layout.data_dir(&name);
     let mut args = vec![
         format!("--id={id}"),
         format!("--domain={id}"),
         format!("--dir={}", dir.display()),
         format!("--listen={address}"),
         METRICS.into(),
-        format!("--registry={}", listed(&inputs.addresses.registry)),
-        secret(inputs.layout, &name),
+        format!("--registry={}", address_list(&inputs.addresses.registry)),
+        secret_option(inputs.layout, &name),
         format!("--disk-capacity={}", inputs.disk_capacity_bytes),
         "--threads=1".into(), // all block servers share this machine
     ];
@@ -265,12 +265,12 @@ fn blocks(inputs: &PlanInputs<'_>, id: usize, address: SocketAddr) -> ProcessSpe
     }
 }
 
-fn gc(inputs: &PlanInputs<'_>) -> ProcessSpec {
+fn gc_spec(inputs: &PlanInputs<'_>) -> ProcessSpec {
     let args = vec![
         "--id=0".into(),
-        format!("--dir={}", inputs.layout.data("gc0").display()),
-        format!("--registry={}", listed(&inputs.addresses.registry)),
-        secret(inputs.layout, "gc0"),
+        format!("--dir={}", inputs.layout.data_dir("gc0").display()),
+        format!("--registry={}", address_list(&inputs.addresses.registry)),
+        secret_option(inputs.layout, "gc0"),
     ];
     ProcessSpec {
         name: "gc0".into(),
@@ -279,12 +279,12 @@ fn gc(inputs: &PlanInputs<'_>) -> ProcessSpec {
     }
 }
 
-fn fuse(inputs: &PlanInputs<'_>, mount: String) -> ProcessSpec {
+fn fuse_spec(inputs: &PlanInputs<'_>, mount: String) -> ProcessSpec {
     let args = vec![
-        format!("--registry={}", listed(&inputs.addresses.registry)),
+        format!("--registry={}", address_list(&inputs.addresses.registry)),
         format!("--secret-file={}", inputs.layout.client_secret().display()),
         format!("--mount={mount}"),
-        format!("--ready-file={}", inputs.layout.mounted().display()),
+        format!("--ready-file={}", inputs.layout.mounted_marker().display()),
     ];
     ProcessSpec {
         name: "fuse0".into(),
@@ -293,11 +293,14 @@ fn fuse(inputs: &PlanInputs<'_>, mount: String) -> ProcessSpec {
     }
 }
 
-fn secret(layout: &ClusterLayout, name: &str) -> String {
-    format!("--secret-file={}", layout.secrets().join(name).display())
+fn secret_option(layout: &ClusterLayout, name: &str) -> String {
+    format!(
+        "--secret-file={}",
+        layout.secrets_dir().join(name).display()
+    )
 }
 
-fn listed(addresses: &[SocketAddr]) -> String {
+fn address_list(addresses: &[SocketAddr]) -> String {
     addresses
         .iter()
         .map(SocketAddr::to_string)
@@ -305,7 +308,7 @@ fn listed(addresses: &[SocketAddr]) -> String {
         .join(",")
 }
 
-fn numbered(addresses: &[SocketAddr]) -> String {
+fn numbered_addresses(addresses: &[SocketAddr]) -> String {
     let numbered = addresses
         .iter()
         .enumerate()
@@ -349,7 +352,7 @@ mod tests {
             mount,
             disk_capacity_bytes: 1 << 30,
         };
-        plan(&inputs)
+        plan_processes(&inputs)
     }
 
     #[test]

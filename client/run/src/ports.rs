@@ -29,7 +29,7 @@ fn is_free(port: u16) -> bool {
 }
 
 /// Claims a port until this process ends. Returns false if it is claimed already.
-fn claim(port: u16) -> bool {
+fn claim_port(port: u16) -> bool {
     UdpSocket::bind(loopback(port))
         .map(std::mem::forget)
         .is_ok()
@@ -47,7 +47,7 @@ impl FreePorts {
     }
 
     /// Returns this port, or an error that names `option`.
-    pub fn exactly(&mut self, port: u16, option: &str) -> Result<SocketAddr> {
+    pub fn claim_exact(&mut self, port: u16, option: &str) -> Result<SocketAddr> {
         if !is_free(port) || self.given.contains(&port) {
             bail!(
                 "port {port} on 127.0.0.1 is in use by another program: stop it, or give another {option}"
@@ -58,20 +58,20 @@ impl FreePorts {
     }
 
     /// Returns this port if it is free, otherwise another one.
-    pub fn preferably(&mut self, port: u16) -> Result<SocketAddr> {
-        match self.exactly(port, "") {
+    pub fn claim_preferred(&mut self, port: u16) -> Result<SocketAddr> {
+        match self.claim_exact(port, "") {
             Ok(address) => Ok(address),
-            Err(_) => self.any(),
+            Err(_) => self.claim_any(),
         }
     }
 
     /// Returns any free port.
-    pub fn any(&mut self) -> Result<SocketAddr> {
+    pub fn claim_any(&mut self) -> Result<SocketAddr> {
         for _ in FIRST..LAST {
             let port = self.next;
             self.next = if port + 1 < LAST { port + 1 } else { FIRST };
             // The claim comes first. The test of a port would disturb a process that binds it.
-            if !self.given.contains(&port) && claim(port) && is_free(port) {
+            if !self.given.contains(&port) && claim_port(port) && is_free(port) {
                 self.given.push(port);
                 return Ok(loopback(port));
             }
@@ -93,18 +93,18 @@ mod tests {
             .unwrap()
             .port();
         let holder = TcpListener::bind(loopback(taken));
-        assert!(holder.is_err() || ports.exactly(taken, "--http-port").is_err());
-        let first = ports.any().unwrap();
-        assert!(ports.exactly(first.port(), "--http-port").is_err());
-        assert_ne!(ports.any().unwrap(), first);
-        assert_ne!(ports.preferably(first.port()).unwrap(), first);
+        assert!(holder.is_err() || ports.claim_exact(taken, "--http-port").is_err());
+        let first = ports.claim_any().unwrap();
+        assert!(ports.claim_exact(first.port(), "--http-port").is_err());
+        assert_ne!(ports.claim_any().unwrap(), first);
+        assert_ne!(ports.claim_preferred(first.port()).unwrap(), first);
     }
 
     #[test]
     fn another_cluster_does_not_get_a_port_whose_process_is_not_running() {
-        let chosen = FreePorts::new().unwrap().any().unwrap();
+        let chosen = FreePorts::new().unwrap().claim_any().unwrap();
         let mut other = FreePorts::new().unwrap();
         other.next = chosen.port();
-        assert_ne!(other.any().unwrap(), chosen);
+        assert_ne!(other.claim_any().unwrap(), chosen);
     }
 }

@@ -8,11 +8,11 @@ use anyhow::{Context, Result, bail};
 use crate::{layout::ClusterLayout, mounts};
 
 /// Makes the directories of a cluster.
-pub fn directories(layout: &ClusterLayout) -> Result<()> {
+pub fn create_directories(layout: &ClusterLayout) -> Result<()> {
     for dir in [
         layout.dir().to_path_buf(),
-        layout.run(),
-        layout.logs(),
+        layout.run_dir(),
+        layout.log_dir(),
         layout.dir().join("data"),
     ] {
         fs::create_dir_all(&dir).with_context(|| {
@@ -26,7 +26,7 @@ pub fn directories(layout: &ClusterLayout) -> Result<()> {
 }
 
 /// Checks whether mounting can work, and makes the mount point.
-pub fn mount_point(path: &Path) -> Result<PathBuf> {
+pub fn prepare_mount_point(path: &Path) -> Result<PathBuf> {
     fs::OpenOptions::new()
         .read(true)
         .write(true)
@@ -51,7 +51,7 @@ pub fn mount_point(path: &Path) -> Result<PathBuf> {
 }
 
 /// The equal share of the file system for each disk directory.
-pub fn disk_share(layout: &ClusterLayout, disks: u32) -> Result<u64> {
+pub fn disk_capacity(layout: &ClusterLayout, disks: u32) -> Result<u64> {
     let stat = rustix::fs::statvfs(layout.dir())
         .with_context(|| format!("ask for the free space of {}", layout.dir().display()))?;
     Ok(stat.f_blocks.saturating_mul(stat.f_frsize) / u64::from(disks.max(1)))

@@ -32,8 +32,8 @@ impl ProcessCondition {
 }
 
 /// The pid of a process, if it is alive and belongs to the cluster.
-pub fn living(layout: &ClusterLayout, name: &str) -> Option<Pid> {
-    let text = fs::read_to_string(layout.pid(name)).ok()?;
+pub fn live_pid(layout: &ClusterLayout, name: &str) -> Option<Pid> {
+    let text = fs::read_to_string(layout.pid_file(name)).ok()?;
     let pid = Pid::from_raw(text.trim().parse().ok()?)?;
     let ours = belongs_to(pid, layout.dir()) && condition_of(pid) != ProcessCondition::Dead;
     ours.then_some(pid)
@@ -70,7 +70,7 @@ pub fn condition_of(pid: Pid) -> ProcessCondition {
 }
 
 /// Sends a signal. A process that has ended is no error.
-pub fn send(pid: Pid, signal: Signal) -> Result<()> {
+pub fn send_signal(pid: Pid, signal: Signal) -> Result<()> {
     match kill_process(pid, signal) {
         Err(rustix::io::Errno::SRCH) | Ok(()) => Ok(()),
         Err(error) => {
@@ -81,8 +81,8 @@ pub fn send(pid: Pid, signal: Signal) -> Result<()> {
 
 /// Asks a process to exit. A paused process handles SIGTERM only after SIGCONT.
 pub fn request_exit(pid: Pid) -> Result<()> {
-    send(pid, Signal::TERM)?;
-    send(pid, Signal::CONT)
+    send_signal(pid, Signal::TERM)?;
+    send_signal(pid, Signal::CONT)
 }
 
 /// Polls a condition. Returns false if it does not hold within `timeout`.
@@ -103,14 +103,14 @@ mod tests {
     fn only_our_own_processes_are_found() {
         let home = tempfile::tempdir().unwrap();
         let layout = ClusterLayout::new(home.path().to_path_buf());
-        fs::create_dir_all(layout.run()).unwrap();
+        fs::create_dir_all(layout.run_dir()).unwrap();
         let mut ours = std::process::Command::new("sleep")
             .arg("60")
             .spawn()
             .unwrap();
-        fs::write(layout.pid("shard0"), ours.id().to_string()).unwrap();
+        fs::write(layout.pid_file("shard0"), ours.id().to_string()).unwrap();
         assert_eq!(
-            living(&layout, "shard0"),
+            live_pid(&layout, "shard0"),
             None,
             "its command line does not name the directory"
         );
@@ -120,8 +120,8 @@ mod tests {
         );
         ours.kill().unwrap();
         ours.wait().unwrap();
-        fs::write(layout.pid("shard0"), "not a number").unwrap();
-        assert_eq!(living(&layout, "shard0"), None);
-        assert_eq!(living(&layout, "missing"), None);
+        fs::write(layout.pid_file("shard0"), "not a number").unwrap();
+        assert_eq!(live_pid(&layout, "shard0"), None);
+        assert_eq!(live_pid(&layout, "missing"), None);
     }
 }

@@ -20,7 +20,7 @@ pub enum StartProgress {
 
 impl StartProgress {
     /// Changes the line.
-    pub fn say(&self, text: &str) {
+    pub fn show_line(&self, text: &str) {
         let (Self::Shown(_, file) | Self::Detached(file)) = self;
         fs::write(file, text).ok(); // only a hint
         if let Self::Shown(line, _) = self {

@@ -50,7 +50,7 @@ pub async fn connect_within(
 }
 
 /// Waits until all shards, the CDC and all available disks serve. Returns how many disks do not.
-pub async fn wait(
+pub async fn wait_for_cluster(
     layout: &ClusterLayout,
     registry: Vec<SocketAddr>,
     shape: ClusterShape,

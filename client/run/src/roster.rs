@@ -26,36 +26,36 @@ pub struct ProcessRoster {
 
 impl ProcessRoster {
     pub fn read(layout: &ClusterLayout) -> Result<Self> {
-        Ok(files::read_json(&layout.roster(), "restore it")?.unwrap_or_default())
+        Ok(files::read_json(&layout.roster_file(), "restore it")?.unwrap_or_default())
     }
 
     /// Stores the roster, and makes the supervisor read it again.
     pub fn write(&self, layout: &ClusterLayout) -> Result<()> {
-        files::write_json(&layout.roster(), self)?;
+        files::write_json(&layout.roster_file(), self)?;
         fs::write(layout.roster_changed(), "").context("notify the supervisor")
     }
 
     /// Processes that joined and did not leave.
-    pub fn present(&self) -> impl Iterator<Item = &String> {
+    pub fn present_members(&self) -> impl Iterator<Item = &String> {
         let stays = |name: &&String| !self.left.contains(name);
         self.joined.iter().filter(stays)
     }
 
     /// Adds a process with a new name.
-    pub fn join(&mut self, role: MemberRole, shape: ClusterShape) -> String {
-        let numbers = self.joined.iter().filter_map(|name| node(name));
-        let of_role = numbers.filter(|node| node.role() == role.process());
+    pub fn add_member(&mut self, role: MemberRole, shape: ClusterShape) -> String {
+        let numbers = self.joined.iter().filter_map(|name| node_of(name));
+        let of_role = numbers.filter(|node| node.role() == role.process_role());
         let last = of_role.map(NodeId::index).max();
         let index = last.map_or(shape.meta_replicas, |last| last + 1);
-        let name = NodeId::new(role.process(), index).to_string();
+        let name = NodeId::new(role.process_role(), index).to_string();
         self.joined.push(name.clone());
         name
     }
 
     /// Replaces a registry process by a new one.
     pub fn take_place(&mut self, old: &str, shape: ClusterShape) -> String {
-        let name = self.join(MemberRole::Shuckle, shape);
-        self.leave(old);
+        let name = self.add_member(MemberRole::Shuckle, shape);
+        self.remove_member(old);
         self.places.insert(name.clone(), old.to_owned());
         name
     }
@@ -66,7 +66,7 @@ impl ProcessRoster {
         // A successor always has a larger number, so the loop ends.
         while let Some(next) = self.places.iter().find_map(|(new, old)| {
             let taken = *old == holder.to_string();
-            node(new).filter(|new| taken && *new > holder)
+            node_of(new).filter(|new| taken && *new > holder)
         }) {
             holder = next;
         }
@@ -74,7 +74,7 @@ impl ProcessRoster {
     }
 
     /// Records that a process left.
-    pub fn leave(&mut self, name: &str) {
+    pub fn remove_member(&mut self, name: &str) {
         if !self.left.iter().any(|left| left == name) {
             self.left.push(name.to_owned());
         }
@@ -94,7 +94,7 @@ pub enum MemberRole {
 }
 
 impl MemberRole {
-    pub const fn process(self) -> ProcessRole {
+    pub const fn process_role(self) -> ProcessRole {
         match self {
             Self::Shard => ProcessRole::Shard,
             Self::Cdc => ProcessRole::Cdc,
@@ -104,7 +104,7 @@ impl MemberRole {
 }
 
 /// The node id for a name, if its role may join.
-pub fn node(name: &str) -> Option<NodeId> {
+pub fn node_of(name: &str) -> Option<NodeId> {
     let roles = [ProcessRole::Shard, ProcessRole::Cdc, ProcessRole::Registry];
     let node = name.parse::<NodeId>().ok()?;
     roles.contains(&node.role()).then_some(node)
@@ -112,7 +112,7 @@ pub fn node(name: &str) -> Option<NodeId> {
 
 /// The role of a process that can be replaced.
 pub fn role_of(name: &str) -> Result<MemberRole> {
-    match node(name).map(NodeId::role) {
+    match node_of(name).map(NodeId::role) {
         Some(ProcessRole::Shard) => Ok(MemberRole::Shard),
         Some(ProcessRole::Cdc) => Ok(MemberRole::Cdc),
         Some(ProcessRole::Registry) => Ok(MemberRole::Shuckle),
@@ -128,13 +128,16 @@ mod tests {
     fn numbers_are_given_once() {
         let mut roster = ProcessRoster::default();
         let shape = ClusterShape::default();
-        assert_eq!(roster.join(MemberRole::Shard, shape), "shard3");
-        assert_eq!(roster.join(MemberRole::Cdc, shape), "cdc3");
-        roster.leave("shard0");
-        roster.leave("shard3");
-        roster.leave("shard3");
-        assert_eq!(roster.join(MemberRole::Shard, shape), "shard4");
-        assert_eq!(roster.present().collect::<Vec<_>>(), ["cdc3", "shard4"]);
+        assert_eq!(roster.add_member(MemberRole::Shard, shape), "shard3");
+        assert_eq!(roster.add_member(MemberRole::Cdc, shape), "cdc3");
+        roster.remove_member("shard0");
+        roster.remove_member("shard3");
+        roster.remove_member("shard3");
+        assert_eq!(roster.add_member(MemberRole::Shard, shape), "shard4");
+        assert_eq!(
+            roster.present_members().collect::<Vec<_>>(),
+            ["cdc3", "shard4"]
+        );
         assert_eq!(roster.left, ["shard0", "shard3"]);
     }
 

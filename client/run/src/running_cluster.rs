@@ -21,11 +21,11 @@ pub struct RunningCluster {
 
 impl RunningCluster {
     pub fn write(&self, layout: &ClusterLayout) -> Result<()> {
-        files::write_json(&layout.current(), self)
+        files::write_json(&layout.state_file(), self)
     }
 
     pub fn read(layout: &ClusterLayout) -> Result<Option<Self>> {
-        files::read_json(&layout.current(), "remove it")
+        files::read_json(&layout.state_file(), "remove it")
     }
 
     /// Like [`RunningCluster::read`], but fails unless the supervisor is alive.

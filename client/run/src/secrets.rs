@@ -13,8 +13,8 @@ use crate::{files, layout::ClusterLayout};
 
 /// Makes the cluster secret if it is missing. Gives the clients and each of these processes a
 /// credential, unless they have a valid one.
-pub fn ensure(layout: &ClusterLayout, processes: &[String]) -> Result<()> {
-    create_private_dir(&layout.secrets())?;
+pub fn ensure_credentials(layout: &ClusterLayout, processes: &[String]) -> Result<()> {
+    create_private_dir(&layout.secrets_dir())?;
     let write = |key: CertifiedKey, path: &Path| {
         key.write_file(path, ExistingFile::Replace)
             .with_context(|| format!("write {}", path.display()))
@@ -29,7 +29,7 @@ pub fn ensure(layout: &ClusterLayout, processes: &[String]) -> Result<()> {
         let Ok(holder) = name.parse::<CertificateHolder>() else {
             continue;
         };
-        let path = layout.secrets().join(name);
+        let path = layout.secrets_dir().join(name);
         let is_valid = CertifiedKey::read_file(&path).is_ok_and(|key| {
             let serial = key.claims().serial;
             key.trust().cluster == trust.cluster
@@ -45,12 +45,12 @@ pub fn ensure(layout: &ClusterLayout, processes: &[String]) -> Result<()> {
 
 /// Links the default path of `eggscli` to the client secret, so that both get each renewal. Returns
 /// this path, which `stop` removes. `None` without a home directory.
-pub fn publish(layout: &ClusterLayout, registry: SocketAddr) -> Result<Option<PathBuf>> {
+pub fn link_default(layout: &ClusterLayout, registry: SocketAddr) -> Result<Option<PathBuf>> {
     let Some(path) = eggs_client::credentials::default_secret_path(registry) else {
         return Ok(None);
     };
     create_private_dir(path.parent().unwrap_or(&path))?;
-    files::remove(&path)?;
+    files::remove_if_exists(&path)?;
     let linked = symlink(std::path::absolute(layout.client_secret())?, &path);
     linked.with_context(|| format!("create {}", path.display()))?;
     Ok(Some(path))

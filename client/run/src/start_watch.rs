@@ -78,7 +78,7 @@ impl StartWatch {
     }
 
     /// Records what the start waits for now.
-    pub fn note(&mut self, stage: StartStage, now: Instant) {
+    pub fn record_stage(&mut self, stage: StartStage, now: Instant) {
         if stage.rank() > self.best {
             (self.best, self.progressed) = (stage.rank(), now);
         }
@@ -92,7 +92,7 @@ impl StartWatch {
     }
 
     /// Describes the failure if the start has made no progress for too long.
-    pub fn stall(&self, now: Instant) -> Option<String> {
+    pub fn describe_stall(&self, now: Instant) -> Option<String> {
         let (seconds, stage) = (STALL_MAX.as_secs(), &self.stage);
         (now - self.progressed > STALL_MAX).then(|| {
             format!("the cluster made no progress for {seconds} s while waiting for {stage}")
@@ -119,14 +119,14 @@ mod tests {
         let mut watch = StartWatch::new(now);
         for shards in 0..10 {
             now += STALL_MAX;
-            assert_eq!(watch.stall(now), None);
-            watch.note(serving(shards), now);
+            assert_eq!(watch.describe_stall(now), None);
+            watch.record_stage(serving(shards), now);
         }
         for shards in [8, 9] {
             now += STALL_MAX * 2 / 3;
-            watch.note(serving(shards), now);
+            watch.record_stage(serving(shards), now);
         }
-        let stall = watch.stall(now).unwrap();
+        let stall = watch.describe_stall(now).unwrap();
         assert!(stall.contains("9 of 256 shards serve"), "{stall}");
     }
 }

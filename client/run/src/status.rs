@@ -29,18 +29,22 @@ struct ProcessRow {
 }
 
 /// Prints the status. Returns the exit code.
-pub async fn status(layout: &ClusterLayout, format: OutputFormat) -> Result<u8> {
+pub async fn print_status(layout: &ClusterLayout, format: OutputFormat) -> Result<u8> {
     let current = RunningCluster::read_supervised(layout)?;
-    let rows: Vec<ProcessRow> = current.names.iter().map(|name| row(layout, name)).collect();
+    let rows: Vec<ProcessRow> = current
+        .names
+        .iter()
+        .map(|name| process_row(layout, name))
+        .collect();
     let health = match ready::connect(layout, current.registry.clone()).await {
         Ok(client) => client.health().await.ok(),
         Err(_) => None,
     };
     match format {
-        OutputFormat::Text => show(&text(layout, &current, &rows, health.as_ref())),
-        OutputFormat::Json => show(&format!(
+        OutputFormat::Text => print_text(&render_text(layout, &current, &rows, health.as_ref())),
+        OutputFormat::Json => print_text(&format!(
             "{:#}\n",
-            document(&current, &rows, health.as_ref())
+            render_json(&current, &rows, health.as_ref())
         )),
     }
     Ok(match health {
@@ -50,18 +54,18 @@ pub async fn status(layout: &ClusterLayout, format: OutputFormat) -> Result<u8> 
     })
 }
 
-fn row(layout: &ClusterLayout, name: &str) -> ProcessRow {
-    let pid = process::living(layout, name);
+fn process_row(layout: &ClusterLayout, name: &str) -> ProcessRow {
+    let pid = process::live_pid(layout, name);
     let condition = pid.map_or(ProcessCondition::Dead, process::condition_of);
     ProcessRow {
         name: name.to_string(),
         pid: pid.map(|pid| pid.as_raw_nonzero().get()),
         state: condition.name(),
-        kept_down: layout.down(name).exists(),
+        kept_down: layout.down_marker(name).exists(),
     }
 }
 
-fn word(health: Option<&HealthReport>) -> &'static str {
+fn health_label(health: Option<&HealthReport>) -> &'static str {
     match health.map(|health| health.severity) {
         None => "unreachable",
         Some(Severity::Ok) => "healthy",
@@ -71,11 +75,11 @@ fn word(health: Option<&HealthReport>) -> &'static str {
 }
 
 /// Prints text. A closed pipe is no error.
-fn show(text: &str) {
+fn print_text(text: &str) {
     std::io::stdout().write_all(text.as_bytes()).ok();
 }
 
-fn text(
+fn render_text(
     layout: &ClusterLayout,
     current: &RunningCluster,
     rows: &[ProcessRow],
@@ -85,7 +89,7 @@ fn text(
     lines.push(format!(
         "cluster    {}: {}",
         layout.dir().display(),
-        word(health)
+        health_label(health)
     ));
     for finding in health.iter().flat_map(|health| &health.findings) {
         lines.push(format!(
@@ -114,7 +118,7 @@ fn text(
     lines.join("\n")
 }
 
-fn document(
+fn render_json(
     current: &RunningCluster,
     rows: &[ProcessRow],
     health: Option<&HealthReport>,
@@ -125,7 +129,7 @@ fn document(
         .map(|f| json!({"code": f.code, "what": f.what, "affects": f.affects, "remedy": f.remedy}))
         .collect();
     json!({
-        "health": word(health),
+        "health": health_label(health),
         "findings": findings,
         "registry": current.registry,
         "http": current.http,

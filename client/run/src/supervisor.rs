@@ -33,7 +33,7 @@ struct SupervisedProcess {
     leaves: bool,
 }
 
-fn slot(spec: ProcessSpec) -> SupervisedProcess {
+fn new_slot(spec: ProcessSpec) -> SupervisedProcess {
     SupervisedProcess {
         spec,
         child: None,
@@ -66,7 +66,7 @@ impl ProcessSupervisor {
             .parent()
             .context("find the directory of the programs")?
             .to_path_buf();
-        let slots = specs.into_iter().map(slot).collect();
+        let slots = specs.into_iter().map(new_slot).collect();
         Ok(Self {
             layout,
             binaries,
@@ -78,7 +78,7 @@ impl ProcessSupervisor {
     }
 
     /// Changes the arguments for all later starts.
-    pub fn amend(&mut self, change: impl Fn(&mut ProcessSpec)) {
+    pub fn amend_specs(&mut self, change: impl Fn(&mut ProcessSpec)) {
         self.slots
             .iter_mut()
             .for_each(|slot| change(&mut slot.spec));
@@ -98,15 +98,15 @@ impl ProcessSupervisor {
     }
 
     /// Adds a process.
-    pub fn add(&mut self, spec: ProcessSpec) {
+    pub fn add_process(&mut self, spec: ProcessSpec) {
         let at = self
             .slots
             .partition_point(|slot| slot.spec.program <= spec.program);
-        self.slots.insert(at, slot(spec));
+        self.slots.insert(at, new_slot(spec));
     }
 
     /// Ends a process for good.
-    pub fn dismiss(&mut self, name: &str) -> Result<()> {
+    pub fn remove_process(&mut self, name: &str) -> Result<()> {
         for slot in self.slots.iter_mut().filter(|slot| slot.spec.name == name) {
             slot.leaves = true;
             if let Some(child) = &slot.child {
@@ -120,9 +120,9 @@ impl ProcessSupervisor {
     pub fn tick(&mut self) -> Result<()> {
         let now = self.epoch.elapsed().as_millis() as u64;
         for at in 0..self.slots.len() {
-            self.reap(at, now)?;
+            self.reap_child(at, now)?;
             if self.should_start(at, now)? {
-                self.start(at, now)?;
+                self.start_child(at, now)?;
             }
         }
         self.slots
@@ -130,7 +130,7 @@ impl ProcessSupervisor {
         Ok(())
     }
 
-    fn reap(&mut self, at: usize, now: u64) -> Result<()> {
+    fn reap_child(&mut self, at: usize, now: u64) -> Result<()> {
         let slot = &mut self.slots[at];
         let Some(child) = &mut slot.child else {
             return Ok(());
@@ -143,8 +143,8 @@ impl ProcessSupervisor {
             return Ok(());
         };
         slot.child = None;
-        slot.backoff.died(now);
-        files::remove(&self.layout.pid(name))?;
+        slot.backoff.record_exit(now);
+        files::remove_if_exists(&self.layout.pid_file(name))?;
         eprintln!("eggsrun: {name} ended: {status}");
         Ok(())
     }
@@ -157,23 +157,28 @@ impl ProcessSupervisor {
         {
             return Ok(false);
         }
-        let asked = self.layout.run().join(format!("{}.start", slot.spec.name));
+        let asked = self
+            .layout
+            .run_dir()
+            .join(format!("{}.start", slot.spec.name));
         if asked.exists() {
-            files::remove(&asked)?;
+            files::remove_if_exists(&asked)?;
             slot.backoff.reset();
             return Ok(true);
         }
         let wanted = !slot.ever_started || self.supervision == RestartPolicy::Restart;
-        Ok(wanted && slot.backoff.may_start(now) && !self.layout.down(&slot.spec.name).exists())
+        Ok(wanted
+            && slot.backoff.may_start(now)
+            && !self.layout.down_marker(&slot.spec.name).exists())
     }
 
-    fn start(&mut self, at: usize, now: u64) -> Result<()> {
+    fn start_child(&mut self, at: usize, now: u64) -> Result<()> {
         let slot = &mut self.slots[at];
         let name = &slot.spec.name;
         let log = OpenOptions::new()
             .create(true)
             .append(true)
-            .open(self.layout.log(name))
+            .open(self.layout.log_file(name))
             .with_context(|| format!("open the log of {name}"))?;
         let binary = self.binaries.join(slot.spec.program.binary());
         let child = Command::new(&binary)
@@ -185,16 +190,16 @@ impl ProcessSupervisor {
             .process_group(0) // Ctrl-C is for eggsrun, which stops things in order
             .spawn()
             .with_context(|| format!("start {}", binary.display()))?;
-        fs::write(self.layout.pid(name), format!("{}\n", child.id()))
+        fs::write(self.layout.pid_file(name), format!("{}\n", child.id()))
             .with_context(|| format!("write the pid file of {name}"))?;
-        slot.backoff.started(now);
+        slot.backoff.record_start(now);
         slot.ever_started = true;
         slot.child = Some(child);
         Ok(())
     }
 
     /// The process with the most deaths in a row, if the start should fail because of it.
-    pub fn hopeless(&self) -> Option<String> {
+    pub fn crash_looping(&self) -> Option<String> {
         let worst = self
             .slots
             .iter()
@@ -203,17 +208,17 @@ impl ProcessSupervisor {
             return None;
         }
         let name = &worst.spec.name;
-        let log = self.layout.log(name);
+        let log = self.layout.log_file(name);
         let text = fs::read_to_string(&log).unwrap_or_default();
         Some(format!(
             "{name} keeps crashing with: {} (see {})",
-            reason(&text),
+            exit_reason(&text),
             log.display()
         ))
     }
 
     /// Stops all processes in reverse order. Kills those that take too long.
-    pub async fn stop(mut self, say: impl Fn(&str)) {
+    pub async fn stop_all(mut self, say: impl Fn(&str)) {
         let order = [
             ServerProgram::Fuse,
             ServerProgram::Gc,
@@ -242,7 +247,7 @@ impl ProcessSupervisor {
 }
 
 /// The line of a log that says why the program ended. After a wrong option, more lines follow it.
-fn reason(log: &str) -> &str {
+fn exit_reason(log: &str) -> &str {
     const LINES: usize = 10;
     let last = log.lines().rev().filter(|line| !line.trim().is_empty());
     let end = last.clone().next().unwrap_or("(its log is empty)");
@@ -265,7 +270,7 @@ async fn stop_children(layout: &ClusterLayout, mut living: Vec<(String, Child)>)
         living.retain_mut(|(name, child)| match child.try_wait() {
             Ok(None) => true,
             Ok(Some(_)) | Err(_) => {
-                fs::remove_file(layout.pid(name)).ok(); // a leftover is recognised as such
+                fs::remove_file(layout.pid_file(name)).ok(); // a leftover is recognised as such
                 false
             }
         });
@@ -281,14 +286,17 @@ async fn stop_children(layout: &ClusterLayout, mut living: Vec<(String, Child)>)
 
 #[cfg(test)]
 mod tests {
-    use super::reason;
+    use super::exit_reason;
 
     #[test]
     fn exit_reason_is_the_last_line_or_the_preceding_error() {
         let usage =
             "error: invalid value 'x' for '--slow-ms'\n\nFor more information, try '--help'.\n";
-        assert_eq!(reason(usage), "error: invalid value 'x' for '--slow-ms'");
-        assert_eq!(reason("started\ndisk full\n\n"), "disk full");
-        assert_eq!(reason(""), "(its log is empty)");
+        assert_eq!(
+            exit_reason(usage),
+            "error: invalid value 'x' for '--slow-ms'"
+        );
+        assert_eq!(exit_reason("started\ndisk full\n\n"), "disk full");
+        assert_eq!(exit_reason(""), "(its log is empty)");
     }
 }

@@ -101,7 +101,7 @@ impl AccessKeys {
 
     /// Where the buckets of an access key are; `None` for the directory of the server, which also
     /// has the public buckets.
-    pub fn root(&self, id: Option<&str>) -> S3Result<Option<&ObjectKey>> {
+    pub fn root_of(&self, id: Option<&str>) -> S3Result<Option<&ObjectKey>> {
         id.map_or(Ok(None), |id| Ok(self.get(id)?.root.as_ref()))
     }
 
@@ -115,7 +115,12 @@ impl AccessKeys {
         key.ok_or_else(|| s3_error!(InvalidAccessKeyId, "there is no such access key"))
     }
 
-    fn check(&self, id: Option<&str>, bucket: Option<&str>, level: AccessLevel) -> S3Result<()> {
+    fn check_access(
+        &self,
+        id: Option<&str>,
+        bucket: Option<&str>,
+        level: AccessLevel,
+    ) -> S3Result<()> {
         let is_public =
             level == AccessLevel::Public && bucket.is_some_and(|one| self.is_public(one));
         match id.map(|id| self.get(id)).transpose()? {
@@ -150,12 +155,12 @@ impl AccessGate {
     }
 
     /// Reads the file again and again. A file with a mistake leaves the keys as they are.
-    pub async fn follow(self, path: PathBuf) {
+    pub async fn watch_file(self, path: PathBuf) {
         let mut complaint = None;
         loop {
             tokio::time::sleep(RELOAD).await;
             let (gate, path) = (self.clone(), path.clone());
-            let read = tokio::task::spawn_blocking(move || gate.reload(&path)).await;
+            let read = tokio::task::spawn_blocking(move || gate.reload_keys(&path)).await;
             let error = read
                 .ok()
                 .and_then(Result::err)
@@ -167,7 +172,7 @@ impl AccessGate {
         }
     }
 
-    fn reload(&self, path: &Path) -> anyhow::Result<()> {
+    fn reload_keys(&self, path: &Path) -> anyhow::Result<()> {
         let keys = read_keys(path)?;
         if keys.is_empty() && !self.keys().is_empty() {
             tracing::warn!("no access key is left, so the server refuses all requests");
@@ -195,7 +200,7 @@ impl S3Access for AccessGate {
         let (operation, query) = (context.s3_op().name(), context.uri().query());
         let bucket = context.s3_path().get_bucket_name();
         let level = access_level(operation, query);
-        self.keys().check(id, bucket, level)?;
+        self.keys().check_access(id, bucket, level)?;
         refuse_outdated(context.headers(), time::OffsetDateTime::now_utc())?;
         if level == AccessLevel::Write {
             refuse_unsigned(query, context.headers())?;
@@ -226,7 +231,7 @@ mod tests {
         let keys = AccessKeys::new(file).unwrap();
         let allowed = |id, bucket| {
             let levels = [AccessLevel::Public, AccessLevel::Read, AccessLevel::Write];
-            levels.map(|level| keys.check(id, Some(bucket), level).is_ok())
+            levels.map(|level| keys.check_access(id, Some(bucket), level).is_ok())
         };
         assert_eq!(allowed(Some("w"), "data"), [true, true, true]);
         assert_eq!(allowed(Some("r"), "data"), [true, true, false]);
@@ -249,13 +254,13 @@ mod tests {
         let gate = AccessGate::open(file.path()).unwrap();
         let known = || ["old", "new"].map(|id| gate.keys().get(id).is_ok());
         store("without quotes");
-        assert!(gate.reload(file.path()).is_err());
+        assert!(gate.reload_keys(file.path()).is_err());
         assert_eq!(known(), [true, false]);
         store("'new'");
-        gate.reload(file.path()).unwrap();
+        gate.reload_keys(file.path()).unwrap();
         assert_eq!(known(), [false, true]);
         std::fs::write(&file, "").unwrap();
-        gate.reload(file.path()).unwrap();
+        gate.reload_keys(file.path()).unwrap();
         assert_eq!(known(), [false, false], "the last key can be removed");
         assert!(AccessGate::open(file.path()).is_err());
     }

@@ -33,7 +33,7 @@ fn header_of(kind: ChecksumKind) -> String {
 
 impl<'a> ExpectedSums<'a> {
     /// Reads `Content-MD5`, `x-amz-checksum-*` and `x-amz-trailer`.
-    pub fn of(headers: &'a HeaderMap) -> S3Result<Self> {
+    pub fn from_headers(headers: &'a HeaderMap) -> S3Result<Self> {
         let md5 = headers.get("content-md5").map(|sent| {
             let md5 = STANDARD.decode_to_vec(sent.as_bytes()).ok();
             let md5 = md5.and_then(|md5| md5.try_into().ok());
@@ -60,7 +60,7 @@ impl<'a> ExpectedSums<'a> {
 
     /// Streams a body into a writer, and returns its sums if they are the expected ones. These
     /// include a checksum of the kind `also`.
-    pub async fn receive(
+    pub async fn receive_body(
         &self,
         mut body: Option<StreamingBlob>,
         trailers: Option<&TrailingHeaders>,
@@ -92,17 +92,18 @@ impl<'a> ExpectedSums<'a> {
             ));
         }
         let sums = hasher.finish();
-        self.check(&sums, trailers)?;
+        self.check_sums(&sums, trailers)?;
         Ok(sums)
     }
 
-    fn check(&self, sums: &ContentSums, trailers: Option<&TrailingHeaders>) -> S3Result<()> {
+    fn check_sums(&self, sums: &ContentSums, trailers: Option<&TrailingHeaders>) -> S3Result<()> {
         if self.md5.is_some_and(|sent| sent != sums.md5) {
             return Err(answer!(BadDigest, "Content-MD5 does not match the body"));
         }
         for kind in &self.kinds {
             let name = header_of(*kind);
-            let matches = |all: &HeaderMap| all.get(&name).map(|sent| sent == sums.text(*kind));
+            let matches =
+                |all: &HeaderMap| all.get(&name).map(|sent| sent == sums.to_base64(*kind));
             let after = trailers.and_then(|trailers| trailers.read(matches).flatten());
             if matches(self.headers).or(after) != Some(true) {
                 return Err(answer!(BadDigest, "{name} does not match the body"));
@@ -119,7 +120,7 @@ pub struct SentDocument(Arc<Mutex<Vec<u8>>>);
 
 impl SentDocument {
     /// Returns a body that has the same bytes, and copies them on their way.
-    pub fn of(body: Body) -> (Self, Body) {
+    pub fn tee_body(body: Body) -> (Self, Body) {
         let copy = Self::default();
         let seen = copy.0.clone();
         let body = body.map_err(io::Error::other);
@@ -128,12 +129,12 @@ impl SentDocument {
     }
 
     /// Refuses a document that has changed on its way, or that s3s has read only in part.
-    pub fn check(&self, headers: &HeaderMap) -> S3Result<()> {
+    pub fn check_integrity(&self, headers: &HeaderMap) -> S3Result<()> {
         let document = std::mem::take(&mut *self.0.lock());
-        let expected = ExpectedSums::of(headers)?;
+        let expected = ExpectedSums::from_headers(headers)?;
         let mut hasher = ContentHasher::new(&expected.kinds);
         hasher.update(&document);
-        expected.check(&hasher.finish(), None)?;
+        expected.check_sums(&hasher.finish(), None)?;
         refuse_unknown_elements(&document)
     }
 }
@@ -145,9 +146,9 @@ mod tests {
     async fn check(headers: &[(&'static str, &str)]) -> Result<(), String> {
         let headers = headers.iter();
         let headers = headers.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-        let (copy, body) = SentDocument::of("hello".to_owned().into());
+        let (copy, body) = SentDocument::tee_body("hello".to_owned().into());
         assert_eq!(body.try_collect::<Vec<_>>().await.unwrap(), ["hello"]);
-        let checked = copy.check(&headers.collect());
+        let checked = copy.check_integrity(&headers.collect());
         checked.map_err(|error| error.code().as_str().to_owned())
     }
 

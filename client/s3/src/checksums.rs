@@ -96,14 +96,14 @@ pub fn method_of(kind: ChecksumKind, wanted: Option<&str>) -> S3Result<ChecksumM
 }
 
 /// A checksum over the bytes themselves.
-pub const fn plain(kind: ChecksumKind, value: Vec<u8>) -> ObjectChecksum {
+pub const fn full_checksum(kind: ChecksumKind, value: Vec<u8>) -> ObjectChecksum {
     let is_composite = false;
     let method = ChecksumMethod { kind, is_composite };
     ObjectChecksum { method, value }
 }
 
 /// The fields of an answer. A composite checksum ends with the number of parts, unless that is 0.
-pub fn shown(checksum: Option<&ObjectChecksum>, parts: u32) -> Checksum {
+pub fn to_fields(checksum: Option<&ObjectChecksum>, parts: u32) -> Checksum {
     let field = |kind| {
         let checksum = checksum.filter(|checksum| checksum.method.kind == kind)?;
         let text = STANDARD.encode_to_string(&checksum.value);
@@ -123,23 +123,23 @@ pub fn shown(checksum: Option<&ObjectChecksum>, parts: u32) -> Checksum {
 }
 
 /// The same for the checksum of a described object.
-pub fn shown_of(object: &FoundObject) -> Checksum {
+pub fn object_fields(object: &FoundObject) -> Checksum {
     match &object.record {
-        Some(record) => shown(record.digest.checksum.as_ref(), record.digest.parts),
+        Some(record) => to_fields(record.digest.checksum.as_ref(), record.digest.parts),
         None => Checksum::default(),
     }
 }
 
 /// The same for a part of a described object.
-pub fn shown_of_part(object: &FoundObject, part: &PartSummary) -> Checksum {
-    let whole = stored(object).map(|whole| whole.method);
+pub fn part_fields(object: &FoundObject, part: &PartSummary) -> Checksum {
+    let whole = stored_checksum(object).map(|whole| whole.method);
     let checksum = whole.zip(part.checksum.clone());
     let checksum = checksum.map(|(method, value)| ObjectChecksum { method, value });
-    shown(checksum.as_ref(), 0)
+    to_fields(checksum.as_ref(), 0)
 }
 
 /// The stored checksum of a described object.
-pub fn stored(object: &FoundObject) -> Option<&ObjectChecksum> {
+pub fn stored_checksum(object: &FoundObject) -> Option<&ObjectChecksum> {
     object.record.as_ref()?.digest.checksum.as_ref()
 }
 
@@ -188,7 +188,7 @@ impl ContentHasher {
 
 impl ContentSums {
     /// A checksum in base64; empty if it was not computed.
-    pub fn text(&self, kind: ChecksumKind) -> &str {
+    pub fn to_base64(&self, kind: ChecksumKind) -> &str {
         let text = match kind {
             ChecksumKind::Crc32 => &self.sums.checksum_crc32,
             ChecksumKind::Crc32c => &self.sums.checksum_crc32c,
@@ -200,8 +200,10 @@ impl ContentSums {
     }
 
     /// A checksum as bytes; empty if it was not computed.
-    pub fn value(&self, kind: ChecksumKind) -> Vec<u8> {
-        STANDARD.decode_to_vec(self.text(kind)).unwrap_or_default()
+    pub fn to_bytes(&self, kind: ChecksumKind) -> Vec<u8> {
+        STANDARD
+            .decode_to_vec(self.to_base64(kind))
+            .unwrap_or_default()
     }
 
     /// The digest of an object or part in one piece.
@@ -209,7 +211,7 @@ impl ContentSums {
         ObjectDigest {
             md5: self.md5,
             parts: 0,
-            checksum: kind.map(|kind| plain(kind, self.value(kind))),
+            checksum: kind.map(|kind| full_checksum(kind, self.to_bytes(kind))),
         }
     }
 }
@@ -224,12 +226,12 @@ pub async fn digest_of(
 ) -> S3Result<ObjectDigest> {
     if let Some(record) = &object.record
         && (record.digest.parts, &range) == (0, &(0..object.version.size))
-        && (kind.is_none() || kind == stored(object).map(|known| known.method.kind))
+        && (kind.is_none() || kind == stored_checksum(object).map(|known| known.method.kind))
     {
         return Ok(record.digest.clone());
     }
     let mut hasher = ContentHasher::new(kind.as_slice());
-    let mut bytes = tree.stream(object, range).await.map_err(s3_error)?;
+    let mut bytes = tree.stream_range(object, range).await.map_err(s3_error)?;
     while let Some(bytes) = bytes.try_next().await.map_err(s3_error)? {
         hasher.update(&bytes);
     }
@@ -237,7 +239,7 @@ pub async fn digest_of(
 }
 
 /// The checksum of an object, from those of its parts.
-pub fn combine(method: ChecksumMethod, parts: &[PartSummary]) -> ObjectChecksum {
+pub fn combine_parts(method: ChecksumMethod, parts: &[PartSummary]) -> ObjectChecksum {
     let values = parts
         .iter()
         .map(|part| (part.checksum.as_deref().unwrap_or_default(), part.size));
@@ -248,7 +250,7 @@ pub fn combine(method: ChecksumMethod, parts: &[PartSummary]) -> ObjectChecksum 
         (true, _) | (_, ChecksumKind::Sha1 | ChecksumKind::Sha256) => {
             let mut hasher = ContentHasher::new(&[method.kind]);
             values.for_each(|(value, _)| hasher.update(value));
-            let value = hasher.finish().value(method.kind);
+            let value = hasher.finish().to_bytes(method.kind);
             return ObjectChecksum { method, value };
         }
     };
@@ -270,7 +272,7 @@ mod tests {
     fn sum(kind: ChecksumKind, bytes: &[u8]) -> Vec<u8> {
         let mut hasher = ContentHasher::new(&[kind]);
         hasher.update(bytes);
-        hasher.finish().value(kind)
+        hasher.finish().to_bytes(kind)
     }
 
     #[test]
@@ -282,11 +284,15 @@ mod tests {
             });
             if let Ok(method) = method_of(kind, Some(ChecksumType::FULL_OBJECT)) {
                 let whole = sum(kind, b"a first parttail");
-                assert_eq!(combine(method, &parts).value, whole, "{kind:?}");
+                assert_eq!(combine_parts(method, &parts).value, whole, "{kind:?}");
             }
             if let Ok(method) = method_of(kind, Some(ChecksumType::COMPOSITE)) {
                 let sums = parts.clone().map(|part| part.checksum.unwrap()).concat();
-                assert_eq!(combine(method, &parts).value, sum(kind, &sums), "{kind:?}");
+                assert_eq!(
+                    combine_parts(method, &parts).value,
+                    sum(kind, &sums),
+                    "{kind:?}"
+                );
             }
         }
         assert!(method_of(ChecksumKind::Sha1, Some(ChecksumType::FULL_OBJECT)).is_err());

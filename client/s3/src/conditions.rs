@@ -8,7 +8,7 @@ use s3s::dto::{ETagCondition, Timestamp};
 use s3s::{S3Error, S3Result, s3_error as answer};
 
 use crate::s3_errors::{ErrorDetails as _, s3_error};
-use crate::translate::{e_tag, http_date, last_modified, size};
+use crate::translate::{e_tag, http_date, last_modified, to_size};
 
 /// How often a condition is checked again because another client has changed the key meanwhile.
 pub const RACES_MAX: u32 = 16;
@@ -41,8 +41,8 @@ pub(crate) use source_conditions;
 impl ReadConditions {
     /// Refuses with 412 or 304.
     pub fn check(&self, object: &FoundObject) -> S3Result<()> {
-        if let Some(condition) = self.failed(object) {
-            return Err(failed(condition));
+        if let Some(condition) = self.failed_condition(object) {
+            return Err(precondition_failed(condition));
         }
         if self.not_modified(object).is_none() {
             return Ok(());
@@ -54,28 +54,31 @@ impl ReadConditions {
 
     /// The source of a copy fails each of the conditions with 412.
     pub fn check_source(&self, object: &FoundObject) -> S3Result<()> {
-        match self.failed(object).or_else(|| self.not_modified(object)) {
-            Some(condition) => Err(failed(&format!("x-amz-copy-source-{condition}"))),
+        match self
+            .failed_condition(object)
+            .or_else(|| self.not_modified(object))
+        {
+            Some(condition) => Err(precondition_failed(&format!(
+                "x-amz-copy-source-{condition}"
+            ))),
             None => Ok(()),
         }
     }
 
-    fn failed(&self, object: &FoundObject) -> Option<&'static str> {
+    fn failed_condition(&self, object: &FoundObject) -> Option<&'static str> {
         match (&self.matches, &self.unmodified_since) {
-            (Some(tags), _) => (!matches(tags, object)).then_some("If-Match"),
-            (None, Some(time)) => {
-                (seconds(&last_modified(object)) > seconds(time)).then_some("If-Unmodified-Since")
-            }
+            (Some(tags), _) => (!matches_etag(tags, object)).then_some("If-Match"),
+            (None, Some(time)) => (whole_seconds(&last_modified(object)) > whole_seconds(time))
+                .then_some("If-Unmodified-Since"),
             (None, None) => None,
         }
     }
 
     fn not_modified(&self, object: &FoundObject) -> Option<&'static str> {
         match (&self.differs, &self.modified_since) {
-            (Some(tags), _) => matches(tags, object).then_some("If-None-Match"),
-            (None, Some(time)) => {
-                (seconds(&last_modified(object)) <= seconds(time)).then_some("If-Modified-Since")
-            }
+            (Some(tags), _) => matches_etag(tags, object).then_some("If-None-Match"),
+            (None, Some(time)) => (whole_seconds(&last_modified(object)) <= whole_seconds(time))
+                .then_some("If-Modified-Since"),
             (None, None) => None,
         }
     }
@@ -92,7 +95,7 @@ pub struct WriteConditions {
 impl WriteConditions {
     /// Makes an object visible if the conditions hold at that moment. If two completions of one
     /// upload run at the same time, the slower one returns the object of the faster one.
-    pub async fn finish(
+    pub async fn publish_if_met(
         &self,
         tree: &ObjectTree,
         key: &ObjectKey,
@@ -107,7 +110,7 @@ impl WriteConditions {
             let is_guarded = upload.is_some() && attempt < 2;
             let mut condition = PutCondition::Always;
             if is_guarded || self.matches.is_some() || self.differs.is_some() {
-                let mut current = described(tree, key).await?;
+                let mut current = describe_current(tree, key).await?;
                 if let Some(object) = current.take_if(is_same_upload) {
                     return Ok(object);
                 }
@@ -118,7 +121,7 @@ impl WriteConditions {
                 finished => return finished.map_err(s3_error),
             }
         }
-        Err(conflict())
+        Err(conflict_error())
     }
 
     /// Returns the state of the key that the conditions were checked against.
@@ -126,8 +129,12 @@ impl WriteConditions {
         match (current, &self.matches, &self.differs) {
             (None, None, _) => Ok(PutCondition::Absent),
             (None, Some(_), _) => Err(answer!(NoSuchKey, "If-Match needs an object")),
-            (Some(object), Some(tags), _) if !matches(tags, object) => Err(failed("If-Match")),
-            (Some(object), _, Some(tags)) if matches(tags, object) => Err(failed("If-None-Match")),
+            (Some(object), Some(tags), _) if !matches_etag(tags, object) => {
+                Err(precondition_failed("If-Match"))
+            }
+            (Some(object), _, Some(tags)) if matches_etag(tags, object) => {
+                Err(precondition_failed("If-None-Match"))
+            }
             (Some(object), _, _) => Ok(PutCondition::Is(object.version)),
         }
     }
@@ -147,16 +154,16 @@ pub struct DeleteConditions {
 impl DeleteConditions {
     /// Refuses with 412.
     pub fn check(&self, object: &FoundObject) -> S3Result<()> {
-        let modified = seconds(&last_modified(object));
-        if (self.matches.as_ref()).is_some_and(|tags| !matches(tags, object)) {
-            Err(failed("If-Match"))
-        } else if (self.modified.as_ref()).is_some_and(|time| seconds(time) != modified) {
-            Err(failed("x-amz-if-match-last-modified-time"))
+        let modified = whole_seconds(&last_modified(object));
+        if (self.matches.as_ref()).is_some_and(|tags| !matches_etag(tags, object)) {
+            Err(precondition_failed("If-Match"))
+        } else if (self.modified.as_ref()).is_some_and(|time| whole_seconds(time) != modified) {
+            Err(precondition_failed("x-amz-if-match-last-modified-time"))
         } else if self
             .size
-            .is_some_and(|bytes| bytes != size(object.version.size))
+            .is_some_and(|bytes| bytes != to_size(object.version.size))
         {
-            Err(failed("x-amz-if-match-size"))
+            Err(precondition_failed("x-amz-if-match-size"))
         } else {
             Ok(())
         }
@@ -164,16 +171,16 @@ impl DeleteConditions {
 }
 
 /// The object that has a key now, with its record.
-pub async fn described(tree: &ObjectTree, key: &ObjectKey) -> S3Result<Option<FoundObject>> {
-    let Some(mut object) = tree.current(key).await.map_err(s3_error)? else {
+pub async fn describe_current(tree: &ObjectTree, key: &ObjectKey) -> S3Result<Option<FoundObject>> {
+    let Some(mut object) = tree.current_object(key).await.map_err(s3_error)? else {
         return Ok(None);
     };
-    tree.describe(&mut object).await.map_err(s3_error)?;
+    tree.describe_object(&mut object).await.map_err(s3_error)?;
     Ok(Some(object))
 }
 
 /// The answer to a condition that does not hold. s3fs needs its name.
-pub fn failed(condition: &str) -> S3Error {
+pub fn precondition_failed(condition: &str) -> S3Error {
     answer!(
         PreconditionFailed,
         "the condition {condition} does not hold"
@@ -182,14 +189,14 @@ pub fn failed(condition: &str) -> S3Error {
 }
 
 /// The answer after [`RACES_MAX`] lost races.
-pub fn conflict() -> S3Error {
+pub fn conflict_error() -> S3Error {
     answer!(
         ConditionalRequestConflict,
         "other clients keep changing the key or are writing it; try again"
     )
 }
 
-fn matches(condition: &ETagCondition, object: &FoundObject) -> bool {
+fn matches_etag(condition: &ETagCondition, object: &FoundObject) -> bool {
     match condition {
         ETagCondition::Any => true,
         // s3s takes a list of tags for one tag with quotes and commas in it.
@@ -201,6 +208,6 @@ fn matches(condition: &ETagCondition, object: &FoundObject) -> bool {
 }
 
 /// HTTP knows seconds only, so a client repeats a time without its fraction.
-pub fn seconds(time: &Timestamp) -> i64 {
+pub fn whole_seconds(time: &Timestamp) -> i64 {
     time::OffsetDateTime::from(time.clone()).unix_timestamp()
 }

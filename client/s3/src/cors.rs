@@ -84,7 +84,7 @@ impl From<CorsRule> for CORSRule {
 
 impl CrossOrigin<'_> {
     /// The headers of the answer by the first rule that allows the request, if there is one.
-    pub fn permission(&self, rules: &[CorsRule]) -> Option<HeaderMap> {
+    pub fn allow_headers(&self, rules: &[CorsRule]) -> Option<HeaderMap> {
         let rule = rules.iter().find(|rule| self.is_allowed_by(rule))?;
         let is_open = rule.origins.iter().any(|origin| origin == "*");
         let only_here = |text: &str| if is_open { "" } else { text }.to_owned();
@@ -147,7 +147,7 @@ mod tests {
                 method,
                 headers,
             };
-            wanted.permission(&rules)
+            wanted.allow_headers(&rules)
         };
         let site = "https://a.example.org";
         let given = allowed(site, "PUT", "x-amz-date").unwrap();

@@ -19,7 +19,7 @@ use crate::checked_body::SentDocument;
 use crate::checksums::{ContentHasher, KINDS};
 use crate::cors::{CORS_SETTING, CorsRule, CrossOrigin};
 use crate::object_service::ObjectService;
-use crate::request_rules::parameters;
+use crate::request_rules::query_parameters;
 use crate::s3_errors::ERROR_FIELD;
 use crate::timed_body::limit_pauses;
 
@@ -57,34 +57,41 @@ impl Service<Request<Incoming>> for HttpService {
     fn call(&self, request: Request<Incoming>) -> Self::Future {
         let id = eggs_trace::new_id();
         let context = TraceContext::sampled(id, request.method().as_str());
-        let answering = self.clone().answer(request.map(Body::from));
+        let answering = self.clone().answer_request(request.map(Body::from));
         let answered = context.scope(answering);
-        let answered = answered.map(move |answer| Ok(finish(answer?, &id.to_string())));
+        let answered = answered.map(move |answer| Ok(finish_response(answer?, &id.to_string())));
         answered.boxed()
     }
 }
 
 impl HttpService {
-    async fn answer(self, request: Request<Body>) -> Result<Response<Body>, HttpError> {
+    async fn answer_request(self, request: Request<Body>) -> Result<Response<Body>, HttpError> {
         let (mut head, body) = request.into_parts();
         let permission = self.cross_origin(&head).await;
         let mut answer = if head.method == Method::OPTIONS {
-            let answer = preflight(&head.headers, permission.is_some());
+            let answer = answer_preflight(&head.headers, permission.is_some());
             let answer = answer.or_else(S3Error::to_http_response);
             answer.map_err(|error| HttpError::new(Box::new(error)))?
         } else {
             copy_parameters(head.uri.query(), &mut head.headers);
-            let has_attributes = parameters(head.uri.query()).any(|(name, _)| name == "attributes");
+            let has_attributes =
+                query_parameters(head.uri.query()).any(|(name, _)| name == "attributes");
             let serve = |mut body| {
                 if has_document(&head) {
                     let document;
-                    (document, body) = SentDocument::of(body);
+                    (document, body) = SentDocument::tee_body(body);
                     head.extensions.insert(document);
                 }
                 self.s3.call(Request::from_parts(head, body))
             };
             let answer = limit_pauses(body, PAUSE_MAX, serve).await?;
-            answer.map(|body| if has_attributes { unquote(body) } else { body })
+            answer.map(|body| {
+                if has_attributes {
+                    unquote_etag(body)
+                } else {
+                    body
+                }
+            })
         };
         // s3s sets the status for GET, but not for HEAD.
         if answer.status() == StatusCode::OK && answer.headers().contains_key(CONTENT_RANGE) {
@@ -105,7 +112,7 @@ impl HttpService {
             headers: text(ACCESS_CONTROL_REQUEST_HEADERS).unwrap_or_default(),
         };
         // The key only says whose buckets are meant. A preflight request is never signed.
-        let mut query = parameters(head.uri.query());
+        let mut query = query_parameters(head.uri.query());
         let in_query =
             query.find(|(name, _)| name == "X-Amz-Credential" || name == "AWSAccessKeyId");
         let in_header = text(AUTHORIZATION).and_then(|text| text.split_once("Credential="));
@@ -113,13 +120,13 @@ impl HttpService {
         let scope = scope.or(in_header.map(|(_, scope)| scope));
         let key_id = scope.and_then(|scope| scope.split('/').next());
         let bucket = head.uri.path().split('/').nth(1)?;
-        let tree = self.objects.bucket(key_id, bucket).await.ok()?;
-        let rules: Vec<CorsRule> = tree.setting(CORS_SETTING).await.ok()??;
-        wanted.permission(&rules)
+        let tree = self.objects.open_bucket(key_id, bucket).await.ok()?;
+        let rules: Vec<CorsRule> = tree.read_setting(CORS_SETTING).await.ok()??;
+        wanted.allow_headers(&rules)
     }
 }
 
-fn preflight(headers: &HeaderMap, is_allowed: bool) -> S3Result<Response<Body>> {
+fn answer_preflight(headers: &HeaderMap, is_allowed: bool) -> S3Result<Response<Body>> {
     if !headers.contains_key(ORIGIN) || !headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD) {
         return Err(answer!(
             InvalidRequest,
@@ -136,7 +143,7 @@ fn preflight(headers: &HeaderMap, is_allowed: bool) -> S3Result<Response<Body>> 
 }
 
 /// GetObjectAttributes names the ETag without the quotes that s3s always writes.
-fn unquote(body: Body) -> Body {
+fn unquote_etag(body: Body) -> Body {
     body.bytes().map_or(body, |document| {
         let document = String::from_utf8_lossy(&document).replace("<ETag>\"", "<ETag>");
         document.replace("\"</ETag>", "</ETag>").into()
@@ -145,7 +152,7 @@ fn unquote(body: Body) -> Body {
 
 /// A presigned URL may have headers such as `x-amz-meta-*` in its query, where s3s does not look.
 fn copy_parameters(query: Option<&str>, headers: &mut HeaderMap) {
-    for (name, value) in parameters(query) {
+    for (name, value) in query_parameters(query) {
         let name = name.to_ascii_lowercase();
         let Some(short) = name.strip_prefix("x-amz-") else {
             continue;
@@ -153,7 +160,7 @@ fn copy_parameters(query: Option<&str>, headers: &mut HeaderMap) {
         // The SDK for JavaScript signs the checksum of no bytes, because it has no body yet.
         let is_of_no_bytes = || {
             let sums = ContentHasher::new(&KINDS).finish();
-            KINDS.iter().any(|kind| sums.text(*kind) == value)
+            KINDS.iter().any(|kind| sums.to_base64(*kind) == value)
         };
         if SIGNATURE.contains(&short) || short.starts_with("checksum-") && is_of_no_bytes() {
             continue;
@@ -167,7 +174,7 @@ fn copy_parameters(query: Option<&str>, headers: &mut HeaderMap) {
 
 /// A document in signed chunks is not hashed: its bytes are not those that the sums are about.
 fn has_document(head: &hyper::http::request::Parts) -> bool {
-    let mut query = parameters(head.uri.query());
+    let mut query = query_parameters(head.uri.query());
     let is_bucket = !head.uri.path().trim_matches('/').contains('/');
     matches!(head.method, Method::PUT | Method::POST)
         && head.headers.contains_key(CONTENT_LENGTH)
@@ -176,7 +183,7 @@ fn has_document(head: &hyper::http::request::Parts) -> bool {
 }
 
 /// Adds the id of the request to its answer, and the fields that an error has left in its headers.
-fn finish(mut answer: Response<Body>, id: &str) -> Response<Body> {
+fn finish_response(mut answer: Response<Body>, id: &str) -> Response<Body> {
     let headers = answer.headers_mut();
     let fields = headers.get_all(ERROR_FIELD).iter();
     let fields: String = fields.filter_map(|field| field.to_str().ok()).collect();
@@ -206,7 +213,7 @@ mod tests {
     #[test]
     fn an_error_gets_its_fields_and_the_id_of_its_request() {
         let error = answer!(InvalidRange).with_field("ActualObjectSize", "0");
-        let answer = finish(error.to_http_response().unwrap(), "abc");
+        let answer = finish_response(error.to_http_response().unwrap(), "abc");
         let end = b"<ActualObjectSize>0</ActualObjectSize><RequestId>abc</RequestId></Error>";
         assert!(answer.body().bytes().unwrap().ends_with(end));
         assert!(!answer.headers().contains_key(ERROR_FIELD));

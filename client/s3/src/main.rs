@@ -66,7 +66,7 @@ async fn serve(arguments: Arguments, stop: CancellationToken) -> anyhow::Result<
         tokio::spawn(server.run(routes, stop.clone()));
     }
     let gate = AccessGate::open(&arguments.keys)?;
-    tokio::spawn(gate.clone().follow(arguments.keys.clone()));
+    tokio::spawn(gate.clone().watch_file(arguments.keys.clone()));
     let tls = match (&arguments.tls_certificate, &arguments.tls_key) {
         (Some(chain), Some(key)) => Some(Arc::new(
             HttpsAcceptor::load(chain, key).context("TLS needs PEM files without a password")?,

@@ -38,14 +38,14 @@ impl ObjectService {
     }
 
     /// A bucket as an access key sees it.
-    pub async fn bucket(&self, key_id: Option<&str>, name: &str) -> S3Result<ObjectTree> {
+    pub async fn open_bucket(&self, key_id: Option<&str>, name: &str) -> S3Result<ObjectTree> {
         let path = self.bucket_path(key_id, name)?;
         self.tree.subtree(&path).await.map_err(bucket_error)
     }
 
     /// Where a bucket is. There is no way from an access key to another tree than its own.
     fn bucket_path(&self, key_id: Option<&str>, name: &str) -> S3Result<ObjectKey> {
-        let path = match self.gate.keys().root(key_id)? {
+        let path = match self.gate.keys().root_of(key_id)? {
             None => ObjectKey::new(name),
             Some(root) => ObjectKey::new(&format!("{root}/{name}")),
         };
@@ -53,9 +53,9 @@ impl ObjectService {
     }
 
     /// Separates the fields of the operation from the rest of a request.
-    fn begin<T>(&self, request: S3Request<T>) -> S3Result<(S3Call, T)> {
+    fn begin_call<T>(&self, request: S3Request<T>) -> S3Result<(S3Call, T)> {
         if let Some(document) = request.extensions.get::<SentDocument>() {
-            document.check(&request.headers)?;
+            document.check_integrity(&request.headers)?;
         }
         let call = S3Call {
             service: self.clone(),
@@ -72,17 +72,17 @@ impl ObjectService {
 
 impl S3Call {
     /// The directory that has the buckets of the caller.
-    pub async fn buckets(&self) -> S3Result<ObjectTree> {
+    pub async fn bucket_root(&self) -> S3Result<ObjectTree> {
         let tree = &self.service.tree;
-        match self.service.gate.keys().root(self.key_id.as_deref())? {
+        match self.service.gate.keys().root_of(self.key_id.as_deref())? {
             None => Ok(tree.clone()),
             Some(root) => tree.subtree(root).await.map_err(bucket_error),
         }
     }
 
     /// A bucket of the caller.
-    pub async fn bucket(&self, name: &str) -> S3Result<ObjectTree> {
-        self.service.bucket(self.key_id.as_deref(), name).await
+    pub async fn open_bucket(&self, name: &str) -> S3Result<ObjectTree> {
+        self.service.open_bucket(self.key_id.as_deref(), name).await
     }
 
     /// Begins a listing of the current objects in a bucket of the caller.
@@ -113,7 +113,7 @@ impl S3Call {
     /// Returns true if a bucket of the caller can be read without a key.
     pub fn is_public(&self, bucket: &str) -> bool {
         let keys = self.service.gate.keys();
-        keys.root(self.key_id.as_deref())
+        keys.root_of(self.key_id.as_deref())
             .is_ok_and(|root| root.is_none())
             && keys.is_public(bucket)
     }
@@ -135,7 +135,7 @@ macro_rules! serve {
                     &self,
                     request: S3Request<dto::$input>,
                 ) -> S3Result<S3Response<dto::$output>> {
-                    let (call, input) = self.begin(request)?;
+                    let (call, input) = self.begin_call(request)?;
                     let output = call.$name(input).await?;
                     Ok(S3Response::with_headers(output, call.added.into_inner()))
                 }

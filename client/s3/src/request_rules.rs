@@ -111,13 +111,13 @@ const ELEMENTS: &str = "AllowedHeader AllowedMethod AllowedOrigin CORSConfigurat
     MaxAgeSeconds MfaDelete Object Quiet Size Status Tag TagSet Tagging Value VersionId \
     VersioningConfiguration ?xml";
 
-fn has(list: &str, name: &str) -> bool {
+fn is_listed(list: &str, name: &str) -> bool {
     let mut all = list.split(' ').filter(|known| !known.is_empty());
     all.any(|known| name == known || known.ends_with('-') && name.starts_with(known))
 }
 
 /// The parameters of a query, decoded.
-pub fn parameters(query: Option<&str>) -> form_urlencoded::Parse<'_> {
+pub fn query_parameters(query: Option<&str>) -> form_urlencoded::Parse<'_> {
     form_urlencoded::parse(query.unwrap_or_default().as_bytes())
 }
 
@@ -125,7 +125,8 @@ pub fn parameters(query: Option<&str>) -> form_urlencoded::Parse<'_> {
 pub fn access_level(operation: &str, query: Option<&str>) -> AccessLevel {
     let found = OPERATIONS.iter().find(|(name, _, _)| *name == operation);
     let level = found.map_or(Read, |(_, level, _)| *level); // s3s refuses the others
-    let is_private = parameters(query).any(|(name, _)| has("versionId response-", &name));
+    let is_private =
+        query_parameters(query).any(|(name, _)| is_listed("versionId response-", &name));
     level.max(if is_private { Read } else { Public })
 }
 
@@ -142,21 +143,22 @@ pub fn refuse_unknown(operation: &str, query: Option<&str>, headers: &HeaderMap)
     let is_unknown = |name: &str, value: &str| {
         let is_header = name.to_ascii_lowercase().starts_with("x-amz-"); // see `http_service`
         let is_subresource = value.is_empty() && name.starts_with(char::is_alphabetic);
-        let is_tolerated = *level != Write && (!is_subresource || has(MAY_BE_EMPTY, name));
-        !(has(own, name) || has(SIGNING, name) || is_header || is_tolerated)
+        let is_tolerated = *level != Write && (!is_subresource || is_listed(MAY_BE_EMPTY, name));
+        !(is_listed(own, name) || is_listed(SIGNING, name) || is_header || is_tolerated)
     };
-    let parameter = parameters(query).find(|(name, value)| is_unknown(name, value));
+    let parameter = query_parameters(query).find(|(name, value)| is_unknown(name, value));
     let mut names = headers.keys().map(|name| name.as_str());
     let header = names.find(|name| {
         // s3s takes an empty condition for none.
-        let is_own = has(own, name) && !headers[*name].is_empty();
+        let is_own = is_listed(own, name) && !headers[*name].is_empty();
         match name.strip_prefix("x-amz-") {
-            Some(short) => !is_own && !has(HEADERS, short),
-            None => !is_own && has(CONDITIONS, name),
+            Some(short) => !is_own && !is_listed(HEADERS, short),
+            None => !is_own && is_listed(CONDITIONS, name),
         }
     });
     let mut names = headers.keys().map(|name| name.as_str());
-    let refused_read = names.find(|name| has(CUSTOMER_KEY, name) && !headers[*name].is_empty());
+    let refused_read =
+        names.find(|name| is_listed(CUSTOMER_KEY, name) && !headers[*name].is_empty());
     let header = header.filter(|_| *level == Write).or(refused_read);
     let parameter = parameter.as_ref().map(|(name, _)| name.as_ref());
     match parameter.or(header) {
@@ -175,7 +177,7 @@ pub fn refuse_unknown_elements(document: &[u8]) -> S3Result<()> {
     let is_end = |letter: char| letter.is_whitespace() || matches!(letter, '>' | '/');
     let tags = document.split('<').skip(1);
     let mut names = tags.filter_map(|tag| tag.split(is_end).next());
-    match names.find(|name| !name.is_empty() && !has(ELEMENTS, name)) {
+    match names.find(|name| !name.is_empty() && !is_listed(ELEMENTS, name)) {
         Some(name) => Err(answer!(
             NotImplemented,
             "this server does not support the XML element '{name:.64}'"
@@ -214,7 +216,7 @@ pub fn refuse_outdated(headers: &HeaderMap, now: OffsetDateTime) -> S3Result<()>
 /// A signature permits one request. So each `x-amz-` header must be among the signed headers, or
 /// have the same value in the query. A signature of version 2 covers all such headers anyway.
 pub fn refuse_unsigned(query: Option<&str>, headers: &HeaderMap) -> S3Result<()> {
-    let in_url = parameters(query).filter(|(name, _)| name == "X-Amz-SignedHeaders");
+    let in_url = query_parameters(query).filter(|(name, _)| name == "X-Amz-SignedHeaders");
     let in_header = header_text(headers, AUTHORIZATION)
         .split("SignedHeaders=")
         .skip(1);
@@ -229,7 +231,7 @@ pub fn refuse_unsigned(query: Option<&str>, headers: &HeaderMap) -> S3Result<()>
 fn refuse_unlisted(signed: &str, query: Option<&str>, headers: &HeaderMap) -> S3Result<()> {
     let signed = signed.split(';').chain(["x-amz-content-sha256"]);
     let signed: BTreeSet<_> = signed.collect();
-    let in_query = parameters(query).map(|(name, value)| (name.to_ascii_lowercase(), value));
+    let in_query = query_parameters(query).map(|(name, value)| (name.to_ascii_lowercase(), value));
     let in_query: BTreeMap<_, _> = in_query.collect();
     for (name, value) in headers {
         let name = name.as_str();

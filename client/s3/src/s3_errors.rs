@@ -46,7 +46,7 @@ pub fn s3_error(error: ObjectError) -> S3Error {
         }
         ObjectError::NoUpload { .. } => S3ErrorCode::NoSuchUpload,
         ObjectError::NoPart { .. } => S3ErrorCode::InvalidPart,
-        ObjectError::Failed { cause, .. } => failure(cause),
+        ObjectError::Failed { cause, .. } => failure_code(cause),
     };
     let is_quota = code == quota_exceeded();
     let mut told = S3Error::with_message(code, error.to_string());
@@ -61,7 +61,7 @@ fn quota_exceeded() -> S3ErrorCode {
     S3ErrorCode::Custom("QuotaExceeded".into())
 }
 
-fn failure(error: &ClientError) -> S3ErrorCode {
+fn failure_code(error: &ClientError) -> S3ErrorCode {
     if error.is_retryable() {
         tracing::warn!(%error, "EggsFS does not answer");
         return S3ErrorCode::SlowDown; // clients try again after a while

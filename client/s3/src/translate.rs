@@ -80,7 +80,7 @@ impl ObjectHeaders {
     }
 
     /// As a client is told them. Leaves out what a mount has stored and no header can hold.
-    pub fn of(properties: &ObjectProperties) -> Self {
+    pub fn from_properties(properties: &ObjectProperties) -> Self {
         let (attributes, expires) = (&properties.attributes, properties.expires.as_deref());
         let text = |name| {
             let text = attributes.get(&name).map(|value| value.to_string());
@@ -132,12 +132,12 @@ pub fn e_tag(object: &FoundObject) -> ETag {
 
 /// The version id of a described object. An unversioned bucket names none.
 pub fn version_id(tree: &ObjectTree, object: &FoundObject) -> Option<String> {
-    (tree.versioning() != Versioning::Off).then(|| VersionId::of(object).to_string())
+    (tree.versioning() != Versioning::Off).then(|| VersionId::of_object(object).to_string())
 }
 
 /// The same in the answer to a write, which does not name the id `null`.
 pub fn new_version_id(tree: &ObjectTree, object: &FoundObject) -> Option<String> {
-    version_id(tree, object).filter(|_| VersionId::of(object) != VersionId::Null)
+    version_id(tree, object).filter(|_| VersionId::of_object(object) != VersionId::Null)
 }
 
 /// When a described object was written. With a record its content is as it was written, so later
@@ -163,7 +163,7 @@ pub fn timestamp(FileTime(nanoseconds): FileTime) -> Timestamp {
 }
 
 /// A number of bytes as S3 has it.
-pub fn size(bytes: u64) -> i64 {
+pub fn to_size(bytes: u64) -> i64 {
     i64::try_from(bytes).unwrap_or(i64::MAX)
 }
 
@@ -178,7 +178,7 @@ pub enum KeyEncoding {
 
 impl KeyEncoding {
     /// The one that a request asks for.
-    pub fn of(wanted: &Option<EncodingType>) -> S3Result<Self> {
+    pub fn parse(wanted: &Option<EncodingType>) -> S3Result<Self> {
         match wanted.as_ref().map(EncodingType::as_str) {
             None | Some("") => Ok(Self::Plain),
             Some(EncodingType::URL) => Ok(Self::Url),
@@ -187,7 +187,7 @@ impl KeyEncoding {
     }
 
     /// Encodes a text.
-    pub fn apply(self, text: String) -> String {
+    pub fn encode(self, text: String) -> String {
         match self {
             Self::Plain => text,
             Self::Url => utf8_percent_encode(&text, KEPT).to_string(),
@@ -195,8 +195,8 @@ impl KeyEncoding {
     }
 
     /// Encodes a text, if there is one.
-    pub fn map(self, text: Option<String>) -> Option<String> {
-        text.map(|text| self.apply(text))
+    pub fn encode_optional(self, text: Option<String>) -> Option<String> {
+        text.map(|text| self.encode(text))
     }
 }
 
@@ -224,7 +224,7 @@ mod tests {
             metadata: Some([("a".to_owned(), "b".to_owned())].into_iter().collect()),
             ..ObjectHeaders::default()
         };
-        let back = ObjectHeaders::of(&headers.into_properties(ObjectTags::new()));
+        let back = ObjectHeaders::from_properties(&headers.into_properties(ObjectTags::new()));
         assert_eq!(back.content_encoding.as_deref(), Some("gzip"));
         assert_eq!(back.content_type.as_deref(), Some("text/plain"));
         assert_eq!(
@@ -241,7 +241,7 @@ mod tests {
             metadata: Some([("a b".to_owned(), "c".to_owned())].into_iter().collect()),
             ..ObjectHeaders::default()
         };
-        let back = ObjectHeaders::of(&headers.into_properties(ObjectTags::new()));
+        let back = ObjectHeaders::from_properties(&headers.into_properties(ObjectTags::new()));
         assert!(back.cache_control.is_none() && back.metadata.unwrap().is_empty());
     }
 
@@ -257,7 +257,7 @@ mod tests {
 
     #[test]
     fn keys_are_encoded_on_demand() {
-        let encode = |encoding: KeyEncoding| encoding.apply("a b/c+\u{1}".to_owned());
+        let encode = |encoding: KeyEncoding| encoding.encode("a b/c+\u{1}".to_owned());
         assert_eq!(encode(KeyEncoding::Url), "a%20b/c%2B%01");
         assert_eq!(encode(KeyEncoding::Plain), "a b/c+\u{1}");
     }

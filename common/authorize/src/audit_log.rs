@@ -19,14 +19,14 @@ pub struct AuditLog(LogLimiter<String, LINES_MAX>);
 
 impl AuditLog {
     /// Logs a refused request of a restricted client.
-    pub fn denied(&self, peer: &Peer, request: &str, reason: &dyn Display) {
+    pub fn log_denial(&self, peer: &Peer, request: &str, reason: &dyn Display) {
         let Some(identity) = &peer.identity else {
             return;
         };
-        let Some(suppressed) = self.0.admit(identity.name.clone(), Instant::now()) else {
+        let Some(suppressed) = self.0.admit_line(identity.name.clone(), Instant::now()) else {
             return;
         };
-        write(&json!({
+        write_line(&json!({
             "event": "denied",
             "identity": identity.name,
             "serial": identity.serial,
@@ -40,8 +40,8 @@ impl AuditLog {
     }
 
     /// Logs a change by an operator, or by a restricted client that renews its credential.
-    pub fn changed(peer: &Peer, event: &str, subject: &str) {
-        write(&json!({
+    pub fn log_change(peer: &Peer, event: &str, subject: &str) {
+        write_line(&json!({
             "event": event,
             "subject": subject,
             "holder": peer.holder().to_string(),
@@ -52,16 +52,16 @@ impl AuditLog {
     }
 
     /// Logs a change or read in an audited directory. This adds the client to the object.
-    pub fn watched(peer: &Peer, mut change: Value) {
+    pub fn log_access(peer: &Peer, mut change: Value) {
         change["identity"] = json!(peer.identity.as_ref().map(|identity| &identity.name));
         change["peer"] = json!(peer.address.to_string());
         change["program"] = json!(peer.program);
         change["uid"] = json!(current_uid());
-        write(&change);
+        write_line(&change);
     }
 }
 
-fn write(line: &Value) {
+fn write_line(line: &Value) {
     tracing::warn!("audit {line}");
 }
 
@@ -73,12 +73,16 @@ mod tests {
     fn log_is_rate_limited_per_client_and_counts_suppressed_lines() {
         let log = AuditLog::default();
         let now = Instant::now();
-        let written = (0..100).filter(|_| log.0.admit("a".into(), now).is_some());
+        let written = (0..100).filter(|_| log.0.admit_line("a".into(), now).is_some());
         assert_eq!(written.count(), LINES_MAX as usize);
-        assert_eq!(log.0.admit("b".into(), now), Some(0), "another identity");
+        assert_eq!(
+            log.0.admit_line("b".into(), now),
+            Some(0),
+            "another identity"
+        );
         assert_eq!(
             log.0
-                .admit("a".into(), now + std::time::Duration::from_secs(10)),
+                .admit_line("a".into(), now + std::time::Duration::from_secs(10)),
             Some(80)
         );
     }

@@ -35,7 +35,7 @@ impl ParentView {
         dir: InodeId,
         since: Duration,
     ) -> Result<Option<InodeId>, ShardQuery> {
-        Ok(self.known(dir, since)?.and_then(|known| known.parent))
+        Ok(self.known_since(dir, since)?.and_then(|known| known.parent))
     }
 
     /// Owner, group and mode of a directory, in the same way.
@@ -44,16 +44,20 @@ impl ParentView {
         dir: InodeId,
         since: Duration,
     ) -> Result<Option<Ownership>, ShardQuery> {
-        Ok(self.known(dir, since)?.map(|known| known.ownership))
+        Ok(self.known_since(dir, since)?.map(|known| known.ownership))
     }
 
-    fn known(&self, dir: InodeId, since: Duration) -> Result<Option<KnownDirectory>, ShardQuery> {
+    fn known_since(
+        &self,
+        dir: InodeId,
+        since: Duration,
+    ) -> Result<Option<KnownDirectory>, ShardQuery> {
         let known = self.0.get(&dir).filter(|known| known.at >= since);
         Ok(known.ok_or(ShardQuery::Directory { dir })?.value)
     }
 
     /// Notes the answer to a query for a directory. Ignores all others.
-    pub(crate) fn note(
+    pub(crate) fn record_answer(
         &mut self,
         query: &ShardQuery,
         answer: &Result<ShardReply, Refusal>,
@@ -69,12 +73,12 @@ impl ParentView {
             }),
             Ok(_) | Err(_) => None,
         };
-        remember(&mut self.0, *dir, known, now);
+        insert_bounded(&mut self.0, *dir, known, now);
     }
 }
 
 /// Adds an entry. If there are too many, it forgets the older half of them.
-pub(crate) fn remember<K: Ord, T>(
+pub(crate) fn insert_bounded<K: Ord, T>(
     all: &mut BTreeMap<K, TimedValue<T>>,
     key: K,
     value: T,

@@ -74,7 +74,7 @@ impl RetentionWatch {
     }
 
     /// Returns the refusal of a change, which belongs into the log; `None` if it may go on.
-    pub async fn check(
+    pub async fn check_demand(
         &self,
         demand: &RetentionDemand,
         deadline: Deadline,
@@ -82,10 +82,10 @@ impl RetentionWatch {
         let settings: Arc<ClusterSettings> = if let Some(known) = self.cluster.fetched_settings() {
             known
         } else {
-            let fetched = self.cluster.registry(GetSettings, SETTINGS_TIMEOUT);
-            Arc::new(fetched.await.map_err(unknown)?)
+            let fetched = self.cluster.call_registry(GetSettings, SETTINGS_TIMEOUT);
+            Arc::new(fetched.await.map_err(unavailable_error)?)
         };
-        let judge = |source| self.judge(demand, &settings.retention_locks, source, deadline);
+        let judge = |source| self.check_locks(demand, &settings.retention_locks, source, deadline);
         // A remembered policy must neither cause a refusal nor let a client replace a newer one.
         let sets_policy = matches!(demand, RetentionDemand::SetsPolicy { .. });
         if !sets_policy && judge(StepSource::Memory).await.is_ok() {
@@ -98,7 +98,7 @@ impl RetentionWatch {
         }
     }
 
-    async fn judge(
+    async fn check_locks(
         &self,
         demand: &RetentionDemand,
         locks: &RetentionLocks,
@@ -127,7 +127,7 @@ impl RetentionWatch {
                 above(*dir).await?.permit_erasure(*age_ms)?
             }
             RetentionDemand::Rewrites { holders } if holders.is_empty() => {
-                return Err(unknown("the file has just moved"));
+                return Err(unavailable_error("the file has just moved"));
             }
             RetentionDemand::Rewrites { holders } => {
                 for dir in holders {
@@ -185,12 +185,12 @@ impl RetentionWatch {
         }
         let query = ShardQuery::Directory { dir };
         let answer = ask_shard(&self.cluster, &query, deadline).await;
-        let ShardReply::Directory(info) = answer.map_err(unknown)?? else {
-            return Err(unknown("a shard sent an unexpected reply"));
+        let ShardReply::Directory(info) = answer.map_err(unavailable_error)?? else {
+            return Err(unavailable_error("a shard sent an unexpected reply"));
         };
         let step = DirectoryStep {
             parent: info.parent,
-            policy: SnapshotPolicy::among(&info.policies),
+            policy: SnapshotPolicy::find_in(&info.policies),
         };
         self.remembered.insert(dir, step, REMEMBERED);
         Ok(step)
@@ -221,6 +221,6 @@ impl TreeRetention {
 }
 
 /// The client may try again.
-fn unknown(cause: impl std::fmt::Display) -> CallError {
+fn unavailable_error(cause: impl std::fmt::Display) -> CallError {
     CallError::Unavailable(format!("cannot check the retention: {cause}"))
 }

@@ -15,7 +15,7 @@ pub(crate) async fn ask_shard(
     query: &ShardQuery,
     deadline: Deadline,
 ) -> Result<Result<ShardReply, Refusal>, GroupError> {
-    let Some(inode) = subject(query) else {
+    let Some(inode) = subject_of(query) else {
         return Ok(Err(Refusal::Unsupported)); // no server asks anything else
     };
     let call = ShardCall {
@@ -30,7 +30,7 @@ pub(crate) async fn ask_shard(
     }
 }
 
-const fn subject(query: &ShardQuery) -> Option<InodeId> {
+const fn subject_of(query: &ShardQuery) -> Option<InodeId> {
     match query {
         ShardQuery::Directory { dir: inode }
         | ShardQuery::Tree { dir: inode }

@@ -48,16 +48,16 @@ impl ClusterClient {
     /// Creates a client that learns the cluster from the registry at these addresses. Give them in
     /// order of node numbers, so that the client can follow hints before it has a cluster map.
     pub fn new(rpc: Client, registry: Vec<SocketAddr>) -> Self {
-        Self::with(rpc, registry, KeyFetching::Disabled)
+        Self::from_parts(rpc, registry, KeyFetching::Disabled)
     }
 
     /// Creates a client that also fetches the keys of all block services. It needs a server's
     /// credentials.
     pub fn with_keys(rpc: Client, registry: Vec<SocketAddr>) -> Self {
-        Self::with(rpc, registry, KeyFetching::Enabled)
+        Self::from_parts(rpc, registry, KeyFetching::Enabled)
     }
 
-    fn with(rpc: Client, registry: Vec<SocketAddr>, keys: KeyFetching) -> Self {
+    fn from_parts(rpc: Client, registry: Vec<SocketAddr>, keys: KeyFetching) -> Self {
         Self {
             state: Arc::new(ClientState {
                 rpc,
@@ -82,7 +82,7 @@ impl ClusterClient {
     }
 
     /// The address of a process; `None` if the cluster map has none.
-    pub fn address(&self, node: NodeId) -> Option<SocketAddr> {
+    pub fn address_of(&self, node: NodeId) -> Option<SocketAddr> {
         Some(routing::target(&self.map(), node)?.address)
     }
 

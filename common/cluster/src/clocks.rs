@@ -42,10 +42,10 @@ struct TimedSample {
 impl ClusterClient {
     /// Asks all replicas of the registry about clocks. It takes at most two seconds.
     pub async fn survey_clocks(&self) -> ClockSurvey {
-        self.survey(GetClock).await
+        self.survey_replicas(GetClock).await
     }
 
-    async fn survey(
+    async fn survey_replicas(
         &self,
         request: impl TypedRequest<Reply = ClockReading> + Clone,
     ) -> ClockSurvey {
@@ -88,8 +88,8 @@ pub(crate) async fn keep_date(registry: &ClusterClient, node: NodeId) -> Infalli
     let mut reported = None;
     loop {
         let (skew, was_correct) = (reported, reported.is_none());
-        let survey = registry.survey(ReportClock { node, skew }).await;
-        if let Some(step) = agreed_date(&survey.samples).and_then(clock::adopt) {
+        let survey = registry.survey_replicas(ReportClock { node, skew }).await;
+        if let Some(step) = agreed_date(&survey.samples).and_then(clock::adopt_date) {
             tracing::warn!(%step, "the date of the cluster has jumped; see `eggscli clock status`");
         }
         let skew = clock::skew();
@@ -109,7 +109,7 @@ pub(crate) async fn keep_date(registry: &ClusterClient, node: NodeId) -> Infalli
             && reported.is_none()
             && was_correct;
         loop {
-            registry.state.date.pause(period).await;
+            registry.state.date.sleep_while_agreed(period).await;
             let is_confirmed = registry.state.date.is_recent() && clock::skew().is_none();
             if !may_skip || !is_confirmed || surveyed.elapsed() >= CONFIRMED_SURVEY_PERIOD {
                 break;

@@ -21,7 +21,7 @@ pub(crate) struct Confirmation {
 
 impl Confirmation {
     /// Records the answer to a heartbeat that was sent at `asked`.
-    pub(crate) fn note(&self, asked: Instant, agrees: bool) {
+    pub(crate) fn record_answer(&self, asked: Instant, agrees: bool) {
         *self.at.lock() = agrees.then_some(asked);
         if !agrees {
             self.contradiction.notify_one();
@@ -33,7 +33,7 @@ impl Confirmation {
     }
 
     /// Waits for this time, or until an answer disagrees. Only one task may call this.
-    pub(crate) async fn pause(&self, time: Duration) {
+    pub(crate) async fn sleep_while_agreed(&self, time: Duration) {
         let _ = tokio::time::timeout(time, self.contradiction.notified()).await;
     }
 }

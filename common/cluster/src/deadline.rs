@@ -21,7 +21,7 @@ impl Deadline {
     }
 
     /// Returns the earlier one of this deadline and `timeout` from now.
-    pub fn sooner(self, timeout: Duration) -> Self {
+    pub fn at_most(self, timeout: Duration) -> Self {
         Self(self.0.min(Instant::now() + timeout))
     }
 
@@ -33,7 +33,7 @@ impl Deadline {
 
     /// Returns the time-out of one attempt: `attempt` or the remaining time. `None` after the
     /// deadline.
-    pub fn clip(self, attempt: Duration) -> Option<Duration> {
+    pub fn attempt_timeout(self, attempt: Duration) -> Option<Duration> {
         self.remaining().map(|left| left.min(attempt))
     }
 }
@@ -64,7 +64,7 @@ impl Backoff {
         let share = rand::rng().random_range(0.5..=1.0);
         let pause = self.next.mul_f64(share);
         self.next = (self.next * 2).min(PAUSE_MAX);
-        match deadline.clip(pause) {
+        match deadline.attempt_timeout(pause) {
             Some(pause) => tokio::time::sleep(pause).await,
             None => return false,
         }

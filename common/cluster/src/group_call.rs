@@ -81,7 +81,7 @@ impl GroupCall {
         )
     }
 
-    fn what(&self) -> String {
+    fn group_name(&self) -> String {
         self.group.to_string()
     }
 }
@@ -113,7 +113,7 @@ impl ClusterClient {
     ) -> Result<T, GroupError> {
         if call.group != GroupId::REGISTRY {
             deadline = self.pace_request(deadline).await;
-            self.touch();
+            self.refresh_if_stale();
         }
         let mut route = ReplicaOrder::new(match call.replica {
             ReplicaChoice::Leader => rand::random::<u16>().into(),
@@ -123,28 +123,28 @@ impl ClusterClient {
         let mut last: Option<AttemptFailure> = None;
         let mut rejections = 0;
         loop {
-            let Some(timeout) = deadline.clip(call.attempt) else {
+            let Some(timeout) = deadline.attempt_timeout(call.attempt) else {
                 return Err(deadline_error(call, last));
             };
-            let targets = self.targets(call.group);
+            let targets = self.targets_of(call.group);
             let (first, willing) = match call.replica {
-                ReplicaChoice::Leader => (self.leader(call.group), None),
+                ReplicaChoice::Leader => (self.leader_of(call.group), None),
                 // A follower has named the leader, which alone can recall a draft.
                 ReplicaChoice::AnyReplica(_) if route.follows_hint() => (None, None),
                 ReplicaChoice::AnyReplica(_) => (
                     None,
-                    Some(self.state.replica_health.healthy(targets.clone())),
+                    Some(self.state.replica_health.filter_healthy(targets.clone())),
                 ),
             };
-            let chosen = route.choose(willing.as_deref().unwrap_or(&targets), first);
+            let chosen = route.choose_replica(willing.as_deref().unwrap_or(&targets), first);
             let Some(target) = chosen else {
-                self.map_seems_wrong(call);
+                self.refresh_suspect_map(call);
                 if !backoff.pause(deadline).await {
                     return Err(deadline_error(call, last));
                 }
                 continue;
             };
-            let failure = match self.attempt(call, target, timeout).await {
+            let failure = match self.try_call(call, target, timeout).await {
                 Ok(answer) => {
                     if call.replica == ReplicaChoice::Leader {
                         self.state.leaders.set(call.group, target.node);
@@ -167,16 +167,16 @@ impl ClusterClient {
             };
             self.note_failure(call, target, next);
             match next {
-                NextAttempt::GiveUp => return Err(permanent_error(call.what(), failure)),
-                NextAttempt::ElsewhereWithNewMap => self.map_seems_wrong(call),
+                NextAttempt::GiveUp => return Err(permanent_error(call.group_name(), failure)),
+                NextAttempt::ElsewhereWithNewMap => self.refresh_suspect_map(call),
                 NextAttempt::Elsewhere => {}
                 // The new leader joined the group after this map was made.
                 NextAttempt::Named(node) if targets.iter().all(|t| t.node != Some(node)) => {
-                    self.map_seems_wrong(call);
+                    self.refresh_suspect_map(call);
                 }
                 NextAttempt::Named(_) | NextAttempt::Again => {}
             }
-            tracing::debug!(group = %call.group, ?next, cause = %describe(&failure), "retrying");
+            tracing::debug!(group = %call.group, ?next, cause = %describe_failure(&failure), "retrying");
             let locked = matches!(
                 failure,
                 AttemptFailure::Call(CallError::Refused(Refusal::Locked))
@@ -184,9 +184,11 @@ impl ClusterClient {
             if locked {
                 return Err(Refusal::Locked.into());
             }
-            note_event(|| format!("try again: {}", describe(&failure)));
+            note_event(|| format!("try again: {}", describe_failure(&failure)));
             last = Some(failure);
-            if route.note(next, target) == RetryPause::Yes && !backoff.pause(deadline).await {
+            if route.record_attempt(next, target) == RetryPause::Yes
+                && !backoff.pause(deadline).await
+            {
                 return Err(deadline_error(call, last));
             }
         }
@@ -212,24 +214,24 @@ impl ClusterClient {
     }
 
     /// Refreshes the map, unless the registry is the one that did not answer.
-    fn map_seems_wrong(&self, call: &GroupCall) {
+    fn refresh_suspect_map(&self, call: &GroupCall) {
         if call.group != GroupId::REGISTRY {
             self.refresh_soon();
         }
     }
 
-    fn targets(&self, group: GroupId) -> Vec<ReplicaAddress> {
+    fn targets_of(&self, group: GroupId) -> Vec<ReplicaAddress> {
         routing::targets(&self.map(), group, &self.state.registry)
     }
 
     /// Returns the last known leader, or the one in the cluster map.
-    pub(crate) fn leader(&self, group: GroupId) -> Option<NodeId> {
+    pub(crate) fn leader_of(&self, group: GroupId) -> Option<NodeId> {
         let hint = |map: &ClusterMap| map.groups.get(usize::from(group.0))?.leader;
         let known = self.state.leaders.get(group);
         known.or_else(|| hint(&self.map()))
     }
 
-    async fn attempt<T: DeserializeOwned>(
+    async fn try_call<T: DeserializeOwned>(
         &self,
         call: &GroupCall,
         target: ReplicaAddress,
@@ -244,7 +246,7 @@ impl ClusterClient {
     }
 }
 
-fn describe(failure: &AttemptFailure) -> String {
+fn describe_failure(failure: &AttemptFailure) -> String {
     match failure {
         AttemptFailure::Rpc(error) => error.to_string(),
         AttemptFailure::Call(error) => error.to_string(),
@@ -258,13 +260,13 @@ pub(crate) fn permanent_error(what: String, failure: AttemptFailure) -> GroupErr
         AttemptFailure::Call(CallError::Forbidden) => GroupError::Forbidden,
         AttemptFailure::Rpc(RpcError::Unauthorized { .. } | RpcError::NotAdmitted { .. }) => {
             GroupError::Unauthorized {
-                cause: describe(&failure),
+                cause: describe_failure(&failure),
             }
         }
         AttemptFailure::Rpc(_) | AttemptFailure::Call(CallError::Unavailable(_)) => {
             GroupError::Unreachable {
                 what,
-                cause: describe(&failure),
+                cause: describe_failure(&failure),
             }
         }
         AttemptFailure::Call(_) | AttemptFailure::Undecodable => GroupError::Protocol { what },
@@ -272,7 +274,7 @@ pub(crate) fn permanent_error(what: String, failure: AttemptFailure) -> GroupErr
 }
 
 fn deadline_error(call: &GroupCall, last: Option<AttemptFailure>) -> GroupError {
-    let what = call.what();
+    let what = call.group_name();
     match last {
         Some(
             AttemptFailure::Rpc(RpcError::Deadline { .. })
@@ -280,7 +282,7 @@ fn deadline_error(call: &GroupCall, last: Option<AttemptFailure>) -> GroupError 
         ) => GroupError::Deadline { what },
         Some(failure) => GroupError::Unreachable {
             what,
-            cause: describe(&failure),
+            cause: describe_failure(&failure),
         },
         None => GroupError::Unreachable {
             what,

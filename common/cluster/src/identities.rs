@@ -28,7 +28,7 @@ impl IdentityList {
         }
     }
 
-    fn verdict(&self, identity: &ClientIdentity) -> AdmissionVerdict {
+    fn verdict_for(&self, identity: &ClientIdentity) -> AdmissionVerdict {
         match self.valid_from.get(&identity.name) {
             Some(valid_from) if identity.serial < *valid_from => AdmissionVerdict::Revoked,
             Some(_) | None => AdmissionVerdict::Accepted,
@@ -39,20 +39,23 @@ impl IdentityList {
 impl ClusterClient {
     /// Decides whether a restricted client may connect to this server. The answer is a second or
     /// two old. It needs [`ClusterClient::keep_fresh`].
-    pub fn admit(&self, identity: &ClientIdentity) -> AdmissionVerdict {
+    pub fn admit_client(&self, identity: &ClientIdentity) -> AdmissionVerdict {
         let list = self.state.identities.load();
-        let verdict = list.as_ref().map(|list| list.verdict(identity));
+        let verdict = list.as_ref().map(|list| list.verdict_for(identity));
         verdict.unwrap_or(AdmissionVerdict::NotReady)
     }
 
-    /// The limits of an identity, as old as the answer of [`ClusterClient::admit`].
-    pub fn limits(&self, identity: &ClientIdentity) -> RateLimits {
+    /// The limits of an identity, as old as the answer of [`ClusterClient::admit_client`].
+    pub fn limits_of(&self, identity: &ClientIdentity) -> RateLimits {
         self.with_settings(|settings| settings.limits_of(&identity.name))
     }
 
     /// Fetches all client identities; for servers only.
-    pub async fn identities(&self, timeout: Duration) -> Result<Vec<IssuedIdentity>, GroupError> {
-        self.registry(ListIdentities, timeout).await
+    pub async fn fetch_identities(
+        &self,
+        timeout: Duration,
+    ) -> Result<Vec<IssuedIdentity>, GroupError> {
+        self.call_registry(ListIdentities, timeout).await
     }
 
     /// Fetches the list, and the settings, if the cluster map has changed since the last time.
@@ -63,7 +66,7 @@ impl ClusterClient {
             return Ok(());
         }
         self.refresh_settings(timeout).await?;
-        let all = self.identities(timeout).await?;
+        let all = self.fetch_identities(timeout).await?;
         let list = IdentityList::new(epoch, all);
         self.state.identities.store(Some(Arc::new(list)));
         Ok(())
@@ -98,7 +101,7 @@ mod tests {
             valid_from: 5,
         };
         let list = IdentityList::new(Epoch(1), vec![issued]);
-        let verdict = |name, serial| list.verdict(&identity(name, serial));
+        let verdict = |name, serial| list.verdict_for(&identity(name, serial));
         assert_eq!(verdict("a", 4), AdmissionVerdict::Revoked);
         assert_eq!(verdict("a", 5), AdmissionVerdict::Accepted);
         assert_eq!(verdict("b", 4), AdmissionVerdict::Accepted);

@@ -50,7 +50,7 @@ pub use map::ClusterSnapshot;
 pub use program::{SUPPORTED_LEVELS, program_version};
 pub use replica_move::MoveProgress;
 pub use report::activity::report_activity;
-pub use report::announce::{AnnounceEnd, Condition, Member, announce};
+pub use report::announce::{AnnounceEnd, Condition, Member, announce_process};
 pub use report::announcer::{
     ANNOUNCE_TIMEOUT, AnnounceAction, AnnounceEvent, Announcer, HeartbeatExtra,
 };

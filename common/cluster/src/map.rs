@@ -101,8 +101,8 @@ impl MapCache {
         }
     }
 
-    /// Returns true if the caller must refresh the map now and call [`MapCache::done`] afterwards.
-    fn claim(&self, reason: RefreshReason) -> bool {
+    /// Returns true if the caller must refresh the map now and call [`MapCache::end_refresh`] afterwards.
+    fn begin_refresh(&self, reason: RefreshReason) -> bool {
         let age = self
             .now_ms()
             .saturating_sub(self.attempted.load(Ordering::Relaxed));
@@ -114,14 +114,14 @@ impl MapCache {
     }
 
     /// Ends a refresh.
-    fn done(&self) {
+    fn end_refresh(&self) {
         self.attempted.store(self.now_ms(), Ordering::Relaxed);
         self.fetching.store(false, Ordering::Release);
     }
 
     /// Replaces the map, unless the cached one has a newer epoch.
-    fn put(&self, map: ClusterMap) {
-        let most_free = MostFree::of(&map);
+    fn store_map(&self, map: ClusterMap) {
+        let most_free = MostFree::from_map(&map);
         let map = Arc::new(map);
         self.current.rcu(|known| {
             if known.map.epoch > map.epoch {
@@ -161,7 +161,7 @@ impl ClusterClient {
 
     /// Refreshes the cluster map in the background if it is too old. Call this before using the
     /// map.
-    pub fn touch(&self) {
+    pub fn refresh_if_stale(&self) {
         self.refresh_in_background(RefreshReason::MapAge);
     }
 
@@ -171,28 +171,28 @@ impl ClusterClient {
     }
 
     fn refresh_in_background(&self, reason: RefreshReason) {
-        if !self.state.map.claim(reason) {
+        if !self.state.map.begin_refresh(reason) {
             return;
         }
         let cluster = self.clone();
         self.state.runtime.spawn(async move {
-            if let Err(error) = Box::pin(cluster.refresh(TIMEOUT)).await {
+            if let Err(error) = Box::pin(cluster.refresh_map(TIMEOUT)).await {
                 tracing::debug!(%error, "cannot refresh the cluster map");
             }
-            cluster.state.map.done();
+            cluster.state.map.end_refresh();
         });
     }
 
     /// Fetches what has changed in the cluster map.
     ///
     /// Heartbeats are no changes. So the silence of processes in the cached map may be hours old.
-    /// [`ClusterClient::reload`] fetches it.
-    pub async fn refresh(&self, timeout: Duration) -> Result<(), GroupError> {
+    /// [`ClusterClient::reload_map`] fetches it.
+    pub async fn refresh_map(&self, timeout: Duration) -> Result<(), GroupError> {
         self.fetch_newer(self.map(), self.fill_interest(), timeout)
             .await
     }
 
-    /// Like [`ClusterClient::refresh`], and brings each fill level to within two percent.
+    /// Like [`ClusterClient::refresh_map`], and brings each fill level to within two percent.
     pub async fn refresh_with_fills(&self, timeout: Duration) -> Result<(), GroupError> {
         self.fetch_newer(self.map(), FillInterest::All, timeout)
             .await
@@ -208,7 +208,7 @@ impl ClusterClient {
         }
     }
 
-    /// Like [`ClusterClient::refresh`], unless a heartbeat has just confirmed the map.
+    /// Like [`ClusterClient::refresh_map`], unless a heartbeat has just confirmed the map.
     pub async fn refresh_unconfirmed(&self, timeout: Duration) -> Result<(), GroupError> {
         let (cache, known) = (&self.state.map, self.snapshot());
         let lacks_key =
@@ -216,11 +216,11 @@ impl ClusterClient {
         if cache.confirmation.is_recent() && !lacks_key {
             return Ok(());
         }
-        self.refresh(timeout).await
+        self.refresh_map(timeout).await
     }
 
     /// Fetches the whole cluster map, with the exact fill levels and silences.
-    pub async fn reload(&self, timeout: Duration) -> Result<(), GroupError> {
+    pub async fn reload_map(&self, timeout: Duration) -> Result<(), GroupError> {
         self.fetch_newer(Arc::default(), FillInterest::None, timeout)
             .await
     }
@@ -229,7 +229,7 @@ impl ClusterClient {
     /// of collectors, and of disks that are not active or were silent. A small cluster is reloaded.
     pub async fn refresh_silences(&self, timeout: Duration) -> Result<(), GroupError> {
         if self.map().is_small() {
-            return self.reload(timeout).await;
+            return self.reload_map(timeout).await;
         }
         self.refresh_with_fills(timeout).await?;
         let mut map = Arc::unwrap_or_clone(self.map());
@@ -248,7 +248,7 @@ impl ClusterClient {
             };
             map.add_part(self.ask_any_replica(request, timeout).await?);
             if left.is_empty() {
-                self.state.map.put(map);
+                self.state.map.store_map(map);
                 return Ok(());
             }
         }
@@ -272,7 +272,7 @@ impl ClusterClient {
             // refresh only makes the next refresh repeat some changes.
             RegistryReply::MapChanges(changes) => self.map().is_older_than(&changes).then(|| {
                 let mut map = Arc::unwrap_or_clone(base);
-                map.apply(changes);
+                map.apply_changes(changes);
                 map
             }),
             _other => {
@@ -284,14 +284,14 @@ impl ClusterClient {
             let snapshot = self.snapshot();
             // The keys come first, so that a shard never sees a new block service without its key.
             let missing = snapshot.missing_keys(newer.as_ref().unwrap_or(&snapshot.map));
-            match self.keys(&missing, timeout).await {
+            match self.fetch_keys(&missing, timeout).await {
                 Ok(keys) if keys.is_empty() => {}
                 Ok(keys) => cache.add_keys(&keys),
                 Err(error) => tracing::warn!(%error, "cannot fetch the keys of block services"),
             }
         }
         if let Some(map) = newer {
-            cache.put(map);
+            cache.store_map(map);
         }
         cache.attempted.store(cache.now_ms(), Ordering::Relaxed);
         Ok(())
@@ -305,7 +305,7 @@ impl ClusterClient {
         loop {
             let refresh = async {
                 let pause = std::mem::replace(&mut pause, REFRESH);
-                self.state.map.confirmation.pause(pause).await;
+                self.state.map.confirmation.sleep_while_agreed(pause).await;
                 self.refresh_unconfirmed(TIMEOUT).await?;
                 if let Err(error) = self.refresh_identities(TIMEOUT).await {
                     tracing::debug!(%error, "cannot refresh the list of client identities");
@@ -345,22 +345,28 @@ mod tests {
             ..ClusterMap::default()
         };
         let epoch = || cache.current.load().map.epoch;
-        cache.put(map(5));
-        cache.put(map(3));
+        cache.store_map(map(5));
+        cache.store_map(map(3));
         assert_eq!(epoch(), Epoch(5));
-        cache.put(map(6));
+        cache.store_map(map(6));
         assert_eq!(epoch(), Epoch(6));
     }
 
     #[tokio::test]
     async fn only_one_caller_refreshes_the_map() {
         let cache = cache();
-        assert!(!cache.claim(RefreshReason::MapWrong), "just started");
+        assert!(
+            !cache.begin_refresh(RefreshReason::MapWrong),
+            "just started"
+        );
         tokio::time::sleep(Duration::from_millis(MAP_MS_MIN + 20)).await;
-        assert!(!cache.claim(RefreshReason::MapAge));
-        assert!(cache.claim(RefreshReason::MapWrong));
-        assert!(!cache.claim(RefreshReason::MapWrong));
-        cache.done();
-        assert!(!cache.claim(RefreshReason::MapWrong), "just attempted");
+        assert!(!cache.begin_refresh(RefreshReason::MapAge));
+        assert!(cache.begin_refresh(RefreshReason::MapWrong));
+        assert!(!cache.begin_refresh(RefreshReason::MapWrong));
+        cache.end_refresh();
+        assert!(
+            !cache.begin_refresh(RefreshReason::MapWrong),
+            "just attempted"
+        );
     }
 }

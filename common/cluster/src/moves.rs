@@ -29,7 +29,7 @@ pub enum Next {
 }
 
 /// Decides the next step, from the description by the group's leader.
-pub fn next(info: &ReplicaInfo, wanted: Move) -> Next {
+pub fn next_step(info: &ReplicaInfo, wanted: Move) -> Next {
     let Move { from, to, .. } = wanted;
     let votes = |node| info.voters.contains(&node);
     let learns = |node| info.learners.contains(&node);
@@ -134,7 +134,7 @@ mod tests {
                 group.changing = changing;
                 let mut steps = 0;
                 let end = loop {
-                    match next(&group, WANTED) {
+                    match next_step(&group, WANTED) {
                         Next::Ask(step) => apply(&mut group, step),
                         end => break end,
                     }

@@ -83,7 +83,7 @@ impl ClusterClient {
             client: self.state.client,
             demand,
         };
-        let share = Box::pin(self.registry(request, TIMEOUT)).await;
+        let share = Box::pin(self.call_registry(request, TIMEOUT)).await;
         // Without an answer, the last share stays in use.
         if let (Ok(share), Some(pace)) = (share, self.state.pace.get()) {
             let is_unlimited = share.requests.is_none() && share.bytes.is_none();

@@ -26,7 +26,7 @@ const ATTEMPT: Duration = Duration::from_millis(1500);
 impl ClusterClient {
     /// Sends a request to the registry until it replies or the time-out passes. All attempts carry
     /// the same request id, so the registry applies a change at most once.
-    pub async fn registry<R: TypedRequest>(
+    pub async fn call_registry<R: TypedRequest>(
         &self,
         request: R,
         timeout: Duration,
@@ -103,7 +103,7 @@ impl ClusterClient {
     }
 
     /// Fetches the keys of block services; for servers only. Unknown ones are left out.
-    pub async fn keys(
+    pub async fn fetch_keys(
         &self,
         services: &[BlockServiceId],
         timeout: Duration,
@@ -111,34 +111,38 @@ impl ClusterClient {
         let mut keys = Vec::new();
         for services in services.chunks(NAMED_ENTRIES_MAX).map(<[_]>::to_vec) {
             let request = GetKeys { services };
-            keys.append(&mut self.registry(request, timeout).await?);
+            keys.append(&mut self.call_registry(request, timeout).await?);
         }
         Ok(keys)
     }
 
     /// Sends a heartbeat. Its reply confirms the cached map and the date, or invalidates them.
-    pub async fn heartbeat(&self, request: Heartbeat, timeout: Duration) -> Result<(), GroupError> {
+    pub async fn send_heartbeat(
+        &self,
+        request: Heartbeat,
+        timeout: Duration,
+    ) -> Result<(), GroupError> {
         let asked = tokio::time::Instant::now();
-        if let Some(ack) = self.registry(request, timeout).await? {
-            let is_same_date = ClockSkew::of(ack.date, eggs_rpc::clock::date()).is_none();
-            self.state.date.note(asked, is_same_date);
+        if let Some(ack) = self.call_registry(request, timeout).await? {
+            let is_same_date = ClockSkew::between(ack.date, eggs_rpc::clock::date()).is_none();
+            self.state.date.record_answer(asked, is_same_date);
             let (cache, map) = (&self.state.map, self.map());
             let has_fills =
                 ack.fill_epoch <= map.fill_epoch || self.fill_interest() == FillInterest::None;
             cache
                 .confirmation
-                .note(asked, ack.epoch <= map.epoch && has_fills);
+                .record_answer(asked, ack.epoch <= map.epoch && has_fills);
         }
         Ok(())
     }
 
     /// Fetches latencies, errors and reasons of all disks.
-    pub async fn disks(&self, timeout: Duration) -> Result<Vec<DiskCondition>, GroupError> {
+    pub async fn fetch_disks(&self, timeout: Duration) -> Result<Vec<DiskCondition>, GroupError> {
         let mut disks = Vec::<DiskCondition>::new();
         loop {
             let after = disks.last().map(|disk| disk.pace.service);
             let request = ListDisks { after };
-            let mut page: Vec<DiskCondition> = self.registry(request, timeout).await?;
+            let mut page: Vec<DiskCondition> = self.call_registry(request, timeout).await?;
             let is_last = page.len() < PAGE_DISKS_MAX;
             disks.append(&mut page);
             if is_last {

@@ -136,12 +136,12 @@ impl ClusterClient {
         let before = credentials.current();
         let mut is_due = false;
         if let Some(date) = date {
-            credentials.hear_date(date);
+            credentials.learn_date(date);
             is_due = before.claims().due_expiry(date).is_some();
         }
         if let Some(trust) = trust {
             credentials
-                .hear_trust(&trust)
+                .learn_trust(&trust)
                 .map_err(|_| unexpected_reply())?;
             is_due |= before.is_behind(&trust);
         }
@@ -175,8 +175,8 @@ impl ClusterClient {
         request: &AuthorityRequest,
     ) -> Result<(SocketAddr, AuthorityReply), GroupError> {
         let leader = self
-            .leader(GroupId::REGISTRY)
-            .and_then(|node| self.address(node));
+            .leader_of(GroupId::REGISTRY)
+            .and_then(|node| self.address_of(node));
         let mut addresses = self.registry_addresses();
         addresses.sort_by_key(|address| Some(*address) != leader);
         let mut failure = unexpected_reply();

@@ -19,7 +19,7 @@ impl ReplicaHealth {
     }
 
     /// Returns the replicas without recent failures, or all of them if there is none.
-    pub(crate) fn healthy(&self, targets: Vec<ReplicaAddress>) -> Vec<ReplicaAddress> {
+    pub(crate) fn filter_healthy(&self, targets: Vec<ReplicaAddress>) -> Vec<ReplicaAddress> {
         let healthy =
             |target: &&ReplicaAddress| target.node.and_then(|node| self.0.get(node)).is_none();
         let healthy: Vec<ReplicaAddress> = targets.iter().filter(healthy).copied().collect();
@@ -41,10 +41,10 @@ mod tests {
         };
         let all = vec![target(0), target(1)];
         let health = ReplicaHealth::default();
-        assert_eq!(health.healthy(all.clone()), all);
+        assert_eq!(health.filter_healthy(all.clone()), all);
         health.record_failure(NodeId::new(ProcessRole::Shard, 0));
-        assert_eq!(health.healthy(all.clone()), [target(1)]);
+        assert_eq!(health.filter_healthy(all.clone()), [target(1)]);
         health.record_failure(NodeId::new(ProcessRole::Shard, 1));
-        assert_eq!(health.healthy(all.clone()), all);
+        assert_eq!(health.filter_healthy(all.clone()), all);
     }
 }

@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::moves::{Move, Next, next, next_to_add};
+use crate::moves::{Move, Next, next_step, next_to_add};
 use bytes::Bytes;
 use eggs_proto::meta::{MetaReply, MetaRequest, ReplicaInfo};
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, NodeId, decode, encode};
@@ -33,32 +33,32 @@ pub enum MoveProgress {
 
 impl ClusterClient {
     /// Sends one request about replicas to one process, without retries. Needs server credentials.
-    pub async fn meta(
+    pub async fn call_meta(
         &self,
         node: NodeId,
         request: &MetaRequest,
         timeout: Duration,
     ) -> Result<CallResult<MetaReply>, GroupError> {
         let what = node.to_string();
-        let Some(address) = self.address(node) else {
+        let Some(address) = self.address_of(node) else {
             let cause = "it is not in the cluster map".to_owned();
             return Err(GroupError::Unreachable { what, cause });
         };
-        self.meta_of(what, address, request, timeout).await
+        self.send_meta(what, address, request, timeout).await
     }
 
-    /// Like [`Self::meta`], for a process that the cluster map may not have.
-    pub async fn meta_at(
+    /// Like [`Self::call_meta`], for a process that the cluster map may not have.
+    pub async fn call_meta_at(
         &self,
         address: SocketAddr,
         request: &MetaRequest,
         timeout: Duration,
     ) -> Result<CallResult<MetaReply>, GroupError> {
         let what = address.to_string();
-        self.meta_of(what, address, request, timeout).await
+        self.send_meta(what, address, request, timeout).await
     }
 
-    async fn meta_of(
+    async fn send_meta(
         &self,
         what: String,
         address: SocketAddr,
@@ -85,7 +85,7 @@ impl ClusterClient {
         group: GroupId,
         gone: &[NodeId],
     ) -> Result<Option<(NodeId, ReplicaInfo)>, GroupError> {
-        self.touch();
+        self.refresh_if_stale();
         let map = self.map();
         let Some(known) = map.groups.get(usize::from(group.0)) else {
             return Ok(None);
@@ -105,7 +105,7 @@ impl ClusterClient {
             }
             asked.push(node);
             let request = MetaRequest::Replicas { group: Some(group) };
-            let replicas = match self.meta(node, &request, QUESTION_TIMEOUT).await {
+            let replicas = match self.call_meta(node, &request, QUESTION_TIMEOUT).await {
                 Ok(Ok(MetaReply::Replicas(replicas))) => replicas,
                 Ok(Err(CallError::Forbidden)) => return Err(GroupError::Forbidden),
                 Ok(_) | Err(_) => continue,
@@ -129,7 +129,7 @@ impl ClusterClient {
         wanted: Move,
         gone: &[NodeId],
     ) -> Result<MoveProgress, GroupError> {
-        self.advance(wanted.group, gone, |info| next(info, wanted))
+        self.advance_membership(wanted.group, gone, |info| next_step(info, wanted))
             .await
     }
 
@@ -139,11 +139,11 @@ impl ClusterClient {
         group: GroupId,
         node: NodeId,
     ) -> Result<MoveProgress, GroupError> {
-        self.advance(group, &[], |info| next_to_add(info, node))
+        self.advance_membership(group, &[], |info| next_to_add(info, node))
             .await
     }
 
-    async fn advance(
+    async fn advance_membership(
         &self,
         group: GroupId,
         gone: &[NodeId],
@@ -158,7 +158,7 @@ impl ClusterClient {
             Next::Ask(change) => change,
         };
         let request = MetaRequest::Change { group, change };
-        let why = match self.meta(leader, &request, STEP_TIMEOUT).await {
+        let why = match self.call_meta(leader, &request, STEP_TIMEOUT).await {
             Ok(Ok(MetaReply::Done)) => return Ok(MoveProgress::Advanced),
             Ok(Ok(MetaReply::Waits(wait))) => wait.to_string(),
             Ok(Err(CallError::Forbidden)) => return Err(GroupError::Forbidden),

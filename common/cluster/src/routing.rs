@@ -146,7 +146,7 @@ impl<R: Replica> ReplicaOrder<R> {
     }
 
     /// Returns the replica to ask now. Only the first attempt uses the remembered leader.
-    pub fn choose(&mut self, targets: &[R], leader: Option<NodeId>) -> Option<R> {
+    pub fn choose_replica(&mut self, targets: &[R], leader: Option<NodeId>) -> Option<R> {
         // A successor usually serves at the address of its predecessor.
         let at_place = |node: NodeId| {
             let place = |t: &&R| t.node().map(NodeId::place) == Some(node.place());
@@ -170,7 +170,7 @@ impl<R: Replica> ReplicaOrder<R> {
     }
 
     /// Records the result of an attempt. Returns whether to pause before the next one.
-    pub fn note(&mut self, next: NextAttempt, asked: R) -> RetryPause {
+    pub fn record_attempt(&mut self, next: NextAttempt, asked: R) -> RetryPause {
         match next {
             NextAttempt::Named(node) => {
                 self.named = Some(node);
@@ -235,14 +235,14 @@ mod tests {
     fn the_remembered_leader_comes_first_and_then_all_replicas_in_turn() {
         let all = [shard(0), shard(1), shard(2)];
         let mut route = ReplicaOrder::new(0);
-        assert_eq!(route.choose(&all, shard(2).node), Some(shard(2)));
+        assert_eq!(route.choose_replica(&all, shard(2).node), Some(shard(2)));
         let mut seen = Vec::new();
         for _ in 0..3 {
             assert_eq!(
-                route.note(NextAttempt::Elsewhere, shard(2)),
+                route.record_attempt(NextAttempt::Elsewhere, shard(2)),
                 RetryPause::Yes
             );
-            seen.push(route.choose(&all, shard(2).node).unwrap());
+            seen.push(route.choose_replica(&all, shard(2).node).unwrap());
         }
         assert_eq!(seen, all);
     }
@@ -251,13 +251,13 @@ mod tests {
     fn a_named_leader_is_asked_at_once_but_not_for_ever() {
         let all = [shard(0), shard(1)];
         let mut route = ReplicaOrder::new(0);
-        let mut asked = route.choose(&all, None).unwrap();
+        let mut asked = route.choose_replica(&all, None).unwrap();
         let mut pauses = 0;
         for _ in 0..8 {
             let other = if asked == all[0] { all[1] } else { all[0] };
             let named = NextAttempt::Named(other.node.unwrap());
-            pauses += usize::from(route.note(named, asked) == RetryPause::Yes);
-            asked = route.choose(&all, None).unwrap();
+            pauses += usize::from(route.record_attempt(named, asked) == RetryPause::Yes);
+            asked = route.choose_replica(&all, None).unwrap();
             assert_eq!(asked, other);
         }
         assert_eq!(pauses, 2);
@@ -268,15 +268,15 @@ mod tests {
         let all = [shard(0), shard(1), shard(2)];
         let successor = all[2].node.unwrap().successor().unwrap();
         let mut route = ReplicaOrder::new(0);
-        let asked = route.choose(&all, None).unwrap();
-        route.note(NextAttempt::Named(successor), asked);
-        assert_eq!(route.choose(&all, None), Some(all[2]));
+        let asked = route.choose_replica(&all, None).unwrap();
+        route.record_attempt(NextAttempt::Named(successor), asked);
+        assert_eq!(route.choose_replica(&all, None), Some(all[2]));
     }
 
     #[test]
     fn an_empty_group_does_not_panic() {
         let mut route = ReplicaOrder::<ReplicaAddress>::new(7);
-        assert_eq!(route.choose(&[], shard(0).node), None);
+        assert_eq!(route.choose_replica(&[], shard(0).node), None);
     }
 
     #[test]

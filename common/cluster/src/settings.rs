@@ -23,7 +23,7 @@ impl ClusterClient {
     }
 
     pub(crate) async fn refresh_settings(&self, timeout: Duration) -> Result<(), GroupError> {
-        let settings = self.registry(GetSettings, timeout).await?;
+        let settings = self.call_registry(GetSettings, timeout).await?;
         self.state.settings.store(Arc::new(settings));
         Ok(())
     }

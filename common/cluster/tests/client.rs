@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use eggs_cluster::{ClusterClient, Condition, GroupError, Member, announce};
+use eggs_cluster::{ClusterClient, Condition, GroupError, Member, announce_process};
 use eggs_proto::registry::{
     GetHealth, GetMap, Heartbeat, RegistryCall, RegistryReply, RegistryRequest,
 };
@@ -158,7 +158,7 @@ async fn hints_are_followed_past_dead_processes_and_the_leader_is_remembered() {
         let cluster = client(addresses.clone());
         for _ in 0..2 {
             let done = cluster
-                .registry(RegistryRequest::GetHealth(GetHealth), LONG)
+                .call_registry(RegistryRequest::GetHealth(GetHealth), LONG)
                 .await;
             assert_eq!(done, Ok(RegistryReply::Done));
         }
@@ -199,7 +199,7 @@ async fn a_map_of_several_pages_arrives_whole() {
     };
     let fake = Fake::new(Behaviour::ServePages(whole.clone()));
     let registry = client(vec![serve(&fake)]);
-    registry.refresh(LONG).await.unwrap();
+    registry.refresh_map(LONG).await.unwrap();
     assert!(*registry.map() == whole);
 }
 
@@ -207,10 +207,10 @@ async fn a_map_of_several_pages_arrives_whole() {
 #[tokio::test]
 async fn only_reload_updates_the_time_of_a_known_map() {
     let registry = client(vec![serve(&Fake::new(Behaviour::Serve))]);
-    registry.refresh(LONG).await.unwrap();
-    registry.refresh(LONG).await.unwrap();
+    registry.refresh_map(LONG).await.unwrap();
+    registry.refresh_map(LONG).await.unwrap();
     assert_eq!(registry.map().time, Time(1));
-    registry.reload(LONG).await.unwrap();
+    registry.reload_map(LONG).await.unwrap();
     assert_eq!(registry.map().time, Time(3));
 }
 
@@ -240,7 +240,7 @@ async fn the_map_follows_the_epoch_and_a_member_is_heard_of() {
         leads: vec![GroupId::CDC],
         ..Condition::default()
     };
-    let announcing = tokio::spawn(announce(registry, member, condition, stop.clone()));
+    let announcing = tokio::spawn(announce_process(registry, member, condition, stop.clone()));
     until("two heartbeats", || {
         fake.heartbeats.load(Ordering::SeqCst) >= 2
     })

@@ -29,13 +29,13 @@ pub enum HostError {
     /// Another data directory has acted under this name, or the name was retired.
     #[error(
         "another directory uses the name {0}, or {0} was replaced, so this server cannot start. If the disk of {0} is \
-         lost, {remedy}", remedy = remedy(*.0)
+         lost, {remedy}", remedy = replace_remedy(*.0)
     )]
     NameTaken(NodeId),
     /// The registry gave no new name to a process whose replicas are lost.
     #[error(
         "the replicas of {node} are lost, and it cannot start again under a new name: {why}. To replace it by hand, {}",
-        remedy(*.node)
+        replace_remedy(*.node)
     )]
     NotNamed {
         /// The process.
@@ -46,7 +46,7 @@ pub enum HostError {
     /// The label names a store that is missing.
     #[error(
         "the store of {node} is missing in {}, and its votes with it. If its disk is not mounted, mount it and start this \
-         server again. If the disk is lost, {}{}", .dir.display(), remedy(*.node), if_alone(*.node)
+         server again. If the disk is lost, {}{}", .dir.display(), replace_remedy(*.node), sole_copy_remedy(*.node)
     )]
     StoreMissing {
         /// The process.
@@ -71,13 +71,13 @@ pub enum HostError {
     /// A recovery has founded the groups anew without this process.
     #[error(
         "the cluster was recovered without {0} (`eggscli meta recover`), so its replicas are obsolete and it must not start \
-         again. Move its directory away. If it is not replaced yet, {remedy}", remedy = remedy(*.0)
+         again. Move its directory away. If it is not replaced yet, {remedy}", remedy = replace_remedy(*.0)
     )]
     Superseded(NodeId),
 }
 
 /// The commands that replace a process with a lost disk.
-pub(crate) fn remedy(node: NodeId) -> String {
+pub(crate) fn replace_remedy(node: NodeId) -> String {
     let (role, place) = (node.role().prefix(), node.place());
     format!(
         "type `eggsrun --dir DIR replace {place}`; without eggsrun, start a process with --join, an empty directory and a \
@@ -87,7 +87,7 @@ pub(crate) fn remedy(node: NodeId) -> String {
 }
 
 /// The commands if no other process has a copy. Only the registry can be founded anew.
-fn if_alone(node: NodeId) -> &'static str {
+fn sole_copy_remedy(node: NodeId) -> &'static str {
     if node.role() != ProcessRole::Registry {
         return "";
     }

@@ -7,8 +7,8 @@ use eggs_proto::Refusal;
 use eggs_proto::registry::{ClaimName, ConfirmName, NameSuccessor, Succession};
 use eggs_raft::lost_store;
 
-use crate::error::remedy;
-use crate::label::failed;
+use crate::error::replace_remedy;
+use crate::label::io_error;
 use crate::{HostError, NameBinding, ReplicaHost};
 
 /// Timeout of a request to the registry.
@@ -23,7 +23,7 @@ const SUCCESSION_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl ReplicaHost {
     /// Returns true if the registry has not bound the name of the process to its directory. Then no
-    /// replica has started, and the process asks for the name before it calls [`Self::settle`] or
+    /// replica has started, and the process asks for the name before it calls [`Self::bind_name`] or
     /// [`Self::replace_directory`]. Otherwise it calls [`Self::check_store`].
     pub fn is_new(&self) -> bool {
         self.identity.binding == NameBinding::New && self.identity.given_up.is_none()
@@ -31,17 +31,22 @@ impl ReplicaHost {
 
     /// Records that the name belongs to this directory. `founders` are the new directories with
     /// which this one founds the registry.
-    pub fn settle(&mut self, founders: Vec<u64>) -> Result<(), HostError> {
+    pub fn bind_name(&mut self, founders: Vec<u64>) -> Result<(), HostError> {
         self.identity.binding = NameBinding::Settled { founders };
-        Ok(self.directory.keep(&self.identity)?)
+        Ok(self.directory.store_incarnation(&self.identity)?)
     }
 
     /// Gives an empty registry a founding that is newer than those of all earlier recoveries, which
     /// the block servers remember.
     pub fn begin_era(&self) -> Result<(), HostError> {
         let gate = self.recovery.gate();
-        let stored = gate.hear(gate.record().newest.anew(eggs_rpc::clock::wall()));
-        Ok(stored.map_err(|error| failed("store the founding in", &self.directory.path, error))?)
+        let stored = gate.learn_founding(
+            gate.record()
+                .newest
+                .after_total_loss(eggs_rpc::clock::wall()),
+        );
+        Ok(stored
+            .map_err(|error| io_error("store the founding in", &self.directory.path, error))?)
     }
 
     /// Refuses a directory from before a restore, whose name a new one has got. Its replicas have
@@ -55,7 +60,7 @@ impl ReplicaHost {
         }
         let (node, incarnation) = (self.identity.node, self.identity.incarnation);
         let request = ConfirmName(ClaimName { node, incarnation });
-        match self.cluster.registry(request, ERA_TIMEOUT).await {
+        match self.cluster.call_registry(request, ERA_TIMEOUT).await {
             Err(GroupError::Refused(Refusal::Exists)) => Err(HostError::NameTaken(node)),
             // Replicas also have to start without a registry. The process asks again later.
             Ok(()) | Err(_) => Ok(()),
@@ -69,7 +74,7 @@ impl ReplicaHost {
         let grace = grace.ok_or(HostError::NameTaken(node))?;
         let what = "the directory is empty, but this process has used another directory before";
         self.wait_for_objections(what, grace).await;
-        self.succeed().await
+        self.become_successor().await
     }
 
     /// Checks that the store is there, or was given up. Without it, the process requests a new name
@@ -82,10 +87,10 @@ impl ReplicaHost {
                     "this process has marked its store as lost, and is rebuilt from the other replicas. If none is left, type `touch {}` and \
                      start this process again", self.trusted_file().display()
                 );
-                return self.succeed().await;
+                return self.become_successor().await;
             }
             self.identity.given_up = None;
-            self.directory.keep(&self.identity)?;
+            self.directory.store_incarnation(&self.identity)?;
         }
         if !lost_store::is_gone(&self.directory.path) {
             return Ok(());
@@ -109,7 +114,7 @@ impl ReplicaHost {
     async fn wait_for_objections(&self, what: &str, grace: Duration) {
         let node = self.identity.node;
         tracing::warn!(
-            %node, dir = %self.directory.path.display(), seconds = grace.as_secs(), remedy = remedy(node),
+            %node, dir = %self.directory.path.display(), seconds = grace.as_secs(), remedy = replace_remedy(node),
             "{what}. If a disk is not mounted or --dir is wrong, stop this process now; otherwise it \
              gives up its name and is rebuilt"
         );
@@ -118,12 +123,12 @@ impl ReplicaHost {
 
     /// Gives up the name of a process with a lost or damaged store, and waits for a new name.
     pub(crate) async fn give_up_name(&mut self) -> Result<(), HostError> {
-        self.identity = self.directory.give_up(self.identity.clone())?;
-        self.succeed().await
+        self.identity = self.directory.mark_lost(self.identity.clone())?;
+        self.become_successor().await
     }
 
     /// Waits for a new name. The registry decides when the old one counts as lost.
-    async fn succeed(&mut self) -> Result<(), HostError> {
+    async fn become_successor(&mut self) -> Result<(), HostError> {
         // The identity of the old directory, if it still exists and is damaged, and of the next.
         let (was, incarnation) = match self.identity.given_up {
             Some(next) => (Some(self.identity.incarnation), next),
@@ -146,7 +151,7 @@ impl ReplicaHost {
                 was,
                 incarnation,
             };
-            let why = match self.cluster.registry(request, TIMEOUT).await {
+            let why = match self.cluster.call_registry(request, TIMEOUT).await {
                 Ok(Succession::Named { node, places }) => {
                     tracing::warn!(lost = %old, %node, "the replicas of this process are lost: it gives up its name and is rebuilt under a new one");
                     self.identity = self.directory.begin_again(&self.identity, node, places)?;

@@ -162,12 +162,12 @@ static CHANGING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
 impl DataDirectory {
     /// Reads the label of the directory, or creates it in an empty one. Fails if the directory
     /// belongs to another process.
-    pub fn claim(&self) -> Result<ProcessIdentity, LabelError> {
+    pub fn claim_label(&self) -> Result<ProcessIdentity, LabelError> {
         let dir = &self.path;
-        make_directory(dir).map_err(|source| failed("create", dir, source))?;
+        make_directory(dir).map_err(|source| io_error("create", dir, source))?;
         let path = dir.join(LABEL_FILE);
         match fs::read(&path) {
-            Ok(text) => self.check(&path, &text),
+            Ok(text) => self.check_label(&path, &text),
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 self.check_empty()?;
                 let identity = ProcessIdentity {
@@ -177,15 +177,15 @@ impl DataDirectory {
                     places: Vec::new(),
                     given_up: None,
                 };
-                self.keep(&identity)?;
+                self.store_incarnation(&identity)?;
                 Ok(identity)
             }
-            Err(source) => Err(failed("read", &path, source)),
+            Err(source) => Err(io_error("read", &path, source)),
         }
     }
 
     /// Stores the identity in the label, atomically and durably.
-    pub fn keep(&self, identity: &ProcessIdentity) -> Result<(), LabelError> {
+    pub fn store_incarnation(&self, identity: &ProcessIdentity) -> Result<(), LabelError> {
         let _alone = CHANGING.lock();
         let label = DirectoryLabel {
             format: self.level(),
@@ -197,7 +197,7 @@ impl DataDirectory {
             places: identity.places.iter().map(NodeId::to_string).collect(),
             given_up: identity.given_up,
         };
-        self.write(&label)
+        self.write_label(&label)
     }
 
     /// The level in the label; the first one if there is no label yet, or a damaged one.
@@ -215,32 +215,32 @@ impl DataDirectory {
             return Ok(());
         }
         let path = self.path.join(LABEL_FILE);
-        let text = fs::read(&path).map_err(|source| failed("read", &path, source))?;
+        let text = fs::read(&path).map_err(|source| io_error("read", &path, source))?;
         let label = serde_json::from_slice::<DirectoryLabel>(&text);
         let label = label.map_err(|_| LabelError::Malformed { path })?;
-        self.write(&DirectoryLabel {
+        self.write_label(&DirectoryLabel {
             format: level,
             ..label
         })
     }
 
-    fn write(&self, label: &DirectoryLabel) -> Result<(), LabelError> {
+    fn write_label(&self, label: &DirectoryLabel) -> Result<(), LabelError> {
         let write = || {
             let mut text = serde_json::to_vec_pretty(label)?;
             text.push(b'\n');
             replace_file(&self.path.join(LABEL_FILE), &text)
         };
-        write().map_err(|source| failed("write to", &self.path, source))
+        write().map_err(|source| io_error("write to", &self.path, source))
     }
 
     /// Marks the store as lost or damaged. Only an operator can make a later start open it.
-    pub fn give_up(&self, identity: ProcessIdentity) -> Result<ProcessIdentity, LabelError> {
+    pub fn mark_lost(&self, identity: ProcessIdentity) -> Result<ProcessIdentity, LabelError> {
         let given_up = Some(identity.given_up.map_or_else(draw_incarnation, Ok)?);
         let identity = ProcessIdentity {
             given_up,
             ..identity
         };
-        self.keep(&identity)?;
+        self.store_incarnation(&identity)?;
         Ok(identity)
     }
 
@@ -251,8 +251,8 @@ impl DataDirectory {
         node: NodeId,
         places: Vec<NodeId>,
     ) -> Result<ProcessIdentity, LabelError> {
-        lost_store::put_away(&self.path)
-            .map_err(|source| failed("move aside the lost store in", &self.path, source))?;
+        lost_store::move_aside(&self.path)
+            .map_err(|source| io_error("move aside the lost store in", &self.path, source))?;
         let identity = ProcessIdentity {
             node,
             incarnation: identity.given_up.unwrap_or(identity.incarnation),
@@ -260,20 +260,21 @@ impl DataDirectory {
             places,
             given_up: None,
         };
-        self.keep(&identity)?;
+        self.store_incarnation(&identity)?;
         Ok(identity)
     }
 
     /// Removes the old store once the process has replaced all its earlier identities.
-    pub(crate) fn rebuilt(&self, identity: ProcessIdentity) -> Result<(), LabelError> {
+    pub(crate) fn finish_rebuild(&self, identity: ProcessIdentity) -> Result<(), LabelError> {
         let places = Vec::new();
-        self.keep(&ProcessIdentity { places, ..identity })?;
-        lost_store::remove(&self.path)
-            .map_err(|source| failed("remove what is left of a lost store in", &self.path, source))
+        self.store_incarnation(&ProcessIdentity { places, ..identity })?;
+        lost_store::remove_lost(&self.path).map_err(|source| {
+            io_error("remove what is left of a lost store in", &self.path, source)
+        })
     }
 
     /// Checks that the directory belongs to this process.
-    fn check(&self, path: &Path, text: &[u8]) -> Result<ProcessIdentity, LabelError> {
+    fn check_label(&self, path: &Path, text: &[u8]) -> Result<ProcessIdentity, LabelError> {
         let malformed = || LabelError::Malformed {
             path: path.to_owned(),
         };
@@ -318,7 +319,7 @@ impl DataDirectory {
             return Ok(());
         }
         let list = || fs::read_dir(&self.path)?.collect::<io::Result<Vec<_>>>();
-        let entries = list().map_err(|source| failed("list", &self.path, source))?;
+        let entries = list().map_err(|source| io_error("list", &self.path, source))?;
         let unfinished = format!("{LABEL_FILE}.new");
         if entries.iter().all(|entry| entry.file_name() == *unfinished) {
             return Ok(());
@@ -337,7 +338,7 @@ fn describe_owner(node: &str, cluster: Option<&str>) -> String {
     })
 }
 
-pub(crate) fn failed(action: &'static str, path: &Path, source: io::Error) -> LabelError {
+pub(crate) fn io_error(action: &'static str, path: &Path, source: io::Error) -> LabelError {
     LabelError::Io {
         action,
         path: path.to_owned(),
@@ -385,7 +386,7 @@ mod tests {
             let path = directory.path.join(file);
             fs::create_dir(&directory.path).unwrap();
             fs::write(&path, text).unwrap();
-            let identity = directory.claim().unwrap();
+            let identity = directory.claim_label().unwrap();
             let expected = ProcessIdentity {
                 node: directory.process.successor().unwrap(),
                 incarnation: u64::MAX,
@@ -394,11 +395,11 @@ mod tests {
                 given_up: None,
             };
             assert_eq!(identity, expected);
-            directory.keep(&identity).unwrap();
+            directory.store_incarnation(&identity).unwrap();
             let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
             assert_eq!(json(&fs::read_to_string(&path).unwrap()), json(text));
             fs::write(&path, text.replace(r#""layout":6"#, r#""layout":1"#)).unwrap();
-            let refused = directory.claim();
+            let refused = directory.claim_label();
             assert!(matches!(refused, Err(LabelError::Layout { found: 1, .. })));
         }
     }
@@ -407,19 +408,19 @@ mod tests {
     fn a_directory_belongs_to_one_process_and_format() {
         let dir = tempfile::tempdir().unwrap();
         for directory in directories(dir.path()) {
-            let new = directory.claim().unwrap();
+            let new = directory.claim_label().unwrap();
             assert_eq!(new.binding, NameBinding::New);
-            assert_eq!(directory.claim().unwrap(), new);
+            assert_eq!(directory.claim_label().unwrap(), new);
             let other = DataDirectory {
                 process: NodeId::new(directory.process.role(), 2),
                 ..directory.clone()
             };
-            assert!(matches!(other.claim(), Err(LabelError::Owner { .. })));
+            assert!(matches!(other.claim_label(), Err(LabelError::Owner { .. })));
             let path = directory.path.join(LABEL_FILE);
             for unknown in [0, SUPPORTED_LEVELS.newest.0 + 1] {
                 let text = format!(r#"{{"format":{unknown},"process":"shard3"}}"#);
                 fs::write(&path, &text).unwrap();
-                let refused = directory.claim();
+                let refused = directory.claim_label();
                 assert!(
                     matches!(refused, Err(LabelError::Format { found, .. }) if found.0 == unknown)
                 );
@@ -427,11 +428,11 @@ mod tests {
             }
             fs::write(&path, "junk").unwrap();
             assert!(matches!(
-                directory.claim(),
+                directory.claim_label(),
                 Err(LabelError::Malformed { .. })
             ));
             fs::remove_dir_all(&directory.path).unwrap();
-            let again = directory.claim().unwrap();
+            let again = directory.claim_label().unwrap();
             assert_eq!(again.binding, NameBinding::New);
             assert_ne!(again.incarnation, new.incarnation);
         }
@@ -441,14 +442,14 @@ mod tests {
     fn an_older_program_refuses_the_directory_after_an_upgrade() {
         let dir = tempfile::tempdir().unwrap();
         for directory in directories(dir.path()) {
-            let identity = directory.claim().unwrap();
+            let identity = directory.claim_label().unwrap();
             directory.note_level(FeatureLevel::FIRST).unwrap();
-            assert_eq!(directory.claim().unwrap(), identity);
+            assert_eq!(directory.claim_label().unwrap(), identity);
             let next = FeatureLevel(SUPPORTED_LEVELS.newest.0 + 1);
             directory.note_level(next).unwrap();
-            directory.keep(&identity).unwrap(); // keeps the level
+            directory.store_incarnation(&identity).unwrap(); // keeps the level
             directory.note_level(FeatureLevel::FIRST).unwrap();
-            let refused = directory.claim().unwrap_err().to_string();
+            let refused = directory.claim_label().unwrap_err().to_string();
             assert!(refused.contains("install the version that the other processes have"));
             assert!(
                 refused.contains(&format!("feature level {next}")),
@@ -461,12 +462,12 @@ mod tests {
     fn a_registry_belongs_to_one_cluster() {
         let dir = tempfile::tempdir().unwrap();
         let [registry, _] = directories(dir.path());
-        registry.claim().unwrap();
+        registry.claim_label().unwrap();
         let other = DataDirectory {
             cluster: Some("other".into()),
             ..registry
         };
-        assert!(matches!(other.claim(), Err(LabelError::Owner { .. })));
+        assert!(matches!(other.claim_label(), Err(LabelError::Owner { .. })));
     }
 
     #[test]
@@ -476,14 +477,14 @@ mod tests {
             let dir = &directory.path;
             let old = ProcessIdentity {
                 binding: NameBinding::BOUND,
-                ..directory.claim().unwrap()
+                ..directory.claim_label().unwrap()
             };
-            directory.keep(&old).unwrap();
+            directory.store_incarnation(&old).unwrap();
             fs::create_dir(dir.join("raft")).unwrap();
             fs::write(dir.join("raft/CURRENT"), "rotten").unwrap();
-            let given_up = directory.give_up(old.clone()).unwrap();
-            assert_eq!(directory.give_up(given_up.clone()).unwrap(), given_up);
-            assert_eq!(directory.claim().unwrap(), given_up);
+            let given_up = directory.mark_lost(old.clone()).unwrap();
+            assert_eq!(directory.mark_lost(given_up.clone()).unwrap(), given_up);
+            assert_eq!(directory.claim_label().unwrap(), given_up);
             let number = given_up.given_up.unwrap();
             assert_ne!(number, old.incarnation);
             let named = (old.node.successor().unwrap(), vec![old.node]);
@@ -491,7 +492,7 @@ mod tests {
                 .begin_again(&given_up, named.0, named.1.clone())
                 .unwrap();
             assert_eq!((begun.node, begun.incarnation), (named.0, number));
-            assert_eq!(directory.claim().unwrap(), begun);
+            assert_eq!(directory.claim_label().unwrap(), begun);
             assert!(
                 !dir.join("raft").exists(),
                 "another name opens what is left"
@@ -503,8 +504,8 @@ mod tests {
                 begun
             );
             assert!(dir.join("raft.lost/CURRENT").exists());
-            directory.rebuilt(begun).unwrap();
-            assert!(directory.claim().unwrap().places.is_empty());
+            directory.finish_rebuild(begun).unwrap();
+            assert!(directory.claim_label().unwrap().places.is_empty());
             assert!(!dir.join("raft.lost").exists());
         }
     }
@@ -515,7 +516,10 @@ mod tests {
         let [_, shard] = directories(dir.path());
         fs::create_dir(&shard.path).unwrap();
         fs::write(shard.path.join("thesis.tex"), "x").unwrap();
-        assert!(matches!(shard.claim(), Err(LabelError::NotEmpty { .. })));
+        assert!(matches!(
+            shard.claim_label(),
+            Err(LabelError::NotEmpty { .. })
+        ));
         assert_eq!(fs::read_dir(&shard.path).unwrap().count(), 1);
     }
 }

@@ -3,10 +3,10 @@
 //! `eggsshard`, `eggscdc` and `eggsshuckle` are such processes. [`ReplicaHost`] takes each through
 //! the same steps:
 //!
-//! 1. [`DataDirectory::claim`] reads the label: does the directory belong to this process?
+//! 1. [`DataDirectory::claim_label`] reads the label: does the directory belong to this process?
 //! 2. [`ReplicaHost::check_store`] checks that the store is there. For a new directory, the process
-//!    first asks the registry for its name, and calls [`ReplicaHost::settle`].
-//! 3. [`ReplicaHost::start`] starts the replicas. If the store is lost, damaged or reset, the
+//!    first asks the registry for its name, and calls [`ReplicaHost::bind_name`].
+//! 3. [`ReplicaHost::start_replicas`] starts the replicas. If the store is lost, damaged or reset, the
 //!    process gives up its name, and the registry gives it a new one.
 //! 4. [`ReplicaHost::spawn_reports`] reports to the registry, and restores lost replicas.
 //!
@@ -31,5 +31,5 @@ mod reset;
 pub use error::HostError;
 pub use label::{DataDirectory, LabelError, NameBinding, ProcessIdentity};
 pub use process::{NodePlan, ReplicaHost};
-pub use raft_errors::{not_proposed, not_read};
+pub use raft_errors::{propose_error, read_error};
 pub use recovery::RecoveryAgent;

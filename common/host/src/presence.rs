@@ -26,7 +26,7 @@ pub(crate) async fn watch_store(dir: PathBuf, replicas: Arc<Node>) {
             && (found.is_none() || *first.get_or_insert(found) != found)
         {
             let dir = dir.display();
-            return replicas.end(&format!(
+            return replicas.report_fatal(&format!(
                 "the store in {dir} was deleted, moved, unmounted or replaced while in use"
             ));
         }

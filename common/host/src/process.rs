@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_cluster::{
-    AnnounceEnd, ClusterClient, Condition, Member, announce, report_members, report_space,
+    AnnounceEnd, ClusterClient, Condition, Member, announce_process, report_members, report_space,
 };
 use eggs_proto::NodeId;
 use eggs_proto::meta::GroupMembers;
@@ -18,7 +18,7 @@ use tokio_util::task::TaskTracker;
 use crate::levels::note_levels;
 use crate::presence::watch_store;
 use crate::rebuild::Rebuild;
-use crate::recovery::{RecoveryAgent, stay_findable};
+use crate::recovery::{RecoveryAgent, announce_address};
 use crate::reset::report_replicas;
 use crate::{DataDirectory, HostError, ProcessIdentity};
 
@@ -58,13 +58,13 @@ pub struct NodePlan {
 impl ReplicaHost {
     /// Starts the replicas under the confirmed name. If their store is lost or damaged, starts them
     /// again under a new name. `plan` gets the name.
-    pub async fn start(
+    pub async fn start_replicas(
         &mut self,
         plan: impl Fn(NodeId) -> NodePlan,
     ) -> Result<Arc<Node>, HostError> {
-        self.recovery.bind();
+        self.recovery.bind_founding();
         self.recovery
-            .greet(&self.cluster, self.identity.node)
+            .greet_registry(&self.cluster, self.identity.node)
             .await?;
         self.refuse_if_of_earlier_era().await?;
         self.refuse_if_copy().await?;
@@ -100,7 +100,7 @@ impl ReplicaHost {
                 .for_each(|group| group.members.clear());
         }
         let node = Node::start(plan.config, plan.groups, plan.transport).await?;
-        lost_store::note_begun(&self.directory.path).await?;
+        lost_store::mark_store_created(&self.directory.path).await?;
         Ok(node)
     }
 
@@ -125,7 +125,7 @@ impl ReplicaHost {
         let (host, survivor, own) = (self.clone(), node.clone(), address.clone());
         let stopped = stop.clone();
         tasks.spawn(async move {
-            let findable = stay_findable(&host.cluster, survivor.id(), own);
+            let findable = announce_address(&host.cluster, survivor.id(), own);
             let both = futures::future::join(findable, host.recovery.follow_foundings(&survivor));
             stopped.run_until_cancelled(both).await;
         });
@@ -149,13 +149,13 @@ impl ReplicaHost {
                 .collect(),
             ..Condition::default()
         };
-        let announcing = announce(cluster(), member, condition, stop.clone());
+        let announcing = announce_process(cluster(), member, condition, stop.clone());
         let refused = node.clone();
         tasks.spawn(async move {
             match announcing.await {
                 AnnounceEnd::Stopped => {}
                 end @ (AnnounceEnd::WrongLevel { .. } | AnnounceEnd::Copy(_)) => {
-                    refused.end(&end.to_string())
+                    refused.report_fatal(&end.to_string())
                 }
             }
         });
@@ -163,7 +163,7 @@ impl ReplicaHost {
         tasks.spawn(stop.clone().run_until_cancelled_owned(noting));
         let (told, heard) = (node.clone(), node.clone());
         let known = move || (!told.is_at_rest()).then(|| told.decided_members());
-        let hear = move |newer: &[GroupMembers]| heard.hear_of_members(newer);
+        let hear = move |newer: &[GroupMembers]| heard.learn_members(newer);
         let members = report_members(cluster(), node.id(), known, hear, stop.clone());
         tasks.spawn(members);
         let looked = node.clone();
@@ -174,12 +174,12 @@ impl ReplicaHost {
         let watching = watch_store(self.directory.path.clone(), node.clone());
         tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
         if !self.identity.places.is_empty() {
-            tasks.spawn(self.clone().rebuild(stop.clone()));
+            tasks.spawn(self.clone().rebuild_replicas(stop.clone()));
         }
     }
 
     /// Replaces the earlier identities of this process in all groups, and records the end.
-    async fn rebuild(self, stop: CancellationToken) {
+    async fn rebuild_replicas(self, stop: CancellationToken) {
         let node = self.identity.node;
         let rebuild = Rebuild {
             cluster: self.cluster,
@@ -190,7 +190,7 @@ impl ReplicaHost {
             return;
         }
         let (directory, identity) = (self.directory, self.identity);
-        let noted = tokio::task::spawn_blocking(move || directory.rebuilt(identity)).await;
+        let noted = tokio::task::spawn_blocking(move || directory.finish_rebuild(identity)).await;
         match noted {
             Ok(Ok(())) => {}
             // The next start tries again.
@@ -210,11 +210,11 @@ impl ReplicaHost {
             }
             return;
         }
-        if self.is_alone || !eggs_raft::is_rot(reason) {
+        if self.is_alone || !eggs_raft::is_bit_rot(reason) {
             return;
         }
         let node = self.identity.node;
-        match self.directory.give_up(self.identity.clone()) {
+        match self.directory.mark_lost(self.identity.clone()) {
             Ok(_) => {
                 tracing::warn!(%node, "the store is corrupt; the next start rebuilds it from the other replicas");
             }

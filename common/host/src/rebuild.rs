@@ -48,7 +48,7 @@ impl Rebuild {
     pub(crate) async fn run(&self) {
         let mut logged: Option<(usize, Instant)> = None;
         loop {
-            let remaining_groups = match self.cluster.refresh(TIMEOUT).await {
+            let remaining_groups = match self.cluster.refresh_map(TIMEOUT).await {
                 Ok(()) => self.remaining_groups(),
                 Err(error) => {
                     tracing::debug!(%error, "the map is not known");
@@ -63,7 +63,7 @@ impl Rebuild {
                 tracing::info!(%node, groups = remaining_groups.len(), "this process is being rebuilt");
                 logged = Some((remaining_groups.len(), Instant::now()));
             }
-            if remaining_groups.is_empty() && self.retire().await {
+            if remaining_groups.is_empty() && self.retire_predecessors().await {
                 tracing::info!(node = %self.node, "rebuilt: all its replicas are in place");
                 return;
             }
@@ -114,10 +114,10 @@ impl Rebuild {
     }
 
     /// Removes the earlier identities from the map. Returns true if none is left.
-    async fn retire(&self) -> bool {
+    async fn retire_predecessors(&self) -> bool {
         for place in &self.places {
             let request = RetireNode { node: *place };
-            match self.cluster.registry(request, TIMEOUT).await {
+            match self.cluster.call_registry(request, TIMEOUT).await {
                 Ok(()) | Err(GroupError::Refused(Refusal::NotFound)) => {}
                 Err(error) => {
                     tracing::debug!(%place, %error, "not retired yet");

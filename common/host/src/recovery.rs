@@ -52,7 +52,8 @@ impl RecoveryAgent {
         directory: &DataDirectory,
         identity: &ProcessIdentity,
     ) -> Result<Arc<Self>, HostError> {
-        let failed = |source| crate::label::failed("read the founding of", &directory.path, source);
+        let failed =
+            |source| crate::label::io_error("read the founding of", &directory.path, source);
         let path = directory.path.join(STORE).join(PLAN);
         // Without a readable plan the process counts as lost, which is safe.
         let plan = std::fs::read(&path).ok().and_then(|b| decode(&b).ok());
@@ -64,9 +65,9 @@ impl RecoveryAgent {
             present: Mutex::default(),
         };
         if identity.binding != NameBinding::New {
-            agent.bind();
+            agent.bind_founding();
         }
-        agent.check(identity.node)?;
+        agent.check_superseded(identity.node)?;
         Ok(Arc::new(agent))
     }
 
@@ -76,14 +77,14 @@ impl RecoveryAgent {
     }
 
     /// Binds the process to its founding, because it has replicas from now on.
-    pub(crate) fn bind(&self) {
+    pub(crate) fn bind_founding(&self) {
         let plan = self.plan.lock();
         let invited = plan.as_ref().map(|plan| plan.founding);
         self.gate.set_rule(FoundingRule::Bound { invited });
     }
 
     /// Fails if the process is superseded.
-    fn check(&self, node: NodeId) -> Result<(), HostError> {
+    fn check_superseded(&self, node: NodeId) -> Result<(), HostError> {
         match self.gate.record().part {
             FoundingPart::Member => Ok(()),
             FoundingPart::Superseded => Err(HostError::Superseded(node)),
@@ -92,13 +93,13 @@ impl RecoveryAgent {
 
     /// Greets the registry before the replicas start, so that lost hosts do not serve for a moment
     /// when they return.
-    pub(crate) async fn greet(
+    pub(crate) async fn greet_registry(
         &self,
         cluster: &ClusterClient,
         node: NodeId,
     ) -> Result<(), HostError> {
-        tell_registry(cluster, &MetaRequest::Standing).await;
-        let checked = self.check(node);
+        notify_registry(cluster, &MetaRequest::Standing).await;
+        let checked = self.check_superseded(node);
         if checked.is_err() {
             tokio::time::sleep(LINGER).await;
         }
@@ -106,7 +107,11 @@ impl RecoveryAgent {
     }
 
     /// Answers a request. `node` is `None` until the replicas have started.
-    pub async fn answer(&self, node: Option<&Node>, step: RecoveryStep) -> CallResult<MetaReply> {
+    pub async fn answer_step(
+        &self,
+        node: Option<&Node>,
+        step: RecoveryStep,
+    ) -> CallResult<MetaReply> {
         let stored = match (step, node) {
             (RecoveryStep::Present { node, address }, _) => {
                 let address = address.parse().map_err(|_| CallError::Malformed)?;
@@ -120,17 +125,17 @@ impl RecoveryAgent {
                 return Err(CallError::NotHosted);
             }
             (RecoveryStep::Survey, Some(node)) => {
-                return Ok(MetaReply::Survey(self.survey(node).await));
+                return Ok(MetaReply::Survey(self.survey_process(node).await));
             }
-            (RecoveryStep::Prepare(plan), Some(_)) => self.prepare(plan),
-            (RecoveryStep::Finish(founding), Some(_)) => self.finish(founding),
+            (RecoveryStep::Prepare(plan), Some(_)) => self.prepare_plan(plan),
+            (RecoveryStep::Finish(founding), Some(_)) => self.finish_plan(founding),
         };
         stored.map_err(|error| CallError::Unavailable(error.to_string()))?;
         Ok(MetaReply::Done)
     }
 
-    async fn survey(&self, node: &Node) -> ProcessSurvey {
-        let replicas = node.survey().await;
+    async fn survey_process(&self, node: &Node) -> ProcessSurvey {
+        let replicas = node.survey_replicas().await;
         let founding = self.gate.record().newest;
         let present = self.present.lock().clone().into_iter();
         ProcessSurvey {
@@ -148,7 +153,7 @@ impl RecoveryAgent {
         plan.clone().filter(|plan| plan.founding == founding)
     }
 
-    fn prepare(&self, plan: RecoveryPlan) -> io::Result<()> {
+    fn prepare_plan(&self, plan: RecoveryPlan) -> io::Result<()> {
         let mut known = self.plan.lock();
         let invited = Some(plan.founding);
         if plan.founding <= self.gate.record().newest {
@@ -160,7 +165,7 @@ impl RecoveryAgent {
         Ok(())
     }
 
-    fn finish(&self, founding: Founding) -> io::Result<()> {
+    fn finish_plan(&self, founding: Founding) -> io::Result<()> {
         let mut known = self.plan.lock();
         if known.as_ref().is_some_and(|plan| plan.founding == founding) {
             std::fs::remove_file(&self.path)?;
@@ -173,9 +178,9 @@ impl RecoveryAgent {
     pub(crate) async fn follow_foundings(&self, node: &Node) {
         loop {
             let record = self.gate.record();
-            if let Err(superseded) = self.check(node.id()) {
+            if let Err(superseded) = self.check_superseded(node.id()) {
                 tokio::time::sleep(LINGER).await;
-                return node.end(&superseded.to_string());
+                return node.report_fatal(&superseded.to_string());
             }
             if let Some(plan) = self.plan_of(record.newest)
                 && !refound_groups(node, &plan).await
@@ -204,18 +209,18 @@ async fn refound_groups(node: &Node, plan: &RecoveryPlan) -> bool {
 
 /// Tells the processes of the registry where this one is, whenever they have no leader. Their map
 /// may be too old to know, and they cannot change it.
-pub(crate) async fn stay_findable(cluster: &ClusterClient, node: NodeId, address: String) {
+pub(crate) async fn announce_address(cluster: &ClusterClient, node: NodeId, address: String) {
     let present = MetaRequest::Recovery(RecoveryStep::Present { node, address });
     loop {
-        if cluster.refresh(PERIOD).await.is_err() {
-            tell_registry(cluster, &present).await;
+        if cluster.refresh_map(PERIOD).await.is_err() {
+            notify_registry(cluster, &present).await;
         }
         tokio::time::sleep(2 * PERIOD).await;
     }
 }
 
 /// Sends a request to each process of the registry once, and ignores the answers.
-async fn tell_registry(cluster: &ClusterClient, request: &MetaRequest) {
+async fn notify_registry(cluster: &ClusterClient, request: &MetaRequest) {
     let addresses = cluster.registry_addresses().into_iter();
-    join_all(addresses.map(|address| cluster.meta_at(address, request, PERIOD))).await;
+    join_all(addresses.map(|address| cluster.call_meta_at(address, request, PERIOD))).await;
 }

@@ -18,7 +18,7 @@ use eggs_proto::{NodeId, ProcessRole};
 use eggs_raft::lost_store::STORE;
 use eggs_raft::{Node, ResetCheck};
 
-use crate::label::{draw_incarnation, failed};
+use crate::label::{draw_incarnation, io_error};
 use crate::{HostError, ReplicaHost};
 
 /// This file in a store makes the process ask for a new name. It holds the incarnation under that
@@ -90,7 +90,7 @@ impl ReplicaHost {
     }
 
     fn not_written(&self, source: io::Error) -> HostError {
-        failed("write to", &self.directory.path.join(STORE), source).into()
+        io_error("write to", &self.directory.path.join(STORE), source).into()
     }
 
     /// Waits for a new name, and then puts the older copy away.
@@ -118,7 +118,7 @@ async fn last_position(
     node: NodeId,
 ) -> Result<Option<StorePosition>, GroupError> {
     let request = GetStorePosition { node };
-    cluster.registry(request, TIMEOUT).await
+    cluster.call_registry(request, TIMEOUT).await
 }
 
 /// Reports the position and the troubles of the replicas when they change. Ends only if the store
@@ -144,7 +144,7 @@ pub(crate) async fn report_replicas(cluster: ClusterClient, replicas: Arc<Node>)
                 node,
                 report: report.clone(),
             };
-            match cluster.registry(request, TIMEOUT).await {
+            match cluster.call_registry(request, TIMEOUT).await {
                 Ok(()) => said = Some((report, Instant::now())),
                 Err(error) => tracing::debug!(%error, "the registry was not told of the replicas"),
             }

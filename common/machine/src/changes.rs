@@ -33,7 +33,7 @@ impl Changes {
     }
 
     fn drop_rows(&mut self, span: KeyRange) {
-        self.rows.retain(|row, _| !span.has(row));
+        self.rows.retain(|row, _| !span.contains(row));
         self.dropped.push(span);
     }
 
@@ -52,7 +52,7 @@ impl Changes {
 
     /// The dropped key ranges: table, first key, and the key before which the range ends. `None` is
     /// the end of the table.
-    pub fn spans(&self) -> impl Iterator<Item = (Table, &[u8], Option<&[u8]>)> {
+    pub fn dropped_spans(&self) -> impl Iterator<Item = (Table, &[u8], Option<&[u8]>)> {
         self.dropped.iter().map(KeyRange::keys)
     }
 
@@ -77,13 +77,13 @@ impl Changes {
         let row = Row::new(table, key);
         match self.rows.get(&row) {
             Some(value) => Some(value.as_deref()),
-            None => self.drops(&row).then_some(None),
+            None => self.is_dropped(&row).then_some(None),
         }
     }
 
     /// Returns true if a dropped range contains the row.
-    pub(crate) fn drops(&self, row: &Row) -> bool {
-        self.dropped.iter().any(|span| span.has(row))
+    pub(crate) fn is_dropped(&self, row: &Row) -> bool {
+        self.dropped.iter().any(|span| span.contains(row))
     }
 
     /// Changes in a table from `from` until before `until`, or to the end of the table.

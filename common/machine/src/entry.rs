@@ -73,7 +73,7 @@ pub fn apply_entry(
     };
     let mut answers = Vec::with_capacity(entry.commands.len());
     for command in &entry.commands {
-        answers.push(applying.command(command)?);
+        answers.push(applying.apply_command(command)?);
     }
     Ok(AppliedEntry {
         changes: applying.finish(),
@@ -91,30 +91,30 @@ struct EntryInProgress<'a> {
 }
 
 impl EntryInProgress<'_> {
-    fn command(&mut self, command: &Command) -> Result<Vec<u8>, Fault> {
+    fn apply_command(&mut self, command: &Command) -> Result<Vec<u8>, Fault> {
         if let Some(id) = command.header.request {
-            if let Some(reply) = self.replies.recall(&self.view, id)? {
+            if let Some(reply) = self.replies.find_reply(&self.view, id)? {
                 return Ok(reply);
             }
         }
         let context = self.clock.advance(command.header.clock);
-        self.view.savepoint();
+        self.view.set_savepoint();
         let reply = match self.machine.apply(&mut self.view, context, &command.body)? {
             Outcome::Accepted(reply) => {
-                self.view.release();
+                self.view.release_savepoint();
                 reply
             }
             Outcome::Refused(reply) => {
                 if !planted(Bug::RefusalLeavesTraces) {
                     self.view.rollback();
                 }
-                self.view.release();
+                self.view.release_savepoint();
                 reply
             }
         };
         if let Some(id) = command.header.request {
             self.replies
-                .remember(&mut self.view, context.steady, id, &reply);
+                .store_reply(&mut self.view, context.steady, id, &reply);
         }
         Ok(reply)
     }

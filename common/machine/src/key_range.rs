@@ -22,7 +22,7 @@ impl KeyRange {
         }
     }
 
-    pub(crate) fn has(&self, row: &Row) -> bool {
+    pub(crate) fn contains(&self, row: &Row) -> bool {
         *row >= self.from && self.until.as_ref().is_none_or(|until| row < until)
     }
 

@@ -110,7 +110,7 @@ impl SteadyClock {
         // What an earlier leadership has counted and not logged is dropped. Another leader may have
         // set deadlines since, and would see them pass at once.
         let running = self.running.filter(|(of, _)| Some(*of) == leadership);
-        if let Some(counted) = running.map(|(_, clock)| clock.at(monotonic))
+        if let Some(counted) = running.map(|(_, clock)| clock.time_at(monotonic))
             && counted >= logged
         {
             return counted;

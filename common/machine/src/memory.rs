@@ -14,7 +14,7 @@ pub struct MemoryStore {
 impl MemoryStore {
     /// Applies a set of changes.
     pub fn commit(&mut self, changes: &Changes) {
-        for (table, from, until) in changes.spans() {
+        for (table, from, until) in changes.dropped_spans() {
             self.entries.retain(|(of, key), _| {
                 *of != table || &key[..] < from || until.is_some_and(|until| &key[..] >= until)
             });

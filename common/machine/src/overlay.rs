@@ -72,7 +72,7 @@ impl StoreRead for Over<'_> {
                     return ControlFlow::Continue(()); // replaced or deleted by the overlay
                 }
             }
-            if drops && self.changes.drops(&Row::new(scan.table, key)) {
+            if drops && self.changes.is_dropped(&Row::new(scan.table, key)) {
                 return ControlFlow::Continue(());
             }
             let flow = visit(key, value);
@@ -125,7 +125,7 @@ impl<'a> Overlay<'a> {
     }
 
     /// Sets the savepoint for [`Self::rollback`] and drops an earlier one.
-    pub fn savepoint(&mut self) {
+    pub fn set_savepoint(&mut self) {
         self.undo.clear();
         self.saved = true;
     }
@@ -143,12 +143,12 @@ impl<'a> Overlay<'a> {
     }
 
     /// Keeps all changes since the savepoint, and removes it.
-    pub fn release(&mut self) {
+    pub fn release_savepoint(&mut self) {
         self.undo.clear();
         self.saved = false;
     }
 
-    fn change(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) {
+    fn set_row(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) {
         if !self.saved {
             return self.changes.set(table, key, value);
         }
@@ -158,31 +158,31 @@ impl<'a> Overlay<'a> {
         self.undo.push((row, before));
     }
 
-    fn over(&self) -> Over<'_> {
+    fn as_view(&self) -> Over<'_> {
         Over::new(self.base, &self.changes)
     }
 }
 
 impl StoreRead for Overlay<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        self.over().get(table, key)
+        self.as_view().get(table, key)
     }
 
     fn get_many(&self, table: Table, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, Fault> {
-        self.over().get_many(table, keys)
+        self.as_view().get_many(table, keys)
     }
 
     fn scan(&self, scan: Scan<'_>, visit: &mut Visit<'_>) -> Result<(), Fault> {
-        self.over().scan(scan, visit)
+        self.as_view().scan(scan, visit)
     }
 }
 
 impl Store for Overlay<'_> {
     fn put(&mut self, table: Table, key: &[u8], value: &[u8]) {
-        self.change(table, key, Some(value));
+        self.set_row(table, key, Some(value));
     }
 
     fn delete(&mut self, table: Table, key: &[u8]) {
-        self.change(table, key, None);
+        self.set_row(table, key, None);
     }
 }

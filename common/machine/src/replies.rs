@@ -77,7 +77,7 @@ impl ReplyTable {
     }
 
     /// The stored reply of a request.
-    pub(crate) fn recall(
+    pub(crate) fn find_reply(
         &self,
         store: &dyn StoreRead,
         id: RequestId,
@@ -96,7 +96,7 @@ impl ReplyTable {
     }
 
     /// Stores a reply and drops expired generations.
-    pub(crate) fn remember(
+    pub(crate) fn store_reply(
         &mut self,
         view: &mut Overlay<'_>,
         steady: Time,
@@ -105,7 +105,7 @@ impl ReplyTable {
     ) {
         let generation = steady.0 / REPLY_MS;
         if generation > self.generation || !self.stored {
-            self.begin(view, generation);
+            self.begin_generation(view, generation);
         }
         if !planted(Bug::DedupRecordLost) {
             let stored = StoredReply(reply.to_vec());
@@ -113,7 +113,7 @@ impl ReplyTable {
         }
     }
 
-    fn begin(&mut self, view: &mut Overlay<'_>, generation: u64) {
+    fn begin_generation(&mut self, view: &mut Overlay<'_>, generation: u64) {
         let previous = generation.saturating_sub(1);
         self.previous = self.stored && self.generation == previous;
         self.generation = generation;

@@ -89,7 +89,7 @@ pub trait StateMachine: Send + Sync + 'static {
 
     /// Converts one row of a backup into rows of the group, and passes them to `put`. Deterministic
     /// like `apply`.
-    fn restored(
+    fn restore_row(
         &self,
         _now: Time,
         row: RestoredRow<'_>,

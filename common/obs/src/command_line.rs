@@ -21,7 +21,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 pub fn parse_options<T: Parser>(program: &'static str) -> T {
     let command = || add_config_option(T::command().name(program));
     crate::generate_if_asked(command);
-    matches(command(), std::env::args_os().collect())
+    parse_matches(command(), std::env::args_os().collect())
         .and_then(|matches| T::from_arg_matches(&matches))
         .unwrap_or_else(|error| error.exit())
 }
@@ -34,7 +34,7 @@ fn add_config_option(command: Command) -> Command {
     command.arg(config.help("TOML file with further options, as in `log-format = \"json\"`"))
 }
 
-fn matches(command: Command, mut words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
+fn parse_matches(command: Command, mut words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
     let lenient = command.clone().mut_args(|arg| arg.required(false));
     // The strict command reports errors and prints the help.
     if let Ok(given) = lenient.clone().try_get_matches_from(&words)
@@ -46,13 +46,13 @@ fn matches(command: Command, mut words: Vec<OsString>) -> Result<ArgMatches, cla
                 format!("{}: {error:#}\n", path.display()),
             )
         };
-        let more = read(path).and_then(|table| as_words(&lenient, &given, &table));
+        let more = read_config(path).and_then(|table| as_words(&lenient, &given, &table));
         words.extend(more.map_err(wrong)?.into_iter().map(OsString::from));
     }
     command.try_get_matches_from(words)
 }
 
-fn read(path: &Path) -> Result<Table> {
+fn read_config(path: &Path) -> Result<Table> {
     let mut text = String::new();
     let bytes = std::fs::File::open(path)?
         .take(FILE_BYTES_MAX)
@@ -138,7 +138,7 @@ mod tests {
         std::fs::write(&file, text).unwrap();
         let path = file.path().to_str().unwrap();
         let words = [&["server", "--config", path], words].concat();
-        match matches(
+        match parse_matches(
             add_config_option(TestOptions::command()),
             words.iter().map(OsString::from).collect(),
         ) {

@@ -10,10 +10,10 @@ use sd_notify::NotifyState;
 /// This does not wait for peers, because operators start one host after the other. The status line
 /// of the unit follows [`Health`].
 pub fn notify_started() {
-    notify(NotifyState::Ready);
+    notify_systemd(NotifyState::Ready);
 }
 
-fn notify(state: NotifyState<'_>) {
+fn notify_systemd(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::warn!(%error, "cannot notify systemd");
     }
@@ -53,7 +53,7 @@ impl Health {
     fn set_readiness(&self, not_ready: Option<String>) {
         let before = std::mem::replace(&mut self.0.lock().not_ready, not_ready.clone());
         if before != not_ready {
-            notify(NotifyState::Status(
+            notify_systemd(NotifyState::Status(
                 not_ready.as_deref().unwrap_or("serving"),
             ));
         }
@@ -66,7 +66,7 @@ impl Health {
     }
 
     /// Returns the reason if the process should be restarted.
-    pub fn live(&self) -> Result<(), String> {
+    pub fn check_live(&self) -> Result<(), String> {
         if self.0.lock().is_dead {
             return Err("the process has a fault; see its log".into());
         }
@@ -74,8 +74,8 @@ impl Health {
     }
 
     /// Returns the reason if the process should get no requests.
-    pub fn ready(&self) -> Result<(), String> {
-        self.live()?;
+    pub fn check_ready(&self) -> Result<(), String> {
+        self.check_live()?;
         self.0.lock().not_ready.clone().map_or(Ok(()), Err)
     }
 }

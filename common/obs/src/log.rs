@@ -55,7 +55,7 @@ impl From<LogFormatOption> for LogOptions {
 /// Further calls have no effect.
 pub fn start_log(program: &'static str, options: LogOptions) {
     eggs_trace::set_slow_threshold(Duration::from_millis(options.slow_ms));
-    let (filter, complaint) = filter();
+    let (filter, complaint) = read_filter();
     let is_terminal = std::io::stderr().is_terminal();
     let lines = tracing_subscriber::fmt::layer()
         .with_writer(std::io::stderr)
@@ -85,7 +85,7 @@ pub fn start_log(program: &'static str, options: LogOptions) {
     tracing::info!(program, version, pid, "starting");
 }
 
-fn filter() -> (Targets, Option<String>) {
+fn read_filter() -> (Targets, Option<String>) {
     let default = DEFAULT_FILTER.parse().expect("the default filter is valid");
     let wanted = ["EGGS_LOG", "RUST_LOG"]
         .into_iter()

@@ -64,11 +64,11 @@ fn write_pages(command: &Command, section: &str, dir: &Path) -> io::Result<()> {
 /// Lists each option that is not required as a TOML comment, with its help and its default.
 fn list_options(command: &Command) -> String {
     let describe = |arg: &Arg| {
-        let help = wrap(&arg.get_help()?.to_string()).join("\n# ");
+        let help = wrap_text(&arg.get_help()?.to_string()).join("\n# ");
         Some(format!(
             "# {help}\n#{} = {}\n\n",
             arg.get_long()?,
-            value(arg)
+            example_value(arg)
         ))
     };
     let visible = command.get_arguments().filter(|arg| !arg.is_hide_set());
@@ -77,7 +77,7 @@ fn list_options(command: &Command) -> String {
 }
 
 /// The default, or a placeholder in angle brackets.
-fn value(arg: &Arg) -> String {
+fn example_value(arg: &Arg) -> String {
     if !arg.get_action().takes_values() {
         return "false".to_owned();
     }
@@ -95,7 +95,7 @@ fn value(arg: &Arg) -> String {
     }
 }
 
-fn wrap(text: &str) -> Vec<String> {
+fn wrap_text(text: &str) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {
@@ -161,6 +161,6 @@ mod tests {
         let expected =
             "# Joins\n#join = false\n\n# Where\n#http = \"<ADDR>\"\n\n# How many\n#threads = 1\n\n";
         assert_eq!(list_options(&command), expected);
-        assert_eq!(wrap(&"abcd ".repeat(40)).len(), 3);
+        assert_eq!(wrap_text(&"abcd ".repeat(40)).len(), 3);
     }
 }

@@ -133,7 +133,10 @@ impl Metrics {
             M::NAMING == NamingRule::Total,
             "metric {name}: counters, and only they, end with _total"
         );
-        assert!(well_formed(name), "metric {name}: not eggs_<part>_<noun>");
+        assert!(
+            is_well_formed(name),
+            "metric {name}: not eggs_<part>_<noun>"
+        );
         let metric = M::create();
         // The encoder appends `_total` and a full stop.
         let help = help.trim_end_matches('.');
@@ -159,7 +162,7 @@ impl Metrics {
     }
 }
 
-fn well_formed(name: &str) -> bool {
+fn is_well_formed(name: &str) -> bool {
     let legal = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
     name.starts_with("eggs_") && name.split('_').count() >= 3 && name.chars().all(legal)
 }

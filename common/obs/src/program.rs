@@ -38,7 +38,7 @@ pub fn run_program<F: Future<Output = Result<()>>>(
     });
     eggs_trace::finish_export();
     if let Err(error) = result {
-        eprintln!("{program}: {}", sentence(&error));
+        eprintln!("{program}: {}", error_chain(&error));
         return ExitCode::FAILURE;
     }
     tracing::info!("stopped");
@@ -64,7 +64,7 @@ fn raise_file_limit() -> rustix::io::Result<()> {
 }
 
 /// Joins an error with its causes. Leaves out a cause that the text already contains.
-fn sentence(error: &anyhow::Error) -> String {
+fn error_chain(error: &anyhow::Error) -> String {
     let causes = error.chain().skip(1).map(ToString::to_string);
     causes.fold(error.to_string(), |said, cause| {
         if said.contains(&cause) {
@@ -115,6 +115,6 @@ mod tests {
     #[test]
     fn error_chain_prints_each_cause_once() {
         let error = anyhow!("full").context("write: full").context("start");
-        assert_eq!(sentence(&error), "start: write: full");
+        assert_eq!(error_chain(&error), "start: write: full");
     }
 }

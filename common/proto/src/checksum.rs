@@ -28,7 +28,7 @@ impl Checksum {
     /// multiples of [`PAGE_BYTES`].
     pub fn of_page(block: BlockId, page: u32, bytes: &[u8]) -> Self {
         debug_assert_eq!(bytes.len(), PAGE_BYTES);
-        Self(xxh64(bytes, seed(block, page)))
+        Self(xxh64(bytes, page_seed(block, page)))
     }
 
     /// Checksums of consecutive whole pages of `block`, starting with page `first`. Equals
@@ -40,13 +40,13 @@ impl Checksum {
             // No block has more pages than fit in a u32. Larger numbers would only give other
             // seeds.
             let number = |at: usize| first.wrapping_add((group * GROUP_PAGES + at) as u32);
-            let sums = of_group(pages, |at| seed(block, number(at)));
+            let sums = of_group(pages, |at| page_seed(block, number(at)));
             sums.into_iter().take(pages.len() / PAGE_BYTES).map(Self)
         })
     }
 }
 
-fn seed(block: BlockId, page: u32) -> u64 {
+fn page_seed(block: BlockId, page: u32) -> u64 {
     // An odd multiplier spreads the page numbers over all seeds.
     block.0
         ^ u64::from(page)

@@ -30,7 +30,7 @@ pub struct ClockSkew {
 
 impl ClockSkew {
     /// The error of a clock that shows `wall` at `date`. `None` if the two agree.
-    pub fn of(wall: Time, date: Time) -> Option<Self> {
+    pub fn between(wall: Time, date: Time) -> Option<Self> {
         let size = i64::try_from(wall.0.abs_diff(date.0)).unwrap_or(i64::MAX);
         let ahead_ms = if wall > date { size } else { -size };
         (!clocks_agree(wall, date)).then_some(Self { ahead_ms })
@@ -85,7 +85,7 @@ pub struct RunningClock {
 
 impl RunningClock {
     /// The time that it shows at a reading of the monotonic clock.
-    pub fn at(self, monotonic: Duration) -> Time {
+    pub fn time_at(self, monotonic: Duration) -> Time {
         let elapsed = monotonic.saturating_sub(self.since).as_millis();
         self.time
             .plus_ms(u64::try_from(elapsed).unwrap_or(u64::MAX))
@@ -108,10 +108,13 @@ impl KeptDate {
     };
 
     /// Takes the date that a majority shows. Returns the step if it differs from the kept date.
-    pub fn adopt(&mut self, time: Time, monotonic: Duration) -> Option<ClockSkew> {
+    pub fn adopt_date(&mut self, time: Time, monotonic: Duration) -> Option<ClockSkew> {
         let since = monotonic;
-        let before = self.agreed.replace(RunningClock { time, since })?.at(since);
-        let step = ClockSkew::of(time, before)?;
+        let before = self
+            .agreed
+            .replace(RunningClock { time, since })?
+            .time_at(since);
+        let step = ClockSkew::between(time, before)?;
         self.earlier.retain(|earlier| is_recent(*earlier, since));
         if self.earlier.len() < EARLIER_DATES_MAX {
             let time = before;
@@ -120,10 +123,10 @@ impl KeptDate {
         Some(step)
     }
 
-    /// The date, or `None` before the first [`Self::adopt`]. A wall clock that agrees with the
+    /// The date, or `None` before the first [`Self::adopt_date`]. A wall clock that agrees with the
     /// majority is preferred, because NTP is more precise than one round trip.
     pub fn date(&self, clocks: HostClocks) -> Option<Time> {
-        let agreed = self.agreed?.at(clocks.monotonic);
+        let agreed = self.agreed?.time_at(clocks.monotonic);
         Some(if clocks_agree(clocks.wall, agreed) {
             clocks.wall
         } else {
@@ -133,7 +136,7 @@ impl KeptDate {
 
     /// The error of the host's wall clock, if it has one.
     pub fn skew(&self, clocks: HostClocks) -> Option<ClockSkew> {
-        ClockSkew::of(clocks.wall, self.agreed?.at(clocks.monotonic))
+        ClockSkew::between(clocks.wall, self.agreed?.time_at(clocks.monotonic))
     }
 
     /// The date by which a certificate that ends at `expiry` is valid, if there is one. A step of
@@ -153,13 +156,13 @@ impl KeptDate {
     fn earlier_dates(&self, clocks: HostClocks) -> impl Iterator<Item = Time> + '_ {
         let recent = move |earlier: &&RunningClock| is_recent(**earlier, clocks.monotonic);
         let dates = self.earlier.iter().filter(recent);
-        dates.map(move |earlier| earlier.at(clocks.monotonic))
+        dates.map(move |earlier| earlier.time_at(clocks.monotonic))
     }
 }
 
 /// Returns true while certificates from before a step can still be valid.
 fn is_recent(step: RunningClock, monotonic: Duration) -> bool {
-    step.at(monotonic).ms_since(step.time) <= CERTIFICATE_MS + CLOCK_SKEW_MS_MAX
+    step.time_at(monotonic).ms_since(step.time) <= CERTIFICATE_MS + CLOCK_SKEW_MS_MAX
 }
 
 /// The dates that a shard has stored while the cluster's date was ahead.
@@ -208,7 +211,7 @@ mod tests {
     fn a_jump_of_the_own_clock_does_not_move_the_date() {
         let mut kept = KeptDate::UNKNOWN;
         assert_eq!(kept.date(clocks(TODAY, 0)), None);
-        assert_eq!(kept.adopt(TODAY, Duration::ZERO), None);
+        assert_eq!(kept.adopt_date(TODAY, Duration::ZERO), None);
         let right = clocks(TODAY.plus_ms(510), 500);
         assert_eq!(
             (kept.date(right), kept.skew(right)),
@@ -225,8 +228,8 @@ mod tests {
     fn certificates_and_tombstones_outlive_a_step_of_the_date() {
         let (mut kept, later) = (KeptDate::UNKNOWN, TODAY.plus_ms(2 * DAY_MS));
         assert_eq!(kept.earliest_date(clocks(later, 0)), Time(0));
-        kept.adopt(TODAY, Duration::ZERO);
-        assert!(kept.adopt(later, Duration::ZERO).is_some());
+        kept.adopt_date(TODAY, Duration::ZERO);
+        assert!(kept.adopt_date(later, Duration::ZERO).is_some());
         let soon = clocks(later, 1000);
         for date in [TODAY, later] {
             let expiry = date.plus_ms(CERTIFICATE_MS);

@@ -17,7 +17,7 @@ pub struct ConversionPart(pub u8);
 
 impl ConversionPart {
     /// The part of a file. It does not follow the shard, because one directory may have most files.
-    pub fn of(file: InodeId) -> Self {
+    pub fn of_file(file: InodeId) -> Self {
         Self(
             Checksum::of_block(&file.get().to_be_bytes())
                 .0

@@ -29,13 +29,13 @@ pub fn decode_request<T: RequestMessage>(bytes: &[u8]) -> Result<T, CallError> {
 }
 
 /// Reads the first value of a message. Returns it with the rest.
-fn take<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
+fn decode_first<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
     postcard::take_from_bytes(bytes).ok()
 }
 
 /// Returns true if the message begins with the number of one of these variants.
 fn is_one_of(bytes: &[u8], kinds: &[&str]) -> Option<bool> {
-    let (kind, _): (u32, _) = take(bytes)?;
+    let (kind, _): (u32, _) = decode_first(bytes)?;
     Some((kind as usize) < kinds.len())
 }
 
@@ -59,10 +59,10 @@ impl RequestMessage for MetaRequest {
 
 impl RequestMessage for CdcRequest {
     fn has_known_kind(bytes: &[u8]) -> Option<bool> {
-        let (kind, rest): (u32, _) = take(bytes)?;
+        let (kind, rest): (u32, _) = decode_first(bytes)?;
         match kind {
             0 => {
-                let (_, operation): (RequestId, _) = take(rest)?;
+                let (_, operation): (RequestId, _) = decode_first(rest)?;
                 is_one_of(operation, CdcOperation::KINDS)
             }
             1..=3 => Some(true),
@@ -73,14 +73,15 @@ impl RequestMessage for CdcRequest {
 
 impl RequestMessage for ShardCall {
     fn has_known_kind(bytes: &[u8]) -> Option<bool> {
-        let ((_, kind), rest): ((ShardId, u32), _) = take(bytes)?;
+        let ((_, kind), rest): ((ShardId, u32), _) = decode_first(bytes)?;
         match kind {
             0 => {
-                let (_, query): ((QueryRoute, Option<FilePlace>), _) = take(rest)?;
+                let (_, query): ((QueryRoute, Option<FilePlace>), _) = decode_first(rest)?;
                 is_one_of(query, ShardQuery::KINDS)
             }
             1 => {
-                let (_, change): ((RequestId, Option<u64>, Option<FilePlace>), _) = take(rest)?;
+                let (_, change): ((RequestId, Option<u64>, Option<FilePlace>), _) =
+                    decode_first(rest)?;
                 is_one_of(change, ShardChange::KINDS)
             }
             2 | 3 => Some(true),

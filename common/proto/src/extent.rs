@@ -89,15 +89,15 @@ impl ExtentLayout {
     }
 
     /// Whether this layout suits `size` bytes: within all limits, without unused rows of pages.
-    pub fn fits(&self, size: u64) -> bool {
-        self.holds(size)
+    pub fn fits_size(&self, size: u64) -> bool {
+        self.can_hold(size)
             && self.capacity() - size
                 < u64::from(self.stripes) * u64::from(self.scheme.data) * PAGE_BYTES as u64
     }
 
     /// Whether `size` bytes can be the beginning of data in this layout. A file that shares an
     /// extent with an older version may use only a part of it.
-    pub fn holds(&self, size: u64) -> bool {
+    pub fn can_hold(&self, size: u64) -> bool {
         self.scheme.is_valid()
             && (1..=STRIPES_MAX).contains(&self.stripes)
             && self.cell_bytes > 0
@@ -149,7 +149,7 @@ impl BlockState {
 
 impl ExtentBlock {
     /// The service of the block. [`BlockServiceId::NOWHERE`] for a missing one.
-    pub fn whereabouts(&self) -> BlockServiceId {
+    pub fn location(&self) -> BlockServiceId {
         match self.state {
             BlockState::Pending | BlockState::Stored | BlockState::Damaged => self.service,
             BlockState::Missing => BlockServiceId::NOWHERE,
@@ -269,8 +269,8 @@ mod tests {
                 20 << 20,
             ] {
                 let layout = ExtentLayout::for_size(size, scheme, 1 << 20);
-                assert!(layout.fits(size), "{size} in {layout:?}");
-                assert!(!layout.fits(layout.capacity() + 1));
+                assert!(layout.fits_size(size), "{size} in {layout:?}");
+                assert!(!layout.fits_size(layout.capacity() + 1));
             }
         }
     }

@@ -24,7 +24,7 @@ pub struct ExtentFingerprint {
 
 impl ExtentFingerprint {
     /// The fingerprint of an extent with these blocks.
-    pub fn of(layout: ExtentLayout, blocks: &[ExtentBlock]) -> Self {
+    pub fn of_blocks(layout: ExtentLayout, blocks: &[ExtentBlock]) -> Self {
         let checksums = blocks.iter().map(|block| block.checksum).collect();
         Self { layout, checksums }
     }

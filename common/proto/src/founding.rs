@@ -40,7 +40,7 @@ impl Founding {
     /// The founding of an empty registry that replaces a lost one. It knows nothing of earlier
     /// recoveries, so only the time can order it after them.
     #[must_use]
-    pub fn anew(self, now: Time) -> Self {
+    pub fn after_total_loss(self, now: Time) -> Self {
         Self {
             era: now.0.max(self.era.saturating_add(1)),
             ..Self::default()
@@ -163,9 +163,9 @@ mod tests {
             (first, bound(Some(first)), Member),
             (first, bound(Some(second)), Member),
             (rival, bound(Some(first)), Superseded),
-            (second.anew(Time(5)), bound(None), Member),
+            (second.after_total_loss(Time(5)), bound(None), Member),
             (
-                second.anew(Time(5)).after_recovery(0),
+                second.after_total_loss(Time(5)).after_recovery(0),
                 bound(None),
                 Superseded,
             ),
@@ -173,7 +173,7 @@ mod tests {
             let record = FoundingRecord::default().after_hearing(heard, rule);
             assert_eq!((record.newest, record.part), (heard, part), "{rule:?}");
             assert_eq!(record.after_hearing(Founding::default(), rule), record);
-            let later = record.after_hearing(heard.anew(Time(0)), rule);
+            let later = record.after_hearing(heard.after_total_loss(Time(0)), rule);
             assert!(later.newest > heard && later.part == part);
         }
     }

@@ -159,7 +159,7 @@ impl Header {
         out[16..20].copy_from_slice(&self.deadline_ms.to_le_bytes());
         out[20..24].copy_from_slice(&self.body_bytes.to_le_bytes());
         out[24..28].copy_from_slice(&self.payload_bytes.to_le_bytes());
-        let sum = checksum(&out);
+        let sum = header_checksum(&out);
         out[28..32].copy_from_slice(&sum.to_le_bytes());
         out
     }
@@ -172,7 +172,7 @@ impl Header {
         if !(PROTOCOL_VERSION_MIN..=PROTOCOL_VERSION).contains(&bytes[4]) {
             return Err(BadHeader::Version(bytes[4]));
         }
-        if le_u32(bytes, 28) != checksum(bytes) {
+        if le_u32(bytes, 28) != header_checksum(bytes) {
             return Err(BadHeader::Checksum);
         }
         let (direction, trace) = match bytes[5] {
@@ -210,7 +210,7 @@ fn le_u32(bytes: &[u8; HEADER_BYTES], at: usize) -> u32 {
     u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
 }
 
-fn checksum(bytes: &[u8; HEADER_BYTES]) -> u32 {
+fn header_checksum(bytes: &[u8; HEADER_BYTES]) -> u32 {
     (xxh64(&bytes[..28], 0) & 0xffff_ffff) as u32
 }
 

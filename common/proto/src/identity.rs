@@ -102,7 +102,7 @@ impl ClientIdentity {
     }
 
     /// Returns true if this directory itself gives the identity a right.
-    pub fn grants(&self, dir: InodeId, right: AccessRight) -> bool {
+    pub fn has_right(&self, dir: InodeId, right: AccessRight) -> bool {
         let mut roots = self.roots.iter();
         roots.any(|root| root.dir == dir && root.right >= right)
     }
@@ -272,12 +272,14 @@ mod tests {
     #[test]
     fn a_right_to_write_includes_reading() {
         let reader = identity();
-        assert!(reader.grants(DIR, AccessRight::Read));
-        assert!(!reader.grants(DIR, AccessRight::Write));
-        assert!(!reader.grants(InodeId::ROOT, AccessRight::Read));
+        assert!(reader.has_right(DIR, AccessRight::Read));
+        assert!(!reader.has_right(DIR, AccessRight::Write));
+        assert!(!reader.has_right(InodeId::ROOT, AccessRight::Read));
         let mut writer = identity();
         writer.roots[0].right = AccessRight::Write;
-        assert!(writer.grants(DIR, AccessRight::Read) && writer.grants(DIR, AccessRight::Write));
+        assert!(
+            writer.has_right(DIR, AccessRight::Read) && writer.has_right(DIR, AccessRight::Write)
+        );
     }
 
     #[test]

@@ -14,7 +14,7 @@ use xxhash_rust::xxh64::Xxh64;
 /// Calls `visit` for each row of a chunk. Returns false if the chunk is malformed.
 #[must_use]
 pub fn for_each_row(mut chunk: &[u8], mut visit: impl FnMut(u8, &[u8], &[u8])) -> bool {
-    fn part<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    fn take_part<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
         let (length, after) = rest.split_first_chunk::<4>()?;
         let length = usize::try_from(u32::from_le_bytes(*length)).ok()?;
         let (part, after) = after.split_at_checked(length)?;
@@ -22,7 +22,7 @@ pub fn for_each_row(mut chunk: &[u8], mut visit: impl FnMut(u8, &[u8], &[u8])) -
         Some(part)
     }
     while let Some((table, mut rest)) = chunk.split_first() {
-        let (Some(key), Some(value)) = (part(&mut rest), part(&mut rest)) else {
+        let (Some(key), Some(value)) = (take_part(&mut rest), take_part(&mut rest)) else {
             return false;
         };
         visit(*table, key, value);
@@ -37,7 +37,7 @@ pub struct PieceId(pub [u8; 32]);
 
 impl PieceId {
     /// The name of these bytes.
-    pub fn of(bytes: &[u8]) -> Self {
+    pub fn of_bytes(bytes: &[u8]) -> Self {
         Self(Sha256::digest(bytes).into())
     }
 }
@@ -90,7 +90,7 @@ pub struct Digester {
 
 impl Digester {
     /// Adds the next row.
-    pub fn add(&mut self, table: u8, key: &[u8], value: &[u8]) {
+    pub fn add_row(&mut self, table: u8, key: &[u8], value: &[u8]) {
         let (hash, rows) = self
             .tables
             .entry(table)
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn pieces_are_named_by_their_content() {
-        let id = PieceId::of(b"abc");
+        let id = PieceId::of_bytes(b"abc");
         let text = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
         assert_eq!(id.to_string(), text);
         assert_eq!(text.parse(), Ok(id));
@@ -140,7 +140,7 @@ mod tests {
     fn digests_distinguish_similar_rows() {
         let digest = |rows: &[(u8, &[u8], &[u8])]| {
             let mut digester = Digester::default();
-            rows.iter().for_each(|(t, k, v)| digester.add(*t, k, v));
+            rows.iter().for_each(|(t, k, v)| digester.add_row(*t, k, v));
             digester.finish()
         };
         let one = digest(&[(1, b"ab", b"c"), (2, b"", b"")]);

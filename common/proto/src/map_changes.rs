@@ -43,7 +43,7 @@ impl ClusterMap {
     ///
     /// Heartbeats are no changes. So an entry that is not mentioned stays as silent as it was,
     /// except that the silence of a stale disk goes on.
-    pub fn apply(&mut self, changes: MapChanges) {
+    pub fn apply_changes(&mut self, changes: MapChanges) {
         let before = std::mem::replace(&mut self.time, changes.time);
         let moved = |seen: Time| Time(changes.time.0.saturating_sub(before.ms_since(seen)));
         for info in &mut self.nodes {
@@ -55,8 +55,8 @@ impl ClusterMap {
             }
         }
         self.nodes.retain(|it| !changes.retired.contains(&it.node));
-        merge(&mut self.nodes, changes.nodes, |info| info.node);
-        merge(&mut self.services, changes.services, |info| info.service);
+        merge_sorted(&mut self.nodes, changes.nodes, |info| info.node);
+        merge_sorted(&mut self.services, changes.services, |info| info.service);
         for (group, info) in changes.groups {
             if let Some(known) = self.groups.get_mut(usize::from(group.0)) {
                 *known = info;
@@ -71,7 +71,7 @@ impl ClusterMap {
 }
 
 /// Replaces or adds entries of a sorted list.
-fn merge<T, K: Ord>(sorted: &mut Vec<T>, changed: Vec<T>, key: impl Fn(&T) -> K) {
+fn merge_sorted<T, K: Ord>(sorted: &mut Vec<T>, changed: Vec<T>, key: impl Fn(&T) -> K) {
     let mut added = Vec::new();
     for entry in changed {
         match sorted.binary_search_by_key(&key(&entry), &key) {

@@ -83,7 +83,7 @@ impl ClusterMap {
     /// Adds entries of the same or a later epoch. The map keeps its own epoch, so the next refresh
     /// brings all that has changed in between.
     pub fn add_part(&mut self, part: MapChanges) {
-        self.apply(MapChanges {
+        self.apply_changes(MapChanges {
             epoch: self.epoch,
             fill_epoch: None,
             level: self.level,

@@ -12,7 +12,7 @@ pub struct MostFree {
 
 impl MostFree {
     /// Computes it for a map.
-    pub fn of(map: &ClusterMap) -> Self {
+    pub fn from_map(map: &ClusterMap) -> Self {
         let mut most = Self::default();
         for info in map.services.iter().filter(|info| info.state.takes_writes()) {
             let of_class = match info.class {
@@ -63,8 +63,11 @@ mod tests {
             ],
             ..ClusterMap::default()
         };
-        let most = MostFree::of(&map);
+        let most = MostFree::from_map(&map);
         assert_eq!((most.of_class(hdd), most.of_class(flash)), (7, 3));
-        assert_eq!(MostFree::of(&ClusterMap::default()), MostFree::default());
+        assert_eq!(
+            MostFree::from_map(&ClusterMap::default()),
+            MostFree::default()
+        );
     }
 }

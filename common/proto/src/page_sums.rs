@@ -74,26 +74,26 @@ fn fast(pages: [&Page; GROUP_PAGES], seeds: [u64; GROUP_PAGES]) -> [u64; GROUP_P
 /// Arranged so that the compiler puts the lanes of all pages into vectors.
 #[inline(always)]
 fn sum_up(pages: [&Page; GROUP_PAGES], seeds: [u64; GROUP_PAGES]) -> [u64; GROUP_PAGES] {
-    let mut lanes = seeds.map(begin);
+    let mut lanes = seeds.map(init_lanes);
     for at in (0..PAGE_BYTES).step_by(STRIPE_BYTES) {
         for (lanes, page) in lanes.iter_mut().zip(pages) {
             for (number, lane) in lanes.iter_mut().enumerate() {
-                *lane = round(*lane, word(page, at + number * LANE_BYTES));
+                *lane = round(*lane, read_word(page, at + number * LANE_BYTES));
             }
         }
     }
-    lanes.map(finish)
+    lanes.map(merge_lanes)
 }
 
 #[inline(always)]
-fn word(page: &Page, at: usize) -> u64 {
+fn read_word(page: &Page, at: usize) -> u64 {
     let mut bytes = [0; LANE_BYTES];
     bytes.copy_from_slice(&page[at..at + LANE_BYTES]);
     u64::from_le_bytes(bytes)
 }
 
 #[inline(always)]
-const fn begin(seed: u64) -> Lanes {
+const fn init_lanes(seed: u64) -> Lanes {
     [
         seed.wrapping_add(PRIME_1).wrapping_add(PRIME_2),
         seed.wrapping_add(PRIME_2),
@@ -111,7 +111,7 @@ const fn round(lane: u64, word: u64) -> u64 {
 
 /// Joins the lanes. A page consists of whole stripes, so there is no remainder.
 #[inline(always)]
-fn finish(lanes: Lanes) -> u64 {
+fn merge_lanes(lanes: Lanes) -> u64 {
     let turned = [(0, 1), (1, 7), (2, 12), (3, 18)].map(|(at, by)| lanes[at].rotate_left(by));
     let mut sum = turned.into_iter().fold(0, u64::wrapping_add);
     for lane in lanes {

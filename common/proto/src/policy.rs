@@ -31,7 +31,7 @@ impl SnapshotPolicy {
     }
 
     /// The snapshot policy among the policies of a directory.
-    pub fn among(policies: &[Policy]) -> Option<Self> {
+    pub fn find_in(policies: &[Policy]) -> Option<Self> {
         policies.iter().find_map(|policy| match policy {
             Policy::Snapshot(policy) => Some(*policy),
             Policy::Extent(_)
@@ -93,11 +93,11 @@ pub struct AgePolicy {
 impl AgePolicy {
     /// Returns true if a file is old enough for HDD.
     pub fn is_due(&self, file: &Attributes, now: Time) -> bool {
-        self.due(file).is_some_and(|due| due <= now)
+        self.due_at(file).is_some_and(|due| due <= now)
     }
 
     /// The date at which a file is old enough for HDD; `None` for never.
-    pub fn due(&self, file: &Attributes) -> Option<Time> {
+    pub fn due_at(&self, file: &Attributes) -> Option<Time> {
         // Only a write sets both times. Either alone may change without new content.
         let written = file.mtime.min(file.ctime).max(file.created);
         let written_ms = u64::try_from(written.0).unwrap_or(0).div_ceil(1_000_000);
@@ -206,8 +206,10 @@ impl Policy {
             | Self::Edit(_)
             | Self::Durability(_) => Ok(()),
             Self::Extent(policy) => policy.validate(),
-            Self::Stripe(policy) => within(u64::from(policy.stripe_bytes), 4096, EXTENT_BYTES_MAX),
-            Self::Inline(policy) => within(
+            Self::Stripe(policy) => {
+                check_range(u64::from(policy.stripe_bytes), 4096, EXTENT_BYTES_MAX)
+            }
+            Self::Inline(policy) => check_range(
                 u64::from(policy.inline_bytes_max),
                 0,
                 INLINE_BYTES_MAX as u64,
@@ -216,7 +218,7 @@ impl Policy {
     }
 }
 
-fn within(value: u64, min: u64, max: u64) -> Result<(), BadPolicy> {
+fn check_range(value: u64, min: u64, max: u64) -> Result<(), BadPolicy> {
     if (min..=max).contains(&value) {
         Ok(())
     } else {
@@ -238,8 +240,8 @@ impl ExtentPolicy {
             }
             // A page of slack per block, because cells consist of whole pages.
             let block = row.extent_bytes_max.div_ceil(u64::from(row.scheme.data));
-            within(block, 1, BLOCK_BYTES_MAX / 2)?;
-            within(row.extent_bytes_max, 1, EXTENT_BYTES_MAX)?;
+            check_range(block, 1, BLOCK_BYTES_MAX / 2)?;
+            check_range(row.extent_bytes_max, 1, EXTENT_BYTES_MAX)?;
         }
         Ok(())
     }
@@ -350,7 +352,7 @@ impl PolicySet {
     }
 
     /// How to store an extent of `size` bytes.
-    pub fn plan(&self, size: u64) -> ExtentPlan {
+    pub fn plan_extent(&self, size: u64) -> ExtentPlan {
         let fallback = ExtentRow {
             extent_bytes_max: MIB,
             scheme: Scheme { data: 1, parity: 4 },
@@ -395,7 +397,7 @@ mod tests {
                 scheme,
                 class,
                 stripe_bytes,
-            } = policies.plan(bytes);
+            } = policies.plan_extent(bytes);
             let layout = ExtentLayout::for_size(bytes, scheme, stripe_bytes);
             physical_bytes += count * layout.block_bytes() * scheme.blocks() as u64;
             parts.push(format!(

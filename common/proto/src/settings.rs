@@ -134,7 +134,7 @@ impl ClusterSettings {
 
     /// Applies a change at a date and an observed time. Refuses values beyond their limits, and
     /// then changes nothing.
-    pub fn apply(
+    pub fn apply_change(
         &mut self,
         change: SettingChange,
         now: Time,
@@ -263,7 +263,7 @@ mod tests {
             (report(3, 0..=1), None),
             (report(3, 0..=1), None),
         ]) {
-            settings.apply(change, Time(now), 0).unwrap();
+            settings.apply_change(change, Time(now), 0).unwrap();
             let request = settings.conversions.get(&scope);
             assert_eq!(request.map(|request| request.parts_left.len()), left);
         }
@@ -296,7 +296,7 @@ mod tests {
         ] {
             let mut settings = ClusterSettings::default();
             assert!(
-                settings.apply(change.clone(), Time(5), 0).is_err(),
+                settings.apply_change(change.clone(), Time(5), 0).is_err(),
                 "{change:?}"
             );
             assert_eq!(settings, ClusterSettings::default());

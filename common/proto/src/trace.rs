@@ -36,7 +36,7 @@ impl RequestOrigin {
     }
 
     /// Reads the first bytes of a request; `None` if there are too few.
-    pub fn read(bytes: &[u8]) -> Option<Self> {
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (trace, rest) = bytes.split_first_chunk()?;
         let trace = u64::from_le_bytes(*trace);
         Some(Self {
@@ -70,8 +70,8 @@ pub struct TraceStep {
 /// Writes the steps that precede the body of an answer. Leaves out what exceeds the limits.
 pub fn encode_steps(steps: &[TraceStep]) -> Vec<u8> {
     let sent = steps.iter().take(TRACE_STEPS_MAX).map(|step| TraceStep {
-        name: printable(&step.name),
-        failure: step.failure.as_deref().map(printable),
+        name: to_printable(&step.name),
+        failure: step.failure.as_deref().map(to_printable),
         ..*step
     });
     encode(&sent.collect::<Vec<_>>())
@@ -103,7 +103,7 @@ fn is_printable(text: &str) -> bool {
     text.len() <= TRACE_TEXT_BYTES_MAX && text.chars().all(is_plain)
 }
 
-fn printable(text: &str) -> String {
+fn to_printable(text: &str) -> String {
     let plain = |char| if is_plain(char) { char } else { '?' };
     text.chars().take(TRACE_TEXT_BYTES_MAX).map(plain).collect()
 }

@@ -123,7 +123,7 @@ async fn serve(arguments: Arguments, index: u32) -> Result<()> {
         .collect();
     let node = Node::start(config, specs, RpcTransport::new(client, peers)).await?;
     let _ = shell.node.set(Arc::clone(&node));
-    println!("fault: {}", node.fatal().await);
+    println!("fault: {}", node.wait_fatal().await);
     Ok(())
 }
 

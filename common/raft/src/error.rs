@@ -91,7 +91,7 @@ impl StartError {
     }
 
     /// Converts the error of a store that was being opened or recovered.
-    pub(crate) fn of_store(store: &'static str, cause: crate::storage::kv::Error) -> Self {
+    pub(crate) fn from_store(store: &'static str, cause: crate::storage::kv::Error) -> Self {
         let damaged = crate::storage::kv::is_corruption(&cause);
         let cause = cause.into_string();
         if damaged {

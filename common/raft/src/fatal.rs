@@ -18,7 +18,7 @@ impl FaultReporter {
     }
 
     /// Reports a fault; only the first is kept.
-    pub(crate) fn report(&self, what: impl Into<String>) {
+    pub(crate) fn report_fault(&self, what: impl Into<String>) {
         let what = what.into();
         tracing::error!(fault = %what, "replicas of this process must stop");
         self.first.send_if_modified(|first| {

@@ -63,4 +63,4 @@ pub use net::rpc_transport::{AddressLookup, RpcTransport};
 pub use net::transport::Transport;
 pub use node::refound::RefoundError;
 pub use node::{Node, lost_store};
-pub use storage::rocks::is_rot;
+pub use storage::rocks::is_bit_rot;

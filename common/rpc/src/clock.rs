@@ -39,7 +39,7 @@ pub fn raw_monotonic() -> Duration {
     seconds + Duration::from_nanos(u64::try_from(time.tv_nsec).unwrap_or(0))
 }
 
-fn clocks() -> HostClocks {
+fn read_clocks() -> HostClocks {
     HostClocks {
         wall: wall(),
         monotonic: START.elapsed(),
@@ -48,7 +48,7 @@ fn clocks() -> HostClocks {
 
 /// The date of the cluster. `None` until this process has heard a majority of the registry.
 pub fn agreed_date() -> Option<Time> {
-    KEPT.read().date(clocks())
+    KEPT.read().date(read_clocks())
 }
 
 /// The date of the cluster, or the wall clock until that is known.
@@ -58,17 +58,17 @@ pub fn date() -> Time {
 
 /// See [`KeptDate::earliest_date`].
 pub fn earliest_date() -> Time {
-    KEPT.read().earliest_date(clocks())
+    KEPT.read().earliest_date(read_clocks())
 }
 
 /// The error of the wall clock, if it has one.
 pub fn skew() -> Option<ClockSkew> {
-    KEPT.read().skew(clocks())
+    KEPT.read().skew(read_clocks())
 }
 
 /// Takes the date that a majority shows now. Returns the step if the date has jumped.
-pub fn adopt(date: Time) -> Option<ClockSkew> {
-    KEPT.write().adopt(date, START.elapsed())
+pub fn adopt_date(date: Time) -> Option<ClockSkew> {
+    KEPT.write().adopt_date(date, START.elapsed())
 }
 
 /// Waits for the date of the cluster, but only in the first seconds of the process.
@@ -84,7 +84,7 @@ pub async fn date_for_certificate(expiry: Time, deadline: tokio::time::Instant) 
     let began = tokio::time::Instant::now();
     let patience = LEARNING_TIME.min(deadline.saturating_duration_since(began) / 2);
     loop {
-        let valid_at = KEPT.read().date_for_certificate(expiry, clocks());
+        let valid_at = KEPT.read().date_for_certificate(expiry, read_clocks());
         match valid_at {
             Some(date) => return date,
             None if began.elapsed() >= patience => return date(),

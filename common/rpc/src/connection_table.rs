@@ -89,14 +89,14 @@ impl ConnectionTable {
     /// `close` when another connection takes that place.
     ///
     /// In a full table, this looks at every connection.
-    pub fn admit(
+    pub fn admit_connection(
         &self,
         owner: ConnectionOwner,
         close: CancellationToken,
     ) -> Option<ConnectionPlace> {
         let mut entries = self.0.entries.lock();
         if entries.count >= self.0.capacity {
-            let (loser, entry) = entries.weakest(&owner)?;
+            let (loser, entry) = entries.eviction_candidate(&owner)?;
             entries.remove(&loser, &entry);
             entry.close.cancel();
         }
@@ -122,7 +122,7 @@ impl ConnectionTable {
 
 impl TableEntries {
     /// The connection that has to give way to a new one of this owner.
-    fn weakest(
+    fn eviction_candidate(
         &self,
         newcomer: &ConnectionOwner,
     ) -> Option<(ConnectionOwner, Arc<ConnectionEntry>)> {
@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     fn admit(table: &ConnectionTable, owner: &str) -> Option<ConnectionPlace> {
-        table.admit(
+        table.admit_connection(
             ConnectionOwner::Identity(owner.into()),
             CancellationToken::new(),
         )

@@ -26,6 +26,6 @@ pub(crate) struct ReceivedReply {
 }
 
 /// Returns the free capacity of all parts, in bytes.
-pub(crate) fn room(parts: &[BytesMut]) -> usize {
+pub(crate) fn spare_capacity(parts: &[BytesMut]) -> usize {
     parts.iter().map(|part| part.capacity() - part.len()).sum()
 }

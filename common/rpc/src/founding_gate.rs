@@ -98,7 +98,7 @@ impl FoundingGate {
     }
 
     /// Takes note of a founding. Blocks for a sync if it is new, which is rare.
-    pub fn hear(&self, heard: Founding) -> io::Result<()> {
+    pub fn learn_founding(&self, heard: Founding) -> io::Result<()> {
         let rule = self.0.rule.lock();
         let known = self.record();
         let record = known.after_hearing(heard, *rule);
@@ -117,14 +117,14 @@ impl FoundingGate {
     }
 
     /// What this process says in a handshake.
-    pub(crate) fn tell(&self, own: &CertifiedKey) -> ToldFounding {
+    pub(crate) fn own_founding(&self, own: &CertifiedKey) -> ToldFounding {
         let founding = self.record().newest;
         let seal = own.seal_founding(founding).or(*self.0.seal.lock());
         ToldFounding { founding, seal }
     }
 
     /// Takes note of what a server has said in a handshake. A block server needs the seal.
-    pub(crate) fn hear_from(
+    pub(crate) fn learn_from(
         &self,
         peer: &PeerCertificate,
         told: Option<ToldFounding>,
@@ -139,7 +139,7 @@ impl FoundingGate {
                 return Ok(());
             }
         }
-        self.hear(founding)?;
+        self.learn_founding(founding)?;
         let must_keep = own.claims().holder.process_role() == blocks
             && founding == self.record().newest
             && founding != FoundingRecord::default().newest;
@@ -161,7 +161,7 @@ impl FoundingGate {
     }
 
     /// Waits until the process is superseded. Returns the founding that lacks it.
-    pub async fn superseded(&self) -> Founding {
+    pub async fn wait_superseded(&self) -> Founding {
         let record = self.wait_for(|record| record.part == FoundingPart::Superseded);
         record.await.newest
     }
@@ -171,8 +171,8 @@ impl FoundingGate {
         record.part == FoundingPart::Member && founding.is_none_or(|told| told == record.newest)
     }
 
-    /// Decides about a connection to a peer that has told `founding`, after [`Self::hear`].
-    pub(crate) fn admit(&self, founding: Option<Founding>) -> Option<GatePass> {
+    /// Decides about a connection to a peer that has told `founding`, after [`Self::learn_founding`].
+    pub(crate) fn admit_peer(&self, founding: Option<Founding>) -> Option<GatePass> {
         let _unchanged = self.0.rule.lock();
         self.is_open_to(founding).then(|| GatePass {
             gate: self.clone(),

@@ -6,7 +6,7 @@ use std::io;
 use bytes::{Buf, Bytes, BytesMut};
 use eggs_proto::{BadHeader, HEADER_BYTES, Header, PAGE_BYTES};
 
-use crate::filled_reply::room;
+use crate::filled_reply::spare_capacity;
 use crate::transport::ReadSide;
 
 /// Size of the buffer per connection, in bytes. It holds about a hundred small frames.
@@ -52,9 +52,9 @@ impl FrameReader {
     }
 
     /// Returns the next header; `None` if the peer disconnected between two frames.
-    pub(crate) async fn header(&mut self) -> Result<Option<Header>, ReadError> {
+    pub(crate) async fn read_header(&mut self) -> Result<Option<Header>, ReadError> {
         while self.buffered() < HEADER_BYTES {
-            if self.fill().await? == 0 {
+            if self.fill_buffer().await? == 0 {
                 if self.buffered() == 0 {
                     return Ok(None);
                 }
@@ -70,19 +70,19 @@ impl FrameReader {
     }
 
     /// Receives exactly `length` bytes into new memory.
-    pub(crate) async fn bytes(&mut self, length: usize) -> io::Result<Bytes> {
+    pub(crate) async fn read_bytes(&mut self, length: usize) -> io::Result<Bytes> {
         if length == 0 {
             return Ok(Bytes::new());
         }
         let mut out = payload_buffer(length);
-        self.append(&mut out, length).await?;
+        self.read_into(&mut out, length).await?;
         Ok(out.freeze())
     }
 
     /// Waits until the next `length` bytes are buffered, or the buffer is full.
     pub(crate) async fn prefetch(&mut self, length: usize) -> io::Result<()> {
         while self.buffered() < length.min(BUFFER_BYTES) {
-            if self.fill().await? == 0 {
+            if self.fill_buffer().await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
@@ -90,13 +90,13 @@ impl FrameReader {
     }
 
     /// Appends exactly `length` bytes to `out`, which must have room for them.
-    pub(crate) async fn append(&mut self, out: &mut BytesMut, length: usize) -> io::Result<()> {
+    pub(crate) async fn read_into(&mut self, out: &mut BytesMut, length: usize) -> io::Result<()> {
         self.fill_up(std::slice::from_mut(out), length).await
     }
 
     /// Fills all parts in order, without allocating memory.
     pub(crate) async fn fill_parts(&mut self, parts: &mut [BytesMut]) -> io::Result<()> {
-        let missing = room(parts);
+        let missing = spare_capacity(parts);
         self.fill_up(parts, missing).await
     }
 
@@ -109,7 +109,7 @@ impl FrameReader {
             }
             // Read a small rest together with the frames that follow.
             let read = if missing < BUFFER_BYTES {
-                self.fill().await?
+                self.fill_buffer().await?
             } else {
                 let read = self.socket.read_parts(parts, missing).await?;
                 missing -= read;
@@ -133,7 +133,7 @@ impl FrameReader {
     }
 
     /// Discards exactly `length` bytes.
-    pub(crate) async fn skip(&mut self, mut length: usize) -> io::Result<()> {
+    pub(crate) async fn skip_bytes(&mut self, mut length: usize) -> io::Result<()> {
         loop {
             let ready = length.min(self.buffered());
             self.start += ready;
@@ -141,24 +141,24 @@ impl FrameReader {
             if length == 0 {
                 return Ok(());
             }
-            if self.fill().await? == 0 {
+            if self.fill_buffer().await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
     }
 
     /// Discards everything until the peer disconnects.
-    pub(crate) async fn drain(&mut self) -> io::Result<()> {
+    pub(crate) async fn discard_rest(&mut self) -> io::Result<()> {
         loop {
             self.start = self.end;
-            if self.fill().await? == 0 {
+            if self.fill_buffer().await? == 0 {
                 return Ok(());
             }
         }
     }
 
     /// Reads once into the buffer. Returns 0 if the peer disconnected.
-    async fn fill(&mut self) -> io::Result<usize> {
+    async fn fill_buffer(&mut self) -> io::Result<usize> {
         if self.start == self.end {
             (self.start, self.end) = (0, 0);
         } else if self.start > 0 {

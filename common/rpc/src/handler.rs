@@ -74,8 +74,8 @@ impl Peer {
 
     /// Logs a refused request that no correct program sends. Writes at most one line per host every
     /// ten seconds.
-    pub fn complain(&self, reason: &dyn Display) {
-        if let Some(suppressed) = self.log.admit(self.address) {
+    pub fn log_violation(&self, reason: &dyn Display) {
+        if let Some(suppressed) = self.log.admit_line(self.address) {
             let (peer, program) = (self.address, self.program.as_str());
             tracing::warn!(%peer, program, %reason, suppressed, "request refused");
         }
@@ -96,12 +96,12 @@ pub trait Handler: Send + Sync + 'static {
     /// Decides whether a restricted client may connect. The server asks again every second, and
     /// closes the connection when the client may not. It checks the expiry of the credential
     /// itself. The default refuses all.
-    fn admit(&self, _identity: &ClientIdentity) -> AdmissionVerdict {
+    fn admit_client(&self, _identity: &ClientIdentity) -> AdmissionVerdict {
         AdmissionVerdict::Unsupported
     }
 
     /// The limits of a restricted client. The server asks again every second. The default is none.
-    fn limits(&self, _identity: &ClientIdentity) -> RateLimits {
+    fn limits_of(&self, _identity: &ClientIdentity) -> RateLimits {
         RateLimits::default()
     }
 
@@ -121,13 +121,13 @@ pub(crate) struct PeerLog(eggs_trace::LogLimiter<std::net::IpAddr, 1>);
 
 impl PeerLog {
     /// Logs why a connection was closed.
-    pub(crate) fn report(&self, peer: SocketAddr, reason: &dyn std::fmt::Display) {
-        if let Some(suppressed) = self.admit(peer) {
+    pub(crate) fn log_close(&self, peer: SocketAddr, reason: &dyn std::fmt::Display) {
+        if let Some(suppressed) = self.admit_line(peer) {
             tracing::warn!(%peer, %reason, suppressed, "connection closed");
         }
     }
 
-    fn admit(&self, peer: SocketAddr) -> Option<u64> {
-        self.0.admit(peer.ip(), std::time::Instant::now())
+    fn admit_line(&self, peer: SocketAddr) -> Option<u64> {
+        self.0.admit_line(peer.ip(), std::time::Instant::now())
     }
 }

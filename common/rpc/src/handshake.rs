@@ -117,7 +117,7 @@ impl TlsSession {
         let own = credentials.current();
         let mut session = Self::new(Box::pin(own.tls.connect(stream)).await?, &own)?;
         let server = session.peer.clone();
-        let verdict = credentials.judge_peer(&server.claims);
+        let verdict = credentials.check_peer(&server.claims);
         if verdict != AdmissionVerdict::Accepted {
             let name = server.claims.holder.to_string();
             return Err(HandshakeError::InvalidServer { name, verdict });
@@ -126,23 +126,23 @@ impl TlsSession {
         let hello = Hello {
             version_min: PROTOCOL_VERSION_MIN,
             version_max: PROTOCOL_VERSION,
-            program: sanitized(program),
-            founding: gate.map(|gate| gate.tell(&own)),
+            program: sanitize_name(program),
+            founding: gate.map(|gate| gate.own_founding(&own)),
         };
-        session.send(Direction::Request, &hello).await?;
-        let welcome: Welcome = session.receive(Direction::Answer).await?;
+        session.send_message(Direction::Request, &hello).await?;
+        let welcome: Welcome = session.receive_message(Direction::Answer).await?;
         if !(PROTOCOL_VERSION_MIN..=PROTOCOL_VERSION).contains(&welcome.version) {
             let (min, max) = (welcome.version, welcome.version);
             return Err(HandshakeError::Version { min, max });
         }
         if let Some(gate) = gate {
-            gate.hear_from(&server, welcome.founding)?;
+            gate.learn_from(&server, welcome.founding)?;
             // The peer has judged the founding that it was told, not one that was learned since.
             let told = hello.founding.map(|told| told.founding);
             let agrees = welcome
                 .founding
                 .is_none_or(|heard| Some(heard.founding) == told);
-            let pass = gate.admit(told).filter(|_| agrees);
+            let pass = gate.admit_peer(told).filter(|_| agrees);
             session.pass = Some(pass.ok_or(HandshakeError::OtherFounding)?);
         }
         if welcome.verdict != AdmissionVerdict::Accepted {
@@ -157,20 +157,22 @@ impl TlsSession {
         Ok(session)
     }
 
-    /// Runs the accepting side up to the peer's message. [`Self::welcome`] must follow.
+    /// Runs the accepting side up to the peer's message. [`Self::send_welcome`] must follow.
     pub(crate) async fn accept(
         stream: TcpStream,
         credentials: &Credentials,
     ) -> Result<(Self, Hello), HandshakeError> {
         let own = credentials.current();
         let mut session = Self::new(Box::pin(own.tls.accept(stream)).await?, &own)?;
-        let mut hello: Hello = session.receive(Direction::Request).await?;
+        let mut hello: Hello = session.receive_message(Direction::Request).await?;
         let (min, max) = (hello.version_min, hello.version_max);
         if !(min..=max).contains(&PROTOCOL_VERSION) {
-            session.welcome(AdmissionVerdict::Unsupported, None).await?;
+            session
+                .send_welcome(AdmissionVerdict::Unsupported, None)
+                .await?;
             return Err(HandshakeError::Version { min, max });
         }
-        hello.program = sanitized(&hello.program);
+        hello.program = sanitize_name(&hello.program);
         Ok((session, hello))
     }
 
@@ -198,7 +200,7 @@ impl TlsSession {
     }
 
     /// Compares the foundings. A server with an older one learns the newer one before it is
-    /// refused. Returns what [`Self::welcome`] has to tell the peer.
+    /// refused. Returns what [`Self::send_welcome`] has to tell the peer.
     pub(crate) async fn pass_gate(
         &mut self,
         credentials: &Credentials,
@@ -210,18 +212,18 @@ impl TlsSession {
         let heard = hello
             .founding
             .filter(|_| self.peer.claims.holder.peer_role() == PeerRole::Server);
-        gate.hear_from(&self.peer, heard)?;
-        self.pass = gate.admit(heard.map(|told| told.founding));
-        let own = heard.map(|_| gate.tell(&self.peer.verified_by));
+        gate.learn_from(&self.peer, heard)?;
+        self.pass = gate.admit_peer(heard.map(|told| told.founding));
+        let own = heard.map(|_| gate.own_founding(&self.peer.verified_by));
         if self.pass.is_none() {
-            self.welcome(AdmissionVerdict::NotReady, own).await?;
+            self.send_welcome(AdmissionVerdict::NotReady, own).await?;
             return Err(HandshakeError::OtherFounding);
         }
         Ok(own)
     }
 
     /// Sends the last message.
-    pub(crate) async fn welcome(
+    pub(crate) async fn send_welcome(
         &mut self,
         verdict: AdmissionVerdict,
         founding: Option<ToldFounding>,
@@ -232,14 +234,14 @@ impl TlsSession {
             founding,
             protection: self.protection,
         };
-        self.send(Direction::Answer, &welcome).await
+        self.send_message(Direction::Answer, &welcome).await
     }
 
     /// Ends the handshake.
     pub(crate) fn split(self) -> io::Result<HandshakeConnection> {
         let (reader, writer) = match self.protection {
             WireProtection::Encrypted => transport::split_encrypted(*self.stream),
-            WireProtection::Clear => transport::split_plain(tls::take_apart(*self.stream)?.0),
+            WireProtection::Clear => transport::split_plain(tls::leave_tls(*self.stream)?.0),
         };
         Ok(HandshakeConnection {
             reader: FrameReader::new(reader),
@@ -250,7 +252,7 @@ impl TlsSession {
 
     /// Ends the handshake, and leaves the connection to another program.
     pub(crate) fn detach(self) -> io::Result<DetachedConnection> {
-        let (socket, session) = tls::take_apart(*self.stream)?;
+        let (socket, session) = tls::leave_tls(*self.stream)?;
         let socket = socket.into_std()?;
         socket.set_nonblocking(false)?;
         let secrets = match self.protection {
@@ -264,7 +266,7 @@ impl TlsSession {
         Ok(DetachedConnection { socket, secrets })
     }
 
-    async fn send(
+    async fn send_message(
         &mut self,
         direction: Direction,
         message: &impl Serialize,
@@ -276,7 +278,7 @@ impl TlsSession {
         Ok(self.stream.flush().await?)
     }
 
-    async fn receive<M: DeserializeOwned>(
+    async fn receive_message<M: DeserializeOwned>(
         &mut self,
         direction: Direction,
     ) -> Result<M, HandshakeError> {
@@ -310,7 +312,7 @@ const fn hello_header(direction: Direction, body_bytes: u32) -> Header {
 }
 
 /// Returns a program name that is safe to log.
-fn sanitized(program: &str) -> String {
+fn sanitize_name(program: &str) -> String {
     program
         .chars()
         .filter(char::is_ascii_graphic)
@@ -339,8 +341,8 @@ mod tests {
                 program: "future".into(),
                 founding: None,
             };
-            session.send(Direction::Request, &hello).await?;
-            session.receive::<Welcome>(Direction::Answer).await
+            session.send_message(Direction::Request, &hello).await?;
+            session.receive_message::<Welcome>(Direction::Answer).await
         };
         let (welcome, accepted) = tokio::join!(connecting, TlsSession::accept(far, &server));
         assert_eq!(welcome.unwrap().version, PROTOCOL_VERSION);
@@ -352,8 +354,8 @@ mod tests {
 
     #[test]
     fn program_names_are_short_and_printable() {
-        assert_eq!(sanitized("eggsfuse"), "eggsfuse");
-        assert_eq!(sanitized("a\n\x1b[31mb ü"), "a[31mb");
-        assert_eq!(sanitized(&"x".repeat(1000)).len(), 64);
+        assert_eq!(sanitize_name("eggsfuse"), "eggsfuse");
+        assert_eq!(sanitize_name("a\n\x1b[31mb ü"), "a[31mb");
+        assert_eq!(sanitize_name(&"x".repeat(1000)).len(), 64);
     }
 }

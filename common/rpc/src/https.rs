@@ -76,11 +76,11 @@ impl HttpsAcceptor {
         &self,
         stream: S,
     ) -> io::Result<tokio_rustls::server::TlsStream<S>> {
-        let handshake = TlsAcceptor::from(self.config()).accept(stream);
+        let handshake = TlsAcceptor::from(self.current_config()).accept(stream);
         tokio::time::timeout(HANDSHAKE, handshake).await?
     }
 
-    fn config(&self) -> Arc<ServerConfig> {
+    fn current_config(&self) -> Arc<ServerConfig> {
         let (at, config) = &mut *self.loaded.lock();
         if at.elapsed() >= RELOAD {
             *at = Instant::now();

@@ -14,7 +14,7 @@ const PIECES_MAX: usize = 16;
 /// Appends received bytes to the parts in order, up to `bytes_max` and to [`PIECES_MAX`] parts.
 ///
 /// Returns 0 if the peer disconnected.
-pub(crate) fn receive(
+pub(crate) fn receive_parts(
     socket: &TcpStream,
     parts: &mut [BytesMut],
     bytes_max: usize,
@@ -34,13 +34,13 @@ pub(crate) fn receive(
     }
     let receive = || SockRef::from(socket).recv_vectored(&mut slices[..used]);
     let (received, _) = socket.try_io(Interest::READABLE, receive)?;
-    take_over(parts, received);
+    mark_filled(parts, received);
     Ok(received)
 }
 
 /// Marks `received` bytes in the free capacity of the parts as initialized.
 #[allow(unsafe_code)]
-fn take_over(parts: &mut [BytesMut], received: usize) {
+fn mark_filled(parts: &mut [BytesMut], received: usize) {
     let mut left = received;
     for part in parts {
         let filled = left.min(part.capacity() - part.len());
@@ -70,7 +70,7 @@ mod tests {
         let mut missing = bytes.len();
         while missing > 0 {
             near.readable().await.unwrap();
-            let Ok(read) = receive(&near, &mut parts, bytes_max.min(missing)) else {
+            let Ok(read) = receive_parts(&near, &mut parts, bytes_max.min(missing)) else {
                 continue;
             };
             assert!((1..=bytes_max).contains(&read), "{read}");

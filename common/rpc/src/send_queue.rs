@@ -102,14 +102,14 @@ impl SendQueue {
     }
 
     /// Removes a frame. Returns false if the writer has already taken it.
-    pub(crate) fn withdraw(&self, request: u64) -> bool {
+    pub(crate) fn withdraw_frame(&self, request: u64) -> bool {
         let mut state = self.state.lock();
         let at = state.frames.iter().position(|f| f.request == request);
         at.is_some_and(|at| state.frames.remove(at).is_some())
     }
 
     /// Waits for frames and takes one batch. Returns false once the queue is closed.
-    pub(crate) async fn take(&self, into: &mut Vec<OutFrame>) -> bool {
+    pub(crate) async fn take_batch(&self, into: &mut Vec<OutFrame>) -> bool {
         loop {
             {
                 let mut state = self.state.lock();

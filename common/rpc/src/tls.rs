@@ -1,7 +1,7 @@
 //! Mutual TLS 1.3 with the certificates of the cluster's authority.
 //!
 //! `rustls` verifies chains, key usages and signatures, but as of 1970. A host with a wrong clock
-//! learns the date through these connections (ADR 69). [`crate::Credentials::judge_peer`] checks
+//! learns the date through these connections (ADR 69). [`crate::Credentials::check_peer`] checks
 //! the expiry right after the handshake.
 
 use std::io;
@@ -131,7 +131,7 @@ impl TlsConfigs {
 }
 
 /// Leaves TLS without a message. The peer must have sent nothing that was not read yet.
-pub(crate) fn take_apart(stream: EncryptedStream) -> io::Result<(TcpStream, rustls::Connection)> {
+pub(crate) fn leave_tls(stream: EncryptedStream) -> io::Result<(TcpStream, rustls::Connection)> {
     let (buffered, session) = match stream {
         TlsStream::Client(stream) => {
             let (buffered, session) = stream.into_inner();

@@ -43,7 +43,7 @@ impl TracePrefix {
 
     /// Returns no prefix if it has more bytes than the frame has room for.
     #[must_use]
-    pub(crate) fn within(self, bytes_max: usize) -> Self {
+    pub(crate) fn limited_to(self, bytes_max: usize) -> Self {
         if self.len() > bytes_max {
             return Self::Absent;
         }
@@ -67,7 +67,7 @@ impl TracePrefix {
         }
     }
 
-    pub(crate) fn write(&self, to: &mut BytesMut) {
+    pub(crate) fn write_to(&self, to: &mut BytesMut) {
         match self {
             Self::Absent => {}
             Self::Id(origin) => to.extend_from_slice(&origin.to_bytes()),
@@ -90,9 +90,10 @@ pub(crate) struct RequestTrace {
 
 impl RequestTrace {
     /// Removes the prefix from the body of a request.
-    pub(crate) fn take(field: TraceField, body: &mut Bytes) -> Self {
+    pub(crate) fn strip_from(field: TraceField, body: &mut Bytes) -> Self {
         // A header that announces an origin was refused unless the body has room for it.
-        let Some(origin) = RequestOrigin::read(body).filter(|_| field != TraceField::Absent) else {
+        let Some(origin) = RequestOrigin::from_bytes(body).filter(|_| field != TraceField::Absent)
+        else {
             return Self::default();
         };
         body.advance(RequestOrigin::BYTES);

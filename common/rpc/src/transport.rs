@@ -84,7 +84,7 @@ impl ReadSide {
         };
         loop {
             consume_budget().await;
-            match scatter::receive((*socket).as_ref(), parts, missing.min(LOW_WATER_MAX)) {
+            match scatter::receive_parts((*socket).as_ref(), parts, missing.min(LOW_WATER_MAX)) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 done => return done,
             }

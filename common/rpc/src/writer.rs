@@ -24,16 +24,16 @@ pub(crate) async fn write_frames(
 ) -> io::Result<()> {
     let mut frames = Vec::new();
     let mut batch = WriteBatch::default();
-    while queue.take(&mut frames).await {
+    while queue.take_batch(&mut frames).await {
         let mut now = Instant::now();
         for frame in frames.drain(..) {
-            if let Some(source) = batch.add(frame, now) {
-                batch.send(&mut socket, stall).await?;
+            if let Some(source) = batch.add_frame(frame, now) {
+                batch.send_all(&mut socket, stall).await?;
                 send_source(&mut socket, source, stall).await?;
                 now = Instant::now();
             }
         }
-        batch.send(&mut socket, stall).await?;
+        batch.send_all(&mut socket, stall).await?;
         socket.flush(stall).await?;
         batch.slots.clear();
     }
@@ -65,11 +65,11 @@ struct WriteBatch {
 
 impl WriteBatch {
     /// Adds a frame. Returns its payload if that is not in memory.
-    fn add(&mut self, frame: OutFrame, now: Instant) -> Option<Box<dyn PayloadSource>> {
+    fn add_frame(&mut self, frame: OutFrame, now: Instant) -> Option<Box<dyn PayloadSource>> {
         let header = frame.header(now)?;
         self.slots.extend(frame.slot);
         self.small.extend_from_slice(&header.encode());
-        frame.trace.write(&mut self.small);
+        frame.trace.write_to(&mut self.small);
         self.add_part(&frame.body);
         match frame.payload {
             Bulk::Memory(payload) => {
@@ -84,19 +84,19 @@ impl WriteBatch {
         if part.len() <= COPY_BYTES_MAX {
             self.small.extend_from_slice(part);
         } else {
-            self.seal();
+            self.seal_chunk();
             self.chunks.push_back(part.clone());
         }
     }
 
-    fn seal(&mut self) {
+    fn seal_chunk(&mut self) {
         if !self.small.is_empty() {
             self.chunks.push_back(self.small.split().freeze());
         }
     }
 
-    async fn send(&mut self, socket: &mut WriteSide, stall: Duration) -> io::Result<()> {
-        self.seal();
+    async fn send_all(&mut self, socket: &mut WriteSide, stall: Duration) -> io::Result<()> {
+        self.seal_chunk();
         while !self.chunks.is_empty() {
             let mut slices = [IoSlice::new(&[]); SLICES_MAX];
             let mut used = 0;

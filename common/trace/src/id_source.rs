@@ -16,17 +16,17 @@ const FILES: u64 = 1 << 63;
 
 /// Returns an id that no other request has.
 pub fn new_id() -> TraceId {
-    mixed(NEXT.fetch_add(1, Ordering::Relaxed))
+    mix_bits(NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
 /// Returns the id for all requests of one open file. So a slow close has the same id as the writes
 /// that it waits for.
 pub fn id_of_file(handle: u64) -> TraceId {
-    mixed(handle | FILES)
+    mix_bits(handle | FILES)
 }
 
 /// [SplitMix64](https://prng.di.unimi.it/splitmix64.c): different numbers stay different.
-fn mixed(number: u64) -> TraceId {
+fn mix_bits(number: u64) -> TraceId {
     TraceId(SplitMix64::seed_from_u64(SEED.wrapping_add(number)).next_u64())
 }
 

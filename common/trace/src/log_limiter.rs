@@ -28,7 +28,7 @@ impl<Source, const LINES_MAX: u64> Default for LogLimiter<Source, LINES_MAX> {
 
 impl<Source: Ord, const LINES_MAX: u64> LogLimiter<Source, LINES_MAX> {
     /// Returns the number of lines suppressed since the last one; `None` to suppress this one.
-    pub fn admit(&self, source: Source, now: Instant) -> Option<u64> {
+    pub fn admit_line(&self, source: Source, now: Instant) -> Option<u64> {
         let mut periods = self.0.lock();
         let is_current = |period: &&mut LogPeriod| now.duration_since(period.began) < PERIOD;
         if let Some(period) = periods.get_mut(&source).filter(is_current) {
@@ -59,11 +59,11 @@ mod tests {
     fn budget_limits_each_period_and_reports_suppressed_lines() {
         let budget = LogLimiter::<(), 2>::default();
         let now = Instant::now();
-        let admitted = [(); 5].map(|()| budget.admit((), now));
+        let admitted = [(); 5].map(|()| budget.admit_line((), now));
         assert_eq!(admitted, [Some(0), Some(0), None, None, None]);
-        assert_eq!(budget.admit((), now + PERIOD / 2), None);
-        assert_eq!(budget.admit((), now + PERIOD), Some(4));
-        assert_eq!(budget.admit((), now + PERIOD), Some(0));
+        assert_eq!(budget.admit_line((), now + PERIOD / 2), None);
+        assert_eq!(budget.admit_line((), now + PERIOD), Some(4));
+        assert_eq!(budget.admit_line((), now + PERIOD), Some(0));
     }
 
     #[test]
@@ -71,11 +71,11 @@ mod tests {
         let log = LogLimiter::<IpAddr, 1>::default();
         let (one, other) = ([127, 0, 0, 1].into(), [127, 0, 0, 2].into());
         let now = Instant::now();
-        assert_eq!(log.admit(one, now), Some(0));
-        assert_eq!(log.admit(one, now), None);
-        assert_eq!(log.admit(one, now + PERIOD / 2), None);
-        assert_eq!(log.admit(other, now), Some(0));
-        assert_eq!(log.admit(one, now + PERIOD), Some(2));
+        assert_eq!(log.admit_line(one, now), Some(0));
+        assert_eq!(log.admit_line(one, now), None);
+        assert_eq!(log.admit_line(one, now + PERIOD / 2), None);
+        assert_eq!(log.admit_line(other, now), Some(0));
+        assert_eq!(log.admit_line(one, now + PERIOD), Some(2));
     }
 
     #[test]
@@ -83,7 +83,7 @@ mod tests {
         let log = LogLimiter::<IpAddr, 1>::default();
         let now = Instant::now();
         for peer in 0..5000u32 {
-            log.admit(IpAddr::from(peer.to_be_bytes()), now);
+            log.admit_line(IpAddr::from(peer.to_be_bytes()), now);
         }
         assert!(log.0.lock().len() <= SOURCES_MAX);
     }

@@ -218,7 +218,7 @@ mod tests {
         };
         context.run(|| {
             let asked = OpenStep::begin(named("server"));
-            asked.adopt(vec![
+            asked.adopt_steps(vec![
                 step(0, "x"),
                 step(1, "x1"),
                 step(1, "x2"),
@@ -238,7 +238,7 @@ mod tests {
         context.run(|| {
             for _ in 0..50 {
                 let asked = OpenStep::begin(String::new);
-                asked.adopt(vec![TraceStep::default(); 3]);
+                asked.adopt_steps(vec![TraceStep::default(); 3]);
                 asked.end();
             }
         });

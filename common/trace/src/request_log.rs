@@ -38,10 +38,10 @@ pub fn log_request(kind: &dyn Debug, client: &dyn Display, took: Duration) {
     let request = format!("{kind:?} {}", context.request.get());
     let (request, took_ms) = (request.trim_end(), took.as_micros() as f64 / 1e3);
     if is_slow {
-        if let Some(suppressed) = SLOW.admit((), Instant::now()) {
+        if let Some(suppressed) = SLOW.admit_line((), Instant::now()) {
             tracing::warn!(request, %client, took_ms, suppressed, "slow request");
         }
-    } else if let Some(suppressed) = TRACED.admit((), Instant::now()) {
+    } else if let Some(suppressed) = TRACED.admit_line((), Instant::now()) {
         tracing::info!(request, %client, took_ms, suppressed, "traced request");
     }
 }

@@ -48,7 +48,7 @@ impl OpenStep {
     }
 
     /// Adds the steps of the server that answered this call.
-    pub fn adopt(&self, remote: Vec<TraceStep>) {
+    pub fn adopt_steps(&self, remote: Vec<TraceStep>) {
         recorder::add_remote_steps(&self.0, remote);
     }
 

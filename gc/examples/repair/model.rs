@@ -277,10 +277,10 @@ impl HealCluster for ModelCollector<'_> {
     }
 
     fn repair_share(&self) -> RepairShare {
-        RepairShare::of(&self.cluster.map, NodeId::new(ProcessRole::Gc, self.host))
+        RepairShare::for_collector(&self.cluster.map, NodeId::new(ProcessRole::Gc, self.host))
     }
 
-    async fn heal(
+    async fn repair_extent(
         &self,
         file: InodeId,
         extent: &Extent,
@@ -288,7 +288,7 @@ impl HealCluster for ModelCollector<'_> {
     ) -> Result<Healed, ClientError> {
         let (cluster, clock, [limit, thread]) = (self.cluster, &self.cluster.clock, &self.queues);
         let (blocks, bytes) = (indexes.len() as u64, cluster.layout.block_bytes());
-        let traffic = HealTraffic::of(extent, indexes.len());
+        let traffic = HealTraffic::for_extent(extent, indexes.len());
         let share = traffic.charged / self.limit;
         clock
             .until(limit.serve(clock.now(), share) - share + REQUEST_US)

@@ -54,7 +54,7 @@ pub enum AgeingStep {
 
 impl AgeingStep {
     /// Decides by the extent and the map alone. The shard checks the room again.
-    pub fn of(map: &ClusterMap, extent: &Extent) -> Self {
+    pub fn for_extent(map: &ClusterMap, extent: &Extent) -> Self {
         let ExtentBody::Blocks {
             class,
             layout,

@@ -27,7 +27,7 @@ pub struct BalancePlan {
 
 impl BalancePlan {
     /// Compares the active disks of a class. Space that other programs use does not count.
-    pub fn of(map: &ClusterMap, class: StorageClass) -> Self {
+    pub fn for_class(map: &ClusterMap, class: StorageClass) -> Self {
         let is_active =
             |disk: &&BlockServiceInfo| disk.class == class && disk.state == ServiceState::Active;
         let mut disks: Vec<_> = map.services.iter().filter(is_active).collect();
@@ -52,17 +52,15 @@ impl BalancePlan {
 
     /// The position of the block on `source`, if an emptier disk may take it: one whose failure
     /// domain has no other block of the extent.
-    pub fn movable(
+    pub fn movable_block(
         &self,
         map: &ClusterMap,
         blocks: &[ExtentBlock],
         source: BlockServiceId,
     ) -> Option<u8> {
-        let index = blocks
-            .iter()
-            .position(|block| block.whereabouts() == source)?;
+        let index = blocks.iter().position(|block| block.location() == source)?;
         let others = blocks.iter().filter(|block| block.service != source);
-        let occupied = others.filter_map(|block| Some(map.service(block.whereabouts())?.domain));
+        let occupied = others.filter_map(|block| Some(map.service(block.location())?.domain));
         u8::try_from(index)
             .ok()
             .filter(|_| !self.receiving.is_subset(&occupied.collect()))
@@ -98,10 +96,14 @@ mod tests {
     #[test]
     fn only_disks_well_above_the_average_give_blocks_away() {
         let map = map(&[(520, 1000), (900, 1000), (580, 2000)]);
-        let plan = BalancePlan::of(&map, StorageClass::Hdd);
+        let plan = BalancePlan::for_class(&map, StorageClass::Hdd);
         assert_eq!(plan.excess, [(BlockServiceId(2), 400)].into());
         assert_eq!(plan.avoid, [2, 1].map(BlockServiceId));
-        assert!(BalancePlan::of(&map, StorageClass::Flash).excess.is_empty());
+        assert!(
+            BalancePlan::for_class(&map, StorageClass::Flash)
+                .excess
+                .is_empty()
+        );
 
         let block = |service| ExtentBlock {
             block: BlockId(service),
@@ -109,7 +111,7 @@ mod tests {
             checksum: Checksum(0),
             state: BlockState::Stored,
         };
-        let movable = |on: [u64; 2]| plan.movable(&map, &on.map(block), BlockServiceId(2));
+        let movable = |on: [u64; 2]| plan.movable_block(&map, &on.map(block), BlockServiceId(2));
         assert_eq!(movable([1, 2]), Some(1));
         assert_eq!(movable([2, 3]), None, "the only emptier domain has a block");
         assert_eq!(movable([1, 3]), None);

@@ -29,7 +29,7 @@ pub fn conversion_parts(
 pub fn conversion_obstacle(map: &ClusterMap, outdated: &OutdatedExtent) -> Option<String> {
     let (layout, plan) = (outdated.layout(), outdated.plan);
     let (scheme, class, needed) = (plan.scheme, plan.class, plan.scheme.blocks());
-    if !layout.fits(outdated.extent.size) {
+    if !layout.fits_size(outdated.extent.size) {
         return Some(format!(
             "an extent is too large for {scheme}: copy the file, and rename the copy over it"
         ));
@@ -47,7 +47,7 @@ pub fn conversion_obstacle(map: &ClusterMap, outdated: &OutdatedExtent) -> Optio
 }
 
 /// The pause after so many rounds in a row that were stuck. Each round walks the whole tree.
-pub fn conversion_rest(stuck_rounds: u32) -> Duration {
+pub fn conversion_backoff(stuck_rounds: u32) -> Duration {
     REST_MIN
         .saturating_mul(2u32.saturating_pow(stuck_rounds))
         .min(REST_MAX)
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn a_stuck_conversion_rests_longer_up_to_a_limit() {
-        let rests = [0, 1, 2, 8, u32::MAX].map(|rounds| conversion_rest(rounds).as_secs());
+        let rests = [0, 1, 2, 8, u32::MAX].map(|rounds| conversion_backoff(rounds).as_secs());
         assert_eq!(rests, [3, 6, 12, 600, 600]);
     }
 }

@@ -124,7 +124,7 @@ impl ExpiryIndex {
     }
 
     /// Replaces what the index knows about a directory.
-    pub fn note(&mut self, dir: InodeId, found: DirectoryExpiry) {
+    pub fn record_directory(&mut self, dir: InodeId, found: DirectoryExpiry) {
         if let Some(before) = self.due_of.remove(&dir) {
             self.due.remove(&(before, dir));
         }
@@ -169,7 +169,7 @@ mod tests {
         assert_eq!(index.begin_search(&facts, Time(0)), All);
         for number in (1..=directories).rev() {
             let (next_due, is_waiting) = (Some(Time(number * 1000)), false);
-            index.note(
+            index.record_directory(
                 dir(number),
                 DirectoryExpiry {
                     next_due,
@@ -210,7 +210,7 @@ mod tests {
             [dir(1), dir(2)].into()
         );
         for due in index.select_due(&facts, Time(64_000)) {
-            index.note(due, DirectoryExpiry::default());
+            index.record_directory(due, DirectoryExpiry::default());
         }
         assert_eq!(index.next_due(), Some(Time(65_000)));
         assert_eq!(index.begin_search(&facts, Time(64_999)), Nothing);

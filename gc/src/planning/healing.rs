@@ -20,22 +20,22 @@ const BATCH_BYTES_MAX: u64 = 64 << 20;
 
 /// Services whose blocks have to be healed elsewhere: decommissioned ones, and those silent for
 /// longer than `patience`.
-pub fn abandoned(map: &ClusterMap, patience: Duration) -> BTreeSet<BlockServiceId> {
+pub fn abandoned_services(map: &ClusterMap, patience: Duration) -> BTreeSet<BlockServiceId> {
     let patience_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
     let is_silent = |info: &&BlockServiceInfo| {
         info.state == ServiceState::Stale && map.time.ms_since(info.last_seen) >= patience_ms
     };
     let gone = |info: &&BlockServiceInfo| info.state == ServiceState::Decommissioned;
-    let silent: BTreeSet<_> = ids(map.services.iter().filter(is_silent));
+    let silent: BTreeSet<_> = service_ids(map.services.iter().filter(is_silent));
     let in_service = map.services.iter().filter(|info| !gone(info)).count();
-    let mut abandoned = ids(map.services.iter().filter(gone));
+    let mut abandoned = service_ids(map.services.iter().filter(gone));
     if silent.len() * SILENT_SHARE_MAX <= in_service {
         abandoned.extend(silent);
     }
     abandoned
 }
 
-fn ids<'a>(infos: impl Iterator<Item = &'a BlockServiceInfo>) -> BTreeSet<BlockServiceId> {
+fn service_ids<'a>(infos: impl Iterator<Item = &'a BlockServiceInfo>) -> BTreeSet<BlockServiceId> {
     infos.map(|info| info.service).collect()
 }
 
@@ -50,8 +50,8 @@ pub struct LostServices {
 }
 
 impl LostServices {
-    /// The services that are [`abandoned`], and those of missing blocks.
-    pub fn of(map: &ClusterMap, patience: Duration) -> Self {
+    /// The services that are [`abandoned_services`], and those of missing blocks.
+    pub fn from_map(map: &ClusterMap, patience: Duration) -> Self {
         let answers = |service: &BlockServiceId| {
             let info = map.service(*service);
             info.is_some_and(|info| {
@@ -59,8 +59,9 @@ impl LostServices {
                     && map.time.ms_since(info.last_seen) < ANSWERS_MS_MAX
             })
         };
-        let (leaving, mut gone): (BTreeSet<_>, BTreeSet<_>) =
-            abandoned(map, patience).into_iter().partition(answers);
+        let (leaving, mut gone): (BTreeSet<_>, BTreeSet<_>) = abandoned_services(map, patience)
+            .into_iter()
+            .partition(answers);
         gone.insert(BlockServiceId::NOWHERE);
         Self { gone, leaving }
     }
@@ -82,7 +83,7 @@ impl LostServices {
 
     /// The first service with lost blocks of an extent, the most urgent one. Shards list a file
     /// under each of its services.
-    pub fn first(&self, extent: &Extent, lost: &[u8]) -> Option<BlockServiceId> {
+    pub fn most_urgent(&self, extent: &Extent, lost: &[u8]) -> Option<BlockServiceId> {
         repair_lists(extent, lost).min_by_key(|service| (self.leaving.contains(service), *service))
     }
 
@@ -124,7 +125,7 @@ pub struct HealTraffic {
 
 impl HealTraffic {
     /// The traffic for so many lost blocks.
-    pub fn of(extent: &Extent, lost: usize) -> Self {
+    pub fn for_extent(extent: &Extent, lost: usize) -> Self {
         let ExtentBody::Blocks { layout, .. } = &extent.body else {
             return Self::default();
         };
@@ -180,7 +181,7 @@ pub fn next_batch(map: &ClusterMap, extent: &Extent, lost: &[u8]) -> Vec<u8> {
 
 /// Positions of an extent's blocks on flash.
 pub(super) fn on_flash(map: &ClusterMap, extent: &Extent) -> Vec<u8> {
-    let class = |block: &ExtentBlock| Some(map.service(block.whereabouts())?.class);
+    let class = |block: &ExtentBlock| Some(map.service(block.location())?.class);
     let numbered = (0u8..).zip(blocks_of(extent));
     numbered
         .filter_map(|(index, block)| (class(block) == Some(StorageClass::Flash)).then_some(index))
@@ -201,7 +202,7 @@ pub(super) fn batch_for(
         .zip(blocks)
         .filter(|(index, _)| !lost.contains(index));
     let occupied: BTreeSet<FailureDomainId> = kept
-        .filter_map(|(_, block)| Some(map.service(block.whereabouts())?.domain))
+        .filter_map(|(_, block)| Some(map.service(block.location())?.domain))
         .collect();
     let free: BTreeSet<_> = free_domains(map, class, |_| layout.block_bytes())
         .filter(|domain| !occupied.contains(domain))
@@ -213,7 +214,7 @@ pub(super) fn batch_for(
     // A block may return to its own failure domain, but not move to that of another lost block.
     let own_is_free = |index: &u8| {
         let block = blocks.get(usize::from(*index));
-        let own = block.and_then(|block| map.service(block.whereabouts()));
+        let own = block.and_then(|block| map.service(block.location()));
         own.is_some_and(|info| free.contains(&info.domain))
     };
     let mut in_order = lost.to_vec();
@@ -287,14 +288,14 @@ mod tests {
         let mut map = map_of(9);
         silence(&mut map, 1..=3, 10_000);
         let three: BTreeSet<_> = (1..=3).map(BlockServiceId).collect();
-        assert_eq!(abandoned(&map, patience), three);
+        assert_eq!(abandoned_services(&map, patience), three);
         silence(&mut map, 3..=3, 9_999);
-        assert_eq!(abandoned(&map, patience).len(), 2);
+        assert_eq!(abandoned_services(&map, patience).len(), 2);
         silence(&mut map, 1..=4, 60_000);
-        assert_eq!(abandoned(&map, patience).len(), 0);
+        assert_eq!(abandoned_services(&map, patience).len(), 0);
         map.services[0].state = ServiceState::Decommissioned;
         assert_eq!(
-            abandoned(&map, patience).len(),
+            abandoned_services(&map, patience).len(),
             1,
             "a person has decided that"
         );
@@ -306,14 +307,14 @@ mod tests {
         let mut map = map_of(9);
         silence(&mut map, 3..=3, 60_000);
         map.services[1].state = ServiceState::Decommissioned;
-        let lost = LostServices::of(&map, Duration::from_secs(10));
+        let lost = LostServices::from_map(&map, Duration::from_secs(10));
         let [nowhere, third] = [BlockServiceId::NOWHERE, BlockServiceId(3)];
         assert_eq!(lost.gone, [nowhere, third].into());
         assert_eq!(lost.leaving, [BlockServiceId(2)].into());
         let seen = |extent: &Extent| {
             let blocks = lost.blocks_of(extent);
             let several = lost.is_on_several(extent, &blocks);
-            (lost.first(extent, &blocks), several, blocks)
+            (lost.most_urgent(extent, &blocks), several, blocks)
         };
         assert_eq!(seen(&extent), (Some(third), false, vec![1, 2]));
         if let ExtentBody::Blocks { blocks, .. } = &mut extent.body {

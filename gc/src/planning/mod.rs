@@ -15,11 +15,11 @@ mod visit;
 
 pub use ageing::{AgeingStep, SettledShard};
 pub use balancing::BalancePlan;
-pub use converting::{conversion_obstacle, conversion_parts, conversion_rest};
+pub use converting::{conversion_backoff, conversion_obstacle, conversion_parts};
 pub use expiries::{
     DirectoryExpiry, DirectorySearch, ExpiryFacts, ExpiryIndex, InheritanceVersion,
 };
-pub use healing::{HealTraffic, LostServices, abandoned, blocks_of, next_batch};
+pub use healing::{HealTraffic, LostServices, abandoned_services, blocks_of, next_batch};
 pub use progress::{ProgressHistory, WorkSample};
 pub use reported::{RecentAttempts, ReportedExtent, ServerProbes};
 pub use schedule::{PassFacts, PassSchedule};

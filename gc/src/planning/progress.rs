@@ -26,7 +26,7 @@ pub struct ProgressHistory(VecDeque<WorkSample>);
 
 impl ProgressHistory {
     /// Adds the newest sample and returns the progress.
-    pub fn note(&mut self, now: WorkSample) -> WorkProgress {
+    pub fn add_sample(&mut self, now: WorkSample) -> WorkProgress {
         self.0.retain(|old| now.at - old.at <= ESTIMATE_WINDOW);
         self.0.push_back(now);
         let seconds_since = |old: &WorkSample| (now.at - old.at).as_secs_f64();
@@ -60,7 +60,7 @@ mod tests {
     fn idle_time_and_finished_work_do_not_count() {
         let mut history = ProgressHistory::default();
         let mut note = |seconds, bytes, left| {
-            let progress = history.note(WorkSample {
+            let progress = history.add_sample(WorkSample {
                 at: Duration::from_secs(seconds),
                 bytes,
                 left,

@@ -40,7 +40,7 @@ pub struct RecentAttempts(BTreeMap<DamagedBlock, Duration>);
 impl RecentAttempts {
     /// Returns the reports to handle now, grouped by extent, because an extent is healed as a
     /// whole. Marks them as attempted.
-    pub fn due(&mut self, reported: &[DamagedBlock], now: Duration) -> Vec<ReportedExtent> {
+    pub fn select_due(&mut self, reported: &[DamagedBlock], now: Duration) -> Vec<ReportedExtent> {
         self.0
             .retain(|_, attempts| now.saturating_sub(*attempts) < RETRY);
         let mut extents: BTreeMap<(InodeId, u64), Vec<DamagedBlock>> = BTreeMap::new();
@@ -75,7 +75,7 @@ pub struct ServerProbes {
 
 impl ServerProbes {
     /// Chooses the next servers in turn, and those that were silent. Each has one of its disks.
-    pub fn choose(
+    pub fn choose_servers(
         &mut self,
         servers: &BTreeMap<NodeId, BlockServiceId>,
     ) -> BTreeMap<NodeId, BlockServiceId> {
@@ -123,14 +123,14 @@ mod tests {
     fn reports_are_grouped_by_extent_and_rate_limited() {
         let mut attempts = RecentAttempts::default();
         let reported = [block(1, 0), block(2, 4096), block(3, 0)];
-        let first = attempts.due(&reported, Duration::ZERO);
+        let first = attempts.select_due(&reported, Duration::ZERO);
         let of: Vec<_> = first.iter().map(|e| (e.offset, e.blocks.len())).collect();
         assert_eq!(of, [(0, 2), (4096, 1)]);
         let more = [&reported[..], &[block(4, 0)]].concat();
-        let second = attempts.due(&more, RETRY / 2);
+        let second = attempts.select_due(&more, RETRY / 2);
         assert_eq!(second.len(), 1);
         assert_eq!(second[0].blocks, [block(4, 0)]);
-        assert_eq!(attempts.due(&more, RETRY).len(), 2);
+        assert_eq!(attempts.select_due(&more, RETRY).len(), 2);
     }
 
     #[test]
@@ -141,7 +141,7 @@ mod tests {
             .collect();
         let (mut probes, mut found) = (ServerProbes::default(), BTreeSet::new());
         for round in 0..70 {
-            let chosen = probes.choose(&servers);
+            let chosen = probes.choose_servers(&servers);
             assert!(chosen.len() <= PROBED + 1);
             let silent = chosen.into_keys().filter(|chosen| *chosen == node(900));
             found = probes.note_silent(silent, Duration::from_secs(5 * round));
@@ -155,7 +155,7 @@ mod tests {
         let many: Vec<_> = (0..1000).map(|at| block(at, at)).collect();
         let mut seen = 0;
         for round in 1..5 {
-            let due = attempts.due(&many, Duration::from_secs(round));
+            let due = attempts.select_due(&many, Duration::from_secs(round));
             assert!(due.len() <= EXTENTS_MAX);
             seen += due.len();
         }

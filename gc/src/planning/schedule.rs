@@ -32,7 +32,7 @@ pub struct PassSchedule {
 
 impl PassSchedule {
     /// The pause after a pass.
-    pub fn pause(&self, last: &PassFacts) -> Duration {
+    pub fn pause_after(&self, last: &PassFacts) -> Duration {
         let shortest = self.interval / 10;
         if last.productive {
             return shortest;
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn pause_adapts_to_the_work() {
-        let pause = |facts| PACE.pause(&facts).as_millis();
+        let pause = |facts| PACE.pause_after(&facts).as_millis();
         assert_eq!(pause(IDLE), 10_000);
         let changed = PassFacts {
             changed: true,
@@ -82,7 +82,7 @@ mod tests {
     fn deadlines_shorten_the_pause_down_to_a_minimum() {
         let pause = |took, due_in_ms| {
             let took = Duration::from_millis(took);
-            PACE.pause(&PassFacts {
+            PACE.pause_after(&PassFacts {
                 took,
                 due_in_ms: Some(due_in_ms),
                 ..IDLE

@@ -20,11 +20,12 @@ const SLICES: u64 = 16;
 
 /// Returns true if this collector works on a shard.
 pub fn is_shard_of(map: &ClusterMap, collector: NodeId, shard: ShardId) -> bool {
-    let chosen = running(map).max_by_key(|node| (weight(*node, shard), *node));
+    let chosen =
+        running_collectors(map).max_by_key(|node| (rendezvous_weight(*node, shard), *node));
     chosen.is_none_or(|chosen| chosen == collector)
 }
 
-fn running(map: &ClusterMap) -> impl Iterator<Item = NodeId> {
+fn running_collectors(map: &ClusterMap) -> impl Iterator<Item = NodeId> {
     let heard = map
         .nodes
         .iter()
@@ -49,9 +50,9 @@ impl RepairShare {
     pub const ALL: Self = Self(0..SLICES << 40);
 
     /// The share of a collector among those that run.
-    pub fn of(map: &ClusterMap, collector: NodeId) -> Self {
-        let count = running(map).count() as u64;
-        match running(map).position(|node| node == collector) {
+    pub fn for_collector(map: &ClusterMap, collector: NodeId) -> Self {
+        let count = running_collectors(map).count() as u64;
+        match running_collectors(map).position(|node| node == collector) {
             Some(at) => {
                 let border = |at: usize| Self::ALL.0.end * at as u64 / count;
                 Self(border(at)..border(at + 1))
@@ -76,7 +77,7 @@ impl RepairShare {
     }
 }
 
-fn weight(collector: NodeId, shard: ShardId) -> u64 {
+fn rendezvous_weight(collector: NodeId, shard: ShardId) -> u64 {
     let [a, b, c, d] = collector.index().to_be_bytes();
     Checksum::of_block(&[a, b, c, d, shard.0]).0
 }
@@ -119,7 +120,7 @@ mod tests {
         for count in [1, 3, 100, 300] {
             let (map, mut all) = (map_of(count), Vec::<&InodeId>::new());
             for index in 0..count {
-                let share = RepairShare::of(&map, NodeId::new(ProcessRole::Gc, index));
+                let share = RepairShare::for_collector(&map, NodeId::new(ProcessRole::Gc, index));
                 let listed = share
                     .shards()
                     .flat_map(|shard| files[usize::from(shard.0)..].iter().step_by(256));
@@ -135,7 +136,7 @@ mod tests {
     #[test]
     fn collectors_share_the_files_of_one_directory() {
         for index in 0..4 {
-            let share = RepairShare::of(&map_of(4), NodeId::new(ProcessRole::Gc, index));
+            let share = RepairShare::for_collector(&map_of(4), NodeId::new(ProcessRole::Gc, index));
             let files = (0..1000).map(|at| InodeId::new(InodeKind::File, ShardId(7), at));
             assert!((200..300).contains(&files.filter(|file| share.contains(*file)).count()));
         }

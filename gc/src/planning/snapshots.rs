@@ -77,7 +77,7 @@ impl SnapshotPlan {
     }
 
     /// Ends the list of snapshots.
-    pub fn end(&mut self) {
+    pub fn finish(&mut self) {
         self.close_name();
     }
 
@@ -123,7 +123,7 @@ impl SnapshotPlan {
             }
             let expired = until.is_some_and(|until| self.now >= until);
             if expired || snapshot.collecting {
-                let steps = steps(self.dir, &snapshot);
+                let steps = steps_for(self.dir, &snapshot);
                 self.due.push(DueSnapshot { snapshot, steps });
             } else {
                 self.next_due = earliest(self.next_due, until);
@@ -133,7 +133,7 @@ impl SnapshotPlan {
     }
 }
 
-fn steps(dir: InodeId, snapshot: &Snapshot) -> CollectSteps {
+fn steps_for(dir: InodeId, snapshot: &Snapshot) -> CollectSteps {
     match (snapshot.owned, snapshot.inode.is_directory()) {
         (false, _) => CollectSteps::Drop,
         (true, true) => CollectSteps::Directory,
@@ -183,7 +183,7 @@ mod tests {
             .iter()
             .cloned()
             .for_each(|snapshot| plan.push(snapshot));
-        plan.end();
+        plan.finish();
         (plan.take_due(), plan.next_due())
     }
 
@@ -236,7 +236,7 @@ mod tests {
             let mut plan = SnapshotPlan::new(DIR, policy, NOW).locked_for(Some(1000));
             plan.push(snapshot("a", 1, 9_000));
             plan.push(snapshot("a", 2, 9_001));
-            plan.end();
+            plan.finish();
             assert_eq!(plan.take_due().len(), 1);
             assert_eq!(plan.next_due(), Some(Time(10_001)));
         }
@@ -352,7 +352,7 @@ mod tests {
                 page.iter().cloned().for_each(|snapshot| plan.push(snapshot));
                 found.extend(plan.take_due());
             }
-            plan.end();
+            plan.finish();
             found.extend(plan.take_due());
             let expected: Vec<&Snapshot> = all.iter().filter(|snapshot| {
                 let newer = all.iter().filter(|other| {

@@ -7,7 +7,7 @@ use super::blocks_of;
 /// The position of an extent's block on `moved`, if another block shares its failure domain.
 pub fn crowded_block(map: &ClusterMap, extent: &Extent, moved: BlockServiceId) -> Option<u8> {
     let domain = map.service(moved)?.domain;
-    let services = blocks_of(extent).iter().map(|block| block.whereabouts());
+    let services = blocks_of(extent).iter().map(|block| block.location());
     let is_neighbour = |service| {
         service != moved
             && map

@@ -43,7 +43,7 @@ impl ShardMemory {
     }
 
     /// Decides which parts to visit, besides the snapshots.
-    pub fn wanted(&self, usage: &Usage) -> VisitScope {
+    pub fn wanted_scope(&self, usage: &Usage) -> VisitScope {
         let fresh = self.is_outdated(usage) || self.unfinished;
         let is_due = self.next_transient.is_some_and(|time| usage.now >= time);
         VisitScope {
@@ -54,7 +54,7 @@ impl ShardMemory {
 
     /// Returns true if the shard should log the steady time that its leader has counted: a snapshot
     /// is due by that time, or a change of the leader would postpone a deadline by too much.
-    pub fn wants_time_logged(&self, usage: &Usage) -> bool {
+    pub fn should_log_time(&self, usage: &Usage) -> bool {
         let is_due = |due: Time| usage.logged < due && due <= usage.now;
         self.expiries.next_due().is_some_and(is_due)
             || (self.next_due().is_some() && usage.now.ms_since(usage.logged) > UNLOGGED_MS_MAX)
@@ -85,7 +85,7 @@ mod tests {
                 unfinished,
                 ..ShardMemory::default()
             };
-            memory.wanted(&quiet).transients
+            memory.wanted_scope(&quiet).transients
         };
         assert!(!visits(7, 1_001, false));
         assert!(visits(6, 1_001, false));

@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::loops::LoopSearch;
 use crate::merge_sort::{MergeSort, ScratchSpace};
-use crate::names::{created, end_name, keep_best, match_references};
-use crate::shard_join::{are_together, miscounted};
+use crate::names::{created_at, end_name, keep_best, match_references};
+use crate::shard_join::{can_coexist, miscount_finding};
 
 /// What one page says about an inode.
 #[derive(Serialize, Deserialize)]
@@ -43,7 +43,7 @@ pub(crate) struct InodeFacts {
 }
 
 impl InodeFacts {
-    pub(crate) fn of(group: Vec<InodeFact>) -> Self {
+    pub(crate) fn from_group(group: Vec<InodeFact>) -> Self {
         let mut all = Self::default();
         for fact in group {
             match fact {
@@ -114,16 +114,16 @@ impl Join {
         let mut sorted = std::mem::replace(&mut self.facts, MergeSort::new(self.space)).finish()?;
         let mut loops = LoopSearch::new(self.space);
         while let Some((inode, group)) = sorted.next_group()? {
-            if let Some(name) = self.check_inode(inode, &InodeFacts::of(group)) {
+            if let Some(name) = self.check_inode(inode, &InodeFacts::from_group(group)) {
                 loops.add_name(name)?;
             }
         }
         // Without its name, a directory of the loop is adopted next.
         for name in loops.finish()? {
-            let detail = show(std::slice::from_ref(&name));
-            let finding = Finding::new(FindingCode::ParentsLoop, detail).of_inode(name.inode);
+            let detail = format_claims(std::slice::from_ref(&name));
+            let finding = Finding::new(FindingCode::ParentsLoop, detail).with_inode(name.inode);
             let repair = end_name(&name, NameEnd::Moved);
-            self.findings.push(finding.repaired_by(repair));
+            self.findings.push(finding.with_fix(repair));
         }
         Ok(std::mem::take(&mut self.findings))
     }
@@ -150,10 +150,10 @@ impl Join {
                 self.check_cross_linked(inode, owners, away, claims);
             }
             Some(PresentInode::Removed { .. }) => self.check_removed(inode, claims),
-            None => self.check_claims_of_nothing(inode, facts),
+            None => self.check_dangling_claims(inode, facts),
         }
         if let Some(parent) = facts.parent.filter(|_| !self.moving.contains(&inode)) {
-            self.report_parent_of_nothing(inode, parent);
+            self.report_stale_parent(inode, parent);
         }
         None
     }
@@ -169,10 +169,10 @@ impl Join {
                 let transaction = held.transaction;
                 let detail = format!("by transaction {transaction}, which is not running");
                 let finding = Finding::new(FindingCode::LockLeaked, detail);
-                let finding = finding.of_name(held.name.dir, held.name.name.clone());
+                let finding = finding.with_name(held.name.dir, held.name.name.clone());
                 let name = held.name;
                 self.findings
-                    .push(finding.repaired_by(RepairStep::Unlock { name, transaction }));
+                    .push(finding.with_fix(RepairStep::Unlock { name, transaction }));
             }
         }
     }
@@ -182,9 +182,9 @@ impl Join {
             return;
         };
         let detail = format!("by transaction {transaction}, which is not running");
-        let finding = Finding::new(FindingCode::BarLeaked, detail).of_inode(dir);
+        let finding = Finding::new(FindingCode::BarLeaked, detail).with_inode(dir);
         self.findings
-            .push(finding.repaired_by(RepairStep::Unbar { dir, transaction }));
+            .push(finding.with_fix(RepairStep::Unbar { dir, transaction }));
     }
 
     fn check_file(&mut self, inode: InodeId, owners: u32, links: u32, claims: &[Claim]) {
@@ -208,9 +208,9 @@ impl Join {
                 .collect(),
             ),
             1 if links == 1 => return,
-            count if count == 1 || are_together(&owned) => {
+            count if count == 1 || can_coexist(&owned) => {
                 if count != links as usize {
-                    let finding = miscounted(inode, owners, links, &owned);
+                    let finding = miscount_finding(inode, owners, links, &owned);
                     self.findings.push(finding);
                 }
                 return;
@@ -220,7 +220,7 @@ impl Join {
                 keep_best(&owned, |dir| dir.shard() == inode.shard()),
             ),
         };
-        let mut finding = Finding::new(code, show(claims)).of_inode(inode);
+        let mut finding = Finding::new(code, format_claims(claims)).with_inode(inode);
         finding.repair = repairs;
         self.findings.push(finding);
     }
@@ -237,13 +237,13 @@ impl Join {
         if found != (owners as usize, away as usize) {
             let detail = format!(
                 "{owners} owners on its shard and {away} on others are recorded; {}",
-                show(claims)
+                format_claims(claims)
             );
             let mut finding = Finding::new(FindingCode::FileOwners, detail);
             if here == owners as usize {
                 finding.repair = match_references(inode, away, &owned().collect::<Vec<_>>());
             }
-            self.findings.push(finding.of_inode(inode));
+            self.findings.push(finding.with_inode(inode));
         }
     }
 
@@ -255,7 +255,7 @@ impl Join {
     ) -> Option<Claim> {
         let (claims, known) = (facts.claims.as_slice(), facts.parent);
         let owned: Vec<_> = claims.iter().filter(|claim| claim.owned).collect();
-        let finding = |code| Finding::new(code, show(claims)).of_inode(dir);
+        let finding = |code| Finding::new(code, format_claims(claims)).with_inode(dir);
         let name = match owned.as_slice() {
             [] => {
                 let repair = RepairStep::Adopt {
@@ -264,7 +264,7 @@ impl Join {
                     known,
                 };
                 let finding = finding(FindingCode::DirectoryWithoutName);
-                self.findings.push(finding.repaired_by(repair));
+                self.findings.push(finding.with_fix(repair));
                 return None;
             }
             [only] if only.is_current() => only,
@@ -272,7 +272,7 @@ impl Join {
             [only] => {
                 let finding = finding(FindingCode::DirectoryWithoutName);
                 let repair = end_name(only, NameEnd::Moved);
-                self.findings.push(finding.repaired_by(repair));
+                self.findings.push(finding.with_fix(repair));
                 return None;
             }
             _ => {
@@ -291,7 +291,7 @@ impl Join {
             });
             let mut finding = finding(FindingCode::DirectoryParent);
             finding.detail = format!("its record has the parent {parent}; {}", finding.detail);
-            self.findings.push(finding.repaired_by(repair));
+            self.findings.push(finding.with_fix(repair));
         }
         if known != Some(holder) {
             let mut finding = finding(FindingCode::CoordinatorParent);
@@ -302,7 +302,7 @@ impl Join {
             );
             let parent = Some(holder);
             self.findings
-                .push(finding.repaired_by(RepairStep::Parent { dir, known, parent }));
+                .push(finding.with_fix(RepairStep::Parent { dir, known, parent }));
         }
         Some((*name).clone())
     }
@@ -315,21 +315,21 @@ impl Join {
                 (0, 0) => NameEnd::Removed,
                 _ => NameEnd::Moved,
             };
-            self.dangles(claim, "the directory was removed; ", end);
+            self.report_dangling(claim, "the directory was removed; ", end);
         }
         if snapshots.len() != 1 {
-            let detail = format!("it was removed; {}", show(claims));
+            let detail = format!("it was removed; {}", format_claims(claims));
             let mut finding = Finding::new(FindingCode::DirectoryWithoutName, detail);
             finding.repair = keep_best(&snapshots, |_| true);
             if names.is_empty() && snapshots.is_empty() {
                 finding.repair.push(RepairStep::Revive { dir });
             }
-            self.findings.push(finding.of_inode(dir));
+            self.findings.push(finding.with_inode(dir));
         }
     }
 
     /// Checks names that refer to a missing inode, or to one that another name owns.
-    fn check_claims_of_nothing(&mut self, inode: InodeId, facts: &InodeFacts) {
+    fn check_dangling_claims(&mut self, inode: InodeId, facts: &InodeFacts) {
         let claims = facts.claims.as_slice();
         // The shard itself checks names of its own inodes.
         let foreign = |claim: &&Claim| claim.owner.dir().shard() != inode.shard();
@@ -340,31 +340,31 @@ impl Join {
             .collect();
         if inode.is_directory() {
             for claim in owned.into_iter().filter(|claim| claim.is_current()) {
-                self.dangles(claim, "", NameEnd::Moved);
+                self.report_dangling(claim, "", NameEnd::Moved);
             }
         } else if !owned.is_empty() && facts.is_settled {
-            let mut finding = Finding::new(FindingCode::FileWithSeveralNames, show(claims));
+            let mut finding =
+                Finding::new(FindingCode::FileWithSeveralNames, format_claims(claims));
             finding.repair = owned.iter().map(|c| end_name(c, NameEnd::Moved)).collect();
-            self.findings.push(finding.of_inode(inode));
+            self.findings.push(finding.with_inode(inode));
         } else {
             for claim in owned {
-                self.dangles(claim, "", NameEnd::Moved);
+                self.report_dangling(claim, "", NameEnd::Moved);
             }
         }
     }
 
-    fn dangles(&mut self, claim: &Claim, why: &str, end: NameEnd) {
+    fn report_dangling(&mut self, claim: &Claim, why: &str, end: NameEnd) {
         let code = if claim.inode.is_directory() {
             FindingCode::NameWithoutInode
         } else {
             FindingCode::NameWithoutFile
         };
-        let detail = format!("{why}{}", show(std::slice::from_ref(claim)));
+        let detail = format!("{why}{}", format_claims(std::slice::from_ref(claim)));
         let name = claim.owner.name().clone();
-        let finding = Finding::new(code, detail).of_inode(claim.inode);
-        let finding = finding.of_name(claim.owner.dir(), name);
-        self.findings
-            .push(finding.repaired_by(end_name(claim, end)));
+        let finding = Finding::new(code, detail).with_inode(claim.inode);
+        let finding = finding.with_name(claim.owner.dir(), name);
+        self.findings.push(finding.with_fix(end_name(claim, end)));
     }
 
     /// Compares the totals of each directory with those that its parent knows.
@@ -384,15 +384,14 @@ impl Join {
                 "{dir} has its totals as {} since {}; they are {totals}",
                 known.totals, known.version.0
             );
-            let finding = Finding::new(FindingCode::TreeReport, detail).of_inode(child);
+            let finding = Finding::new(FindingCode::TreeReport, detail).with_inode(child);
             let forget = RepairStep::Shard(ShardRepair::ForgetReport { dir, child });
             let again = RepairStep::Shard(ShardRepair::ReportAgain { dir: child });
-            self.findings
-                .push(finding.repaired_by(forget).repaired_by(again));
+            self.findings.push(finding.with_fix(forget).with_fix(again));
         }
     }
 
-    fn report_parent_of_nothing(&mut self, dir: InodeId, parent: InodeId) {
+    fn report_stale_parent(&mut self, dir: InodeId, parent: InodeId) {
         let detail = format!("the coordinator has the parent {parent}");
         let code = FindingCode::CoordinatorParentOfNothing;
         let repair = RepairStep::Parent {
@@ -400,14 +399,14 @@ impl Join {
             known: Some(parent),
             parent: None,
         };
-        let finding = Finding::new(code, detail).of_inode(dir);
-        self.findings.push(finding.repaired_by(repair));
+        let finding = Finding::new(code, detail).with_inode(dir);
+        self.findings.push(finding.with_fix(repair));
     }
 }
 
 /// The evidence in a finding. It contains creation times, so that a name that is used again looks
 /// different.
-fn show(claims: &[Claim]) -> String {
+fn format_claims(claims: &[Claim]) -> String {
     if claims.is_empty() {
         return "no name".into();
     }
@@ -418,7 +417,7 @@ fn show(claims: &[Claim]) -> String {
             (OwnerKey::Snapshot { .. }, false) => "trace",
         };
         let (dir, name) = (claim.owner.dir(), claim.owner.name());
-        format!("{kind} {name} in {dir} of {}", created(claim).0)
+        format!("{kind} {name} in {dir} of {}", created_at(claim).0)
     };
     let mut shown: Vec<String> = claims.iter().map(show).collect();
     shown.sort_unstable();

@@ -12,7 +12,7 @@ use eggs_proto::audit::Claim;
 use serde::{Deserialize, Serialize};
 
 use crate::merge_sort::{MergeSort, ScratchSpace};
-use crate::names::created;
+use crate::names::created_at;
 
 /// The order of the records of one directory.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -57,7 +57,7 @@ impl LoopSearch {
     pub(crate) fn finish(mut self) -> io::Result<Vec<Claim>> {
         loop {
             let before = self.directories;
-            self = self.jump()?;
+            self = self.jump_pointers()?;
             if self.directories == before {
                 break;
             }
@@ -71,7 +71,7 @@ impl LoopSearch {
     }
 
     /// Runs one round. A directory stays if it is an ancestor, and if its ancestor has one.
-    fn jump(self) -> io::Result<Self> {
+    fn jump_pointers(self) -> io::Result<Self> {
         let mut halves = MergeSort::<InodeId, (Option<InodeId>, Option<Claim>)>::new(self.space);
         let mut current = None;
         for record in self.edges.finish()? {
@@ -107,7 +107,10 @@ pub(crate) fn newest_of_each_loop(names: &BTreeMap<InodeId, Claim>) -> Vec<Claim
             dir = name.owner.dir();
         }
         let ring = path.into_iter().skip_while(|name| name.inode != dir);
-        found.extend(ring.max_by_key(|name| (created(name), name.inode)).cloned());
+        found.extend(
+            ring.max_by_key(|name| (created_at(name), name.inode))
+                .cloned(),
+        );
     }
     found
 }

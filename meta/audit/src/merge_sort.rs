@@ -126,7 +126,7 @@ impl<K: Ord + Copy, V> MergedRuns<K, V> {
     }
 
     /// The smallest key, and the oldest run that has it.
-    fn smallest(&self) -> Option<(K, usize)> {
+    fn smallest_key(&self) -> Option<(K, usize)> {
         let numbered = self.firsts.iter().enumerate();
         numbered
             .filter_map(|(at, first)| Some((first.as_ref()?.0, at)))
@@ -135,11 +135,11 @@ impl<K: Ord + Copy, V> MergedRuns<K, V> {
 
     /// Returns the smallest key with all of its values.
     pub(crate) fn next_group(&mut self) -> io::Result<Option<(K, Vec<V>)>> {
-        let Some((key, _)) = self.smallest() else {
+        let Some((key, _)) = self.smallest_key() else {
             return Ok(None);
         };
         let mut values = Vec::new();
-        while let Some((_, at)) = self.smallest().filter(|(next, _)| *next == key) {
+        while let Some((_, at)) = self.smallest_key().filter(|(next, _)| *next == key) {
             values.extend(self.advance_run(at)?.map(|(_, value)| value));
         }
         Ok(Some((key, values)))
@@ -155,7 +155,7 @@ impl<K: Ord + Copy, V> Iterator for MergedRuns<K, V> {
     type Item = io::Result<(K, V)>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let (_, at) = self.smallest()?;
+        let (_, at) = self.smallest_key()?;
         self.advance_run(at).transpose()
     }
 }

@@ -23,7 +23,7 @@ pub(crate) fn keep_best(
 ) -> Vec<RepairStep> {
     let rank = |claim: &&&Claim| {
         let is_expected = is_expected(claim.owner.dir());
-        (claim.is_current(), is_expected, created(claim))
+        (claim.is_current(), is_expected, created_at(claim))
     };
     let Some(best) = owned.iter().max_by_key(rank) else {
         return Vec::new();
@@ -62,7 +62,7 @@ pub(crate) fn match_references(file: InodeId, known: u32, owned: &[&Claim]) -> V
     steps
 }
 
-pub(crate) const fn created(claim: &Claim) -> Time {
+pub(crate) const fn created_at(claim: &Claim) -> Time {
     match &claim.owner {
         OwnerKey::Current { created, .. } => *created,
         OwnerKey::Snapshot { key, .. } => key.created,

@@ -31,7 +31,7 @@ impl ShardJoin {
     }
 
     /// Adds a page.
-    pub fn add(&mut self, page: AuditPage) -> io::Result<()> {
+    pub fn add_page(&mut self, page: AuditPage) -> io::Result<()> {
         self.locks.extend(page.locks);
         for claim in page.claims {
             self.facts.push(claim.inode, InodeFact::Claim(claim))?;
@@ -46,10 +46,10 @@ impl ShardJoin {
     /// Runs the checks within the shard, after its last page, and returns the suspects. `across`
     /// gets what the checks across shards need.
     pub fn finish(self, shard: ShardId, mut across: Option<&mut Join>) -> io::Result<Vec<Finding>> {
-        let mut findings = blocks_twice(self.blocks)?;
+        let mut findings = find_duplicate_blocks(self.blocks)?;
         let mut sorted = self.facts.finish()?;
         while let Some((inode, group)) = sorted.next_group()? {
-            let facts = InodeFacts::of(group);
+            let facts = InodeFacts::from_group(group);
             let is_settled = check_owners(shard, &facts, &mut findings);
             let Some(join) = &mut across else {
                 continue;
@@ -83,20 +83,20 @@ fn check_owners(shard: ShardId, facts: &InodeFacts, findings: &mut Vec<Finding>)
     let owned: Vec<_> = facts.claims.iter().filter(|claim| claim.owned).collect();
     let locked = owned.iter().any(|claim| claim.lock.is_some());
     if owned.len() != owners as usize && inode.shard() == shard {
-        findings.push(miscounted(inode, owners, links, &owned));
+        findings.push(miscount_finding(inode, owners, links, &owned));
     }
     let one = owned.len() == 1 && links == 1;
-    !locked && owned.len() == owners as usize && (one || are_links(&owned, links))
+    !locked && owned.len() == owners as usize && (one || is_link_set(&owned, links))
 }
 
-fn blocks_twice(blocks: MergeSort<(BlockId, InodeId), ()>) -> io::Result<Vec<Finding>> {
+fn find_duplicate_blocks(blocks: MergeSort<(BlockId, InodeId), ()>) -> io::Result<Vec<Finding>> {
     let (mut findings, mut last) = (Vec::new(), None);
     for record in blocks.finish()? {
         let ((block, second), ()) = record?;
         if let Some((_, first)) = last.replace((block, second)).filter(|it| it.0 == block) {
             let detail = format!("in {first} and {second}");
             let finding = Finding::new(FindingCode::BlockTwice, detail);
-            findings.push(finding.of_block(block).of_inode(first));
+            findings.push(finding.with_block(block).with_inode(first));
         }
     }
     Ok(findings)
@@ -112,23 +112,28 @@ const fn inode_of(present: &PresentInode) -> InodeId {
 }
 
 /// Returns true if these can be the names of one file, because all are in one directory.
-pub(crate) fn are_together(owned: &[&Claim]) -> bool {
+pub(crate) fn can_coexist(owned: &[&Claim]) -> bool {
     let dir = owned.first().map(|claim| claim.owner.dir());
     let belongs = |claim: &&Claim| claim.is_current() && Some(claim.owner.dir()) == dir;
     owned.iter().all(belongs)
 }
 
 /// Returns true if these are all the names of a file with this number of links.
-fn are_links(owned: &[&Claim], links: u32) -> bool {
-    owned.len() == links as usize && are_together(owned)
+fn is_link_set(owned: &[&Claim], links: u32) -> bool {
+    owned.len() == links as usize && can_coexist(owned)
 }
 
-pub(crate) fn miscounted(file: InodeId, owners: u32, links: u32, owned: &[&Claim]) -> Finding {
+pub(crate) fn miscount_finding(
+    file: InodeId,
+    owners: u32,
+    links: u32,
+    owned: &[&Claim],
+) -> Finding {
     let found = owned.len();
     let detail =
         format!("{owners} owners on its shard and {links} names are recorded, {found} found");
     let owners = owned.iter().map(|claim| claim.owner.clone()).collect();
     let repair = RepairStep::Shard(ShardRepair::Owners { file, owners });
     let finding = Finding::new(FindingCode::FileOwners, detail);
-    finding.of_inode(file).repaired_by(repair)
+    finding.with_inode(file).with_fix(repair)
 }

@@ -16,7 +16,7 @@ pub struct Suspects {
 
 impl Suspects {
     /// Adds the result of an audit.
-    pub fn look(&mut self, found: Vec<Finding>) {
+    pub fn add_pass(&mut self, found: Vec<Finding>) {
         let found: BTreeSet<Finding> = found.into_iter().collect();
         self.common = match self.looks {
             0 => found,
@@ -26,7 +26,7 @@ impl Suspects {
     }
 
     /// Returns true if another audit is needed.
-    pub fn are_open(&self) -> bool {
+    pub fn has_unconfirmed(&self) -> bool {
         self.looks == 0 || (self.looks < LOOKS && !self.common.is_empty())
     }
 

@@ -120,7 +120,7 @@ impl World {
                 | PresentInode::Removed { inode } => here(*inode),
             };
             of_shard
-                .add(AuditPage {
+                .add_page(AuditPage {
                     claims: self
                         .claims
                         .iter()
@@ -374,20 +374,20 @@ fn block_in_two_files_is_found() {
 
 #[test]
 fn only_findings_repeated_in_every_pass_are_confirmed() {
-    let always = || Finding::new(Code::FileWithoutName, "no name").of_inode(file(1, 1));
+    let always = || Finding::new(Code::FileWithoutName, "no name").with_inode(file(1, 1));
     let moving = |n| Finding::new(Code::FileWithoutName, format!("trace {n}"));
     let mut suspects = Suspects::default();
     for n in 0..LOOKS {
-        assert!(suspects.are_open());
-        suspects.look(vec![moving(n), always()]);
+        assert!(suspects.has_unconfirmed());
+        suspects.add_pass(vec![moving(n), always()]);
     }
-    assert!(!suspects.are_open());
+    assert!(!suspects.has_unconfirmed());
     assert_eq!(suspects.confirmed(), [always()]);
     let mut suspects = Suspects::default();
-    suspects.look(vec![moving(1)]);
-    assert!(suspects.are_open());
-    suspects.look(vec![moving(2)]);
-    assert!(!suspects.are_open());
+    suspects.add_pass(vec![moving(1)]);
+    assert!(suspects.has_unconfirmed());
+    suspects.add_pass(vec![moving(2)]);
+    assert!(!suspects.has_unconfirmed());
     assert_eq!(suspects.confirmed(), []);
 }
 

@@ -17,7 +17,7 @@ pub(crate) enum TreeRelation {
 }
 
 /// Returns whether `dir` is below `ancestor`.
-pub(crate) fn relation(
+pub(crate) fn tree_relation(
     store: &dyn StoreRead,
     dir: InodeId,
     ancestor: InodeId,
@@ -27,7 +27,7 @@ pub(crate) fn relation(
         if at == ancestor {
             return Ok(TreeRelation::Inside);
         }
-        match state::parent(store, at)? {
+        match state::read_parent(store, at)? {
             Some(parent) => at = parent,
             None => return Ok(TreeRelation::Outside),
         }

@@ -6,28 +6,28 @@ use eggs_proto::{InodeId, InvalidArgument, Refusal, RequestId, TransactionId};
 
 use crate::link::LinkRequest;
 use crate::transaction::{RenameRequest, TargetLock, Transaction, TransactionStep};
-use crate::views::recorded;
+use crate::views::recorded_answer;
 use crate::{CdcAnswer, RUNNING_MAX, TransactionOutcome, keys, link, outcomes, rename, state};
 
-pub(crate) fn apply(
+pub(crate) fn apply_begin(
     store: &mut dyn Store,
     context: ApplyContext,
     request: RequestId,
     operation: CdcOperation,
 ) -> Result<CdcAnswer, Fault> {
-    if let Some(known) = recorded(store, request)? {
+    if let Some(known) = recorded_answer(store, request)? {
         return Ok(known);
     }
-    if let Some(refusal) = refusal(&operation) {
-        return refuse(store, context, request, refusal);
+    if let Some(refusal) = find_refusal(&operation) {
+        return refuse_request(store, context, request, refusal);
     }
-    let running =
-        state::counter(store, keys::BEGUN)?.saturating_sub(state::counter(store, keys::ENDED)?);
+    let running = state::read_counter(store, keys::BEGUN)?
+        .saturating_sub(state::read_counter(store, keys::ENDED)?);
     if running >= RUNNING_MAX {
         return Ok(CdcAnswer::Overloaded);
     }
-    let id = TransactionId(state::count(store, keys::BEGUN)?);
-    let step = first(store, &operation)?;
+    let id = TransactionId(state::increment_counter(store, keys::BEGUN)?);
+    let step = first_step(store, &operation)?;
     let transaction = Transaction {
         request,
         began: context.steady,
@@ -40,19 +40,19 @@ pub(crate) fn apply(
         outcome: None,
         linked: false,
     };
-    state::save(store, id, &transaction);
+    state::save_transaction(store, id, &transaction);
     outcomes::remember_running(store, request, id);
     Ok(CdcAnswer::Running(id))
 }
 
 /// Refuses a request, unless a transaction for it exists.
-pub(crate) fn refuse(
+pub(crate) fn refuse_request(
     store: &mut dyn Store,
     context: ApplyContext,
     request: RequestId,
     refusal: Refusal,
 ) -> Result<CdcAnswer, Fault> {
-    if let Some(known) = recorded(store, request)? {
+    if let Some(known) = recorded_answer(store, request)? {
         return Ok(known);
     }
     let outcome = TransactionOutcome::Refused(refusal);
@@ -61,7 +61,7 @@ pub(crate) fn refuse(
 }
 
 /// Refuses requests that are wrong in any state.
-fn refusal(operation: &CdcOperation) -> Option<Refusal> {
+fn find_refusal(operation: &CdcOperation) -> Option<Refusal> {
     let entries = match operation {
         CdcOperation::MakeDirectory { entry, .. } | CdcOperation::RemoveDirectory { entry, .. } => {
             [entry, entry]
@@ -97,7 +97,7 @@ fn refusal(operation: &CdcOperation) -> Option<Refusal> {
     (!directories).then_some(Refusal::NotDirectory)
 }
 
-fn first(store: &mut dyn Store, operation: &CdcOperation) -> Result<TransactionStep, Fault> {
+fn first_step(store: &mut dyn Store, operation: &CdcOperation) -> Result<TransactionStep, Fault> {
     Ok(match operation {
         CdcOperation::MakeDirectory { entry, .. } => {
             let dir = state::new_directory(store)?;
@@ -113,7 +113,7 @@ fn first(store: &mut dyn Store, operation: &CdcOperation) -> Result<TransactionS
             source,
             target,
             replace,
-        } => rename::first(RenameRequest {
+        } => rename::first_step(RenameRequest {
             source,
             target,
             replace: *replace,
@@ -122,7 +122,7 @@ fn first(store: &mut dyn Store, operation: &CdcOperation) -> Result<TransactionS
             file,
             source,
             target,
-        } => link::first(LinkRequest {
+        } => link::first_step(LinkRequest {
             file: *file,
             source,
             target,

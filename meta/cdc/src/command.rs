@@ -66,7 +66,7 @@ pub enum StepOutcome {
 
 impl StepOutcome {
     /// The result of a step, from the shard's reply. `None` if the leader must send the step again.
-    pub fn of_answer(answer: CallResult<ShardReply>) -> Option<Self> {
+    pub fn from_answer(answer: CallResult<ShardReply>) -> Option<Self> {
         match answer {
             Ok(ShardReply::DentryLocked(LockedDentry { inode })) => Some(Self::DentryLocked(inode)),
             Ok(_) => Some(Self::Done),

@@ -7,7 +7,7 @@ use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::TransactionId;
 
-use crate::next::pending;
+use crate::next::pending_steps;
 
 /// The largest number of transactions driven at once. Others wait in the state.
 pub const DRIVEN_MAX: usize = 4096;
@@ -23,23 +23,25 @@ pub struct DrivenTransactions(BTreeSet<TransactionId>);
 
 impl DrivenTransactions {
     /// Returns the pending transactions that need a driver now.
-    pub fn search(&mut self, store: &dyn StoreRead) -> Result<Vec<TransactionId>, Fault> {
+    pub fn find_undriven(&mut self, store: &dyn StoreRead) -> Result<Vec<TransactionId>, Fault> {
         if planted(Bug::OldTransactionsDropped) {
             return Ok(Vec::new());
         }
-        let steps = pending(store, None, DRIVEN_MAX)?;
+        let steps = pending_steps(store, None, DRIVEN_MAX)?;
         let found = steps.into_iter().map(|step| step.transaction);
-        Ok(found.filter_map(|found| self.begin(found)).collect())
+        Ok(found
+            .filter_map(|found| self.begin_driving(found))
+            .collect())
     }
 
     /// Returns a new transaction if it needs a driver now.
-    pub fn begin(&mut self, transaction: TransactionId) -> Option<TransactionId> {
+    pub fn begin_driving(&mut self, transaction: TransactionId) -> Option<TransactionId> {
         let new = self.0.len() < DRIVEN_MAX && self.0.insert(transaction);
         new.then_some(transaction)
     }
 
     /// Notes the end of a driver. Returns transactions that have waited for its place.
-    pub fn end(
+    pub fn end_driving(
         &mut self,
         transaction: TransactionId,
         store: &dyn StoreRead,
@@ -47,7 +49,7 @@ impl DrivenTransactions {
         let was_full = self.0.len() >= DRIVEN_MAX;
         self.0.remove(&transaction);
         if was_full {
-            self.search(store)
+            self.find_undriven(store)
         } else {
             Ok(Vec::new())
         }

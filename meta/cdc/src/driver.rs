@@ -132,7 +132,7 @@ impl TransactionDriver {
     }
 
     /// Decides what to do after an event. `store` is the applied state of the leader.
-    pub fn next(
+    pub fn next_action(
         &mut self,
         event: DriverEvent,
         clocks: DriverClocks,
@@ -163,18 +163,18 @@ impl TransactionDriver {
             }
             DriverEvent::NotApplied => return Ok(DriverAction::Pause(PROPOSE_PAUSE)),
         }
-        self.perform(clocks, store)
+        self.perform_task(clocks, store)
     }
 
     /// Starts or repeats the current task.
-    fn perform(
+    fn perform_task(
         &mut self,
         clocks: DriverClocks,
         store: &dyn StoreRead,
     ) -> Result<DriverAction, Fault> {
         if let DriverTask::ReadStep = self.task {
             let Some(step) = next_step(store, self.transaction)? else {
-                return self.ended_elsewhere(store).map(DriverAction::End);
+                return self.find_outcome(store).map(DriverAction::End);
             };
             self.request = Some(step.request);
             self.send_pause = SEND_PAUSE_MIN;
@@ -182,7 +182,7 @@ impl TransactionDriver {
         }
         Ok(match &self.task {
             DriverTask::ReadStep => DriverAction::End(DriverEnd::Unknown), // replaced above
-            DriverTask::Send(step) => DriverAction::Ask(step.call()),
+            DriverTask::Send(step) => DriverAction::Ask(step.shard_call()),
             DriverTask::Report { done, not_before } => {
                 let header = CommandHeader {
                     clock: ClockReading {
@@ -264,11 +264,11 @@ impl TransactionDriver {
     }
 
     /// Finds the outcome in the state, if the reply to the last report was lost.
-    fn ended_elsewhere(&self, store: &dyn StoreRead) -> Result<DriverEnd, Fault> {
+    fn find_outcome(&self, store: &dyn StoreRead) -> Result<DriverEnd, Fault> {
         let Some(request) = self.request else {
             return Ok(DriverEnd::Unknown);
         };
-        Ok(match views::recorded(store, request)? {
+        Ok(match views::recorded_answer(store, request)? {
             Some(CdcAnswer::Finished { request, outcome }) => {
                 DriverEnd::Finished { request, outcome }
             }

@@ -10,12 +10,12 @@
 use eggs_machine::{Fault, Store};
 use eggs_proto::{InodeId, Refusal};
 
-use crate::ancestry::{TreeRelation, relation};
+use crate::ancestry::{TreeRelation, tree_relation};
 use crate::transaction::{NextAction, RenameRequest, TargetLock, Transaction, TransactionStep};
 use crate::{TransactionOutcome, rollback, state};
 
 /// The commit point, with both names locked.
-pub(crate) fn decide(
+pub(crate) fn commit_exchange(
     store: &mut dyn Store,
     transaction: &mut Transaction,
     rename: RenameRequest<'_>,
@@ -28,7 +28,7 @@ pub(crate) fn decide(
     let moves = [(source, rename.target.dir), (target, rename.source.dir)];
     let directories = moves.iter().filter(|(moved, _)| moved.is_directory());
     for (moved, to) in directories.clone() {
-        match relation(store, *to, *moved)? {
+        match tree_relation(store, *to, *moved)? {
             TreeRelation::Outside => {}
             TreeRelation::Inside | TreeRelation::TooDeep => {
                 return Ok(rollback::refuse(transaction, Refusal::Loop));
@@ -46,13 +46,13 @@ pub(crate) fn decide(
 pub(crate) fn advance(transaction: &Transaction) -> NextAction {
     let (Some(source), TargetLock::Held(Some(target))) = (transaction.source, transaction.target)
     else {
-        return rollback::next(transaction);
+        return rollback::next_undo(transaction);
     };
     NextAction::To(match transaction.step {
         TransactionStep::SettleMoved { .. } => after_source(source, target),
         TransactionStep::SettleBack { .. } => TransactionStep::SetTarget { inode: source },
         TransactionStep::SetTarget { .. } => TransactionStep::SetSource { inode: target },
-        _set_source => return NextAction::Finish(rollback::decided(transaction)),
+        _set_source => return NextAction::Finish(rollback::decided_outcome(transaction)),
     })
 }
 

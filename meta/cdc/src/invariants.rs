@@ -17,10 +17,10 @@ use crate::transaction::{TargetLock, Transaction, TransactionPhase, TransactionS
 use crate::{keys, state};
 
 /// Checks the whole state.
-pub fn check(store: &dyn StoreRead) -> Result<Vec<Finding>, Fault> {
+pub fn check_state(store: &dyn StoreRead) -> Result<Vec<Finding>, Fault> {
     let (mut after, mut findings) = (None, Vec::new());
     loop {
-        let page = audit(store, after, LIST_ENTRIES_MAX)?;
+        let page = check_page(store, after, LIST_ENTRIES_MAX)?;
         findings.extend(page.findings);
         match page.parents.last() {
             Some((last, _)) if page.more => after = Some(*last),
@@ -30,7 +30,7 @@ pub fn check(store: &dyn StoreRead) -> Result<Vec<Finding>, Fault> {
 }
 
 /// Checks one page: the directories after `after`. The first page also checks all transactions.
-pub fn audit(
+pub fn check_page(
     store: &dyn StoreRead,
     after: Option<InodeId>,
     limit: u32,
@@ -44,7 +44,10 @@ pub fn audit(
     let mut found = state::read_parents(store, after, limit + 1)?;
     page.more = found.len() > limit;
     found.truncate(limit);
-    page.running = running.iter().map(|(id, t)| about(*id, t)).collect();
+    page.running = running
+        .iter()
+        .map(|(id, t)| describe_transaction(*id, t))
+        .collect();
     // A new directory may be inside one that is being removed.
     let moving: BTreeSet<InodeId> = page.running.iter().flat_map(|t| t.inodes.clone()).collect();
     let mut known = BTreeSet::from([InodeId::ROOT]);
@@ -52,7 +55,7 @@ pub fn audit(
         if !moving.contains(&dir) && !leads_to_root(store, dir, &mut known)? {
             let detail = format!("by way of {parent}");
             page.findings
-                .push(Finding::new(FindingCode::ParentsLoop, detail).of_inode(dir));
+                .push(Finding::new(FindingCode::ParentsLoop, detail).with_inode(dir));
         }
         page.parents.push((dir, parent));
     }
@@ -68,7 +71,7 @@ fn leads_to_root(
     let (mut at, mut way) = (dir, Vec::new());
     while !known.contains(&at) {
         way.push(at);
-        match state::parent(store, at)? {
+        match state::read_parent(store, at)? {
             Some(parent) if way.len() <= DEPTH_MAX => at = parent,
             Some(_) | None => return Ok(false),
         }
@@ -78,7 +81,7 @@ fn leads_to_root(
 }
 
 /// The inodes that a transaction creates, moves, removes or replaces.
-fn about(transaction: TransactionId, record: &Transaction) -> RunningTransaction {
+fn describe_transaction(transaction: TransactionId, record: &Transaction) -> RunningTransaction {
     // Only a new directory is named by the step alone.
     let of_step = match record.step {
         TransactionStep::Create { dir }
@@ -108,18 +111,19 @@ fn check_transactions(
     let mut wrong = |detail: String| {
         findings.push(Finding::new(FindingCode::CoordinatorCounters, detail));
     };
-    let begun = state::counter(store, keys::BEGUN)?;
-    let ended = state::counter(store, keys::ENDED)?;
+    let begun = state::read_counter(store, keys::BEGUN)?;
+    let ended = state::read_counter(store, keys::ENDED)?;
     if begun.checked_sub(ended) != Some(running.len() as u64) {
         let count = running.len();
         wrong(format!("{begun} begun, {ended} ended, {count} running"));
     }
     let mut leaving: BTreeMap<Vec<u8>, u64> = BTreeMap::new();
     for (id, transaction) in running {
-        if outcomes::recall(store, transaction.request)? != Some(RequestRecord::Running(*id)) {
+        if outcomes::find_request(store, transaction.request)? != Some(RequestRecord::Running(*id))
+        {
             wrong(format!("transaction {id} has no record of its request"));
         }
-        if let Some(dir) = leaves(transaction) {
+        if let Some(dir) = pending_removal_dir(transaction) {
             *leaving.entry(keys::inode(dir).to_vec()).or_default() += 1;
         }
     }
@@ -138,7 +142,7 @@ fn check_transactions(
 }
 
 /// The directory from which a committed transaction has yet to remove a name.
-fn leaves(transaction: &Transaction) -> Option<InodeId> {
+fn pending_removal_dir(transaction: &Transaction) -> Option<InodeId> {
     let decided = transaction.step.phase() == TransactionPhase::Commit;
     let source_stays = match &transaction.operation {
         CdcOperation::Rename { replace, .. } => *replace == Replace::Exchange,
@@ -165,7 +169,7 @@ mod tests {
     }
 
     fn codes(store: &MemoryStore) -> Vec<FindingCode> {
-        let findings = check(store).expect("no fault");
+        let findings = check_state(store).expect("no fault");
         findings.iter().map(|finding| finding.code).collect()
     }
 
@@ -201,7 +205,7 @@ mod tests {
         }
         let (mut after, mut seen) = (None, 0);
         loop {
-            let page = audit(&store, after, 4).expect("no fault");
+            let page = check_page(&store, after, 4).expect("no fault");
             seen += page.parents.len();
             after = page.parents.last().map(|(last, _)| *last);
             if !page.more {
@@ -238,7 +242,7 @@ mod tests {
             assert_eq!(repair(dir(3), None, Some(dir(1))), Ok(()));
             assert_eq!(repair(dir(1), root, None), Ok(()));
         }
-        assert_eq!(state::parent(&store, dir(2)).expect("no fault"), root);
-        assert_eq!(state::parent(&store, dir(1)).expect("no fault"), None);
+        assert_eq!(state::read_parent(&store, dir(2)).expect("no fault"), root);
+        assert_eq!(state::read_parent(&store, dir(1)).expect("no fault"), None);
     }
 }

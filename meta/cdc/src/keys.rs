@@ -23,13 +23,13 @@ pub(crate) const LEAVING: Table = Table(22);
 
 /// The tables of the coordinator.
 pub const CDC_TABLES: [TableSpec; 7] = [
-    spec(TRANSACTIONS, "cdc_transactions"),
-    spec(PARENTS, "cdc_parents"),
-    spec(REQUESTS, "cdc_requests"),
-    spec(FINISHED, "cdc_finished"),
-    spec(COUNTERS, "cdc_counters"),
-    spec(STUCK, "cdc_stuck"),
-    spec(LEAVING, "cdc_leaving"),
+    table_spec(TRANSACTIONS, "cdc_transactions"),
+    table_spec(PARENTS, "cdc_parents"),
+    table_spec(REQUESTS, "cdc_requests"),
+    table_spec(FINISHED, "cdc_finished"),
+    table_spec(COUNTERS, "cdc_counters"),
+    table_spec(STUCK, "cdc_stuck"),
+    table_spec(LEAVING, "cdc_leaving"),
 ];
 
 /// The number of transactions started so far. It numbers the transactions.
@@ -44,7 +44,7 @@ pub(crate) const FORGET_FROM: &[u8] = b"forget_from";
 /// The largest number of stuck transactions that are remembered.
 const STUCK_MAX: u64 = 1024;
 
-const fn spec(table: Table, name: &'static str) -> TableSpec {
+const fn table_spec(table: Table, name: &'static str) -> TableSpec {
     TableSpec { table, name }
 }
 

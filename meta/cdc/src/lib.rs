@@ -65,11 +65,13 @@ mod views;
 pub use command::{CdcAnswer, CdcCommand, StepOutcome, TransactionOutcome};
 pub use driven::{DRIVEN_MAX, DrivenTransactions, SEARCH_INTERVAL};
 pub use driver::{DriverAction, DriverClocks, DriverEnd, DriverEvent, TransactionDriver};
-pub use invariants::{audit, check};
+pub use invariants::{check_page, check_state};
 pub use keys::CDC_TABLES;
 pub use machine::CdcMachine;
-pub use next::{NextStep, next_step, pending, step_at};
-pub use views::{StuckTransaction, parent_of, parents, recorded, status, stuck};
+pub use next::{NextStep, next_step, pending_steps, step_at};
+pub use views::{
+    StuckTransaction, list_parents, parent_of, recorded_answer, status, stuck_transactions,
+};
 
 /// How long a transaction waits for a locked name, in milliseconds of steady time.
 pub const LOCK_WAIT_MS: u64 = 10_000;

@@ -30,7 +30,7 @@ const LOCK_TARGET: TransactionStep = TransactionStep::LockTarget {
 };
 
 /// The first step.
-pub(crate) fn first(link: LinkRequest<'_>) -> TransactionStep {
+pub(crate) fn first_step(link: LinkRequest<'_>) -> TransactionStep {
     if link.locks_source() && lock_order(link.source) <= lock_order(link.target) {
         TransactionStep::LockSource
     } else {
@@ -53,7 +53,7 @@ pub(crate) fn advance(
         ) => rollback::refuse(transaction, refusal),
         (TransactionStep::LockSource, _) => {
             transaction.source = Some(file);
-            locked(transaction, link)
+            after_lock(transaction, link)
         }
         // A file that is being written may have reserved the name.
         (TransactionStep::LockTarget { .. }, StepOutcome::DentryLocked(Some(taken))) => {
@@ -62,7 +62,7 @@ pub(crate) fn advance(
         }
         (TransactionStep::LockTarget { .. }, _) => {
             transaction.target = TargetLock::Held(None);
-            locked(transaction, link)
+            after_lock(transaction, link)
         }
         (TransactionStep::AddReference { .. }, _) => {
             transaction.outcome = Some(TransactionOutcome::Done);
@@ -72,14 +72,14 @@ pub(crate) fn advance(
             NextAction::To(TransactionStep::KeepLinked)
         }
         (TransactionStep::SetLink { .. } | TransactionStep::KeepLinked, _) => {
-            NextAction::Finish(rollback::decided(transaction))
+            NextAction::Finish(rollback::decided_outcome(transaction))
         }
-        (_, _) => rollback::next(transaction),
+        (_, _) => rollback::next_undo(transaction),
     }
 }
 
 /// The next action after a lock.
-fn locked(transaction: &Transaction, link: LinkRequest<'_>) -> NextAction {
+fn after_lock(transaction: &Transaction, link: LinkRequest<'_>) -> NextAction {
     NextAction::To(if transaction.target == TargetLock::NotHeld {
         LOCK_TARGET
     } else if link.locks_source() && transaction.source.is_none() {

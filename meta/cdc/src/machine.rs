@@ -30,13 +30,17 @@ impl StateMachine for CdcMachine {
     ) -> Result<Outcome, Fault> {
         let command: CdcCommand = decode_command("the coordinator", command)?;
         let answer = match command {
-            CdcCommand::Begin { id, operation } => begin::apply(store, context, id, operation)?,
-            CdcCommand::Refuse { id, refusal } => begin::refuse(store, context, id, refusal)?,
+            CdcCommand::Begin { id, operation } => {
+                begin::apply_begin(store, context, id, operation)?
+            }
+            CdcCommand::Refuse { id, refusal } => {
+                begin::refuse_request(store, context, id, refusal)?
+            }
             CdcCommand::StepDone {
                 transaction,
                 serial,
                 outcome,
-            } => step_done(store, context, transaction, serial, outcome)?,
+            } => complete_step(store, context, transaction, serial, outcome)?,
             CdcCommand::RepairParent { dir, known, parent } => {
                 CdcAnswer::Repaired(repair_parent::apply(store, dir, known, parent)?)
             }
@@ -53,14 +57,14 @@ impl StateMachine for CdcMachine {
     }
 }
 
-fn step_done(
+fn complete_step(
     store: &mut dyn Store,
     context: ApplyContext,
     id: TransactionId,
     serial: u32,
     outcome: StepOutcome,
 ) -> Result<CdcAnswer, Fault> {
-    let Some(mut transaction) = state::load(store, id)? else {
+    let Some(mut transaction) = state::load_transaction(store, id)? else {
         return Ok(CdcAnswer::Ignored);
     };
     if !transaction.skip_to(serial) && !planted(Bug::StaleReportApplied) {
@@ -80,17 +84,17 @@ fn step_done(
             transaction.outcome = Some(TransactionOutcome::Stuck);
         }
     }
-    match advance(store, &mut transaction, outcome, context)? {
+    match advance_transaction(store, &mut transaction, outcome, context)? {
         NextAction::To(step) => {
             transaction.step = step;
             transaction.serial = serial.saturating_add(1);
-            state::save(store, id, &transaction);
+            state::save_transaction(store, id, &transaction);
             Ok(CdcAnswer::Running(id))
         }
         NextAction::Finish(outcome) => {
             let request = transaction.request;
             store.delete(keys::TRANSACTIONS, &keys::transaction(id));
-            state::count(store, keys::ENDED)?;
+            state::increment_counter(store, keys::ENDED)?;
             outcomes::remember_finished(store, request, &outcome, context.steady)?;
             Ok(CdcAnswer::Finished { request, outcome })
         }
@@ -98,7 +102,7 @@ fn step_done(
 }
 
 /// Decides the next step. Waits for locks, and rollbacks, work alike in all operations.
-fn advance(
+fn advance_transaction(
     store: &mut dyn Store,
     transaction: &mut Transaction,
     outcome: StepOutcome,
@@ -108,7 +112,7 @@ fn advance(
         (TransactionStep::Detach { dir, leaving }, StepOutcome::Refused(refusal)) => {
             let is_busy = *refusal == Refusal::Locked || (leaving && *refusal == Refusal::NotEmpty);
             return Ok(match (is_busy, transaction.may_retry(context.steady)) {
-                (true, true) => NextAction::To(detach::step(store, dir)?),
+                (true, true) => NextAction::To(detach::detach_step(store, dir)?),
                 (true, false) => rollback::refuse(transaction, Refusal::Locked),
                 (false, _) => rollback::refuse(transaction, refusal.clone()),
             });
@@ -123,7 +127,7 @@ fn advance(
     }
     // A shard has no reason to refuse a step of a rollback. If it does, the rollback continues.
     if transaction.step.phase() == TransactionPhase::Rollback {
-        return Ok(rollback::next(transaction));
+        return Ok(rollback::next_undo(transaction));
     }
     match transaction.operation.clone() {
         CdcOperation::MakeDirectory { .. } => make_directory::advance(store, transaction, outcome),

@@ -23,6 +23,6 @@ pub(crate) fn advance(
             NextAction::To(TransactionStep::Abandon { dir })
         }
         (TransactionStep::Link { dir }, _) => NextAction::Finish(TransactionOutcome::Made { dir }),
-        (_, _) => rollback::next(transaction),
+        (_, _) => rollback::next_undo(transaction),
     })
 }

@@ -39,7 +39,7 @@ pub struct NextStep {
 
 impl NextStep {
     /// The request to the shard.
-    pub fn call(&self) -> ShardCall {
+    pub fn shard_call(&self) -> ShardCall {
         ShardCall {
             shard: self.shard,
             request: ShardRequest::Change {
@@ -68,7 +68,7 @@ pub(crate) fn locked_delay_ms(attempt: u16) -> u64 {
 }
 
 /// The current steps of the oldest transactions after `after`, at most `limit`.
-pub fn pending(
+pub fn pending_steps(
     store: &dyn StoreRead,
     after: Option<TransactionId>,
     limit: usize,
@@ -79,7 +79,7 @@ pub fn pending(
 
 /// The current step of a transaction, or `None` if it has ended.
 pub fn next_step(store: &dyn StoreRead, id: TransactionId) -> Result<Option<NextStep>, Fault> {
-    let transaction = state::load(store, id)?;
+    let transaction = state::load_transaction(store, id)?;
     transaction.map(|t| step_of(id, &t)).transpose()
 }
 
@@ -89,13 +89,13 @@ pub fn step_at(
     id: TransactionId,
     serial: u32,
 ) -> Result<Option<NextStep>, Fault> {
-    let transaction = state::load(store, id)?;
+    let transaction = state::load_transaction(store, id)?;
     let reached = transaction.and_then(|mut it| it.skip_to(serial).then_some(it));
     reached.map(|it| step_of(id, &it)).transpose()
 }
 
 fn step_of(id: TransactionId, transaction: &Transaction) -> Result<NextStep, Fault> {
-    let (shard, change) = change(id, transaction).ok_or_else(|| {
+    let (shard, change) = step_change(id, transaction).ok_or_else(|| {
         Fault::Damaged(format!(
             "step {:?} does not belong to its transaction",
             transaction.step
@@ -111,7 +111,7 @@ fn step_of(id: TransactionId, transaction: &Transaction) -> Result<NextStep, Fau
     })
 }
 
-fn change(transaction: TransactionId, record: &Transaction) -> Option<(ShardId, ShardChange)> {
+fn step_change(transaction: TransactionId, record: &Transaction) -> Option<(ShardId, ShardChange)> {
     let source = record.source_entry();
     let target = record.target_entry();
     let release = |entry: &EntryName, action| {

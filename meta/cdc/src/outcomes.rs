@@ -24,7 +24,10 @@ pub(crate) enum RequestRecord {
     Finished(TransactionOutcome),
 }
 
-pub(crate) fn recall(store: &dyn StoreRead, id: RequestId) -> Result<Option<RequestRecord>, Fault> {
+pub(crate) fn find_request(
+    store: &dyn StoreRead,
+    id: RequestId,
+) -> Result<Option<RequestRecord>, Fault> {
     let Some(bytes) = store.get(keys::REQUESTS, &keys::request(id))? else {
         return Ok(None);
     };
@@ -49,10 +52,10 @@ pub(crate) fn remember_finished(
     let record = to_bytes(&RequestRecord::Finished(outcome.clone()));
     store.put(keys::REQUESTS, &keys::request(id), &record);
     store.put(keys::FINISHED, &keys::finished(now, id), &[]);
-    forget(store, now)
+    forget_expired(store, now)
 }
 
-fn forget(store: &mut dyn Store, now: Time) -> Result<(), Fault> {
+fn forget_expired(store: &mut dyn Store, now: Time) -> Result<(), Fault> {
     let Some(horizon) = now.0.checked_sub(REPLY_MS) else {
         return Ok(());
     };

@@ -18,7 +18,7 @@ pub(crate) fn advance(
         (TransactionStep::LockSource, StepOutcome::DentryLocked(Some(dir))) => {
             transaction.source = Some(dir);
             if dir.is_directory() {
-                NextAction::To(detach::step(store, dir)?)
+                NextAction::To(detach::detach_step(store, dir)?)
             } else {
                 rollback::refuse(transaction, Refusal::NotDirectory)
             }
@@ -44,8 +44,8 @@ pub(crate) fn advance(
         }
         (TransactionStep::ReleaseDeleted, _) => {
             state::end_removal(store, entry.dir)?;
-            NextAction::Finish(rollback::decided(transaction))
+            NextAction::Finish(rollback::decided_outcome(transaction))
         }
-        (_, _) => rollback::next(transaction),
+        (_, _) => rollback::next_undo(transaction),
     })
 }

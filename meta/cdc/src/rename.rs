@@ -13,14 +13,14 @@ use eggs_machine::{ApplyContext, Fault, Store, StoreRead};
 use eggs_proto::shard::Replace;
 use eggs_proto::{InodeId, InodeKind, Refusal};
 
-use crate::ancestry::{TreeRelation, relation};
+use crate::ancestry::{TreeRelation, tree_relation};
 use crate::transaction::{
     NextAction, RenameRequest, TargetLock, Transaction, TransactionStep, lock_order,
 };
 use crate::{StepOutcome, TransactionOutcome, detach, exchange, rollback, state};
 
 /// The first step.
-pub(crate) fn first(rename: RenameRequest<'_>) -> TransactionStep {
+pub(crate) fn first_step(rename: RenameRequest<'_>) -> TransactionStep {
     if lock_order(rename.source) <= lock_order(rename.target) {
         TransactionStep::LockSource
     } else {
@@ -47,10 +47,10 @@ pub(crate) fn advance(
             Ok(NextAction::To(TransactionStep::LockSource))
         }
         (TransactionStep::LockSource, outcome) => {
-            source_answered(store, transaction, rename, outcome)
+            handle_source_reply(store, transaction, rename, outcome)
         }
         (TransactionStep::LockTarget { guess }, StepOutcome::Refused(refusal)) => {
-            Ok(target_refused(transaction, refusal, guess, context))
+            Ok(retry_target_lock(transaction, refusal, guess, context))
         }
         (TransactionStep::LockTarget { .. }, outcome) => {
             let inode = match outcome {
@@ -59,14 +59,14 @@ pub(crate) fn advance(
             };
             transaction.target = TargetLock::Held(inode);
             match transaction.source {
-                Some(source) => check(store, transaction, rename, source, inode),
+                Some(source) => check_rename(store, transaction, rename, source, inode),
                 None => Ok(NextAction::To(TransactionStep::LockSource)),
             }
         }
         (TransactionStep::Detach { dir, .. }, _) => {
             transaction.detached = Some(dir);
             match transaction.source {
-                Some(source) => commit(store, transaction, rename, source),
+                Some(source) => commit_rename(store, transaction, rename, source),
                 None => Ok(rollback::refuse(transaction, Refusal::Changed)), // cannot happen: the source is locked
             }
         }
@@ -81,7 +81,7 @@ pub(crate) fn advance(
         (TransactionStep::SetLink { .. }, _) => Ok(NextAction::To(TransactionStep::ReleaseDeleted)),
         (TransactionStep::ReleaseMoved | TransactionStep::ReleaseDeleted, _) => {
             state::end_removal(store, rename.source.dir)?;
-            Ok(NextAction::Finish(rollback::decided(transaction)))
+            Ok(NextAction::Finish(rollback::decided_outcome(transaction)))
         }
         (_, _) if rename.replace == Replace::Exchange => Ok(exchange::advance(transaction)),
         // A moved directory gets its new parent while its names are locked. Once the new name is
@@ -96,11 +96,11 @@ pub(crate) fn advance(
         (TransactionStep::SettleRemoved { .. }, _) => {
             Ok(NextAction::To(TransactionStep::ReleaseMoved))
         }
-        (_, _) => Ok(rollback::next(transaction)),
+        (_, _) => Ok(rollback::next_undo(transaction)),
     }
 }
 
-fn source_answered(
+fn handle_source_reply(
     store: &mut dyn Store,
     transaction: &mut Transaction,
     rename: RenameRequest<'_>,
@@ -119,10 +119,10 @@ fn source_answered(
             Replace::Never => TransactionOutcome::Refused(Refusal::Exists),
             Replace::Files | Replace::Exchange => TransactionOutcome::Done,
         };
-        return Ok(rollback::give_up(transaction, outcome));
+        return Ok(rollback::roll_back(transaction, outcome));
     }
     match transaction.target {
-        TargetLock::Held(target) => check(store, transaction, rename, source, target),
+        TargetLock::Held(target) => check_rename(store, transaction, rename, source, target),
         TargetLock::NotHeld => Ok(NextAction::To(TransactionStep::LockTarget {
             guess: source.kind(),
         })),
@@ -132,7 +132,7 @@ fn source_answered(
 /// Repeats the lock with another kind. A shard locks an existing target only for a kind that may
 /// replace it, and its refusal tells which. The check of both kinds comes later, with both names
 /// locked.
-fn target_refused(
+fn retry_target_lock(
     transaction: &mut Transaction,
     refusal: Refusal,
     guess: InodeKind,
@@ -151,7 +151,7 @@ fn target_refused(
 }
 
 /// Checks the rename, with both names locked.
-fn check(
+fn check_rename(
     store: &mut dyn Store,
     transaction: &mut Transaction,
     rename: RenameRequest<'_>,
@@ -160,10 +160,10 @@ fn check(
 ) -> Result<NextAction, Fault> {
     if target == Some(source) && rename.replace != Replace::Never {
         // Both names refer to the same file.
-        return Ok(rollback::give_up(transaction, TransactionOutcome::Done));
+        return Ok(rollback::roll_back(transaction, TransactionOutcome::Done));
     }
     if rename.replace == Replace::Exchange {
-        return exchange::decide(store, transaction, rename, source, target);
+        return exchange::commit_exchange(store, transaction, rename, source, target);
     }
     if target.is_some() && rename.replace == Replace::Never {
         return Ok(rollback::refuse(transaction, Refusal::Exists));
@@ -172,25 +172,25 @@ fn check(
         return Ok(rollback::refuse(transaction, refusal));
     }
     let Some(target) = target else {
-        return commit(store, transaction, rename, source);
+        return commit_rename(store, transaction, rename, source);
     };
     match (source.is_directory(), target.is_directory()) {
         (false, true) => Ok(rollback::refuse(transaction, Refusal::IsDirectory)),
         (true, false) => Ok(rollback::refuse(transaction, Refusal::NotDirectory)),
-        (false, false) => commit(store, transaction, rename, source),
+        (false, false) => commit_rename(store, transaction, rename, source),
         // A directory above the source is not empty. Its shard would only report a locked name in
         // it.
-        (true, true) => Ok(match relation(store, rename.source.dir, target)? {
+        (true, true) => Ok(match tree_relation(store, rename.source.dir, target)? {
             TreeRelation::Inside => rollback::refuse(transaction, Refusal::NotEmpty),
             TreeRelation::Outside | TreeRelation::TooDeep => {
-                NextAction::To(detach::step(store, target)?)
+                NextAction::To(detach::detach_step(store, target)?)
             }
         }),
     }
 }
 
 /// The commit point.
-fn commit(
+fn commit_rename(
     store: &mut dyn Store,
     transaction: &mut Transaction,
     rename: RenameRequest<'_>,
@@ -230,7 +230,7 @@ fn loop_refusal(
     if !source.is_directory() {
         return Ok(None);
     }
-    Ok(match relation(store, rename.target.dir, source)? {
+    Ok(match tree_relation(store, rename.target.dir, source)? {
         TreeRelation::Outside => None,
         TreeRelation::Inside | TreeRelation::TooDeep => Some(Refusal::Loop),
     })

@@ -4,7 +4,7 @@
 use eggs_machine::{Fault, Store};
 use eggs_proto::{InodeId, InvalidArgument, Refusal};
 
-use crate::ancestry::{TreeRelation, relation};
+use crate::ancestry::{TreeRelation, tree_relation};
 use crate::state;
 
 pub(crate) fn apply(
@@ -16,7 +16,7 @@ pub(crate) fn apply(
     if !dir.is_directory() || dir == InodeId::ROOT {
         return Ok(Err(Refusal::Invalid(InvalidArgument::Kind)));
     }
-    let now = state::parent(store, dir)?;
+    let now = state::read_parent(store, dir)?;
     if now == parent {
         return Ok(Ok(()));
     }
@@ -30,7 +30,7 @@ pub(crate) fn apply(
     if !parent.is_directory() {
         return Ok(Err(Refusal::Invalid(InvalidArgument::Kind)));
     }
-    match relation(store, parent, dir)? {
+    match tree_relation(store, parent, dir)? {
         TreeRelation::Outside => state::set_parent(store, dir, parent),
         TreeRelation::Inside | TreeRelation::TooDeep => return Ok(Err(Refusal::Loop)),
     }

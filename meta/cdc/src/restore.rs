@@ -16,9 +16,9 @@ pub(crate) fn is_empty(store: &dyn StoreRead) -> Result<bool, Fault> {
 
 /// Skips the numbers that a lost state may have given to directories and transactions.
 pub(crate) fn skip_ids(store: &mut dyn Store, date: Time) -> Result<(), Fault> {
-    let named = state::counter(store, keys::NAMED)?;
-    let begun = state::counter(store, keys::BEGUN)?;
-    let running = begun.saturating_sub(state::counter(store, keys::ENDED)?);
+    let named = state::read_counter(store, keys::NAMED)?;
+    let begun = state::read_counter(store, keys::BEGUN)?;
+    let running = begun.saturating_sub(state::read_counter(store, keys::ENDED)?);
     let begun = skipped_id(begun, IdSpace::Wide, date);
     for (key, number) in [
         (keys::NAMED, skipped_id(named, IdSpace::Narrow, date)),

@@ -23,7 +23,7 @@ pub(crate) fn advance(transaction: &mut Transaction, outcome: StepOutcome) -> Ne
             NextAction::To(SettleDraft(Check))
         }
         (SettleDraft(_), StepOutcome::Refused(Refusal::NotFound | Refusal::NotTransient)) => {
-            rollback::give_up(transaction, TransactionOutcome::Done)
+            rollback::roll_back(transaction, TransactionOutcome::Done)
         }
         (SettleDraft(_), StepOutcome::Refused(refusal)) => rollback::refuse(transaction, refusal),
         (SettleDraft(Check), _) => NextAction::To(SettleDraft(Adopt)),
@@ -32,7 +32,7 @@ pub(crate) fn advance(transaction: &mut Transaction, outcome: StepOutcome) -> Ne
             NextAction::To(EnterDraft)
         }
         (SettleDraft(Expire), _) => NextAction::Finish(TransactionOutcome::Done),
-        (EnterDraft, _) => NextAction::Finish(rollback::decided(transaction)),
-        (_, _) => rollback::next(transaction),
+        (EnterDraft, _) => NextAction::Finish(rollback::decided_outcome(transaction)),
+        (_, _) => rollback::next_undo(transaction),
     }
 }

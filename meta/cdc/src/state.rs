@@ -19,21 +19,28 @@ impl Stored for ParentRecord {
     const WHAT: &'static str = "cdc_parents";
 }
 
-pub(crate) fn load(store: &dyn StoreRead, id: TransactionId) -> Result<Option<Transaction>, Fault> {
+pub(crate) fn load_transaction(
+    store: &dyn StoreRead,
+    id: TransactionId,
+) -> Result<Option<Transaction>, Fault> {
     let bytes = store.get(keys::TRANSACTIONS, &keys::transaction(id))?;
     bytes.map(|bytes| from_bytes(&bytes)).transpose()
 }
 
-pub(crate) fn save(store: &mut dyn Store, id: TransactionId, transaction: &Transaction) {
+pub(crate) fn save_transaction(
+    store: &mut dyn Store,
+    id: TransactionId,
+    transaction: &Transaction,
+) {
     let key = keys::transaction(id);
     store.put(keys::TRANSACTIONS, &key, &to_bytes(transaction));
 }
 
-pub(crate) fn counter(store: &dyn StoreRead, name: &[u8]) -> Result<u64, Fault> {
-    number(store, keys::COUNTERS, name)
+pub(crate) fn read_counter(store: &dyn StoreRead, name: &[u8]) -> Result<u64, Fault> {
+    read_number(store, keys::COUNTERS, name)
 }
 
-fn number(store: &dyn StoreRead, table: Table, key: &[u8]) -> Result<u64, Fault> {
+fn read_number(store: &dyn StoreRead, table: Table, key: &[u8]) -> Result<u64, Fault> {
     let Some(bytes) = store.get(table, key)? else {
         return Ok(0);
     };
@@ -42,13 +49,13 @@ fn number(store: &dyn StoreRead, table: Table, key: &[u8]) -> Result<u64, Fault>
 }
 
 /// Adds one to a counter and returns its new value.
-pub(crate) fn count(store: &mut dyn Store, name: &[u8]) -> Result<u64, Fault> {
-    let next = counter(store, name)?.saturating_add(1);
+pub(crate) fn increment_counter(store: &mut dyn Store, name: &[u8]) -> Result<u64, Fault> {
+    let next = read_counter(store, name)?.saturating_add(1);
     store.put(keys::COUNTERS, name, &to_bytes(&StoredNumber(next)));
     Ok(next)
 }
 
-pub(crate) fn parent(store: &dyn StoreRead, dir: InodeId) -> Result<Option<InodeId>, Fault> {
+pub(crate) fn read_parent(store: &dyn StoreRead, dir: InodeId) -> Result<Option<InodeId>, Fault> {
     let Some(bytes) = store.get(keys::PARENTS, &keys::inode(dir))? else {
         return Ok(None);
     };
@@ -70,7 +77,7 @@ pub(crate) fn remove_parent(store: &mut dyn Store, dir: InodeId) {
 
 /// The number of committed transactions that have yet to remove a name from a directory.
 pub(crate) fn pending_removals(store: &dyn StoreRead, dir: InodeId) -> Result<u64, Fault> {
-    number(store, keys::LEAVING, &keys::inode(dir))
+    read_number(store, keys::LEAVING, &keys::inode(dir))
 }
 
 /// Counts a committed transaction that is going to remove a name from the directory.
@@ -97,7 +104,7 @@ pub(crate) fn end_removal(store: &mut dyn Store, dir: InodeId) -> Result<(), Fau
 /// Returns the number of a new directory. New directories go to all shards in turn, beginning with
 /// another shard than that of root.
 pub(crate) fn new_directory(store: &mut dyn Store) -> Result<InodeId, Fault> {
-    let number = count(store, keys::NAMED)?;
+    let number = increment_counter(store, keys::NAMED)?;
     Ok(directory_id(number))
 }
 

@@ -43,8 +43,8 @@ pub(crate) fn advance(
             NextAction::To(TransactionStep::RestoreName { dir })
         }
         (TransactionStep::RestoreName { .. }, _) => {
-            NextAction::Finish(rollback::decided(transaction))
+            NextAction::Finish(rollback::decided_outcome(transaction))
         }
-        (_, _) => rollback::next(transaction),
+        (_, _) => rollback::next_undo(transaction),
     })
 }

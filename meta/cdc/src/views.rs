@@ -34,14 +34,17 @@ pub fn status(store: &dyn StoreRead) -> Result<CdcStatus, Fault> {
         .flat_map(|(key, _)| keys::parse_transaction(key));
     Ok(CdcStatus {
         running: running.collect(),
-        finished: state::counter(store, keys::ENDED)?,
+        finished: state::read_counter(store, keys::ENDED)?,
     })
 }
 
 /// The state of a request, if it is known.
-pub fn recorded(store: &dyn StoreRead, request: RequestId) -> Result<Option<CdcAnswer>, Fault> {
+pub fn recorded_answer(
+    store: &dyn StoreRead,
+    request: RequestId,
+) -> Result<Option<CdcAnswer>, Fault> {
     Ok(
-        outcomes::recall(store, request)?.map(|record| match record {
+        outcomes::find_request(store, request)?.map(|record| match record {
             RequestRecord::Running(transaction) => CdcAnswer::Running(transaction),
             RequestRecord::Finished(outcome) => CdcAnswer::Finished { request, outcome },
         }),
@@ -49,7 +52,7 @@ pub fn recorded(store: &dyn StoreRead, request: RequestId) -> Result<Option<CdcA
 }
 
 /// The last 1024 stuck transactions.
-pub fn stuck(store: &dyn StoreRead) -> Result<Vec<StuckTransaction>, Fault> {
+pub fn stuck_transactions(store: &dyn StoreRead) -> Result<Vec<StuckTransaction>, Fault> {
     let rows = state::read_rows(store, keys::STUCK, &[], usize::MAX)?;
     // Skips damaged records, because the list only helps with debugging.
     Ok(rows.iter().flat_map(|row| from_bytes(&row.1)).collect())
@@ -57,11 +60,11 @@ pub fn stuck(store: &dyn StoreRead) -> Result<Vec<StuckTransaction>, Fault> {
 
 /// The parent of a directory. `None` for root and for directories without a name.
 pub fn parent_of(store: &dyn StoreRead, dir: InodeId) -> Result<Option<InodeId>, Fault> {
-    state::parent(store, dir)
+    state::read_parent(store, dir)
 }
 
 /// All directories with their parents, except root. Checks use it.
-pub fn parents(store: &dyn StoreRead) -> Result<Vec<(InodeId, InodeId)>, Fault> {
+pub fn list_parents(store: &dyn StoreRead) -> Result<Vec<(InodeId, InodeId)>, Fault> {
     state::read_parents(store, None, usize::MAX)
 }
 

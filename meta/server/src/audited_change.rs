@@ -109,7 +109,7 @@ impl AuditedChange {
 
     /// Runs the change, and logs it if one of its directories is audited. `holder` is the directory
     /// of its inode. A change without a known directory is always logged.
-    pub(crate) async fn run<T>(
+    pub(crate) async fn run_logged<T>(
         self,
         access: &AccessWatch,
         peer: &Peer,
@@ -135,7 +135,7 @@ impl AuditedChange {
         if !is_audited {
             return answer.await;
         }
-        let names = self.names.iter().map(|entry| shown(&entry.name));
+        let names = self.names.iter().map(|entry| escape_name(&entry.name));
         let mut line = json!({
             "event": "change",
             "id": format!("{:x}-{}", self.id.client, self.id.sequence),
@@ -144,18 +144,18 @@ impl AuditedChange {
             "names": names.collect::<Vec<_>>(),
             "inode": inode,
         });
-        AuditLog::watched(peer, line.clone());
+        AuditLog::log_access(peer, line.clone());
         let answer = answer.await;
         if let Err(CallError::Refused(refusal)) = &answer {
             line["refusal"] = json!(refusal.to_string());
-            AuditLog::watched(peer, line);
+            AuditLog::log_access(peer, line);
         }
         answer
     }
 }
 
 /// A name as text. Different names stay different, and none can disturb a terminal.
-pub(crate) fn shown(name: &Name) -> String {
+pub(crate) fn escape_name(name: &Name) -> String {
     let chunks = name.as_bytes().utf8_chunks();
     chunks.fold(String::new(), |text, chunk| {
         let (valid, invalid) = (chunk.valid().escape_debug(), chunk.invalid().escape_ascii());

@@ -7,16 +7,16 @@ use eggs_rpc::{Peer, Reply};
 use serde::Serialize;
 
 /// Logs replies that only a faulty or malicious peer causes.
-pub(crate) fn complain<T>(peer: &Peer, answer: &CallResult<T>) {
+pub(crate) fn log_bad_peer<T>(peer: &Peer, answer: &CallResult<T>) {
     if let Err(error) = answer
         && error.is_suspicious()
     {
-        peer.complain(error);
+        peer.log_violation(error);
     }
 }
 
 /// Encodes a reply.
-pub(crate) fn reply<T: Serialize>(answer: &CallResult<T>) -> Reply {
+pub(crate) fn encode_reply<T: Serialize>(answer: &CallResult<T>) -> Reply {
     Reply {
         body: Bytes::from(encode(answer)),
         payload: Bytes::new(),
@@ -24,7 +24,7 @@ pub(crate) fn reply<T: Serialize>(answer: &CallResult<T>) -> Reply {
 }
 
 /// The label of a result in the metrics.
-pub(crate) fn outcome<T>(answer: &CallResult<T>) -> &'static str {
+pub(crate) fn outcome_label<T>(answer: &CallResult<T>) -> &'static str {
     match answer {
         Ok(_) => "ok",
         Err(CallError::Refused(Refusal::Denied(_))) => "denied",

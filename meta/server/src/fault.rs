@@ -16,20 +16,20 @@ pub(crate) struct FaultBox {
 
 impl FaultBox {
     /// Reports a fault. Returns the error for the client.
-    pub fn report(&self, fault: &Fault) -> CallError {
-        self.end(fault.to_string());
+    pub fn report_fault(&self, fault: &Fault) -> CallError {
+        self.report_fatal(fault.to_string());
         CallError::Unavailable("this server stops because of a storage fault".into())
     }
 
     /// Ends the process for another reason.
-    pub fn end(&self, why: String) {
+    pub fn report_fatal(&self, why: String) {
         let mut first = self.first.lock();
         first.get_or_insert(why);
         self.met.notify_one();
     }
 
     /// Waits for the first fault.
-    pub async fn met(&self) -> String {
+    pub async fn wait_for_fault(&self) -> String {
         loop {
             let first = self.first.lock().clone();
             if let Some(first) = first {

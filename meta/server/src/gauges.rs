@@ -23,7 +23,7 @@ pub(crate) struct GroupGauges {
 impl GroupGauges {
     pub async fn run(self) -> Infallible {
         loop {
-            let period = match self.once() {
+            let period = match self.update_once() {
                 0 => PERIOD,
                 _ => PERIOD_UNTIL_READY,
             };
@@ -32,7 +32,7 @@ impl GroupGauges {
     }
 
     /// Returns the number of groups without a leader.
-    fn once(&self) -> usize {
+    fn update_once(&self) -> usize {
         let led = self.node.groups().filter(Group::is_leader).count();
         let leaderless = self.node.groups().filter(|group| group.leader().is_none());
         let leaderless = leaderless.filter(Group::is_member).count();

@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// Waits until the replicas may start. The registry binds the name of a server with a new
 /// directory.
-pub(crate) async fn confirm(host: &mut ReplicaHost) -> Result<(), HostError> {
+pub(crate) async fn confirm_name(host: &mut ReplicaHost) -> Result<(), HostError> {
     if !host.is_new() {
         return host.check_store().await;
     }
@@ -24,8 +24,8 @@ pub(crate) async fn confirm(host: &mut ReplicaHost) -> Result<(), HostError> {
     let mut complained = false;
     loop {
         let request = ClaimName { node, incarnation };
-        match host.cluster.registry(request, TIMEOUT).await {
-            Ok(()) => return host.settle(Vec::new()),
+        match host.cluster.call_registry(request, TIMEOUT).await {
+            Ok(()) => return host.bind_name(Vec::new()),
             Err(GroupError::Refused(Refusal::Exists)) => return host.replace_directory().await,
             Err(error) if !complained => {
                 complained = true;
@@ -47,7 +47,7 @@ pub(crate) async fn confirm_again(
     let (node, incarnation) = (identity.node, identity.incarnation);
     let request = ConfirmName(ClaimName { node, incarnation });
     loop {
-        let error = match cluster.registry(request, TIMEOUT).await {
+        let error = match cluster.call_registry(request, TIMEOUT).await {
             Ok(()) => return,
             Err(GroupError::Refused(Refusal::Exists)) => HostError::NameTaken(node),
             Err(GroupError::Refused(Refusal::NotFound)) => HostError::NameUnknown(node),
@@ -56,6 +56,6 @@ pub(crate) async fn confirm_again(
                 continue;
             }
         };
-        return fault.end(error.to_string());
+        return fault.report_fatal(error.to_string());
     }
 }

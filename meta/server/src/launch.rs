@@ -87,9 +87,9 @@ impl ProcessParts {
             process: NodeId::new(role, config.id),
             cluster: None,
         };
-        let identity = directory.claim()?;
+        let identity = directory.claim_label()?;
         let recovery = RecoveryAgent::open(&directory, &identity)?;
-        config.credentials = config.credentials.behind(recovery.gate());
+        config.credentials = config.credentials.with_gate(recovery.gate());
         let members = match config.beginning {
             InitialMembership::Founder => config
                 .peers
@@ -127,7 +127,7 @@ impl ProcessParts {
         })
     }
 
-    pub async fn launch<S: MessageService>(
+    pub async fn launch_server<S: MessageService>(
         mut self,
         program: ProgramSpec<S>,
     ) -> anyhow::Result<RunningServer> {
@@ -139,7 +139,7 @@ impl ProcessParts {
         let router = program.router.clone();
         let server = Server::bind(self.config.listen, credentials, limits, router)
             .context("choose another address with --listen, or stop the process that uses it")?
-            .metered(self.meter.clone());
+            .with_meter(self.meter.clone());
         let http =
             match self.config.http {
                 Some(address) => Some(http::HttpServer::bind(address).await.context(
@@ -150,7 +150,7 @@ impl ProcessParts {
         eggs_obs::notify_started();
         // The future has a deeply nested type. Without boxing, a program that starts several
         // servers exceeds the compiler's recursion limit.
-        let node = self.start(&program).boxed_local().await?;
+        let node = self.start_node(&program).boxed_local().await?;
         if program.router.node.set(node.clone()).is_err() {
             return Err(anyhow!("a process has one node"));
         }
@@ -189,7 +189,7 @@ impl ProcessParts {
             let _ = stop.run_until_cancelled(confirming).await;
         });
         tracing::info!(node = %node.id(), %address, "serving");
-        let task = tokio::spawn(self.supervise(node, background));
+        let task = tokio::spawn(self.supervise_node(node, background));
         Ok(RunningServer {
             address,
             stop,
@@ -198,19 +198,23 @@ impl ProcessParts {
     }
 
     /// Starts the Raft node under the confirmed name, or under a new one if its store is lost.
-    async fn start<S>(&mut self, program: &ProgramSpec<S>) -> anyhow::Result<Arc<Node>> {
-        identity::confirm(&mut self.host).await?;
+    async fn start_node<S>(&mut self, program: &ProgramSpec<S>) -> anyhow::Result<Arc<Node>> {
+        identity::confirm_name(&mut self.host).await?;
         let (config, cluster) = (&self.config, self.host.cluster.clone());
         let plan = |node| node_plan(config, &cluster, program, node);
-        Ok(self.host.start(plan).await?)
+        Ok(self.host.start_replicas(plan).await?)
     }
 
-    async fn supervise(self, node: Arc<Node>, background: BackgroundTasks) -> anyhow::Result<()> {
+    async fn supervise_node(
+        self,
+        node: Arc<Node>,
+        background: BackgroundTasks,
+    ) -> anyhow::Result<()> {
         let ended = tokio::select! {
             biased;
             () = self.stop.cancelled() => Ok(()),
-            reason = node.fatal() => Err(anyhow!(reason)),
-            reason = self.fault.met() => Err(anyhow!(reason)),
+            reason = node.wait_fatal() => Err(anyhow!(reason)),
+            reason = self.fault.wait_for_fault() => Err(anyhow!(reason)),
         };
         match &ended {
             Ok(()) => {
@@ -250,7 +254,7 @@ fn node_plan<S>(
     let named = |(id, address): (&u32, &SocketAddr)| (NodeId::new(node.role(), *id), *address);
     let peers: BTreeMap<_, _> = config.peers.iter().map(named).collect();
     let known = cluster.clone();
-    let lookup: AddressLookup = Box::new(move |node| known.address(node));
+    let lookup: AddressLookup = Box::new(move |node| known.address_of(node));
     NodePlan {
         config: raft,
         groups: program.groups.clone(),

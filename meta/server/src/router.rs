@@ -22,7 +22,7 @@ pub(crate) trait MessageService: Send + Sync + 'static {
     const KIND: MessageKind;
 
     /// Handles one message.
-    fn serve(
+    fn serve_message(
         &self,
         node: &Arc<Node>,
         peer: &Peer,
@@ -33,7 +33,7 @@ pub(crate) trait MessageService: Send + Sync + 'static {
     fn cluster(&self) -> &ClusterClient;
 
     /// The audit log of the process.
-    fn audit(&self) -> &AuditLog;
+    fn audit_log(&self) -> &AuditLog;
 
     /// Delays new transactions for `ms` milliseconds. Only the coordinator supports it.
     fn pause_transactions(&self, _node: &Node, _ms: u32) -> CallResult<MetaReply> {
@@ -60,19 +60,19 @@ impl<S: MessageService> RequestRouter<S> {
 }
 
 impl<S: MessageService> RequestRouter<S> {
-    async fn reply(&self, peer: &Peer, request: Request) -> Reply {
+    async fn route_request(&self, peer: &Peer, request: Request) -> Reply {
         let Some(node) = self.node.get() else {
-            return refuse(CallError::Unavailable("starting".into()));
+            return error_reply(CallError::Unavailable("starting".into()));
         };
         if request.kind == S::KIND {
-            return self.service.serve(node, peer, request).await;
+            return self.service.serve_message(node, peer, request).await;
         }
         match request.kind {
             kind if !peer.holder().may_send(kind, node.id().role()) => {
                 let error = CallError::Forbidden;
-                self.service.audit().denied(peer, "Meta", &error);
-                peer.complain(&error);
-                refuse(error)
+                self.service.audit_log().log_denial(peer, "Meta", &error);
+                peer.log_violation(&error);
+                error_reply(error)
             }
             MessageKind::Raft => {
                 let (body, payload) = node.handle_peer(request.body, request.payload).await;
@@ -81,35 +81,37 @@ impl<S: MessageService> RequestRouter<S> {
             MessageKind::Meta => {
                 let answer = match decode_request(&request.body) {
                     Ok(MetaRequest::Hold { ms }) => self.service.pause_transactions(node, ms),
-                    Ok(MetaRequest::Recovery(step)) => self.recovery.answer(Some(node), step).await,
+                    Ok(MetaRequest::Recovery(step)) => {
+                        self.recovery.answer_step(Some(node), step).await
+                    }
                     Ok(asked) => node.handle_meta(asked, request.deadline.into_std()).await,
                     Err(error) => Err(error),
                 };
-                errors::complain(peer, &answer);
-                errors::reply(&answer)
+                errors::log_bad_peer(peer, &answer);
+                errors::encode_reply(&answer)
             }
             MessageKind::Hello
             | MessageKind::Shard
             | MessageKind::Cdc
             | MessageKind::Block
             | MessageKind::Authority
-            | MessageKind::Registry => refuse(CallError::NotHosted),
-            MessageKind::Unknown => refuse(Refusal::Unsupported.into()),
+            | MessageKind::Registry => error_reply(CallError::NotHosted),
+            MessageKind::Unknown => error_reply(Refusal::Unsupported.into()),
         }
     }
 }
 
 impl<S: MessageService> Handler for RequestRouter<S> {
     async fn handle(&self, peer: &Peer, request: Request) -> Answer {
-        self.reply(peer, request).await.into()
+        self.route_request(peer, request).await.into()
     }
 
-    fn admit(&self, identity: &ClientIdentity) -> AdmissionVerdict {
-        self.service.cluster().admit(identity)
+    fn admit_client(&self, identity: &ClientIdentity) -> AdmissionVerdict {
+        self.service.cluster().admit_client(identity)
     }
 
-    fn limits(&self, identity: &ClientIdentity) -> RateLimits {
-        self.service.cluster().limits(identity)
+    fn limits_of(&self, identity: &ClientIdentity) -> RateLimits {
+        self.service.cluster().limits_of(identity)
     }
 
     /// Short requests run on the connection's own task. Queries read memory, and other requests
@@ -119,6 +121,6 @@ impl<S: MessageService> Handler for RequestRouter<S> {
     }
 }
 
-fn refuse(error: CallError) -> Reply {
-    errors::reply::<()>(&Err(error))
+fn error_reply(error: CallError) -> Reply {
+    errors::encode_reply::<()>(&Err(error))
 }

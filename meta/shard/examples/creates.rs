@@ -7,7 +7,7 @@ use eggs_machine::{Command, CommandHeader, Entry, MemoryStore, apply_entry};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{CreateFile, Replace};
 use eggs_proto::{ClusterMap, InodeId, Name, NewAttributes, RequestId, ShardId, Time, encode};
-use eggs_shard::{PrepareContext, ShardMachine, prepare};
+use eggs_shard::{PrepareContext, ShardMachine, prepare_command};
 
 const SHARD: ShardId = ShardId(0);
 const FILES: u64 = 20_000;
@@ -62,7 +62,7 @@ fn create(store: &MemoryStore, at: u64) -> Command {
         origin: PeerRole::Client,
         now,
     };
-    let decision = prepare(SHARD, store, &context, change.into());
+    let decision = prepare_command(SHARD, store, &context, change.into());
     let command = decision.expect("the store works").expect("not refused");
     let request = Some(RequestId {
         client: 5,

@@ -8,7 +8,7 @@ use eggs_proto::{BlockServiceId, ServiceKey, Statement};
 /// Only the leader calls this, after commit, and again when it repeats a remembered reply. The
 /// certificate of a service with an unknown key stays zero. The service then refuses the write, and
 /// the client asks for a replacement.
-pub fn finish(reply: &mut ShardReply, keys: &dyn Fn(BlockServiceId) -> Option<ServiceKey>) {
+pub fn sign_reply(reply: &mut ShardReply, keys: &dyn Fn(BlockServiceId) -> Option<ServiceKey>) {
     if let ShardReply::Placed(blocks) | ShardReply::Started(StartedFile { blocks, .. }) = reply {
         for block in blocks {
             if let Some(key) = keys(block.facts.service) {

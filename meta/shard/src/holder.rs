@@ -29,7 +29,7 @@ pub fn inode_holder(
         Some(InodeRecord::Directory(record)) => {
             (InodeHolder::Directory(inode), Some(&record.attributes))
         }
-        Some(InodeRecord::File(file)) => (holder(file, cookie), Some(&file.attributes)),
+        Some(InodeRecord::File(file)) => (holder_of(file, cookie), Some(&file.attributes)),
         None => (InodeHolder::Unknown, None),
     };
     let ownership = attributes.map(|attributes| Ownership {
@@ -54,7 +54,7 @@ pub fn file_name(
         .map_or(Ok(None), |owner| read.owning_name(owner, inode))
 }
 
-fn holder(file: &FileRecord, cookie: Option<Cookie>) -> InodeHolder {
+fn holder_of(file: &FileRecord, cookie: Option<Cookie>) -> InodeHolder {
     match (&file.lifecycle, file.cache_owner) {
         (FileLifecycle::Transient(state), _) => match cookie {
             Some(_) if state.cookie == cookie => InodeHolder::Writer,

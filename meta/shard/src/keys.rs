@@ -90,33 +90,33 @@ pub const NEXT_LEVEL: Table = Table(63);
 /// The tables of a shard. Their numbers are part of the on-disk format. Numbers below 16 belong to
 /// the Raft driver.
 pub const TABLES: &[TableSpec] = &[
-    spec(COUNTERS, "counters"),
-    spec(INODES, "inodes"),
-    spec(DENTRIES, "dentries"),
-    spec(SNAPSHOTS, "snapshots"),
-    spec(EXTENTS, "extents"),
-    spec(TRANSIENTS, "transients"),
-    spec(GARBAGE, "garbage"),
-    spec(SERVICE_FILES, "service_files"),
-    spec(XATTRS, "xattrs"),
-    spec(TREES, "trees"),
-    spec(TREE_CHILDREN, "tree_children"),
-    spec(TREE_DIRTY, "tree_dirty"),
-    spec(TREE_WANTED, "tree_wanted"),
-    spec(SHARERS, "sharers"),
-    spec(REFERENCES, "references"),
-    spec(REFERENCES_DIRTY, "references_dirty"),
-    spec(LOCKS, "locks"),
-    spec(DRAFTS, "drafts"),
-    spec(FORWARDS, "forwards"),
-    spec(NAMES, "names"),
-    spec(LOANS, "loans"),
-    spec(JOURNAL, "journal"),
+    table_spec(COUNTERS, "counters"),
+    table_spec(INODES, "inodes"),
+    table_spec(DENTRIES, "dentries"),
+    table_spec(SNAPSHOTS, "snapshots"),
+    table_spec(EXTENTS, "extents"),
+    table_spec(TRANSIENTS, "transients"),
+    table_spec(GARBAGE, "garbage"),
+    table_spec(SERVICE_FILES, "service_files"),
+    table_spec(XATTRS, "xattrs"),
+    table_spec(TREES, "trees"),
+    table_spec(TREE_CHILDREN, "tree_children"),
+    table_spec(TREE_DIRTY, "tree_dirty"),
+    table_spec(TREE_WANTED, "tree_wanted"),
+    table_spec(SHARERS, "sharers"),
+    table_spec(REFERENCES, "references"),
+    table_spec(REFERENCES_DIRTY, "references_dirty"),
+    table_spec(LOCKS, "locks"),
+    table_spec(DRAFTS, "drafts"),
+    table_spec(FORWARDS, "forwards"),
+    table_spec(NAMES, "names"),
+    table_spec(LOANS, "loans"),
+    table_spec(JOURNAL, "journal"),
     #[cfg(feature = "next-level")]
     spec(NEXT_LEVEL, "next_level"),
 ];
 
-const fn spec(table: Table, name: &'static str) -> TableSpec {
+const fn table_spec(table: Table, name: &'static str) -> TableSpec {
     TableSpec { table, name }
 }
 
@@ -138,12 +138,12 @@ pub fn inode(id: InodeId) -> [u8; 8] {
 
 /// Key of a current dentry.
 pub fn dentry(dir: InodeId, hash: NameHash, name: &Name) -> Vec<u8> {
-    [&pair(dir.get(), hash.0)[..], name.as_bytes()].concat()
+    [&encode_pair(dir.get(), hash.0)[..], name.as_bytes()].concat()
 }
 
 /// The smallest key that a dentry with this hash can have.
 pub fn dentry_position(dir: InodeId, hash: NameHash) -> Vec<u8> {
-    pair(dir.get(), hash.0).to_vec()
+    encode_pair(dir.get(), hash.0).to_vec()
 }
 
 /// Key of a snapshot dentry.
@@ -192,12 +192,12 @@ pub fn name_position(dir: InodeId, section: NameSection, bound: &[u8]) -> Vec<u8
 
 /// Key of an extent.
 pub fn extent(file: InodeId, offset: u64) -> [u8; 16] {
-    pair(file.get(), offset)
+    encode_pair(file.get(), offset)
 }
 
 /// Key in the index of transient files.
 pub fn transient(deadline: Time, file: InodeId) -> [u8; 16] {
-    pair(deadline.0, file.get())
+    encode_pair(deadline.0, file.get())
 }
 
 /// Key of a block in the garbage.
@@ -212,7 +212,7 @@ pub fn forward(number: BlockId) -> [u8; 8] {
 
 /// Key in the index of block services.
 pub fn service_file(service: BlockServiceId, file: InodeId) -> [u8; 16] {
-    pair(service.0, file.get())
+    encode_pair(service.0, file.get())
 }
 
 /// Key of an extent in a group that shares blocks.
@@ -224,7 +224,7 @@ pub fn sharer(group: BlockId, file: InodeId, offset: u64) -> Vec<u8> {
 
 /// Key of a reference of another shard.
 pub fn reference(file: InodeId, reference: ReferenceId) -> [u8; 16] {
-    pair(file.get(), reference.0)
+    encode_pair(file.get(), reference.0)
 }
 
 /// Key of a row of advisory locks.
@@ -244,26 +244,26 @@ pub fn xattr(id: InodeId, name: &XattrName) -> Vec<u8> {
 
 /// Key of what a directory knows about a child.
 pub fn tree_child(dir: InodeId, child: InodeId) -> [u8; 16] {
-    pair(dir.get(), child.get())
+    encode_pair(dir.get(), child.get())
 }
 
 /// Reads [`tree_child`].
 pub fn parse_tree_child(key: &[u8]) -> Result<(InodeId, InodeId), Fault> {
-    let (dir, rest) = take(key, "tree_child")?;
-    let child = inode_of(number(rest, "tree_child")?, "tree_child")?;
+    let (dir, rest) = split_u64(key, "tree_child")?;
+    let child = inode_of(parse_u64(rest, "tree_child")?, "tree_child")?;
     Ok((inode_of(dir, "tree_child")?, child))
 }
 
 /// Reads [`inode`].
 pub fn parse_inode(key: &[u8]) -> Result<InodeId, Fault> {
-    inode_of(number(key, "inode")?, "inode")
+    inode_of(parse_u64(key, "inode")?, "inode")
 }
 
 /// Reads [`dentry`].
 pub fn parse_dentry(key: &[u8]) -> Result<(InodeId, NameHash, Name), Fault> {
-    let (dir, rest) = take(key, "dentry")?;
-    let (hash, name) = take(rest, "dentry")?;
-    let name = Name::new(name).map_err(|_| damaged("dentry"))?;
+    let (dir, rest) = split_u64(key, "dentry")?;
+    let (hash, name) = split_u64(rest, "dentry")?;
+    let name = Name::new(name).map_err(|_| damaged_key("dentry"))?;
     Ok((inode_of(dir, "dentry")?, NameHash(hash), name))
 }
 
@@ -271,10 +271,10 @@ pub fn parse_dentry(key: &[u8]) -> Result<(InodeId, NameHash, Name), Fault> {
 pub fn parse_snapshot(key: &[u8]) -> Result<(InodeId, SnapshotKey), Fault> {
     let (front, created) = key
         .split_last_chunk::<8>()
-        .ok_or_else(|| damaged("snapshot"))?;
+        .ok_or_else(|| damaged_key("snapshot"))?;
     let front = front
         .strip_suffix(&[0])
-        .ok_or_else(|| damaged("snapshot"))?;
+        .ok_or_else(|| damaged_key("snapshot"))?;
     let (dir, hash, name) = parse_dentry(front)?;
     let created = Time(u64::from_be_bytes(*created));
     Ok((
@@ -306,52 +306,52 @@ pub fn parse_name_row(key: &[u8]) -> Option<(InodeId, Name, NameRow)> {
 
 /// Reads [`extent`].
 pub fn parse_extent(key: &[u8]) -> Result<(InodeId, u64), Fault> {
-    let (file, rest) = take(key, "extent")?;
-    Ok((inode_of(file, "extent")?, number(rest, "extent")?))
+    let (file, rest) = split_u64(key, "extent")?;
+    Ok((inode_of(file, "extent")?, parse_u64(rest, "extent")?))
 }
 
 /// Reads [`transient`].
 pub fn parse_transient(key: &[u8]) -> Result<(Time, InodeId), Fault> {
-    let (deadline, rest) = take(key, "transient")?;
-    let file = inode_of(number(rest, "transient")?, "transient")?;
+    let (deadline, rest) = split_u64(key, "transient")?;
+    let file = inode_of(parse_u64(rest, "transient")?, "transient")?;
     Ok((Time(deadline), file))
 }
 
 /// Reads [`garbage`].
 pub fn parse_garbage(key: &[u8]) -> Result<BlockId, Fault> {
-    Ok(BlockId(number(key, "garbage")?))
+    Ok(BlockId(parse_u64(key, "garbage")?))
 }
 
 /// Reads [`forward`].
 pub fn parse_forward(key: &[u8]) -> Result<BlockId, Fault> {
-    Ok(BlockId(number(key, "forward")?))
+    Ok(BlockId(parse_u64(key, "forward")?))
 }
 
 /// Reads [`service_file`].
 pub fn parse_service_file(key: &[u8]) -> Result<(BlockServiceId, InodeId), Fault> {
-    let (service, rest) = take(key, "service_file")?;
-    let file = inode_of(number(rest, "service_file")?, "service_file")?;
+    let (service, rest) = split_u64(key, "service_file")?;
+    let file = inode_of(parse_u64(rest, "service_file")?, "service_file")?;
     Ok((BlockServiceId(service), file))
 }
 
 /// Reads [`sharer`].
 pub fn parse_sharer(key: &[u8]) -> Result<(BlockId, InodeId, u64), Fault> {
-    let (group, rest) = take(key, "sharers")?;
+    let (group, rest) = split_u64(key, "sharers")?;
     let (file, offset) = parse_extent(rest)?;
     Ok((BlockId(group), file, offset))
 }
 
 /// Reads [`xattr`].
 pub fn parse_xattr(key: &[u8]) -> Result<(InodeId, XattrName), Fault> {
-    let (id, name) = take(key, "xattr")?;
-    let name = XattrName::new(name).map_err(|_| damaged("xattr"))?;
+    let (id, name) = split_u64(key, "xattr")?;
+    let name = XattrName::new(name).map_err(|_| damaged_key("xattr"))?;
     Ok((inode_of(id, "xattr")?, name))
 }
 
 /// Reads [`reference`].
 pub fn parse_reference(key: &[u8]) -> Result<(InodeId, ReferenceId), Fault> {
-    let (file, rest) = take(key, "reference")?;
-    let reference = ReferenceId(number(rest, "reference")?);
+    let (file, rest) = split_u64(key, "reference")?;
+    let reference = ReferenceId(parse_u64(rest, "reference")?);
     Ok((inode_of(file, "reference")?, reference))
 }
 
@@ -372,30 +372,32 @@ pub fn after(key: &[u8]) -> Vec<u8> {
     next
 }
 
-fn pair(first: u64, second: u64) -> [u8; 16] {
+fn encode_pair(first: u64, second: u64) -> [u8; 16] {
     let mut key = [0u8; 16];
     key[..8].copy_from_slice(&first.to_be_bytes());
     key[8..].copy_from_slice(&second.to_be_bytes());
     key
 }
 
-fn take<'a>(key: &'a [u8], table: &str) -> Result<(u64, &'a [u8]), Fault> {
-    let (first, rest) = key.split_first_chunk::<8>().ok_or_else(|| damaged(table))?;
+fn split_u64<'a>(key: &'a [u8], table: &str) -> Result<(u64, &'a [u8]), Fault> {
+    let (first, rest) = key
+        .split_first_chunk::<8>()
+        .ok_or_else(|| damaged_key(table))?;
     Ok((u64::from_be_bytes(*first), rest))
 }
 
-fn number(key: &[u8], table: &str) -> Result<u64, Fault> {
-    match take(key, table)? {
+fn parse_u64(key: &[u8], table: &str) -> Result<u64, Fault> {
+    match split_u64(key, table)? {
         (number, []) => Ok(number),
-        (_, _) => Err(damaged(table)),
+        (_, _) => Err(damaged_key(table)),
     }
 }
 
 fn inode_of(raw: u64, table: &str) -> Result<InodeId, Fault> {
-    InodeId::try_from(raw).map_err(|_| damaged(table))
+    InodeId::try_from(raw).map_err(|_| damaged_key(table))
 }
 
-fn damaged(table: &str) -> Fault {
+fn damaged_key(table: &str) -> Fault {
     Fault::Damaged(format!("a {table} key does not parse"))
 }
 

@@ -49,14 +49,14 @@ pub use command::{
     ReplacementServices, ShardCommand,
 };
 pub use drafts::{DraftSubject, draft_owners, draft_terms};
-pub use finish::finish;
+pub use finish::sign_reply;
 pub use holder::{file_name, inode_holder};
 pub use keys::TABLES;
 pub use machine::ShardMachine;
 pub use operation::growth;
 pub use placement::share::{DiskWatch, Share, Shares};
-pub use prepare::{PrepareContext, prepare};
-pub use query::{QueryContext, needs_time, query};
+pub use prepare::{PrepareContext, prepare_command};
+pub use query::{QueryContext, answer_query, needs_time};
 pub use quota::quota_charge;
 pub use retention::lock_demand;
 

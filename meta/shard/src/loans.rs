@@ -53,7 +53,7 @@ impl ShardCommand {
 impl ShardState<'_> {
     /// Refuses a change in a directory that is lent to another client than `holder`. After its
     /// deadline, the change ends the loan instead.
-    pub(crate) fn respect_loan(&mut self, change: &C, holder: Option<u64>) -> OpResult<()> {
+    pub(crate) fn check_loan(&mut self, change: &C, holder: Option<u64>) -> OpResult<()> {
         let Some(dir) = excluded_by(change) else {
             return Ok(());
         };

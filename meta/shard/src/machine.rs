@@ -7,7 +7,7 @@ use eggs_machine::{
 use eggs_proto::shard::ShardReply;
 use eggs_proto::{Refusal, ShardId, Time, encode};
 
-use crate::operation::apply;
+use crate::operation::apply_command;
 use crate::result::OpError;
 use crate::state::ShardState;
 use crate::{ShardCommand, restore};
@@ -29,7 +29,7 @@ impl StateMachine for ShardMachine {
     ) -> Result<Outcome, Fault> {
         let command: ShardCommand = decode_command("a shard", command)?;
         let mut state = ShardState::new(self.shard, context, store)?;
-        let answer: Result<ShardReply, Refusal> = match apply(&mut state, command) {
+        let answer: Result<ShardReply, Refusal> = match apply_command(&mut state, command) {
             Ok(reply) => {
                 state.finish();
                 Ok(reply)
@@ -52,7 +52,12 @@ impl StateMachine for ShardMachine {
         restore::skip_ids(self.shard, store, date)
     }
 
-    fn restored(&self, now: Time, row: RestoredRow<'_>, put: &mut PutRow<'_>) -> Result<(), Fault> {
-        restore::take(now, row, put)
+    fn restore_row(
+        &self,
+        now: Time,
+        row: RestoredRow<'_>,
+        put: &mut PutRow<'_>,
+    ) -> Result<(), Fault> {
+        restore::restore_row(now, row, put)
     }
 }

@@ -60,7 +60,7 @@ macro_rules! dispatch {
         /// Refuses a client's request for a change that only servers may make.
         pub(crate) fn check_origin(change: &ShardChange, origin: PeerRole) -> Result<(), Refusal> {
             let needed = match change {
-                $(ShardChange::$kind(request) => caller(request),)*
+                $(ShardChange::$kind(request) => caller_of(request),)*
             };
             match (origin, needed) {
                 (PeerRole::Client, PeerRole::Server) => Err(Refusal::Forbidden),
@@ -95,7 +95,7 @@ macro_rules! dispatch {
 shard_changes!(dispatch);
 
 /// Applies one command.
-pub(crate) fn apply(state: &mut ShardState<'_>, command: ShardCommand) -> OpReply {
+pub(crate) fn apply_command(state: &mut ShardState<'_>, command: ShardCommand) -> OpReply {
     check_origin(&command.change, command.origin)?;
     let (holder, decision) = match command.decision {
         LeaderDecision::ForHolder(holder, decision) => (Some(holder), *decision),
@@ -103,13 +103,13 @@ pub(crate) fn apply(state: &mut ShardState<'_>, command: ShardCommand) -> OpRepl
     };
     #[cfg(feature = "next-level")]
     let decision = crate::state::next_level::unmark(state, decision);
-    state.respect_loan(&command.change, holder)?;
+    state.check_loan(&command.change, holder)?;
     if let LeaderDecision::Refused(refusal) = decision {
         return Err(refusal.into());
     }
     perform(state, command.change, decision)
 }
 
-const fn caller<T: Operation>(_: &T) -> PeerRole {
+const fn caller_of<T: Operation>(_: &T) -> PeerRole {
     T::CALLER
 }

@@ -21,7 +21,7 @@ use crate::operation::{check_origin, decide, feature};
 use crate::placement::share::Shares;
 use crate::placement::{PlacementRequest, place_extent};
 use crate::random::PlacementRandom;
-use crate::result::{OpResult, split};
+use crate::result::{OpResult, split_refusal};
 use crate::state::StateReader;
 use crate::{LeaderDecision, ShardCommand};
 
@@ -51,7 +51,7 @@ pub struct PrepareContext<'a> {
 
 /// Turns a change into a command. A refusal that is returned directly holds for each retry as well,
 /// until the feature level rises. All other refusals travel in the command.
-pub fn prepare(
+pub fn prepare_command(
     shard: ShardId,
     store: &dyn StoreRead,
     context: &PrepareContext<'_>,
@@ -65,7 +65,7 @@ pub fn prepare(
         return Ok(Err(Refusal::Unsupported));
     }
     let read = StateReader::new(shard, store);
-    let decision = match split(decide(&change, read, context))? {
+    let decision = match split_refusal(decide(&change, read, context))? {
         Ok(decision) => decision,
         Err(refusal) => LeaderDecision::Refused(refusal),
     };
@@ -80,7 +80,7 @@ pub fn prepare(
 
 impl PrepareContext<'_> {
     /// A fresh cookie.
-    pub(crate) fn cookie(&self) -> Cookie {
+    pub(crate) fn new_cookie(&self) -> Cookie {
         let [a, b, c, d, e, f, g, h, ..] = self.entropy;
         Cookie(u64::from_le_bytes([a, b, c, d, e, f, g, h]))
     }
@@ -89,13 +89,13 @@ impl PrepareContext<'_> {
 /// Chooses services for all blocks of an extent. Falls back to the other storage class if the
 /// requested one has too few failure domains. Prefers `sticky` services, which already hold blocks
 /// of the file.
-pub(crate) fn choose(
+pub(crate) fn choose_services(
     context: &PrepareContext<'_>,
     extent: &NewExtent,
     sticky: &[BlockServiceId],
 ) -> OpResult<(StorageClass, Vec<Option<BlockServiceId>>)> {
     check_exclude(&extent.exclude)?;
-    if !extent.layout.fits(extent.size) {
+    if !extent.layout.fits_size(extent.size) {
         return Err(ExtentProblem::Sizes.into());
     }
     let demand = PlacementRequest {
@@ -130,7 +130,7 @@ pub(crate) fn services_of(
     let start = offset / RUN_BYTES * RUN_BYTES;
     let last = read.extents_until(file, start + (RUN_BYTES - 1), STICKY_EXTENTS)?;
     for record in last.iter().filter(|it| it.extent.offset >= start) {
-        for service in crate::state::services(&record.extent) {
+        for service in crate::state::block_services(&record.extent) {
             if service != BlockServiceId::NOWHERE && !services.contains(&service) {
                 services.push(service);
             }

@@ -6,7 +6,7 @@ use eggs_proto::shard::{ShardQuery as Q, ShardReply};
 use eggs_proto::{BlockServiceId, Refusal, ServiceKey, ShardId, Time};
 
 use crate::queries;
-use crate::result::{OpReply, split};
+use crate::result::{OpReply, split_refusal};
 use crate::state::StateReader;
 
 /// What a query needs besides the state.
@@ -28,16 +28,20 @@ pub const fn needs_time(query: &Q) -> bool {
 }
 
 /// Answers a query from a consistent view.
-pub fn query(
+pub fn answer_query(
     shard: ShardId,
     store: &dyn StoreRead,
     context: &QueryContext<'_>,
     query: &Q,
 ) -> Result<Result<ShardReply, Refusal>, Fault> {
-    split(answer(StateReader::new(shard, store), context, query))
+    split_refusal(dispatch_query(
+        StateReader::new(shard, store),
+        context,
+        query,
+    ))
 }
 
-fn answer(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpReply {
+fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpReply {
     match query {
         Q::Lookup { dir, name } => queries::lookup::answer(read, *dir, name),
         Q::Stat { inode } => queries::stat::answer(read, *inode),
@@ -66,14 +70,14 @@ fn answer(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpRep
             queries::visit_transients::answer(read, *after, *limit, context.now)
         }
         Q::VisitDirectories { after, limit } => {
-            queries::visit_inodes::directories(read, *after, *limit)
+            queries::visit_inodes::list_directories(read, *after, *limit)
         }
         Q::VisitSnapshotDirectories {
             after,
             limit,
             since,
         } => queries::visit_inodes::with_snapshots(read, *since, *after, *limit),
-        Q::VisitFiles { after, limit } => queries::visit_inodes::files(read, *after, *limit),
+        Q::VisitFiles { after, limit } => queries::visit_inodes::list_files(read, *after, *limit),
         Q::VisitGarbage { after, limit } => match context.origin {
             PeerRole::Client => Err(Refusal::Forbidden.into()),
             PeerRole::Server => queries::visit_garbage::answer(read, *after, *limit, context.keys),
@@ -84,8 +88,8 @@ fn answer(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpRep
             limit,
         } => queries::files_on_service::answer(read, *service, *after, *limit),
         Q::Walk { dir, names } => queries::walk::answer(read, *dir, names),
-        Q::GetXattr { inode, name } => queries::xattrs::one(read, *inode, name),
-        Q::ListXattrs { inode } => queries::xattrs::all(read, *inode),
+        Q::GetXattr { inode, name } => queries::xattrs::get_xattr(read, *inode, name),
+        Q::ListXattrs { inode } => queries::xattrs::list_xattrs(read, *inode),
         Q::Audit { after, limit } => queries::audit::answer(read, after.as_ref(), *limit),
         Q::AuditTrees { after, limit } => queries::audit_trees::answer(read, *after, *limit),
         Q::Tree { dir } => queries::tree::answer(read, *dir),

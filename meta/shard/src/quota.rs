@@ -15,7 +15,7 @@ use eggs_proto::{
 };
 
 use crate::records::InodeRecord;
-use crate::result::split;
+use crate::result::split_refusal;
 use crate::state::{StateReader, bytes_of};
 
 /// Returns what a client's change adds to a directory; `None` if it adds nothing.
@@ -30,21 +30,23 @@ pub fn quota_charge(
     let read = StateReader::new(shard, store);
     let (dir, bytes, replaced) = match change {
         C::CreateFile(new) => {
-            let replaced = read.replaced(new.dir, &new.name, new.replace)?;
+            let replaced = read.replaced_bytes(new.dir, &new.name, new.replace)?;
             (new.dir, new.content.len() as u128, replaced)
         }
         C::Publish(publish) => {
             let bytes = read.completed_bytes(publish.file, &publish.content)?;
             match &publish.target {
                 PublishTarget::Name { dir, name, replace } => {
-                    (*dir, bytes, read.replaced(*dir, name, *replace)?)
+                    (*dir, bytes, read.replaced_bytes(*dir, name, *replace)?)
                 }
-                PublishTarget::Version { dir, name, .. } => {
-                    (*dir, bytes, read.replaced(*dir, name, Replace::Files)?)
-                }
+                PublishTarget::Version { dir, name, .. } => (
+                    *dir,
+                    bytes,
+                    read.replaced_bytes(*dir, name, Replace::Files)?,
+                ),
             }
         }
-        C::Commit(commit) => return read.committed(commit),
+        C::Commit(commit) => return read.commit_charge(commit),
         C::Loan(batch) => {
             let mut sum = QuotaCharge::default();
             for change in batch.changes.iter().take(LOAN_CHANGES_MAX).cloned() {
@@ -58,15 +60,15 @@ pub fn quota_charge(
         }
         C::SaveDraft(save) => {
             let bytes = read.completed_bytes(save.content.file, &save.content.last)?;
-            read.drafted(&save.terms, bytes)?
+            read.draft_charge(&save.terms, bytes)?
         }
         C::Symlink(CreateSymlink { dir, .. }) => (*dir, 0, None),
         C::AddName(AddName { dir, file, .. }) => (*dir, read.charged_bytes(*file)?, None),
         C::Undelete(old) => {
-            let replaced = read.replaced(old.dir, &old.name, old.replace)?;
+            let replaced = read.replaced_bytes(old.dir, &old.name, old.replace)?;
             (old.dir, read.charged_bytes(old.inode)?, replaced)
         }
-        C::DiscardVersion(discard) => match read.uncovered(discard)? {
+        C::DiscardVersion(discard) => match read.discard_charge(discard)? {
             Some(change) => change,
             None => return Ok(None),
         },
@@ -109,7 +111,10 @@ type SizeChange = (InodeId, u128, Option<u128>);
 
 impl StateReader<'_> {
     /// What a commit adds; `None` if the shard knows no directory that counts the file.
-    fn committed(self, commit: &CommitContent) -> Result<Option<(InodeId, QuotaCharge)>, Fault> {
+    fn commit_charge(
+        self,
+        commit: &CommitContent,
+    ) -> Result<Option<(InodeId, QuotaCharge)>, Fault> {
         let Some(InodeRecord::File(file)) = self.inode(commit.file)? else {
             return Ok(None);
         };
@@ -128,7 +133,7 @@ impl StateReader<'_> {
             ContentChange::Replace { .. } => after,
         };
         let (dir, charge) = if let Some(terms) = file.draft() {
-            let (dir, bytes, replaced) = self.drafted(terms, after)?;
+            let (dir, bytes, replaced) = self.draft_charge(terms, after)?;
             (Some(dir), charge_of(bytes, replaced))
         } else {
             // A file without a name grows as an old version.
@@ -148,18 +153,18 @@ impl StateReader<'_> {
     }
 
     /// What a discard changes; `None` if it restores no version.
-    fn uncovered(self, discard: &DiscardVersion) -> Result<Option<SizeChange>, Fault> {
-        let plan = split(self.plan_discard(discard))?.ok();
+    fn discard_charge(self, discard: &DiscardVersion) -> Result<Option<SizeChange>, Fault> {
+        let plan = split_refusal(self.plan_discard(discard))?.ok();
         let Some((_, restored)) = plan.and_then(|plan| plan.successor) else {
             return Ok(None);
         };
         let bytes = self.charged_bytes(restored.inode)?;
-        let replaced = self.replaced(discard.dir, &discard.name, Replace::Files)?;
+        let replaced = self.replaced_bytes(discard.dir, &discard.name, Replace::Files)?;
         Ok(Some((discard.dir, bytes, replaced)))
     }
 
     /// What showing a draft of this size would change.
-    fn drafted(self, terms: &DraftTerms, bytes: u128) -> Result<SizeChange, Fault> {
+    fn draft_charge(self, terms: &DraftTerms, bytes: u128) -> Result<SizeChange, Fault> {
         let replaced = terms.replaces.map(|file| self.charged_bytes(file));
         Ok((terms.place.dir, bytes, replaced.transpose()?))
     }
@@ -175,7 +180,12 @@ impl StateReader<'_> {
     }
 
     /// The bytes of the file that a new one replaces; `None` if it replaces none.
-    fn replaced(self, dir: InodeId, name: &Name, replace: Replace) -> Result<Option<u128>, Fault> {
+    fn replaced_bytes(
+        self,
+        dir: InodeId,
+        name: &Name,
+        replace: Replace,
+    ) -> Result<Option<u128>, Fault> {
         match replace {
             Replace::Never => return Ok(None),
             Replace::Files | Replace::Exchange => {}
@@ -189,7 +199,7 @@ impl StateReader<'_> {
         }
         let known = self.tree_child(dir, inode)?;
         Ok(Some(
-            known.map_or(0, |child| child.adds(inode).current.bytes),
+            known.map_or(0, |child| child.totals_for(inode).current.bytes),
         ))
     }
 

@@ -27,7 +27,7 @@ impl PlacementRandom {
 
     /// Returns an index with a probability proportional to its weight, or `None` if all weights are
     /// 0.
-    pub(crate) fn pick(&mut self, weights: &[u128]) -> Option<usize> {
+    pub(crate) fn pick_weighted(&mut self, weights: &[u128]) -> Option<usize> {
         let total: u128 = weights.iter().sum();
         if total == 0 {
             return None;

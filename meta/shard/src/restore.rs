@@ -37,19 +37,23 @@ pub(crate) fn is_empty(store: &dyn StoreRead) -> Result<bool, Fault> {
     ];
     for table in tables {
         if !KeyRange::all(table)
-            .read(store, 1, |_, _| Ok(()))?
+            .read_rows(store, 1, |_, _| Ok(()))?
             .is_empty()
         {
             return Ok(false);
         }
     }
     let root = keys::inode(InodeId::ROOT);
-    let are_root = KeyRange::all(keys::INODES).read(store, 2, |key, _| Ok(key == root))?;
+    let are_root = KeyRange::all(keys::INODES).read_rows(store, 2, |key, _| Ok(key == root))?;
     Ok(!are_root.contains(&false))
 }
 
 /// Restores one row.
-pub(crate) fn take(now: Time, row: RestoredRow<'_>, put: &mut PutRow<'_>) -> Result<(), Fault> {
+pub(crate) fn restore_row(
+    now: Time,
+    row: RestoredRow<'_>,
+    put: &mut PutRow<'_>,
+) -> Result<(), Fault> {
     let RestoredRow { table, key, value } = row;
     if table == keys::LOANS {
         return Ok(()); // a holder must not continue on an older state
@@ -69,7 +73,7 @@ pub(crate) fn take(now: Time, row: RestoredRow<'_>, put: &mut PutRow<'_>) -> Res
     }
     if table == keys::TREE_CHILDREN {
         let (_, child) = keys::parse_tree_child(key)?;
-        if has_reports(child) && from_bytes::<TreeChild>(value)?.stands() {
+        if has_reports(child) && from_bytes::<TreeChild>(value)?.is_referenced() {
             put(keys::TREE_WANTED, key, &to_bytes(&TreeDirty(now)));
         }
     }

@@ -43,7 +43,7 @@ impl From<ExtentProblem> for OpError {
 }
 
 /// Separates refusals from faults, for callers outside of this crate.
-pub(crate) fn split<T>(result: OpResult<T>) -> Result<Result<T, Refusal>, Fault> {
+pub(crate) fn split_refusal<T>(result: OpResult<T>) -> Result<Result<T, Refusal>, Fault> {
     match result {
         Ok(value) => Ok(Ok(value)),
         Err(OpError::Refused(refusal)) => Ok(Err(refusal)),

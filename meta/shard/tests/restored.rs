@@ -9,8 +9,8 @@ use eggs_machine::{
 };
 use eggs_proto::shard::{CreateFile, NewDentry, Replace, ShardQuery, ShardReply};
 use eggs_proto::{InodeId, Name, NewAttributes, Refusal, ShardId, Time, decode, encode};
-use eggs_shard::trees::pending;
-use eggs_shard::{QueryContext, ShardCommand, ShardMachine, keys, query};
+use eggs_shard::trees::pending_work;
+use eggs_shard::{QueryContext, ShardCommand, ShardMachine, answer_query, keys};
 
 const SHARD: ShardId = ShardId(0);
 const MACHINE: ShardMachine = ShardMachine { shard: SHARD };
@@ -27,7 +27,7 @@ fn restored(from: &MemoryStore) -> MemoryStore {
     for (table, key, value) in from.iter() {
         let row = RestoredRow { table, key, value };
         let mut put = |table, key: &[u8], value: &[u8]| filled.put(table, key, value);
-        MACHINE.restored(NOW, row, &mut put).unwrap();
+        MACHINE.restore_row(NOW, row, &mut put).unwrap();
     }
     filled
 }
@@ -51,13 +51,13 @@ fn next_file(store: &mut MemoryStore) -> InodeId {
     let context = eggs_shard::PrepareContext {
         map: &map,
         keys: &|_| None,
-        most_free: eggs_proto::MostFree::of(&map),
+        most_free: eggs_proto::MostFree::from_map(&map),
         shares: &eggs_shard::Shares::ALL_FULL,
         entropy: [7; 32],
         origin: eggs_proto::hello::PeerRole::Client,
         now: NOW,
     };
-    let command: ShardCommand = eggs_shard::prepare(SHARD, store, &context, change.into())
+    let command: ShardCommand = eggs_shard::prepare_command(SHARD, store, &context, change.into())
         .unwrap()
         .unwrap();
     let context = ApplyContext::at(NOW);
@@ -97,7 +97,7 @@ fn restored_directories_report_again_with_later_versions() {
         let inode = |key: &[u8]| InodeId::try_from(u64::from_be_bytes(key.try_into().unwrap()));
         *table == keys::INODES && inode(key).is_ok_and(|i| i.is_directory() && i != InodeId::ROOT)
     });
-    let work = pending(SHARD, &filled, 1000).unwrap();
+    let work = pending_work(SHARD, &filled, 1000).unwrap();
     let count = directories.count();
     assert!(count > 0, "the golden state has directories");
     assert_eq!(work.reports.len(), count);
@@ -117,7 +117,7 @@ fn emptiness_is_detected_and_a_restored_shard_lists_the_same() {
         };
         let (after, limit) = (None, 100);
         let dir = InodeId::ROOT;
-        query(
+        answer_query(
             SHARD,
             store,
             &context,

@@ -7,7 +7,9 @@ use crate::answer::ApiError;
 use crate::session::DashboardSession;
 
 /// `GET damaged`: the files that the registry has as examples, unreadable ones first.
-pub(crate) async fn list(session: DashboardSession) -> Result<Json<DamageReport>, ApiError> {
-    let (client, _permit) = session.client().await?;
+pub(crate) async fn list_damaged(
+    session: DashboardSession,
+) -> Result<Json<DamageReport>, ApiError> {
+    let (client, _permit) = session.acquire_client().await?;
     Ok(Json(list_examples(client).await?))
 }

@@ -30,25 +30,25 @@ async fn describe_disk(client: &Client, service: BlockServiceId) -> Result<Drain
 }
 
 /// `GET disks/ID`: whether the disk can be emptied.
-pub(crate) async fn preview(
+pub(crate) async fn preview_disk(
     session: DashboardSession,
     Path(service): Path<String>,
 ) -> Result<Json<DrainPreview>, ApiError> {
-    session.operators_only()?;
+    session.require_operator()?;
     let service = parse_service(&service).map_err(|_| unknown_disk(&service))?;
-    let (client, _permit) = session.client().await?;
+    let (client, _permit) = session.acquire_client().await?;
     Ok(Json(describe_disk(client, service).await?))
 }
 
 /// `POST disks/ID`: sets the state of a disk. `decommissioned` empties it for good.
-pub(crate) async fn change(
+pub(crate) async fn change_disk(
     session: DashboardSession,
     Path(service): Path<String>,
     Json(StateRequest { state }): Json<StateRequest>,
 ) -> Result<Json<DrainPreview>, ApiError> {
-    session.operators_only()?;
+    session.require_operator()?;
     let service = parse_service(&service).map_err(|_| unknown_disk(&service))?;
-    let (client, _permit) = session.client().await?;
+    let (client, _permit) = session.acquire_client().await?;
     if state == ServiceState::Stale {
         return Err(ApiError::bad_request("only the registry marks disks stale"));
     }

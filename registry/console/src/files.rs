@@ -49,7 +49,7 @@ impl ListedEntry {
     fn new(name: &Name, attributes: Attributes, removed_ms: Option<Time>) -> Self {
         Self {
             report: EntryReport {
-                name: paths::show(name.as_bytes()),
+                name: paths::show_name(name.as_bytes()),
                 inode: InodeReport::new(attributes),
             },
             segment: paths::encode(name),
@@ -59,12 +59,12 @@ impl ListedEntry {
 }
 
 /// `GET files`: entries of a directory.
-pub(crate) async fn list(
+pub(crate) async fn list_files(
     session: DashboardSession,
     Query(query): Query<ListQuery>,
 ) -> Result<Json<DirectoryListing>, ApiError> {
     let after = query.after.as_deref().map(parse_cursor).transpose()?;
-    let (client, _permit) = session.client().await?;
+    let (client, _permit) = session.acquire_client().await?;
     let dir = paths::resolve_directory(client, &query.path).await?;
     let page = client.list_with_attributes(dir, after, ENTRIES_MAX).await?;
     let next = page.cursor().filter(|_| page.more).map(show_cursor);
@@ -79,7 +79,7 @@ pub(crate) async fn list_deleted(
     Query(query): Query<ListQuery>,
 ) -> Result<Json<DirectoryListing>, ApiError> {
     let path = paths::decode(&query.path)?;
-    let (client, _permit) = session.client().await?;
+    let (client, _permit) = session.acquire_client().await?;
     let dir = match client.resolve(&path, FollowLast::Yes).await {
         // The directory itself may be deleted.
         Err(error) if error.is_not_found() => {

@@ -64,12 +64,12 @@ struct HoldingDisk {
 }
 
 /// `GET file`: everything about a path.
-pub(crate) async fn inspect(
+pub(crate) async fn inspect_path(
     session: DashboardSession,
     Query(query): Query<PathQuery>,
 ) -> Result<Json<InspectedPath>, ApiError> {
     let path = paths::decode(&query.path)?;
-    let (client, _permit) = session.client().await?;
+    let (client, _permit) = session.acquire_client().await?;
     let current = match client.resolve(&path, FollowLast::No).await.if_found()? {
         Some(found) => Some(describe_inode(client, found.inode).await?),
         None => None,
@@ -92,10 +92,10 @@ async fn describe_inode(client: &Client, inode: InodeId) -> Result<CurrentInode,
     match inode.kind() {
         InodeKind::File => {
             let extents = client.extents(inode).await?;
-            current.placement = Some(placement(&extents, &client.map()));
+            current.placement = Some(summarize_placement(&extents, &client.map()));
         }
         InodeKind::Directory => {
-            current.below = Some(client.tree(inode).await?.into());
+            current.below = Some(client.tree_totals(inode).await?.into());
             for quota in client.quotas(inode).await? {
                 current.quotas.push(QuotaReport::new(&quota, None));
             }
@@ -106,7 +106,7 @@ async fn describe_inode(client: &Client, inode: InodeId) -> Result<CurrentInode,
 }
 
 /// Summarizes where the blocks of a file are.
-fn placement(extents: &[Extent], map: &ClusterMap) -> BlockPlacement {
+fn summarize_placement(extents: &[Extent], map: &ClusterMap) -> BlockPlacement {
     let mut placement = BlockPlacement {
         extents: extents.len(),
         ..BlockPlacement::default()
@@ -204,14 +204,14 @@ mod tests {
     #[test]
     fn worst_extent_decides_the_fault_tolerance_of_a_file() {
         let healthy = map(&[ServiceState::Active; 5]);
-        let survives = |extents: &[Extent], map| placement(extents, map).survives;
+        let survives = |extents: &[Extent], map| summarize_placement(extents, map).survives;
         let whole = extent(&[1, 2, 3, 4], 0);
         assert_eq!(survives(std::slice::from_ref(&whole), &healthy), Some(2));
         let damaged = extent(&[1, 2, 3, 5], 1);
         assert_eq!(survives(&[whole.clone(), damaged], &healthy), Some(1));
         let mut states = [ServiceState::Active; 5];
         states[..3].fill(ServiceState::Stale);
-        let placed = placement(&[whole], &map(&states));
+        let placed = summarize_placement(&[whole], &map(&states));
         assert_eq!(placed.survives, Some(-1), "it cannot be read now");
         assert_eq!(placed.disks.len(), 4);
         assert_eq!(placed.disks[0].location.service_state, "stale");
@@ -225,7 +225,7 @@ mod tests {
             size: 3,
             body: ExtentBody::Inline(b"abc".to_vec()),
         };
-        let placed = placement(&[extent], &ClusterMap::default());
+        let placed = summarize_placement(&[extent], &ClusterMap::default());
         assert_eq!((placed.inline_bytes, placed.survives), (3, None));
     }
 }

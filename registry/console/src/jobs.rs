@@ -37,7 +37,7 @@ pub(crate) struct JobJson {
 
 impl JobList {
     /// Adds a job, unless too many are running.
-    pub(crate) fn start(&self, what: String) -> Result<Arc<BackgroundJob>, ApiError> {
+    pub(crate) fn start_job(&self, what: String) -> Result<Arc<BackgroundJob>, ApiError> {
         let mut jobs = self.0.lock();
         if jobs.iter().filter(|job| job.is_running()).count() >= RUNNING_MAX {
             return Err(ApiError::busy());
@@ -59,7 +59,7 @@ impl JobList {
 
 impl BackgroundJob {
     /// Counts one step.
-    pub(crate) fn count(&self, outcome: Result<(), String>) {
+    pub(crate) fn count_step(&self, outcome: Result<(), String>) {
         let mut job = self.0.lock();
         if let Err(error) = outcome {
             job.failed += 1;
@@ -69,7 +69,7 @@ impl BackgroundJob {
         }
     }
 
-    pub(crate) fn end(&self) {
+    pub(crate) fn mark_ended(&self) {
         self.0.lock().ended_ms = Some(now().0);
     }
 
@@ -77,15 +77,15 @@ impl BackgroundJob {
         self.0.lock().ended_ms.is_none()
     }
 
-    pub(crate) fn describe(&self) -> JobJson {
+    pub(crate) fn to_json(&self) -> JobJson {
         self.0.lock().clone()
     }
 }
 
 /// `GET jobs`: running and recent jobs, the newest first.
-pub(crate) async fn list(session: DashboardSession) -> Json<Vec<JobJson>> {
+pub(crate) async fn list_jobs(session: DashboardSession) -> Json<Vec<JobJson>> {
     let jobs = session.console.jobs.0.lock();
-    Json(jobs.iter().rev().map(|job| job.describe()).collect())
+    Json(jobs.iter().rev().map(|job| job.to_json()).collect())
 }
 
 #[cfg(test)]
@@ -96,18 +96,18 @@ mod tests {
     fn jobs_are_limited_and_remembered() {
         let jobs = JobList::default();
         let running: Vec<_> = (0..RUNNING_MAX)
-            .map(|n| jobs.start(n.to_string()).unwrap())
+            .map(|n| jobs.start_job(n.to_string()).unwrap())
             .collect();
-        assert!(jobs.start("one too many".into()).is_err());
-        running[0].count(Ok(()));
-        running[0].count(Err("first".into()));
-        running[0].count(Err("second".into()));
-        running[0].end();
-        let told = running[0].describe();
+        assert!(jobs.start_job("one too many".into()).is_err());
+        running[0].count_step(Ok(()));
+        running[0].count_step(Err("first".into()));
+        running[0].count_step(Err("second".into()));
+        running[0].mark_ended();
+        let told = running[0].to_json();
         assert_eq!((told.done, told.failed), (1, 2));
         assert_eq!(told.first_error.as_deref(), Some("first"));
         for n in 0..2 * KEPT_MAX {
-            jobs.start(n.to_string()).unwrap().end();
+            jobs.start_job(n.to_string()).unwrap().mark_ended();
         }
         assert_eq!(jobs.0.lock().len(), KEPT_MAX);
         assert!(running[1..].iter().all(|job| job.is_running()));

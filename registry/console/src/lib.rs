@@ -86,21 +86,27 @@ impl Console {
         let api = Router::new()
             .route(
                 "/session",
-                get(session::show)
+                get(session::show_session)
                     .post(session::sign_in)
                     .delete(session::sign_out),
             )
-            .route("/files", get(files::list))
+            .route("/files", get(files::list_files))
             .route("/deleted", get(files::list_deleted))
-            .route("/file", get(inspect::inspect))
-            .route("/damaged", get(damaged::list))
-            .route("/restore", post(restore::restore))
-            .route("/jobs", get(jobs::list))
-            .route("/policies", get(policies::show).post(policies::change))
-            .route("/disks/{service}", get(disks::preview).post(disks::change))
-            .route("/quota", get(quota::show).post(quota::change))
-            .route("/work", get(work::list))
-            .route("/work/{kind}", post(work::change))
+            .route("/file", get(inspect::inspect_path))
+            .route("/damaged", get(damaged::list_damaged))
+            .route("/restore", post(restore::restore_version))
+            .route("/jobs", get(jobs::list_jobs))
+            .route(
+                "/policies",
+                get(policies::show_policies).post(policies::change_policy),
+            )
+            .route(
+                "/disks/{service}",
+                get(disks::preview_disk).post(disks::change_disk),
+            )
+            .route("/quota", get(quota::show_quota).post(quota::change_quota))
+            .route("/work", get(work::get_work))
+            .route("/work/{kind}", post(work::change_work))
             .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
             .with_state(self);
         Router::new().nest(PREFIX.trim_end_matches('/'), api)
@@ -119,8 +125,8 @@ impl Console {
         headers: &HeaderMap,
         read: impl FnOnce() -> Response,
     ) -> Response {
-        let session = DashboardSession::find(headers, self);
-        match session.and_then(|session| session.operators_only()) {
+        let session = DashboardSession::from_headers(headers, self);
+        match session.and_then(|session| session.require_operator()) {
             Ok(()) => read(),
             Err(refused) => refused.into_response(),
         }

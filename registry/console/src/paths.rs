@@ -42,7 +42,7 @@ pub(crate) fn encode(name: &Name) -> String {
 }
 
 /// A name for people.
-pub(crate) fn show(name: &[u8]) -> String {
+pub(crate) fn show_name(name: &[u8]) -> String {
     String::from_utf8_lossy(name).into_owned()
 }
 

@@ -24,17 +24,17 @@ pub(crate) struct PolicyRequest {
 }
 
 /// `GET policies`: the effective policies of a directory.
-pub(crate) async fn show(
+pub(crate) async fn show_policies(
     session: DashboardSession,
     Query(query): Query<PathQuery>,
 ) -> Result<Json<PolicyReport>, ApiError> {
-    let (client, _permit) = session.client().await?;
+    let (client, _permit) = session.acquire_client().await?;
     let dir = resolve_directory(client, &query.path).await?;
     Ok(Json(PolicyReport::fetch(client, dir).await?))
 }
 
 /// `POST policies`: sets or clears one policy. Returns the effective ones.
-pub(crate) async fn change(
+pub(crate) async fn change_policy(
     session: DashboardSession,
     Json(request): Json<PolicyRequest>,
 ) -> Result<Json<PolicyReport>, ApiError> {
@@ -44,9 +44,9 @@ pub(crate) async fn change(
     };
     // Shards take the console for an operator, and would let it shorten the retention.
     if kind == PolicyKind::Snapshot {
-        session.operators_only()?;
+        session.require_operator()?;
     }
-    let (client, _permit) = session.client().await?;
+    let (client, _permit) = session.acquire_client().await?;
     let dir = resolve_directory(client, &request.path).await?;
     match request.change {
         PolicyChange::Set(policy) => {

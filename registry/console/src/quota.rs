@@ -9,11 +9,11 @@ use crate::paths::{PathQuery, resolve_directory};
 use crate::session::DashboardSession;
 
 /// `GET quota`: the limits of the directory itself; `null` if it has none.
-pub(crate) async fn show(
+pub(crate) async fn show_quota(
     session: DashboardSession,
     Query(query): Query<PathQuery>,
 ) -> Result<Json<Option<QuotaLimits>>, ApiError> {
-    let (client, _permit) = session.client().await?;
+    let (client, _permit) = session.acquire_client().await?;
     let dir = resolve_directory(client, &query.path).await?;
     let map = client.refresh_map().await?;
     let quota = map.quotas.iter().find(|quota| quota.dir == dir);
@@ -21,13 +21,13 @@ pub(crate) async fn show(
 }
 
 /// `POST quota`: replaces the limits. Without any, it removes the quota.
-pub(crate) async fn change(
+pub(crate) async fn change_quota(
     session: DashboardSession,
     Query(query): Query<PathQuery>,
     Json(limits): Json<QuotaLimits>,
 ) -> Result<Json<Option<QuotaLimits>>, ApiError> {
-    session.operators_only()?;
-    let (client, _permit) = session.client().await?;
+    session.require_operator()?;
+    let (client, _permit) = session.acquire_client().await?;
     let dir = resolve_directory(client, &query.path).await?;
     let limits = limits.bytes_max.or(limits.files_max).map(|_| limits);
     client.set_quota(dir, limits).await?;

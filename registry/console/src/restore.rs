@@ -28,12 +28,12 @@ pub(crate) struct RestoreRequest {
 ///
 /// It replaces a file that has the name now, which becomes an old version. Large trees continue in
 /// the background; see [`crate::jobs`].
-pub(crate) async fn restore(
+pub(crate) async fn restore_version(
     session: DashboardSession,
     Json(request): Json<RestoreRequest>,
 ) -> Result<Json<JobJson>, ApiError> {
     let path = paths::decode(&request.path)?;
-    let (client, _permit) = session.client().await?;
+    let (client, _permit) = session.acquire_client().await?;
     let versions = client.versions(&path).await?;
     let version = choose_version(&versions, request.inode.as_deref())
         .ok_or(ClientError::Refused(Refusal::NoSnapshot))?
@@ -42,22 +42,22 @@ pub(crate) async fn restore(
     let job = session
         .console
         .jobs
-        .start(format!("Restore {}", paths::show(&path)))?;
+        .start_job(format!("Restore {}", paths::show_name(&path)))?;
     let restored = client.undelete(entry.dir, &version, &entry.name, Replace::Files);
     if let Err(error) = restored.await {
-        job.count(Err(error.to_string()));
-        job.end();
+        job.count_step(Err(error.to_string()));
+        job.mark_ended();
         return Err(error.into());
     }
-    job.count(Ok(()));
+    job.count_step(Ok(()));
     if version.inode.is_directory() {
         let content = restore_content(client.clone(), version.inode, job.clone());
         let mut content = tokio::spawn(content);
         let _ = tokio::time::timeout(PATIENCE, &mut content).await;
     } else {
-        job.end();
+        job.mark_ended();
     }
-    Ok(Json(job.describe()))
+    Ok(Json(job.to_json()))
 }
 
 fn choose_version<'a>(versions: &'a Versions, inode: Option<&str>) -> Option<&'a Snapshot> {
@@ -72,11 +72,11 @@ async fn restore_content(client: Client, dir: InodeId, job: Arc<BackgroundJob>) 
         intent: Intent::Do,
     };
     let report = |one: eggs_client::Undeleted| {
-        let path = paths::show(&one.path);
-        job.count(one.outcome.map_err(|error| format!("{path}: {error}")));
+        let path = paths::show_name(&one.path);
+        job.count_step(one.outcome.map_err(|error| format!("{path}: {error}")));
     };
     if let Err(error) = client.undelete_tree(dir, options, report).await {
-        job.count(Err(error.to_string()));
+        job.count_step(Err(error.to_string()));
     }
-    job.end();
+    job.mark_ended();
 }

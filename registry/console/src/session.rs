@@ -42,13 +42,16 @@ pub(crate) struct DashboardSession {
 
 impl DashboardSession {
     /// Finds the session of a request in the local replica.
-    pub(crate) fn find(headers: &HeaderMap, console: &Arc<Console>) -> Result<Self, ApiError> {
-        let token = cookie(headers).map(TokenHash::of);
-        let found = token.and_then(|token| Self::applied(token, console));
+    pub(crate) fn from_headers(
+        headers: &HeaderMap,
+        console: &Arc<Console>,
+    ) -> Result<Self, ApiError> {
+        let token = session_cookie(headers).map(TokenHash::of_token);
+        let found = token.and_then(|token| Self::from_token(token, console));
         found.ok_or_else(not_signed_in)
     }
 
-    fn applied(token: TokenHash, console: &Arc<Console>) -> Option<Self> {
+    fn from_token(token: TokenHash, console: &Arc<Console>) -> Option<Self> {
         let grant = (console.applied_grant)(token)?;
         match grant.kind {
             TokenKind::Session(role) => Some(Self {
@@ -62,17 +65,17 @@ impl DashboardSession {
     }
 
     /// Returns a client of the cluster, once the limit on concurrent requests permits it.
-    pub(crate) async fn client(&self) -> Result<(&Client, SemaphorePermit<'_>), ApiError> {
+    pub(crate) async fn acquire_client(&self) -> Result<(&Client, SemaphorePermit<'_>), ApiError> {
         self.console.client_within(&self.console.requests).await
     }
 
-    fn describe(&self) -> Json<Value> {
-        let expires = self.grant.expires().map(|time| time.0);
+    fn to_json(&self) -> Json<Value> {
+        let expires = self.grant.expires_at().map(|time| time.0);
         Json(json!({ "role": self.role.name(), "expires_ms": expires }))
     }
 
     /// Refuses people without the cluster secret.
-    pub(crate) fn operators_only(&self) -> Result<(), ApiError> {
+    pub(crate) fn require_operator(&self) -> Result<(), ApiError> {
         match self.role {
             DashboardRole::Operator => Ok(()),
             DashboardRole::User => Err(ApiError::new(
@@ -94,7 +97,7 @@ impl FromRequestParts<Arc<Console>> for DashboardSession {
         if parts.method != Method::GET {
             check_origin(&parts.headers)?;
         }
-        let session = Self::find(&parts.headers, console)?;
+        let session = Self::from_headers(&parts.headers, console)?;
         let (client, _permit) = console.client_within(&console.requests).await?;
         verify_token(client, session.token)
             .await?
@@ -109,7 +112,7 @@ fn not_signed_in() -> ApiError {
 
 /// Asks the leader what a token is. It precedes each change, so a visitor cannot fill the Raft log.
 async fn verify_token(client: &Client, token: TokenHash) -> Result<Option<TokenKind>, ApiError> {
-    let grant = client.registry(VerifyToken(token)).await.if_found()?;
+    let grant = client.call_registry(VerifyToken(token)).await.if_found()?;
     Ok(grant.map(|grant| grant.kind))
 }
 
@@ -120,9 +123,9 @@ pub(crate) async fn require_reader(
     next: Next,
 ) -> Response {
     let has_token = bearer_token(request.headers())
-        .and_then(|token| (console.applied_grant)(TokenHash::of(token)))
+        .and_then(|token| (console.applied_grant)(TokenHash::of_token(token)))
         .is_some_and(|grant| matches!(grant.kind, TokenKind::Metrics { .. }));
-    if has_token || DashboardSession::find(request.headers(), &console).is_ok() {
+    if has_token || DashboardSession::from_headers(request.headers(), &console).is_ok() {
         return next.run(request).await;
     }
     let message = "sign in first, or send a bearer token of `eggscli metrics-token issue`";
@@ -154,7 +157,7 @@ fn check_origin(headers: &HeaderMap) -> Result<(), ApiError> {
     Err(ApiError::new(StatusCode::FORBIDDEN, message))
 }
 
-fn cookie(headers: &HeaderMap) -> Option<&str> {
+fn session_cookie(headers: &HeaderMap) -> Option<&str> {
     let all = headers.get_all(header::COOKIE).iter();
     all.filter_map(|value| value.to_str().ok())
         .flat_map(|value| value.split(';'))
@@ -162,11 +165,11 @@ fn cookie(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// `GET session`: the role and the end of the session.
-pub(crate) async fn show(
+pub(crate) async fn show_session(
     State(console): State<Arc<Console>>,
     headers: HeaderMap,
 ) -> Result<Json<Value>, ApiError> {
-    Ok(DashboardSession::find(&headers, &console)?.describe())
+    Ok(DashboardSession::from_headers(&headers, &console)?.to_json())
 }
 
 /// The body of a sign-in.
@@ -184,8 +187,8 @@ pub(crate) async fn sign_in(
     check_origin(&headers)?;
     let token = new_token();
     let exchange = CodeExchange {
-        code: TokenHash::of(&body.code),
-        session: TokenHash::of(&token),
+        code: TokenHash::of_token(&body.code),
+        session: TokenHash::of_token(&token),
     };
     if exchange_code(&console, exchange).await?.is_none() {
         let message = "this code is wrong, used or expired; `eggscli sign-in` prints a new one";
@@ -197,7 +200,7 @@ pub(crate) async fn sign_in(
     let (role, holder) = (session.role.name(), &session.grant.holder);
     tracing::info!(role, holder, "a person has signed in to the dashboard");
     let cookie = set_cookie(&headers, &token, SESSION_MS / 1000);
-    Ok(([(header::SET_COOKIE, cookie)], session.describe()).into_response())
+    Ok(([(header::SET_COOKIE, cookie)], session.to_json()).into_response())
 }
 
 async fn exchange_code(
@@ -208,7 +211,7 @@ async fn exchange_code(
     let Some(TokenKind::Code(_)) = verify_token(client, exchange.code).await? else {
         return Ok(None);
     };
-    Ok(client.registry(exchange).await.if_found()?)
+    Ok(client.call_registry(exchange).await.if_found()?)
 }
 
 /// Waits until the local replica has a new session, because the browser uses it at once.
@@ -218,7 +221,7 @@ async fn wait_until_applied(
 ) -> Result<DashboardSession, ApiError> {
     let applied = async {
         loop {
-            match DashboardSession::applied(token, console) {
+            match DashboardSession::from_token(token, console) {
                 Some(session) => return session,
                 None => tokio::time::sleep(APPLY_PAUSE).await,
             }
@@ -231,12 +234,12 @@ async fn wait_until_applied(
 
 /// Ends the session of a request, if it has one.
 async fn end_session(console: &Arc<Console>, headers: &HeaderMap) -> Result<(), ApiError> {
-    let Some(token) = cookie(headers).map(TokenHash::of) else {
+    let Some(token) = session_cookie(headers).map(TokenHash::of_token) else {
         return Ok(());
     };
     let (client, _permit) = console.client_within(&console.sign_ins).await?;
     if let Some(TokenKind::Session(_)) = verify_token(client, token).await? {
-        client.registry(SignOut(token)).await.if_found()?;
+        client.call_registry(SignOut(token)).await.if_found()?;
     }
     Ok(())
 }
@@ -292,9 +295,9 @@ mod tests {
 
     #[test]
     fn the_session_is_found_among_cookies() {
-        let found = |text| cookie(&headers(&[(header::COOKIE, text)])).map(str::to_owned);
+        let found = |text| session_cookie(&headers(&[(header::COOKIE, text)])).map(str::to_owned);
         assert_eq!(found("a=b; eggs-session=x.y; c=d"), Some("x.y".into()));
         assert_eq!(found("eggs-session-old=x"), None);
-        assert_eq!(cookie(&HeaderMap::new()), None);
+        assert_eq!(session_cookie(&HeaderMap::new()), None);
     }
 }

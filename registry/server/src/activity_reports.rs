@@ -26,14 +26,14 @@ struct ReceivedReports {
 }
 
 impl ActivityReports {
-    pub(crate) fn put(&self, node: NodeId, report: ActivityReport, now: Instant) {
+    pub(crate) fn store_report(&self, node: NodeId, report: ActivityReport, now: Instant) {
         let mut received = self.0.lock();
         received.first.get_or_insert(now);
         received.latest.insert(node, (now, report));
     }
 
     /// Sums the reports. Returns `None` while a sum would lack processes, and show a false dip.
-    pub(crate) fn sum(&self, now: Instant) -> Option<ClusterActivity> {
+    pub(crate) fn sum_reports(&self, now: Instant) -> Option<ClusterActivity> {
         let mut received = self.0.lock();
         if now.saturating_duration_since(received.first?) < WARM_UP {
             return None;
@@ -41,11 +41,11 @@ impl ActivityReports {
         let latest = &mut received.latest;
         latest.retain(|_, (at, _)| now.saturating_duration_since(*at) < KEPT);
         let reports = latest.iter().map(|(node, (_, report))| (*node, report));
-        Some(ClusterActivity::sum(reports))
+        Some(ClusterActivity::sum_reports(reports))
     }
 
     /// Drops all reports, because another process leads.
-    pub(crate) fn forget(&self) {
+    pub(crate) fn clear(&self) {
         *self.0.lock() = ReceivedReports::default();
     }
 }
@@ -62,12 +62,16 @@ mod tests {
         let mut report = ActivityReport::default();
         (report.elapsed_ms, report.traffic.reads) = (10_000, 5);
         let node = |index| NodeId::new(ProcessRole::Blocks, index);
-        let reads = |after| reports.sum(start + after).map(|sum| sum.traffic.reads);
-        reports.put(node(0), report.clone(), start);
+        let reads = |after| {
+            reports
+                .sum_reports(start + after)
+                .map(|sum| sum.traffic.reads)
+        };
+        reports.store_report(node(0), report.clone(), start);
         assert_eq!(reads(WARM_UP / 2), None);
-        reports.put(node(1), report, start + WARM_UP);
+        reports.store_report(node(1), report, start + WARM_UP);
         assert_eq!([reads(WARM_UP), reads(KEPT)], [Some(60), Some(30)]);
-        reports.forget();
+        reports.clear();
         assert_eq!(reads(KEPT), None);
     }
 }

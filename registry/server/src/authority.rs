@@ -14,7 +14,7 @@ use eggs_proto::authority::{
 use eggs_proto::credential::{CertificateClaims, CertificateHolder, JoinToken};
 use eggs_proto::registry::{ListCertificates, RenewIdentity, TypedRequest};
 use eggs_proto::{AdmissionVerdict, CallError, CallResult, Checksum, Refusal};
-use eggs_registry_state::{known_certificate, revocations};
+use eggs_registry_state::{known_certificate, read_revocations};
 use eggs_rpc::{Credentials, Peer, clock};
 
 use crate::replica::Replica;
@@ -47,16 +47,16 @@ impl AuthorityService {
     }
 
     fn copy_revocations(&self) -> CallResult<()> {
-        let revoked = self.replica.read_local(revocations)?;
+        let revoked = self.replica.read_local(read_revocations)?;
         let mut trust = self.credentials().current().trust().clone();
         trust.add_revocations(&revoked);
         if let Some(date) = clock::agreed_date() {
-            self.credentials().hear_date(date);
+            self.credentials().learn_date(date);
         }
-        self.credentials().hear_trust(&trust).map_err(unavailable)
+        self.credentials().learn_trust(&trust).map_err(unavailable)
     }
 
-    pub(crate) async fn answer(
+    pub(crate) async fn answer_request(
         &self,
         peer: &Peer,
         request: AuthorityRequest,
@@ -82,13 +82,13 @@ impl AuthorityService {
                 if is_stored {
                     self.note_certificate(peer.claims()).await?;
                 }
-                Ok(self.news(Some(known)))
+                Ok(self.news_reply(Some(known)))
             }
             (Renew { public_key }, _) => self.renew_certificate(peer, &public_key).await,
         }
     }
 
-    fn news(&self, known: Option<Checksum>) -> AuthorityReply {
+    fn news_reply(&self, known: Option<Checksum>) -> AuthorityReply {
         let own = self.credentials().current();
         AuthorityReply::News {
             trust: (known != Some(own.trust_checksum())).then(|| own.trust().clone()),
@@ -128,7 +128,7 @@ impl AuthorityService {
         let is_superseded = self
             .newest_known(&claims.holder)?
             .is_some_and(|known| known.serial > claims.serial);
-        match self.credentials().judge_peer(&claims) {
+        match self.credentials().check_peer(&claims) {
             _ if !peer.is_trusted_by(&own) => return Err(CallError::Forbidden),
             AdmissionVerdict::Accepted => {}
             AdmissionVerdict::Expired
@@ -145,7 +145,7 @@ impl AuthorityService {
                 let identity = grant.identity.clone();
                 grant.identity = self.ask_leader(RenewIdentity { identity }).await?;
             }
-            AuditLog::changed(peer, "renew certificate", &claims.holder.to_string());
+            AuditLog::log_change(peer, "renew certificate", &claims.holder.to_string());
         }
         let signed = own
             .sign_claims(claims, public_key)
@@ -186,7 +186,7 @@ impl AuthorityService {
             attempt,
         })
         .await?;
-        AuditLog::changed(peer, "join", &token.names.join(" "));
+        AuditLog::log_change(peer, "join", &token.names.join(" "));
         Ok(AuthorityReply::Signed(signed))
     }
 
@@ -195,7 +195,7 @@ impl AuthorityService {
         if own.trust().generation == generation && own.trust().previous.is_none() {
             let next = own.replace_authority().map_err(unavailable)?;
             self.credentials().adopt_key(&next).map_err(unavailable)?;
-            AuditLog::changed(peer, "replace authority", &generation.to_string());
+            AuditLog::log_change(peer, "replace authority", &generation.to_string());
         } else if own.trust().generation <= generation {
             return Err(unavailable(
                 "this process has not heard of the last change yet",
@@ -203,7 +203,7 @@ impl AuthorityService {
         }
         // After a failure, this process stays `pending`. A retry elsewhere would make a rival.
         let _ = self.cluster.store_credentials().await;
-        Ok(self.news(None))
+        Ok(self.news_reply(None))
     }
 
     async fn finish_replacement(&self, peer: &Peer, generation: u32) -> CallResult<AuthorityReply> {
@@ -212,19 +212,21 @@ impl AuthorityService {
             return Err(unavailable("this process has another authority"));
         }
         if trust.previous.take().is_some() {
-            self.credentials().hear_trust(&trust).map_err(unavailable)?;
-            AuditLog::changed(peer, "finish authority", &generation.to_string());
+            self.credentials()
+                .learn_trust(&trust)
+                .map_err(unavailable)?;
+            AuditLog::log_change(peer, "finish authority", &generation.to_string());
         }
         self.cluster
             .store_credentials()
             .await
             .map_err(unavailable)?;
-        Ok(self.news(None))
+        Ok(self.news_reply(None))
     }
 
     async fn ask_leader<R: TypedRequest>(&self, request: R) -> CallResult<R::Reply> {
         self.cluster
-            .registry(request, COMMIT)
+            .call_registry(request, COMMIT)
             .await
             .map_err(|error| match error {
                 GroupError::Refused(refusal) => refusal.into(),

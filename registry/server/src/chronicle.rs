@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_machine::{Fault, StoreRead};
-use eggs_registry_state::{ClusterEvent, NewEvent, RegistryCommand, detect_events, health};
+use eggs_registry_state::{ClusterEvent, NewEvent, RegistryCommand, check_health, detect_events};
 
 use crate::replica::Replica;
 
@@ -21,13 +21,13 @@ const PAUSE_MAX: Duration = Duration::from_secs(20);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until dropped, which is safe at any moment. Each look makes up for proposals that failed.
-pub(crate) async fn run(replica: &Arc<Replica>) {
+pub(crate) async fn record_events(replica: &Arc<Replica>) {
     let pause_min = replica.observe_every * OBSERVATIONS_PER_LOOK;
     let (mut pause, mut summed) = (pause_min, Instant::now());
     loop {
         tokio::time::sleep(pause).await;
         if !replica.group.is_leader() {
-            replica.activity.forget();
+            replica.activity.clear();
             continue;
         }
         let began = Instant::now();
@@ -41,14 +41,14 @@ pub(crate) async fn run(replica: &Arc<Replica>) {
             .max(pause_min);
         match events {
             Ok(events) if events.is_empty() => {}
-            Ok(events) => propose(replica, RegistryCommand::NoteEvents(events)).await,
+            Ok(events) => propose_or_log(replica, RegistryCommand::NoteEvents(events)).await,
             Err(fault) => tracing::error!(%fault, "the registry's state cannot be read"),
         }
         if summed.elapsed() >= ACTIVITY_EVERY
-            && let Some(activity) = replica.activity.sum(Instant::now())
+            && let Some(activity) = replica.activity.sum_reports(Instant::now())
         {
             summed = Instant::now();
-            propose(replica, RegistryCommand::NoteActivity(activity)).await;
+            propose_or_log(replica, RegistryCommand::NoteActivity(activity)).await;
         }
     }
 }
@@ -58,15 +58,15 @@ pub(crate) async fn run(replica: &Arc<Replica>) {
 pub(crate) async fn note_command(replica: &Replica, event: ClusterEvent) {
     let conditions = Vec::new();
     let events = vec![NewEvent { event, conditions }];
-    propose(replica, RegistryCommand::NoteEvents(events)).await;
+    propose_or_log(replica, RegistryCommand::NoteEvents(events)).await;
 }
 
 fn new_events(replica: &Replica, store: &dyn StoreRead) -> Result<Vec<NewEvent>, Fault> {
-    let view = replica.view(store)?;
-    detect_events(store, &view, &health(&view).findings)
+    let view = replica.read_view(store)?;
+    detect_events(store, &view, &check_health(&view).findings)
 }
 
-async fn propose(replica: &Replica, command: RegistryCommand) {
+async fn propose_or_log(replica: &Replica, command: RegistryCommand) {
     let deadline = Instant::now() + PROPOSE_TIMEOUT;
     if let Err(error) = replica.propose(&command, None, deadline).await {
         tracing::debug!(%error, "a note for the dashboard is not committed");

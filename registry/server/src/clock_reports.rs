@@ -20,7 +20,7 @@ const REPORTS_MAX: usize = 4096;
 pub(crate) struct ClockReports(Mutex<BTreeMap<NodeId, (ClockSkew, Instant)>>);
 
 impl ClockReports {
-    pub(crate) fn note(&self, node: NodeId, skew: Option<ClockSkew>, now: Instant) {
+    pub(crate) fn record_skew(&self, node: NodeId, skew: Option<ClockSkew>, now: Instant) {
         let mut reports = self.0.lock();
         reports.remove(&node);
         if let Some(skew) = skew.filter(|_| reports.len() < REPORTS_MAX) {
@@ -29,7 +29,7 @@ impl ClockReports {
     }
 
     /// The processes that have recently reported a wrong clock.
-    pub(crate) fn skewed(&self, now: Instant) -> Vec<(NodeId, ClockSkew)> {
+    pub(crate) fn skewed_nodes(&self, now: Instant) -> Vec<(NodeId, ClockSkew)> {
         let mut reports = self.0.lock();
         reports.retain(|_, (_, at)| now.saturating_duration_since(*at) < REPORT_LIFETIME);
         reports
@@ -50,10 +50,10 @@ mod tests {
         let (reports, now) = (ClockReports::default(), Instant::now());
         let [a, b] = [0, 1].map(|index| NodeId::new(ProcessRole::Gc, index));
         let skew = ClockSkew { ahead_ms: -60_000 };
-        reports.note(a, Some(skew), now);
-        reports.note(b, Some(skew), now);
-        reports.note(a, None, now);
-        assert_eq!(reports.skewed(now), [(b, skew)]);
-        assert_eq!(reports.skewed(now + REPORT_LIFETIME), []);
+        reports.record_skew(a, Some(skew), now);
+        reports.record_skew(b, Some(skew), now);
+        reports.record_skew(a, None, now);
+        assert_eq!(reports.skewed_nodes(now), [(b, skew)]);
+        assert_eq!(reports.skewed_nodes(now + REPORT_LIFETIME), []);
     }
 }

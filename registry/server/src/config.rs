@@ -132,7 +132,7 @@ impl Config {
     }
 
     /// Addresses of the other replicas.
-    pub(crate) fn others(&self) -> Vec<SocketAddr> {
+    pub(crate) fn peer_addresses(&self) -> Vec<SocketAddr> {
         let others = self.peers.iter().filter(|(id, _)| **id != self.id);
         others.map(|(_, address)| *address).collect()
     }

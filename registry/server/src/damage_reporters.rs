@@ -14,12 +14,12 @@ const KEPT: Duration = Duration::from_secs(5);
 pub(crate) struct DamageReporters(Mutex<BTreeMap<NodeId, Instant>>);
 
 impl DamageReporters {
-    pub(crate) fn put(&self, node: NodeId, now: Instant) {
+    pub(crate) fn record_report(&self, node: NodeId, now: Instant) {
         self.0.lock().insert(node, now);
     }
 
     /// The servers with a recent report, in order.
-    pub(crate) fn recent(&self, now: Instant) -> Vec<NodeId> {
+    pub(crate) fn recent_reporters(&self, now: Instant) -> Vec<NodeId> {
         let mut reporters = self.0.lock();
         reporters.retain(|_, at| now.duration_since(*at) < KEPT);
         reporters.keys().copied().collect()
@@ -36,10 +36,10 @@ mod tests {
     fn report_expires_unless_repeated() {
         let (reporters, now) = (DamageReporters::default(), Instant::now());
         let [first, second] = [1, 2].map(|index| NodeId::new(ProcessRole::Blocks, index));
-        reporters.put(first, now);
-        reporters.put(second, now);
-        reporters.put(second, now + KEPT / 2);
-        assert_eq!(reporters.recent(now + KEPT / 2), [first, second]);
-        assert_eq!(reporters.recent(now + KEPT), [second]);
+        reporters.record_report(first, now);
+        reporters.record_report(second, now);
+        reporters.record_report(second, now + KEPT / 2);
+        assert_eq!(reporters.recent_reporters(now + KEPT / 2), [first, second]);
+        assert_eq!(reporters.recent_reporters(now + KEPT), [second]);
     }
 }

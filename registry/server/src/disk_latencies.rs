@@ -17,12 +17,12 @@ pub(crate) struct PendingLatencies(Mutex<BTreeMap<NodeId, Vec<DiskPace>>>);
 
 impl PendingLatencies {
     /// Stores the report of a registered process.
-    pub(crate) fn put(&self, node: NodeId, disks: Vec<DiskPace>) {
+    pub(crate) fn store_report(&self, node: NodeId, disks: Vec<DiskPace>) {
         self.0.lock().insert(node, disks);
     }
 
     /// Takes waiting reports, up to the size of one command.
-    pub(crate) fn take(&self) -> Vec<ReportLatencies> {
+    pub(crate) fn take_batch(&self) -> Vec<ReportLatencies> {
         let mut waiting = self.0.lock();
         let (mut taken, mut weight) = (Vec::new(), 0);
         while weight < DISKS_MAX {
@@ -36,7 +36,7 @@ impl PendingLatencies {
     }
 
     /// Drops all reports, because another process leads.
-    pub(crate) fn forget(&self) {
+    pub(crate) fn clear(&self) {
         self.0.lock().clear();
     }
 }
@@ -57,13 +57,13 @@ mod tests {
         };
         for index in 0..100 {
             let node = NodeId::new(ProcessRole::Blocks, index);
-            paces.put(node, Vec::new());
-            paces.put(node, vec![pace; 255]);
+            paces.store_report(node, Vec::new());
+            paces.store_report(node, vec![pace; 255]);
         }
-        let first = paces.take();
+        let first = paces.take_batch();
         assert!(first.len() < 100);
         assert!(first.iter().all(|timed| timed.disks.len() == 255));
-        assert_eq!(first.len() + paces.take().len(), 100);
-        assert_eq!(paces.take(), Vec::new());
+        assert_eq!(first.len() + paces.take_batch().len(), 100);
+        assert_eq!(paces.take_batch(), Vec::new());
     }
 }

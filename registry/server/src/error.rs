@@ -42,7 +42,7 @@ pub enum RunError {
     Certificate(io::Error),
 }
 
-fn advice(cause: &io::Error) -> String {
+fn advice_for(cause: &io::Error) -> String {
     match cause.kind() {
         io::ErrorKind::AddrInUse => {
             "another process uses this port; stop it or choose another port".into()

@@ -44,7 +44,7 @@ struct StartedReplica {
 }
 
 /// The founding state of a process, for other processes that found a registry.
-pub(crate) fn standing(identity: &ProcessIdentity) -> Standing {
+pub(crate) fn standing_of(identity: &ProcessIdentity) -> Standing {
     match &identity.binding {
         NameBinding::New => Standing::New {
             incarnation: identity.incarnation,
@@ -71,26 +71,29 @@ impl RegistryHandler {
     }
 
     /// Records that this process is part of a registry.
-    pub(crate) fn settle(&self, standing: Standing) {
+    pub(crate) fn set_standing(&self, standing: Standing) {
         *self.standing.lock() = standing;
     }
 
     /// Handles questions about the replicas of this process.
-    async fn meta(&self, request: &Request) -> CallResult<MetaReply> {
+    async fn answer_meta(&self, request: &Request) -> CallResult<MetaReply> {
         let asked = decode_request(&request.body)?;
         if asked == MetaRequest::Standing {
             return Ok(MetaReply::Standing(self.standing.lock().clone()));
         }
         if let MetaRequest::Recovery(step) = asked {
             let node = self.started.get().map(|started| &*started.node);
-            return self.recovery.answer(node, step).await;
+            return self.recovery.answer_step(node, step).await;
         }
         let deadline = request.deadline.into_std();
-        self.started()?.node.handle_meta(asked, deadline).await
+        self.require_started()?
+            .node
+            .handle_meta(asked, deadline)
+            .await
     }
 
     /// Starts serving requests with the replica.
-    pub(crate) fn start(
+    pub(crate) fn start_serving(
         &self,
         node: Arc<Node>,
         authority: AuthorityService,
@@ -105,33 +108,35 @@ impl RegistryHandler {
         });
     }
 
-    fn started(&self) -> CallResult<&StartedReplica> {
+    fn require_started(&self) -> CallResult<&StartedReplica> {
         let starting = || CallError::Unavailable("starting".into());
         self.started.get().ok_or_else(starting)
     }
 
-    async fn reply(&self, peer: &Peer, request: Request) -> CallResult<Reply> {
+    async fn route_request(&self, peer: &Peer, request: Request) -> CallResult<Reply> {
         if !permits_kind(peer.holder(), &request) {
-            self.audit.denied(peer, "Meta", &CallError::Forbidden);
+            self.audit.log_denial(peer, "Meta", &CallError::Forbidden);
             return Err(CallError::Forbidden);
         }
         if request.kind == MessageKind::Meta {
-            return Ok(reply_with(encode(&self.meta(&request).await)));
+            return Ok(reply_with(encode(&self.answer_meta(&request).await)));
         }
         let StartedReplica {
             node, authority, ..
-        } = self.started()?;
+        } = self.require_started()?;
         match request.kind {
             MessageKind::Authority => {
                 let asked = decode(&request.body).map_err(|_| CallError::Malformed)?;
-                Ok(reply_with(encode(&authority.answer(peer, asked).await)))
+                Ok(reply_with(encode(
+                    &authority.answer_request(peer, asked).await,
+                )))
             }
             MessageKind::Registry => {
                 let reply = self.serve_call(peer, &request).await;
                 if let Err(error) = &reply
                     && error.is_suspicious()
                 {
-                    peer.complain(error);
+                    peer.log_violation(error);
                 }
                 reply
             }
@@ -150,15 +155,15 @@ impl RegistryHandler {
 
     /// Serves a [`RegistryCall`], or forwards it to the leader.
     async fn serve_call(&self, peer: &Peer, message: &Request) -> CallResult<Reply> {
-        let (started, holder) = (self.started()?, peer.holder());
-        if self.credentials.judge_peer(peer.claims()) != AdmissionVerdict::Accepted {
+        let (started, holder) = (self.require_started()?, peer.holder());
+        if self.credentials.check_peer(peer.claims()) != AdmissionVerdict::Accepted {
             let cause = format!("the certificate of {holder} has expired or is revoked");
             return Err(CallError::Unavailable(cause));
         }
         let RegistryCall { request, id } = decode_request(&message.body)?;
         let Some(permitted) = authorize_request(holder, &request) else {
-            let error = denial(peer);
-            self.audit.denied(peer, request.kind(), &error);
+            let error = denial_for(peer);
+            self.audit.log_denial(peer, request.kind(), &error);
             return Err(error);
         };
         name_request(request.kind());
@@ -177,7 +182,7 @@ impl RegistryHandler {
                 reply_with(reply.0)
             }
             Err(error) if permitted.is_forwarded => {
-                let known = |node| cx.replica.address(node);
+                let known = |node| cx.replica.address_of(node);
                 let forwarded = started.forward.ask_leader(peer, &error, message, known);
                 forwarded.await.ok_or(error)?
             }
@@ -188,7 +193,7 @@ impl RegistryHandler {
             && !is_forwarded(peer)
             && let Ok(RegistryOutcome::Ok(_)) = decode(&reply.body)
         {
-            AuditLog::changed(peer, entry.event, &entry.subject);
+            AuditLog::log_change(peer, entry.event, &entry.subject);
         }
         Ok(reply)
     }
@@ -197,12 +202,12 @@ impl RegistryHandler {
 impl Handler for RegistryHandler {
     async fn handle(&self, peer: &Peer, request: Request) -> Answer {
         let refuse = |error| reply_with(encode(&RegistryOutcome::Err(error)));
-        let reply = self.reply(peer, request).await;
+        let reply = self.route_request(peer, request).await;
         reply.unwrap_or_else(refuse).into()
     }
 
-    fn admit(&self, identity: &ClientIdentity) -> AdmissionVerdict {
-        let Ok(StartedReplica { replica, .. }) = self.started() else {
+    fn admit_client(&self, identity: &ClientIdentity) -> AdmissionVerdict {
+        let Ok(StartedReplica { replica, .. }) = self.require_started() else {
             return AdmissionVerdict::NotReady;
         };
         match replica.read_local(|store| client_identity(store, &identity.name)) {
@@ -231,7 +236,7 @@ fn permits_kind(holder: &CertificateHolder, request: &Request) -> bool {
 }
 
 /// The error for a request that this peer may not send.
-fn denial(peer: &Peer) -> CallError {
+fn denial_for(peer: &Peer) -> CallError {
     let Some(identity) = &peer.identity else {
         return CallError::Forbidden;
     };

@@ -28,7 +28,7 @@ struct HeartbeatBuffer {
 
 impl PendingHeartbeats {
     /// Stores the heartbeat of a registered process.
-    pub(crate) fn put(&self, beat: Heartbeat) {
+    pub(crate) fn store_heartbeat(&self, beat: Heartbeat) {
         let mut buffer = self.buffer.lock();
         let has_changed = buffer
             .last_sent
@@ -43,13 +43,13 @@ impl PendingHeartbeats {
     }
 
     /// Waits for a heartbeat with a change that clients act upon.
-    pub(crate) async fn changed(&self) {
+    pub(crate) async fn wait_for_change(&self) {
         self.changed.notified().await;
     }
 
     /// Takes the waiting heartbeats, in batches for one observation each. Returns at least one
     /// batch, which may be empty.
-    pub(crate) fn take(&self) -> Vec<Vec<Heartbeat>> {
+    pub(crate) fn take_batches(&self) -> Vec<Vec<Heartbeat>> {
         let waiting = std::mem::take(&mut self.buffer.lock().waiting);
         let mut portions = vec![Vec::new()];
         let mut weight = 0;
@@ -68,7 +68,7 @@ impl PendingHeartbeats {
     }
 
     /// Returns heartbeats that were not proposed. Newer ones take precedence.
-    pub(crate) fn give_back(&self, beats: Vec<Heartbeat>) {
+    pub(crate) fn requeue_heartbeats(&self, beats: Vec<Heartbeat>) {
         let mut buffer = self.buffer.lock();
         for beat in beats {
             buffer.waiting.entry(beat.node).or_insert(beat);
@@ -76,7 +76,7 @@ impl PendingHeartbeats {
     }
 
     /// Drops all heartbeats, because another process leads.
-    pub(crate) fn forget(&self) {
+    pub(crate) fn clear(&self) {
         *self.buffer.lock() = HeartbeatBuffer::default();
     }
 }
@@ -124,13 +124,13 @@ mod tests {
     #[test]
     fn only_the_latest_heartbeat_is_kept() {
         let beats = PendingHeartbeats::default();
-        beats.put(beat(1, 500));
-        beats.put(beat(1, 400));
-        assert_eq!(beats.take(), [[beat(1, 400)]]);
-        assert_eq!(beats.take(), [Vec::new()]);
-        beats.put(beat(1, 300));
-        beats.give_back(vec![beat(1, 400), beat(2, 1)]);
-        assert_eq!(beats.take(), [[beat(1, 300), beat(2, 1)]]);
+        beats.store_heartbeat(beat(1, 500));
+        beats.store_heartbeat(beat(1, 400));
+        assert_eq!(beats.take_batches(), [[beat(1, 400)]]);
+        assert_eq!(beats.take_batches(), [Vec::new()]);
+        beats.store_heartbeat(beat(1, 300));
+        beats.requeue_heartbeats(vec![beat(1, 400), beat(2, 1)]);
+        assert_eq!(beats.take_batches(), [[beat(1, 300), beat(2, 1)]]);
     }
 
     #[test]
@@ -141,8 +141,8 @@ mod tests {
             heavy.services = vec![heavy.services[0]; 255];
             heavy
         };
-        (0..100).for_each(|index| beats.put(heavy(index)));
-        let portions = beats.take();
+        (0..100).for_each(|index| beats.store_heartbeat(heavy(index)));
+        let portions = beats.take_batches();
         assert_eq!(portions.len(), 2);
         assert_eq!(portions.iter().map(Vec::len).sum::<usize>(), 100);
     }

@@ -71,15 +71,15 @@ fn founding_step(own: u64, said: &[Option<Standing>]) -> FoundingStep {
 }
 
 /// Waits until the replica may start.
-pub(crate) async fn confirm(config: &Config, host: &mut ReplicaHost) -> Result<(), HostError> {
+pub(crate) async fn confirm_name(config: &Config, host: &mut ReplicaHost) -> Result<(), HostError> {
     if !host.is_new() {
         return host.check_store().await;
     }
-    let others = config.others();
+    let others = config.peer_addresses();
     loop {
         let asking = others
             .iter()
-            .map(|address| ask(host.cluster.rpc(), *address));
+            .map(|address| ask_standing(host.cluster.rpc(), *address));
         let founding_step = founding_step(host.identity.incarnation, &join_all(asking).await);
         let claimed = match (founding_step, config.beginning) {
             (FoundingStep::Found(founders), Beginning::Founder | Beginning::Anew)
@@ -87,17 +87,17 @@ pub(crate) async fn confirm(config: &Config, host: &mut ReplicaHost) -> Result<(
                 if config.beginning == Beginning::Anew {
                     host.begin_era()?;
                 }
-                return host.settle(founders);
+                return host.bind_name(founders);
             }
             (FoundingStep::Found(_), Beginning::Joiner) => {
                 return Err(HostError::NothingLeft(config.place()));
             }
-            (FoundingStep::Ask, _) => claim(host).await,
+            (FoundingStep::Ask, _) => claim_name(host).await,
             (FoundingStep::Wait, _) => ClaimResult::Unknown,
         };
         match claimed {
             // The registry exists already, so it has no new founders.
-            ClaimResult::Yes => return host.settle(Vec::new()),
+            ClaimResult::Yes => return host.bind_name(Vec::new()),
             ClaimResult::No => return host.replace_directory().await,
             ClaimResult::Unknown => tokio::time::sleep(PAUSE).await,
         }
@@ -113,17 +113,17 @@ enum ClaimResult {
 }
 
 /// Claims the name at the registry.
-async fn claim(host: &ReplicaHost) -> ClaimResult {
+async fn claim_name(host: &ReplicaHost) -> ClaimResult {
     let (node, incarnation) = (host.identity.node, host.identity.incarnation);
     let request = ClaimName { node, incarnation };
-    match host.cluster.registry(request, CLAIM_TIMEOUT).await {
+    match host.cluster.call_registry(request, CLAIM_TIMEOUT).await {
         Ok(()) => ClaimResult::Yes,
         Err(GroupError::Refused(Refusal::Exists)) => ClaimResult::No,
         Err(_) => ClaimResult::Unknown,
     }
 }
 
-async fn ask(rpc: &Client, address: SocketAddr) -> Option<Standing> {
+async fn ask_standing(rpc: &Client, address: SocketAddr) -> Option<Standing> {
     let body = Bytes::from(encode(&MetaRequest::Standing));
     let asked = rpc.call(
         address,
@@ -141,7 +141,7 @@ async fn ask(rpc: &Client, address: SocketAddr) -> Option<Standing> {
 /// Binds the name in the background. Returns only when another directory has it.
 pub(crate) async fn confirm_again(host: &ReplicaHost) -> HostError {
     loop {
-        match claim(host).await {
+        match claim_name(host).await {
             ClaimResult::Yes => std::future::pending().await,
             ClaimResult::Unknown => tokio::time::sleep(PAUSE).await,
             ClaimResult::No => return HostError::NameTaken(host.identity.node),

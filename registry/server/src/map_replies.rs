@@ -28,7 +28,7 @@ impl RecentReplies {
         found.map(|(.., reply)| reply.clone())
     }
 
-    pub(crate) fn put(&self, step: VersionStep, reply: Bytes) {
+    pub(crate) fn insert(&self, step: VersionStep, reply: Bytes) {
         let mut replies = self.0.lock();
         replies.truncate(REPLIES_MAX - 1);
         replies.insert(0, (step, Instant::now(), reply));

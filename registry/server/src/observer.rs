@@ -21,12 +21,12 @@ struct LastObservation {
 }
 
 /// Runs until dropped, which is safe at any moment.
-pub(crate) async fn run(replica: &Replica, health: &eggs_obs::Health) {
+pub(crate) async fn observe_cluster(replica: &Replica, health: &eggs_obs::Health) {
     let (mut last, mut judged) = (None, Instant::now());
     loop {
         tokio::select! {
             () = tokio::time::sleep(replica.observe_every) => {}
-            () = replica.beats.changed() => tokio::time::sleep(BATCH_DELAY).await,
+            () = replica.beats.wait_for_change() => tokio::time::sleep(BATCH_DELAY).await,
         }
         note_state_age(replica, health);
         match replica.group.leader() {
@@ -40,8 +40,8 @@ pub(crate) async fn run(replica: &Replica, health: &eggs_obs::Health) {
                 propose_latencies(replica).await;
             }
         } else {
-            replica.beats.forget();
-            replica.paces.forget();
+            replica.beats.clear();
+            replica.paces.clear();
             last = None;
         }
     }
@@ -54,7 +54,7 @@ fn note_state_age(replica: &Replica, health: &eggs_obs::Health) {
         .read_local(|store| map_version(store).map(|(_, time)| time));
     match time {
         Ok(time) => {
-            replica.state_age.note(time, Instant::now());
+            replica.state_age.update_age(time, Instant::now());
         }
         Err(fault) => report_fault(health, &fault),
     }
@@ -75,7 +75,7 @@ async fn propose_heartbeats(
     let term = replica.group.status().term;
     let same_term = last.filter(|last| last.term == term);
     let mut elapsed = same_term.map_or(Duration::ZERO, |last| now - last.at);
-    let mut portions = replica.beats.take().into_iter();
+    let mut portions = replica.beats.take_batches().into_iter();
     while let Some(beats) = portions.next() {
         let observation = Observation {
             term,
@@ -91,10 +91,10 @@ async fn propose_heartbeats(
             if matches!(error, CallError::NotLeader { .. }) {
                 return None;
             }
-            replica.beats.give_back(beats);
+            replica.beats.requeue_heartbeats(beats);
             portions
                 .by_ref()
-                .for_each(|left| replica.beats.give_back(left));
+                .for_each(|left| replica.beats.requeue_heartbeats(left));
         }
     }
     Some(LastObservation { term, at: now })
@@ -103,7 +103,7 @@ async fn propose_heartbeats(
 /// Proposes the collected latencies. Processes repeat their reports, so a failed proposal needs no
 /// retry.
 async fn propose_latencies(replica: &Replica) {
-    let timed = replica.paces.take();
+    let timed = replica.paces.take_batch();
     if timed.is_empty() {
         return;
     }

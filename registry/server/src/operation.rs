@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use eggs_host::not_read;
+use eggs_host::read_error;
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::ProcessRole::{self, Blocks, Cdc, Gc, Shard};
 use eggs_proto::credential::CertificateHolder;
@@ -17,7 +17,7 @@ use eggs_raft::Node;
 use eggs_registry_state::{RegistryCommand, RegistryOutcome};
 use eggs_rpc::Peer;
 
-use crate::replica::{Replica, unreadable};
+use crate::replica::{Replica, unreadable_state};
 
 /// One kind of request. A request whose replies are cached sets `R` to [`EncodedReply`].
 pub(crate) trait Operation<R = <Self as TypedRequest>::Reply>: TypedRequest {
@@ -119,12 +119,12 @@ pub(crate) struct RequestContext<'a> {
 
 impl RequestContext<'_> {
     /// Reads the state on the leader. Linearizable.
-    pub(crate) async fn read<T>(
+    pub(crate) async fn read_state<T>(
         &self,
         read: impl FnOnce(&dyn StoreRead) -> Result<T, Fault>,
     ) -> CallResult<T> {
         let read = self.replica.group.read(read, self.deadline).await;
-        read.map_err(not_read)?.map_err(unreadable)
+        read.map_err(read_error)?.map_err(unreadable_state)
     }
 
     /// Proposes a command under the id of the request, and returns its reply.

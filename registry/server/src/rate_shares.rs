@@ -22,7 +22,7 @@ pub(crate) struct RateShares(Mutex<BTreeMap<String, ClientDemands>>);
 
 impl RateShares {
     /// Notes the demand of a client, and returns how much it may use.
-    pub(crate) fn share(
+    pub(crate) fn grant_allowance(
         &self,
         identity: &str,
         limits: RateLimits,
@@ -40,7 +40,7 @@ impl RateShares {
             let demands = others
                 .values()
                 .map(|(_, other)| rate(other).unwrap_or(u64::MAX));
-            Some(fair_share(rate(&limits)?, demands.collect()))
+            Some(fair_allowance(rate(&limits)?, demands.collect()))
         };
         let share = RateLimits {
             requests: divide(|of| of.requests),
@@ -54,7 +54,7 @@ impl RateShares {
 }
 
 /// What remains for a client that wants all it can get.
-fn fair_share(limit: u64, mut others: Vec<u64>) -> u64 {
+fn fair_allowance(limit: u64, mut others: Vec<u64>) -> u64 {
     others.sort_unstable();
     let sharers = (2..=others.len() as u64 + 1).rev();
     let rest = |left: u64, (demand, sharers): (u64, u64)| left - demand.min(left / sharers);
@@ -73,7 +73,7 @@ mod tests {
             bytes: None,
         };
         let ask = |identity, client, demand, now| {
-            shares.share(
+            shares.grant_allowance(
                 identity,
                 requests(Some(1000)),
                 GetRateAllowance {

@@ -54,22 +54,23 @@ impl ProcessManager {
     }
 
     /// Makes all remedies ready to be pasted into a shell.
-    pub(crate) fn adapt(&self, findings: &mut [HealthFinding], map: &ClusterMap) {
+    pub(crate) fn adapt_remedies(&self, findings: &mut [HealthFinding], map: &ClusterMap) {
         for finding in findings {
             // A comment may follow the command, and end with another one after a colon.
             let parts = finding.remedy.split_once("  # ");
             let parts = parts.and_then(|(first, rest)| Some((first, rest.split_once(": ")?)));
             finding.remedy = match parts {
                 Some((first, (condition, second))) => {
-                    let (first, second) = (self.command(first, map), self.command(second, map));
+                    let (first, second) =
+                        (self.command_for(first, map), self.command_for(second, map));
                     format!("{first}  # {condition}: {second}")
                 }
-                None => self.command(&finding.remedy, map),
+                None => self.command_for(&finding.remedy, map),
             };
         }
     }
 
-    fn command(&self, remedy: &str, map: &ClusterMap) -> String {
+    fn command_for(&self, remedy: &str, map: &ClusterMap) -> String {
         if let Self::EggsRun(dir) = self {
             return with_eggsrun(remedy, dir, map);
         }
@@ -85,31 +86,32 @@ impl ProcessManager {
 
     fn with_systemd(remedy: &str, map: &ClusterMap) -> String {
         if let Some(process) = remedy.strip_prefix(START) {
-            return Self::elsewhere(process, OperatorTask::Start, map);
+            return Self::external_command(process, OperatorTask::Start, map);
         }
         if let Some((_, log)) = remedy.split_once(LOG) {
             let process = log.strip_suffix(".log").unwrap_or(log);
-            return Self::elsewhere(process, OperatorTask::Log, map);
+            return Self::external_command(process, OperatorTask::Log, map);
         }
         if let Some(process) = remedy.strip_prefix(SPACE) {
-            return Self::elsewhere(process, OperatorTask::Space, map);
+            return Self::external_command(process, OperatorTask::Space, map);
         }
         if remedy == STATUS {
             // Only the registry says so, when it has no leader. A start does no harm to what runs.
             let nodes = map.nodes.iter().map(|info| info.node);
             let registry = nodes.filter(|node| node.role() == ProcessRole::Registry);
-            let start = |process: String| Self::elsewhere(&process, OperatorTask::Start, map);
+            let start =
+                |process: String| Self::external_command(&process, OperatorTask::Start, map);
             let starts: Vec<String> = registry.map(|node| start(node.to_string())).collect();
             if !starts.is_empty() {
                 return starts.join("; ");
             }
-            return Self::elsewhere("shuckle0", OperatorTask::Start, map);
+            return Self::external_command("shuckle0", OperatorTask::Start, map);
         }
         remedy.replace("FILE", SECRET)
     }
 
     /// A command for a process that `eggsrun` does not know.
-    fn elsewhere(process: &str, need: OperatorTask, map: &ClusterMap) -> String {
+    fn external_command(process: &str, need: OperatorTask, map: &ClusterMap) -> String {
         let digits = process.find(|letter: char| letter.is_ascii_digit());
         let (role, number) = process.split_at(digits.unwrap_or(process.len()));
         let unit = format!("eggs{role}@{number}");
@@ -126,7 +128,7 @@ impl ProcessManager {
 }
 
 fn with_eggsrun(remedy: &str, dir: &str, map: &ClusterMap) -> String {
-    let path = quoted(dir);
+    let path = shell_quote(dir);
     if let Some(process) = remedy.strip_prefix(START) {
         let verb = if is_paused(Path::new(dir), process) {
             "resume"
@@ -176,7 +178,7 @@ fn host_of(process: &str, map: &ClusterMap) -> Option<IpAddr> {
 }
 
 /// A path as a word of the shell.
-fn quoted(path: &str) -> String {
+fn shell_quote(path: &str) -> String {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-+@:".contains(letter);
     if path.chars().all(plain) {
         path.to_owned()
@@ -260,9 +262,12 @@ mod tests {
         ];
         let map = map(REGISTRY_PORT);
         for (remedy, with_eggsrun, with_systemd, unknown) in table {
-            assert_eq!(run.command(remedy, &map), with_eggsrun);
-            assert_eq!(ProcessManager::Systemd.command(remedy, &map), with_systemd);
-            assert_eq!(ProcessManager::Unknown.command(remedy, &map), unknown);
+            assert_eq!(run.command_for(remedy, &map), with_eggsrun);
+            assert_eq!(
+                ProcessManager::Systemd.command_for(remedy, &map),
+                with_systemd
+            );
+            assert_eq!(ProcessManager::Unknown.command_for(remedy, &map), unknown);
         }
     }
 
@@ -270,7 +275,7 @@ mod tests {
     fn a_second_cluster_on_one_machine_is_named() {
         let run = ProcessManager::EggsRun("/eggs".into());
         assert_eq!(
-            run.command("eggscli disk list", &map(7000)),
+            run.command_for("eggscli disk list", &map(7000)),
             "eggscli --registry 10.0.0.1:7000 disk list"
         );
     }
@@ -280,7 +285,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let run = ProcessManager::EggsRun(dir.path().display().to_string());
         let verb = || {
-            let command = run.command("eggsrun --dir DIR start blocks3", &map(1));
+            let command = run.command_for("eggsrun --dir DIR start blocks3", &map(1));
             command.split(' ').nth(3).unwrap().to_owned()
         };
         assert_eq!(verb(), "start", "there is no such process");

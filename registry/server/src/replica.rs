@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use eggs_host::not_proposed;
+use eggs_host::propose_error;
 use eggs_machine::{Command, Fault, StoreRead};
 use eggs_proto::registry::{ServiceReport, SpaceLevel};
 use eggs_proto::settings::ClusterSettings;
@@ -54,21 +54,21 @@ pub(crate) struct Replica {
 }
 
 /// The address of a process, from the state that the replica has applied.
-pub(crate) fn address(group: &Group, node: NodeId) -> Option<SocketAddr> {
+pub(crate) fn applied_address(group: &Group, node: NodeId) -> Option<SocketAddr> {
     let known = group.read_local(|store| address_of(store, node));
     known.ok().flatten()?.parse().ok()
 }
 
 impl Replica {
     /// The address of a process, from the state that this replica has applied.
-    pub(crate) fn address(&self, node: NodeId) -> Option<SocketAddr> {
-        address(&self.group, node)
+    pub(crate) fn address_of(&self, node: NodeId) -> Option<SocketAddr> {
+        applied_address(&self.group, node)
     }
 
     /// Reads the state, and adds what this replica knows about clocks.
-    pub(crate) fn view(&self, store: &dyn StoreRead) -> Result<ClusterView, Fault> {
+    pub(crate) fn read_view(&self, store: &dyn StoreRead) -> Result<ClusterView, Fault> {
         let mut view = ClusterView::read(store)?;
-        view.skewed = self.clocks.skewed(Instant::now());
+        view.skewed = self.clocks.skewed_nodes(Instant::now());
         Ok(view)
     }
 
@@ -83,11 +83,11 @@ impl Replica {
             return Err(CallError::Refused(Refusal::MetadataFull));
         }
         let command = Command {
-            header: self.group.header(request),
+            header: self.group.command_header(request),
             body: encode(command),
         };
         let reply = self.group.propose(command, deadline).await;
-        decode(&reply.map_err(not_proposed)?).unwrap_or(Err(CallError::Malformed))
+        decode(&reply.map_err(propose_error)?).unwrap_or(Err(CallError::Malformed))
     }
 
     /// Returns true if a command would add a process. Only such commands make the state grow, so a
@@ -105,7 +105,7 @@ impl Replica {
         &self,
         read: impl FnOnce(&dyn StoreRead) -> Result<T, Fault>,
     ) -> CallResult<T> {
-        self.group.read_local(read).map_err(unreadable)
+        self.group.read_local(read).map_err(unreadable_state)
     }
 
     /// Returns the settings, from the cache unless the epoch has changed.
@@ -116,7 +116,7 @@ impl Replica {
         let (epoch, _) = map_version(store)?;
         let mut cached = self.settings.lock().clone();
         if cached.0 != epoch {
-            cached = (epoch, eggs_registry_state::settings(store)?.into());
+            cached = (epoch, eggs_registry_state::read_settings(store)?.into());
             *self.settings.lock() = cached.clone();
         }
         Ok(cached.1)
@@ -146,7 +146,7 @@ impl Replica {
 }
 
 /// Logs that this replica cannot read its state, and returns the error for the caller.
-pub(crate) fn unreadable(fault: Fault) -> CallError {
+pub(crate) fn unreadable_state(fault: Fault) -> CallError {
     tracing::error!(%fault, "the registry's state cannot be read");
     CallError::Unavailable("the state of this replica cannot be read".into())
 }

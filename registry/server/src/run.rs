@@ -22,11 +22,11 @@ use tokio_util::task::TaskTracker;
 
 use crate::authority::AuthorityService;
 use crate::disk_latencies::PendingLatencies;
-use crate::handler::{RegistryHandler, standing};
+use crate::handler::{RegistryHandler, standing_of};
 use crate::heartbeats::PendingHeartbeats;
 use crate::http::{HttpContext, prepare_certificate, serve_http};
 use crate::leader_forwarding::LeaderForwarder;
-use crate::replica::{Replica, address};
+use crate::replica::{Replica, applied_address};
 use crate::samples::SampleHistory;
 use crate::staleness::StateAge;
 use crate::{Beginning, Config, RunError, chronicle, identity, observer};
@@ -63,11 +63,11 @@ pub async fn start(mut config: Config) -> Result<Registry, RunError> {
         process: config.place(),
         cluster: Some(config.cluster_name.clone()),
     };
-    let identity = directory.claim().map_err(HostError::from)?;
+    let identity = directory.claim_label().map_err(HostError::from)?;
     let recovery = RecoveryAgent::open(&directory, &identity)?;
-    config.credentials = config.credentials.behind(recovery.gate());
+    config.credentials = config.credentials.with_gate(recovery.gate());
     let handler = Arc::new(RegistryHandler::new(
-        standing(&identity),
+        standing_of(&identity),
         config.credentials.clone(),
         recovery.clone(),
     ));
@@ -84,7 +84,7 @@ pub async fn start(mut config: Config) -> Result<Registry, RunError> {
     let meter = ActivityMeter::default();
     let server = server
         .map_err(|cause| listen_error("--listen", config.listen, cause))?
-        .metered(meter.clone());
+        .with_meter(meter.clone());
     let tls = prepare_certificate(&config).map_err(RunError::Certificate)?;
     let http = HttpServer::bind(config.http).await;
     let mut http = http.map_err(|cause| listen_error("--http", config.http, cause))?;
@@ -100,7 +100,7 @@ pub async fn start(mut config: Config) -> Result<Registry, RunError> {
         recovery,
         cluster: ClusterClient::new(rpc, config.peers.values().copied().collect()),
         rebuild_empty_after: config.rebuild_empty_after,
-        is_alone: config.others().is_empty(),
+        is_alone: config.peer_addresses().is_empty(),
         listen: config.listen,
         advertised: *config.peers.get(&config.id).unwrap_or(&config.listen),
     };
@@ -136,12 +136,12 @@ impl Registry {
         let server = tokio::spawn(server.run(serving.clone()));
         eggs_obs::notify_started();
         let started = tokio::select! {
-            started = begin(&config, &mut host, &handler) => started.map(Some),
+            started = start_replica(&config, &mut host, &handler) => started.map(Some),
             () = shutdown.cancelled() => Ok(None),
         };
         let outcome = match started {
             Ok(Some((node, replica))) => {
-                serve(&config, &host, node, replica, http, meter, shutdown).await
+                serve_replica(&config, &host, node, replica, http, meter, shutdown).await
             }
             Ok(None) => Ok(()),
             Err(error) => Err(error),
@@ -155,17 +155,17 @@ impl Registry {
 }
 
 /// Starts the replica once the identity of the process is verified.
-async fn begin(
+async fn start_replica(
     config: &Config,
     host: &mut ReplicaHost,
     handler: &RegistryHandler,
 ) -> Result<(Arc<Node>, Arc<Replica>), RunError> {
-    identity::confirm(config, host).await?;
-    handler.settle(standing(&host.identity));
+    identity::confirm_name(config, host).await?;
+    handler.set_standing(standing_of(&host.identity));
     let own: Arc<OnceLock<Weak<Node>>> = Arc::default();
     let rpc = host.cluster.rpc().clone();
     let node = host
-        .start(|node| node_plan(config, &rpc, &own, node))
+        .start_replicas(|node| node_plan(config, &rpc, &own, node))
         .await?;
     let _ = own.set(Arc::downgrade(&node)); // once
     let group = node.group(GroupId::REGISTRY).ok_or_else(|| {
@@ -200,11 +200,11 @@ async fn begin(
         replica: replica.clone(),
         cluster: host.cluster.clone(),
     };
-    handler.start(node.clone(), authority, forward);
+    handler.start_serving(node.clone(), authority, forward);
     Ok((node, replica))
 }
 
-async fn serve(
+async fn serve_replica(
     config: &Config,
     host: &ReplicaHost,
     node: Arc<Node>,
@@ -229,22 +229,22 @@ async fn serve(
         replica: replica.clone(),
         cluster: host.cluster.clone(),
     };
-    tasks.spawn(working_until(working.clone(), async move {
+    tasks.spawn(run_until_stopped(working.clone(), async move {
         authority.follow_revocations().await;
     }));
     let chronicled = replica.clone();
-    tasks.spawn(working_until(working.clone(), async move {
-        chronicle::run(&chronicled).await;
+    tasks.spawn(run_until_stopped(working.clone(), async move {
+        chronicle::record_events(&chronicled).await;
     }));
     let observed = replica.clone();
-    tasks.spawn(working_until(working.clone(), async move {
-        observer::run(&observed, &health).await;
+    tasks.spawn(run_until_stopped(working.clone(), async move {
+        observer::observe_cluster(&observed, &health).await;
     }));
     let (listen, http_address) = (config.listen, config.http);
     tracing::info!(node = %replica.node, %listen, http = %http_address, "serving");
     let outcome = tokio::select! {
-        fault = node.fatal() => Err(RunError::Fault(fault)),
-        () = serve_http(http, web, console(config, &replica), shutdown.clone()) => Ok(()),
+        fault = node.wait_fatal() => Err(RunError::Fault(fault)),
+        () = serve_http(http, web, build_dashboard(config, &replica), shutdown.clone()) => Ok(()),
         error = identity::confirm_again(host) => Err(error.into()),
     };
     if let Err(RunError::Fault(reason)) = &outcome {
@@ -264,12 +264,12 @@ async fn serve(
 }
 
 /// Runs a task until the process stops.
-async fn working_until(stop: CancellationToken, task: impl Future<Output = ()>) {
+async fn run_until_stopped(stop: CancellationToken, task: impl Future<Output = ()>) {
     stop.run_until_cancelled(task).await;
 }
 
 /// The part of the dashboard behind the sign-in. It is a client of this cluster.
-fn console(config: &Config, replica: &Arc<Replica>) -> Arc<Console> {
+fn build_dashboard(config: &Config, replica: &Arc<Replica>) -> Arc<Console> {
     let registry = config.peers.values().copied().collect();
     let client = ClientConfig::new(registry, config.credentials.clone(), "dashboard");
     // A running job keeps the console, but must not keep the store open.
@@ -326,7 +326,7 @@ fn node_plan(
     let lookup: AddressLookup = Box::new(move |peer| {
         let on_map = || {
             let group = map.get()?.upgrade()?.group(GroupId::REGISTRY)?;
-            address(&group, peer)
+            applied_address(&group, peer)
         };
         on_map().or_else(|| given.address_of(peer))
     });

@@ -93,7 +93,7 @@ struct HistoryPoint {
 }
 
 impl HistoryPoint {
-    fn add(&mut self, sample: &SampleValues) {
+    fn add_sample(&mut self, sample: &SampleValues) {
         let series = self.values.iter_mut().zip(SERIES).zip(sample);
         for (((value, count), (_, merge)), new) in series {
             let Some(new) = *new else { continue };
@@ -130,8 +130,12 @@ struct SampleTaker {
 }
 
 impl SampleTaker {
-    fn take(&mut self, view: &ClusterView, activity: Option<&ClusterActivity>) -> SampleValues {
-        let totals = ClusterTotals::of(&view.map);
+    fn compute_values(
+        &mut self,
+        view: &ClusterView,
+        activity: Option<&ClusterActivity>,
+    ) -> SampleValues {
+        let totals = ClusterTotals::from_map(&view.map);
         let stale = totals.states.get(&ServiceState::Stale).copied();
         let (mut slowest_read, mut slowest_write) = (None, None);
         let mut heard_ms = BTreeMap::new();
@@ -171,9 +175,9 @@ impl SampleTaker {
         ]
     }
 
-    fn sample(&mut self, store: &dyn StoreRead) -> Result<(Time, SampleValues), Fault> {
+    fn take_sample(&mut self, store: &dyn StoreRead) -> Result<(Time, SampleValues), Fault> {
         let (view, activity) = (ClusterView::read(store)?, ClusterActivity::read(store)?);
-        Ok((view.map.time, self.take(&view, activity.as_ref())))
+        Ok((view.map.time, self.compute_values(&view, activity.as_ref())))
     }
 }
 
@@ -182,7 +186,7 @@ impl SampleHistory {
     /// problem.
     pub(crate) fn open(dir: &Path) -> Arc<Self> {
         let file = dir.join("samples");
-        let kept = read(&file).unwrap_or_else(|error| {
+        let kept = read_history(&file).unwrap_or_else(|error| {
             tracing::debug!(%error, "no samples of an earlier process");
             Default::default()
         });
@@ -217,7 +221,12 @@ impl SampleHistory {
                 break;
             }
             let reader = replica.clone();
-            let take = move || (reader.group.read_local(|store| taker.sample(store)), taker);
+            let take = move || {
+                (
+                    reader.group.read_local(|store| taker.take_sample(store)),
+                    taker,
+                )
+            };
             let Ok((sample, used)) = tokio::task::spawn_blocking(take).await else {
                 break;
             };
@@ -227,18 +236,18 @@ impl SampleHistory {
                 Ok((time, _)) if time == last_time => {}
                 Ok((time, sample)) => {
                     last_time = time;
-                    self.add(time, &sample);
+                    self.add_sample(time, &sample);
                 }
                 Err(fault) => tracing::error!(%fault, "the registry's state cannot be read"),
             }
             if turn.is_multiple_of(SAMPLES_PER_WRITE) {
-                self.clone().save().await;
+                self.clone().save_history().await;
             }
         }
-        self.save().await;
+        self.save_history().await;
     }
 
-    fn add(&self, time: Time, sample: &SampleValues) {
+    fn add_sample(&self, time: Time, sample: &SampleValues) {
         let mut kept = self.kept.lock();
         let newest = kept[HistoryRange::Hour as usize].back();
         let setback_ms = newest.map_or(0, |newest| Time(newest.time_ms).ms_since(time));
@@ -254,19 +263,19 @@ impl SampleHistory {
                 points.push_back(HistoryPoint { time_ms, values });
             }
             if let Some(last) = points.back_mut() {
-                last.add(sample);
+                last.add_sample(sample);
             }
             points.drain(..points.len().saturating_sub(points_max));
         }
     }
 
-    async fn save(self: Arc<Self>) {
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || self.write()).await {
+    async fn save_history(self: Arc<Self>) {
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || self.write_file()).await {
             tracing::warn!(%error, "cannot save the history of the dashboard's graphs");
         }
     }
 
-    fn write(&self) -> io::Result<()> {
+    fn write_file(&self) -> io::Result<()> {
         let bytes = encode(&*self.kept.lock());
         let file = WholeFile {
             path: &self.file,
@@ -277,7 +286,7 @@ impl SampleHistory {
     }
 }
 
-fn read(file: &Path) -> io::Result<[VecDeque<HistoryPoint>; 3]> {
+fn read_history(file: &Path) -> io::Result<[VecDeque<HistoryPoint>; 3]> {
     if std::fs::metadata(file)?.len() > FILE_BYTES_MAX {
         return Err(io::Error::other("the file is too large"));
     }
@@ -312,7 +321,7 @@ mod tests {
         (load.traffic.reads, load.traffic.writes) = (180, 240);
         let mut view = ClusterView::default();
         (view.data.status.unreadable, view.data.status.endangered) = (11, 12);
-        let sample = SampleTaker::default().take(&view, Some(&load));
+        let sample = SampleTaker::default().compute_values(&view, Some(&load));
         let named = SERIES.iter().zip(sample);
         let named = named.filter_map(|((name, _), value)| Some(format!("{name}={}", value?)));
         assert_eq!(
@@ -327,9 +336,9 @@ mod tests {
     fn a_point_keeps_the_mean_of_a_rate_and_the_worst_of_a_latency() {
         let dir = tempfile::tempdir().unwrap();
         let history = SampleHistory::open(dir.path());
-        history.add(Time(DAY_MS), &all(2.0));
-        history.add(Time(DAY_MS + 60_000), &all(10.0));
-        history.add(Time(DAY_MS + 120_000), &[None; SERIES.len()]);
+        history.add_sample(Time(DAY_MS), &all(2.0));
+        history.add_sample(Time(DAY_MS + 60_000), &all(10.0));
+        history.add_sample(Time(DAY_MS + 120_000), &[None; SERIES.len()]);
         let day = history.to_json(HistoryRange::Day).series;
         let merged = ["reads", "query_p99_us"].map(|name| day[name].clone());
         assert_eq!(merged, [[Some(6.0)], [Some(10.0)]]);
@@ -341,8 +350,8 @@ mod tests {
     fn the_history_is_bounded_and_survives_a_restart() {
         let dir = tempfile::tempdir().unwrap();
         let history = SampleHistory::open(dir.path());
-        (0..1000).for_each(|hour| history.add(Time(hour * 3_600_000), &all(hour as f32)));
-        history.write().unwrap();
+        (0..1000).for_each(|hour| history.add_sample(Time(hour * 3_600_000), &all(hour as f32)));
+        history.write_file().unwrap();
         let reopened = SampleHistory::open(dir.path());
         for range in HistoryRange::ALL {
             assert_eq!(history.to_json(range).time_ms.len(), range.shape().1);
@@ -358,7 +367,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let history = SampleHistory::open(dir.path());
         for time in [DAY_MS, 3 * DAY_MS, DAY_MS + 60_000, DAY_MS + 20_000] {
-            history.add(Time(time), &all(1.0));
+            history.add_sample(Time(time), &all(1.0));
         }
         let times = history.to_json(HistoryRange::Hour).time_ms;
         assert_eq!(times, [DAY_MS, DAY_MS + 60_000]);

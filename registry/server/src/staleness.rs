@@ -15,7 +15,7 @@ impl StateAge {
     }
 
     /// Notes the state's timestamp. Returns how long it has not changed.
-    pub(crate) fn note(&self, time: Time, now: Instant) -> Duration {
+    pub(crate) fn update_age(&self, time: Time, now: Instant) -> Duration {
         let mut last = self.0.lock();
         if last.0 != time {
             *last = (time, now);
@@ -33,8 +33,11 @@ mod tests {
         let state_age = StateAge::new();
         let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);
-        assert_eq!(state_age.note(Time(5), after(1)), Duration::ZERO);
-        assert_eq!(state_age.note(Time(5), after(4)), Duration::from_secs(3));
-        assert_eq!(state_age.note(Time(6), after(5)), Duration::ZERO);
+        assert_eq!(state_age.update_age(Time(5), after(1)), Duration::ZERO);
+        assert_eq!(
+            state_age.update_age(Time(5), after(4)),
+            Duration::from_secs(3)
+        );
+        assert_eq!(state_age.update_age(Time(6), after(5)), Duration::ZERO);
     }
 }

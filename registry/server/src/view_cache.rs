@@ -14,7 +14,7 @@ use eggs_proto::CallError;
 use eggs_registry_state::{ClusterView, map_version};
 use parking_lot::Mutex;
 
-use crate::replica::{Replica, unreadable};
+use crate::replica::{Replica, unreadable_state};
 
 /// A cluster that is not small uses each view for so long.
 const KEPT: Duration = Duration::from_secs(1);
@@ -40,7 +40,7 @@ impl Replica {
             return Ok(known.clone());
         }
         let shared = Arc::new(SharedView {
-            view: self.group.read_local(|store| self.view(store))?,
+            view: self.group.read_local(|store| self.read_view(store))?,
             map_reply: OnceLock::new(),
             status_page: OnceLock::new(),
         });
@@ -60,6 +60,6 @@ impl Replica {
         let read = read
             .await
             .map_err(|_| CallError::Unavailable("stopping".into()))?;
-        read.map_err(unreadable)
+        read.map_err(unreadable_state)
     }
 }

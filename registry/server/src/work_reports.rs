@@ -16,7 +16,12 @@ const KEPT: Duration = Duration::from_secs(10);
 pub(crate) struct WorkReports(Mutex<BTreeMap<(WorkKind, NodeId), (Instant, WorkProgress)>>);
 
 impl WorkReports {
-    pub(crate) fn put(&self, node: NodeId, progress: Vec<(WorkKind, WorkProgress)>, now: Instant) {
+    pub(crate) fn store_report(
+        &self,
+        node: NodeId,
+        progress: Vec<(WorkKind, WorkProgress)>,
+        now: Instant,
+    ) {
         let reports = progress
             .into_iter()
             .map(|(kind, progress)| ((kind, node), (now, progress)));
@@ -36,7 +41,7 @@ impl WorkReports {
             let setting = settings.work.get(&kind).copied().unwrap_or_default();
             let of_kind = reports.iter().filter(|((of, _), _)| *of == kind);
             let parts: Vec<WorkProgress> = of_kind.map(|(_, (_, part))| *part).collect();
-            let mut progress = sum(&parts);
+            let mut progress = sum_progress(&parts);
             // Collectors learn late of the beginning and of the end of a conversion.
             match (kind, settings.conversions.is_empty()) {
                 (WorkKind::Convert, true) => (progress.left, progress.seconds_left) = (0, None),
@@ -55,7 +60,7 @@ impl WorkReports {
     }
 }
 
-fn sum(parts: &[WorkProgress]) -> WorkProgress {
+fn sum_progress(parts: &[WorkProgress]) -> WorkProgress {
     let total = |of: fn(&WorkProgress) -> u64| parts.iter().map(of).fold(0, u64::saturating_add);
     let busy = parts.iter().filter(|part| part.left > 0);
     let times: Option<Vec<u64>> = busy.map(|part| part.seconds_left).collect();
@@ -87,11 +92,11 @@ mod tests {
             progress(0, 0, None),
         ];
         for (index, part) in (0..).zip(parts) {
-            reports.put(NodeId::new(ProcessRole::Gc, index), vec![(kind, part)], now);
+            reports.store_report(NodeId::new(ProcessRole::Gc, index), vec![(kind, part)], now);
         }
         let mut settings = ClusterSettings::default();
         settings
-            .apply(SettingChange::Pause { kind, ms: 50 }, Time(0), 100)
+            .apply_change(SettingChange::Pause { kind, ms: 50 }, Time(0), 100)
             .unwrap();
         let status = reports.status(&settings, Time(120), now)[0];
         assert_eq!((status.collectors, status.paused_ms), (3, 30));

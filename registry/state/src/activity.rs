@@ -47,7 +47,9 @@ impl Stored for ActivityRecord {
 
 impl ClusterActivity {
     /// Sums the latest report of each process. The reports come in order of the processes.
-    pub fn sum<'a>(reports: impl IntoIterator<Item = (NodeId, &'a ActivityReport)>) -> Self {
+    pub fn sum_reports<'a>(
+        reports: impl IntoIterator<Item = (NodeId, &'a ActivityReport)>,
+    ) -> Self {
         let mut sum = Self::default();
         let (mut queries, mut changes) = ([0; LATENCY_BUCKETS], [0; LATENCY_BUCKETS]);
         let mut clients: BTreeMap<&ClientName, Traffic> = BTreeMap::new();

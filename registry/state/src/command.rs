@@ -129,7 +129,7 @@ impl RegistryCommand {
         match self {
             Self::Change(change) => return change.apply(tx),
             Self::ChangeGrants(change) => return ops::change_grants(tx, change),
-            Self::Observe(observation) => ops::observe(tx, &observation)?,
+            Self::Observe(observation) => ops::observe_heartbeats(tx, &observation)?,
             Self::NoteMembers(groups) => ops::note_members(tx, groups)?,
             Self::NoteLatencies { rules, timed } => ops::note_latencies(tx, &rules, &timed)?,
             Self::RaiseLevel { level, version } => ops::raise_level(tx, level, version)?,

@@ -30,7 +30,7 @@ pub struct ServiceCondition {
 
 impl ServiceCondition {
     /// The state that clients see.
-    pub const fn effective(&self) -> ServiceState {
+    pub const fn effective_state(&self) -> ServiceState {
         match self.manual {
             Some(ServiceState::Decommissioned) => ServiceState::Decommissioned,
             _ if self.stale => ServiceState::Stale,
@@ -49,7 +49,7 @@ impl ServiceCondition {
 
     /// Why the disk is not active; `None` if it is.
     pub const fn reason(&self) -> Option<StateReason> {
-        match self.effective() {
+        match self.effective_state() {
             ServiceState::Active => None,
             ServiceState::Stale if self.stale => Some(StateReason::Silent),
             ServiceState::NoRead
@@ -88,7 +88,7 @@ mod tests {
             },
             ..ServiceCondition::default()
         };
-        let of = |manual| (slow(manual).effective(), slow(manual).reason());
+        let of = |manual| (slow(manual).effective_state(), slow(manual).reason());
         let (by_hand, is_slow) = (Some(StateReason::ByHand), Some(StateReason::Slow));
         assert_eq!(of(None), (ServiceState::NoWrite, is_slow));
         let no_read = ServiceState::NoRead;
@@ -109,7 +109,7 @@ mod tests {
                 fenced,
                 ..ServiceCondition::default()
             }
-            .effective()
+            .effective_state()
         };
         use ServiceState::{Active, Decommissioned, NoRead, NoWrite, Stale};
         let table = [

@@ -86,7 +86,7 @@ impl DataRecord {
         self.root.iter().for_each(|policy| set.set(policy.clone()));
         let (mut used, mut smallest) = (BTreeSet::new(), 1);
         for row in &set.extent.rows {
-            for plan in [smallest, row.extent_bytes_max].map(|size| set.plan(size)) {
+            for plan in [smallest, row.extent_bytes_max].map(|size| set.plan_extent(size)) {
                 let (class, scheme) = (plan.class, plan.scheme);
                 used.insert(SchemeInUse { class, scheme });
             }
@@ -125,14 +125,14 @@ impl DataView {
     pub(crate) fn read(store: &dyn StoreRead, map: &ClusterMap) -> Result<Self, Fault> {
         let record = DataRecord::read(store)?;
         let shards = damaged_shards(store)?;
-        let lost = LostDisks::of(map);
+        let lost = LostDisks::from_map(map);
         let counted = shards.iter().filter(|shard| shard.lost_disks == lost);
         let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
         let (reported_ms, mut unreachable) = record.unreachable.clone();
         if cluster.observed_ms.saturating_sub(reported_ms) >= UNREACHABLE_MS {
             unreachable.clear();
         }
-        let work = crate::settings(store)?.work.into_iter();
+        let work = crate::read_settings(store)?.work.into_iter();
         let paused = work.filter(|(_, setting)| setting.paused_until.0 > cluster.observed_ms);
         let is_recent = |at_ms| cluster.observed_ms.saturating_sub(at_ms) < DEGRADED_WRITE_MS;
         Ok(Self {
@@ -146,24 +146,27 @@ impl DataView {
             } else {
                 SHARD_COUNT.saturating_sub(counted.count())
             },
-            refused: refused(store, &record, map, cluster.observed_ms)?,
+            refused: refused_write(store, &record, map, cluster.observed_ms)?,
             root_schemes: record.root_schemes(),
             stepped_back_from: record.stepped_back_from,
             scrub_overdue_ms: record.scrub_overdue_ms(cluster.observed_ms),
-            status: sum(shards, &record),
+            status: sum_damage(shards, &record),
         })
     }
 }
 
 /// The damaged files of the whole cluster, and its scrub.
 pub fn data_status(store: &dyn StoreRead) -> Result<DataStatus, Fault> {
-    Ok(sum(damaged_shards(store)?, &DataRecord::read(store)?))
+    Ok(sum_damage(
+        damaged_shards(store)?,
+        &DataRecord::read(store)?,
+    ))
 }
 
 /// Returns false for what the registry knows already. Collectors repeat their news often.
 pub fn is_news(store: &dyn StoreRead, news: &DataNews) -> Result<bool, Fault> {
     if let DataNews::BlockAbsent(service) = news {
-        let mut reviews = crate::reviews(store)?.into_iter();
+        let mut reviews = crate::read_reviews(store)?.into_iter();
         return Ok(!reviews.any(|review| review.service == *service && review.is_behind));
     }
     let DataNews::Counted(shards) = news else {
@@ -183,7 +186,7 @@ fn damaged_shards(store: &dyn StoreRead) -> Result<Vec<ShardDamage>, Fault> {
     Ok(records.into_iter().map(|(_, record)| record.0).collect())
 }
 
-fn sum(mut shards: Vec<ShardDamage>, record: &DataRecord) -> DataStatus {
+fn sum_damage(mut shards: Vec<ShardDamage>, record: &DataRecord) -> DataStatus {
     shards.sort_by_key(|shard| shard.unreadable == 0);
     let total = |of: fn(&ShardDamage) -> u32| shards.iter().map(of).map(u64::from).sum();
     let examples = shards.iter().flat_map(|shard| &shard.examples);
@@ -197,7 +200,7 @@ fn sum(mut shards: Vec<ShardDamage>, record: &DataRecord) -> DataStatus {
     }
 }
 
-fn refused(
+fn refused_write(
     store: &dyn StoreRead,
     record: &DataRecord,
     map: &ClusterMap,

@@ -96,14 +96,14 @@ pub(crate) enum LatencyVerdict {
 
 impl DiskLatency {
     /// Stores a report.
-    pub(crate) fn note(&mut self, reported: &DiskPace, observed_ms: u64) {
+    pub(crate) fn store_report(&mut self, reported: &DiskPace, observed_ms: u64) {
         self.reads = reported.reads;
         self.writes = reported.writes;
         self.heard_ms = observed_ms;
     }
 
     /// Updates the state with one more verdict.
-    pub(crate) fn conclude(
+    pub(crate) fn apply_verdict(
         &mut self,
         verdict: LatencyVerdict,
         rules: &SlowRules,
@@ -176,7 +176,7 @@ pub(crate) struct PeerLatencies<'a> {
 
 impl<'a> PeerLatencies<'a> {
     /// Collects recent latencies of disks in use.
-    pub(crate) fn of(
+    pub(crate) fn from_services(
         services: &BTreeMap<BlockServiceId, ServiceRecord>,
         rules: &'a SlowRules,
         observed_ms: u64,
@@ -201,7 +201,7 @@ impl<'a> PeerLatencies<'a> {
     }
 
     /// Compares a disk with its peers.
-    pub(crate) fn verdict(&self, record: &ServiceRecord) -> LatencyVerdict {
+    pub(crate) fn verdict_for(&self, record: &ServiceRecord) -> LatencyVerdict {
         let latency = &record.condition.latency;
         let is_bad = KINDS.into_iter().any(|kind| {
             let of_disk = latency_of(latency, kind);
@@ -262,7 +262,7 @@ mod tests {
     ) -> DiskLatency {
         let mut latency = latency;
         for ms in (from_ms..=until_ms).step_by(10) {
-            latency.conclude(verdict, &RULES, ms);
+            latency.apply_verdict(verdict, &RULES, ms);
         }
         latency
     }
@@ -272,7 +272,7 @@ mod tests {
         let latency = after(DiskLatency::default(), LatencyVerdict::Bad, 1000, 1090);
         assert!(!latency.found_slow);
         let mut broken = latency;
-        broken.conclude(LatencyVerdict::Good, &RULES, 1095);
+        broken.apply_verdict(LatencyVerdict::Good, &RULES, 1095);
         assert!(!after(broken, LatencyVerdict::Bad, 1100, 1190).found_slow);
         let slow = after(latency, LatencyVerdict::Bad, 1100, 1100);
         assert!(slow.found_slow);

@@ -14,7 +14,7 @@ pub enum FillLevel {
 
 impl FillLevel {
     /// The level of a disk with this capacity and this much available space.
-    pub const fn of(capacity_bytes: u64, available_bytes: u64) -> Self {
+    pub const fn from_space(capacity_bytes: u64, available_bytes: u64) -> Self {
         if available_bytes == 0 {
             Self::Full
         } else if available_bytes < capacity_bytes / 20 {
@@ -37,13 +37,13 @@ pub(crate) struct FillChange {
 impl FillChange {
     /// Returns true if the disk has another [`FillLevel`]. All clients learn that.
     pub(crate) fn changes_level(self) -> bool {
-        FillLevel::of(self.capacity_bytes, self.available_bytes)
-            != FillLevel::of(self.published_capacity_bytes, self.published_bytes)
+        FillLevel::from_space(self.capacity_bytes, self.available_bytes)
+            != FillLevel::from_space(self.published_capacity_bytes, self.published_bytes)
     }
 
     /// Returns true if shards should place blocks differently: the level changed, or more than 1 %
     /// of the disk.
-    pub(crate) fn matters(self) -> bool {
+    pub(crate) fn is_significant(self) -> bool {
         let moved = self.available_bytes.abs_diff(self.published_bytes);
         let grown = self.capacity_bytes.abs_diff(self.published_capacity_bytes);
         let percent = self.capacity_bytes / 100;
@@ -57,10 +57,10 @@ mod tests {
 
     #[test]
     fn fill_level_follows_free_space() {
-        assert_eq!(FillLevel::of(1000, 50), FillLevel::Roomy);
-        assert_eq!(FillLevel::of(1000, 49), FillLevel::NearlyFull);
-        assert_eq!(FillLevel::of(1000, 0), FillLevel::Full);
-        assert_eq!(FillLevel::of(0, 0), FillLevel::Full);
+        assert_eq!(FillLevel::from_space(1000, 50), FillLevel::Roomy);
+        assert_eq!(FillLevel::from_space(1000, 49), FillLevel::NearlyFull);
+        assert_eq!(FillLevel::from_space(1000, 0), FillLevel::Full);
+        assert_eq!(FillLevel::from_space(0, 0), FillLevel::Full);
     }
 
     #[test]
@@ -72,7 +72,7 @@ mod tests {
                 capacity_bytes: 10_000,
                 available_bytes,
             }
-            .matters()
+            .is_significant()
         };
         assert!(!to(5_000));
         assert!(!to(4_900));
@@ -84,6 +84,9 @@ mod tests {
             capacity_bytes: 10_000,
             available_bytes: 0,
         };
-        assert!(full.matters(), "full is news, however little is missing");
+        assert!(
+            full.is_significant(),
+            "full is news, however little is missing"
+        );
     }
 }

@@ -34,12 +34,12 @@ impl Stored for DeviceRecord {
 }
 
 /// The hosts of all processes that have described themselves.
-pub fn hosts(store: &dyn StoreRead) -> Result<BTreeMap<NodeId, HostRecord>, Fault> {
+pub fn read_hosts(store: &dyn StoreRead) -> Result<BTreeMap<NodeId, HostRecord>, Fault> {
     Ok(tables::list(store, HOSTS)?.into_iter().collect())
 }
 
 /// The hardware of all disks that were described.
-pub fn devices(store: &dyn StoreRead) -> Result<BTreeMap<BlockServiceId, DiskDevice>, Fault> {
+pub fn read_devices(store: &dyn StoreRead) -> Result<BTreeMap<BlockServiceId, DiskDevice>, Fault> {
     let all = tables::list::<BlockServiceId, DeviceRecord>(store, DEVICES)?;
     Ok(all.into_iter().map(|(id, found)| (id, found.0)).collect())
 }

@@ -9,7 +9,7 @@
 //! clock therefore makes no process stale.
 //!
 //! The state that an operator sets and the state that the registry observes are stored apart.
-//! Clients see the state that follows from both, see [`ServiceCondition::effective`].
+//! Clients see the state that follows from both, see [`ServiceCondition::effective_state`].
 //!
 //! **Invariant:** the epoch never decreases. It grows with every change that clients act upon. A
 //! heartbeat without news leaves it unchanged.
@@ -55,9 +55,9 @@ pub use events::{
 };
 pub use fill_level::FillLevel;
 pub use health::{
-    GroupCondition, HEALTH_CODES, IF_LOST, health, registry_without_quorum, replica_troubles,
+    GroupCondition, HEALTH_CODES, IF_LOST, check_health, registry_without_quorum, replica_troubles,
 };
-pub use inventory::{HostRecord, devices, hosts, is_described};
+pub use inventory::{HostRecord, is_described, read_devices, read_hosts};
 pub use limits::{
     ADDRESS_BYTES_MAX, BACKUP_AGE_MS_MAX, ELAPSED_MS_MAX, GROUPS_MAX, NODES_MAX, REPLICAS_MAX,
     SCHEME_AGAIN_MS, SCHEME_KEPT_MS, SERVICES_MAX, SERVICES_PER_NODE_MAX, STALE_MS,
@@ -66,15 +66,15 @@ pub use limits::{
 pub use machine::{RegistryMachine, RegistryOutcome};
 pub use map_log::{map_changes, named_entries};
 pub use ops::{GrantChange, dashboard_grant, metrics_tokens};
-pub use ops::{NameContender, is_granted, reviews};
-pub use ops::{Observation, settings};
-pub use ops::{certificates, known_certificate, lost_processes, revocations};
+pub use ops::{NameContender, is_granted, read_reviews};
+pub use ops::{Observation, read_settings};
+pub use ops::{known_certificate, lost_processes, read_certificates, read_revocations};
 pub use replicas::{HANDOVER_MS, ReplicaFacts, replica_report};
 pub use schemes::{ClassNeeds, SchemeNeeds};
 pub use tables::TABLES;
 pub use totals::{ClassTotals, ClusterTotals};
 pub use view::{
     ClusterView, NodeCondition, address_of, client_identities, client_identity, fill_epoch,
-    is_bound, is_registered, map_version, members, observed_time, schemes_need_note, service_keys,
-    space_of, upgrade_status,
+    is_bound, is_registered, map_version, observed_time, read_members, schemes_need_note,
+    service_keys, space_of, upgrade_status,
 };

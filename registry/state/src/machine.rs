@@ -22,11 +22,11 @@ impl StateMachine for RegistryMachine {
         context: ApplyContext,
         command: &[u8],
     ) -> Result<Outcome, Fault> {
-        match apply(store, context, command) {
-            Ok(reply) => Ok(Outcome::Accepted(answer(Ok(reply)))),
-            Err(CommandError::Refusal(refusal)) => {
-                Ok(Outcome::Refused(answer(Err(CallError::Refused(refusal)))))
-            }
+        match apply_command(store, context, command) {
+            Ok(reply) => Ok(Outcome::Accepted(encode_outcome(Ok(reply)))),
+            Err(CommandError::Refusal(refusal)) => Ok(Outcome::Refused(encode_outcome(Err(
+                CallError::Refused(refusal),
+            )))),
             Err(CommandError::Fault(fault)) => Err(fault),
         }
     }
@@ -36,11 +36,11 @@ impl StateMachine for RegistryMachine {
     }
 }
 
-fn answer(outcome: RegistryOutcome) -> Vec<u8> {
+fn encode_outcome(outcome: RegistryOutcome) -> Vec<u8> {
     encode(&outcome)
 }
 
-fn apply(
+fn apply_command(
     store: &mut dyn Store,
     context: ApplyContext,
     command: &[u8],

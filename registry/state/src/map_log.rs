@@ -40,7 +40,12 @@ impl Stored for MapEntries {
 }
 
 /// Advances an epoch if entries have changed, and logs them.
-pub(crate) fn append(store: &mut dyn Store, log: Table, epoch: &mut Epoch, changed: &MapEntries) {
+pub(crate) fn append_changes(
+    store: &mut dyn Store,
+    log: Table,
+    epoch: &mut Epoch,
+    changed: &MapEntries,
+) {
     if changed.0.is_empty() {
         return;
     }
@@ -130,12 +135,12 @@ fn add_entry(
 ) -> Result<(), Fault> {
     match entry {
         MapEntry::Node(node) => match tables::get::<_, NodeRecord>(store, NODES, node)? {
-            Some(record) => changes.nodes.push(record.info(node, cluster)),
+            Some(record) => changes.nodes.push(record.to_info(node, cluster)),
             None => changes.retired.push(node),
         },
         MapEntry::Service(service) => {
             let record = services::get(store, service)?;
-            (changes.services).extend(record.map(|it| it.info(service, cluster)));
+            (changes.services).extend(record.map(|it| it.to_info(service, cluster)));
         }
         MapEntry::Group(group) => {
             let record: Option<GroupRecord> = tables::get(store, GROUPS, group)?;

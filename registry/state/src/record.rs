@@ -79,7 +79,7 @@ pub(crate) struct NodeRecord {
 }
 
 impl NodeRecord {
-    pub(crate) fn info(&self, node: NodeId, cluster: &ClusterRecord) -> NodeInfo {
+    pub(crate) fn to_info(&self, node: NodeId, cluster: &ClusterRecord) -> NodeInfo {
         NodeInfo {
             node,
             address: self.address.clone(),
@@ -110,7 +110,7 @@ pub(crate) struct ServiceRecord {
 }
 
 impl ServiceRecord {
-    pub(crate) fn info(
+    pub(crate) fn to_info(
         &self,
         service: BlockServiceId,
         cluster: &ClusterRecord,
@@ -120,7 +120,7 @@ impl ServiceRecord {
             node: self.node,
             domain: self.domain,
             class: self.class,
-            state: self.condition.effective(),
+            state: self.condition.effective_state(),
             capacity_bytes: self.capacity_bytes,
             available_bytes: self.available_bytes,
             used_bytes: self.used_bytes,

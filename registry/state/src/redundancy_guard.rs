@@ -55,13 +55,13 @@ fn fence_failing_disks(
         }
         let place = (record.class, record.domain);
         let left = writable.get(&place).copied().unwrap_or(0);
-        let takes_the_last = left <= 1 && condition.effective().takes_writes();
+        let takes_the_last = left <= 1 && condition.effective_state().takes_writes();
         if takes_the_last
             && domains_without(&writable, record.class) >= domains_spared(demands, record.class)
         {
             continue;
         }
-        if condition.effective().takes_writes() {
+        if condition.effective_state().takes_writes() {
             writable.insert(place, left.saturating_sub(1));
         }
         condition.fenced = true;
@@ -92,7 +92,7 @@ fn set_slow_disks_aside(
             continue;
         };
         // The disk takes no writes anyway, or the operator has decided.
-        if record.condition.manual.is_some() || !record.condition.effective().takes_writes() {
+        if record.condition.manual.is_some() || !record.condition.effective_state().takes_writes() {
             continue;
         }
         let place = (record.class, record.domain);
@@ -122,7 +122,7 @@ fn writable_disks(
             continue;
         }
         let count: &mut usize = writable.entry((record.class, record.domain)).or_default();
-        *count += usize::from(record.condition.effective().takes_writes());
+        *count += usize::from(record.condition.effective_state().takes_writes());
     }
     writable
 }
@@ -169,7 +169,7 @@ mod tests {
     }
 
     fn honour(services: &mut BTreeMap<BlockServiceId, ServiceRecord>) -> BTreeSet<BlockServiceId> {
-        limit_disks_out_of_use(services, &schemes::of(&BTreeSet::new()))
+        limit_disks_out_of_use(services, &schemes::needs_of(&BTreeSet::new()))
     }
 
     fn fenced(services: &BTreeMap<BlockServiceId, ServiceRecord>) -> Vec<u64> {
@@ -211,7 +211,7 @@ mod tests {
                 class: StorageClass::Hdd,
                 scheme: Scheme { data: 4, parity },
             };
-            let demands = schemes::of(&[used(parity), used(8)].into());
+            let demands = schemes::needs_of(&[used(parity), used(8)].into());
             limit_disks_out_of_use(&mut services, &demands);
             assert_eq!(fenced(&services).len(), expected, "{parity}");
         }

@@ -34,13 +34,13 @@ pub(crate) fn list(store: &dyn StoreRead) -> Result<Vec<(SchemeInUse, SchemeReco
 }
 
 /// What the recently used schemes need.
-pub(crate) fn demands(store: &dyn StoreRead) -> Result<ClassNeeds, Fault> {
+pub(crate) fn read_demands(store: &dyn StoreRead) -> Result<ClassNeeds, Fault> {
     let used = list(store)?.into_iter().map(|(used, _)| used).collect();
-    Ok(of(&used))
+    Ok(needs_of(&used))
 }
 
 /// What these schemes need.
-pub(crate) fn of(used: &BTreeSet<SchemeInUse>) -> ClassNeeds {
+pub(crate) fn needs_of(used: &BTreeSet<SchemeInUse>) -> ClassNeeds {
     let built_in = built_in();
     let used = if used.is_empty() { &built_in } else { used };
     let mut demands = ClassNeeds::new();
@@ -50,15 +50,15 @@ pub(crate) fn of(used: &BTreeSet<SchemeInUse>) -> ClassNeeds {
             hardest: *scheme,
             parity_min: scheme.parity,
         });
-        demand.widest = larger(demand.widest, *scheme, Scheme::blocks);
-        demand.hardest = larger(demand.hardest, *scheme, Scheme::blocks_min);
+        demand.widest = larger_scheme(demand.widest, *scheme, Scheme::blocks);
+        demand.hardest = larger_scheme(demand.hardest, *scheme, Scheme::blocks_min);
         demand.parity_min = demand.parity_min.min(scheme.parity);
     }
     demands
 }
 
 /// Returns the scheme with more blocks by the given measure.
-fn larger(a: Scheme, b: Scheme, blocks: impl Fn(Scheme) -> usize) -> Scheme {
+fn larger_scheme(a: Scheme, b: Scheme, blocks: impl Fn(Scheme) -> usize) -> Scheme {
     if (blocks(a), a) < (blocks(b), b) {
         b
     } else {
@@ -73,7 +73,7 @@ fn built_in() -> BTreeSet<SchemeInUse> {
         .extent
         .rows
         .iter()
-        .map(|row| policies.plan(row.extent_bytes_max));
+        .map(|row| policies.plan_extent(row.extent_bytes_max));
     plans
         .map(|plan| SchemeInUse {
             class: plan.class,
@@ -92,7 +92,7 @@ pub(crate) fn domains_spared(demands: &ClassNeeds, class: StorageClass) -> usize
 /// How many failure domains of a class may be lost before some file cannot be read.
 pub(crate) fn parity_min(demands: &ClassNeeds, class: StorageClass) -> usize {
     let parity = |demands: &ClassNeeds| demands.get(&class).map(|demand| demand.parity_min);
-    let parity = parity(demands).or_else(|| parity(&of(&BTreeSet::new())));
+    let parity = parity(demands).or_else(|| parity(&needs_of(&BTreeSet::new())));
     usize::from(parity.unwrap_or(0))
 }
 
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn the_built_in_policies_want_fourteen_and_eight_domains_and_can_miss_four() {
-        let demands = of(&BTreeSet::new());
+        let demands = needs_of(&BTreeSet::new());
         let text = |class| {
             let demand = demands[&class];
             format!("{} {} {}", demand.widest, demand.hardest, demand.parity_min)
@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn only_schemes_in_use_count() {
         let hdd = StorageClass::Hdd;
-        let demands = of(&[used(hdd, 4, 2), used(hdd, 2, 9), used(hdd, 1, 1)].into());
+        let demands = needs_of(&[used(hdd, 4, 2), used(hdd, 2, 9), used(hdd, 1, 1)].into());
         let expected = SchemeNeeds {
             widest: Scheme { data: 2, parity: 9 },
             hardest: Scheme { data: 4, parity: 2 },
@@ -128,9 +128,9 @@ mod tests {
         assert_eq!(demands, [(hdd, expected)].into());
         assert_eq!(domains_spared(&demands, hdd), 1);
         assert_eq!(domains_spared(&demands, StorageClass::Flash), 4);
-        let wide = of(&[used(hdd, 10, 6)].into());
+        let wide = needs_of(&[used(hdd, 10, 6)].into());
         assert_eq!(domains_spared(&wide, hdd), 6);
-        let none = of(&[used(hdd, 10, 0)].into());
+        let none = needs_of(&[used(hdd, 10, 0)].into());
         assert_eq!(domains_spared(&none, hdd), 1);
     }
 }

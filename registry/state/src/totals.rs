@@ -36,7 +36,7 @@ pub struct ClusterTotals {
 
 impl ClusterTotals {
     /// Sums up a cluster map.
-    pub fn of(map: &ClusterMap) -> Self {
+    pub fn from_map(map: &ClusterMap) -> Self {
         let mut totals = Self::default();
         // (class, domain) → whether a disk there has space
         let mut writable: BTreeMap<(StorageClass, FailureDomainId), bool> = BTreeMap::new();
@@ -70,25 +70,25 @@ impl ClusterTotals {
 
     /// Bytes of all disks.
     pub fn capacity_bytes(&self) -> u64 {
-        self.sum(|class| class.capacity_bytes)
+        self.sum_classes(|class| class.capacity_bytes)
     }
 
     /// Bytes that can still be written.
     pub fn available_bytes(&self) -> u64 {
-        self.sum(|class| class.available_bytes)
+        self.sum_classes(|class| class.available_bytes)
     }
 
     /// Bytes of blocks.
     pub fn used_bytes(&self) -> u64 {
-        self.sum(|class| class.used_bytes)
+        self.sum_classes(|class| class.used_bytes)
     }
 
     /// Number of blocks.
     pub fn blocks(&self) -> u64 {
-        self.sum(|class| class.blocks)
+        self.sum_classes(|class| class.blocks)
     }
 
-    fn sum(&self, of: impl Fn(&ClassTotals) -> u64) -> u64 {
+    fn sum_classes(&self, of: impl Fn(&ClassTotals) -> u64) -> u64 {
         self.classes.values().map(of).fold(0, u64::saturating_add)
     }
 }

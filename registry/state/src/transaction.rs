@@ -83,8 +83,8 @@ impl<'a> Transaction<'a> {
     pub(crate) fn finish(mut self) {
         let (store, cluster) = (self.store, &mut self.cluster);
         cluster.time = self.now;
-        map_log::append(store, tables::MAP_LOG, &mut cluster.epoch, &self.changed);
-        map_log::append(
+        map_log::append_changes(store, tables::MAP_LOG, &mut cluster.epoch, &self.changed);
+        map_log::append_changes(
             store,
             tables::FILL_LOG,
             &mut cluster.fill_epoch,

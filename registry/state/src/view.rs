@@ -76,27 +76,27 @@ impl ClusterView {
         view.map.fill_epoch = cluster.fill_epoch;
         view.map.time = cluster.time;
         for (node, record) in tables::list::<NodeId, NodeRecord>(store, NODES)? {
-            view.map.nodes.push(record.info(node, &cluster));
+            view.map.nodes.push(record.to_info(node, &cluster));
             view.nodes.push(NodeCondition {
                 silent_ms: cluster.silent_ms(record.seen_ms),
                 down: cluster.is_stale(record.seen_ms),
             });
         }
         for (service, record) in services::list(store)? {
-            view.map.services.push(record.info(service, &cluster));
+            view.map.services.push(record.to_info(service, &cluster));
             view.services.push(record.condition);
         }
         view.map.groups = read_groups(store)?;
-        view.contenders = crate::ops::contenders(store, &cluster)?;
-        view.reviews = crate::reviews(store)?;
+        view.contenders = crate::ops::read_contenders(store, &cluster)?;
+        view.reviews = crate::read_reviews(store)?;
         view.replicas = crate::ReplicaFacts::read(store, cluster.observed_ms)?;
         view.map.quotas = read_quotas(store)?;
         let level: Option<LevelRecord> = tables::get(store, LEVEL, ())?;
         view.map.level = level.unwrap_or_default().level;
-        view.last_backup = crate::settings(store)?.last_backup;
+        view.last_backup = crate::read_settings(store)?.last_backup;
         let backup_age_ms = view.last_backup.map(|last| view.map.time.ms_since(last));
         view.backup_age_ms = backup_age_ms.unwrap_or(cluster.observed_ms);
-        view.demands = schemes::demands(store)?;
+        view.demands = schemes::read_demands(store)?;
         view.left_out = crate::lost_processes(store)?;
         let short = tables::list::<NodeId, SpaceRecord>(store, SPACE)?;
         view.short = short
@@ -137,7 +137,7 @@ impl ClusterView {
     }
 
     /// The liveness of a process; `None` if it never registered.
-    pub fn node(&self, node: NodeId) -> Option<NodeCondition> {
+    pub fn node_condition(&self, node: NodeId) -> Option<NodeCondition> {
         let at = self
             .map
             .nodes
@@ -148,7 +148,8 @@ impl ClusterView {
 
     /// Returns true if the process sent a heartbeat recently.
     pub fn is_up(&self, node: NodeId) -> bool {
-        self.node(node).is_some_and(|condition| !condition.down)
+        self.node_condition(node)
+            .is_some_and(|condition| !condition.down)
     }
 }
 
@@ -274,7 +275,7 @@ pub fn is_bound(store: &dyn StoreRead, node: NodeId) -> Result<bool, Fault> {
 }
 
 /// The voters of a group and their version; `None` if no replica reported them.
-pub fn members(store: &dyn StoreRead, group: GroupId) -> Result<Option<GroupMembers>, Fault> {
+pub fn read_members(store: &dyn StoreRead, group: GroupId) -> Result<Option<GroupMembers>, Fault> {
     let known: Option<MembersRecord> = tables::get(store, MEMBERS, group)?;
     Ok(known.map(|MembersRecord { version, voters }| GroupMembers {
         group,

@@ -67,7 +67,7 @@ impl Disk {
     }
 
     /// Returns true if a new block of this size goes into a pack.
-    pub(crate) fn packs_new(&self, size: u64) -> bool {
+    pub(crate) fn should_pack(&self, size: u64) -> bool {
         size <= PACKED_BYTES_MAX
             && self.packing.get() == Some(&true)
             && self.packs.len() < self.options.packed_blocks_max
@@ -81,7 +81,7 @@ impl Disk {
         trailer: &[u8],
     ) -> Result<(), StoreError> {
         // One write of a block at a time, so that it gets only one place.
-        let _names = self.slot(block).names.lock();
+        let _names = self.directory_of(block).names.lock();
         if self.tombstones.contains(block) {
             return Err(BlockRefusal::WasErased.into());
         }
@@ -90,32 +90,32 @@ impl Disk {
             file.write_all_at(&place.encode(block, trailer), place.entry_offset())
         };
         let unsynced = |error| self.fence("sync a pack", error);
-        if let Some(place) = self.packs.find(block) {
+        if let Some(place) = self.packs.find_block(block) {
             if place.size() != payload.len() as u64 {
                 return Err(BlockRefusal::BadPayload.into());
             }
             // Also a whole block: after a failed fsync, only the page cache may have it.
-            let file = self.open_pack(place).map_err(|e| self.write_failed(e))?;
-            write(&file, place).map_err(|error| self.write_failed(error))?;
+            let file = self.open_pack(place).map_err(|e| self.fail_write(e))?;
+            write(&file, place).map_err(|error| self.fail_write(error))?;
             return file.sync_data().map_err(unsynced);
         }
         let _room = self.reserve_space((payload.len() + ENTRY_BYTES) as u64)?;
-        let (writer, place) = self.take_place(payload.len())?;
+        let (writer, place) = self.reserve_place(payload.len())?;
         if let Err(error) = write(&writer.file, place) {
             self.free_place(&writer.file, place);
-            return Err(self.write_failed(error));
+            return Err(self.fail_write(error));
         }
         let synced = writer.sync.sync(|| writer.file.sync_data());
         synced.map_err(unsynced)?;
         self.packs.places.write().insert(block, place);
-        self.counters.added(place.size());
+        self.counters.add_block(place.size());
         Ok(())
     }
 
     /// Removes a block from its pack, durably. Returns false if it is not packed. The caller holds
     /// the lock of the block's names.
     pub(crate) fn erase_packed(&self, block: BlockId) -> Result<bool, StoreError> {
-        let Some(place) = self.packs.find(block) else {
+        let Some(place) = self.packs.find_block(block) else {
             return Ok(false);
         };
         let cleared = self.open_pack(place).and_then(|file| {
@@ -132,24 +132,24 @@ impl Disk {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.forget_packed(block, place);
             }
-            Err(error) => return Err(self.failed_change("clear an entry of a pack", error)),
+            Err(error) => return Err(self.count_failed_change("clear an entry of a pack", error)),
         }
         Ok(true)
     }
 
     fn forget_packed(&self, block: BlockId, place: PackPlace) {
         self.packs.places.write().remove(&block);
-        self.open.forget(block);
-        self.counters.removed(place.size());
+        self.open.forget_block(block);
+        self.counters.remove_block(place.size());
     }
 
     fn open_pack(&self, place: PackPlace) -> io::Result<File> {
-        let path = self.paths.pack(place.pack);
+        let path = self.paths.pack_file(place.pack);
         OpenOptions::new().write(true).open(path)
     }
 
     /// Reserves an entry and pages in the open pack.
-    fn take_place(&self, bytes: usize) -> Result<(Arc<PackWriter>, PackPlace), StoreError> {
+    fn reserve_place(&self, bytes: usize) -> Result<(Arc<PackWriter>, PackPlace), StoreError> {
         let mut files = self.packs.files.lock();
         let open = match files.open.take() {
             Some(open) => open,
@@ -177,9 +177,9 @@ impl Disk {
         files.next = number.checked_add(1).ok_or(BlockRefusal::NoSpace)?;
         let mut options = OpenOptions::new();
         options.write(true).create_new(true).mode(0o600);
-        let file = (options.open(self.paths.pack(number)))
+        let file = (options.open(self.paths.pack_file(number)))
             .and_then(|file| file.set_len(TABLE_BYTES as u64).map(|()| file))
-            .map_err(|error| self.write_failed(error))?;
+            .map_err(|error| self.fail_write(error))?;
         let synced = (file.sync_all()).and_then(|()| sync_directory(&self.paths.packs));
         synced.map_err(|error| self.fence("sync a new pack", error))?;
         let sync = SharedSync::default();
@@ -195,7 +195,7 @@ impl Disk {
     /// start repeats what fails here.
     fn free_place(&self, file: &File, place: PackPlace) {
         if let Err(error) = punch_hole(file, place.data_offset(), place.size()) {
-            drop(self.failed("free the space of a packed block", error.into()));
+            drop(self.count_error("free the space of a packed block", error.into()));
         }
         let mut files = self.packs.files.lock();
         let used = files.used.entry(place.pack).or_insert(1);
@@ -204,7 +204,7 @@ impl Disk {
             files.used.remove(&place.pack);
             files.open.take_if(|open| open.number == place.pack);
             drop(files);
-            let _ = fs::remove_file(self.paths.pack(place.pack));
+            let _ = fs::remove_file(self.paths.pack_file(place.pack));
         }
     }
 }

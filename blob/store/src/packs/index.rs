@@ -48,7 +48,7 @@ pub(super) struct PackWriter {
 
 impl PackIndex {
     /// Where a block lies, if it is packed.
-    pub fn find(&self, block: BlockId) -> Option<PackPlace> {
+    pub fn find_block(&self, block: BlockId) -> Option<PackPlace> {
         self.places.read().get(&block).copied()
     }
 
@@ -58,7 +58,7 @@ impl PackIndex {
     }
 
     /// Ids and sizes of at most `limit` blocks after `after`, in order.
-    pub fn list(&self, after: Option<BlockId>, limit: usize) -> Vec<(BlockId, u64)> {
+    pub fn list_blocks(&self, after: Option<BlockId>, limit: usize) -> Vec<(BlockId, u64)> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let places = self.places.read();
         let later = places.range((from, Bound::Unbounded)).take(limit);

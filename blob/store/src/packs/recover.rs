@@ -14,7 +14,7 @@ use rustix::fs::{Advice, SeekFrom, fadvise, seek};
 
 use super::PackPlace;
 use super::change::punch_hole;
-use super::table::{TABLE_BYTES, entries};
+use super::table::{TABLE_BYTES, parse_entries};
 use crate::disk_errors::is_medium_error;
 use crate::paths::parse_pack;
 use crate::{Disk, OpenError};
@@ -31,10 +31,12 @@ impl Disk {
         let dir = &self.paths.packs;
         for pack in pack_numbers(dir).map_err(OpenError::io("list", dir))? {
             self.packs.files.get_mut().next = pack.saturating_add(1);
-            let path = self.paths.pack(pack);
+            let path = self.paths.pack_file(pack);
             match self.load_pack(pack, &path) {
                 Ok(()) => {}
-                Err(error) if is_medium_error(&error) => drop(self.failed("open a pack", error)),
+                Err(error) if is_medium_error(&error) => {
+                    drop(self.count_error("open a pack", error))
+                }
                 Err(error) => return Err(OpenError::io("read the pack", &path)(error)),
             }
         }
@@ -46,17 +48,17 @@ impl Disk {
         let length = file.metadata()?.len();
         let table = self.read_table(&file, length)?;
         let mut places = Vec::new();
-        for entry in entries(pack, &table.bytes) {
+        for entry in parse_entries(pack, &table.bytes) {
             let Some((block, place)) = entry else {
                 let damage = io::Error::other(format!("it is damaged in {}", path.display()));
-                drop(self.failed("read an entry of a pack", damage));
+                drop(self.count_error("read an entry of a pack", damage));
                 continue;
             };
             places.push(place);
-            self.counters.added(place.size());
+            self.counters.add_block(place.size());
             // A block that was unreadable for a while may have been written again.
             if let Some(earlier) = self.packs.places.get_mut().insert(block, place) {
-                self.counters.removed(earlier.size());
+                self.counters.remove_block(earlier.size());
             }
         }
         // The rest of a table may be readable at the next start, so its pack stays as it is.
@@ -64,13 +66,13 @@ impl Disk {
         if used > 0 {
             self.packs.files.get_mut().used.insert(pack, used);
         }
-        let mut unused = gaps(&mut places, length);
+        let mut unused = find_gaps(&mut places, length);
         unused.retain(|gap| has_data(&file, gap));
         if table.is_whole
             && (used == 0 || !unused.is_empty())
             && let Err(error) = free_unused(path, &table.bytes, used, &unused)
         {
-            drop(self.failed_change("free unused space of a pack", error));
+            drop(self.count_failed_change("free unused space of a pack", error));
         }
         Ok(())
     }
@@ -84,7 +86,7 @@ impl Disk {
                 match file.read_exact_at(page, (number * PAGE_BYTES) as u64) {
                     Ok(()) => {}
                     Err(error) if is_medium_error(&error) => {
-                        drop(self.failed("read the table of a pack", error));
+                        drop(self.count_error("read the table of a pack", error));
                         page.fill(0);
                         is_whole = false;
                     }
@@ -127,7 +129,7 @@ fn pack_numbers(dir: &Path) -> io::Result<Vec<u32>> {
 }
 
 /// The ranges of a pack of `length` bytes that belong neither to the table nor to a block.
-fn gaps(places: &mut [PackPlace], length: u64) -> Vec<Range<u64>> {
+fn find_gaps(places: &mut [PackPlace], length: u64) -> Vec<Range<u64>> {
     places.sort_unstable_by_key(|place| place.page);
     let (mut gaps, mut from) = (Vec::new(), TABLE_BYTES as u64);
     for place in places {

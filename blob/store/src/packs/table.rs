@@ -83,7 +83,7 @@ impl PackPlace {
 }
 
 /// The used entries of a table, or of its beginning; `None` for a damaged one.
-pub(super) fn entries(
+pub(super) fn parse_entries(
     pack: u32,
     table: &[u8],
 ) -> impl Iterator<Item = Option<(BlockId, PackPlace)>> {

@@ -34,7 +34,10 @@ fn write_round_trips_and_is_idempotent() {
         let expected = Checksum::of_page(BLOCK, number as u32 + 1, page);
         assert_eq!(read.checksums[number], expected);
     }
-    assert_eq!(f.disk.check(BLOCK).unwrap().checksum, order.facts.checksum);
+    assert_eq!(
+        f.disk.check_block(BLOCK).unwrap().checksum,
+        order.facts.checksum
+    );
     let usage = f.disk.usage().unwrap();
     assert_eq!((usage.blocks, usage.used_bytes), (1, bytes.len() as u64));
 }
@@ -145,8 +148,8 @@ fn an_erased_block_cannot_be_replayed() {
         BlockRefusal::WasErased
     );
     let until = order.expiry.plus_ms(CLOCK_SKEW_MS_MAX);
-    assert_eq!(f.disk.sweep(until), 0);
-    assert_eq!(f.disk.sweep(until.plus_ms(1)), 1);
+    assert_eq!(f.disk.sweep_tombstones(until), 0);
+    assert_eq!(f.disk.sweep_tombstones(until.plus_ms(1)), 1);
     assert_eq!(f.files_below("gone"), [] as [std::path::PathBuf; 0]);
     let late = f.disk.write(&order, &bytes, until.plus_ms(1));
     assert_eq!(refusal(late), BlockRefusal::Expired);
@@ -192,7 +195,7 @@ fn erasing_needs_its_own_certificate() {
             BlockRefusal::BadCertificate
         );
     }
-    assert!(f.disk.check(BLOCK).is_ok());
+    assert!(f.disk.check_block(BLOCK).is_ok());
 }
 
 #[test]
@@ -216,7 +219,7 @@ fn many_writers_and_erasers_agree_with_the_counters() {
         }
     });
     let usage = f.disk.usage().unwrap();
-    let listed = f.disk.list(None, 1000).unwrap();
+    let listed = f.disk.list_blocks(None, 1000).unwrap();
     assert_eq!(usage.blocks, listed.blocks.len() as u64);
     let counted = f.reopen().disk.usage().unwrap();
     assert_eq!(
@@ -262,7 +265,7 @@ fn a_granted_block_takes_only_one_content() {
             });
             let proved: Vec<_> = proved.into_iter().flatten().collect();
             assert_eq!(write(4), None);
-            assert_eq!(proved, [f.disk.check(block).unwrap().checksum]);
+            assert_eq!(proved, [f.disk.check_block(block).unwrap().checksum]);
         }
     }
 }

@@ -34,12 +34,12 @@ fn check_detects_any_flipped_bit_and_rewrite_repairs_the_block() {
     for at in spots {
         flip(&path, at);
         assert_eq!(
-            refusal(f.disk.check(BLOCK)),
+            refusal(f.disk.check_block(BLOCK)),
             BlockRefusal::Damaged,
             "byte {at}"
         );
         flip(&path, at);
-        assert!(f.disk.check(BLOCK).is_ok());
+        assert!(f.disk.check_block(BLOCK).is_ok());
     }
     flip(&path, 5000);
     let read = f.disk.read(BLOCK, 0, 3).unwrap();
@@ -56,7 +56,7 @@ fn check_detects_any_flipped_bit_and_rewrite_repairs_the_block() {
         "the reader sees which page is bad"
     );
     f.disk.write(&order, &bytes, NOW).unwrap();
-    assert!(f.disk.check(BLOCK).is_ok());
+    assert!(f.disk.check_block(BLOCK).is_ok());
     let read = f.disk.read(BLOCK, 0, 3).unwrap();
     assert!(read.bytes[..] == bytes[..], "the old file is read still");
     assert_eq!(f.disk.usage().unwrap().blocks, 1);
@@ -74,7 +74,7 @@ fn misplaced_block_file_is_detected() {
     let places = f.files_below("blocks");
     let misplaced = places.iter().find(|place| **place != path).unwrap();
     fs::write(misplaced, kept).unwrap();
-    assert_eq!(refusal(f.disk.check(other)), BlockRefusal::Damaged);
+    assert_eq!(refusal(f.disk.check_block(other)), BlockRefusal::Damaged);
     let read = f.disk.read(other, 0, 1).unwrap();
     assert_ne!(Checksum::of_page(other, 0, &read.bytes), read.checksums[0]);
     f.disk.erase(&may_erase(&f.disk, &order), NOW).unwrap();
@@ -92,11 +92,11 @@ fn a_torn_file_is_damaged_and_can_be_erased() {
             .unwrap()
             .set_len(length)
             .unwrap();
-        assert_eq!(refusal(f.disk.check(BLOCK)), BlockRefusal::Damaged);
+        assert_eq!(refusal(f.disk.check_block(BLOCK)), BlockRefusal::Damaged);
         assert_eq!(refusal(f.disk.read(BLOCK, 0, 1)), BlockRefusal::Damaged);
     }
     f.disk.erase(&may_erase(&f.disk, &order), NOW).unwrap();
-    assert_eq!(refusal(f.disk.check(BLOCK)), BlockRefusal::NotFound);
+    assert_eq!(refusal(f.disk.check_block(BLOCK)), BlockRefusal::NotFound);
 }
 
 #[test]
@@ -131,7 +131,10 @@ fn leftovers_of_a_crash_are_removed_and_counted_nowhere() {
     let f = f.reopen();
     assert_eq!(f.files_below("tmp"), [] as [std::path::PathBuf; 0]);
     assert_eq!(f.disk.usage().unwrap().blocks, 1);
-    assert_eq!(f.disk.list(None, 10).unwrap().blocks, [(BLOCK, 4096)]);
+    assert_eq!(
+        f.disk.list_blocks(None, 10).unwrap().blocks,
+        [(BLOCK, 4096)]
+    );
 }
 
 #[test]
@@ -143,7 +146,7 @@ fn a_listing_goes_through_all_blocks_in_order() {
     }
     let (mut seen, mut after) = (Vec::new(), None);
     loop {
-        let page = f.disk.list(after, 10).unwrap();
+        let page = f.disk.list_blocks(after, 10).unwrap();
         seen.extend(page.blocks.iter().map(|(block, _)| *block));
         after = seen.last().copied();
         if !page.more {

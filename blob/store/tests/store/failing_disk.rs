@@ -58,17 +58,17 @@ fn read_error_affects_only_the_unreadable_block() {
 
     let block = blocks[bad];
     assert!(is_io_error(disk.read(block, 0, PAGES as u32)));
-    assert!(is_io_error(disk.pin(
+    assert!(is_io_error(disk.pin_pages(
         block,
         0,
         PAGES as u32,
         &PipePool::default()
     )));
     assert!(disk.read_cached(block, GOOD_PAGES, 1).unwrap().is_none());
-    assert_eq!(refusal(disk.check(block)), BlockRefusal::Unreadable);
+    assert_eq!(refusal(disk.check_block(block)), BlockRefusal::Unreadable);
     let read = disk.read(blocks[good], 0, PAGES as u32).unwrap();
     assert_eq!(read.bytes, bytes[good][..]);
-    assert!(disk.check(blocks[good]).is_ok());
+    assert!(disk.check_block(blocks[good]).is_ok());
     let usage = disk.usage().unwrap();
     assert!(usage.io_errors >= 3, "{}", usage.io_errors);
     assert!(!usage.fenced, "whoever cannot read can write");
@@ -104,7 +104,7 @@ fn fenced_after_a_failed_change(layout: DiskLayout) {
     }
     // What was acknowledged is there once the disk is well again.
     let disk = Disk::open(&place, &DIRECT).unwrap();
-    assert!(disk.check(BlockId(0x1103)).is_ok() && !disk.is_fenced());
+    assert!(disk.check_block(BlockId(0x1103)).is_ok() && !disk.is_fenced());
 }
 
 #[test]
@@ -133,8 +133,14 @@ fn a_disk_opens_and_serves_the_rest_if_a_pack_is_unreadable() {
     volume.fail_from(tables[bad]).unwrap();
 
     let disk = Disk::open(&place, &DIRECT).unwrap();
-    assert_eq!(refusal(disk.check(blocks[bad])), BlockRefusal::NotFound);
-    assert_eq!(disk.list(None, 10).unwrap().blocks[0].0, blocks[1 - bad]);
+    assert_eq!(
+        refusal(disk.check_block(blocks[bad])),
+        BlockRefusal::NotFound
+    );
+    assert_eq!(
+        disk.list_blocks(None, 10).unwrap().blocks[0].0,
+        blocks[1 - bad]
+    );
     let usage = disk.usage().unwrap();
     assert!(usage.io_errors > 0 && !usage.fenced, "{usage:?}");
     assert!(packs[bad].exists());

@@ -1,6 +1,6 @@
 //! The bytes of a block file are pinned, and no other bytes are taken for one.
 
-use eggs_block_store::{FOOTER_BYTES, Footer, data_bytes, trailer};
+use eggs_block_store::{FOOTER_BYTES, Footer, build_trailer, data_bytes};
 use eggs_proto::{BLOCK_BYTES_MAX, BlockId, Checksum};
 use expect_test::expect;
 use proptest::prelude::{ProptestConfig, any, prop_assert, prop_assert_eq, proptest};
@@ -84,7 +84,7 @@ proptest! {
         write(&f.disk, BlockId(block), &bytes);
         let read = f.disk.read(BlockId(block), 0, pages as u32).unwrap();
         prop_assert_eq!(&read.bytes[..], &bytes[..]);
-        let (tail, checksum) = trailer(BlockId(block), &bytes);
+        let (tail, checksum) = build_trailer(BlockId(block), &bytes);
         prop_assert_eq!(checksum, Checksum::of_block(&bytes));
         prop_assert_eq!(tail.len(), pages * 8 + FOOTER_BYTES);
     }

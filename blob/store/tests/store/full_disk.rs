@@ -62,7 +62,7 @@ fn check_full(disk: &Disk) {
     assert!(orders.len() >= 4, "only {} blocks fit", orders.len());
     assert!(disk.usage().unwrap().available_bytes < 16 * 4096 * 2);
     for order in &orders {
-        assert!(disk.check(order.facts.block).is_ok());
+        assert!(disk.check_block(order.facts.block).is_ok());
     }
     disk.erase(&may_erase(disk, &orders[0]), NOW).unwrap();
     disk.erase(&may_erase(disk, &orders[1]), NOW).unwrap();
@@ -102,7 +102,7 @@ fn filled_by_others(layout: DiskLayout) {
         NOW,
     );
     assert_eq!(refusal(refused), BlockRefusal::NoSpace);
-    assert!(disk.check(order.facts.block).is_ok());
+    assert!(disk.check_block(order.facts.block).is_ok());
     disk.erase(&may_erase(&disk, &order), NOW).unwrap();
     let replayed = disk.write(&order, &content(4, 0), NOW);
     assert_eq!(refusal(replayed), BlockRefusal::WasErased);

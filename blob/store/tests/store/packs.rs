@@ -57,15 +57,15 @@ fn assert_readable(disk: &Disk, block: BlockId, bytes: &[u8]) {
     if let Some(cached) = disk.read_cached(block, first, pages).unwrap() {
         assert!(cached == read);
     }
-    let pinned = disk.pin(block, first, pages, &PipePool::default());
+    let pinned = disk.pin_pages(block, first, pages, &PipePool::default());
     let mut pinned = pinned.unwrap().unwrap();
     let mut piped = vec![0; tail.len()];
-    assert_eq!(pinned.read(&mut piped).unwrap(), tail.len());
+    assert_eq!(pinned.read_into(&mut piped).unwrap(), tail.len());
     assert!(piped == tail && pinned.checksums == sums);
     let beyond = disk.read(block, first, pages + 1);
     assert_eq!(refusal(beyond), BlockRefusal::BadRange);
     let whole = Checksum::of_block(bytes);
-    assert_eq!(disk.check(block).unwrap().checksum, whole);
+    assert_eq!(disk.check_block(block).unwrap().checksum, whole);
     assert_eq!(disk.recorded_checksum(block).unwrap(), whole);
 }
 
@@ -117,9 +117,9 @@ proptest! {
             let usage = f.disk.usage().unwrap();
             prop_assert_eq!(usage.blocks, stored.len() as u64);
             prop_assert_eq!(usage.used_bytes, stored.iter().map(|(_, size)| size).sum::<u64>());
-            let mut listed = f.disk.list(None, 4).unwrap();
+            let mut listed = f.disk.list_blocks(None, 4).unwrap();
             while listed.more {
-                let next = f.disk.list(listed.blocks.last().map(|last| last.0), 4).unwrap();
+                let next = f.disk.list_blocks(listed.blocks.last().map(|last| last.0), 4).unwrap();
                 listed.blocks.extend(next.blocks);
                 listed.more = next.more;
             }
@@ -185,7 +185,7 @@ fn a_damaged_block_is_replaced_and_spares_its_neighbours() {
     }
     let (pack, offset) = find_content(f.dir.path(), &all[1]).unwrap();
     overwrite(&pack, offset + 5000, b"rot");
-    assert_eq!(refusal(f.disk.check(block(2))), BlockRefusal::Damaged);
+    assert_eq!(refusal(f.disk.check_block(block(2))), BlockRefusal::Damaged);
     write(&f.disk, block(2), &all[1]);
     f = restarted(f);
     for (number, bytes) in (1..).zip(&all) {
@@ -205,7 +205,10 @@ fn a_start_frees_the_space_of_a_damaged_entry() {
     let before = allocated(&f);
     overwrite(&f.files_below("packs")[0], 9, &[0xff]);
     let f = restarted(f);
-    assert_eq!(refusal(f.disk.check(block(1))), BlockRefusal::NotFound);
+    assert_eq!(
+        refusal(f.disk.check_block(block(1))),
+        BlockRefusal::NotFound
+    );
     assert_readable(&f.disk, block(2), &kept);
     assert_eq!(f.disk.usage().unwrap().io_errors, 1);
     // The whole table has been written.

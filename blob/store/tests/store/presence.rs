@@ -45,7 +45,7 @@ fn moved_disk_refuses_changes_at_its_old_path() {
         for result in [
             write(&disk, 2),
             disk.erase(&erase, NOW).map(drop),
-            disk.check(BlockId(3)).map(drop),
+            disk.check_block(BlockId(3)).map(drop),
         ] {
             assert!(
                 matches!(result, Err(StoreError::Missing)),

@@ -25,7 +25,7 @@ fn sent(mut pinned: PinnedPages) -> BlockPages {
         bytes
     });
     while pinned.remaining() > 0 {
-        match pinned.send(ours.as_fd()) {
+        match pinned.send_to(ours.as_fd()) {
             Ok(sent) => assert!(sent > 0),
             Err(error) => assert_eq!(error.kind(), std::io::ErrorKind::WouldBlock),
         }
@@ -50,14 +50,18 @@ fn all_read_paths_return_the_same_bytes() {
         assert_eq!(read.checksums.len(), pages as usize);
         let at_once = f.disk.read_cached(BLOCK, page, pages).unwrap();
         assert!(at_once.is_none_or(|at_once| at_once == read));
-        let pinned = f.disk.pin(BLOCK, page, pages, &pipes).unwrap().unwrap();
+        let pinned = f
+            .disk
+            .pin_pages(BLOCK, page, pages, &pipes)
+            .unwrap()
+            .unwrap();
         assert!(sent(pinned) == read);
     }
     for (page, pages) in [(PAGES, 1), (0, PAGES + 1), (0, 0), (u32::MAX, u32::MAX)] {
         let bad = BlockRefusal::BadRange;
         assert_eq!(refusal(f.disk.read(BLOCK, page, pages)), bad);
         assert_eq!(refusal(f.disk.read_cached(BLOCK, page, pages)), bad);
-        assert_eq!(refusal(f.disk.pin(BLOCK, page, pages, &pipes)), bad);
+        assert_eq!(refusal(f.disk.pin_pages(BLOCK, page, pages, &pipes)), bad);
     }
 }
 
@@ -66,7 +70,7 @@ fn pin_needs_free_pipes_and_drop_returns_them() {
     let f = fixture();
     write(&f.disk, BLOCK, &content(PAGES as usize, 7));
     let pipes = PipePool::default();
-    let pin = || f.disk.pin(BLOCK, 0, PAGES, &pipes).unwrap();
+    let pin = || f.disk.pin_pages(BLOCK, 0, PAGES, &pipes).unwrap();
     let held: Vec<_> = std::iter::from_fn(pin).take(1000).collect();
     assert!((2..100).contains(&held.len()), "{}", held.len());
     drop(held);
@@ -103,6 +107,6 @@ fn open_file_counts_as_damaged_after_truncation() {
     file.unwrap().set_len(10 * PAGE_BYTES as u64).unwrap();
     let damaged = BlockRefusal::Damaged;
     assert_eq!(refusal(f.disk.read(BLOCK, 5, 6)), damaged);
-    assert_eq!(refusal(f.disk.pin(BLOCK, 5, 600, &pipes)), damaged);
+    assert_eq!(refusal(f.disk.pin_pages(BLOCK, 5, 600, &pipes)), damaged);
     assert!(f.disk.read_cached(BLOCK, 5, 6).unwrap().is_none());
 }

@@ -65,7 +65,7 @@ impl ProbeFiles {
         let dir = *self.dirs.get(shard).context("no such shard")?;
         let mut writer = self.client.create(dir, ATTRIBUTES, "bench");
         writer.write(&[7; 100]).await.context("write")?;
-        let created = writer.link(&name, Replace::Never, AttributeChange::default());
+        let created = writer.publish_as(&name, Replace::Never, AttributeChange::default());
         created.await.context("link")?;
         let mut all = self.acknowledged.lock();
         all.get_mut(shard).context("no such shard")?.insert(text);

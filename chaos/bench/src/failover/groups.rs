@@ -33,7 +33,7 @@ impl RaftGroups {
 
     async fn replicas(&self, node: NodeId) -> Result<Vec<ReplicaInfo>> {
         let request = MetaRequest::Replicas { group: None };
-        match self.operator.meta(node, &request).await? {
+        match self.operator.call_meta(node, &request).await? {
             Ok(MetaReply::Replicas(all)) => Ok(all),
             other => bail!("{node} answers {other:?}"),
         }
@@ -93,7 +93,7 @@ impl RaftGroups {
         let request = MetaRequest::Transfer { group, to };
         // Leadership may have moved, or the group may still wait. Try again.
         self.operator
-            .meta(from, &request)
+            .call_meta(from, &request)
             .await
             .map(drop)
             .context("hand over")

@@ -66,6 +66,6 @@ async fn probe(context: &NemesisContext, seed: u64) -> Result<(), eggs_client::C
     let mut writer = context.client.create(InodeId::ROOT, attributes, name);
     writer.write(&SeededContent { seed, bytes }.make()).await?;
     let name = Name::new(name).expect("short and without a slash");
-    let linked = writer.link(&name, Replace::Files, AttributeChange::default());
+    let linked = writer.publish_as(&name, Replace::Files, AttributeChange::default());
     linked.await.map(drop)
 }

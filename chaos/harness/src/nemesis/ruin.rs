@@ -33,7 +33,7 @@ pub(super) async fn run(context: &NemesisContext, random: &mut Random) -> Result
     let mut writer = context.client.create(InodeId::ROOT, attributes, &text);
     writer.write(&content.make()).await?;
     let name = Name::new(text.clone())?;
-    let linked = writer.link(&name, Replace::Files, AttributeChange::default());
+    let linked = writer.publish_as(&name, Replace::Files, AttributeChange::default());
     linked.await.context("write the file to destroy")?;
     let file = context.client.lookup(InodeId::ROOT, &name).await?.inode;
     let extents = context.client.extents(file).await?;

@@ -106,7 +106,7 @@ impl WorkloadWorker {
         let mut writer = self.client.create(dir, attributes(0o644), &text);
         writer.write(content).await?;
         let name = name(text);
-        let linked = writer.link(&name, replace, AttributeChange::default());
+        let linked = writer.publish_as(&name, replace, AttributeChange::default());
         linked.await.map(drop)
     }
 

@@ -94,7 +94,7 @@ impl Vandal {
     async fn tell_cdc(&self, dir: InodeId, known: Option<InodeId>) -> Result<()> {
         let parent = Some(ROOT);
         let lie = RepairStep::Parent { dir, known, parent };
-        let lie = Finding::new(FindingCode::CoordinatorParent, "").repaired_by(lie);
+        let lie = Finding::new(FindingCode::CoordinatorParent, "").with_fix(lie);
         Ok(eggs_admin::fsck::fix_finding(&self.client, &lie).await?)
     }
 

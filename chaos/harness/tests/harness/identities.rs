@@ -190,7 +190,7 @@ async fn raw_requests(cluster: &TestCluster, credential: &Path) -> Result<()> {
     denied(thief.shard_change(dir.shard(), unlink).await, "unlink")?;
     denied(thief.cdc_status().await, "the coordinator")?;
     let keys = thief
-        .registry(GetKeys {
+        .call_registry(GetKeys {
             services: Vec::new(),
         })
         .await;

@@ -79,7 +79,7 @@ async fn create_entries(cluster: &TestCluster) -> Result<()> {
         async move {
             let name = Name::new(entry(index))?;
             let mut file = client.create(dir, attributes, "entry");
-            let linked = file.link(&name, Replace::Never, AttributeChange::default());
+            let linked = file.publish_as(&name, Replace::Never, AttributeChange::default());
             linked.await.map(drop).context("create an entry")
         }
     };

@@ -31,18 +31,18 @@ async fn is_there(client: &Client, dir: InodeId, text: &str) -> Result<bool> {
 
 /// Asks for names that are not there. Returns how many requests that took.
 async fn look(client: &Client, dir: InodeId, times: u64) -> Result<u64> {
-    let before = client.requests();
+    let before = client.request_count();
     for n in 0..times {
         ensure!(!is_there(client, dir, &format!("missing {n}")).await?);
     }
-    Ok(client.requests() - before)
+    Ok(client.request_count() - before)
 }
 
 async fn create(client: &Client, dir: InodeId, text: &str) -> Result<()> {
     let mut writer = client.create(dir, ATTRIBUTES, text);
     writer.write(b"content").await.context("write")?;
     let name = name(text)?;
-    let linked = writer.link(&name, Replace::Never, AttributeChange::default());
+    let linked = writer.publish_as(&name, Replace::Never, AttributeChange::default());
     linked.await.map(drop).context("link")
 }
 
@@ -68,11 +68,11 @@ async fn read_changing_files(one: &Client, other: &Client) -> Result<()> {
         }
         let file = other.lookup(dir, &name("0")?).await?.inode;
         for _ in 0..2 {
-            let before = one.requests();
+            let before = one.request_count();
             for number in 0..FILES {
                 ensure!(read(one, dir, &number.to_string()).await? == b"content");
             }
-            fewest = fewest.min(one.requests() - before);
+            fewest = fewest.min(one.request_count() - before);
         }
         writer.append(dir, file, b" and more").await?;
         ensure!(read(one, dir, "0").await? == b"content and more");

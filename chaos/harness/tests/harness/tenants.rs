@@ -89,7 +89,10 @@ async fn ask_unpaced(client: &Client) -> Result<()> {
         shard: inode.shard(),
         request: ShardRequest::query(QueryRoute::Leader, ShardQuery::Stat { inode }),
     };
-    let Some(address) = client.cluster().address(NodeId::new(ProcessRole::Shard, 0)) else {
+    let Some(address) = client
+        .cluster()
+        .address_of(NodeId::new(ProcessRole::Shard, 0))
+    else {
         bail!("shard0 has no address");
     };
     for _ in 0..3000 {

@@ -10,7 +10,10 @@ use eggs_proto::{
     Refusal, RequestId, ServiceKey, ServiceState, ShardId, Statement, StorageClass, Time, decode,
     encode,
 };
-use eggs_shard::{PrepareContext, QueryContext, ShardMachine, finish, invariants, prepare, query};
+use eggs_shard::{
+    PrepareContext, QueryContext, ShardMachine, answer_query, invariants, prepare_command,
+    sign_reply,
+};
 
 pub const SHARD: ShardId = ShardId(0);
 pub const MACHINE: ShardMachine = ShardMachine { shard: SHARD };
@@ -81,13 +84,13 @@ impl Cluster {
         let context = PrepareContext {
             map: &self.map,
             keys: &key_of,
-            most_free: eggs_proto::MostFree::of(&self.map),
+            most_free: eggs_proto::MostFree::from_map(&self.map),
             shares: &eggs_shard::Shares::ALL_FULL,
             entropy,
             origin: PeerRole::Server,
             now: self.now,
         };
-        let command = prepare(SHARD, &self.store, &context, change).unwrap()?;
+        let command = prepare_command(SHARD, &self.store, &context, change).unwrap()?;
         let header = CommandHeader::at(
             self.now,
             Some(RequestId {
@@ -107,7 +110,7 @@ impl Cluster {
         let answer: Result<ShardReply, Refusal> = decode(&applied.replies[0]).unwrap();
         let mut reply = answer?;
         *self.accepted.entry(kind).or_default() += 1;
-        finish(&mut reply, &key_of);
+        sign_reply(&mut reply, &key_of);
         Ok(reply)
     }
 
@@ -117,7 +120,7 @@ impl Cluster {
             origin: PeerRole::Server,
             now: self.now,
         };
-        query(SHARD, &self.store, &context, asked).unwrap()
+        answer_query(SHARD, &self.store, &context, asked).unwrap()
     }
 
     pub fn usage(&self) -> Usage {

@@ -191,7 +191,7 @@ impl Act {
         let (dir, note) = (entry.dir, entry.name.to_string());
         let attributes = ATTRIBUTES;
         let policies = self.effective(dir);
-        let plan = policies.plan(size);
+        let plan = policies.plan_extent(size);
         let start = if size > 0 {
             C::CreateWithExtent(CreateWithExtent {
                 dir,
@@ -300,7 +300,7 @@ impl Act {
                 filled.end += size;
                 continue;
             }
-            let plan = writing.policies.plan(size);
+            let plan = writing.policies.plan_extent(size);
             let certify = filled.last.take_if(|_| random.permille(600));
             if let Some((at, proofs)) = filled.last.take() {
                 self.certify(writing, at, proofs).await?;
@@ -387,7 +387,7 @@ impl Act {
         certify: Option<(u64, Proofs)>,
         random: &mut Random,
     ) -> Outcome<Vec<PlacedBlock>> {
-        let plan = writing.policies.plan(size);
+        let plan = writing.policies.plan_extent(size);
         let request = AddExtent {
             file: writing.file,
             cookie: writing.cookie,

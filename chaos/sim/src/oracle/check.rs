@@ -50,7 +50,7 @@ impl World {
     }
 
     fn check_cdc(&mut self) {
-        match eggs_cdc::check(&self.group(GroupId::CDC).state) {
+        match eggs_cdc::check_state(&self.group(GroupId::CDC).state) {
             Ok(findings) if findings.is_empty() => {}
             Ok(findings) => self.violate(|| format!("cdc: {findings:?}")),
             Err(fault) => self.violate(|| format!("cdc: {fault}")),
@@ -117,7 +117,7 @@ impl World {
             now: Time(0),
         };
         let state = &self.group(GroupId::of_shard(shard)).state;
-        match eggs_shard::query(shard, state, &context, query) {
+        match eggs_shard::answer_query(shard, state, &context, query) {
             Ok(answer) => answer,
             Err(fault) => {
                 self.violate(|| format!("shard {shard}: {query:?} is a fault: {fault}"));
@@ -183,7 +183,7 @@ impl World {
     /// Checks the state without open transactions: no locks remain, and shards and coordinator
     /// agree.
     pub fn check_at_rest(&mut self) {
-        match eggs_cdc::pending(&self.group(GroupId::CDC).state, None, usize::MAX) {
+        match eggs_cdc::pending_steps(&self.group(GroupId::CDC).state, None, usize::MAX) {
             Ok(steps) if steps.is_empty() => {}
             Ok(steps) => return self.violate(|| format!("transactions never end: {steps:?}")),
             Err(fault) => return self.violate(|| format!("pending transactions: {fault}")),
@@ -225,7 +225,7 @@ impl World {
     }
 
     fn check_parents_at_rest(&mut self) {
-        let parents = match eggs_cdc::parents(&self.group(GroupId::CDC).state) {
+        let parents = match eggs_cdc::list_parents(&self.group(GroupId::CDC).state) {
             Ok(parents) => parents,
             Err(fault) => return self.violate(|| format!("parents: {fault}")),
         };

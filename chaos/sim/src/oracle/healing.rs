@@ -76,7 +76,7 @@ fn can_be_healed(map: &ClusterMap, extent: &Extent) -> bool {
         .filter(|of| of.state != ServiceState::Decommissioned);
     let gives_up = silent.count() * SILENT_SHARE_MAX <= used.count();
     let is_lost = |block: &&ExtentBlock| {
-        let info = map.service(block.whereabouts());
+        let info = map.service(block.location());
         info.is_none_or(|info| match info.state {
             ServiceState::Decommissioned => true,
             ServiceState::Stale => gives_up,

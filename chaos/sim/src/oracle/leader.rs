@@ -69,7 +69,7 @@ impl World {
             return;
         }
         self.coverage.hit("a restricted client made a change");
-        let is_root = |at| identity.grants(at, AccessRight::Write);
+        let is_root = |at| identity.has_right(at, AccessRight::Write);
         if !dirs.iter().any(|dir| self.is_below(*dir, is_root)) {
             self.violate(|| format!("a restricted client may send {change:?}"));
         }

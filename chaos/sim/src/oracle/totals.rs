@@ -4,7 +4,7 @@
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::tree::{TreeSums, TreeTotals};
 use eggs_proto::{GroupId, InodeId, ShardId};
-use eggs_shard::trees::pending;
+use eggs_shard::trees::pending_work;
 
 use crate::world::World;
 
@@ -28,7 +28,7 @@ impl World {
         let shards: Vec<ShardId> = self.shards().map(|(shard, _)| shard).collect();
         let mut owing = Vec::new();
         for shard in shards {
-            match pending(shard, &self.group(GroupId::of_shard(shard)).state, 1) {
+            match pending_work(shard, &self.group(GroupId::of_shard(shard)).state, 1) {
                 Ok(work) if work.is_empty() => {}
                 Ok(_) => owing.push(shard),
                 Err(fault) => self.violate(|| format!("shard {shard}: {fault}")),

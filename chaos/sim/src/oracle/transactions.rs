@@ -197,7 +197,7 @@ impl World {
             .hit(format!("cdc: {what} {how} {why}").trim_end());
         let contradiction = match outcome {
             TransactionOutcome::Stuck => {
-                let stuck = eggs_cdc::stuck(&self.group(GroupId::CDC).state);
+                let stuck = eggs_cdc::stuck_transactions(&self.group(GroupId::CDC).state);
                 return Err(format!("{transaction} is stuck: {stuck:?}"));
             }
             TransactionOutcome::Refused(_) => known.decided,

@@ -114,7 +114,7 @@ impl World {
             return;
         }
         let state = &self.group(GroupId::CDC).state;
-        let mut steps = eggs_cdc::pending(state, None, usize::MAX).unwrap_or_default();
+        let mut steps = eggs_cdc::pending_steps(state, None, usize::MAX).unwrap_or_default();
         // The driver may be one step ahead of the log.
         let ahead = |step: &NextStep| eggs_cdc::step_at(state, step.transaction, step.serial + 1);
         let ahead: Vec<_> = steps.iter().filter_map(|step| ahead(step).ok()?).collect();
@@ -164,7 +164,7 @@ fn snapshot_of(
         after: None,
         limit: eggs_proto::LIST_ENTRIES_MAX,
     };
-    match eggs_shard::query(id.shard()?, state, &context, &query) {
+    match eggs_shard::answer_query(id.shard()?, state, &context, &query) {
         Ok(Ok(ShardReply::Snapshots { snapshots, .. })) => {
             snapshots.into_iter().find(|snapshot| snapshot.key == *key)
         }

@@ -105,7 +105,7 @@ pub async fn revoke_holders(client: &Client, names: &[String]) -> AdminResult<Ch
     refresh_trust(client).await?;
     for name in names.iter().cloned() {
         let (action, now) = (format!("revoke {name}"), clock::wall());
-        let revoked = client.registry(CertificateChange::Revoke { name, now });
+        let revoked = client.call_registry(CertificateChange::Revoke { name, now });
         revoked.await.context(action)?;
     }
     let known = fetch_certificates(client).await?;
@@ -122,7 +122,7 @@ pub async fn revoke_holders(client: &Client, names: &[String]) -> AdminResult<Ch
         };
         format!("{name} is revoked{remark}")
     }));
-    Ok(ChangeReceipt::new(lines.join("\n")).with("revoked", names))
+    Ok(ChangeReceipt::new(lines.join("\n")).with_value("revoked", names))
 }
 
 /// Creates a new authority, and updates the client's cluster secret file.
@@ -139,7 +139,7 @@ pub async fn replace_authority(client: &Client) -> AdminResult<ChangeReceipt> {
     change_authority(client, &AuthorityRequest::Replace { generation }).await?;
     let new = own_trust(client).generation;
     let message = format!("authority {new} signs from now on; next: eggscli authority finish");
-    Ok(ChangeReceipt::new(message).with("authority", new))
+    Ok(ChangeReceipt::new(message).with_value("authority", new))
 }
 
 /// Waits for the holders to renew their certificates, then stops trusting the previous authority.
@@ -163,13 +163,13 @@ pub async fn finish_replacement(
     let mut unconfirmed = Vec::new();
     for info in &client.map().nodes {
         if info.node.role() == ProcessRole::Registry
-            && let Some(address) = cluster.address(info.node)
+            && let Some(address) = cluster.address_of(info.node)
             && let Err(error) = cluster.ask_authority(address, &finish).await
         {
             unconfirmed.push(format!("{} ({error})", info.node));
         }
     }
-    let ended = client.registry(CertificateChange::EndSessions).await;
+    let ended = client.call_registry(CertificateChange::EndSessions).await;
     ended.context("end the dashboard sessions")?;
     if !unconfirmed.is_empty() {
         return Err(AdminError::Degraded(format!(
@@ -182,7 +182,7 @@ pub async fn finish_replacement(
         "the cluster trusts only authority {generation}\nnext: make new safety copies of the \
          cluster secret, and check `eggscli metrics-token list`"
     );
-    Ok(ChangeReceipt::new(message).with("authority", generation))
+    Ok(ChangeReceipt::new(message).with_value("authority", generation))
 }
 
 /// Waits until no holder is known to depend on the previous authority.
@@ -246,13 +246,13 @@ async fn change_authority(client: &Client, request: &AuthorityRequest) -> AdminR
 }
 
 pub(crate) async fn fetch_identities(client: &Client) -> AdminResult<Vec<IssuedIdentity>> {
-    let identities = client.registry(ListIdentities).await;
+    let identities = client.call_registry(ListIdentities).await;
     identities.context("list the identities")
 }
 
 /// Also adds the registry's revocations to the client's credential.
 pub(super) async fn fetch_certificates(client: &Client) -> AdminResult<AuthorityReport> {
-    let list = client.registry(ListCertificates).await;
+    let list = client.call_registry(ListCertificates).await;
     let CertificateList { mut known, revoked } = list.context("list the certificates")?;
     let identities = fetch_identities(client).await?.into_iter();
     let ended: BTreeSet<_> = identities
@@ -261,7 +261,7 @@ pub(super) async fn fetch_certificates(client: &Client) -> AdminResult<Authority
         .collect();
     let mut trust = own_trust(client);
     trust.add_revocations(&revoked);
-    client.cluster().rpc().credentials().hear_trust(&trust)?;
+    client.cluster().rpc().credentials().learn_trust(&trust)?;
     known.sort_by(|a, b| a.name.cmp(&b.name));
     let certificates = known.into_iter().map(|known| {
         // Two replacements have begun at once. The previous authority has signed both.

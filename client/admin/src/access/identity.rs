@@ -98,7 +98,10 @@ pub async fn renew_identity(
 /// # Errors
 /// `Rejected` if the identity is unknown.
 pub async fn revoke_identity(client: &Client, name: &str) -> AdminResult<()> {
-    match client.registry(RevokeIdentity { name: name.into() }).await {
+    match client
+        .call_registry(RevokeIdentity { name: name.into() })
+        .await
+    {
         Err(error) if error.is_not_found() => Err(unknown_identity(name)),
         result => result.context(format!("revoke identity {name}")),
     }
@@ -189,19 +192,21 @@ async fn write_credential(
 ) -> AdminResult<ChangeReceipt> {
     let (name, shown) = (identity.name.clone(), file.to_string_lossy());
     let action = format!("issue a credential of identity {name}");
-    let recorded = client.registry(IssueIdentity { identity }).await;
+    let recorded = client.call_registry(IssueIdentity { identity }).await;
     let authority = client.cluster().rpc().credentials().current();
     let credential = authority.issue(CertificateHolder::Identity(IdentityGrant {
         identity: recorded.context(&action)?,
         root_names,
     }))?;
     // A replacement of the authority must also wait for a credential that was never used.
-    let noted = client.registry(CertificateChange::Note(credential.claims().into()));
+    let noted = client.call_registry(CertificateChange::Note(credential.claims().into()));
     noted.await.context(action)?;
     let written = credential.write_file(file, existing);
     written.context(format!("write {shown}"))?;
     let receipt = ChangeReceipt::new(format!("{shown}: clients use it as --secret-file"));
-    Ok(receipt.with("identity", name).with("file", shown))
+    Ok(receipt
+        .with_value("identity", name)
+        .with_value("file", shown))
 }
 
 async fn describe_identities(

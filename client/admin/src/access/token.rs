@@ -28,17 +28,19 @@ pub struct IssuedToken {
 /// Fails if the registry is unreachable or refuses the client. A retry issues another code.
 pub async fn issue_sign_in_code(client: &Client, url: Option<&str>) -> AdminResult<ChangeReceipt> {
     let code = new_token();
-    let grant = client.registry(IssueSignInCode(TokenHash::of(&code))).await;
+    let grant = client
+        .call_registry(IssueSignInCode(TokenHash::of_token(&code)))
+        .await;
     let TokenKind::Code(role) = grant.context("get a sign-in code")?.kind else {
         reject!("the registry sent an unexpected reply instead of a sign-in code");
     };
     // The part behind `#` stays in the browser: no proxy and no log sees it.
     let link = url.map(|url| format!("{}/#sign-in/{code}", url.trim_end_matches('/')));
     Ok(ChangeReceipt::new(link.as_ref().unwrap_or(&code).clone())
-        .with("code", code)
-        .with("link", link)
-        .with("role", role.name())
-        .with("valid_seconds", SIGN_IN_CODE_MS / 1000))
+        .with_value("code", code)
+        .with_value("link", link)
+        .with_value("role", role.name())
+        .with_value("valid_seconds", SIGN_IN_CODE_MS / 1000))
 }
 
 /// Issues a token that reads metrics and status. The receipt holds its only copy.
@@ -49,9 +51,9 @@ pub async fn issue_metrics_token(client: &Client, name: &str) -> AdminResult<Cha
     let token = new_token();
     let request = IssueMetricsToken {
         name: name.into(),
-        token: TokenHash::of(&token),
+        token: TokenHash::of_token(&token),
     };
-    match client.registry(request).await {
+    match client.call_registry(request).await {
         Err(ClientError::Refused(Refusal::Exists)) => {
             reject!("the token {name} exists; choose another name, or revoke it first")
         }
@@ -61,7 +63,7 @@ pub async fn issue_metrics_token(client: &Client, name: &str) -> AdminResult<Cha
         result => result.context(format!("issue the token {name}"))?,
     };
     let receipt = ChangeReceipt::new(token.clone());
-    Ok(receipt.with("name", name).with("token", token))
+    Ok(receipt.with_value("name", name).with_value("token", token))
 }
 
 /// Revokes a metrics token.
@@ -69,7 +71,7 @@ pub async fn issue_metrics_token(client: &Client, name: &str) -> AdminResult<Cha
 /// # Errors
 /// `Rejected` if no token has this name.
 pub async fn revoke_metrics_token(client: &Client, name: &str) -> AdminResult<()> {
-    match client.registry(RevokeMetricsToken(name.into())).await {
+    match client.call_registry(RevokeMetricsToken(name.into())).await {
         Err(ClientError::Refused(Refusal::NotFound)) => {
             reject!("there is no token {name}; see `eggscli metrics-token list`")
         }
@@ -82,7 +84,7 @@ pub async fn revoke_metrics_token(client: &Client, name: &str) -> AdminResult<()
 /// # Errors
 /// Fails if the registry is unreachable, or the client lacks the cluster secret.
 pub async fn list_metrics_tokens(client: &Client) -> AdminResult<TableReport<IssuedToken>> {
-    let (grants, mut tokens) = (client.registry(ListMetricsTokens).await, Vec::new());
+    let (grants, mut tokens) = (client.call_registry(ListMetricsTokens).await, Vec::new());
     for grant in grants.context("list the tokens")? {
         if let TokenKind::Metrics { name } = grant.kind {
             tokens.push(IssuedToken {

@@ -75,7 +75,7 @@ impl BackupImage {
     pub(super) fn encode(&self) -> String {
         let mut text = serde_json::to_string_pretty(self).expect("an image always has a text");
         text.push('\n');
-        let sum = PieceId::of(text.as_bytes());
+        let sum = PieceId::of_bytes(text.as_bytes());
         text.push_str(&format!("sha256 {sum}\n"));
         text
     }
@@ -87,7 +87,7 @@ impl BackupImage {
             .and_then(|text| text.rsplit_once("\nsha256 "))
             .ok_or("it has no checksum")?;
         let body = format!("{body}\n");
-        if PieceId::of(body.as_bytes()).to_string() != sum {
+        if PieceId::of_bytes(body.as_bytes()).to_string() != sum {
             return Err("it does not match its checksum".into());
         }
         // Another format has other fields.
@@ -115,7 +115,7 @@ impl BackupImage {
 }
 
 impl TableImage {
-    pub(super) fn of(digest: &TableDigest) -> Self {
+    pub(super) fn from_digest(digest: &TableDigest) -> Self {
         Self {
             table: digest.table,
             rows: digest.rows,
@@ -125,7 +125,7 @@ impl TableImage {
 }
 
 impl StoredPiece {
-    pub(super) fn name(&self) -> Result<PieceId, String> {
+    pub(super) fn piece_id(&self) -> Result<PieceId, String> {
         let bad = |error| {
             format!(
                 "the image has the invalid piece name '{}': {error}",
@@ -183,7 +183,7 @@ mod tests {
                 index: 9,
                 tables: vec![],
                 pieces: vec![StoredPiece {
-                    id: PieceId::of(b"x").to_string(),
+                    id: PieceId::of_bytes(b"x").to_string(),
                     bytes: 1,
                     until: Some((17, "00ff".into())),
                 }],

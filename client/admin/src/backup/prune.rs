@@ -29,10 +29,10 @@ pub(super) fn prune_images(
     store: &BackupStore,
     keep: NonZeroU64,
 ) -> AdminResult<Option<PrunedFiles>> {
-    let Some(_alone) = store.without_readers()? else {
+    let Some(_alone) = store.lock_out_readers()? else {
         return Ok(None);
     };
-    let numbers = store.numbers()?;
+    let numbers = store.image_numbers()?;
     let keep = usize::try_from(keep.get()).unwrap_or(usize::MAX);
     let (old, left) = numbers.split_at(numbers.len().saturating_sub(keep));
     let mut named = BTreeSet::new();
@@ -40,7 +40,7 @@ pub(super) fn prune_images(
         let image = store.read_image(Some(*number))?;
         let invalid = |cause| AdminError::Rejected(format!("image {number}: {cause}"));
         for piece in image.groups.iter().flat_map(|group| &group.pieces) {
-            named.insert(piece.name().map_err(invalid)?);
+            named.insert(piece.piece_id().map_err(invalid)?);
         }
     }
     store.remove_images(old)?;
@@ -48,7 +48,7 @@ pub(super) fn prune_images(
         images: old.len() as u64,
         ..PrunedFiles::default()
     };
-    for path in files_below(&store.pieces())? {
+    for path in files_below(&store.pieces_dir())? {
         if is_needed(&path, &named) {
             continue;
         }
@@ -105,8 +105,8 @@ mod tests {
         let store = BackupStore::create(&dir.path().join("backup")).unwrap();
         for (at, pieces) in images.iter().enumerate() {
             let group = |rows: &&[u8]| {
-                let id = PieceId::of(rows);
-                store.write(id, rows).unwrap();
+                let id = PieceId::of_bytes(rows);
+                store.write_piece(id, rows).unwrap();
                 GroupImage::of_piece(id.to_string(), rows.len() as u64)
             };
             let image = BackupImage {
@@ -121,7 +121,7 @@ mod tests {
                 retention_locks: vec![],
                 level: Default::default(),
             };
-            store.publish(&image).unwrap();
+            store.publish_image(&image).unwrap();
         }
         (dir, store)
     }
@@ -131,7 +131,7 @@ mod tests {
     }
 
     fn has(store: &BackupStore, rows: &[u8]) -> bool {
-        store.read(PieceId::of(rows)).is_ok()
+        store.read_piece(PieceId::of_bytes(rows)).is_ok()
     }
 
     const IMAGES: [&[&[u8]]; 3] = [&[b"old", b"all"], &[b"middle", b"all"], &[b"new", b"all"]];
@@ -148,7 +148,7 @@ mod tests {
             })
         };
         assert_eq!(keep(&store, 2), one(3));
-        assert_eq!(store.numbers().unwrap(), [2, 3]);
+        assert_eq!(store.image_numbers().unwrap(), [2, 3]);
         assert!(!has(&store, b"old") && has(&store, b"middle") && has(&store, b"all"));
         assert_eq!(keep(&store, 1), one(6));
         assert!(!has(&store, b"middle") && has(&store, b"new") && has(&store, b"all"));
@@ -159,8 +159,8 @@ mod tests {
     fn prune_removes_only_leftovers_of_interrupted_runs() {
         let (_dir, store) = backup(&IMAGES);
         store.remove_images(&[1]).unwrap();
-        let id = PieceId::of(b"half").to_string();
-        let place = store.pieces().join("00");
+        let id = PieceId::of_bytes(b"half").to_string();
+        let place = store.pieces_dir().join("00");
         fs::create_dir_all(&place).unwrap();
         fs::write(place.join(format!("{id}.{UNFINISHED}")), b"ha").unwrap();
         for other in ["thesis.tex", &format!("{id}.tex")] {
@@ -180,7 +180,7 @@ mod tests {
         drop(reader);
         fs::write(dir.join("images/000002"), "?").unwrap();
         assert!(prune_images(&store, NonZeroU64::new(2).unwrap()).is_err());
-        assert_eq!(store.numbers().unwrap(), [1, 2, 3]);
+        assert_eq!(store.image_numbers().unwrap(), [1, 2, 3]);
         assert!(has(&store, b"old"));
         // Images that will be removed need not be readable.
         assert_eq!(keep(&store, 1).map(|pruned| pruned.images), Some(2));

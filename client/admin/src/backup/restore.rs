@@ -130,7 +130,7 @@ pub async fn restore_backup(
 /// A number that is equal for all attempts with the same image. So a later attempt recognizes
 /// finished groups.
 fn restore_id(image: &BackupImage) -> u64 {
-    let id = eggs_proto::image::PieceId::of(image.encode().as_bytes());
+    let id = eggs_proto::image::PieceId::of_bytes(image.encode().as_bytes());
     id.0.iter()
         .take(8)
         .fold(0, |sum, byte| sum << 8 | u64::from(*byte))
@@ -198,7 +198,7 @@ impl GroupWriter<'_> {
 
     async fn send_pieces(&self, image: &GroupImage) -> AdminResult<()> {
         for (sequence, piece) in (0..).zip(&image.pieces) {
-            let bytes = piece.name().and_then(|id| self.store.read(id));
+            let bytes = piece.piece_id().and_then(|id| self.store.read_piece(id));
             let chunk = bytes.map_err(AdminError::Rejected)?.into();
             let step = RestoreStep::Part { sequence, chunk };
             let accepted = RestoreState::Under {
@@ -271,14 +271,14 @@ async fn restore_settings(client: &Client, image: &BackupImage) -> AdminResult<(
         }
     }
     for issued in &image.identities {
-        let restored = client.registry(CertificateChange::RestoreIdentity(issued.clone()));
+        let restored = client.call_registry(CertificateChange::RestoreIdentity(issued.clone()));
         restored.await.context("restore the identities")?;
     }
     let map = client.map();
     for quota in &image.quotas {
         let (dir, limits) = (quota.dir, Some(quota.limits));
         if map.quotas.iter().all(|existing| existing.dir != dir) {
-            let set = client.registry(SetQuota { dir, limits });
+            let set = client.call_registry(SetQuota { dir, limits });
             set.await.context(format!("restore the quota of {dir}"))?;
         }
     }

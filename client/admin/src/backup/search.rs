@@ -86,7 +86,10 @@ impl<'a> BlockSearch<'a> {
         let mut plans = Vec::new();
         for (shard, survey) in surveys {
             let checksums = self.fetch_checksums(&survey, &forwards).await?;
-            plans.push((shard, survey.plan(&self.disks, &forwards, &checksums)));
+            plans.push((
+                shard,
+                survey.plan_relink(&self.disks, &forwards, &checksums),
+            ));
             progress.advance(1);
         }
         Ok(Some(plans))
@@ -150,7 +153,7 @@ impl<'a> BlockSearch<'a> {
         forwards: &ForwardIndex,
     ) -> AdminResult<RecordedChecksums> {
         let mut by_disk: BTreeMap<BlockServiceId, Vec<BlockId>> = BTreeMap::new();
-        for (service, block) in survey.questions(forwards) {
+        for (service, block) in survey.blocks_to_checksum(forwards) {
             match self.disks.get(&service) {
                 Some(disk) if disk.is_listed => by_disk.entry(service).or_default().push(block),
                 Some(_) => {}
@@ -173,7 +176,7 @@ impl<'a> BlockSearch<'a> {
                 checksums.insert((service, block), checksum);
             }
         }
-        for rivals in survey.rivals(forwards, &checksums) {
+        for rivals in survey.rival_blocks(forwards, &checksums) {
             for facts in find_untrusted(client, rivals).await {
                 checksums.remove(&(facts.service, facts.block));
             }
@@ -276,7 +279,7 @@ async fn find_untrusted(client: &Client, rivals: Vec<BlockFacts>) -> Vec<BlockFa
         let read = client.block_request(facts.service, request, Default::default());
         match read.await {
             Ok((_, bytes)) if Checksum::of_block(&bytes) == facts.checksum => {
-                contents.insert(PieceId::of(&bytes));
+                contents.insert(PieceId::of_bytes(&bytes));
             }
             Ok(_) | Err(_) => unreadable.push(*facts),
         }

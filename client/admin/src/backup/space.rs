@@ -29,7 +29,7 @@ pub(super) async fn check_free_space(client: &Client, groups: &[&GroupImage]) ->
     let mut space = BTreeMap::new();
     for node in needed_bytes(&map, groups).keys() {
         // Skips processes of another version, and those out of reach.
-        if let Ok(Ok(MetaReply::Space(report))) = client.meta(*node, &MetaRequest::Space).await
+        if let Ok(Ok(MetaReply::Space(report))) = client.call_meta(*node, &MetaRequest::Space).await
             && report.capacity_bytes > 0
         {
             space.insert(*node, report);

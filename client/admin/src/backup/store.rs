@@ -66,8 +66,8 @@ impl BackupStore {
         for part in ["images", "pieces"] {
             create_private_dir(&dir.join(part)).map_err(failed)?;
         }
-        private().open(dir.join(READERS)).map_err(failed)?;
-        let lock = private().open(dir.join("lock")).map_err(failed)?;
+        private_options().open(dir.join(READERS)).map_err(failed)?;
+        let lock = private_options().open(dir.join("lock")).map_err(failed)?;
         if flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() {
             reject!("another backup into {shown} is running; wait until it has ended");
         }
@@ -78,10 +78,10 @@ impl BackupStore {
     }
 
     /// Locks readers out until the result is dropped. `None` if there are readers.
-    pub(super) fn without_readers(&self) -> AdminResult<Option<File>> {
+    pub(super) fn lock_out_readers(&self) -> AdminResult<Option<File>> {
         let path = self.dir.join(READERS);
         let failed = |error| AdminError::for_file("lock", &path, error);
-        let lock = private().open(&path).map_err(failed)?;
+        let lock = private_options().open(&path).map_err(failed)?;
         match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => Ok(Some(lock)),
             Err(Errno::WOULDBLOCK) => Ok(None),
@@ -90,46 +90,52 @@ impl BackupStore {
     }
 
     /// Directory of the pieces.
-    pub(super) fn pieces(&self) -> PathBuf {
+    pub(super) fn pieces_dir(&self) -> PathBuf {
         self.dir.join("pieces")
     }
 
     fn piece_path(&self, id: PieceId) -> PathBuf {
         let name = id.to_string();
-        self.pieces().join(&name[..2]).join(name)
+        self.pieces_dir().join(&name[..2]).join(name)
     }
 
     /// Reads and verifies a piece. The error names it.
-    pub(super) fn read(&self, id: PieceId) -> Result<Vec<u8>, String> {
+    pub(super) fn read_piece(&self, id: PieceId) -> Result<Vec<u8>, String> {
         let path = self.piece_path(id);
         let bytes = fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-        if PieceId::of(&bytes) != id {
+        if PieceId::of_bytes(&bytes) != id {
             return Err(format!("{} is damaged", path.display()));
         }
         Ok(bytes)
     }
 
     /// Stores a piece. It becomes durable with the next image.
-    pub(super) fn write(&self, id: PieceId, bytes: &[u8]) -> AdminResult<()> {
+    pub(super) fn write_piece(&self, id: PieceId, bytes: &[u8]) -> AdminResult<()> {
         let path = self.piece_path(id);
         let failed = |error| AdminError::for_file("write", &path, error);
         let dir = path.parent().expect("it is below pieces");
         create_private_dir(dir).map_err(failed)?;
         let unfinished = path.with_extension(UNFINISHED);
-        let mut file = private().truncate(true).open(&unfinished).map_err(failed)?;
+        let mut file = private_options()
+            .truncate(true)
+            .open(&unfinished)
+            .map_err(failed)?;
         file.write_all(bytes).map_err(failed)?;
         fs::rename(&unfinished, &path).map_err(failed)
     }
 
     /// Makes all pieces durable, then writes an image atomically.
-    pub(super) fn publish(&self, image: &BackupImage) -> AdminResult<()> {
+    pub(super) fn publish_image(&self, image: &BackupImage) -> AdminResult<()> {
         let images = self.dir.join("images");
         let path = self.image_path(image.number);
         let failed = |error| AdminError::for_file("write", &path, error);
         let dir = File::open(&images).map_err(failed)?;
         syncfs(&dir).map_err(|error| failed(error.into()))?;
         let unfinished = images.join("unfinished");
-        let mut file = private().truncate(true).open(&unfinished).map_err(failed)?;
+        let mut file = private_options()
+            .truncate(true)
+            .open(&unfinished)
+            .map_err(failed)?;
         file.write_all(image.encode().as_bytes()).map_err(failed)?;
         file.sync_all().map_err(failed)?;
         fs::rename(&unfinished, &path).map_err(failed)?;
@@ -152,7 +158,7 @@ impl BackupStore {
     }
 
     /// The numbers of all images, in order.
-    pub(super) fn numbers(&self) -> AdminResult<Vec<u64>> {
+    pub(super) fn image_numbers(&self) -> AdminResult<Vec<u64>> {
         let images = self.dir.join("images");
         let failed = |error| AdminError::for_file("read", &images, error);
         let mut numbers = Vec::new();
@@ -165,15 +171,15 @@ impl BackupStore {
     }
 
     /// The number of the newest image.
-    pub(super) fn newest(&self) -> AdminResult<Option<u64>> {
-        Ok(self.numbers()?.last().copied())
+    pub(super) fn newest_image(&self) -> AdminResult<Option<u64>> {
+        Ok(self.image_numbers()?.last().copied())
     }
 
     /// An image by its number, or the newest.
     pub(super) fn read_image(&self, number: Option<u64>) -> AdminResult<BackupImage> {
         let number = match number {
             Some(number) => number,
-            None => self.newest()?.ok_or_else(|| no_backup(&self.dir))?,
+            None => self.newest_image()?.ok_or_else(|| no_backup(&self.dir))?,
         };
         let path = self.image_path(number);
         let text = fs::read_to_string(&path)
@@ -191,7 +197,7 @@ fn create_private_dir(dir: &Path) -> std::io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir)
 }
 
-fn private() -> OpenOptions {
+fn private_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(false).mode(0o600);
     options
@@ -215,19 +221,19 @@ mod tests {
         assert!(BackupStore::open(&dir).is_err());
         let store = BackupStore::create(&dir).unwrap();
         assert!(BackupStore::create(&dir).is_err(), "it is locked");
-        let id = PieceId::of(b"rows");
-        assert!(store.read(id).is_err());
-        store.write(id, b"rows").unwrap();
-        assert_eq!(store.read(id).unwrap(), b"rows");
+        let id = PieceId::of_bytes(b"rows");
+        assert!(store.read_piece(id).is_err());
+        store.write_piece(id, b"rows").unwrap();
+        assert_eq!(store.read_piece(id).unwrap(), b"rows");
         fs::write(store.piece_path(id), b"rose").unwrap();
-        let why = store.read(id).unwrap_err();
+        let why = store.read_piece(id).unwrap_err();
         assert!(
             why.contains(&id.to_string()) && why.contains("damaged"),
             "{why}"
         );
-        store.write(id, b"rows").unwrap();
-        assert_eq!(store.read(id).unwrap(), b"rows");
-        assert_eq!(store.newest().unwrap(), None);
+        store.write_piece(id, b"rows").unwrap();
+        assert_eq!(store.read_piece(id).unwrap(), b"rows");
+        assert_eq!(store.newest_image().unwrap(), None);
     }
 
     #[test]

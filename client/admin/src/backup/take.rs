@@ -60,7 +60,9 @@ pub async fn take_backup(
     let (client, shown) = (&session.client, dir.display());
     let (cluster, begin) = (cluster_name(client), Instant::now());
     let store = BackupStore::create(dir)?;
-    let before = store.newest()?.map(|number| store.read_image(Some(number)));
+    let before = store
+        .newest_image()?
+        .map(|number| store.read_image(Some(number)));
     let before = before.transpose()?;
     if let Some(before) = &before
         && before.cluster != cluster
@@ -89,7 +91,7 @@ pub async fn take_backup(
     // The backup timer may fire while an empty cluster waits for its restore. Its image would be
     // the newest, which a restore takes by default.
     if let Some(before) = &before
-        && went_back(&before.groups, &groups)
+        && has_regressed(&before.groups, &groups)
         && fetch_settings(client).await?.last_backup.is_none()
     {
         reject!(
@@ -113,7 +115,7 @@ pub async fn take_backup(
             .collect(),
         level: client.map().level,
     };
-    store.publish(&image)?;
+    store.publish_image(&image)?;
     let noted = client.change_setting(SettingChange::NoteBackup).await;
     // The new image is complete even if removing older ones fails.
     let pruned = keep.map(|keep| prune_images(&store, keep)).transpose();
@@ -133,7 +135,7 @@ pub async fn take_backup(
 
 /// Returns true if a shard or the coordinator has applied fewer entries than in an earlier image.
 /// The registry does not count, because it may be recreated alone.
-fn went_back(before: &[GroupImage], now: &[GroupImage]) -> bool {
+fn has_regressed(before: &[GroupImage], now: &[GroupImage]) -> bool {
     let pairs = before.iter().zip(now);
     let mut pairs = pairs.filter(|(old, _)| old.group != GroupId::REGISTRY.0);
     pairs.any(|(old, new)| new.index < old.index)
@@ -161,7 +163,7 @@ async fn copy_group(
     let mut begins: BTreeMap<Option<(u8, String)>, PieceId> = BTreeMap::new();
     let mut at = None;
     for piece in before.iter().flat_map(|before| &before.pieces) {
-        if let Ok(id) = piece.name() {
+        if let Ok(id) = piece.piece_id() {
             begins.insert(at, id);
         }
         at = piece.until.clone();
@@ -172,15 +174,15 @@ async fn copy_group(
     loop {
         let known = begins.get(&after.as_ref().map(show_key)).copied();
         // A damaged piece is stored again.
-        let kept = known.and_then(|id| store.read(id).ok().map(|bytes| (id, bytes)));
+        let kept = known.and_then(|id| store.read_piece(id).ok().map(|bytes| (id, bytes)));
         let known = kept.as_ref().map(|(id, _)| *id);
         let sent = cut.fetch_piece(client, group, after, known).await?;
         let bytes = match (sent.bytes, kept) {
-            (Some(bytes), _) if PieceId::of(&bytes) == sent.id => {
+            (Some(bytes), _) if PieceId::of_bytes(&bytes) == sent.id => {
                 // The last piece of a group is empty and not stored.
-                let is_new = !had.contains(&sent.id) || store.read(sent.id).is_err();
+                let is_new = !had.contains(&sent.id) || store.read_piece(sent.id).is_err();
                 if is_new && !bytes.is_empty() {
-                    store.write(sent.id, &bytes)?;
+                    store.write_piece(sent.id, &bytes)?;
                     stored.push(bytes.len() as u64);
                 }
                 bytes.to_vec()
@@ -188,7 +190,9 @@ async fn copy_group(
             (None, Some((id, bytes))) if id == sent.id => bytes,
             (Some(_) | None, _) => reject!("a piece of {group} does not match its hash; try again"),
         };
-        if !for_each_row(&bytes, |table, key, value| digester.add(table, key, value)) {
+        if !for_each_row(&bytes, |table, key, value| {
+            digester.add_row(table, key, value)
+        }) {
             reject!("cannot decode the rows in a piece of {group}");
         }
         if !bytes.is_empty() {
@@ -203,7 +207,11 @@ async fn copy_group(
             None => break,
         }
     }
-    let tables = digester.finish().iter().map(TableImage::of).collect();
+    let tables = digester
+        .finish()
+        .iter()
+        .map(TableImage::from_digest)
+        .collect();
     let image = GroupImage {
         group: group.0,
         term: pinned.term,

@@ -77,15 +77,19 @@ pub(super) fn find_damage(store: &BackupStore, image: &BackupImage) -> Vec<Strin
         let (group, earlier_problems) = (GroupId(kept.group), problems.len());
         let mut digester = Digester::default();
         for piece in &kept.pieces {
-            let add_row = |table, key: &[u8], value: &[u8]| digester.add(table, key, value);
-            let bytes = piece.name().and_then(|id| store.read(id));
+            let add_row = |table, key: &[u8], value: &[u8]| digester.add_row(table, key, value);
+            let bytes = piece.piece_id().and_then(|id| store.read_piece(id));
             match bytes.map(|bytes| for_each_row(&bytes, add_row)) {
                 Ok(true) => {}
                 Ok(false) => problems.push(format!("{group}: cannot decode piece {}", piece.id)),
                 Err(cause) => problems.push(format!("{group}: {cause}")),
             }
         }
-        let tables: Vec<_> = digester.finish().iter().map(TableImage::of).collect();
+        let tables: Vec<_> = digester
+            .finish()
+            .iter()
+            .map(TableImage::from_digest)
+            .collect();
         if problems.len() == earlier_problems && tables != kept.tables {
             problems.push(format!("{group}: its tables do not match their digests"));
         }
@@ -104,7 +108,7 @@ async fn compare_group(
     let mut pieces = kept.pieces.iter();
     loop {
         let piece = pieces.next();
-        let known = piece.and_then(|piece| piece.name().ok());
+        let known = piece.and_then(|piece| piece.piece_id().ok());
         let sent = cut.fetch_piece(client, group, after, known).await?;
         let same = match (piece, &sent.bytes) {
             (Some(piece), None) => piece.until == sent.next.as_ref().map(show_key),

@@ -18,7 +18,7 @@ pub enum PointInTime {
 
 impl PointInTime {
     /// The time, relative to `now`.
-    pub fn time(self, now: SystemTime) -> Time {
+    pub fn to_time(self, now: SystemTime) -> Time {
         let since = now.duration_since(SystemTime::UNIX_EPOCH);
         let now_ms = since.map_or(0, |since| since.as_millis() as u64);
         match self {
@@ -54,29 +54,29 @@ fn parse_date(text: &str) -> Option<u64> {
 
 /// Prints milliseconds, in a form that [`parse_when`] reads.
 pub fn show_log_ms(time: Time) -> String {
-    format!("{:.3}", timestamp(time.into()))
+    format!("{:.3}", to_timestamp(time.into()))
 }
 
 /// Prints `2026-11-22T15:04:05.123456789Z`.
 pub fn show_precise(time: FileTime) -> String {
-    format!("{:.9}", timestamp(time))
+    format!("{:.9}", to_timestamp(time))
 }
 
 /// Prints `2026-11-22 15:04:05`.
-pub fn show(time: FileTime) -> String {
-    timestamp(time).strftime("%F %T").to_string()
+pub fn show_time(time: FileTime) -> String {
+    to_timestamp(time).strftime("%F %T").to_string()
 }
 
-/// Prints a log time like [`show`].
+/// Prints a log time like [`show_time`].
 pub fn show_log(time: Time) -> String {
-    show(time.into())
+    show_time(time.into())
 }
 
 pub(crate) fn elapsed_ms(since: Instant) -> f64 {
     since.elapsed().as_secs_f64() * 1000.0
 }
 
-fn timestamp(time: FileTime) -> Timestamp {
+fn to_timestamp(time: FileTime) -> Timestamp {
     Timestamp::from_nanosecond(time.0.into()).expect("64 bits of nanoseconds reach the year 2262")
 }
 
@@ -130,7 +130,7 @@ mod tests {
             (1_795_359_845, "2026-11-22 15:04:05"),
             (4_107_542_400, "2100-03-01 00:00:00"),
         ] {
-            assert_eq!(show(FileTime(seconds * 1_000_000_000)), text);
+            assert_eq!(show_time(FileTime(seconds * 1_000_000_000)), text);
         }
         assert_eq!(show_precise(FileTime(5)), "1970-01-01T00:00:00.000000005Z");
     }
@@ -172,8 +172,8 @@ mod tests {
             assert!(parse_when(bad).is_err(), "{bad}");
         }
         let now = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(10);
-        assert_eq!(PointInTime::Ago(4000).time(now), Time(6000));
-        assert_eq!(PointInTime::Ago(40_000).time(now), Time(0));
+        assert_eq!(PointInTime::Ago(4000).to_time(now), Time(6000));
+        assert_eq!(PointInTime::Ago(40_000).to_time(now), Time(0));
     }
 
     #[test]

@@ -29,7 +29,7 @@ async fn apply_step(client: &Client, step: &RepairStep) -> Result<(), ClientErro
         RepairStep::Shard(repair) => fix_shard(client, repair).await,
         RepairStep::Parent { dir, known, parent } => {
             let request = CdcRequest::RepairParent { dir, known, parent };
-            client.cdc_ask(&request).await
+            client.call_cdc(&request).await
         }
         RepairStep::Adopt {
             inode,
@@ -70,7 +70,7 @@ async fn apply_step(client: &Client, step: &RepairStep) -> Result<(), ClientErro
 async fn fix_shard(client: &Client, mut repair: ShardRepair) -> Result<(), ClientError> {
     let shard = repair.shard();
     loop {
-        let next = repair.next();
+        let next = repair.continuation();
         let change = ShardChange::Repair(repair);
         match (client.shard_change(shard, change).await?, next) {
             (ShardReply::Done | ShardReply::Linked { .. }, _)
@@ -98,7 +98,7 @@ async fn adopt_orphan(
             known,
             parent: Some(dir),
         };
-        client.cdc_ask::<()>(&request).await?;
+        client.call_cdc::<()>(&request).await?;
         let repair = ShardRepair::Parent {
             dir: inode,
             known: parent,

@@ -59,20 +59,20 @@ pub(super) async fn check_metadata(
     let (mut result, mut suspects) = (CheckResult::default(), Suspects::default());
     result.unverified.clone_from(&all);
     let (mut passes, mut page_records) = (0, FIRST_PAGE_RECORDS);
-    while passes < LOOKS && (suspects.are_open() || !result.unverified.is_empty()) {
+    while passes < LOOKS && (suspects.has_unconfirmed() || !result.unverified.is_empty()) {
         if passes > 0 {
             tokio::time::sleep(PASS_INTERVAL).await;
             page_records = AUDIT_RECORDS_MAX;
         }
-        let is_across = suspects.are_open() && only_shard.is_none();
+        let is_across = suspects.has_unconfirmed() && only_shard.is_none();
         let pass = CheckPass {
             client,
             page_records,
             across: is_across.then(|| Arc::new(Mutex::new(Join::new(SCRATCH)))),
             result: Mutex::default(),
         };
-        if suspects.are_open() {
-            suspects.look(pass.read_groups(&all).await?);
+        if suspects.has_unconfirmed() {
+            suspects.add_pass(pass.read_groups(&all).await?);
             result.checked = pass.result.lock().checked;
         } else {
             pass.read_groups(&result.unverified).await?;
@@ -118,7 +118,7 @@ impl CheckPass<'_> {
             let mut page: AuditPage = page.context(ACTION)?;
             self.record_page(shard, &mut page);
             after = page.next.take();
-            join = sort_off_thread(move || join.add(page).map(|()| join)).await?;
+            join = sort_off_thread(move || join.add_page(page).map(|()| join)).await?;
             if after.is_none() {
                 break;
             }
@@ -161,7 +161,7 @@ impl CheckPass<'_> {
         let (mut after, limit) = (None, LIST_ENTRIES_MAX);
         loop {
             let request = CdcRequest::Audit { after, limit };
-            let page: CdcAuditPage = self.client.cdc_ask(&request).await.context(ACTION)?;
+            let page: CdcAuditPage = self.client.call_cdc(&request).await.context(ACTION)?;
             after = page.parents.last().map(|(dir, _)| *dir);
             let (more, join) = (page.more && after.is_some(), join.clone());
             sort_off_thread(move || join.lock().add_cdc(page)).await?;

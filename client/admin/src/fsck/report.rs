@@ -217,10 +217,10 @@ mod tests {
     fn report(mode: FsckMode) -> FsckReport {
         let file = InodeId::new(InodeKind::File, ShardId(3), 1);
         let repair = RepairStep::Shard(ShardRepair::File { file });
-        let derived = Finding::new(FindingCode::FileCounts, "1 kept, 2 found").of_inode(file);
-        let lost = Finding::new(FindingCode::ExtentGap, "").of_inode(file);
+        let derived = Finding::new(FindingCode::FileCounts, "1 kept, 2 found").with_inode(file);
+        let lost = Finding::new(FindingCode::ExtentGap, "").with_inode(file);
         let result = CheckResult {
-            findings: [derived.repaired_by(repair), lost].into(),
+            findings: [derived.with_fix(repair), lost].into(),
             unverified: vec![ShardId(9)],
             ..CheckResult::default()
         };

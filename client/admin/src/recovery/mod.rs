@@ -45,8 +45,8 @@ impl QuorumRecovery {
         let tag = getrandom::u32().expect("the system has random numbers");
         let begin = Instant::now();
         loop {
-            let survivors = SurvivingServers::find(cluster).await?;
-            match survivors.survey.decide(eggs_rpc::clock::wall(), tag) {
+            let survivors = SurvivingServers::discover(cluster).await?;
+            match survivors.survey.decide_task(eggs_rpc::clock::wall(), tag) {
                 Ok(task) => return Ok(Self { survivors, task }),
                 Err(RecoveryObstacle::Heard { .. } | RecoveryObstacle::NoSurvivor(_))
                     if begin.elapsed() < SURVEY_TIMEOUT => {}
@@ -96,7 +96,7 @@ impl QuorumRecovery {
         narrate: &dyn Fn(&dyn Display),
     ) -> AdminResult<RecoveryResult> {
         let (client, plan) = (&session.client, self.task.plan());
-        let noted = client.registry(plan.clone());
+        let noted = client.call_registry(plan.clone());
         noted.await.context("record the recovery")?;
         hold_collection(client).await?;
 

@@ -77,7 +77,11 @@ impl ClusterSurvey {
     }
 
     /// Decides what to do. `tag` is random.
-    pub(super) fn decide(&self, now: Time, tag: u32) -> Result<RecoveryTask, RecoveryObstacle> {
+    pub(super) fn decide_task(
+        &self,
+        now: Time,
+        tag: u32,
+    ) -> Result<RecoveryTask, RecoveryObstacle> {
         let answers = || self.answers.values();
         let founding = answers().map(|answer| answer.founding).max();
         let founding = founding.unwrap_or_default();
@@ -211,7 +215,7 @@ mod tests {
     }
 
     fn begin(survey: &ClusterSurvey) -> RecoveryPlan {
-        match survey.decide(Time(1), 7) {
+        match survey.decide_task(Time(1), 7) {
             Ok(RecoveryTask::Begin(plan)) => plan,
             other => panic!("{other:?}"),
         }
@@ -232,7 +236,7 @@ mod tests {
     fn groups_with_a_quorum_are_left_alone() {
         let mut survey = cluster(3, &[0, 1]);
         let refused = Err(RecoveryObstacle::QuorumEverywhere);
-        assert_eq!(survey.decide(Time(1), 7), refused);
+        assert_eq!(survey.decide_task(Time(1), 7), refused);
         survey.answers.remove(&node(Cdc, 1));
         let groups: Vec<_> = begin(&survey).groups.iter().map(|new| new.group).collect();
         assert_eq!(groups, [GroupId::CDC]);
@@ -267,7 +271,7 @@ mod tests {
         let (silent, by) = (node(Shard, 2), node(Shard, 0));
         answer(&mut survey, Shard, 0).heard.push(silent);
         let refused = Err(RecoveryObstacle::Heard { silent, by });
-        assert_eq!(survey.decide(Time(1), 7), refused);
+        assert_eq!(survey.decide_task(Time(1), 7), refused);
     }
 
     #[test]
@@ -275,7 +279,7 @@ mod tests {
         let mut survey = cluster(3, &[0]);
         survey.answers.remove(&node(Cdc, 0));
         let refused = Err(RecoveryObstacle::NoSurvivor(vec![GroupId::CDC]));
-        assert_eq!(survey.decide(Time(1), 7), refused);
+        assert_eq!(survey.decide_task(Time(1), 7), refused);
     }
 
     #[test]
@@ -287,7 +291,7 @@ mod tests {
             let first = answer(&mut survey, Registry, 0);
             (first.founding, first.unfinished) = (plan.founding, Some(plan.clone()));
             let resumed = Ok(RecoveryTask::Resume(plan.clone()));
-            assert_eq!(survey.decide(Time(2), 8), resumed);
+            assert_eq!(survey.decide_task(Time(2), 8), resumed);
         }
     }
 

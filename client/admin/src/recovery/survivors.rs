@@ -31,7 +31,7 @@ pub(super) struct SurvivingServers {
 
 impl SurvivingServers {
     /// Asks the processes of the registry, then all that they have on their maps or have heard of.
-    pub(super) async fn find(cluster: &ClusterClient) -> AdminResult<Self> {
+    pub(super) async fn discover(cluster: &ClusterClient) -> AdminResult<Self> {
         let mut found = Self {
             cluster: cluster.clone(),
             survey: ClusterSurvey::default(),
@@ -71,10 +71,10 @@ impl SurvivingServers {
         let request = MetaRequest::Recovery(step);
         let is_survivor = |node: &NodeId| lost.iter().all(|lost| lost.node != *node);
         for (node, address) in self.addresses.iter().filter(|(node, _)| is_survivor(node)) {
-            let mut answer = self.cluster.meta_at(*address, &request, TIMEOUT).await;
+            let mut answer = self.cluster.call_meta_at(*address, &request, TIMEOUT).await;
             if answer.is_err() {
                 // A survivor closes connections that are older than its founding.
-                answer = self.cluster.meta_at(*address, &request, TIMEOUT).await;
+                answer = self.cluster.call_meta_at(*address, &request, TIMEOUT).await;
             }
             let why = match answer {
                 Ok(Ok(_)) => continue,
@@ -94,7 +94,7 @@ impl SurvivingServers {
         to: BTreeMap<NodeId, SocketAddr>,
     ) -> Vec<NodeId> {
         let gate = FoundingGate::in_memory(founding, FoundingRule::Bound { invited: None });
-        let credentials = self.cluster.rpc().credentials().clone().behind(&gate);
+        let credentials = self.cluster.rpc().credentials().clone().with_gate(&gate);
         let rpc = eggs_rpc::Client::new(credentials, "eggscli", ClientLimits::default());
         let handshakes = stream::iter(to).map(async |(node, address)| {
             let answer = rpc.connect_detached(address.into(), eggs_proto::MessageKind::Hello);
@@ -110,7 +110,7 @@ async fn survey_process(
     address: SocketAddr,
 ) -> AdminResult<Option<ProcessSurvey>> {
     let request = MetaRequest::Recovery(RecoveryStep::Survey);
-    match cluster.meta_at(address, &request, TIMEOUT).await {
+    match cluster.call_meta_at(address, &request, TIMEOUT).await {
         Ok(Ok(MetaReply::Survey(survey))) => Ok(Some(survey)),
         Ok(Err(CallError::Forbidden)) => Err(AdminError::NeedsClusterSecret),
         Ok(_) | Err(_) => Ok(None),

@@ -51,7 +51,10 @@ pub async fn move_replica(
     if run_moves(session, &[wanted], crowding).await? == 0 {
         reject!("{group} has no replica on {from}; see `eggscli meta status {group}`");
     }
-    Ok(confirm(1, format!("{group} is on {to} instead of {from}")))
+    Ok(move_receipt(
+        1,
+        format!("{group} is on {to} instead of {from}"),
+    ))
 }
 
 /// Replaces a process in all its groups, and retires its name. Its disk may be lost.
@@ -76,7 +79,7 @@ pub async fn replace_process(
     let moves = Vec::from_iter(groups.into_iter().map(|group| Move { group, from, to }));
     let mut moved = run_moves(session, &moves, crowding).await?;
 
-    let lost = client.registry(ListLostProcesses).await;
+    let lost = client.call_registry(ListLostProcesses).await;
     let lost: Vec<LostProcess> = lost.context("list the lost processes")?;
     let is_replaced = |lost: &LostProcess| lost.node == from || lost.node.place() == from;
     let lost = lost.into_iter().find(is_replaced);
@@ -88,7 +91,7 @@ pub async fn replace_process(
     let groups = if moved == 1 { "group" } else { "groups" };
     let message =
         format!("{to} has replaced {from} in {moved} {groups}; {from} must not be started again");
-    Ok(confirm(moved, message))
+    Ok(move_receipt(moved, message))
 }
 
 /// Spreads each group over distinct hosts, and evens out the replicas of the running processes.
@@ -116,7 +119,7 @@ pub async fn balance_replicas(session: &AdminSession, mode: Intent) -> AdminResu
     }
     // The planner has checked the hosts, with knowledge of the earlier moves.
     let moved = run_moves(session, &moves, HostCrowding::Allowed).await?;
-    Ok(confirm(moved, format!("{moved} replicas moved")))
+    Ok(move_receipt(moved, format!("{moved} replicas moved")))
 }
 
 fn describe_plan(moves: &[Move]) -> ChangeReceipt {
@@ -133,12 +136,14 @@ fn describe_plan(moves: &[Move]) -> ChangeReceipt {
         0 => "all is balanced".into(),
         count => format!("{count} replicas would move; `eggscli meta balance --apply` moves them"),
     };
-    ChangeReceipt::new(text).with("would_move", listed)
+    ChangeReceipt::new(text).with_value("would_move", listed)
 }
 
-fn confirm(moved: usize, message: String) -> ChangeReceipt {
+fn move_receipt(moved: usize, message: String) -> ChangeReceipt {
     let receipt = ChangeReceipt::new(message.clone());
-    receipt.with("moved", moved).with("what", message)
+    receipt
+        .with_value("moved", moved)
+        .with_value("what", message)
 }
 
 async fn check_target(client: &Client, from: NodeId, to: NodeId) -> AdminResult<()> {
@@ -147,7 +152,7 @@ async fn check_target(client: &Client, from: NodeId, to: NodeId) -> AdminResult<
             "{to} cannot take replicas of {from}: choose another process with the same role"
         )));
     }
-    let answer = client.meta(to, &MetaRequest::Replicas { group: None });
+    let answer = client.call_meta(to, &MetaRequest::Replicas { group: None });
     match answer.await.context(format!("reach {to}"))? {
         Ok(_) => Ok(()),
         Err(CallError::Forbidden) => Err(AdminError::NeedsClusterSecret),
@@ -250,7 +255,7 @@ async fn retire_process(client: &Client, node: NodeId) -> AdminResult<()> {
 
 /// Removes a process from the cluster permanently. Returns false if it still has replicas.
 pub(crate) async fn try_retire(client: &Client, node: NodeId) -> AdminResult<bool> {
-    match client.registry(RetireNode { node }).await {
+    match client.call_registry(RetireNode { node }).await {
         Ok(()) | Err(ClientError::Refused(Refusal::NotFound)) => Ok(true),
         Err(ClientError::Refused(Refusal::NotEmpty)) => Ok(false),
         Err(error) => Err(error).context(format!("retire {node}")),

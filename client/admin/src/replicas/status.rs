@@ -125,7 +125,7 @@ pub async fn fetch_replicas(
 /// Returns `None` if the server does not answer.
 async fn ask_for_replicas(client: &Client, node: NodeId) -> AdminResult<Option<Vec<ReplicaInfo>>> {
     let request = MetaRequest::Replicas { group: None };
-    match client.meta(node, &request).await {
+    match client.call_meta(node, &request).await {
         Ok(Ok(MetaReply::Replicas(replicas))) => Ok(Some(replicas)),
         Ok(Err(CallError::Forbidden)) => Err(AdminError::NeedsClusterSecret),
         Err(error @ ClientError::Unauthorized { .. }) => Err(error).context(format!("ask {node}")),

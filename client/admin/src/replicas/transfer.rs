@@ -32,8 +32,10 @@ pub async fn transfer_leadership(
             Some((leader, _)) if leader == to => {
                 let ms = requested.map_or(0.0, elapsed_ms);
                 let receipt = ChangeReceipt::new(format!("{to} leads {group}, after {ms:.0} ms"));
-                let receipt = receipt.with("group", group.to_string());
-                return Ok(receipt.with("leader", to.to_string()).with("ms", ms));
+                let receipt = receipt.with_value("group", group.to_string());
+                return Ok(receipt
+                    .with_value("leader", to.to_string())
+                    .with_value("ms", ms));
             }
             Some((leader, _)) if requested.is_none_or(|at| at.elapsed() > RETRY_INTERVAL) => {
                 let sent = Instant::now();

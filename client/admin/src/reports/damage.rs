@@ -77,8 +77,10 @@ pub async fn find_damaged_files(session: &AdminSession, limit: usize) -> AdminRe
     let progress = session.count_items("shards", SHARD_COUNT);
     let searches = stream::iter(ShardId::all()).map(async |shard| {
         let mut search = client.damage_search(shard, &facts);
-        while let Some(files) = search.next().await? {
-            files.into_iter().for_each(|file| worst.lock().add(file));
+        while let Some(files) = search.next_batch().await? {
+            files
+                .into_iter()
+                .for_each(|file| worst.lock().add_file(file));
         }
         Ok(())
     });
@@ -103,7 +105,7 @@ pub async fn list_examples(client: &Client) -> Result<DamageReport, ClientError>
     for (file, names) in &mut names {
         names.truncate(EXAMPLE_NAMES_MAX);
         if let Some(found) = client.examine_file(*file, &facts).await? {
-            worst.add(found);
+            worst.add_file(found);
         }
     }
     Ok(worst.into_report(&names))
@@ -125,7 +127,7 @@ impl WorstFiles {
         }
     }
 
-    pub(crate) fn add(&mut self, found: DamagedFile) {
+    pub(crate) fn add_file(&mut self, found: DamagedFile) {
         let (spare, file) = (found.risk.spare, found.file);
         if self.kept.insert((spare, file), found).is_some() {
             return; // another hard link
@@ -385,7 +387,7 @@ mod tests {
                 crowded: 0,
                 is_repairable: damaged < 3,
             };
-            files.add(DamagedFile {
+            files.add_file(DamagedFile {
                 file: file(number),
                 stage: FileStage::Named,
                 risk,
@@ -418,7 +420,7 @@ mod tests {
 
         removed.stage = FileStage::Removed;
         let mut files = WorstFiles::new(2);
-        files.add(removed);
+        files.add_file(removed);
         let report = files.into_report(&names.into());
         assert!(report.advice().is_empty(), "the file is deleted already");
         assert_eq!(report.verdict(), ReportVerdict::Healthy);

@@ -102,7 +102,7 @@ impl FileReport {
                 policies = Some(PolicyReport::fetch(client, found.parent).await?);
             }
             InodeKind::Directory => {
-                snapshots = Some(client.directory(found.inode).await?.snapshots);
+                snapshots = Some(client.directory_info(found.inode).await?.snapshots);
                 policies = Some(PolicyReport::fetch(client, found.inode).await?);
             }
             InodeKind::Symlink => {}
@@ -142,7 +142,7 @@ impl ExtentReport {
                 class: class.to_string(),
                 is_moving: blocks
                     .iter()
-                    .filter_map(|block| map.service(block.whereabouts()))
+                    .filter_map(|block| map.service(block.location()))
                     .any(|disk| disk.class != *class),
                 scheme: layout.scheme.to_string(),
                 stripes: layout.stripes.into(),

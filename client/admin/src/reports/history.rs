@@ -94,7 +94,7 @@ pub async fn fetch_history(
     let mut all = Vec::new();
     for versions in places.iter().rev() {
         let old = versions.old.iter();
-        all.extend(old.map(|old| VersionFacts::old(old, versions.began(old))));
+        all.extend(old.map(|old| VersionFacts::old(old, versions.start_of(old))));
         all.extend(VersionFacts::current(versions));
     }
     all.sort_by_key(|facts| (facts.removed_ms.is_none(), facts.removed_ms));

@@ -113,7 +113,7 @@ impl ReportRow for EntryReport {
             None => self.name.clone(),
         });
         let mode = show_mode(stat.inode.kind(), stat.mode);
-        let mtime = time::show(stat.mtime);
+        let mtime = time::show_time(stat.mtime);
         table.add_row(&[&mode, &stat.uid, &stat.gid, &stat.size, &mtime, &name]);
     }
 }

@@ -154,7 +154,7 @@ async fn scan_shard(client: &Client, shard: ShardId) -> Result<OwnPolicies, Clie
     let query = |after, limit| ShardQuery::VisitDirectories { after, limit };
     let (mut dirs, mut found) = (list_inodes(client, shard, query), OwnPolicies::new());
     while let Some(dir) = dirs.try_next().await? {
-        let info = client.directory(dir).await.if_found()?;
+        let info = client.directory_info(dir).await.if_found()?;
         if let Some(info) = info.filter(|info| !info.policies.is_empty()) {
             found.insert(dir, info.policies);
         }

@@ -22,8 +22,8 @@ impl From<TreeTotals> for UsageReport {
     fn from(totals: TreeTotals) -> Self {
         // Few JSON parsers read more than 64 bits.
         let clamp = |sums: TreeSums| TreeSums {
-            bytes: saturate(sums.bytes).into(),
-            physical_bytes: saturate(sums.physical_bytes).into(),
+            bytes: saturating_u64(sums.bytes).into(),
+            physical_bytes: saturating_u64(sums.physical_bytes).into(),
             ..sums
         };
         Self {
@@ -37,8 +37,8 @@ impl Display for UsageReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (current, old) = (self.current, self.old_versions);
         for (label, sums) in [("current", current), ("old versions", old)] {
-            let bytes = show_size(saturate(sums.bytes));
-            let physical = show_size(saturate(sums.physical_bytes));
+            let bytes = show_size(saturating_u64(sums.bytes));
+            let physical = show_size(saturating_u64(sums.physical_bytes));
             write!(f, "{label}: {bytes} in {} files and ", sums.files)?;
             writeln!(f, "{} directories, {physical} on disks", sums.directories)?;
         }
@@ -46,7 +46,7 @@ impl Display for UsageReport {
     }
 }
 
-fn saturate(bytes: u128) -> u64 {
+fn saturating_u64(bytes: u128) -> u64 {
     u64::try_from(bytes).unwrap_or(u64::MAX)
 }
 
@@ -68,7 +68,7 @@ impl QuotaReport {
         Self {
             path: path.map(|path| String::from_utf8_lossy(path).into()),
             inode: quota.quota.dir.to_string(),
-            bytes: saturate(used.bytes),
+            bytes: saturating_u64(used.bytes),
             files: used.files,
             limits: quota.quota.limits,
         }

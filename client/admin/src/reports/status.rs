@@ -88,7 +88,7 @@ pub async fn fetch_status(client: &Client) -> AdminResult<StatusReport> {
         // The registry may know the cause by now.
         health = client.health().await.context("ask the registry")?;
         if health.severity == Severity::Ok {
-            health = HealthReport::of(vec![finding]);
+            health = HealthReport::from_findings(vec![finding]);
         }
     }
     let data = DamageSummary::fetch(client).await?;
@@ -270,7 +270,7 @@ mod tests {
     fn status_without_leader_is_degraded_and_has_flat_json() {
         let answered_by = "shuckle1".into();
         let report = StatusReport {
-            health: HealthReport::of(Vec::new()),
+            health: HealthReport::from_findings(Vec::new()),
             statistics: Statistics::default(),
             map: MapReport::new(&ClusterMap::default()),
             source: StatusSource::Replica { answered_by },

@@ -78,8 +78,8 @@ pub async fn start_conversion(client: &Client, path: &Path) -> AdminResult<Chang
     let mut message =
         format!("the collectors convert {shown}; `eggscli gc status` shows their progress");
     message.extend(warning.iter().map(|warning| format!("\n{warning}")));
-    let receipt = ChangeReceipt::new(message).with("requested", shown);
-    Ok(receipt.with("warning", warning))
+    let receipt = ChangeReceipt::new(message).with_value("requested", shown);
+    Ok(receipt.with_value("warning", warning))
 }
 
 /// Cancels a conversion, by the path of its request or by the current path of its target.
@@ -99,7 +99,7 @@ pub async fn cancel_conversion(client: &Client, path: &Path) -> AdminResult<Chan
     let cancelled = client.change_setting(SettingChange::CancelConversion(scope));
     cancelled.await.context("cancel the conversion")?;
     let message = format!("the conversion of {shown} is cancelled; converted files stay converted");
-    Ok(ChangeReceipt::new(message).with("cancelled", shown))
+    Ok(ChangeReceipt::new(message).with_value("cancelled", shown))
 }
 
 /// Walks a tree, and sums up what a conversion would change.
@@ -117,10 +117,10 @@ pub async fn preview_conversion(
         RefCell::<OutdatedTotals>::default(),
         ConversionPreview::default(),
     );
-    while let Some(batch) = walk.next(client).await {
+    while let Some(batch) = walk.next_batch(client).await {
         let batch = batch.context(&action)?;
         let add_file = async |file: OutdatedFile| totals.borrow_mut().add_file(&file);
-        if let Some((_, error)) = batch.visit(client, add_file).await.pop() {
+        if let Some((_, error)) = batch.visit_outdated(client, add_file).await.pop() {
             return Err(error).context(action);
         }
         preview.examined += batch.files();
@@ -174,7 +174,10 @@ async fn resolve_scope(client: &Client, path: &Path) -> AdminResult<ConversionSc
 /// Returns a warning if the widest scheme needs more failure domains than the cluster has.
 fn check_width(client: &Client, schemes: impl Iterator<Item = Scheme>) -> Option<String> {
     let widest = schemes.max_by_key(|scheme| scheme.blocks())?;
-    let (needed, domains) = (widest.blocks(), ClassDomains::of(&client.map()).most());
+    let (needed, domains) = (
+        widest.blocks(),
+        ClassDomains::from_map(&client.map()).max_domains(),
+    );
     (needed > domains).then_some(format!(
         "warning: {widest} needs {needed} failure domains, and the cluster has {domains}; such \
          files wait until you add hosts or change the policy"

@@ -75,7 +75,7 @@ pub async fn scrub_files(
         None => {
             let found = resolve_path(client, target, "scrub").await?;
             if found.inode.is_directory() {
-                let totals = client.tree(found.inode).await.ok();
+                let totals = client.tree_totals(found.inode).await.ok();
                 let bytes = totals.map(|totals| totals.current.physical_bytes);
                 let bytes = bytes.and_then(|bytes| u64::try_from(bytes).ok());
                 (files_below(client, found.inode), bytes)
@@ -129,13 +129,13 @@ impl RunningScrub<'_> {
         let mut is_suspect = false;
         for extent in &extents {
             let damaged = self.scrub_extent(file, extent).await?;
-            is_suspect |= damaged > 0 || self.facts.judge(extent).is_some();
+            is_suspect |= damaged > 0 || self.facts.assess_risk(extent).is_some();
         }
         self.totals.lock().files += 1;
         if is_suspect {
             self.totals.lock().shards.insert(file.shard());
             if let Some(found) = self.client.examine_file(file, &self.facts).await? {
-                self.remaining.lock().add(found);
+                self.remaining.lock().add_file(found);
             }
         }
         Ok(())
@@ -147,7 +147,7 @@ impl RunningScrub<'_> {
             return Ok(0);
         };
         let is_wanted = |block: &ExtentBlock| self.disk.is_none_or(|disk| block.service == disk);
-        let answers = |block: &ExtentBlock| self.facts.answers(block.service);
+        let answers = |block: &ExtentBlock| self.facts.is_alive(block.service);
         let silent = blocks.iter().filter(|block| block.state.was_stored());
         let silent = silent.filter(|block| is_wanted(block) && !answers(block));
         let chosen = |block: &ExtentBlock| is_wanted(block) && answers(block);
@@ -161,7 +161,9 @@ impl RunningScrub<'_> {
         for block in damaged.filter_map(|index| blocks.get(usize::from(*index))) {
             self.client.report_if_absent(block).await?;
         }
-        let repaired = self.repair(file, extent.offset, &check.damaged).await?;
+        let repaired = self
+            .repair_blocks(file, extent.offset, &check.damaged)
+            .await?;
         let mut totals = self.totals.lock();
         totals.blocks += check.verified;
         totals.bytes += check.bytes;
@@ -172,7 +174,12 @@ impl RunningScrub<'_> {
     }
 
     /// Rebuilds one block at a time, so that little is in memory. Returns how many are new.
-    async fn repair(&self, file: InodeId, offset: u64, indexes: &[u8]) -> Result<u64, ClientError> {
+    async fn repair_blocks(
+        &self,
+        file: InodeId,
+        offset: u64,
+        indexes: &[u8],
+    ) -> Result<u64, ClientError> {
         let mut repaired = 0;
         for index in indexes {
             let Some(extent) = self.client.extent_at(file, offset).await? else {

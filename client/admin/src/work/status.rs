@@ -47,7 +47,7 @@ pub enum WorkControl {
 /// # Errors
 /// Fails if the registry is unreachable.
 pub async fn list_work(client: &Client) -> AdminResult<Vec<WorkStatus>> {
-    let work = client.registry(ListWork).await;
+    let work = client.call_registry(ListWork).await;
     work.context("list the background work")
 }
 
@@ -77,7 +77,7 @@ pub async fn control_work(
         },
     });
     changed.await.context(format!("change {kind}"))?;
-    Ok(ChangeReceipt::new(message).with("work", list_work(client).await?))
+    Ok(ChangeReceipt::new(message).with_value("work", list_work(client).await?))
 }
 
 /// Reports all background work, and counts the files with lost blocks on all shards.

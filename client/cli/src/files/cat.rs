@@ -9,7 +9,7 @@ use eggs_proto::hex::to_hex;
 use serde::Serialize;
 
 use super::paths::resolve_version;
-use crate::context::{VerbContext, show};
+use crate::context::{VerbContext, show_path};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{OutputFormat, VerbOutput, VerbResult};
 
@@ -63,7 +63,7 @@ pub(super) async fn print_content(
         let bytes = reader.read_at(at, READ_BYTES).await;
         let bytes = bytes.with_path("read", path)?;
         at += bytes.len() as u64;
-        output.bytes(&bytes)?;
+        output.write_bytes(&bytes)?;
     }
     output.finish()
 }
@@ -73,7 +73,7 @@ async fn read_content(
     file: InodeId,
     path: &OsStr,
 ) -> Result<FileContent, VerbFailure> {
-    let path = show(path);
+    let path = show_path(path);
     let reader = client.open(file).await.with_path("read", &path)?;
     if reader.size() > JSON_BYTES_MAX {
         let sentence = format!("cannot print {path} as JSON: it exceeds 64 MiB; omit --json");

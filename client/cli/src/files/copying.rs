@@ -9,7 +9,7 @@ use eggs_client::{Client, CopyCounts, ExtraEntries, FileCopier, PathError, UPLOA
 use eggs_proto::Attributes;
 use serde::Serialize;
 
-use crate::context::{VerbContext, show};
+use crate::context::{VerbContext, show_path};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::VerbResult;
 use crate::progress::{copy_bar, show_total};
@@ -43,7 +43,7 @@ impl<'a> CopyJob<'a> {
     pub(super) fn new(context: &'a VerbContext, source: &OsStr) -> Self {
         Self {
             context,
-            source: show(source),
+            source: show_path(source),
             part_bytes: UPLOAD_PART_BYTES,
             delete: false,
         }
@@ -51,7 +51,7 @@ impl<'a> CopyJob<'a> {
 
     /// Runs a copy. A terminal shows the remaining time once `total` has counted the source's
     /// bytes.
-    pub(super) async fn copy<T>(
+    pub(super) async fn run_copy<T>(
         &self,
         total: impl Future<Output = Option<u64>> + Send + 'static,
         work: impl AsyncFnOnce(&FileCopier) -> Result<T, PathError>,
@@ -95,7 +95,7 @@ pub(super) async fn count_bytes(client: Client, source: Attributes) -> Option<u6
     if !source.inode.is_directory() {
         return Some(source.size);
     }
-    let totals = client.tree(source.inode).await.ok()?;
+    let totals = client.tree_totals(source.inode).await.ok()?;
     totals.current.bytes.try_into().ok()
 }
 

@@ -29,7 +29,7 @@ pub(crate) struct CopyArgs {
 
 pub(super) async fn run(context: &VerbContext, args: CopyArgs) -> VerbResult {
     let found = context
-        .resolve(&args.source, FollowLast::Yes, "read")
+        .resolve_path(&args.source, FollowLast::Yes, "read")
         .await?;
     let (source, path, name) = (found.attributes, Path::new(&args.source), file_name(&found));
     let job = CopyJob::new(context, &args.source);
@@ -41,10 +41,10 @@ pub(super) async fn run(context: &VerbContext, args: CopyArgs) -> VerbResult {
         }
         let target = tree_target(&args.target, name);
         let work = async |copier: &FileCopier| copier.copy_tree(source, path, &target).await;
-        return job.print_summary(job.copy(total, work).await?);
+        return job.print_summary(job.run_copy(total, work).await?);
     }
     let target = resolve_target(&context.client, &args.target, name, InodeKind::File).await?;
     let work = async |copier: &FileCopier| copier.copy_file(&source, &target).await;
-    job.copy(total, work).await?;
+    job.run_copy(total, work).await?;
     Ok(ExitStatus::Fine)
 }

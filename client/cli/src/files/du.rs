@@ -20,10 +20,10 @@ pub(crate) struct UsageArgs {
 
 pub(super) async fn run(context: &VerbContext, args: UsageArgs) -> VerbResult {
     let (path, action) = (&args.path, "show the usage of");
-    let found = context.resolve(path, FollowLast::Yes, action).await?;
+    let found = context.resolve_path(path, FollowLast::Yes, action).await?;
     let mut totals = TreeTotals::default();
     if found.inode.is_directory() {
-        let below = context.client.tree(found.inode).await;
+        let below = context.client.tree_totals(found.inode).await;
         totals = below.with_path(action, path)?;
     } else {
         totals.current.files = 1;

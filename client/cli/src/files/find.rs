@@ -52,13 +52,13 @@ struct FoundPath {
 }
 
 pub(super) async fn run(context: &VerbContext, args: FindArgs) -> VerbResult {
-    let top = context.directory(&args.path, "list").await?;
-    let since_ms = args.since.map(|when| when.time(SystemTime::now()).0);
+    let top = context.resolve_directory(&args.path, "list").await?;
+    let since_ms = args.since.map(|when| when.to_time(SystemTime::now()).0);
     let is_wanted = |attributes: Attributes| {
         let mtime_ms = u64::try_from(attributes.mtime.0 / 1_000_000).unwrap_or(0);
         Some(attributes.size) >= args.size_min && Some(mtime_ms) >= since_ms
     };
-    let (mut output, bar) = VerbOutput::searching();
+    let (mut output, bar) = VerbOutput::for_search();
     let mut walk = context.client.walk_tree(top.inode);
     while let Some(TreeEntry { path, entry }) = walk.next().await.with_path("list", &args.path)? {
         bar.inc(1);

@@ -55,7 +55,7 @@ pub(super) async fn run(context: &VerbContext, args: GetArgs) -> VerbResult {
             return Err(VerbFailure::new(ExitStatus::Failed, sentence));
         }
         let work = async |copier: &FileCopier| copier.download_tree(source, path, &local).await;
-        return job.print_summary(job.copy(total, work).await?);
+        return job.print_summary(job.run_copy(total, work).await?);
     }
     if local == *"-" {
         print_content(&context.client, found.inode, &args.path).await?;
@@ -66,7 +66,7 @@ pub(super) async fn run(context: &VerbContext, args: GetArgs) -> VerbResult {
     }
     let work = async |copier: &FileCopier| copier.download_file(source, path, &local).await;
     let report = DownloadReport {
-        size: job.copy(total, work).await?,
+        size: job.run_copy(total, work).await?,
         local: local.display().to_string(),
     };
     context.format.print_if_json(&report)

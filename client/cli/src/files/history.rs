@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use eggs_admin::reports::history::fetch_history;
 use eggs_client::PathContext as _;
 
-use crate::context::{VerbContext, show};
+use crate::context::{VerbContext, show_path};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::VerbResult;
 
@@ -25,7 +25,7 @@ pub(super) async fn run(context: &VerbContext, args: HistoryArgs) -> VerbResult 
     let report = fetch_history(&context.client, &places, usize::MAX).await;
     let report = report.with_path(action, path)?;
     if report.0.is_empty() {
-        let sentence = format!("{} does not exist and has no old versions", show(path));
+        let sentence = format!("{} does not exist and has no old versions", show_path(path));
         return Err(VerbFailure::new(ExitStatus::Failed, sentence));
     }
     context.format.print(&report)

@@ -42,7 +42,7 @@ pub(super) async fn run(context: &VerbContext, args: ListArgs) -> VerbResult {
         for (name, _) in listed {
             // A program gets the exact bytes.
             let printable = is_terminal.then(|| show_printable(&name).into_bytes());
-            output.line(printable.unwrap_or(name))?;
+            output.write_line(printable.unwrap_or(name))?;
         }
         return output.finish().map(|()| ExitStatus::Fine);
     }
@@ -64,12 +64,14 @@ async fn list_path(
     if let Some(roots) = context.roots_at(path) {
         let mut listed = Vec::new();
         for name in roots {
-            let found = context.resolve(name.as_ref(), FollowLast::No, "list").await;
+            let found = context
+                .resolve_path(name.as_ref(), FollowLast::No, "list")
+                .await;
             listed.push((name.into_bytes(), Some(found?.attributes)));
         }
         return Ok(listed);
     }
-    let found = context.resolve(path, FollowLast::No, "list").await?;
+    let found = context.resolve_path(path, FollowLast::No, "list").await?;
     let entries = if !found.inode.is_directory() {
         let name = file_name(&found).unwrap_or_default();
         return Ok(vec![(name.as_bytes().to_vec(), Some(found.attributes))]);

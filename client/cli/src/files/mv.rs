@@ -7,7 +7,7 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
 
 use super::paths::{file_name, named_entry, resolve_name, resolve_target};
-use crate::context::{VerbContext, show};
+use crate::context::{VerbContext, show_path};
 use crate::failure::ExitStatus;
 use crate::output::VerbResult;
 
@@ -28,8 +28,8 @@ pub(crate) struct MoveArgs {
 
 pub(super) async fn run(context: &VerbContext, args: MoveArgs) -> VerbResult {
     let (client, from, to) = (&context.client, &args.source, &args.target);
-    let paths = format!("{} to {}", show(from), show(to));
-    let found = context.resolve(from, FollowLast::No, "move").await?;
+    let paths = format!("{} to {}", show_path(from), show_path(to));
+    let found = context.resolve_path(from, FollowLast::No, "move").await?;
     let EntryPath { dir, name, .. } = named_entry(&found, from, "move")?;
     let source = EntryName { dir, name };
     let target = if args.exchange {

@@ -13,7 +13,7 @@ use eggs_client::{
 use eggs_proto::cdc::EntryName;
 use eggs_proto::{InodeKind, Name, Refusal};
 
-use crate::context::{VerbContext, show};
+use crate::context::{VerbContext, show_path};
 use crate::failure::{ExitStatus, VerbFailure};
 
 /// Resolves a target: `path` itself, or `name` within it if it is a directory. `kind` is that of
@@ -32,7 +32,10 @@ pub(super) async fn resolve_target(
             (found.inode, name)
         }
         (Some(found), None) if found.inode.is_directory() => {
-            let sentence = format!("{} is a directory; give the new file a name", show(path));
+            let sentence = format!(
+                "{} is a directory; give the new file a name",
+                show_path(path)
+            );
             return Err(VerbFailure::usage(sentence));
         }
         (existing, _) => {
@@ -69,7 +72,7 @@ pub(super) fn named_entry(
     action: &str,
 ) -> Result<EntryPath, VerbFailure> {
     let Some(name) = found.name.clone() else {
-        let path = show(path);
+        let path = show_path(path);
         let sentence = format!("cannot {action} {path}: the path is the root or ends with `..`");
         return Err(VerbFailure::usage(sentence));
     };
@@ -89,14 +92,14 @@ pub(super) async fn resolve_version(
     path: &OsStr,
     version: Option<PointInTime>,
 ) -> Result<Resolved, VerbFailure> {
-    let Some(time) = version.map(|when| when.time(SystemTime::now())) else {
-        return context.resolve(path, FollowLast::Yes, "read").await;
+    let Some(time) = version.map(|when| when.to_time(SystemTime::now())) else {
+        return context.resolve_path(path, FollowLast::Yes, "read").await;
     };
     let versions = context.client.versions_at(path.as_bytes(), time).await;
     let versions = versions.with_path("read", path)?;
     let draft = versions.set_aside_at(time).map(|draft| draft.inode);
-    let Some(inode) = draft.or(versions.at(time)) else {
-        let (path, time) = (show(path), show_log_ms(time));
+    let Some(inode) = draft.or(versions.inode_at(time)) else {
+        let (path, time) = (show_path(path), show_log_ms(time));
         let sentence = format!("{path} did not exist at {time}; see `eggscli history`");
         return Err(VerbFailure::new(ExitStatus::Failed, sentence));
     };

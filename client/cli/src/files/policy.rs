@@ -148,7 +148,7 @@ pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
         }
         PolicyVerb::Get { path } => {
             let action = "show the policies of";
-            let dir = context.directory(&path, action).await?;
+            let dir = context.resolve_directory(&path, action).await?;
             let report = PolicyReport::fetch(client, dir.inode).await;
             let mut report = report.with_path(action, &path)?;
             report.name_origins(client, path.as_ref()).await;
@@ -158,13 +158,15 @@ pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
             let policy = Policy::from(policy);
             let invalid = |why| VerbFailure::usage(format!("cannot set this policy: {why}"));
             policy.validate().map_err(invalid)?;
-            let dir = context.directory(&path, "set a policy of").await?;
+            let dir = context.resolve_directory(&path, "set a policy of").await?;
             let set = client.set_policy(dir.inode, policy).await;
             set.with_path("set a policy of", path)?;
             Ok(ExitStatus::Fine)
         }
         PolicyVerb::Clear { path, kind } => {
-            let dir = context.directory(&path, "clear a policy of").await?;
+            let dir = context
+                .resolve_directory(&path, "clear a policy of")
+                .await?;
             let cleared = client.clear_policy(dir.inode, kind).await;
             cleared.with_path("clear a policy of", path)?;
             Ok(ExitStatus::Fine)

@@ -59,7 +59,7 @@ pub(super) async fn run(context: &VerbContext, args: PurgeArgs) -> VerbResult {
             listing.finish()?;
             return Err(PathCause::from(error).at_path("purge", args.path).into());
         }
-        listing.print(&PurgedVersion {
+        listing.print_item(&PurgedVersion {
             inode: inode.to_string(),
             removed_ms: version.removed,
             purged: args.apply,
@@ -73,7 +73,7 @@ async fn choose_versions(
     client: &Client,
     args: &PurgeArgs,
 ) -> Result<Vec<(InodeId, Snapshot)>, ClientError> {
-    let time = args.version.map(|when| when.time(SystemTime::now()));
+    let time = args.version.map(|when| when.to_time(SystemTime::now()));
     let mut chosen = Vec::new();
     for place in client.path_history(args.path.as_bytes()).await? {
         let versions = &place.versions;

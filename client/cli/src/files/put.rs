@@ -71,7 +71,7 @@ pub(super) async fn run(context: &VerbContext, args: PutArgs) -> VerbResult {
     let (source, name) = if args.recursive && local.is_dir() {
         let target = tree_target(&args.path, local.file_name());
         let work = async |copier: &FileCopier| copier.upload_tree(local, &target).await;
-        return job.print_summary(job.copy(count_local_bytes(local.clone()), work).await?);
+        return job.print_summary(job.run_copy(count_local_bytes(local.clone()), work).await?);
     } else if local == "-" {
         let input = std::io::stdin().as_fd().try_clone_to_owned();
         let input = input.with_path("read", "standard input")?.into();
@@ -86,7 +86,7 @@ pub(super) async fn run(context: &VerbContext, args: PutArgs) -> VerbResult {
     let target = resolve_target(&context.client, &args.path, name, InodeKind::File).await?;
     let total = std::future::ready(source.size());
     let work = async |copier: &FileCopier| copier.upload_file(source, &target).await;
-    let file = job.copy(total, work).await?;
+    let file = job.run_copy(total, work).await?;
     context.format.print_if_json(&UploadReport {
         inode: file.inode.to_string(),
         size: file.size,

@@ -76,7 +76,7 @@ pub(super) async fn run(context: &VerbContext, verb: QuotaVerb) -> VerbResult {
         }
         QuotaVerb::Show { path } => {
             let action = "show the quotas of";
-            let dir = context.directory(&path, action).await?;
+            let dir = context.resolve_directory(&path, action).await?;
             client.quotas(dir.inode).await.with_path(action, path)?
         }
         QuotaVerb::List => list_quotas(client).await.context("list the quotas")?,
@@ -91,7 +91,7 @@ pub(super) async fn run(context: &VerbContext, verb: QuotaVerb) -> VerbResult {
 
 async fn change_quota(context: &VerbContext, path: &OsStr, new: Option<QuotaLimits>) -> VerbResult {
     let action = "change the quota of";
-    let dir = context.directory(path, action).await?;
+    let dir = context.resolve_directory(path, action).await?;
     let changed = context.client.set_quota(dir.inode, new).await;
     changed.with_path(action, path)?;
     Ok(ExitStatus::Fine)
@@ -100,7 +100,7 @@ async fn change_quota(context: &VerbContext, path: &OsStr, new: Option<QuotaLimi
 /// Removes the quotas of removed directories.
 async fn clear_removed(client: &Client) -> Result<(), ClientError> {
     for quota in &client.refresh_map().await?.quotas {
-        let info = client.directory(quota.dir).await.if_found()?;
+        let info = client.directory_info(quota.dir).await.if_found()?;
         if info.is_none_or(|info| info.removed) {
             client.set_quota(quota.dir, None).await?;
         }
@@ -111,7 +111,7 @@ async fn clear_removed(client: &Client) -> Result<(), ClientError> {
 async fn list_quotas(client: &Client) -> Result<Vec<QuotaUse>, ClientError> {
     let quotas = client.refresh_map().await?.quotas.clone();
     let used = stream::iter(quotas).map(async |quota| {
-        let totals = client.tree(quota.dir).await.if_found()?;
+        let totals = client.tree_totals(quota.dir).await.if_found()?;
         Ok(QuotaUse::new(quota, totals.unwrap_or_default()))
     });
     used.buffered(IN_FLIGHT).try_collect().await

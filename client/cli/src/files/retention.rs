@@ -12,7 +12,7 @@ use eggs_proto::{InodeId, Time};
 use serde::Serialize;
 
 use super::purge;
-use crate::context::{VerbContext, show};
+use crate::context::{VerbContext, show_path};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::VerbResult;
 
@@ -60,12 +60,12 @@ pub(super) async fn run(context: &VerbContext, verb: RetentionVerb) -> VerbResul
         RetentionVerb::Purge(args) => return purge::run(context, args).await,
         RetentionVerb::List => {}
         RetentionVerb::Lock { path, keep, .. } => {
-            let dir = context.directory(&path, "lock").await?.inode;
+            let dir = context.resolve_directory(&path, "lock").await?.inode;
             let lock = SettingChange::LockRetention { dir, keep_ms: keep };
             client.change_setting(lock).await.with_path("lock", path)?;
         }
         RetentionVerb::Unlock { path } => {
-            let (all, path) = (list_locks(client).await?, show(&path));
+            let (all, path) = (list_locks(client).await?, show_path(&path));
             let is_named =
                 |tree: &&LockedTree| tree.path.trim_matches('/') == path.trim_matches('/');
             let Some(tree) = all.iter().find(is_named) else {

@@ -7,7 +7,7 @@ use eggs_client::{Client, FollowLast, PathCause, PathContext as _, RemovalCounts
 
 use super::copying::FailureLog;
 use super::paths::named_entry;
-use crate::context::{VerbContext, show};
+use crate::context::{VerbContext, show_path};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::VerbResult;
 
@@ -72,7 +72,10 @@ async fn remove_path(
         });
     }
     if !args.recursive {
-        let sentence = format!("{} is a directory; `eggscli rm -r` removes it", show(path));
+        let sentence = format!(
+            "{} is a directory; `eggscli rm -r` removes it",
+            show_path(path)
+        );
         return Err(VerbFailure::new(ExitStatus::Failed, sentence));
     }
     let removal = client.remove_tree(&top, found.inode, |path, error| {

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use eggs_admin::reports::file::FileReport;
 use eggs_client::{FollowLast, PathContext as _};
 
-use crate::context::{VerbContext, show};
+use crate::context::{VerbContext, show_path};
 use crate::output::VerbResult;
 
 /// Show the metadata of a path: inode, shard, times, extents, the disks of its blocks, and
@@ -25,7 +25,7 @@ pub(super) async fn run(context: &VerbContext, args: StatArgs) -> VerbResult {
     } else {
         FollowLast::No
     };
-    let found = context.resolve(&args.path, follow, "show").await?;
-    let report = FileReport::fetch(&context.client, &show(&args.path), &found).await;
+    let found = context.resolve_path(&args.path, follow, "show").await?;
+    let report = FileReport::fetch(&context.client, &show_path(&args.path), &found).await;
     context.format.print(&report.with_path("show", args.path)?)
 }

@@ -11,7 +11,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
 use serde::Serialize;
 
-use crate::context::{VerbContext, show};
+use crate::context::{VerbContext, show_path};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{VerbOutput, VerbResult};
 
@@ -48,8 +48,8 @@ struct TreeDrawing<'a> {
 }
 
 pub(super) async fn run(context: &VerbContext, args: TreeArgs) -> VerbResult {
-    let top = context.directory(&args.path, "list").await?.inode;
-    let (output, bar) = VerbOutput::searching();
+    let top = context.resolve_directory(&args.path, "list").await?.inode;
+    let (output, bar) = VerbOutput::for_search();
     let mut tree = TreeDrawing {
         context,
         output,
@@ -59,8 +59,10 @@ pub(super) async fn run(context: &VerbContext, args: TreeArgs) -> VerbResult {
         files: 0,
         bytes: 0,
     };
-    tree.output.print_note(context.format, &show(&args.path))?;
-    tree.draw_directory(top, &show(&args.path), "", 1).await?;
+    tree.output
+        .print_note(context.format, &show_path(&args.path))?;
+    tree.draw_directory(top, &show_path(&args.path), "", 1)
+        .await?;
     let (directories, files, bytes) = (tree.directories, tree.files, show_size(tree.bytes));
     let totals = format!("{directories} directories, {files} files, {bytes}");
     tree.output.print_note(context.format, &totals)?;

@@ -15,7 +15,7 @@ use eggs_proto::shard::{Replace, Snapshot};
 use eggs_proto::{InodeId, Name, Time};
 use serde::Serialize;
 
-use crate::context::{VerbContext, show};
+use crate::context::{VerbContext, show_path};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{ListingPrinter, VerbOutput, VerbResult};
 
@@ -49,7 +49,7 @@ pub(crate) struct UndeleteArgs {
 pub(super) async fn run(context: &VerbContext, args: UndeleteArgs) -> VerbResult {
     let (client, path, now) = (&context.client, &args.path, SystemTime::now());
     let options = TreeOptions {
-        deleted_after: args.deleted_after.map(|when| when.time(now)),
+        deleted_after: args.deleted_after.map(|when| when.to_time(now)),
         intent: if args.dry_run {
             Intent::Plan
         } else {
@@ -67,10 +67,10 @@ pub(super) async fn run(context: &VerbContext, args: UndeleteArgs) -> VerbResult
         failure: None,
     };
     if let Some(dir) = existing_tree(versions, &args) {
-        job.restore_content(dir, &show(path)).await?;
+        job.restore_content(dir, &show_path(path)).await?;
         return job.finish();
     }
-    let at = args.version.map(|when| when.time(now));
+    let at = args.version.map(|when| when.to_time(now));
     let chosen = choose_among(&places, at, options.deleted_after);
     let (place, version) = chosen.ok_or_else(|| explain_no_version(path, versions))?;
     let name = match &args.name {
@@ -127,7 +127,7 @@ fn choose_version(versions: &Versions, at: Option<Time>, since: Option<Time>) ->
 }
 
 fn explain_no_version(path: &OsStr, versions: &Versions) -> VerbFailure {
-    let path = show(path);
+    let path = show_path(path);
     let sentence = if versions.current.is_some_and(|now| now.inode.is_directory()) {
         format!("{path} exists; `eggscli undelete -r {path}` restores what was removed from it")
     } else {
@@ -137,7 +137,7 @@ fn explain_no_version(path: &OsStr, versions: &Versions) -> VerbFailure {
 }
 
 fn with_last_name(path: &OsStr, name: &Name) -> String {
-    show(Path::new(path).with_file_name(name.to_string()).as_ref())
+    show_path(Path::new(path).with_file_name(name.to_string()).as_ref())
 }
 
 #[derive(Serialize)]
@@ -204,7 +204,7 @@ impl UndeleteJob<'_> {
             Ok(()) => self.restored += 1,
             Err(error) => _ = self.failure.get_or_insert(error),
         }
-        self.listing.print(&report)
+        self.listing.print_item(&report)
     }
 
     fn finish(self) -> VerbResult {

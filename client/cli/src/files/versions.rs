@@ -20,7 +20,7 @@ pub(crate) struct VersionsArgs {
 
 pub(super) async fn run(context: &VerbContext, args: VersionsArgs) -> VerbResult {
     let action = "list the old versions in";
-    let dir = context.directory(&args.path, action).await?.inode;
+    let dir = context.resolve_directory(&args.path, action).await?.inode;
     let all = context.client.stream_old_versions(dir).try_collect().await;
     let mut all: Vec<_> = all.with_path(action, args.path)?;
     all.sort_by(|a, b| (&a.key.name, a.removed).cmp(&(&b.key.name, b.removed)));

@@ -36,7 +36,7 @@ pub(super) async fn run(context: &VerbContext, args: WriteArgs) -> VerbResult {
     let EntryPath { dir, name, .. } = resolve_target(client, path, None, InodeKind::File).await?;
     let mut writer = client.create(dir, masked_attributes(0o666), &name.to_string());
     writer.write(&content).await.with_path("write", path)?;
-    let published = writer.link(&name, Replace::Files, AttributeChange::default());
+    let published = writer.publish_as(&name, Replace::Files, AttributeChange::default());
     context.format.print_if_json(&WrittenFile {
         inode: published.await.with_path("write", path)?.inode.to_string(),
         size: content.len(),

@@ -13,7 +13,7 @@ use eggs_proto::{Xattr, XattrMode, XattrName};
 use serde::Serialize;
 
 use super::cat::encode_bytes;
-use crate::context::{VerbContext, show};
+use crate::context::{VerbContext, show_path};
 use crate::failure::ExitStatus;
 use crate::output::{ListingPrinter, VerbOutput, VerbResult};
 
@@ -70,31 +70,35 @@ pub(super) async fn run(context: &VerbContext, verb: XattrVerb) -> VerbResult {
     let (client, mut output) = (&context.client, VerbOutput::new());
     match verb {
         XattrVerb::List { path } => {
-            let found = context.resolve(&path, FollowLast::Yes, "show").await?;
+            let found = context.resolve_path(&path, FollowLast::Yes, "show").await?;
             let mut listing = ListingPrinter::new(context.format, output);
             for xattr in client.xattrs(found.inode).await.with_path("show", path)? {
-                listing.print(&XattrReport::new(&xattr.name, &xattr.value))?;
+                listing.print_item(&XattrReport::new(&xattr.name, &xattr.value))?;
             }
             return listing.finish();
         }
         XattrVerb::Get(NamedXattr { path, name }) => {
-            let found = context.resolve(&path, FollowLast::Yes, "show").await?;
+            let found = context.resolve_path(&path, FollowLast::Yes, "show").await?;
             let value = client.xattr(found.inode, &name).await;
-            let value = value.context(format!("show {name} of {}", show(&path)))?;
+            let value = value.context(format!("show {name} of {}", show_path(&path)))?;
             output.print_record(context.format, &value, &XattrReport::new(&name, &value))?;
         }
         XattrVerb::Set(args) => {
             let (mode, value) = (args.mode(), args.value.into_vec());
             let NamedXattr { path, name } = args.xattr;
-            let action = format!("set {name} of {}", show(&path));
-            let found = context.resolve(&path, FollowLast::Yes, "change").await?;
+            let action = format!("set {name} of {}", show_path(&path));
+            let found = context
+                .resolve_path(&path, FollowLast::Yes, "change")
+                .await?;
             let set = client.set_xattr(found.inode, Xattr { name, value }, mode);
             set.await.context(action)?;
         }
         XattrVerb::Remove(NamedXattr { path, name }) => {
-            let found = context.resolve(&path, FollowLast::Yes, "change").await?;
+            let found = context
+                .resolve_path(&path, FollowLast::Yes, "change")
+                .await?;
             let removed = client.remove_xattr(found.inode, &name).await;
-            removed.context(format!("remove {name} of {}", show(&path)))?;
+            removed.context(format!("remove {name} of {}", show_path(&path)))?;
         }
     }
     output.finish().map(|()| ExitStatus::Fine)

@@ -44,7 +44,7 @@ impl ConnectionOrder {
     }
 
     /// The answer with a descriptor, or with a negative errno.
-    pub(super) fn answer(mut self, result: i32) -> [u8; ORDER_BYTES] {
+    pub(super) fn encode_answer(mut self, result: i32) -> [u8; ORDER_BYTES] {
         self.0[RESULT..].copy_from_slice(&result.to_ne_bytes());
         self.0
     }

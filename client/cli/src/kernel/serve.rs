@@ -83,7 +83,7 @@ impl MountHelper<'_> {
             }
         };
         // The module takes its own reference to the socket.
-        rustix::io::write(io::stdin(), &order.answer(result))?;
+        rustix::io::write(io::stdin(), &order.encode_answer(result))?;
         Ok(())
     }
 

@@ -41,7 +41,7 @@ impl AuditVerb {
             Self::Show => {
                 let mut printer = ListingPrinter::new(format, VerbOutput::new());
                 for change in read_audit_log(client, std::io::stdin().lock()).await? {
-                    printer.print(&change)?;
+                    printer.print_item(&change)?;
                 }
                 return printer.finish();
             }

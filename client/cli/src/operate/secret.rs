@@ -7,7 +7,7 @@ use eggs_admin::access::secret::{describe_secret, issue_secrets, join_cluster, w
 use eggs_proto::credential::{BadHolderName, CertificateHolder};
 use eggs_rpc::CertifiedKey;
 
-use crate::access::addresses;
+use crate::access::parse_addresses;
 use crate::args::GlobalOptions;
 use crate::output::VerbResult;
 
@@ -66,7 +66,7 @@ impl SecretVerb {
             } => issue_secrets(&CertifiedKey::read_file(&cluster)?, &dir, &names)?,
             Self::Join { token, dir } => {
                 let timeout = Duration::from_secs(options.timeout);
-                join_cluster(&token, addresses(&options.registry)?, &dir, timeout).await?
+                join_cluster(&token, parse_addresses(&options.registry)?, &dir, timeout).await?
             }
             Self::Show { file } => describe_secret(&file, &CertifiedKey::read_file(&file)?),
         })

@@ -69,7 +69,7 @@ impl BlockingClient {
         work: impl AsyncFnOnce(&Client) -> Result<T, ClientError>,
     ) -> Result<T, BlockingError> {
         let connection = self.connection()?;
-        connection.wait(work(&connection.client))
+        connection.block_on(work(&connection.client))
     }
 
     /// The connection of this process.

@@ -40,7 +40,7 @@ impl Connection {
             .enable_all()
             .build()
             .map_err(BlockingError::Runtime)?;
-        let client = wait(&runtime, stop.as_ref(), Client::connect(config))?;
+        let client = block_on(&runtime, stop.as_ref(), Client::connect(config))?;
         Ok(Self {
             client,
             runtime: Some(runtime),
@@ -49,16 +49,16 @@ impl Connection {
     }
 
     /// Waits for the future. Drops the future if the check returns true.
-    pub(super) fn wait<T>(
+    pub(super) fn block_on<T>(
         &self,
         future: impl Future<Output = Result<T, ClientError>>,
     ) -> Result<T, BlockingError> {
         let runtime = self.runtime.as_ref().expect("nothing is dropped yet");
-        wait(runtime, self.stop.as_ref(), future)
+        block_on(runtime, self.stop.as_ref(), future)
     }
 }
 
-fn wait<T>(
+fn block_on<T>(
     runtime: &Runtime,
     stop: Option<&StopCheck>,
     future: impl Future<Output = Result<T, ClientError>>,

@@ -50,7 +50,7 @@ impl BlockingClient {
         let mut lens = vec![0; ranges.len()];
         let mut pieces = Vec::with_capacity(ranges.len());
         for (range, read) in ranges.into_iter().enumerate() {
-            let file = read.file.current()?;
+            let file = read.file.current_reader()?;
             let mut offset = read.offset;
             for into in read.into.chunks_mut(PIECE_BYTES) {
                 let (file, len) = (file.clone(), into.len() as u64);

@@ -50,7 +50,7 @@ impl BlockingClient {
         file: InodeId,
         content: ContentStamp,
     ) -> Result<BlockingReader, BlockingError> {
-        let reader = self.connection()?.client.reader(file, None, content);
+        let reader = self.connection()?.client.reader_for(file, None, content);
         Ok(BlockingReader::new(self, reader))
     }
 
@@ -123,10 +123,10 @@ impl BlockingReader {
     }
 
     /// The reader of this process.
-    pub(super) fn current(&self) -> Result<Arc<FileReader>, BlockingError> {
+    pub(super) fn current_reader(&self) -> Result<Arc<FileReader>, BlockingError> {
         let open = || {
             self.client
-                .wait(async |client| Ok(client.reader(self.inode, None, self.content)))
+                .wait(async |client| Ok(client.reader_for(self.inode, None, self.content)))
         };
         self.reader.get(open)
     }

@@ -56,7 +56,7 @@ struct GrowingFile {
 
 impl GrowingFile {
     /// Appends the unsent bytes. Creates the file first, or joins that of another client.
-    async fn send(&mut self) -> Result<InodeId, ClientError> {
+    async fn send_unsent(&mut self) -> Result<InodeId, ClientError> {
         let (client, Place { dir, name, old }) = (&self.client, &mut self.place);
         let file = match old {
             // The shard would append to the old version, where no reader looks for the bytes.
@@ -67,7 +67,7 @@ impl GrowingFile {
             None => {
                 let mut empty = client.create(*dir, self.attributes, "");
                 match empty
-                    .link(name, Replace::Never, AttributeChange::default())
+                    .publish_as(name, Replace::Never, AttributeChange::default())
                     .await
                 {
                     Err(ClientError::Refused(Refusal::Exists)) => {
@@ -104,7 +104,7 @@ impl WrittenFile {
             Self::Growing(file) => {
                 file.unsent.extend_from_slice(bytes);
                 if file.unsent.len() >= APPEND_BYTES {
-                    file.send().await?;
+                    file.send_unsent().await?;
                 }
                 Ok(())
             }
@@ -114,7 +114,7 @@ impl WrittenFile {
     async fn publish(&mut self) -> Result<InodeId, ClientError> {
         match self {
             Self::New(writer, publication) => Ok(writer.publish(publication.clone()).await?.inode),
-            Self::Growing(file) => file.send().await,
+            Self::Growing(file) => file.send_unsent().await,
         }
     }
 }
@@ -164,7 +164,7 @@ impl BlockingClient {
     /// large extents that do so already, where both files are on one shard.
     ///
     /// # Errors
-    /// As [`BlockingClient::open`] and [`FileWriter::link`]. A retry is safe.
+    /// As [`BlockingClient::open`] and [`FileWriter::publish_as`]. A retry is safe.
     pub fn copy(
         &self,
         source: impl AsRef<[u8]>,
@@ -266,7 +266,7 @@ impl BlockingWriter {
     /// aborts the writer. To retry, create a new one.
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), BlockingError> {
         let connection = self.client.connection()?;
-        let appended = connection.wait(open_writer(&mut self.writer)?.write(bytes));
+        let appended = connection.block_on(open_writer(&mut self.writer)?.write(bytes));
         if appended.is_err() {
             self.writer = None;
         }
@@ -281,7 +281,9 @@ impl BlockingWriter {
     pub fn read_at(&mut self, offset: u64, into: &mut [u8]) -> Result<usize, BlockingError> {
         let connection = self.client.connection()?;
         let bytes = match open_writer(&mut self.writer)? {
-            WrittenFile::New(writer, _) => connection.wait(writer.read_at(offset, into.len()))?,
+            WrittenFile::New(writer, _) => {
+                connection.block_on(writer.read_at(offset, into.len()))?
+            }
             WrittenFile::Growing(_) => return Err(ClientError::from(Refusal::Unsupported).into()),
         };
         into[..bytes.len()].copy_from_slice(&bytes);
@@ -291,12 +293,12 @@ impl BlockingWriter {
     /// Uploads the rest, and makes the complete file visible to all clients.
     ///
     /// # Errors
-    /// As [`FileWriter::link`] or [`Client::append`], and [`BlockingError::Forked`]. Writing the
+    /// As [`FileWriter::publish_as`] or [`Client::append`], and [`BlockingError::Forked`]. Writing the
     /// file again is safe, except that [`OpenMode::Append`] may add the bytes twice.
     pub fn publish(mut self) -> Result<InodeId, BlockingError> {
         let connection = self.client.connection()?;
         let writer = open_writer(&mut self.writer)?;
-        connection.wait(writer.publish())
+        connection.block_on(writer.publish())
     }
 }
 

@@ -37,7 +37,7 @@ pub enum CacheError {
     },
 }
 
-pub(super) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> CacheError {
+pub(super) fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> CacheError {
     let path = path.to_owned();
     move |source| CacheError::Io {
         action,
@@ -59,30 +59,30 @@ impl CacheDirectory {
     ///
     /// Only its owner may read a new directory, because it contains file content regardless of
     /// modes.
-    pub fn take(path: &Path) -> Result<Self, CacheError> {
+    pub fn lock(path: &Path) -> Result<Self, CacheError> {
         DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(path)
-            .map_err(failed("create directory", path))?;
+            .map_err(io_error("create directory", path))?;
         let lock_path = path.join("lock");
-        let lock = private(&lock_path).map_err(failed("open", &lock_path))?;
+        let lock = open_private(&lock_path).map_err(io_error("open", &lock_path))?;
         match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => {}
             Err(Errno::WOULDBLOCK) => {
                 let path = path.to_owned();
                 return Err(CacheError::InUse { path });
             }
-            Err(error) => return Err(failed("lock", &lock_path)(error.into())),
+            Err(error) => return Err(io_error("lock", &lock_path)(error.into())),
         }
         remove_other_versions(path)?;
         let file_path = path.join(FILE_NAME);
-        let file = private(&file_path).map_err(failed("open", &file_path))?;
+        let file = open_private(&file_path).map_err(io_error("open", &file_path))?;
         Ok(Self { file, lock })
     }
 }
 
-fn private(path: &Path) -> io::Result<File> {
+fn open_private(path: &Path) -> io::Result<File> {
     let mut options = File::options();
     options.read(true).write(true).create(true).truncate(false);
     options.mode(0o600).open(path)
@@ -90,15 +90,15 @@ fn private(path: &Path) -> io::Result<File> {
 
 /// Removes only cache files. Other files in the directory belong to the user.
 fn remove_other_versions(path: &Path) -> Result<(), CacheError> {
-    for entry in std::fs::read_dir(path).map_err(failed("list directory", path))? {
-        let entry = entry.map_err(failed("list directory", path))?;
+    for entry in std::fs::read_dir(path).map_err(io_error("list directory", path))? {
+        let entry = entry.map_err(io_error("list directory", path))?;
         let name = entry.file_name();
         let name = name.to_string_lossy();
         let version = name.strip_prefix(FILE_PREFIX).unwrap_or_default();
         let is_version = !version.is_empty() && version.bytes().all(|byte| byte.is_ascii_digit());
         if is_version && name != FILE_NAME {
             let path = entry.path();
-            std::fs::remove_file(&path).map_err(failed("remove", &path))?;
+            std::fs::remove_file(&path).map_err(io_error("remove", &path))?;
             tracing::info!(path = %path.display(), "removed a read cache of another format version");
         }
     }
@@ -115,13 +115,13 @@ mod tests {
     fn a_directory_has_one_user_at_a_time() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a/b");
-        let first = CacheDirectory::take(&path).unwrap();
+        let first = CacheDirectory::lock(&path).unwrap();
         assert!(matches!(
-            CacheDirectory::take(&path),
+            CacheDirectory::lock(&path),
             Err(CacheError::InUse { .. })
         ));
         drop(first);
-        CacheDirectory::take(&path).unwrap();
+        CacheDirectory::lock(&path).unwrap();
         let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
         assert_eq!(mode(&path), 0o700);
         assert_eq!(mode(&path.join(FILE_NAME)), 0o600);
@@ -141,7 +141,7 @@ mod tests {
         for name in names {
             std::fs::write(dir.path().join(name), name).unwrap();
         }
-        CacheDirectory::take(dir.path()).unwrap();
+        CacheDirectory::lock(dir.path()).unwrap();
         let there: Vec<bool> = names.iter().map(|n| dir.path().join(n).exists()).collect();
         assert_eq!(there, [false, false, true, true, true, true]);
     }
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn error_names_a_path_that_is_no_directory() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let error = CacheDirectory::take(file.path()).unwrap_err().to_string();
+        let error = CacheDirectory::lock(file.path()).unwrap_err().to_string();
         assert!(
             error.contains(&file.path().display().to_string()),
             "{error}"

@@ -77,22 +77,22 @@ impl SlotLabel {
     /// Returns `None` if the magic or the checksum is wrong.
     pub fn decode(bytes: &[u8; LABEL_BYTES]) -> Option<Self> {
         if bytes[..4] != LABEL_MAGIC
-            || word(bytes, LABEL_SUM_AT) != xxh64(&bytes[..LABEL_SUM_AT], 0)
+            || read_u64(bytes, LABEL_SUM_AT) != xxh64(&bytes[..LABEL_SUM_AT], 0)
         {
             return None;
         }
-        let key = u128::from(word(bytes, 8)) | u128::from(word(bytes, 16)) << 64;
-        let chunk = (word(bytes, 0) >> 32) as u32;
+        let key = u128::from(read_u64(bytes, 8)) | u128::from(read_u64(bytes, 16)) << 64;
+        let chunk = (read_u64(bytes, 0) >> 32) as u32;
         Some(Self {
             name: ChunkName { key, chunk },
-            present: word(bytes, 24) as u16,
-            sums: std::array::from_fn(|page| word(bytes, SUMS_AT + 8 * page)),
+            present: read_u64(bytes, 24) as u16,
+            sums: std::array::from_fn(|page| read_u64(bytes, SUMS_AT + 8 * page)),
         })
     }
 }
 
 /// Returns the header of a file with this number of slots.
-pub(super) fn head(slots: u32) -> [u8; HEAD_BYTES] {
+pub(super) fn encode_header(slots: u32) -> [u8; HEAD_BYTES] {
     let mut out = [0; HEAD_BYTES];
     out[..8].copy_from_slice(&MAGIC);
     out[8..12].copy_from_slice(&VERSION.to_le_bytes());
@@ -125,7 +125,7 @@ pub(super) fn slots_in(bytes: u64) -> u32 {
         .unwrap_or(0)
 }
 
-fn word(bytes: &[u8], at: usize) -> u64 {
+fn read_u64(bytes: &[u8], at: usize) -> u64 {
     let mut word = [0; 8];
     for (to, from) in word.iter_mut().zip(bytes.iter().skip(at)) {
         *to = *from;
@@ -168,7 +168,7 @@ mod tests {
             "4547534c4d0000008877665544332211efcdab896745230101a00000000000000000000000000000"
         );
         assert_eq!(
-            hex(&head(5)[..24]),
+            hex(&encode_header(5)[..24]),
             "454747535243480a01000000000000000500000000000000"
         );
     }

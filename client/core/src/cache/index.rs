@@ -49,14 +49,14 @@ impl SlotIndex {
     }
 
     /// Returns the number of slots in use.
-    pub fn used(&self) -> usize {
+    pub fn used_slots(&self) -> usize {
         self.by_name.len()
     }
 
     /// Returns the slot of a chunk if it has all these pages. Sets its reference bit.
-    pub fn find(&mut self, name: &ChunkName, pages: u16) -> Option<u32> {
+    pub fn find_slot(&mut self, name: &ChunkName, pages: u16) -> Option<u32> {
         let slot = *self.by_name.get(name)?;
-        let entry = self.entry(slot)?;
+        let entry = self.entry_mut(slot)?;
         if entry.present & pages != pages {
             return None;
         }
@@ -65,18 +65,18 @@ impl SlotIndex {
     }
 
     /// Returns the slot of a chunk, or assigns one. `None` if the cache has no slots.
-    pub fn place(&mut self, name: &ChunkName) -> Option<PlacedChunk> {
+    pub fn assign_slot(&mut self, name: &ChunkName) -> Option<PlacedChunk> {
         if let Some(slot) = self.by_name.get(name).copied() {
-            let present = self.entry(slot)?.present;
+            let present = self.entry_mut(slot)?.present;
             return Some(PlacedChunk {
                 slot,
                 present,
                 evicted: false,
             });
         }
-        let slot = self.turn()?;
-        let given_up = self.set(slot, None);
-        self.set(slot, Some((*name, 0)));
+        let slot = self.advance_hand()?;
+        let given_up = self.set_slot(slot, None);
+        self.set_slot(slot, Some((*name, 0)));
         Some(PlacedChunk {
             slot,
             present: 0,
@@ -85,7 +85,7 @@ impl SlotIndex {
     }
 
     /// Sets or clears the content of a slot. Returns true if it held another chunk.
-    pub fn set(&mut self, slot: u32, what: Option<(ChunkName, u16)>) -> bool {
+    pub fn set_slot(&mut self, slot: u32, what: Option<(ChunkName, u16)>) -> bool {
         let Some(place) = self.slots.get_mut(slot as usize) else {
             return false;
         };
@@ -112,18 +112,18 @@ impl SlotIndex {
     }
 
     /// Clears a slot that failed verification, unless it holds another chunk by now.
-    pub fn forget(&mut self, slot: u32, name: &ChunkName) {
+    pub fn clear_slot(&mut self, slot: u32, name: &ChunkName) {
         if self.by_name.get(name) == Some(&slot) {
-            self.set(slot, None);
+            self.set_slot(slot, None);
         }
     }
 
-    fn entry(&mut self, slot: u32) -> Option<&mut SlotEntry> {
+    fn entry_mut(&mut self, slot: u32) -> Option<&mut SlotEntry> {
         self.slots.get_mut(slot as usize)?.as_mut()
     }
 
     /// Moves the clock hand to the next slot that is empty or has no reference bit.
-    fn turn(&mut self) -> Option<u32> {
+    fn advance_hand(&mut self) -> Option<u32> {
         let count = u32::try_from(self.slots.len()).ok()?;
         for _ in 0..=2 * u64::from(count) {
             let slot = self.hand;
@@ -150,25 +150,32 @@ mod tests {
 
     /// Caches a whole chunk.
     fn put(index: &mut SlotIndex, number: u32) -> PlacedChunk {
-        let placed = index.place(&name(number)).unwrap();
-        index.set(placed.slot, Some((name(number), u16::MAX)));
+        let placed = index.assign_slot(&name(number)).unwrap();
+        index.set_slot(placed.slot, Some((name(number), u16::MAX)));
         placed
     }
 
     #[test]
     fn lookup_finds_only_inserted_pages() {
         let mut index = SlotIndex::new(4);
-        assert_eq!(index.find(&name(1), 1), None);
-        let placed = index.place(&name(1)).unwrap();
-        assert_eq!(index.find(&name(1), 1), None, "not before it is written");
-        index.set(placed.slot, Some((name(1), 0b0110)));
-        assert_eq!(index.find(&name(1), 0b0100), Some(placed.slot));
-        assert_eq!(index.find(&name(1), 0b0101), None);
-        assert_eq!(index.place(&name(1)).unwrap().present, 0b0110);
-        index.forget(placed.slot, &name(2));
-        assert!(index.find(&name(1), 2).is_some());
-        index.forget(placed.slot, &name(1));
-        assert_eq!((index.find(&name(1), 2), index.used()), (None, 0));
+        assert_eq!(index.find_slot(&name(1), 1), None);
+        let placed = index.assign_slot(&name(1)).unwrap();
+        assert_eq!(
+            index.find_slot(&name(1), 1),
+            None,
+            "not before it is written"
+        );
+        index.set_slot(placed.slot, Some((name(1), 0b0110)));
+        assert_eq!(index.find_slot(&name(1), 0b0100), Some(placed.slot));
+        assert_eq!(index.find_slot(&name(1), 0b0101), None);
+        assert_eq!(index.assign_slot(&name(1)).unwrap().present, 0b0110);
+        index.clear_slot(placed.slot, &name(2));
+        assert!(index.find_slot(&name(1), 2).is_some());
+        index.clear_slot(placed.slot, &name(1));
+        assert_eq!(
+            (index.find_slot(&name(1), 2), index.used_slots()),
+            (None, 0)
+        );
     }
 
     #[test]
@@ -181,27 +188,30 @@ mod tests {
             let evicted = put(&mut index, number).evicted;
             assert_eq!(evicted, number >= 104);
             for often in 0..4 {
-                assert!(index.find(&name(often), 1).is_some(), "{often} at {number}");
+                assert!(
+                    index.find_slot(&name(often), 1).is_some(),
+                    "{often} at {number}"
+                );
             }
-            assert!(index.used() <= 8);
+            assert!(index.used_slots() <= 8);
         }
         // Chunks that are no longer read are evicted.
         for number in 200..220 {
             put(&mut index, number);
         }
-        assert!((0..4).all(|old| index.find(&name(old), 1).is_none()));
+        assert!((0..4).all(|old| index.find_slot(&name(old), 1).is_none()));
     }
 
     #[test]
     fn duplicate_chunk_keeps_only_the_later_slot() {
         let mut index = SlotIndex::new(4);
-        index.set(0, Some((name(1), 1)));
-        index.set(2, Some((name(1), 3)));
-        assert_eq!(index.find(&name(1), 3), Some(2));
-        assert_eq!(index.used(), 1);
-        index.set(2, None);
-        assert_eq!(index.find(&name(1), 1), None);
-        assert_eq!(SlotIndex::new(0).place(&name(1)), None);
-        assert!(!index.set(9, None), "there is no such slot");
+        index.set_slot(0, Some((name(1), 1)));
+        index.set_slot(2, Some((name(1), 3)));
+        assert_eq!(index.find_slot(&name(1), 3), Some(2));
+        assert_eq!(index.used_slots(), 1);
+        index.set_slot(2, None);
+        assert_eq!(index.find_slot(&name(1), 1), None);
+        assert_eq!(SlotIndex::new(0).assign_slot(&name(1)), None);
+        assert!(!index.set_slot(9, None), "there is no such slot");
     }
 }

@@ -13,7 +13,7 @@ pub(crate) struct ContentKey(pub(super) u128);
 
 impl ContentKey {
     /// Returns the key of an extent; `None` if its content is not in blocks.
-    pub(crate) fn of(file: InodeId, extent: &Extent) -> Option<Self> {
+    pub(crate) fn for_extent(file: InodeId, extent: &Extent) -> Option<Self> {
         let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
             return None;
         };
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn key_depends_on_content_and_not_on_block_placement() {
         let file = InodeId::ROOT;
-        let name = |extent: &Extent| ContentKey::of(file, extent).unwrap();
+        let name = |extent: &Extent| ContentKey::for_extent(file, extent).unwrap();
         let first = name(&extent());
         let mut healed = extent();
         for block in blocks(&mut healed) {
@@ -103,7 +103,7 @@ mod tests {
             body: ExtentBody::Inline(vec![1]),
             ..extent()
         };
-        assert_eq!(ContentKey::of(file, &inline), None);
+        assert_eq!(ContentKey::for_extent(file, &inline), None);
     }
 
     #[test]

@@ -8,8 +8,8 @@ use std::os::unix::fs::FileExt as _;
 use eggs_proto::PAGE_BYTES;
 
 use super::format::{
-    ChunkName, HEAD_BYTES, LABEL_BYTES, LABELS_AT, SLOT_BYTES, SLOT_PAGES, SlotLabel, file_bytes,
-    head, slots_at,
+    ChunkName, HEAD_BYTES, LABEL_BYTES, LABELS_AT, SLOT_BYTES, SLOT_PAGES, SlotLabel,
+    encode_header, file_bytes, slots_at,
 };
 use super::key::ContentKey;
 
@@ -32,7 +32,7 @@ pub(super) struct ChunkPages {
 
 impl ChunkPages {
     /// Returns the bit mask of these pages.
-    pub const fn bits(self) -> u16 {
+    pub const fn bit_mask(self) -> u16 {
         let all = (1u32 << self.count) - 1;
         (all << self.first) as u16
     }
@@ -41,7 +41,7 @@ impl ChunkPages {
 impl SlotStore {
     /// Opens the file. Resets it if its header does not match this number of slots.
     pub fn open(file: File, slots: u32) -> io::Result<Self> {
-        let (expected, mut found) = (head(slots), [0; HEAD_BYTES]);
+        let (expected, mut found) = (encode_header(slots), [0; HEAD_BYTES]);
         let bytes = file_bytes(slots);
         let is_ours = file.metadata()?.len() == bytes
             && file.read_exact_at(&mut found, 0).is_ok()
@@ -55,7 +55,7 @@ impl SlotStore {
     }
 
     /// Calls `found` with the label of each slot in use.
-    pub fn labels(&self, mut found: impl FnMut(u32, &SlotLabel)) -> io::Result<()> {
+    pub fn scan_labels(&self, mut found: impl FnMut(u32, &SlotLabel)) -> io::Result<()> {
         let mut buffer = vec![0; LABELS_PER_READ * LABEL_BYTES];
         for first in (0..self.slots).step_by(LABELS_PER_READ) {
             let count = (self.slots - first).min(LABELS_PER_READ as u32);
@@ -73,7 +73,7 @@ impl SlotStore {
 
     /// Reads pages of a chunk into `out`. Returns false if the slot does not have them or a
     /// checksum is wrong.
-    pub fn read(
+    pub fn read_pages(
         &self,
         slot: u32,
         name: &ChunkName,
@@ -82,7 +82,7 @@ impl SlotStore {
     ) -> io::Result<bool> {
         let mut label = [0; LABEL_BYTES];
         self.file.read_exact_at(&mut label, label_at(slot))?;
-        let wanted = pages.bits();
+        let wanted = pages.bit_mask();
         let Some(label) = SlotLabel::decode(&label)
             .filter(|label| label.name == *name && label.present & wanted == wanted)
         else {
@@ -96,7 +96,7 @@ impl SlotStore {
     }
 
     /// Writes pages of a chunk and returns the new bit mask. `present` is the old one.
-    pub fn write(
+    pub fn write_pages(
         &self,
         slot: u32,
         name: &ChunkName,
@@ -153,16 +153,19 @@ mod tests {
 
     fn read(store: &SlotStore, name: &ChunkName, pages: ChunkPages) -> Option<Vec<u8>> {
         let mut out = vec![0; pages.count * PAGE_BYTES];
-        store.read(2, name, pages, &mut out).unwrap().then_some(out)
+        store
+            .read_pages(2, name, pages, &mut out)
+            .unwrap()
+            .then_some(out)
     }
 
     #[test]
     fn pages_round_trip_and_accumulate_in_a_slot() {
         let store = store();
         let (one, two) = (vec![1; PAGE_BYTES], vec![2; 2 * PAGE_BYTES]);
-        let present = store.write(2, &NAME, 0, 4, &one).unwrap();
+        let present = store.write_pages(2, &NAME, 0, 4, &one).unwrap();
         assert_eq!(present, 1 << 4);
-        let present = store.write(2, &NAME, present, 5, &two).unwrap();
+        let present = store.write_pages(2, &NAME, present, 5, &two).unwrap();
         assert_eq!(present, 0b111 << 4);
         let all = ChunkPages { first: 4, count: 3 };
         assert_eq!(read(&store, &NAME, all), Some([one, two].concat()));
@@ -185,14 +188,14 @@ mod tests {
             store.slot_at(2),
             store.slot_at(2) + SLOT_BYTES as u64 - 1,
         ] {
-            store.write(2, &NAME, 0, 0, &bytes).unwrap();
+            store.write_pages(2, &NAME, 0, 0, &bytes).unwrap();
             assert!(read(&store, &NAME, pages).is_some());
             store.file.write_all_at(b"x", at).unwrap();
             assert_eq!(read(&store, &NAME, pages), None, "byte {at}");
         }
         // After a crash, a label may belong to the bytes of another chunk.
         let other = ChunkName { chunk: 4, ..NAME };
-        store.write(2, &other, 0, 0, &bytes).unwrap();
+        store.write_pages(2, &other, 0, 0, &bytes).unwrap();
         let label = SlotLabel {
             name: NAME,
             present: u16::MAX,
@@ -211,14 +214,16 @@ mod tests {
         let store = |slots| SlotStore::open(file.try_clone().unwrap(), slots).unwrap();
         let labels = |store: &SlotStore| {
             let mut found = Vec::new();
-            store.labels(|slot, _| found.push(slot)).unwrap();
+            store.scan_labels(|slot, _| found.push(slot)).unwrap();
             found
         };
         let first = store(8);
-        first.write(2, &NAME, 0, 0, &[1; PAGE_BYTES]).unwrap();
+        first.write_pages(2, &NAME, 0, 0, &[1; PAGE_BYTES]).unwrap();
         assert_eq!(labels(&store(8)), [2]);
         assert_eq!(labels(&store(9)), [0; 0]);
-        store(9).write(7, &NAME, 0, 0, &[1; PAGE_BYTES]).unwrap();
+        store(9)
+            .write_pages(7, &NAME, 0, 0, &[1; PAGE_BYTES])
+            .unwrap();
         file.set_len(file_bytes(9) - 1).unwrap();
         assert_eq!(labels(&store(9)), [0; 0]);
         file.write_all_at(b"garbage", 3).unwrap();

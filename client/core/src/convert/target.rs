@@ -34,7 +34,7 @@ pub struct OutdatedExtent {
 
 impl ClassDomains {
     /// Counts the failure domains of a cluster.
-    pub fn of(map: &ClusterMap) -> Self {
+    pub fn from_map(map: &ClusterMap) -> Self {
         let count = |class| {
             let mut seen = BTreeSet::new();
             let disks = map.services.iter();
@@ -51,12 +51,12 @@ impl ClassDomains {
     }
 
     /// The most failure domains that one class has.
-    pub fn most(self) -> usize {
+    pub fn max_domains(self) -> usize {
         self.hdd.max(self.flash)
     }
 
     /// Takes the other class if the planned one has too few failure domains, as a shard does.
-    pub(crate) fn adapt(self, plan: ExtentPlan) -> ExtentPlan {
+    pub(crate) fn adapt_plan(self, plan: ExtentPlan) -> ExtentPlan {
         let (own, others, other) = match plan.class {
             StorageClass::Hdd => (self.hdd, self.flash, StorageClass::Flash),
             StorageClass::Flash => (self.flash, self.hdd, StorageClass::Hdd),
@@ -76,7 +76,7 @@ impl ClassDomains {
 impl OutdatedExtent {
     /// Compares an extent of a file with the policies of its directory. An old file belongs on HDD
     /// if the policy by age says so. Inline extents and holes are never outdated.
-    pub(crate) fn of(
+    pub(crate) fn detect(
         extent: Extent,
         file: &Attributes,
         now: Time,
@@ -86,11 +86,11 @@ impl OutdatedExtent {
         let ExtentBody::Blocks { class, layout, .. } = &extent.body else {
             return None;
         };
-        let mut plan = policies.plan(extent.size);
+        let mut plan = policies.plan_extent(extent.size);
         if policies.age.is_due(file, now) {
             plan.class = StorageClass::Hdd;
         }
-        let (plan, stored) = (domains.adapt(plan), (layout.scheme, *class));
+        let (plan, stored) = (domains.adapt_plan(plan), (layout.scheme, *class));
         (stored != (plan.scheme, plan.class)).then_some(Self {
             extent,
             stored,
@@ -106,7 +106,7 @@ impl OutdatedExtent {
     /// Returns false if the conversion takes parity away that another directory with a hard link
     /// of the file asks for.
     pub(crate) fn is_safe_for(&self, other: &PolicySet) -> bool {
-        let wanted = other.plan(self.extent.size).scheme;
+        let wanted = other.plan_extent(self.extent.size).scheme;
         !self.loses_parity() || self.plan.scheme.parity >= wanted.parity
     }
 
@@ -154,7 +154,7 @@ mod tests {
         let offset = 0;
         let extent = Extent { offset, size, body };
         let outdated =
-            OutdatedExtent::of(extent, &file, Time(WRITTEN.0 + age_ms), &policies, domains)?;
+            OutdatedExtent::detect(extent, &file, Time(WRITTEN.0 + age_ms), &policies, domains)?;
         Some(format!("{} {}", outdated.plan.scheme, outdated.plan.class))
     }
 

@@ -56,7 +56,10 @@ impl ConversionWalk {
 
     /// Returns the next files, or `None` at the end. After an error, the walk goes on with the next
     /// directory.
-    pub async fn next(&mut self, client: &Client) -> Option<Result<ConversionBatch, ClientError>> {
+    pub async fn next_batch(
+        &mut self,
+        client: &Client,
+    ) -> Option<Result<ConversionBatch, ClientError>> {
         let (dir, after) = self.pending.pop()?;
         let mut files = Vec::from_iter(self.file.map(|file| (file, None)));
         if files.is_empty() {
@@ -94,7 +97,7 @@ impl ConversionBatch {
 
     /// Calls `visit` with all outdated extents, for several files at the same time. Returns the
     /// files that could not be examined.
-    pub async fn visit(
+    pub async fn visit_outdated(
         &self,
         client: &Client,
         visit: impl AsyncFn(OutdatedFile),
@@ -105,7 +108,7 @@ impl ConversionBatch {
         let (map, visit) = (client.map(), &visit);
         // A collector may have fetched its map long ago, but it knows the date.
         let now = eggs_rpc::clock::agreed_date().unwrap_or(map.time);
-        let domains = ClassDomains::of(&map);
+        let domains = ClassDomains::from_map(&map);
         let results = stream::iter(&self.files).map(|(file, attributes)| async move {
             match self
                 .visit_file(client, *file, *attributes, domains, now, visit)
@@ -138,14 +141,15 @@ impl ConversionBatch {
         while let Some(offset) = next {
             let page = client
                 .inner
-                .extents(source, offset, client.deadline())
+                .fetch_extents(source, offset, client.deadline())
                 .await?;
             next = page.extents.last().map(Extent::end).filter(|_| page.more);
             let policies = client.policies(self.dir).await?;
-            let judge = |extent| OutdatedExtent::of(extent, &attributes, now, &policies, domains);
+            let judge =
+                |extent| OutdatedExtent::detect(extent, &attributes, now, &policies, domains);
             let mut extents: Vec<_> = page.extents.into_iter().filter_map(judge).collect();
             if attributes.links > 1 && extents.iter().any(OutdatedExtent::loses_parity) {
-                let owners = client.owners(file).await?;
+                let owners = client.fetch_owners(file).await?;
                 for dir in owners.into_iter().flat_map(|owners| owners.dirs) {
                     match client.policies(dir).await {
                         Ok(other) => extents.retain(|extent| extent.is_safe_for(&other)),

@@ -38,7 +38,7 @@ impl Client {
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn data_status(&self) -> Result<DataStatus, ClientError> {
-        self.registry(GetDataStatus).await
+        self.call_registry(GetDataStatus).await
     }
 
     /// Reports damage or the progress of a scrub to the registry.
@@ -47,7 +47,7 @@ impl Client {
     /// `Forbidden` without the cluster secret. Also the [common errors](crate#errors). A retry is
     /// safe.
     pub async fn report_data(&self, news: DataNews) -> Result<(), ClientError> {
-        self.registry(news).await
+        self.call_registry(news).await
     }
 
     /// Counts the damaged files of these shards for the health report.
@@ -93,7 +93,7 @@ impl Client {
             ..ShardDamage::default()
         };
         let mut search = self.damage_search(shard, facts);
-        while let Some(found) = search.next().await? {
+        while let Some(found) = search.next_batch().await? {
             self.add_damage(&mut damage, found).await?;
             let is_alarmed = damage.unreadable > 0 || damage.endangered > 0;
             if (is_alarmed || facts.has_moved_disks()) && search.examined() >= limit {

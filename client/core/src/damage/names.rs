@@ -57,7 +57,7 @@ impl Client {
         for some in files.chunks(PARALLEL) {
             let mut asked = Vec::new();
             for file in some {
-                asked.push(self.owners(*file));
+                asked.push(self.fetch_owners(*file));
             }
             for (file, owners) in some.iter().zip(try_join_all(asked).await?) {
                 let Some(owners) = owners else { continue };
@@ -96,7 +96,7 @@ impl Client {
     async fn add_ancestors(&self, wanted: &mut WantedNames) -> Result<(), ClientError> {
         let mut open: Vec<InodeId> = wanted.keys().copied().collect();
         while let Some(dir) = open.pop() {
-            let parent = match self.directory(dir).await {
+            let parent = match self.directory_info(dir).await {
                 Err(error) if error.is_not_found() => continue,
                 info => info?.parent,
             };

@@ -18,7 +18,7 @@ use futures::future::try_join_all;
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected;
+use crate::raw::shard::unexpected_reply;
 
 /// Requests to one shard at the same time.
 const PARALLEL: usize = 16;
@@ -64,15 +64,15 @@ impl Client {
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn disk_facts(&self) -> Result<DiskFacts, ClientError> {
-        let reviews: Vec<DiskReview> = self.registry(ListReviews).await?;
-        let mut facts = DiskFacts::of(self.refresh_silences().await?);
+        let reviews: Vec<DiskReview> = self.call_registry(ListReviews).await?;
+        let mut facts = DiskFacts::from_map(self.refresh_silences().await?);
         for review in reviews.iter().filter(|review| review.is_moved) {
             facts.add_moved_disk(review.service);
         }
         Ok(facts)
     }
 
-    /// Starts a search. It sends no request before the first [`DamageSearch::next`].
+    /// Starts a search. It sends no request before the first [`DamageSearch::next_batch`].
     pub fn damage_search<'a>(&'a self, shard: ShardId, facts: &'a DiskFacts) -> DamageSearch<'a> {
         DamageSearch {
             client: self,
@@ -101,7 +101,7 @@ impl Client {
             extents => extents?,
         };
         for extent in extents {
-            let Some(risk) = facts.judge(&extent) else {
+            let Some(risk) = facts.assess_risk(&extent) else {
                 continue;
             };
             if risk.spare.is_none() {
@@ -114,7 +114,7 @@ impl Client {
         let Some((risk, offset)) = worst else {
             return Ok(None);
         };
-        Ok(self.owners(file).await?.map(|owners| DamagedFile {
+        Ok(self.fetch_owners(file).await?.map(|owners| DamagedFile {
             file,
             stage: owners.stage,
             risk,
@@ -124,7 +124,10 @@ impl Client {
     }
 
     /// Returns `None` if the file is gone, or still being written.
-    pub(crate) async fn owners(&self, file: InodeId) -> Result<Option<FileOwners>, ClientError> {
+    pub(crate) async fn fetch_owners(
+        &self,
+        file: InodeId,
+    ) -> Result<Option<FileOwners>, ClientError> {
         let query = ShardQuery::Owners { file };
         match self.shard_query(file.shard(), query).await {
             Err(error) if error.is_not_found() => Ok(None),
@@ -146,7 +149,7 @@ impl Client {
             limit,
         };
         let ShardReply::Inodes { inodes, more } = self.shard_query(shard, query).await? else {
-            return Err(unexpected(shard));
+            return Err(unexpected_reply(shard));
         };
         let next = inodes.last().copied().filter(|_| more);
         Ok((inodes, next))
@@ -165,10 +168,10 @@ impl DamageSearch<'_> {
     /// # Errors
     /// Only the [common errors](crate#errors). To retry, start a new search: this one would skip
     /// files.
-    pub async fn next(&mut self) -> Result<Option<Vec<DamagedFile>>, ClientError> {
+    pub async fn next_batch(&mut self) -> Result<Option<Vec<DamagedFile>>, ClientError> {
         while self.candidates.is_empty() {
             match self.next {
-                Some(after) => self.list(after).await?,
+                Some(after) => self.list_candidates(after).await?,
                 None if self.reads_all_lists || self.facts.suspects().len() == 1 => {
                     return Ok(None);
                 }
@@ -199,7 +202,7 @@ impl DamageSearch<'_> {
         self.examined
     }
 
-    async fn list(&mut self, after: Option<InodeId>) -> Result<(), ClientError> {
+    async fn list_candidates(&mut self, after: Option<InodeId>) -> Result<(), ClientError> {
         let (client, shard) = (self.client, self.shard);
         let suspects = if self.reads_all_lists {
             self.facts.suspects()

@@ -159,7 +159,11 @@ impl Client {
         offset: u64,
     ) -> Result<Option<Extent>, ClientError> {
         let source = ExtentSource::current(file);
-        match self.inner.extents(source, offset, self.deadline()).await {
+        match self
+            .inner
+            .fetch_extents(source, offset, self.deadline())
+            .await
+        {
             Err(error) if is_gone(&error) => Ok(None),
             page => Ok(page?.extents.into_iter().find(|one| one.offset == offset)),
         }

@@ -95,7 +95,7 @@ impl ExtentHealing {
     }
 
     /// Decides what to do after an event.
-    pub fn next(&mut self, event: HealEvent) -> HealAction {
+    pub fn next_action(&mut self, event: HealEvent) -> HealAction {
         match (&self.step, event) {
             (HealStep::Begin, HealEvent::Begun) => {
                 let begin = BeginHeal {

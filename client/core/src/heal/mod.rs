@@ -17,7 +17,7 @@ use futures::future::join_all;
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::health::ServiceFault;
-use crate::raw::shard::unexpected;
+use crate::raw::shard::unexpected_reply;
 use crate::read::RebuildSource;
 use crate::write::write_block;
 
@@ -80,29 +80,31 @@ impl Client {
         let mut event = HealEvent::Begun;
         let mut failure = None;
         loop {
-            event = match healing.next(event) {
+            event = match healing.next_action(event) {
                 HealAction::Change(change) => {
                     HealEvent::Changed(self.shard_change(shard, change).await?)
                 }
-                HealAction::Write(placed) => match self.make(file, extent, &placed, source).await {
-                    Ok(proofs) => HealEvent::Written(proofs),
-                    Err(error) => {
-                        failure = Some(error);
-                        HealEvent::Written(vec![None; placed.len()])
+                HealAction::Write(placed) => {
+                    match self.write_rebuilt(file, extent, &placed, source).await {
+                        Ok(proofs) => HealEvent::Written(proofs),
+                        Err(error) => {
+                            failure = Some(error);
+                            HealEvent::Written(vec![None; placed.len()])
+                        }
                     }
-                },
+                }
                 HealAction::Discard(change) => {
                     let _expires_anyway = self.shard_change(shard, change).await;
-                    return Err(failure.unwrap_or_else(|| unexpected(shard)));
+                    return Err(failure.unwrap_or_else(|| unexpected_reply(shard)));
                 }
                 HealAction::End(healed) => return Ok(healed),
-                HealAction::Unexpected => return Err(unexpected(shard)),
+                HealAction::Unexpected => return Err(unexpected_reply(shard)),
             };
         }
     }
 
     /// Rebuilds and writes the blocks. Returns a proof for each written block; at least one.
-    async fn make(
+    async fn write_rebuilt(
         &self,
         file: InodeId,
         extent: &Extent,
@@ -121,7 +123,7 @@ impl Client {
             return Ok(results.into_iter().map(Result::ok).collect());
         }
         let first = results.into_iter().find_map(Result::err);
-        Err(first.unwrap_or_else(|| unexpected(file.shard())))
+        Err(first.unwrap_or_else(|| unexpected_reply(file.shard())))
     }
 
     async fn write_healed(&self, place: &PlacedBlock, bytes: Bytes) -> Result<MacTag, ClientError> {
@@ -130,7 +132,7 @@ impl Client {
             let service = place.facts.service;
             self.inner
                 .service_health
-                .record(service, ServiceFault::WriteRefused);
+                .record_fault(service, ServiceFault::WriteRefused);
             tracing::info!(%service, %error, "cannot write a healed block");
         }
         written

@@ -3,5 +3,5 @@
 mod probe;
 mod services;
 
-pub(crate) use probe::{NO_BLOCK, probe};
+pub(crate) use probe::{NO_BLOCK, probe_service};
 pub(crate) use services::{AvoidedServices, ServiceFault, ServiceHealth, ServiceStatus};

@@ -177,7 +177,7 @@ impl CachedDirectory {
     }
 
     /// What a name refers to, if the lease has not ended.
-    fn name(&self, name: &Name) -> NameState {
+    fn name_state(&self, name: &Name) -> NameState {
         match self.names.get(name) {
             _ if self.changing.contains_key(name) => NameState::Unknown,
             Some(entry) => entry.stands,
@@ -187,7 +187,7 @@ impl CachedDirectory {
     }
 
     fn has_listing(&self) -> bool {
-        self.changing.is_empty() && self.count().is_some()
+        self.changing.is_empty() && self.name_count().is_some()
     }
 
     /// Counts a use that the cache cannot answer. Returns what to ask for if all names are worth a
@@ -208,7 +208,7 @@ impl CachedDirectory {
             DirectoryUse::Attributes => None,
             DirectoryUse::Listing => (!self.has_listing()).then_some(LeaseDetail::Attributes),
             DirectoryUse::Lookup(name) => {
-                let is_miss = match self.name(name) {
+                let is_miss = match self.name_state(name) {
                     NameState::Inode(inode, _) => !inode.is_directory() && cached(inode).is_none(),
                     NameState::Free => false,
                     NameState::Unknown => self.lease != 0,
@@ -217,7 +217,8 @@ impl CachedDirectory {
                 (self.misses >= queries.max(MISSES_MIN)).then_some(LeaseDetail::Attributes)
             }
             DirectoryUse::Open(file) => {
-                self.opens += u64::from(cached(file).and_then(|it| content(now, it)).is_none());
+                self.opens +=
+                    u64::from(cached(file).and_then(|it| known_content(now, it)).is_none());
                 let is_due = self.opens >= queries.max(OPENS_MIN) && now >= self.extents_until;
                 is_due.then_some(LeaseDetail::Extents)
             }
@@ -226,7 +227,7 @@ impl CachedDirectory {
     }
 
     /// Returns the number of names, if the cache has all of them.
-    fn count(&self) -> Option<u64> {
+    fn name_count(&self) -> Option<u64> {
         let mut count = 0;
         for entry in self.names.values() {
             match entry.stands {
@@ -242,8 +243,8 @@ impl CachedDirectory {
 impl DirectoryCache {
     /// Records a use of a directory. Returns the lease to ask for, if any.
     ///
-    /// The caller must pass the answer to [`DirectoryCache::answered`].
-    pub(crate) fn need(
+    /// The caller must pass the answer to [`DirectoryCache::record_answer`].
+    pub(crate) fn record_use(
         &mut self,
         now: Duration,
         dir: InodeId,
@@ -288,7 +289,12 @@ impl DirectoryCache {
     }
 
     /// Records the answer to a request for a lease.
-    pub(crate) fn answered(&mut self, now: Duration, sent: SentLeaseRequest, lease: Option<Lease>) {
+    pub(crate) fn record_answer(
+        &mut self,
+        now: Duration,
+        sent: SentLeaseRequest,
+        lease: Option<Lease>,
+    ) {
         self.clock += 1;
         let listing = self.clock;
         let files = self.take_lease(now, sent, lease);
@@ -355,7 +361,7 @@ impl DirectoryCache {
         } else if !is_anew && directory.obscured < query_stamp.0 {
             // The answer may include some changes of this client and not others. But the cache has
             // all names and the latest time, which determine the attributes.
-            directory.count().map(|size| Attributes {
+            directory.name_count().map(|size| Attributes {
                 size,
                 mtime: told.mtime.max(directory.latest),
                 ctime: told.ctime.max(directory.latest),
@@ -377,14 +383,14 @@ impl DirectoryCache {
     }
 
     /// Returns what a name refers to.
-    pub(crate) fn name(&self, now: Duration, dir: InodeId, name: &Name) -> NameState {
-        let leased = self.leased(now, dir);
-        leased.map_or(NameState::Unknown, |directory| directory.name(name))
+    pub(crate) fn name_state(&self, now: Duration, dir: InodeId, name: &Name) -> NameState {
+        let leased = self.leased_dir(now, dir);
+        leased.map_or(NameState::Unknown, |directory| directory.name_state(name))
     }
 
     /// Returns all entries of a directory, in the order of listings.
     pub(crate) fn listing(&self, now: Duration, dir: InodeId) -> Option<Vec<ListEntry>> {
-        let directory = self.leased(now, dir).filter(|it| it.has_listing())?;
+        let directory = self.leased_dir(now, dir).filter(|it| it.has_listing())?;
         let entry = |(name, known): (&Name, &CachedName)| match known.stands {
             NameState::Inode(inode, created) => Some(ListEntry {
                 hash: name.hash_in(dir),
@@ -403,7 +409,7 @@ impl DirectoryCache {
     }
 
     /// Returns the directory whose lease covers an inode, or has covered it.
-    pub(crate) fn lessor(&self, inode: InodeId) -> Option<InodeId> {
+    pub(crate) fn covering_dir(&self, inode: InodeId) -> Option<InodeId> {
         if inode.is_directory() {
             return Some(inode);
         }
@@ -414,27 +420,27 @@ impl DirectoryCache {
     /// Returns for how long no other client changes a directory, even if it recalls the lease.
     pub(crate) fn lease_left(&self, now: Duration, dir: InodeId) -> Duration {
         let left = |directory: &CachedDirectory| directory.until - now;
-        let left = self.leased(now, dir).map_or(Duration::ZERO, left);
+        let left = self.leased_dir(now, dir).map_or(Duration::ZERO, left);
         left.min(Duration::from_millis(LEASE_MS))
     }
 
     /// Returns the attributes of an inode, including all finished changes of this client.
     pub(crate) fn attributes(&self, now: Duration, inode: InodeId) -> Option<Attributes> {
         if inode.is_directory() {
-            self.leased(now, inode)?.attributes
+            self.leased_dir(now, inode)?.attributes
         } else {
-            Some(self.file(now, inode)?.attributes)
+            Some(self.leased_file(now, inode)?.attributes)
         }
     }
 
     /// Returns the current content of a file.
     pub(crate) fn content(&self, now: Duration, file: InodeId) -> Option<KnownContent> {
-        content(now, self.file(now, file)?)
+        known_content(now, self.leased_file(now, file)?)
     }
 
     /// Returns the files with blocks that followed a file in the last listing of its directory.
     /// They may have changed since.
-    pub(crate) fn following(
+    pub(crate) fn following_files(
         &self,
         now: Duration,
         file: InodeId,
@@ -444,16 +450,16 @@ impl DirectoryCache {
         let chain = std::iter::successors(self.files.get(file), next).skip(1);
         chain
             .take(count)
-            .filter_map(|it| content(now, it))
+            .filter_map(|it| known_content(now, it))
             .collect()
     }
 
-    fn leased(&self, now: Duration, dir: InodeId) -> Option<&CachedDirectory> {
+    fn leased_dir(&self, now: Duration, dir: InodeId) -> Option<&CachedDirectory> {
         self.directories.get(&dir).filter(|it| it.is_leased(now))
     }
 
-    fn file(&self, now: Duration, file: InodeId) -> Option<&CachedFile> {
-        self.leased(now, self.lessor(file)?)?;
+    fn leased_file(&self, now: Duration, file: InodeId) -> Option<&CachedFile> {
+        self.leased_dir(now, self.covering_dir(file)?)?;
         self.files.get(file)
     }
 
@@ -504,14 +510,14 @@ impl DirectoryCache {
         }
     }
 
-    /// Registers a change of this client to some names. [`DirectoryCache::end`] must follow.
-    pub(crate) fn begin(&mut self, dir: InodeId, names: &[Name]) -> QueryStamp {
+    /// Registers a change of this client to some names. [`DirectoryCache::end_change`] must follow.
+    pub(crate) fn begin_change(&mut self, dir: InodeId, names: &[Name]) -> QueryStamp {
         let query_stamp = self.query_stamp();
         let directory = self.directories.entry(dir).or_default();
         directory.changes += 1;
         for name in names {
-            if let NameState::Inode(inode, _) = directory.name(name) {
-                self.files.forget(inode);
+            if let NameState::Inode(inode, _) = directory.name_state(name) {
+                self.files.forget_file(inode);
             }
             let changing = directory.changing.entry(name.clone()).or_default();
             changing.count += 1;
@@ -522,7 +528,7 @@ impl DirectoryCache {
 
     /// Records the end of a change and what its names refer to now. `at` is the log time, if
     /// known.
-    pub(crate) fn end(
+    pub(crate) fn end_change(
         &mut self,
         dir: InodeId,
         query_stamp: QueryStamp,
@@ -601,7 +607,7 @@ impl DirectoryCache {
         dir: InodeId,
         name: &Name,
     ) -> RemovedDirectory {
-        match self.name(now, dir, name) {
+        match self.name_state(now, dir, name) {
             NameState::Inode(inode, _) if inode.is_directory() => RemovedDirectory::One(inode),
             NameState::Inode(..) | NameState::Free => RemovedDirectory::None,
             NameState::Unknown => RemovedDirectory::Any,
@@ -609,7 +615,7 @@ impl DirectoryCache {
     }
 
     /// Drops a removed directory.
-    pub(crate) fn forget(&mut self, dir: InodeId) {
+    pub(crate) fn forget_dir(&mut self, dir: InodeId) {
         if let Some(gone) = self.directories.remove(&dir) {
             self.names -= gone.names.len();
         }
@@ -637,7 +643,7 @@ impl DirectoryCache {
     }
 }
 
-fn content(now: Duration, file: &CachedFile) -> Option<KnownContent> {
+fn known_content(now: Duration, file: &CachedFile) -> Option<KnownContent> {
     let is_fresh = now < file.origin.asked + EXTENTS_FRESH;
     Some(KnownContent {
         attributes: file.attributes,

@@ -65,7 +65,7 @@ impl FileCache {
     }
 
     /// Drops a file whose name this client changes.
-    pub(super) fn forget(&mut self, file: InodeId) {
+    pub(super) fn forget_file(&mut self, file: InodeId) {
         if let Some(gone) = self.files.remove(&file) {
             self.bytes -= gone.bytes();
         }
@@ -73,7 +73,7 @@ impl FileCache {
 
     /// Registers a change of this client. [`FileCache::end_change`] must follow.
     pub(super) fn begin_change(&mut self, file: InodeId) {
-        self.forget(file);
+        self.forget_file(file);
         *self.changing.entry(file).or_default() += 1;
     }
 
@@ -117,7 +117,7 @@ impl FileCache {
             if file.attributes.physical_bytes > 0 {
                 next = Some(inode);
             }
-            self.forget(inode);
+            self.forget_file(inode);
             self.bytes += file.bytes();
             self.files.insert(inode, file);
         }

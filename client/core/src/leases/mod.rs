@@ -47,7 +47,7 @@ struct LeaseState {
 }
 
 /// Returns the time of a clock that also runs while the machine sleeps, because leases expire then.
-fn now() -> Duration {
+fn boot_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
 }
 
@@ -70,7 +70,7 @@ impl DirectoryLeases {
     }
 
     /// Returns the current client id.
-    pub(crate) fn client(&self) -> u64 {
+    pub(crate) fn client_id(&self) -> u64 {
         self.0.lock().client
     }
 
@@ -106,7 +106,7 @@ pub(crate) struct PendingChange<'a> {
 
 impl PendingChange<'_> {
     /// Updates the cache after a known outcome.
-    fn end(&mut self, tell: impl Fn(&Name) -> NameState, at: Option<Time>) {
+    fn update_cache(&mut self, tell: impl Fn(&Name) -> NameState, at: Option<Time>) {
         self.is_over = true;
         let mut state = self.leases.0.lock();
         if state.client != self.client {
@@ -114,18 +114,18 @@ impl PendingChange<'_> {
         }
         for part in &self.parts {
             let names = Vec::from_iter(part.names.iter().map(|name| (name.clone(), tell(name))));
-            state.cache.end(part.dir, part.begun, &names, at);
+            state.cache.end_change(part.dir, part.begun, &names, at);
         }
         if let Some(file) = self.file {
             state.cache.end_file(file);
         }
         if let RemovedDirectory::One(dir) = self.gone {
-            state.cache.forget(dir);
+            state.cache.forget_dir(dir);
         }
     }
 
     /// Records the outcome of a change by a shard.
-    pub(crate) fn answered(
+    pub(crate) fn record_answer(
         mut self,
         change: &ShardChange,
         answer: &Result<ShardReply, ClientError>,
@@ -134,34 +134,34 @@ impl PendingChange<'_> {
             _ if self.gone == RemovedDirectory::Any => {} // the drop below clears the whole cache
             // The reply names the marker, which is not what the name refers to.
             Ok(_) if matches!(change, ShardChange::MarkDeleted(_)) => {
-                self.end(|_| NameState::Unknown, None);
+                self.update_cache(|_| NameState::Unknown, None);
             }
             Ok(ShardReply::Lent(applied)) => {
                 let states = states_after(change, &applied.times);
                 let state = |name: &Name| states.get(name).copied().unwrap_or(NameState::Unknown);
-                self.end(state, applied.times.last().copied());
+                self.update_cache(state, applied.times.last().copied());
             }
             Ok(ShardReply::Linked(NewDentry { inode, created })) => {
                 let stands = NameState::Inode(*inode, *created);
-                self.end(|_| stands, Some(*created));
+                self.update_cache(|_| stands, Some(*created));
             }
             Ok(_) => {
                 let stands = match change {
                     ShardChange::Unlink { .. } => NameState::Free,
                     _ => NameState::Unknown,
                 };
-                self.end(|_| stands, None);
+                self.update_cache(|_| stands, None);
             }
-            Err(ClientError::Refused(_)) => self.end(|_| NameState::Unknown, None),
+            Err(ClientError::Refused(_)) => self.update_cache(|_| NameState::Unknown, None),
             Err(_) => {}
         }
     }
 
     /// Records the outcome of a transaction.
-    pub(crate) fn settled<T>(mut self, answer: &Result<T, ClientError>) {
+    pub(crate) fn record_outcome<T>(mut self, answer: &Result<T, ClientError>) {
         let is_known = matches!(answer, Ok(_) | Err(ClientError::Refused(_)));
         if is_known && self.gone != RemovedDirectory::Any {
-            self.end(|_| NameState::Unknown, None);
+            self.update_cache(|_| NameState::Unknown, None);
         }
     }
 }
@@ -190,7 +190,7 @@ fn states_after<'a>(change: &'a ShardChange, times: &[Time]) -> HashMap<&'a Name
 }
 
 /// Returns the names that a change affects.
-fn names(change: &ShardChange) -> Vec<Name> {
+fn affected_names(change: &ShardChange) -> Vec<Name> {
     match change {
         ShardChange::Publish(Publish { target, .. }) => match target {
             PublishTarget::Name { name, .. } | PublishTarget::Version { name, .. } => {
@@ -221,7 +221,7 @@ fn names(change: &ShardChange) -> Vec<Name> {
 impl Inner {
     /// Registers a change before it is sent. Returns `None` if no lease covers what it affects.
     pub(crate) fn begin_change(&self, change: &ShardChange) -> Option<PendingChange<'_>> {
-        let (names, file) = (names(change), change.footprint().file);
+        let (names, file) = (affected_names(change), change.footprint().file);
         let touched = match change {
             // No name changes before the draft ends.
             ShardChange::SaveDraft(_) | ShardChange::RenewDraft(_) => Touched::None,
@@ -252,7 +252,7 @@ impl Inner {
         } else {
             RemovedDirectory::None
         };
-        Some(self.begin(part.into_iter().collect(), file, gone))
+        Some(self.register_change(part.into_iter().collect(), file, gone))
     }
 
     /// Registers a transaction before it is sent.
@@ -270,16 +270,18 @@ impl Inner {
         };
         let gone = removed.map_or(RemovedDirectory::None, |entry| {
             let state = self.leases.0.lock();
-            state.cache.directory_at(now(), entry.dir, &entry.name)
+            state
+                .cache
+                .directory_at(boot_time(), entry.dir, &entry.name)
         });
         let file = match operation {
             CdcOperation::Link { file, .. } => Some(*file),
             _ => None,
         };
-        self.begin(parts, file, gone)
+        self.register_change(parts, file, gone)
     }
 
-    fn begin(
+    fn register_change(
         &self,
         parts: Vec<(InodeId, Vec<Name>)>,
         file: Option<InodeId>,
@@ -290,7 +292,7 @@ impl Inner {
             state.cache.begin_file(file);
         }
         let parts = parts.into_iter().map(|(dir, names)| DirectoryChange {
-            begun: state.cache.begin(dir, &names),
+            begun: state.cache.begin_change(dir, &names),
             dir,
             names,
         });

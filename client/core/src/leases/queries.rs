@@ -7,16 +7,16 @@ use eggs_proto::shard::{Dentry, LeaseRequest, ListEntry, ShardCall, ShardReply, 
 use eggs_proto::{Attributes, InodeId, LEASE_MS, Name};
 
 use super::directory_cache::{DirectoryUse, KnownContent, NameState, QueryStamp, SentLeaseRequest};
-use super::{DirectoryLeases, now};
+use super::{DirectoryLeases, boot_time};
 use crate::client::{Client, Inner};
 use crate::raw::QUERY_ATTEMPT;
 
 impl Client {
     /// Returns for how long a name keeps standing for this inode, or stays free with `None`. Only
     /// this client can change it sooner. Zero if no lease says so.
-    pub fn name_lasts(&self, dir: InodeId, name: &Name, inode: Option<InodeId>) -> Duration {
-        let (cache, now) = (&self.inner.leases.0.lock().cache, now());
-        match cache.name(now, dir, name) {
+    pub fn name_ttl(&self, dir: InodeId, name: &Name, inode: Option<InodeId>) -> Duration {
+        let (cache, now) = (&self.inner.leases.0.lock().cache, boot_time());
+        match cache.name_state(now, dir, name) {
             NameState::Free if inode.is_none() => cache.lease_left(now, dir),
             NameState::Inode(known, _) if inode == Some(known) => cache.lease_left(now, dir),
             NameState::Free | NameState::Inode(..) | NameState::Unknown => Duration::ZERO,
@@ -25,10 +25,10 @@ impl Client {
 
     /// Returns for how long an inode keeps these attributes. Only this client can change them
     /// sooner. Zero if no lease says so.
-    pub fn attributes_last(&self, attributes: &Attributes) -> Duration {
-        let (cache, now) = (&self.inner.leases.0.lock().cache, now());
+    pub fn attributes_ttl(&self, attributes: &Attributes) -> Duration {
+        let (cache, now) = (&self.inner.leases.0.lock().cache, boot_time());
         let is_known = cache.attributes(now, attributes.inode) == Some(*attributes);
-        let dir = cache.lessor(attributes.inode).filter(|_| is_known);
+        let dir = cache.covering_dir(attributes.inode).filter(|_| is_known);
         dir.map_or(Duration::ZERO, |dir| cache.lease_left(now, dir))
     }
 
@@ -39,9 +39,9 @@ impl Client {
     pub async fn list_leased(&self, dir: InodeId) -> Option<Vec<ListEntry>> {
         let inner = &self.inner;
         inner
-            .need(dir, DirectoryUse::Listing, self.deadline())
+            .ensure_lease(dir, DirectoryUse::Listing, self.deadline())
             .await;
-        inner.leases.0.lock().cache.listing(now(), dir)
+        inner.leases.0.lock().cache.listing(boot_time(), dir)
     }
 }
 
@@ -54,9 +54,10 @@ impl Inner {
         name: &Name,
         deadline: Deadline,
     ) -> Option<Option<Dentry>> {
-        self.need(dir, DirectoryUse::Lookup(name), deadline).await;
-        let (cache, now) = (&self.leases.0.lock().cache, now());
-        match cache.name(now, dir, name) {
+        self.ensure_lease(dir, DirectoryUse::Lookup(name), deadline)
+            .await;
+        let (cache, now) = (&self.leases.0.lock().cache, boot_time());
+        match cache.name_state(now, dir, name) {
             NameState::Free => Some(None),
             NameState::Inode(inode, created) => {
                 let attributes = cache.attributes(now, inode);
@@ -77,9 +78,10 @@ impl Inner {
         inode: InodeId,
         deadline: Deadline,
     ) -> Option<Attributes> {
-        let dir = self.leases.0.lock().cache.lessor(inode)?;
-        self.need(dir, DirectoryUse::Attributes, deadline).await;
-        self.leases.0.lock().cache.attributes(now(), inode)
+        let dir = self.leases.0.lock().cache.covering_dir(inode)?;
+        self.ensure_lease(dir, DirectoryUse::Attributes, deadline)
+            .await;
+        self.leases.0.lock().cache.attributes(boot_time(), inode)
     }
 
     /// Returns the cached extents of a file.
@@ -88,14 +90,19 @@ impl Inner {
         file: InodeId,
         deadline: Deadline,
     ) -> Option<KnownContent> {
-        let dir = self.leases.0.lock().cache.lessor(file)?;
-        self.need(dir, DirectoryUse::Open(file), deadline).await;
-        self.leases.0.lock().cache.content(now(), file)
+        let dir = self.leases.0.lock().cache.covering_dir(file)?;
+        self.ensure_lease(dir, DirectoryUse::Open(file), deadline)
+            .await;
+        self.leases.0.lock().cache.content(boot_time(), file)
     }
 
     /// Returns up to `count` files with blocks that follow a file in the listing of its directory.
     pub(crate) fn following_contents(&self, file: InodeId, count: usize) -> Vec<KnownContent> {
-        self.leases.0.lock().cache.following(now(), file, count)
+        self.leases
+            .0
+            .lock()
+            .cache
+            .following_files(boot_time(), file, count)
     }
 
     /// Returns a stamp for a query whose answer goes into the cache. Call this before sending it.
@@ -115,7 +122,7 @@ impl Inner {
             NameState::Inode(dentry.inode, dentry.created)
         });
         let cache = &mut self.leases.0.lock().cache;
-        cache.learn_name(now(), dir, name, query_stamp, stands);
+        cache.learn_name(boot_time(), dir, name, query_stamp, stands);
     }
 
     /// Caches the attributes that the shard returned for a directory.
@@ -123,15 +130,15 @@ impl Inner {
         let mut state = self.leases.0.lock();
         state
             .cache
-            .learn_attributes(now(), query_stamp, *attributes);
+            .learn_attributes(boot_time(), query_stamp, *attributes);
     }
 
     /// Acquires or renews the lease of a directory that the client uses often.
-    async fn need(&self, dir: InodeId, used: DirectoryUse<'_>, deadline: Deadline) {
-        let asked = now();
+    async fn ensure_lease(&self, dir: InodeId, used: DirectoryUse<'_>, deadline: Deadline) {
+        let asked = boot_time();
         let (client, recall_owner, wanted) = {
             let mut state = self.leases.0.lock();
-            let wanted = state.cache.need(asked, dir, used);
+            let wanted = state.cache.record_use(asked, dir, used);
             (state.client, state.recall_owner, wanted)
         };
         let Some(wanted) = wanted else {
@@ -159,7 +166,7 @@ impl Inner {
         let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
         // Without a leader there is no lease. Then the caller sends its own query and waits for
         // that.
-        let deadline = deadline.sooner(QUERY_ATTEMPT);
+        let deadline = deadline.at_most(QUERY_ATTEMPT);
         if let Ok(ShardReply::Leased(lease)) = self.cluster.call_group(&call, deadline).await {
             if lease.as_ref().is_some_and(|it| u64::from(it.ms) > LEASE_MS) {
                 self.await_lease_recalls(shard);
@@ -181,7 +188,9 @@ impl Drop for LeaseAttempt<'_> {
     fn drop(&mut self) {
         let mut state = self.leases.0.lock();
         if state.client == self.client {
-            state.cache.answered(now(), self.sent, self.lease.take());
+            state
+                .cache
+                .record_answer(boot_time(), self.sent, self.lease.take());
         }
     }
 }

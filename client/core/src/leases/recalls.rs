@@ -10,7 +10,7 @@ use eggs_cluster::{ClusterClient, Deadline};
 use eggs_proto::shard::RecallRequest;
 use eggs_proto::{LONG_LEASE_MS, ShardId};
 
-use super::now;
+use super::boot_time;
 use crate::client::Inner;
 use crate::raw::shard::poll_recall;
 
@@ -22,7 +22,11 @@ impl Inner {
     /// Awaits the recalls of a shard for as long as its leader counts a lease that has just come.
     pub(super) fn await_lease_recalls(&self, shard: ShardId) {
         let mut state = self.leases.0.lock();
-        if state.recallable.insert(shard, now() + LONG_LEASE).is_none() {
+        if state
+            .recallable
+            .insert(shard, boot_time() + LONG_LEASE)
+            .is_none()
+        {
             let (inner, cluster) = (self.weak_self.clone(), self.cluster.clone());
             let owner = state.recall_owner;
             (self.runtime).spawn(answer_recalls(inner, cluster, shard, owner));
@@ -45,7 +49,11 @@ async fn answer_recalls(inner: Weak<Inner>, cluster: ClusterClient, shard: Shard
         if let Ok(recall @ Some(_)) = polled {
             state.cache.end_leases(shard);
             answered = recall;
-        } else if state.recallable.get(&shard).is_none_or(|end| *end <= now()) {
+        } else if state
+            .recallable
+            .get(&shard)
+            .is_none_or(|end| *end <= boot_time())
+        {
             state.recallable.remove(&shard);
             return;
         }

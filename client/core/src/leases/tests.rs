@@ -183,7 +183,7 @@ impl World {
             Event::LeaseTold(who, client, (query_stamp, asked), lease) => {
                 let (now, actor) = (self.now, &mut self.actors[who]);
                 if actor.client == client {
-                    actor.known.answered(
+                    actor.known.record_answer(
                         now,
                         SentLeaseRequest {
                             dir: DIR,
@@ -213,18 +213,20 @@ impl World {
             }
             Event::ChangeAsked(change) => {
                 let now = self.instant();
-                let turn = self.leases.begin(now, change.client, Touched::One(DIR));
-                let until = self.leases.recall(now, &turn, |_| false);
+                let turn = self
+                    .leases
+                    .begin_change(now, change.client, Touched::One(DIR));
+                let until = self.leases.recall_long(now, &turn, |_| false);
                 let due = until.map_or(self.now, |until| until - self.begin);
                 self.at(due, Event::ChangeDue(self.epoch, change, turn));
             }
             Event::ChangeDue(epoch, change, turn) => {
                 let now = self.instant();
                 if epoch != self.epoch {
-                    self.leases.end(now, turn, Fate::Dropped);
+                    self.leases.end_change(now, turn, Fate::Dropped);
                 } else if self.rng.random_ratio(1, 15) {
                     // The server stops waiting, but the log contains the entry.
-                    self.leases.end(now, turn, Fate::Unknown);
+                    self.leases.end_change(now, turn, Fate::Unknown);
                     self.log.push_back(LogEntry { change, turn: None });
                 } else {
                     let turn = Some(turn);
@@ -244,7 +246,7 @@ impl World {
                     let at = change.to.map(|_| at);
                     actor
                         .known
-                        .end(DIR, change.begun, &[(change.name, stands)], at);
+                        .end_change(DIR, change.begun, &[(change.name, stands)], at);
                     actor.busy = false;
                 }
             }
@@ -265,7 +267,7 @@ impl World {
         let now = self.instant();
         for LogEntry { change, turn } in std::mem::take(&mut self.log) {
             if let Some(turn) = turn {
-                self.leases.end(now, turn, Fate::Unknown);
+                self.leases.end_change(now, turn, Fate::Unknown);
             }
             if self.rng.random() {
                 self.log.push_back(LogEntry { change, turn: None });
@@ -293,7 +295,9 @@ impl World {
             until: self.instant() + left,
         };
         let new = self.number();
-        let id = self.leases.grant(self.instant(), reign, client, DIR, new)?;
+        let id = self
+            .leases
+            .grant_lease(self.instant(), reign, client, DIR, new)?;
         let name = |(name, (inode, created)): (&Name, &(InodeId, Time))| LeasedName {
             name: name.clone(),
             inode: *inode,
@@ -325,7 +329,7 @@ impl World {
             None => self.truth.remove(&change.name),
         };
         if let Some(turn) = turn {
-            self.leases.end(self.instant(), turn, Fate::Applied);
+            self.leases.end_change(self.instant(), turn, Fate::Applied);
         }
         self.send(Event::ChangeTold(change, self.changed));
     }
@@ -351,7 +355,7 @@ impl World {
         let (name, now, asked) = (self.draw_name(), self.now, self.stands_now(who));
         let is_lazy = self.rng.random_ratio(1, 400);
         let (stands, truth) = (
-            self.actors[who].known.name(now, DIR, &name),
+            self.actors[who].known.name_state(now, DIR, &name),
             self.stands(&name),
         );
         if stands != NameState::Unknown {
@@ -371,7 +375,10 @@ impl World {
         }
         let actor = &mut self.actors[who];
         let client = actor.client;
-        if let Some(wanted) = actor.known.need(now, DIR, DirectoryUse::Lookup(&name)) {
+        if let Some(wanted) = actor
+            .known
+            .record_use(now, DIR, DirectoryUse::Lookup(&name))
+        {
             let about = (wanted.query_stamp, now);
             self.send(Event::LeaseAsked(who, client, about, wanted.known));
         }
@@ -387,7 +394,7 @@ impl World {
             let to = self.rng.random::<bool>().then_some(inode);
             let actor = &mut self.actors[who];
             actor.busy = true;
-            let begun = actor.known.begin(DIR, std::slice::from_ref(&name));
+            let begun = actor.known.begin_change(DIR, std::slice::from_ref(&name));
             let change = Change {
                 who,
                 client,
@@ -454,8 +461,8 @@ fn change_answered_after_a_lease_is_not_cached() {
     let (mut known, now) = (DirectoryCache::default(), Duration::from_secs(1));
     let name = Name::new(b"n").unwrap();
     let file = |counter| InodeId::new(InodeKind::File, ShardId(0), counter);
-    let begun = known.begin(DIR, std::slice::from_ref(&name));
-    let wanted = std::iter::repeat_with(|| known.need(now, DIR, DirectoryUse::Attributes));
+    let begun = known.begin_change(DIR, std::slice::from_ref(&name));
+    let wanted = std::iter::repeat_with(|| known.record_use(now, DIR, DirectoryUse::Attributes));
     let wanted = wanted.take(10).flatten().next().unwrap();
     let leased = LeasedName {
         name: name.clone(),
@@ -469,7 +476,7 @@ fn change_answered_after_a_lease_is_not_cached() {
         attributes: World::new(0).attributes(),
         names: LeasedNames::All(vec![leased]),
     };
-    known.answered(
+    known.record_answer(
         now,
         SentLeaseRequest {
             dir: DIR,
@@ -478,16 +485,20 @@ fn change_answered_after_a_lease_is_not_cached() {
         },
         Some(lease),
     );
-    assert_eq!(known.name(now, DIR, &name), NameState::Unknown, "under way");
+    assert_eq!(
+        known.name_state(now, DIR, &name),
+        NameState::Unknown,
+        "under way"
+    );
     let mine = NameState::Inode(file(1), Time(1));
-    known.end(DIR, begun, &[(name.clone(), mine)], Some(Time(1)));
-    assert_eq!(known.name(now, DIR, &name), NameState::Unknown);
+    known.end_change(DIR, begun, &[(name.clone(), mine)], Some(Time(1)));
+    assert_eq!(known.name_state(now, DIR, &name), NameState::Unknown);
     assert_eq!(known.attributes(now, DIR), None);
     assert_eq!(known.attributes(now, file(2)), None);
     let query_stamp = known.query_stamp();
     let other = NameState::Inode(file(2), Time(2));
     known.learn_name(now, DIR, &name, query_stamp, other);
-    assert_eq!(known.name(now, DIR, &name), other);
+    assert_eq!(known.name_state(now, DIR, &name), other);
 }
 
 /// The reply may have been made before such a change.
@@ -496,7 +507,7 @@ fn lease_does_not_cache_files_that_the_client_changes_meanwhile() {
     let (mut known, now) = (DirectoryCache::default(), Duration::from_secs(1));
     let files = [1, 2, 3, 4].map(|counter| InodeId::new(InodeKind::File, ShardId(0), counter));
     let [changed, changing, first, second] = files;
-    let wanted = known.need(now, DIR, DirectoryUse::Listing).unwrap();
+    let wanted = known.record_use(now, DIR, DirectoryUse::Listing).unwrap();
     known.begin_file(changed);
     known.end_file(changed);
     known.begin_file(changing);
@@ -512,7 +523,7 @@ fn lease_does_not_cache_files_that_the_client_changes_meanwhile() {
         attributes: attributes(DIR, 4, Time(1)),
         names: LeasedNames::All(files.map(leased).to_vec()),
     };
-    known.answered(
+    known.record_answer(
         now,
         SentLeaseRequest {
             dir: DIR,
@@ -524,10 +535,13 @@ fn lease_does_not_cache_files_that_the_client_changes_meanwhile() {
     let cached = |known: &DirectoryCache, now| files.map(|it| known.content(now, it).is_some());
     assert_eq!(cached(&known, now), [false, false, true, true]);
     assert_eq!(known.listing(now, DIR).map(|all| all.len()), Some(4));
-    assert_eq!(known.following(now, first, 4)[0].attributes.inode, second);
+    assert_eq!(
+        known.following_files(now, first, 4)[0].attributes.inode,
+        second
+    );
     assert_eq!(cached(&known, now + Duration::from_millis(100)), [false; 4]);
     known.begin_file(first);
-    known.begin(DIR, &[leased(second).name]);
+    known.begin_change(DIR, &[leased(second).name]);
     assert_eq!(cached(&known, now), [false; 4]);
     assert_eq!(known.listing(now, DIR), None);
 }

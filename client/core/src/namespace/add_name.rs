@@ -39,6 +39,6 @@ impl Client {
             source,
             target,
         };
-        self.cdc(operation).await
+        self.run_transaction(operation).await
     }
 }

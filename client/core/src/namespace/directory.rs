@@ -24,7 +24,7 @@ impl Client {
         let name = name.clone();
         let entry = EntryName { dir, name };
         let operation = CdcOperation::MakeDirectory { entry, attributes };
-        self.cdc(operation).await
+        self.run_transaction(operation).await
     }
 
     /// Removes an empty directory, which becomes a snapshot.
@@ -49,7 +49,7 @@ impl Client {
     ) -> Result<(), ClientError> {
         let name = name.clone();
         let entry = EntryName { dir, name };
-        self.cdc(CdcOperation::RemoveDirectory { entry, condition })
+        self.run_transaction(CdcOperation::RemoveDirectory { entry, condition })
             .await
     }
 
@@ -57,13 +57,13 @@ impl Client {
     ///
     /// # Errors
     /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.
-    pub async fn directory(&self, dir: InodeId) -> Result<DirectoryInfo, ClientError> {
-        self.inner.directory(dir, self.deadline()).await
+    pub async fn directory_info(&self, dir: InodeId) -> Result<DirectoryInfo, ClientError> {
+        self.inner.fetch_directory(dir, self.deadline()).await
     }
 }
 
 impl Inner {
-    pub(crate) async fn directory(
+    pub(crate) async fn fetch_directory(
         &self,
         dir: InodeId,
         deadline: Deadline,

@@ -6,7 +6,7 @@ use eggs_proto::{ContentStamp, Cookie, Extent, InodeId};
 
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
-use crate::raw::shard::unexpected;
+use crate::raw::shard::unexpected_reply;
 
 /// Number of extents per request.
 pub(crate) const EXTENTS_LIMIT: u32 = 64;
@@ -52,7 +52,7 @@ impl Client {
         let mut source = ExtentSource::current(file);
         loop {
             let offset = all.last().map_or(0, Extent::end);
-            let page = self.inner.extents(source, offset, deadline).await?;
+            let page = self.inner.fetch_extents(source, offset, deadline).await?;
             source.version = Some(page.content.version);
             let nothing_new = page.extents.is_empty();
             if let Some(first) = page.extents.first() {
@@ -68,7 +68,7 @@ impl Client {
 }
 
 impl Inner {
-    pub(crate) async fn extents(
+    pub(crate) async fn fetch_extents(
         &self,
         source: ExtentSource,
         offset: u64,
@@ -89,7 +89,7 @@ impl Inner {
             content,
         } = reply
         else {
-            return Err(unexpected(file.shard()));
+            return Err(unexpected_reply(file.shard()));
         };
         Ok(ExtentPage {
             extents,

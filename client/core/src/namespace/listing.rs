@@ -6,7 +6,7 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected;
+use crate::raw::shard::unexpected_reply;
 
 /// Number of concurrent requests for attributes from other shards.
 const STATS_IN_FLIGHT: usize = 32;
@@ -65,7 +65,7 @@ impl Client {
         let query = ShardQuery::List { dir, after, limit };
         let reply = self.shard_query(dir.shard(), query).await?;
         let ShardReply::Listing { entries, more } = reply else {
-            return Err(unexpected(dir.shard()));
+            return Err(unexpected_reply(dir.shard()));
         };
         Ok(Page { entries, more })
     }

@@ -6,7 +6,7 @@ use eggs_proto::{Attributes, InodeId, Name, Refusal};
 
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
-use crate::raw::shard::unexpected;
+use crate::raw::shard::unexpected_reply;
 
 /// How often a lookup restarts because the inode was removed right after its name was read.
 const RACES_MAX: u32 = 8;
@@ -81,7 +81,7 @@ impl Inner {
     ///
     /// Returns at least one dentry. A locked name ends the walk early; the next call waits for its
     /// lock.
-    pub(crate) async fn walk(
+    pub(crate) async fn walk_names(
         &self,
         dir: InodeId,
         names: Vec<Name>,
@@ -91,10 +91,10 @@ impl Inner {
         let query = ShardQuery::Walk { dir, names };
         let reply = self.query(dir.shard(), query, deadline).await?;
         let ShardReply::Walked { dentries, refusal } = reply else {
-            return Err(unexpected(dir.shard()));
+            return Err(unexpected_reply(dir.shard()));
         };
         if dentries.is_empty() || dentries.len() > count {
-            return Err(unexpected(dir.shard()));
+            return Err(unexpected_reply(dir.shard()));
         }
         match refusal {
             None | Some(Refusal::Locked) => Ok(dentries),

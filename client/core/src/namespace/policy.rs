@@ -115,7 +115,7 @@ impl Inner {
         dir: InodeId,
         deadline: Deadline,
     ) -> Result<Arc<PolicySet>, ClientError> {
-        if let Some(known) = fresh(&self.policies.effective, dir) {
+        if let Some(known) = get_fresh(&self.policies.effective, dir) {
             return Ok(known);
         }
         let chain = self.policy_chain(dir, deadline).await?;
@@ -124,7 +124,7 @@ impl Inner {
             set.set(policy);
         }
         let set = Arc::new(set);
-        remember(&self.policies.effective, dir, set.clone());
+        cache_value(&self.policies.effective, dir, set.clone());
         Ok(set)
     }
 
@@ -155,27 +155,27 @@ impl Inner {
         dir: InodeId,
         deadline: Deadline,
     ) -> Result<OwnPolicies, ClientError> {
-        if let Some(known) = fresh(&self.policies.own, dir) {
+        if let Some(known) = get_fresh(&self.policies.own, dir) {
             return Ok(known);
         }
-        let info = self.directory(dir, deadline).await?;
+        let info = self.fetch_directory(dir, deadline).await?;
         let own = OwnPolicies {
             parent: info.parent,
             policies: info.policies,
             has_retention_lock: info.has_retention_lock,
         };
-        remember(&self.policies.own, dir, own.clone());
+        cache_value(&self.policies.own, dir, own.clone());
         Ok(own)
     }
 }
 
-fn fresh<T: Clone>(cache: &Mutex<HashMap<InodeId, CachedValue<T>>>, dir: InodeId) -> Option<T> {
+fn get_fresh<T: Clone>(cache: &Mutex<HashMap<InodeId, CachedValue<T>>>, dir: InodeId) -> Option<T> {
     let cache = cache.lock();
     let known = cache.get(&dir)?;
     (known.taken.elapsed() < FRESH).then(|| known.value.clone())
 }
 
-fn remember<T>(cache: &Mutex<HashMap<InodeId, CachedValue<T>>>, dir: InodeId, value: T) {
+fn cache_value<T>(cache: &Mutex<HashMap<InodeId, CachedValue<T>>>, dir: InodeId, value: T) {
     let mut cache = cache.lock();
     if cache.len() >= CACHE_MAX {
         cache.retain(|_, known| known.taken.elapsed() < FRESH);

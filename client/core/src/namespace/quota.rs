@@ -18,9 +18,9 @@ impl Client {
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn quotas(&self, dir: InodeId) -> Result<Vec<QuotaUse>, ClientError> {
-        self.inner.cluster.touch();
+        self.inner.cluster.refresh_if_stale();
         let deadline = Deadline::after(self.timeout);
-        Ok(self.inner.quotas.above(dir, deadline).await?)
+        Ok(self.inner.quotas.quotas_above(dir, deadline).await?)
     }
 
     /// Sets the quota of a directory; `None` removes it. Shards enforce it after about two seconds.
@@ -33,7 +33,7 @@ impl Client {
         dir: InodeId,
         limits: Option<QuotaLimits>,
     ) -> Result<(), ClientError> {
-        self.registry(SetQuota { dir, limits }).await
+        self.call_registry(SetQuota { dir, limits }).await
     }
 
     /// Checks that the quotas above a directory have room. Shards check each file again when it is
@@ -42,12 +42,12 @@ impl Client {
     /// # Errors
     /// `QuotaExceeded` if there is no room. A retry is safe.
     pub async fn check_quota(&self, dir: InodeId, charge: QuotaCharge) -> Result<(), ClientError> {
-        if charge.is_empty() || !self.inner.quotas.any() {
+        if charge.is_empty() || !self.inner.quotas.has_quotas() {
             return Ok(());
         }
-        self.inner.cluster.touch();
+        self.inner.cluster.refresh_if_stale();
         let demand = QuotaDemand::Adds { dir, charge };
-        match self.inner.quotas.check(demand).await {
+        match self.inner.quotas.check_demand(demand).await {
             QuotaVerdict::Fits => Ok(()),
             QuotaVerdict::Exceeds => Err(Refusal::QuotaExceeded.into()),
         }
@@ -68,7 +68,7 @@ impl Client {
         for dir in dirs {
             let (mut at, mut way) = (*dir, Vec::new());
             while !paths.contains_key(&at) && way.len() <= DEPTH_MAX {
-                let parent = match self.directory(at).await {
+                let parent = match self.directory_info(at).await {
                     Ok(info) if !info.removed && info.parent != at => info.parent,
                     Ok(_) => break,
                     Err(error) if error.is_not_found() => break,

@@ -67,6 +67,6 @@ impl Client {
             target,
             replace,
         };
-        self.cdc(operation).await
+        self.run_transaction(operation).await
     }
 }

@@ -5,7 +5,7 @@ use eggs_proto::{InodeId, LIST_ENTRIES_MAX};
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected;
+use crate::raw::shard::unexpected_reply;
 
 /// One page of old versions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ impl Client {
         let query = ShardQuery::Snapshots { dir, after, limit };
         let reply = self.shard_query(dir.shard(), query).await?;
         let ShardReply::Snapshots { snapshots, more } = reply else {
-            return Err(unexpected(dir.shard()));
+            return Err(unexpected_reply(dir.shard()));
         };
         Ok(SnapshotPage { snapshots, more })
     }

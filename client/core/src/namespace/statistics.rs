@@ -74,13 +74,13 @@ impl Client {
     /// # Errors
     /// None at present: [`Statistics::unknown_shards`] counts the shards that do not answer.
     pub async fn statistics(&self) -> Result<Statistics, ClientError> {
-        if self.inner.statistics.are_fills_due() {
+        if self.inner.statistics.is_refresh_due() {
             let refreshed = self.inner.cluster.refresh_with_fills(FILLS_FRESH / 2).await;
             if let Err(error) = refreshed {
                 tracing::debug!(%error, "the free space may be outdated");
             }
         }
-        let usages = match self.inner.statistics.fresh() {
+        let usages = match self.inner.statistics.fresh_usages() {
             Some(usages) => usages,
             None if self.inner.places.is_some() => BTreeMap::new(), // not for restricted clients
             None => self.ask_shards().await,
@@ -107,13 +107,15 @@ impl Client {
             Some((shard, usage.ok()?))
         }));
         let answers: Vec<_> = answers.buffer_unordered(SHARDS_IN_FLIGHT).collect().await;
-        self.inner.statistics.update(answers.into_iter().flatten())
+        self.inner
+            .statistics
+            .update_usages(answers.into_iter().flatten())
     }
 }
 
 impl StatisticsCache {
     /// Returns true if the caller has to ask for the fill levels.
-    fn are_fills_due(&self) -> bool {
+    fn is_refresh_due(&self) -> bool {
         let mut asked = self.fills_asked.lock();
         let is_due = asked.is_none_or(|at| at.elapsed() >= FILLS_FRESH);
         if is_due {
@@ -122,13 +124,16 @@ impl StatisticsCache {
         is_due
     }
 
-    fn fresh(&self) -> Option<BTreeMap<ShardId, Usage>> {
+    fn fresh_usages(&self) -> Option<BTreeMap<ShardId, Usage>> {
         let cache = self.usages.lock();
         let taken = cache.1?;
         (taken.elapsed() < FRESH).then(|| cache.0.clone())
     }
 
-    fn update(&self, answers: impl Iterator<Item = (ShardId, Usage)>) -> BTreeMap<ShardId, Usage> {
+    fn update_usages(
+        &self,
+        answers: impl Iterator<Item = (ShardId, Usage)>,
+    ) -> BTreeMap<ShardId, Usage> {
         let mut cache = self.usages.lock();
         cache.0.extend(answers);
         cache.1 = Some(Instant::now());

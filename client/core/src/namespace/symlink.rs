@@ -5,7 +5,7 @@ use eggs_proto::{InodeId, Name, NewAttributes};
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected;
+use crate::raw::shard::unexpected_reply;
 
 impl Client {
     /// Creates a symlink and returns its inode. The target may have up to 4,095 bytes.
@@ -39,7 +39,7 @@ impl Client {
         let query = ShardQuery::ReadLink { inode };
         let reply = self.shard_query(inode.shard(), query).await?;
         let ShardReply::Target(target) = reply else {
-            return Err(unexpected(inode.shard()));
+            return Err(unexpected_reply(inode.shard()));
         };
         Ok(target)
     }

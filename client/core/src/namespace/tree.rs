@@ -15,7 +15,7 @@ impl Client {
     ///
     /// # Errors
     /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.
-    pub async fn tree(&self, dir: InodeId) -> Result<TreeTotals, ClientError> {
+    pub async fn tree_totals(&self, dir: InodeId) -> Result<TreeTotals, ClientError> {
         let query = ShardQuery::Tree { dir };
         self.shard_query(dir.shard(), query).await
     }

@@ -39,14 +39,16 @@ impl Client {
         }
         let entry = EntryName { dir, name };
         match self
-            .cdc(CdcOperation::UndeleteDirectory { entry, key, inode })
+            .run_transaction(CdcOperation::UndeleteDirectory { entry, key, inode })
             .await
         {
             // The directory itself is gone. The collector is about to remove its snapshot, too.
-            Err(ClientError::Refused(Refusal::NotFound)) => match self.directory(inode).await {
-                Err(error) if error.is_not_found() => Err(Refusal::NoSnapshot.into()),
-                Ok(_) | Err(_) => Err(Refusal::NotFound.into()),
-            },
+            Err(ClientError::Refused(Refusal::NotFound)) => {
+                match self.directory_info(inode).await {
+                    Err(error) if error.is_not_found() => Err(Refusal::NoSnapshot.into()),
+                    Ok(_) | Err(_) => Err(Refusal::NotFound.into()),
+                }
+            }
             answer => answer,
         }
     }

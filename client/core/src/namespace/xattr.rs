@@ -5,7 +5,7 @@ use eggs_proto::{InodeId, Xattr, XattrMode, XattrName};
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected;
+use crate::raw::shard::unexpected_reply;
 
 impl Client {
     /// Returns the value of an extended attribute.
@@ -17,7 +17,7 @@ impl Client {
         let query = ShardQuery::GetXattr { inode, name };
         match self.shard_query(inode.shard(), query).await? {
             ShardReply::Xattr(value) => Ok(value),
-            _other => Err(unexpected(inode.shard())),
+            _other => Err(unexpected_reply(inode.shard())),
         }
     }
 

@@ -13,7 +13,7 @@ impl Client {
     /// # Errors
     /// `NotFound` if a name is free or `names` is empty, `NotDirectory` for a file or symlink
     /// before the last name. Also the [common errors](crate#errors). A retry is safe.
-    pub async fn descend(&self, dir: InodeId, names: &[Name]) -> Result<Dentry, ClientError> {
+    pub async fn lookup_names(&self, dir: InodeId, names: &[Name]) -> Result<Dentry, ClientError> {
         let deadline = self.deadline();
         let (mut at, mut left) = (dir, names);
         while let Some((name, below)) = left.split_first() {
@@ -25,7 +25,7 @@ impl Client {
                 Some(None) => return Err(Refusal::NotFound.into()),
                 None => {
                     let names = left.iter().take(WALK_NAMES_MAX).cloned().collect();
-                    self.inner.walk(at, names, deadline).await?
+                    self.inner.walk_names(at, names, deadline).await?
                 }
             };
             let Some(last) = passed.last() else {

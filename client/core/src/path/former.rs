@@ -56,12 +56,12 @@ impl Client {
     ) -> Result<Vec<PathVersions>, ClientError> {
         let mut walk = PathWalk::new(path.as_ref())?;
         let last = walk.split_last().ok_or(Refusal::NotFound)?;
-        let start = self.inner.start.enter(&mut walk)?;
+        let start = self.inner.start.enter_root(&mut walk)?;
         let mut ways = vec![Vec::new()];
-        while let Some(step) = walk.next() {
+        while let Some(step) = walk.next_step() {
             ways = match step {
-                PathStep::Up => ascend(ways),
-                PathStep::Down(name) => descend(&self.read_ways(start, ways, &name).await?)?,
+                PathStep::Up => ascend_ways(ways),
+                PathStep::Down(name) => descend_ways(&self.read_ways(start, ways, &name).await?)?,
             };
         }
         self.read_ways(start, ways, &last).await
@@ -95,7 +95,7 @@ impl Client {
 }
 
 /// Shortens each way by its last directory.
-fn ascend(mut ways: Vec<Vec<WayDirectory>>) -> Vec<Vec<WayDirectory>> {
+fn ascend_ways(mut ways: Vec<Vec<WayDirectory>>) -> Vec<Vec<WayDirectory>> {
     let mut seen = BTreeSet::new();
     ways.retain_mut(|way| {
         way.pop();
@@ -105,7 +105,7 @@ fn ascend(mut ways: Vec<Vec<WayDirectory>>) -> Vec<Vec<WayDirectory>> {
 }
 
 /// Extends each way by each directory that the name refers to or stood for.
-fn descend(places: &[PathVersions]) -> Result<Vec<Vec<WayDirectory>>, Refusal> {
+fn descend_ways(places: &[PathVersions]) -> Result<Vec<Vec<WayDirectory>>, Refusal> {
     let mut ways = Vec::new();
     for PathVersions { way, versions } in places {
         let current = versions.current.map(|dentry| (dentry.inode, None));

@@ -53,7 +53,7 @@ impl Client {
         follow: FollowLast,
     ) -> Result<Resolved, ClientError> {
         let mut walk = PathWalk::new(path.as_ref())?;
-        self.walk(&mut walk, follow).await
+        self.walk_path(&mut walk, follow).await
     }
 
     /// Resolves the parent directory of an entry to create. Does not follow a symlink at the end.
@@ -66,7 +66,7 @@ impl Client {
         let must_be_directory = walk.directory;
         let name = walk.split_last().ok_or(Refusal::Exists)?;
         walk.directory = true;
-        let parent = self.walk(&mut walk, FollowLast::Yes).await?;
+        let parent = self.walk_path(&mut walk, FollowLast::Yes).await?;
         Ok(NewEntry {
             dir: parent.inode,
             name,
@@ -74,17 +74,22 @@ impl Client {
         })
     }
 
-    async fn walk(&self, walk: &mut PathWalk, follow: FollowLast) -> Result<Resolved, ClientError> {
+    async fn walk_path(
+        &self,
+        walk: &mut PathWalk,
+        follow: FollowLast,
+    ) -> Result<Resolved, ClientError> {
         let deadline = self.deadline();
         let mut symlinks = 0;
-        let mut at = WalkPosition::of(self.inner.start.enter(walk)?);
+        let mut at = WalkPosition::at_inode(self.inner.start.enter_root(walk)?);
         loop {
-            let names = walk.names();
+            let names = walk.peek_names();
             if names.is_empty() {
-                match walk.next() {
+                match walk.next_step() {
                     Some(_up) => {
-                        at =
-                            WalkPosition::of(self.inner.directory(at.inode, deadline).await?.parent)
+                        at = WalkPosition::at_inode(
+                            self.inner.fetch_directory(at.inode, deadline).await?.parent,
+                        )
                     }
                     None => break,
                 }
@@ -93,8 +98,8 @@ impl Client {
             if !at.inode.is_directory() {
                 return Err(Refusal::NotDirectory.into());
             }
-            for dentry in self.inner.walk(at.inode, names, deadline).await? {
-                let Some(PathStep::Down(name)) = walk.next() else {
+            for dentry in self.inner.walk_names(at.inode, names, deadline).await? {
+                let Some(PathStep::Down(name)) = walk.next_step() else {
                     break; // unreachable: the shard returns at most one dentry per name
                 };
                 let last = walk.is_last() && follow == FollowLast::No && !walk.directory;
@@ -106,7 +111,7 @@ impl Client {
                     let target = self.read_link(dentry.inode).await?;
                     walk.insert(PathWalk::new(&target)?);
                     if target.first() == Some(&b'/') {
-                        at = WalkPosition::of(self.inner.start.enter(walk)?);
+                        at = WalkPosition::at_inode(self.inner.start.enter_root(walk)?);
                     }
                     break; // the shard stops at symlinks, too
                 }
@@ -119,17 +124,17 @@ impl Client {
         if walk.directory && !at.inode.is_directory() {
             return Err(Refusal::NotDirectory.into());
         }
-        self.describe(at, deadline).await
+        self.describe_position(at, deadline).await
     }
 
     /// Completes the result with attributes and parent that the walk did not return.
-    async fn describe(
+    async fn describe_position(
         &self,
         at: WalkPosition,
         deadline: Deadline,
     ) -> Result<Resolved, ClientError> {
         let Some((parent, name, attributes)) = at.found else {
-            let info = self.inner.directory(at.inode, deadline).await?;
+            let info = self.inner.fetch_directory(at.inode, deadline).await?;
             return Ok(Resolved {
                 inode: at.inode,
                 attributes: info.attributes,
@@ -169,7 +174,7 @@ struct WalkPosition {
 }
 
 impl WalkPosition {
-    const fn of(inode: InodeId) -> Self {
+    const fn at_inode(inode: InodeId) -> Self {
         Self { inode, found: None }
     }
 }

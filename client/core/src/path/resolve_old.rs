@@ -27,7 +27,7 @@ pub struct Versions {
 impl Versions {
     /// Returns the inode with the version that the name stood for at this time. That version may
     /// have grown since.
-    pub fn at(&self, time: Time) -> Option<InodeId> {
+    pub fn inode_at(&self, time: Time) -> Option<InodeId> {
         // A file keeps its dentry when its content is replaced, so an old version comes first.
         let now = self.current.filter(|dentry| dentry.created <= time);
         let then = self.old_at(time).map(|old| old.inode);
@@ -47,7 +47,7 @@ impl Versions {
     }
 
     /// Returns when an old version got the name. Its dentry may have had other content before.
-    pub fn began(&self, version: &Snapshot) -> Time {
+    pub fn start_of(&self, version: &Snapshot) -> Time {
         self.last_removal(version.key.created, version.removed)
     }
 
@@ -87,7 +87,7 @@ impl Client {
 
     /// Like [`Client::versions`], but resolves the path as it was at `time`.
     ///
-    /// Each shard has its own timestamps. [`Versions::at`] returns the inode of that time.
+    /// Each shard has its own timestamps. [`Versions::inode_at`] returns the inode of that time.
     ///
     /// # Errors
     /// As [`Client::versions`]. A retry is safe.
@@ -96,7 +96,7 @@ impl Client {
         path: impl AsRef<[u8]>,
         time: Time,
     ) -> Result<Versions, ClientError> {
-        self.old_walk(path.as_ref(), |versions| versions.at(time))
+        self.old_walk(path.as_ref(), |versions| versions.inode_at(time))
             .await
     }
 
@@ -107,9 +107,9 @@ impl Client {
     ) -> Result<Versions, ClientError> {
         let mut walk = PathWalk::new(path)?;
         let last = walk.split_last().ok_or(Refusal::NotFound)?;
-        let start = self.inner.start.enter(&mut walk)?;
+        let start = self.inner.start.enter_root(&mut walk)?;
         let mut way = vec![start];
-        while let Some(step) = walk.next() {
+        while let Some(step) = walk.next_step() {
             let name = match step {
                 PathStep::Up => {
                     if way.len() > 1 {

@@ -53,12 +53,12 @@ impl PathStart {
     }
 
     /// Takes the name of the root from the beginning of a path, if there are several roots.
-    pub(super) fn enter(&self, walk: &mut PathWalk) -> Result<InodeId, ClientError> {
+    pub(super) fn enter_root(&self, walk: &mut PathWalk) -> Result<InodeId, ClientError> {
         let roots = match self {
             Self::Directory(dir) => return Ok(*dir),
             Self::Named(roots) => roots,
         };
-        while let Some(step) = walk.next() {
+        while let Some(step) = walk.next_step() {
             if let PathStep::Down(wanted) = step {
                 let mut roots = roots.iter();
                 let found = roots.find(|(name, _)| name.as_bytes() == wanted.as_bytes());
@@ -111,7 +111,9 @@ mod tests {
         let start = PathStart::Named(vec![("a".into(), dir(1)), ("b".into(), dir(2))]);
         let enter = |path: &str| {
             let mut walk = PathWalk::new(path.as_bytes()).unwrap();
-            start.enter(&mut walk).map(|dir| (dir, walk.names().len()))
+            start
+                .enter_root(&mut walk)
+                .map(|dir| (dir, walk.peek_names().len()))
         };
         assert_eq!(enter("/b/x/y"), Ok((dir(2), 2)));
         assert_eq!(enter("../a"), Ok((dir(1), 0)));

@@ -41,13 +41,13 @@ impl PathWalk {
         Ok(Self { steps, directory })
     }
 
-    pub(super) fn next(&mut self) -> Option<PathStep> {
+    pub(super) fn next_step(&mut self) -> Option<PathStep> {
         self.steps.pop_front()
     }
 
     /// Returns the names up to the next `..` without removing them; at most as many as fit a
     /// request.
-    pub(super) fn names(&self) -> Vec<Name> {
+    pub(super) fn peek_names(&self) -> Vec<Name> {
         let down = self.steps.iter().map_while(|step| match step {
             PathStep::Down(name) => Some(name.clone()),
             PathStep::Up => None,
@@ -88,7 +88,7 @@ mod tests {
     }
 
     fn all(mut walk: PathWalk) -> Vec<PathStep> {
-        std::iter::from_fn(|| walk.next()).collect()
+        std::iter::from_fn(|| walk.next_step()).collect()
     }
 
     #[test]
@@ -99,14 +99,14 @@ mod tests {
         assert!(all(PathWalk::new(b"/").unwrap()).is_empty());
         assert!(!PathWalk::new(b"/a").unwrap().directory);
         assert!(PathWalk::new(&[b'x'; 256]).is_err());
-        let names = PathWalk::new(b"a/b/../c").unwrap().names();
+        let names = PathWalk::new(b"a/b/../c").unwrap().peek_names();
         assert_eq!(names, [Name::new("a").unwrap(), Name::new("b").unwrap()]);
     }
 
     #[test]
     fn symlink_target_precedes_the_remaining_path() {
         let mut walk = PathWalk::new(b"link/rest").unwrap();
-        assert_eq!(walk.next(), Some(down("link")));
+        assert_eq!(walk.next_step(), Some(down("link")));
         walk.insert(PathWalk::new(b"x/y").unwrap());
         assert_eq!(all(walk), [down("x"), down("y"), down("rest")]);
     }

@@ -29,13 +29,15 @@ impl Client {
         payload: Bytes,
     ) -> Result<(BlockReply, Bytes), ClientError> {
         let timeout = self.timeout.min(BLOCK_ATTEMPT * 4);
-        self.inner.block(service, &request, payload, timeout).await
+        self.inner
+            .call_block(service, &request, payload, timeout)
+            .await
     }
 }
 
 impl Inner {
     /// Sends one request, without retries. Records an unreachable service as failed.
-    pub(crate) async fn block(
+    pub(crate) async fn call_block(
         &self,
         service: BlockServiceId,
         request: &BlockRequest,
@@ -53,11 +55,11 @@ impl Inner {
             let answer = self.decode_reply(service, &reply.body)?;
             Ok((answer, reply.payload))
         };
-        fallible_step(|| name(service, request), asking).await
+        fallible_step(|| request_name(service, request), asking).await
     }
 
     /// Sends one request whose reply payload fills `parts`. Returns no parts if its length differs.
-    pub(crate) async fn block_into(
+    pub(crate) async fn call_block_into(
         &self,
         service: BlockServiceId,
         request: &BlockRequest,
@@ -75,7 +77,7 @@ impl Inner {
             let answer = self.decode_reply(service, &filled.body)?;
             Ok((answer, filled.parts))
         };
-        fallible_step(|| name(service, request), asking).await
+        fallible_step(|| request_name(service, request), asking).await
     }
 
     /// The request for pages of a block. A restricted client proves that it has seen the extent.
@@ -97,9 +99,9 @@ impl Inner {
     }
 
     fn target_of(&self, service: BlockServiceId) -> Result<Target, ClientError> {
-        self.cluster.touch();
+        self.cluster.refresh_if_stale();
         let node = self.cluster.map().service(service).map(|info| info.node);
-        let address = node.and_then(|node| self.cluster.address(node));
+        let address = node.and_then(|node| self.cluster.address_of(node));
         let target = address.map(|address| Target {
             address,
             process: node,
@@ -111,7 +113,8 @@ impl Inner {
     }
 
     fn record_failure(&self, service: BlockServiceId, error: &RpcError) -> ClientError {
-        self.service_health.record(service, ServiceFault::Failed);
+        self.service_health
+            .record_fault(service, ServiceFault::Failed);
         self.cluster.refresh_soon();
         no_answer(service, error)
     }
@@ -135,7 +138,7 @@ impl Inner {
 }
 
 /// The name of a request in traces.
-fn name(service: BlockServiceId, request: &BlockRequest) -> String {
+fn request_name(service: BlockServiceId, request: &BlockRequest) -> String {
     format!("disk {service} {}", request.kind())
 }
 

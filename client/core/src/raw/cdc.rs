@@ -17,7 +17,7 @@ impl Client {
     /// # Errors
     /// The refusals of the operation. Also the [common errors](crate#errors). A retry is a new
     /// transaction, so it is safe only if the operation is idempotent.
-    pub async fn cdc<T: TryFrom<CdcReply>>(
+    pub async fn run_transaction<T: TryFrom<CdcReply>>(
         &self,
         operation: CdcOperation,
     ) -> Result<T, ClientError> {
@@ -36,13 +36,14 @@ impl Client {
             let call = GroupCall::to_cdc(&request, TRANSACTION_ATTEMPT);
             let answer = self.inner.cluster.call_group(&call, deadline).await;
             let answer: Result<CdcReply, _> = answer.map_err(ClientError::from);
-            under_way.settled(&answer);
+            under_way.record_outcome(&answer);
             if let (Some(places), Ok(_)) = (&self.inner.places, &answer) {
                 places.learn_linked(&operation);
             }
             match answer {
-                Err(ClientError::Refused(Refusal::Locked)) if lock_wait.pause(deadline).await => {}
-                decided => return expected(decided?),
+                Err(ClientError::Refused(Refusal::Locked))
+                    if lock_wait.back_off(deadline).await => {}
+                decided => return expect_reply(decided?),
             }
         }
     }
@@ -52,7 +53,7 @@ impl Client {
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn cdc_status(&self) -> Result<CdcStatus, ClientError> {
-        self.cdc_ask(&CdcRequest::Status).await
+        self.call_cdc(&CdcRequest::Status).await
     }
 
     /// Returns the transactions that the CDC has begun and not ended.
@@ -61,7 +62,7 @@ impl Client {
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn running_transactions(&self) -> Result<Vec<TransactionId>, ClientError> {
         let (after, limit) = (None, 1);
-        let page: CdcAuditPage = self.cdc_ask(&CdcRequest::Audit { after, limit }).await?;
+        let page: CdcAuditPage = self.call_cdc(&CdcRequest::Audit { after, limit }).await?;
         Ok(page.running.iter().map(|one| one.transaction).collect())
     }
 
@@ -69,17 +70,17 @@ impl Client {
     ///
     /// # Errors
     /// Fails if the CDC refuses the request or is unreachable. A retry is safe.
-    pub async fn cdc_ask<T: TryFrom<CdcReply>>(
+    pub async fn call_cdc<T: TryFrom<CdcReply>>(
         &self,
         request: &CdcRequest,
     ) -> Result<T, ClientError> {
         let call = GroupCall::to_cdc(request, QUERY_ATTEMPT);
         let answer = self.inner.cluster.call_group(&call, self.deadline());
-        expected(answer.await?)
+        expect_reply(answer.await?)
     }
 }
 
-fn expected<T: TryFrom<CdcReply>>(reply: CdcReply) -> Result<T, ClientError> {
+fn expect_reply<T: TryFrom<CdcReply>>(reply: CdcReply) -> Result<T, ClientError> {
     reply.try_into().map_err(|_| ClientError::Protocol {
         what: "the CDC".to_owned(),
     })

@@ -20,10 +20,10 @@ pub(super) struct LockWait {
 
 impl LockWait {
     /// Sleeps until the next attempt. Returns false if the caller has to report the lock instead.
-    pub(super) async fn pause(&mut self, deadline: Deadline) -> bool {
+    pub(super) async fn back_off(&mut self, deadline: Deadline) -> bool {
         let last_attempt = *self.last_attempt.get_or_insert_with(|| {
             let left = deadline.remaining().unwrap_or_default();
-            deadline.sooner(left - (left / 5).min(LAST_ATTEMPT_MAX))
+            deadline.at_most(left - (left / 5).min(LAST_ATTEMPT_MAX))
         });
         self.backoff.pause(last_attempt).await
     }

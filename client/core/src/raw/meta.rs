@@ -13,14 +13,14 @@ impl Client {
     /// # Errors
     /// The [common errors](crate#errors) if the process does not answer. The inner result has its
     /// refusal. A retry is safe if the request is idempotent.
-    pub async fn meta(
+    pub async fn call_meta(
         &self,
         node: NodeId,
         request: &MetaRequest,
     ) -> Result<CallResult<MetaReply>, ClientError> {
         let cluster = &self.inner.cluster;
-        cluster.touch();
+        cluster.refresh_if_stale();
         let timeout = self.timeout().min(META_ATTEMPT);
-        Ok(cluster.meta(node, request, timeout).await?)
+        Ok(cluster.call_meta(node, request, timeout).await?)
     }
 }

@@ -12,8 +12,15 @@ impl Client {
     /// # Errors
     /// The refusals of the request. Also the [common errors](crate#errors). A retry is a new
     /// request, so it is safe only if the request is idempotent.
-    pub async fn registry<R: TypedRequest>(&self, request: R) -> Result<R::Reply, ClientError> {
-        Ok(self.inner.cluster.registry(request, self.timeout).await?)
+    pub async fn call_registry<R: TypedRequest>(
+        &self,
+        request: R,
+    ) -> Result<R::Reply, ClientError> {
+        Ok(self
+            .inner
+            .cluster
+            .call_registry(request, self.timeout)
+            .await?)
     }
 
     /// Changes a setting of the cluster.
@@ -22,7 +29,7 @@ impl Client {
     /// `Forbidden` without the cluster secret, or the refusal of the new value. Also the
     /// [common errors](crate#errors). A retry is safe.
     pub async fn change_setting(&self, change: SettingChange) -> Result<(), ClientError> {
-        self.registry(change).await
+        self.call_registry(change).await
     }
 
     /// Returns the health report of the cluster.
@@ -30,6 +37,6 @@ impl Client {
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn health(&self) -> Result<HealthReport, ClientError> {
-        self.registry(GetHealth).await
+        self.call_registry(GetHealth).await
     }
 }

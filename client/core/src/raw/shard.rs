@@ -10,7 +10,7 @@ use eggs_proto::shard::{
 use eggs_proto::{GroupId, InodeId, Refusal, ShardId};
 
 use super::lock_wait::LockWait;
-use super::subject::subject;
+use super::subject::subject_of;
 use super::{AUDIT_ATTEMPT, CHANGE_ATTEMPT, QUERY_ATTEMPT};
 use crate::ReadFrom;
 use crate::client::{Client, Inner};
@@ -56,7 +56,7 @@ impl Inner {
         deadline: Deadline,
     ) -> Result<T, ClientError> {
         let reply = self.any_query(shard, query, deadline).await?;
-        reply.try_into().map_err(|_| unexpected(shard))
+        reply.try_into().map_err(|_| unexpected_reply(shard))
     }
 
     async fn any_query(
@@ -69,7 +69,7 @@ impl Inner {
             return self.send_query(shard, query, deadline).await;
         };
         let reply = Box::pin(self.send_query(shard, query.clone(), deadline)).await?;
-        places.learn(&query, &reply);
+        places.learn_names(&query, &reply);
         Ok(reply)
     }
 
@@ -88,15 +88,15 @@ impl Inner {
         } else {
             QUERY_ATTEMPT
         };
-        let holder = subject(&query).and_then(|dir| self.borrowed.holder(dir));
-        let place = subject(&query).and_then(|file| self.place_of(file));
+        let holder = subject_of(&query).and_then(|dir| self.borrowed.holder(dir));
+        let place = subject_of(&query).and_then(|file| self.place_of(file));
         let (replica, route) = match (holder, self.config.read_from) {
             // Only the leader checks the place of a restricted client's file.
             _ if place.is_some() => (ReplicaChoice::Leader, QueryRoute::Leader),
             (Some(holder), _) => (ReplicaChoice::Leader, QueryRoute::LoanHolder(holder)),
             (None, ReadFrom::Leader) => (ReplicaChoice::Leader, QueryRoute::Leader),
             (None, ReadFrom::Any) => {
-                let subject_id = subject(&query).map_or(0, InodeId::get);
+                let subject_id = subject_of(&query).map_or(0, InodeId::get);
                 let replica = ReplicaChoice::AnyReplica(self.preferred_replica(subject_id));
                 (replica, QueryRoute::AnyReplica)
             }
@@ -114,7 +114,7 @@ impl Inner {
     }
 
     fn place_of(&self, file: InodeId) -> Option<FilePlace> {
-        self.places.as_ref()?.of(file)
+        self.places.as_ref()?.get(file)
     }
 
     /// Repeats a query while a transaction locks the name.
@@ -126,7 +126,8 @@ impl Inner {
         let mut lock_wait = LockWait::default();
         loop {
             match self.cluster.call_group(call, deadline).await {
-                Err(GroupError::Refused(Refusal::Locked)) if lock_wait.pause(deadline).await => {}
+                Err(GroupError::Refused(Refusal::Locked)) if lock_wait.back_off(deadline).await => {
+                }
                 decided => return Ok(decided?),
             }
         }
@@ -139,7 +140,7 @@ impl Inner {
         deadline: Deadline,
     ) -> Result<C::Reply, ClientError> {
         let reply = self.any_change(shard, change.into(), deadline).await?;
-        reply.try_into().map_err(|_| unexpected(shard))
+        reply.try_into().map_err(|_| unexpected_reply(shard))
     }
 
     async fn any_change(
@@ -156,7 +157,7 @@ impl Inner {
             if let Some(under_way) = &under_way {
                 id.client = under_way.client;
             }
-            let place = places::subject(&change).and_then(|file| self.place_of(file));
+            let place = places::subject_of(&change).and_then(|file| self.place_of(file));
             let request = ShardRequest::Change {
                 id,
                 client: None,
@@ -167,13 +168,14 @@ impl Inner {
             let answer = self.cluster.call_group(&call, deadline).await;
             let answer = answer.map_err(ClientError::from);
             if let Some(under_way) = under_way {
-                under_way.answered(&change, &answer);
+                under_way.record_answer(&change, &answer);
             }
             if let (Some(places), Ok(reply)) = (&self.places, &answer) {
                 places.learn_written(reply);
             }
             match answer {
-                Err(ClientError::Refused(Refusal::Locked)) if lock_wait.pause(deadline).await => {}
+                Err(ClientError::Refused(Refusal::Locked))
+                    if lock_wait.back_off(deadline).await => {}
                 decided => return decided,
             }
         }
@@ -181,7 +183,7 @@ impl Inner {
 }
 
 /// The reply does not match the request.
-pub(crate) fn unexpected(shard: ShardId) -> ClientError {
+pub(crate) fn unexpected_reply(shard: ShardId) -> ClientError {
     ClientError::Protocol {
         what: GroupId::of_shard(shard).to_string(),
     }
@@ -199,6 +201,6 @@ pub(crate) async fn poll_recall(
     let call = GroupCall::to_shard(&ShardCall { shard, request }, 2 * patience);
     match cluster.call_group(&call, deadline).await? {
         ShardReply::Recall(recall) => Ok(recall),
-        _other => Err(unexpected(shard)),
+        _other => Err(unexpected_reply(shard)),
     }
 }

@@ -4,7 +4,7 @@ use eggs_proto::InodeId;
 use eggs_proto::shard::ShardQuery;
 
 /// Returns the inode; `None` if the query is about the whole shard.
-pub(super) fn subject(query: &ShardQuery) -> Option<InodeId> {
+pub(super) fn subject_of(query: &ShardQuery) -> Option<InodeId> {
     match query {
         ShardQuery::Lookup { dir, .. }
         | ShardQuery::List { dir, .. }

@@ -17,7 +17,7 @@ use super::slots::ReadSlots;
 type DecodedPages = BTreeMap<(u8, u32), Vec<u8>>;
 
 /// Returns the bytes of a finished read.
-pub(super) fn assemble(
+pub(super) fn assemble_bytes(
     hedged_read: HedgedRead,
     mut slots: ReadSlots,
 ) -> Result<BytesMut, ReadFailure> {
@@ -32,8 +32,8 @@ pub(super) fn assemble(
         .iter()
         .filter(|(index, _)| !store.has_slots(**index))
         .map(|(index, range)| {
-            let empty = slots.take(*index);
-            let pieces = empty.unwrap_or_else(|| slots.replace(*index));
+            let empty = slots.take_slots(*index);
+            let pieces = empty.unwrap_or_else(|| slots.replace_slots(*index));
             (*index, BlockAssembly::new(*index, *range, pieces))
         })
         .collect();
@@ -43,8 +43,8 @@ pub(super) fn assemble(
         &wants,
         &store,
         |index, first, bytes| match assemblies.get_mut(&index) {
-            Some(reassemble) => reassemble.put(&store, first, bytes),
-            None => decoded.extend(pages(index, first, bytes)),
+            Some(reassemble) => reassemble.put_decoded(&store, first, bytes),
+            None => decoded.extend(split_pages(index, first, bytes)),
         },
     )?;
     let mut full: BTreeMap<u8, Vec<BytesMut>> = assemblies
@@ -53,15 +53,15 @@ pub(super) fn assemble(
         .collect();
     for (index, range) in &wants {
         if let Some((mut pieces, bad)) = store.take_slots(*index) {
-            let find = |page| find(*index, page, &store, &decoded);
+            let find = |page| find_page(*index, page, &store, &decoded);
             replace_bad_pages(&mut pieces, *range, &bad, find);
             full.insert(*index, pieces);
         }
     }
-    Ok(slots.join(full))
+    Ok(slots.join_slots(full))
 }
 
-fn pages(index: u8, first: u32, bytes: &[u8]) -> impl Iterator<Item = ((u8, u32), Vec<u8>)> {
+fn split_pages(index: u8, first: u32, bytes: &[u8]) -> impl Iterator<Item = ((u8, u32), Vec<u8>)> {
     let numbered = (first..).zip(bytes.chunks(PAGE_BYTES));
     numbered.map(move |(page, bytes)| ((index, page), bytes.to_vec()))
 }
@@ -83,7 +83,12 @@ fn replace_bad_pages<'a>(
     }
 }
 
-fn find<'a>(index: u8, page: u32, store: &'a PageStore, decoded: &'a DecodedPages) -> &'a [u8] {
+fn find_page<'a>(
+    index: u8,
+    page: u32,
+    store: &'a PageStore,
+    decoded: &'a DecodedPages,
+) -> &'a [u8] {
     let read = store.page(index, page);
     read.or_else(|| decoded.get(&(index, page)).map(Vec::as_slice))
         .expect("a read ends when every wanted page is available or decodable")

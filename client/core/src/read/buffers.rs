@@ -39,15 +39,19 @@ struct PooledBytes {
 
 impl BufferPool {
     /// Returns a buffer with a capacity of exactly `len` bytes. The lease holds `share`.
-    pub(super) fn take(
+    pub(super) fn take_buffer(
         &self,
         len: usize,
         share: Option<OwnedSemaphorePermit>,
     ) -> (BytesMut, BufferLease) {
         let pooled = (POOLED_MIN..=POOLED_MAX).contains(&len);
-        let known = if pooled { self.find(len) } else { None };
+        let known = if pooled {
+            self.take_best_fit(len)
+        } else {
+            None
+        };
         let mut memory = known.unwrap_or_else(|| payload_buffer(len));
-        let rest = cut(&mut memory, len);
+        let rest = trim_capacity(&mut memory, len);
         let lease = BufferLease {
             pool: pooled.then(|| self.clone()),
             rest,
@@ -57,7 +61,7 @@ impl BufferPool {
     }
 
     /// Returns the smallest sufficient buffer, unless more than half of it would be unused.
-    fn find(&self, len: usize) -> Option<BytesMut> {
+    fn take_best_fit(&self, len: usize) -> Option<BytesMut> {
         let mut kept = self.0.lock();
         let fitting = kept
             .iter()
@@ -69,7 +73,7 @@ impl BufferPool {
         Some(kept.swap_remove(at))
     }
 
-    fn keep(&self, mut memory: BytesMut) {
+    fn recycle_buffer(&self, mut memory: BytesMut) {
         memory.clear();
         let mut kept = self.0.lock();
         let sum: usize = kept.iter().map(BytesMut::capacity).sum();
@@ -80,14 +84,14 @@ impl BufferPool {
 }
 
 /// Allocates a buffer with a capacity of exactly `len` bytes.
-pub(super) fn allocate(len: usize) -> BytesMut {
+pub(super) fn allocate_buffer(len: usize) -> BytesMut {
     let mut memory = payload_buffer(len);
-    cut(&mut memory, len);
+    trim_capacity(&mut memory, len);
     memory
 }
 
 /// Splits off the capacity beyond `len`.
-fn cut(memory: &mut BytesMut, len: usize) -> BytesMut {
+fn trim_capacity(memory: &mut BytesMut, len: usize) -> BytesMut {
     if memory.capacity() > len {
         memory.split_off(len)
     } else {
@@ -125,7 +129,7 @@ impl Drop for PooledBytes {
         let fits = (POOLED_MIN..POOLED_MAX + PAGE_BYTES).contains(&memory.capacity());
         if let Some(pool) = &self.lease.pool {
             if fits {
-                pool.keep(memory);
+                pool.recycle_buffer(memory);
             }
         }
     }
@@ -140,7 +144,7 @@ mod tests {
     #[test]
     fn last_reference_returns_the_whole_buffer_to_the_pool() {
         let pool = BufferPool::default();
-        let (mut memory, lease) = pool.take(3 * MIB, None);
+        let (mut memory, lease) = pool.take_buffer(3 * MIB, None);
         let at = memory.as_ptr();
         memory.resize(3 * MIB, 1);
         let bytes = lease.into_bytes(memory);
@@ -150,7 +154,7 @@ mod tests {
         assert_eq!(part[..], [1; 5]);
         drop(part);
         // Uses only a part of the buffer, split in two. The whole buffer must return.
-        let (mut memory, lease) = pool.take(2 * MIB, None);
+        let (mut memory, lease) = pool.take_buffer(2 * MIB, None);
         assert_eq!((memory.as_ptr(), memory.capacity()), (at, 2 * MIB));
         let mut second = memory.split_off(MIB);
         memory.resize(MIB, 2);
@@ -167,7 +171,7 @@ mod tests {
         let pool = BufferPool::default();
         let lent: Vec<Bytes> = (0..30)
             .map(|_| {
-                let (memory, lease) = pool.take(4 * MIB, None);
+                let (memory, lease) = pool.take_buffer(4 * MIB, None);
                 lease.into_bytes(memory)
             })
             .collect();
@@ -177,9 +181,9 @@ mod tests {
             (KEPT_BYTES_MAX - 4 * MIB..=KEPT_BYTES_MAX).contains(&kept),
             "{kept}"
         );
-        let (small, lease) = pool.take(4096, None);
+        let (small, lease) = pool.take_buffer(4096, None);
         drop(lease.into_bytes(small));
-        let (large, _) = pool.take(64 * MIB, None);
+        let (large, _) = pool.take_buffer(64 * MIB, None);
         assert_eq!(large.capacity(), 64 * MIB);
     }
 }

@@ -17,7 +17,7 @@ pub(super) async fn read_cached(
     mut memory: BytesMut,
     deadline: Deadline,
 ) -> Result<ReadPages, ReadFailure> {
-    let key = ContentKey::of(part.place.file, extent);
+    let key = ContentKey::for_extent(part.place.file, extent);
     let (Some(cache), Some(key)) = (&inner.config.cache, key) else {
         return read_part(inner, part, memory, deadline).await;
     };

@@ -29,7 +29,7 @@ pub(super) fn decode_missing(
     store: &PageStore,
     mut put: impl FnMut(u8, u32, &[u8]),
 ) -> Result<(), CodingError> {
-    let runs = runs(wants, store, usize::from(layout.scheme.data));
+    let runs = group_runs(wants, store, usize::from(layout.scheme.data));
     let Some(most) = runs.iter().map(|run| run.missing.len()).max() else {
         return Ok(());
     };
@@ -38,7 +38,7 @@ pub(super) fn decode_missing(
     for run in &runs {
         let mut page = run.range.first;
         while page < run.range.end {
-            let present = present(run, page, store);
+            let present = source_slices(run, page, store);
             let len = present.first().map_or(0, |(_, bytes)| bytes.len());
             if len == 0 {
                 // Cannot happen, because sources have all pages of their run. But it would loop
@@ -63,8 +63,9 @@ pub(super) fn decode_missing(
 }
 
 /// Groups consecutive pages with the same missing blocks and the same sources.
-fn runs(wants: &PagesByBlock, store: &PageStore, data: usize) -> Vec<DecodeRun> {
-    let absent = |(index, range): (&u8, &PageRange)| Some((*index, store.missing(*index, *range)?));
+fn group_runs(wants: &PagesByBlock, store: &PageStore, data: usize) -> Vec<DecodeRun> {
+    let absent =
+        |(index, range): (&u8, &PageRange)| Some((*index, store.missing_range(*index, *range)?));
     let absent: PagesByBlock = wants.iter().filter_map(absent).collect();
     let Some(all) = absent.values().copied().reduce(PageRange::hull) else {
         return Vec::new();
@@ -78,7 +79,7 @@ fn runs(wants: &PagesByBlock, store: &PageStore, data: usize) -> Vec<DecodeRun> 
         if missing.is_empty() {
             continue;
         }
-        let sources: Vec<u8> = store.sources(page).take(data).collect();
+        let sources: Vec<u8> = store.sources_of(page).take(data).collect();
         match runs.last_mut() {
             Some(run)
                 if run.range.end == page && run.missing == missing && run.sources == sources =>
@@ -100,11 +101,11 @@ fn runs(wants: &PagesByBlock, store: &PageStore, data: usize) -> Vec<DecodeRun> 
 
 /// Returns the bytes of all sources from `page` on, as far as they are contiguous; one tile at
 /// most.
-fn present<'a>(run: &DecodeRun, page: u32, store: &'a PageStore) -> Vec<(usize, &'a [u8])> {
+fn source_slices<'a>(run: &DecodeRun, page: u32, store: &'a PageStore) -> Vec<(usize, &'a [u8])> {
     let mut present: Vec<(usize, &[u8])> = run
         .sources
         .iter()
-        .map(|source| (usize::from(*source), store.contiguous(*source, page)))
+        .map(|source| (usize::from(*source), store.contiguous_from(*source, page)))
         .collect();
     let left = (run.range.end - page).min(TILE_PAGES) as usize * PAGE_BYTES;
     let len = present
@@ -121,7 +122,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::super::page_store::PageBuffers;
-    use super::super::plan::{SourceQuality, plan, wants};
+    use super::super::plan::{SourceQuality, plan_reads, wanted_pages};
     use super::*;
     use eggs_proto::{BlockId, Checksum, Scheme};
     use proptest::prelude::*;
@@ -163,16 +164,16 @@ mod tests {
                 .collect();
             let capacity = layout.capacity();
             let (a, b) = (a % capacity, b % capacity);
-            let wants = wants(&layout, a.min(b), a.max(b) + 1);
+            let wants = wanted_pages(&layout, a.min(b), a.max(b) + 1);
             let mut store = PageStore::default();
-            for (index, range) in plan(&layout, &wants, &source_quality).unwrap() {
+            for (index, range) in plan_reads(&layout, &wants, &source_quality).unwrap() {
                 let bytes = &blocks[usize::from(index)][range.first as usize * PAGE_BYTES..range.end as usize * PAGE_BYTES];
                 let block = BlockId(u64::from(index));
                 let sums: Vec<Checksum> = range.pages().zip(bytes.chunks(PAGE_BYTES))
                     .map(|(page, part)| Checksum::of_page(block, page, part)).collect();
-                let mut pages = PageBuffers::apart(range.len());
+                let mut pages = PageBuffers::allocate(range.len());
                 pages.head.as_mut().unwrap().extend_from_slice(bytes);
-                store.add(index, block, range, pages, &sums);
+                store.add_verified(index, block, range, pages, &sums);
             }
             let mut decoded = BTreeMap::new();
             decode_missing(&layout, &wants, &store, |index, first, bytes| {
@@ -217,9 +218,9 @@ mod tests {
                     let sum = Checksum::of_page(block, page, part);
                     Checksum(sum.0 ^ u64::from(bad.contains(&(index, page))))
                 }).collect();
-                let mut pages = PageBuffers::apart(all.len());
+                let mut pages = PageBuffers::allocate(all.len());
                 pages.head.as_mut().unwrap().extend_from_slice(bytes);
-                store.add(index, block, all, pages, &sums);
+                store.add_verified(index, block, all, pages, &sums);
             }
             let wants: PagesByBlock = (0..data).map(|index| (index, all)).collect();
             let mut made: BTreeMap<(u8, u32), Vec<u8>> = BTreeMap::new();

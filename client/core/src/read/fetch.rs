@@ -9,15 +9,15 @@ use eggs_proto::{BlockState, Checksum, ExtentBlock, ExtentLayout, InodeId};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::{Instant, sleep};
 
-use super::assemble::assemble;
+use super::assemble::assemble_bytes;
 use super::hedged_read::{HedgedRead, PageFetch, ReadProgress};
 use super::page_range::PageRange;
 use super::page_store::{PageBuffers, PageVerdict};
-use super::plan::{SourceQuality, wants};
+use super::plan::{SourceQuality, wanted_pages};
 use super::slots::ReadSlots;
 use crate::client::Inner;
 use crate::error::ClientError;
-use crate::health::{ServiceFault, ServiceStatus, probe};
+use crate::health::{ServiceFault, ServiceStatus, probe_service};
 use crate::raw::BLOCK_ATTEMPT;
 use crate::reports::{ExtentPosition, RefusedRead};
 
@@ -101,13 +101,13 @@ pub(super) async fn read_part(
     }
     let quality = |block| source_quality(inner, block);
     let source_quality = blocks.iter().map(quality).collect();
-    let wants = wants(&part.layout, part.from, part.to);
+    let wants = wanted_pages(&part.layout, part.from, part.to);
     let hedged_read = HedgedRead::new(part.layout, wants, source_quality);
-    let mut slots = ReadSlots::cut(part.layout, part.from, part.to, memory);
+    let mut slots = ReadSlots::split_memory(part.layout, part.from, part.to, memory);
     let place = part.place;
-    let hedged_read = run(inner, place, &blocks, hedged_read, &mut slots, deadline).await?;
+    let hedged_read = fetch_pages(inner, place, &blocks, hedged_read, &mut slots, deadline).await?;
     let may_have_moved = hedged_read.may_have_moved();
-    let pages = assemble(hedged_read, slots)?;
+    let pages = assemble_bytes(hedged_read, slots)?;
     Ok(ReadPages {
         pages,
         may_have_moved,
@@ -115,7 +115,7 @@ pub(super) async fn read_part(
 }
 
 /// Sends requests until every wanted page is available or decodable.
-pub(super) async fn run(
+pub(super) async fn fetch_pages(
     inner: &Inner,
     place: ExtentPosition,
     blocks: &[ExtentBlock],
@@ -130,8 +130,8 @@ pub(super) async fn run(
     tokio::pin!(hedge);
     loop {
         for new in hedged_read.next_fetches() {
-            let pieces = pieces(&hedged_read, slots, new);
-            fetches.push(fetch(inner, blocks, new, pieces, deadline));
+            let pieces = buffers_for(&hedged_read, slots, new);
+            fetches.push(fetch_block(inner, blocks, new, pieces, deadline));
         }
         match hedged_read.progress() {
             ReadProgress::Enough => break,
@@ -149,7 +149,7 @@ pub(super) async fn run(
                 may_recover |= process_result(inner, place, blocks, &mut hedged_read, finished);
             }
             () = &mut hedge => {
-                hedged_read.overdue();
+                hedged_read.mark_overdue();
                 hedge.as_mut().reset(Instant::now() + hedge_after);
             }
         }
@@ -158,7 +158,7 @@ pub(super) async fn run(
         if let Some(block) = blocks.get(usize::from(index)) {
             inner
                 .service_health
-                .record(block.service, ServiceFault::Slow);
+                .record_fault(block.service, ServiceFault::Slow);
         }
     }
     drop(fetches);
@@ -178,38 +178,38 @@ pub(super) fn source_quality(inner: &Inner, block: &ExtentBlock) -> SourceQualit
     if !takes_reads {
         return SourceQuality::LastResort;
     }
-    trust(inner, block)
+    rate_source(inner, block)
 }
 
 /// Rates a readable block by the health of its service.
-pub(super) fn trust(inner: &Inner, block: &ExtentBlock) -> SourceQuality {
+pub(super) fn rate_source(inner: &Inner, block: &ExtentBlock) -> SourceQuality {
     match inner.service_health.status(block.service) {
         ServiceStatus::Trusted => SourceQuality::Good,
         ServiceStatus::Suspected => SourceQuality::LastResort,
         ServiceStatus::ProbeDue => {
-            probe(inner, block.service, block.block, block.checksum);
+            probe_service(inner, block.service, block.block, block.checksum);
             SourceQuality::LastResort
         }
     }
 }
 
 /// Returns memory for a request: the reader's own, unless another request already fills it.
-fn pieces(hedged_read: &HedgedRead, slots: &mut ReadSlots, fetch: PageFetch) -> PageBuffers {
+fn buffers_for(hedged_read: &HedgedRead, slots: &mut ReadSlots, fetch: PageFetch) -> PageBuffers {
     let PageFetch { index, range } = fetch;
     let wanted = hedged_read
         .wants
         .get(&index)
         .filter(|wanted| range.covers(**wanted));
-    let slots = wanted.and_then(|wanted| Some((wanted, slots.take(index)?)));
+    let slots = wanted.and_then(|wanted| Some((wanted, slots.take_slots(index)?)));
     match slots {
         Some((wanted, slots)) => {
-            PageBuffers::around(slots, wanted.first - range.first, range.end - wanted.end)
+            PageBuffers::around_slots(slots, wanted.first - range.first, range.end - wanted.end)
         }
-        None => PageBuffers::apart(range.len()),
+        None => PageBuffers::allocate(range.len()),
     }
 }
 
-async fn fetch(
+async fn fetch_block(
     inner: &Inner,
     blocks: &[ExtentBlock],
     fetch: PageFetch,
@@ -242,13 +242,17 @@ async fn read_pages(
         what: format!("block service {service}"),
     };
     let deadline = inner.cluster.with_grace(deadline);
-    let timeout = deadline.clip(BLOCK_ATTEMPT).ok_or_else(late)?;
+    let timeout = deadline.attempt_timeout(BLOCK_ATTEMPT).ok_or_else(late)?;
     let pages = range.first..range.end;
     let request = inner.read_request(service, block.block, block.checksum, pages);
     let (parts, outline) = pieces.into_parts();
-    let (reply, parts) = inner.block_into(service, &request, parts, timeout).await?;
+    let (reply, parts) = inner
+        .call_block_into(service, &request, parts, timeout)
+        .await?;
     match (reply, parts) {
-        (BlockReply::Pages { checksums }, Some(parts)) => Ok((checksums, outline.restore(parts))),
+        (BlockReply::Pages { checksums }, Some(parts)) => {
+            Ok((checksums, outline.restore_buffers(parts)))
+        }
         _other => Err(crate::raw::block::unexpected_reply(service)),
     }
 }
@@ -267,27 +271,27 @@ fn process_result(
         result,
     } = finished;
     let Some(block) = blocks.get(usize::from(fetch.index)) else {
-        hedged_read.failed(fetch);
+        hedged_read.record_failure(fetch);
         return false;
     };
     let (service, name) = (block.service, block.block);
     match result {
         Ok((checksums, pages)) => {
             inner.latencies.record(began.elapsed());
-            if hedged_read.arrived(fetch, name, pages, &checksums) == PageVerdict::Corrupt {
+            if hedged_read.record_reply(fetch, name, pages, &checksums) == PageVerdict::Corrupt {
                 tracing::warn!(%service, block = %name, "a block is damaged; decoding it from others");
-                inner.report(place, block);
+                inner.report_block(place, block);
             }
             false
         }
         Err(error) => {
             tracing::debug!(%service, block = %name, %error, "cannot read a block");
-            hedged_read.failed(fetch);
+            hedged_read.record_failure(fetch);
             match &error {
                 ClientError::Block { refusal, .. } => {
                     let refused = RefusedRead::from(refusal);
                     if refused.blames_block {
-                        inner.report(place, block);
+                        inner.report_block(place, block);
                     }
                     refused.is_temporary
                 }

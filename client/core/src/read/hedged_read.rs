@@ -9,7 +9,7 @@ use eggs_proto::{BlockId, Checksum, ExtentLayout};
 
 use super::page_range::PageRange;
 use super::page_store::{PageBuffers, PageStore, PageVerdict};
-use super::plan::{PagesByBlock, SourceQuality, TooFewSources, plan};
+use super::plan::{PagesByBlock, SourceQuality, TooFewSources, plan_reads};
 
 /// A request for pages of one block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,12 +60,12 @@ impl HedgedRead {
 
     /// Returns the requests to send now. They count as in flight from here on.
     pub(super) fn next_fetches(&mut self) -> Vec<PageFetch> {
-        let Ok(pages) = self.plan() else {
+        let Ok(pages) = self.plan_fetches() else {
             return Vec::new();
         };
         let mut new = Vec::new();
         for (index, range) in pages {
-            let Some(range) = self.store.missing(index, range) else {
+            let Some(range) = self.store.missing_range(index, range) else {
                 continue;
             };
             let on_its_way = |known: &PageFetch| known.index == index && known.range.covers(range);
@@ -78,7 +78,7 @@ impl HedgedRead {
     }
 
     /// Adds a reply. A corrupt one excludes the block from this read.
-    pub(super) fn arrived(
+    pub(super) fn record_reply(
         &mut self,
         fetch: PageFetch,
         block: BlockId,
@@ -87,21 +87,23 @@ impl HedgedRead {
     ) -> PageVerdict {
         self.remove_in_flight(fetch);
         let PageFetch { index, range } = fetch;
-        let verdict = self.store.add(index, block, range, pages, checksums);
+        let verdict = self
+            .store
+            .add_verified(index, block, range, pages, checksums);
         if verdict == PageVerdict::Corrupt {
-            self.set(index, SourceQuality::Gone);
+            self.set_quality(index, SourceQuality::Gone);
         }
         verdict
     }
 
     /// Records a failed request, which excludes the block from this read.
-    pub(super) fn failed(&mut self, fetch: PageFetch) {
+    pub(super) fn record_failure(&mut self, fetch: PageFetch) {
         self.remove_in_flight(fetch);
-        self.set(fetch.index, SourceQuality::Gone);
+        self.set_quality(fetch.index, SourceQuality::Gone);
     }
 
     /// Marks all requests in flight as late, so that the next plan hedges them.
-    pub(super) fn overdue(&mut self) {
+    pub(super) fn mark_overdue(&mut self) {
         self.late
             .extend(self.in_flight.iter().map(|fetch| fetch.index));
     }
@@ -126,7 +128,7 @@ impl HedgedRead {
         if !self.in_flight.is_empty() {
             return ReadProgress::Waiting;
         }
-        let usable = match self.plan() {
+        let usable = match self.plan_fetches() {
             Err(TooFewSources { usable }) => usable,
             Ok(_) => self
                 .source_quality
@@ -140,16 +142,17 @@ impl HedgedRead {
     fn is_enough(&self) -> bool {
         let data = usize::from(self.layout.scheme.data);
         self.wants.iter().all(|(index, range)| {
-            let Some(missing) = self.store.missing(*index, *range) else {
+            let Some(missing) = self.store.missing_range(*index, *range) else {
                 return true;
             };
             missing.pages().all(|page| {
-                self.store.page(*index, page).is_some() || self.store.sources(page).count() >= data
+                self.store.page(*index, page).is_some()
+                    || self.store.sources_of(page).count() >= data
             })
         })
     }
 
-    fn plan(&self) -> Result<PagesByBlock, TooFewSources> {
+    fn plan_fetches(&self) -> Result<PagesByBlock, TooFewSources> {
         let source_quality: Vec<SourceQuality> = (0..=u8::MAX)
             .zip(&self.source_quality)
             .map(|(index, source_quality)| match source_quality {
@@ -159,7 +162,7 @@ impl HedgedRead {
                 }
             })
             .collect();
-        plan(&self.layout, &self.wants, &source_quality)
+        plan_reads(&self.layout, &self.wants, &source_quality)
     }
 
     fn remove_in_flight(&mut self, fetch: PageFetch) {
@@ -168,7 +171,7 @@ impl HedgedRead {
         }
     }
 
-    fn set(&mut self, index: u8, source_quality: SourceQuality) {
+    fn set_quality(&mut self, index: u8, source_quality: SourceQuality) {
         if let Some(known) = self.source_quality.get_mut(usize::from(index)) {
             *known = source_quality;
         }
@@ -177,7 +180,7 @@ impl HedgedRead {
 
 #[cfg(test)]
 mod tests {
-    use super::super::plan::wants;
+    use super::super::plan::wanted_pages;
     use super::*;
     use eggs_proto::{PAGE_BYTES, Scheme};
 
@@ -188,7 +191,7 @@ mod tests {
     };
 
     fn hedged_read(source_quality: [SourceQuality; 5]) -> HedgedRead {
-        let all = wants(&LAYOUT, 0, LAYOUT.capacity());
+        let all = wanted_pages(&LAYOUT, 0, LAYOUT.capacity());
         HedgedRead::new(LAYOUT, all, source_quality.to_vec())
     }
 
@@ -196,12 +199,12 @@ mod tests {
         let block = BlockId(u64::from(fetch.index));
         let bytes = [fetch.index; PAGE_BYTES];
         let sum = Checksum::of_page(block, 0, &bytes);
-        let verdict = hedged_read.arrived(fetch, block, pages(&bytes), &[sum]);
+        let verdict = hedged_read.record_reply(fetch, block, pages(&bytes), &[sum]);
         assert_eq!(verdict, PageVerdict::Whole);
     }
 
     fn pages(bytes: &[u8]) -> PageBuffers {
-        let mut pages = PageBuffers::apart(1);
+        let mut pages = PageBuffers::allocate(1);
         pages.head.as_mut().unwrap().extend_from_slice(bytes);
         pages
     }
@@ -216,7 +219,7 @@ mod tests {
         let first = hedged_read.next_fetches();
         assert_eq!(indexes(&first), [0, 1, 2]);
         good(&mut hedged_read, first[0]);
-        hedged_read.failed(first[1]);
+        hedged_read.record_failure(first[1]);
         let more = hedged_read.next_fetches();
         assert_eq!(indexes(&more), [3]);
         good(&mut hedged_read, first[2]);
@@ -231,7 +234,7 @@ mod tests {
         let first = hedged_read.next_fetches();
         good(&mut hedged_read, first[0]);
         good(&mut hedged_read, first[1]);
-        hedged_read.overdue();
+        hedged_read.mark_overdue();
         assert_eq!(indexes(&hedged_read.next_fetches()), [3]);
         assert_eq!(hedged_read.next_fetches(), []);
         assert_eq!(hedged_read.late_blocks().collect::<Vec<_>>(), [2, 3][..1]);
@@ -252,11 +255,11 @@ mod tests {
         good(&mut hedged_read, first[0]);
         good(&mut hedged_read, first[1]);
         let pages = pages(&[9; PAGE_BYTES]);
-        let verdict = hedged_read.arrived(first[2], BlockId(2), pages, &[Checksum(0)]);
+        let verdict = hedged_read.record_reply(first[2], BlockId(2), pages, &[Checksum(0)]);
         assert_eq!(verdict, PageVerdict::Corrupt);
         let more = hedged_read.next_fetches();
         assert_eq!(indexes(&more), [4], "the last resort");
-        hedged_read.failed(more[0]);
+        hedged_read.record_failure(more[0]);
         assert_eq!(hedged_read.next_fetches(), []);
         assert_eq!(hedged_read.progress(), ReadProgress::Lost { usable: 2 });
     }

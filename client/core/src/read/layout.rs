@@ -42,7 +42,7 @@ impl FileLayout {
         }
     }
 
-    pub(super) fn remember(&self, extents: Vec<Extent>) {
+    pub(super) fn cache_extents(&self, extents: Vec<Extent>) {
         let mut known = self.known.lock();
         if known.len() + extents.len() > EXTENTS_MAX {
             known.clear();
@@ -61,7 +61,7 @@ impl FileLayout {
     }
 
     /// Drops the extent at `offset`.
-    pub(super) fn forget(&self, offset: u64) {
+    pub(super) fn forget_extent(&self, offset: u64) {
         let mut known = self.known.lock();
         known.remove(&offset);
     }
@@ -69,24 +69,24 @@ impl FileLayout {
     /// Refreshes the extents from `offset` on in the background, because a block seems to have
     /// moved.
     pub(super) fn refresh_in_background(self: &Arc<Self>, inner: &Inner, offset: u64) {
-        if !self.refresh_is_due(Instant::now()) {
+        if !self.is_refresh_due(Instant::now()) {
             return;
         }
-        let Some(inner) = inner.shared() else {
+        let Some(inner) = inner.shared_handle() else {
             return;
         };
         let layout = self.clone();
         inner.runtime.clone().spawn(eggs_trace::inherit(async move {
             let file = layout.source.file;
             let deadline = Deadline::after(REFRESH_TIMEOUT);
-            match inner.extents(layout.source, offset, deadline).await {
-                Ok(page) => layout.remember(page.extents),
+            match inner.fetch_extents(layout.source, offset, deadline).await {
+                Ok(page) => layout.cache_extents(page.extents),
                 Err(error) => tracing::debug!(%file, %error, "cannot refresh the layout of a file"),
             }
         }));
     }
 
-    fn refresh_is_due(&self, now: Instant) -> bool {
+    fn is_refresh_due(&self, now: Instant) -> bool {
         let mut refreshed = self.refreshed.lock();
         let due = refreshed.is_none_or(|at| now >= at + REFRESH_PAUSE);
         if due {
@@ -96,18 +96,18 @@ impl FileLayout {
     }
 
     /// Returns the extent that contains byte `offset`, which must lie within the file.
-    pub(super) async fn extent(
+    pub(super) async fn extent_at(
         &self,
         inner: &Inner,
         offset: u64,
         deadline: Deadline,
     ) -> Result<Arc<Extent>, ClientError> {
-        if let Some(known) = self.find(offset) {
+        if let Some(known) = self.find_cached(offset) {
             return Ok(known);
         }
-        let page = inner.extents(self.source, offset, deadline).await?;
-        self.remember(page.extents);
-        self.find(offset).ok_or(ClientError::Damaged {
+        let page = inner.fetch_extents(self.source, offset, deadline).await?;
+        self.cache_extents(page.extents);
+        self.find_cached(offset).ok_or(ClientError::Damaged {
             file: self.source.file,
             offset,
         })
@@ -115,10 +115,10 @@ impl FileLayout {
 
     /// Returns the end of the extent that contains byte `offset`, if it is cached.
     pub(super) fn end_of_extent(&self, offset: u64) -> Option<u64> {
-        Some(self.find(offset)?.end())
+        Some(self.find_cached(offset)?.end())
     }
 
-    fn find(&self, offset: u64) -> Option<Arc<Extent>> {
+    fn find_cached(&self, offset: u64) -> Option<Arc<Extent>> {
         let known = self.known.lock();
         let (_, extent) = known.range(..=offset).next_back()?;
         (offset < extent.end()).then(|| extent.clone())
@@ -138,7 +138,7 @@ mod tests {
         });
         let began = Instant::now();
         let tenth = Duration::from_millis(100);
-        let looks = (0..301).filter(|n| layout.refresh_is_due(began + tenth * *n));
+        let looks = (0..301).filter(|n| layout.is_refresh_due(began + tenth * *n));
         assert_eq!(looks.collect::<Vec<_>>(), [0, 100, 200, 300]);
     }
 }

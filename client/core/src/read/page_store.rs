@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use bytes::BytesMut;
 use eggs_proto::{BlockId, Checksum, PAGE_BYTES};
 
-use super::buffers::allocate;
+use super::buffers::allocate_buffer;
 use super::page_range::PageRange;
 
 /// One reply of a block service.
@@ -45,7 +45,7 @@ pub(super) enum PageVerdict {
 
 impl PageBuffers {
     /// Allocates separate buffers for this number of pages.
-    pub(super) fn apart(pages: u32) -> Self {
+    pub(super) fn allocate(pages: u32) -> Self {
         Self {
             head: allocate_pages(pages),
             ..Self::default()
@@ -53,7 +53,7 @@ impl PageBuffers {
     }
 
     /// Uses slots, and allocates buffers for the pages before and after them.
-    pub(super) fn around(slots: Vec<BytesMut>, before: u32, after: u32) -> Self {
+    pub(super) fn around_slots(slots: Vec<BytesMut>, before: u32, after: u32) -> Self {
         Self {
             head: allocate_pages(before),
             slots,
@@ -80,7 +80,7 @@ impl PageBuffers {
     }
 
     /// Returns the contiguous bytes from page number `page` on.
-    fn from(&self, page: usize) -> &[u8] {
+    fn bytes_from(&self, page: usize) -> &[u8] {
         let mut at = page * PAGE_BYTES;
         for part in self.iter() {
             if at < part.len() {
@@ -101,7 +101,7 @@ pub(super) struct BufferShape {
 
 impl BufferShape {
     /// Restores the structure from a list of buffers.
-    pub(super) fn restore(self, mut parts: Vec<BytesMut>) -> PageBuffers {
+    pub(super) fn restore_buffers(self, mut parts: Vec<BytesMut>) -> PageBuffers {
         let tail = if self.tail { parts.pop() } else { None };
         let head = self.head && !parts.is_empty();
         PageBuffers {
@@ -113,12 +113,12 @@ impl BufferShape {
 }
 
 fn allocate_pages(pages: u32) -> Option<BytesMut> {
-    (pages > 0).then(|| allocate(pages as usize * PAGE_BYTES))
+    (pages > 0).then(|| allocate_buffer(pages as usize * PAGE_BYTES))
 }
 
 impl PageStore {
     /// Verifies a reply and stores it. Every page from a block service comes through here.
-    pub(super) fn add(
+    pub(super) fn add_verified(
         &mut self,
         index: u8,
         block: BlockId,
@@ -165,19 +165,19 @@ impl PageStore {
     }
 
     pub(super) fn page(&self, index: u8, page: u32) -> Option<&[u8]> {
-        let run = self.0.get(&index)?.iter().find(|run| run.has(page))?;
-        let bytes = run.pages.from((page - run.range.first) as usize);
+        let run = self.0.get(&index)?.iter().find(|run| run.has_page(page))?;
+        let bytes = run.pages.bytes_from((page - run.range.first) as usize);
         bytes.get(..PAGE_BYTES)
     }
 
     /// Returns the longest contiguous run of good pages from `page` on; empty if that page is not
     /// good.
-    pub(super) fn contiguous(&self, index: u8, page: u32) -> &[u8] {
+    pub(super) fn contiguous_from(&self, index: u8, page: u32) -> &[u8] {
         let mut runs = self.0.get(&index).into_iter().flatten();
-        let Some(run) = runs.find(|run| run.has(page)) else {
+        let Some(run) = runs.find(|run| run.has_page(page)) else {
             return &[];
         };
-        let bytes = run.pages.from((page - run.range.first) as usize);
+        let bytes = run.pages.bytes_from((page - run.range.first) as usize);
         let bad = run.bad.iter().find(|bad| **bad > page);
         let good = bad.map_or(bytes.len(), |bad| (bad - page) as usize * PAGE_BYTES);
         &bytes[..good.min(bytes.len())]
@@ -198,7 +198,7 @@ impl PageStore {
     }
 
     /// Returns the smallest range that covers all unavailable pages of `range`.
-    pub(super) fn missing(&self, index: u8, range: PageRange) -> Option<PageRange> {
+    pub(super) fn missing_range(&self, index: u8, range: PageRange) -> Option<PageRange> {
         let runs = self.0.get(&index);
         if runs.is_some_and(|runs| runs.iter().any(|run| run.has_all(range))) {
             return None;
@@ -213,16 +213,16 @@ impl PageStore {
     }
 
     /// Returns the blocks of which this page is available.
-    pub(super) fn sources(&self, page: u32) -> impl Iterator<Item = u8> {
+    pub(super) fn sources_of(&self, page: u32) -> impl Iterator<Item = u8> {
         self.0
             .iter()
-            .filter(move |(_, runs)| runs.iter().any(|run| run.has(page)))
+            .filter(move |(_, runs)| runs.iter().any(|run| run.has_page(page)))
             .map(|(index, _)| *index)
     }
 }
 
 impl PageRun {
-    fn has(&self, page: u32) -> bool {
+    fn has_page(&self, page: u32) -> bool {
         (self.range.first..self.range.end).contains(&page) && !self.bad.contains(&page)
     }
 
@@ -243,10 +243,10 @@ mod tests {
     fn pieces(bytes: &[u8]) -> PageBuffers {
         let (head, rest) = bytes.split_at(PAGE_BYTES);
         let slots = vec![BytesMut::from(rest)];
-        let mut pieces = PageBuffers::around(slots, 1, 0);
+        let mut pieces = PageBuffers::around_slots(slots, 1, 0);
         pieces.head.as_mut().unwrap().extend_from_slice(head);
         let (parts, outline) = pieces.into_parts();
-        outline.restore(parts)
+        outline.restore_buffers(parts)
     }
 
     #[test]
@@ -260,13 +260,13 @@ mod tests {
             .collect();
         bytes[PAGE_BYTES + 5] ^= 1;
         let mut store = PageStore::default();
-        let verdict = store.add(0, block, range, pieces(&bytes), &sums);
+        let verdict = store.add_verified(0, block, range, pieces(&bytes), &sums);
         assert_eq!(verdict, PageVerdict::Corrupt);
         assert!(store.page(0, 2).is_some() && store.page(0, 4).is_some());
         assert!(store.page(0, 3).is_none() && store.page(0, 5).is_none());
-        let missing = store.missing(0, range).unwrap();
+        let missing = store.missing_range(0, range).unwrap();
         assert_eq!(missing, PageRange { first: 3, end: 4 });
-        let lengths = [2, 3, 4].map(|page| store.contiguous(0, page).len());
+        let lengths = [2, 3, 4].map(|page| store.contiguous_from(0, page).len());
         assert_eq!(lengths, [PAGE_BYTES, 0, PAGE_BYTES]);
     }
 
@@ -280,7 +280,7 @@ mod tests {
             ..PageBuffers::default()
         };
         let mut store = PageStore::default();
-        let verdict = store.add(0, BlockId(1), range, pages, &[Checksum(7); 2]);
+        let verdict = store.add_verified(0, BlockId(1), range, pages, &[Checksum(7); 2]);
         assert_eq!(verdict, PageVerdict::Corrupt);
         assert!(store.page(0, 0).is_none() && store.page(0, 1).is_none());
     }
@@ -290,8 +290,8 @@ mod tests {
         let mut store = PageStore::default();
         let range = PageRange { first: 0, end: 2 };
         let short = pieces(&[0; PAGE_BYTES]);
-        let verdict = store.add(0, BlockId(1), range, short, &[Checksum(0); 2]);
+        let verdict = store.add_verified(0, BlockId(1), range, short, &[Checksum(0); 2]);
         assert_eq!(verdict, PageVerdict::Corrupt);
-        assert_eq!(store.missing(0, range), Some(range));
+        assert_eq!(store.missing_range(0, range), Some(range));
     }
 }

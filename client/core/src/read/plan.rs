@@ -31,7 +31,7 @@ pub(super) struct TooFewSources {
 /// Returns the pages of data blocks that contain bytes `from..to` of the extent.
 ///
 /// Consecutive cells of a block are adjacent in it, so one range per block is enough.
-pub(super) fn wants(layout: &ExtentLayout, from: u64, to: u64) -> PagesByBlock {
+pub(super) fn wanted_pages(layout: &ExtentLayout, from: u64, to: u64) -> PagesByBlock {
     let mut pages = PagesByBlock::new();
     let mut at = from;
     while at < to {
@@ -49,7 +49,7 @@ pub(super) fn wants(layout: &ExtentLayout, from: u64, to: u64) -> PagesByBlock {
 
 /// Returns the pages to fetch, so that all wanted pages are available or decodable. Uses sources of
 /// last resort only if necessary.
-pub(super) fn plan(
+pub(super) fn plan_reads(
     layout: &ExtentLayout,
     wants: &PagesByBlock,
     source_quality: &[SourceQuality],
@@ -146,7 +146,7 @@ mod tests {
             let capacity = layout.capacity();
             let (a, b) = (a % capacity, b % capacity);
             let (from, to) = (a.min(b), a.max(b) + 1);
-            let wants = wants(&layout, from, to);
+            let wants = wanted_pages(&layout, from, to);
             for at in (from..to).step_by(997).chain([to - 1]) {
                 let place = layout.locate(at);
                 let page = (place.block_offset / PAGE_BYTES as u64) as u32;
@@ -167,11 +167,11 @@ mod tests {
         ) {
             let capacity = layout.capacity();
             let (a, b) = (a % capacity, b % capacity);
-            let wants = wants(&layout, a.min(b), a.max(b) + 1);
+            let wants = wanted_pages(&layout, a.min(b), a.max(b) + 1);
             let data = usize::from(layout.scheme.data);
             let left = source_quality.iter().filter(|s| **s != SourceQuality::Gone).count();
             let good = source_quality.iter().filter(|s| **s == SourceQuality::Good).count();
-            match plan(&layout, &wants, &source_quality) {
+            match plan_reads(&layout, &wants, &source_quality) {
                 Ok(fetch) => {
                     for block in fetch.keys() {
                         let source_quality = source_quality[usize::from(*block)];
@@ -199,10 +199,10 @@ mod tests {
             stripes: 3,
             cell_bytes: 8192,
         };
-        let wants = wants(&layout, 8192 + 100, 8192 + 200);
+        let wants = wanted_pages(&layout, 8192 + 100, 8192 + 200);
         let only = PageRange { first: 0, end: 1 };
         assert_eq!(wants, PagesByBlock::from([(1, only)]));
-        let fetch = plan(&layout, &wants, &[SourceQuality::Good; 6]).unwrap();
+        let fetch = plan_reads(&layout, &wants, &[SourceQuality::Good; 6]).unwrap();
         assert_eq!(fetch, wants);
     }
 }

@@ -45,7 +45,7 @@ impl Readahead {
     ///
     /// Returns `None` if access is not sequential. Concurrent reads may arrive slightly out of
     /// order.
-    pub(super) fn note(&mut self, offset: u64, end: u64, size: u64) -> Option<Range<u64>> {
+    pub(super) fn record_read(&mut self, offset: u64, end: u64, size: u64) -> Option<Range<u64>> {
         let len = end - offset;
         let slack = self.window.max(len);
         let behind = slack.min(BEHIND.max(len) * 4);
@@ -75,7 +75,7 @@ impl Readahead {
     }
 
     /// Returns the request size, which keeps about three requests in flight.
-    pub(super) fn piece(&self) -> u64 {
+    pub(super) fn request_bytes(&self) -> u64 {
         let third = self.window / 3;
         let fitting = PIECES.into_iter().rev().find(|piece| *piece <= third);
         fitting.unwrap_or(GRAIN)
@@ -92,10 +92,10 @@ mod tests {
     #[test]
     fn sequential_reads_grow_the_window_up_to_its_limit() {
         let mut ahead = Readahead::default();
-        assert_eq!(ahead.note(0, LEN, SIZE), None);
+        assert_eq!(ahead.record_read(0, LEN, SIZE), None);
         let mut far = 0;
         for i in 1..100 {
-            let range = ahead.note(i * LEN, (i + 1) * LEN, SIZE).unwrap();
+            let range = ahead.record_read(i * LEN, (i + 1) * LEN, SIZE).unwrap();
             assert!(range.end >= far, "never shrinks");
             far = range.end;
             assert!(range.end - (i + 1) * LEN <= WINDOW_MAX);
@@ -106,32 +106,37 @@ mod tests {
             "as far again as twice what was read"
         );
         for i in 100..400 {
-            far = ahead.note(i * LEN, (i + 1) * LEN, SIZE).unwrap().end;
+            far = ahead.record_read(i * LEN, (i + 1) * LEN, SIZE).unwrap().end;
         }
-        assert_eq!((far, ahead.piece()), (400 * LEN + WINDOW_MAX, PIECES[3]));
+        assert_eq!(
+            (far, ahead.request_bytes()),
+            (400 * LEN + WINDOW_MAX, PIECES[3])
+        );
     }
 
     #[test]
     fn reads_out_of_order_are_still_sequential() {
         let mut ahead = Readahead::default();
         for i in [0, 1, 2, 4, 3, 6, 5, 7] {
-            let _ = ahead.note(i * LEN, (i + 1) * LEN, SIZE);
+            let _ = ahead.record_read(i * LEN, (i + 1) * LEN, SIZE);
         }
-        assert!(ahead.note(8 * LEN, 9 * LEN, SIZE).is_some());
+        assert!(ahead.record_read(8 * LEN, 9 * LEN, SIZE).is_some());
     }
 
     #[test]
     fn a_jump_closes_the_window() {
         let mut ahead = Readahead::default();
         for i in 0..10 {
-            let _ = ahead.note(i * LEN, (i + 1) * LEN, SIZE);
+            let _ = ahead.record_read(i * LEN, (i + 1) * LEN, SIZE);
         }
-        assert_eq!(ahead.note(SIZE / 2, SIZE / 2 + 4096, SIZE), None);
-        assert_eq!(ahead.note(SIZE / 4, SIZE / 4 + 4096, SIZE), None);
+        assert_eq!(ahead.record_read(SIZE / 2, SIZE / 2 + 4096, SIZE), None);
+        assert_eq!(ahead.record_read(SIZE / 4, SIZE / 4 + 4096, SIZE), None);
         // Readahead starts anew from there.
-        let range = ahead.note(SIZE / 4 + 4096, SIZE / 4 + 8192, SIZE).unwrap();
+        let range = ahead
+            .record_read(SIZE / 4 + 4096, SIZE / 4 + 8192, SIZE)
+            .unwrap();
         assert_eq!(range.end, SIZE / 4 + 8192 + GRAIN);
-        assert_eq!(ahead.piece(), GRAIN);
+        assert_eq!(ahead.request_bytes(), GRAIN);
     }
 
     #[test]
@@ -142,7 +147,7 @@ mod tests {
             let mut far = 0;
             for offset in (part * PART..(part + 1) * PART).step_by(LEN as usize) {
                 far = ahead
-                    .note(offset, offset + LEN, SIZE)
+                    .record_read(offset, offset + LEN, SIZE)
                     .map_or(0, |it| it.end);
             }
             wasted += far - (part + 1) * PART;
@@ -156,18 +161,18 @@ mod tests {
         let mut ahead = Readahead::default();
         for part in [40, 10] {
             for offset in (part * PART..(part + 1) * PART).step_by(LEN as usize) {
-                let _ = ahead.note(offset, offset + LEN, SIZE);
+                let _ = ahead.record_read(offset, offset + LEN, SIZE);
             }
         }
-        assert_eq!(ahead.note(0, LEN, SIZE), None);
-        assert_eq!(ahead.note(LEN, 2 * LEN, SIZE), Some(LEN..PART));
+        assert_eq!(ahead.record_read(0, LEN, SIZE), None);
+        assert_eq!(ahead.record_read(LEN, 2 * LEN, SIZE), Some(LEN..PART));
     }
 
     #[test]
     fn readahead_stops_at_end_of_file() {
         let mut ahead = Readahead::default();
         let size = 3 * LEN;
-        let _ = ahead.note(0, LEN, size);
-        assert_eq!(ahead.note(LEN, 2 * LEN, size), Some(LEN..size));
+        let _ = ahead.record_read(0, LEN, size);
+        assert_eq!(ahead.record_read(LEN, 2 * LEN, size), Some(LEN..size));
     }
 }

@@ -13,7 +13,7 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::sleep;
 
-use super::buffers::allocate;
+use super::buffers::allocate_buffer;
 use super::cached::read_cached;
 use super::fetch::ExtentPart;
 use super::layout::FileLayout;
@@ -91,7 +91,7 @@ impl Client {
 
     /// Returns a reader of content that the caller knows of, without a request. A draft needs its
     /// cookie.
-    pub fn reader(
+    pub fn reader_for(
         &self,
         file: InodeId,
         cookie: Option<Cookie>,
@@ -138,9 +138,9 @@ impl Client {
             cookie,
             version,
         };
-        let page = self.inner.extents(source, 0, self.deadline()).await?;
-        let reader = self.reader(file, cookie, page.content);
-        reader.source.layout.remember(page.extents);
+        let page = self.inner.fetch_extents(source, 0, self.deadline()).await?;
+        let reader = self.reader_for(file, cookie, page.content);
+        reader.source.layout.cache_extents(page.extents);
         Ok(reader)
     }
 
@@ -152,8 +152,8 @@ impl Client {
     }
 
     fn reader_of(&self, known: &KnownContent) -> Arc<FileReader> {
-        let reader = self.reader(known.attributes.inode, None, known.attributes.content());
-        reader.source.layout.remember(known.extents.to_vec());
+        let reader = self.reader_for(known.attributes.inode, None, known.attributes.content());
+        reader.source.layout.cache_extents(known.extents.to_vec());
         reader
     }
 }
@@ -195,7 +195,9 @@ impl FileReader {
         let source = &self.source;
         let deadline = source.client.deadline();
         let layout = &source.layout;
-        layout.extent(&source.client.inner, offset, deadline).await
+        layout
+            .extent_at(&source.client.inner, offset, deadline)
+            .await
     }
 
     /// Reads `len` bytes at `offset`. Returns fewer only at the end of the file.
@@ -216,7 +218,7 @@ impl FileReader {
             let source = source.clone();
             async move {
                 let deadline = source.client.deadline();
-                source.read(range, Some(share), deadline).await
+                source.read_range(range, Some(share), deadline).await
             }
         };
         let context = ReadaheadContext {
@@ -225,9 +227,9 @@ impl FileReader {
             memory: &inner.readers,
             layout: &source.layout,
         };
-        let pending = self.segments.note(offset..end, &context, begin);
+        let pending = self.segments.record_read(offset..end, &context, begin);
         if let Some(pending) = pending {
-            match pending.bytes().await {
+            match pending.wait_for_bytes().await {
                 Ok(bytes) => return Ok(bytes),
                 Err(error) => {
                     self.segments.clear();
@@ -239,13 +241,13 @@ impl FileReader {
             }
         }
         let deadline = source.client.deadline();
-        source.read(offset..end, None, deadline).await
+        source.read_range(offset..end, None, deadline).await
     }
 }
 
 impl FileSource {
     /// Reads a range within the file. The returned bytes hold `share` until they are dropped.
-    async fn read(
+    async fn read_range(
         &self,
         range: Range<u64>,
         share: Option<OwnedSemaphorePermit>,
@@ -254,14 +256,14 @@ impl FileSource {
         let start = range.start / PAGE * PAGE;
         let end = page_up(range.end);
         let len = usize::try_from(end - start).unwrap_or(usize::MAX);
-        let (memory, lease) = self.client.inner.buffers.take(len, share);
-        let filled = self.fill(start..end, memory, deadline).await?;
+        let (memory, lease) = self.client.inner.buffers.take_buffer(len, share);
+        let filled = self.fill_pages(start..end, memory, deadline).await?;
         let (skip, end) = (range.start - start, range.end - start);
         Ok(lease.into_bytes(filled).slice(skip as usize..end as usize))
     }
 
     /// Fills `memory` with whole pages, one extent after the other.
-    async fn fill(
+    async fn fill_pages(
         &self,
         pages: Range<u64>,
         mut memory: BytesMut,
@@ -271,7 +273,7 @@ impl FileSource {
         let mut at = pages.start;
         let mut wanted = Vec::new();
         loop {
-            let extent = self.layout.extent(inner, at, deadline).await?;
+            let extent = self.layout.extent_at(inner, at, deadline).await?;
             let end = page_up(extent.end());
             let end = end.min(at.saturating_add(PIECE_BYTES)).min(pages.end);
             if end == pages.end && wanted.is_empty() {
@@ -311,15 +313,15 @@ impl FileSource {
             let from = pages.start - extent.offset;
             let to = from + len as u64;
             if from % PAGE != 0 {
-                return Err(self.damaged(pages.start));
+                return Err(self.damage_error(pages.start));
             }
-            let mut room = memory.take().unwrap_or_else(|| allocate(len));
+            let mut room = memory.take().unwrap_or_else(|| allocate_buffer(len));
             let (layout, blocks) = match &extent.body {
                 ExtentBody::Inline(bytes) => {
                     let part = bytes.get(from as usize..(to as usize).min(bytes.len()));
                     let whole = bytes.len() as u64 == extent.size;
                     let part = part.filter(|_| whole);
-                    room.extend_from_slice(part.ok_or_else(|| self.damaged(pages.start))?);
+                    room.extend_from_slice(part.ok_or_else(|| self.damage_error(pages.start))?);
                     room.resize(len, 0);
                     return Ok(room);
                 }
@@ -329,8 +331,8 @@ impl FileSource {
                 }
                 ExtentBody::Blocks { layout, blocks, .. } => (*layout, blocks),
             };
-            if !layout.holds(extent.size) || to > layout.capacity() {
-                return Err(self.damaged(pages.start));
+            if !layout.can_hold(extent.size) || to > layout.capacity() {
+                return Err(self.damage_error(pages.start));
             }
             let part = ExtentPart {
                 place: ExtentPosition {
@@ -361,20 +363,20 @@ impl FileSource {
                 reloads += 1;
                 if reloads > RELOADS_MAX {
                     Box::pin(inner.reports.wait_until_sent()).await;
-                    return Err(self.damaged(pages.start));
+                    return Err(self.damage_error(pages.start));
                 }
             }
-            self.layout.forget(extent.offset);
-            let now = self.layout.extent(inner, pages.start, deadline).await?;
+            self.layout.forget_extent(extent.offset);
+            let now = self.layout.extent_at(inner, pages.start, deadline).await?;
             if (now.offset, now.size) != (extent.offset, extent.size) {
                 // An append has merged extents. The pages may lie in several by now.
-                return Box::pin(self.fill(pages, allocate(len), deadline)).await;
+                return Box::pin(self.fill_pages(pages, allocate_buffer(len), deadline)).await;
             }
             extent = now;
         }
     }
 
-    const fn damaged(&self, offset: u64) -> ClientError {
+    const fn damage_error(&self, offset: u64) -> ClientError {
         ClientError::Damaged {
             file: self.file,
             offset,

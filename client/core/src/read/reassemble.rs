@@ -31,9 +31,9 @@ impl BlockAssembly {
     }
 
     /// Appends decoded pages, after the received pages before them.
-    pub(super) fn put(&mut self, store: &PageStore, first: u32, bytes: &[u8]) {
+    pub(super) fn put_decoded(&mut self, store: &PageStore, first: u32, bytes: &[u8]) {
         self.fill_until(store, first);
-        self.push(bytes);
+        self.push_bytes(bytes);
         self.next = first + (bytes.len() / eggs_proto::PAGE_BYTES) as u32;
     }
 
@@ -46,12 +46,14 @@ impl BlockAssembly {
     fn fill_until(&mut self, store: &PageStore, end: u32) {
         for page in self.next..end {
             let bytes = store.page(self.index, page);
-            self.push(bytes.expect("a read ends when every wanted page is available or decodable"));
+            self.push_bytes(
+                bytes.expect("a read ends when every wanted page is available or decodable"),
+            );
         }
         self.next = self.next.max(end);
     }
 
-    fn push(&mut self, mut bytes: &[u8]) {
+    fn push_bytes(&mut self, mut bytes: &[u8]) {
         while let Some(piece) = self.pieces.get_mut(self.at).filter(|_| !bytes.is_empty()) {
             let (now, later) = bytes.split_at(bytes.len().min(piece.capacity() - piece.len()));
             piece.extend_from_slice(now);
@@ -65,7 +67,7 @@ impl BlockAssembly {
 mod tests {
     use eggs_proto::{BlockId, Checksum, PAGE_BYTES};
 
-    use super::super::buffers::allocate;
+    use super::super::buffers::allocate_buffer;
     use super::super::page_store::PageBuffers;
     use super::*;
 
@@ -76,7 +78,7 @@ mod tests {
         // The first and the third page were received; the others are decoded.
         let mut store = PageStore::default();
         for page in [3, 5] {
-            let mut pages = PageBuffers::apart(1);
+            let mut pages = PageBuffers::allocate(1);
             pages
                 .head
                 .as_mut()
@@ -88,12 +90,12 @@ mod tests {
                 first: page,
                 end: page + 1,
             };
-            store.add(2, block, one, pages, &[sum]);
+            store.add_verified(2, block, one, pages, &[sum]);
         }
-        let pieces = vec![allocate(PAGE_BYTES), allocate(3 * PAGE_BYTES)];
+        let pieces = vec![allocate_buffer(PAGE_BYTES), allocate_buffer(3 * PAGE_BYTES)];
         let mut reassemble = BlockAssembly::new(2, range, pieces);
-        reassemble.put(&store, 4, &content(4));
-        reassemble.put(&store, 6, &content(6));
+        reassemble.put_decoded(&store, 4, &content(4));
+        reassemble.put_decoded(&store, 6, &content(6));
         let full = reassemble.finish(&store);
         let expected: Vec<u8> = range.pages().flat_map(content).collect();
         assert_eq!(full.concat(), expected);

@@ -18,7 +18,7 @@ use eggs_proto::{
 };
 
 use super::decode::decode_missing;
-use super::fetch::{ReadFailure, run, source_quality, trust};
+use super::fetch::{ReadFailure, fetch_pages, rate_source, source_quality};
 use super::hedged_read::HedgedRead;
 use super::page_range::PageRange;
 use super::plan::{PagesByBlock, SourceQuality};
@@ -65,19 +65,19 @@ impl Client {
         indexes: &[u8],
         source: RebuildSource,
     ) -> Result<Vec<RebuiltBlock>, ClientError> {
-        let copied = self.rebuild(file, extent, indexes, source).await;
+        let copied = self.try_rebuild(file, extent, indexes, source).await;
         match copied {
             // The pages have valid checksums, but the whole block does not. So the copy is another
             // block.
             Err(ClientError::Damaged { .. }) => {
-                self.rebuild(file, extent, indexes, RebuildSource::Others)
+                self.try_rebuild(file, extent, indexes, RebuildSource::Others)
                     .await
             }
             done => done,
         }
     }
 
-    async fn rebuild(
+    async fn try_rebuild(
         &self,
         file: InodeId,
         extent: &Extent,
@@ -114,7 +114,7 @@ impl Client {
                 source,
                 wants: outputs.keys().map(|index| (*index, range)).collect(),
             };
-            let made = step.make(&self.inner, self.deadline()).await;
+            let made = step.rebuild_pages(&self.inner, self.deadline()).await;
             let made = made.map_err(|lost| lost.into_error(file, extent.offset, layout))?;
             for ((_, output), bytes) in outputs.values_mut().zip(made) {
                 output.extend_from_slice(&bytes);
@@ -157,7 +157,7 @@ impl RebuildStep<'_> {
             return source_quality(inner, block);
         }
         if self.source == RebuildSource::Drained && is_on_drained_disk(inner, block) {
-            return trust(inner, block);
+            return rate_source(inner, block);
         }
         match source_quality(inner, block) {
             // The caller wants to replace this block, so its service is probably bad.
@@ -167,7 +167,11 @@ impl RebuildStep<'_> {
     }
 
     /// Returns the pages of each requested block, ordered by position.
-    async fn make(&self, inner: &Inner, deadline: Deadline) -> Result<Vec<BytesMut>, ReadFailure> {
+    async fn rebuild_pages(
+        &self,
+        inner: &Inner,
+        deadline: Deadline,
+    ) -> Result<Vec<BytesMut>, ReadFailure> {
         let numbered = (0u8..).zip(self.blocks);
         let source_quality =
             numbered.map(|(index, block)| self.source_quality(inner, index, block));
@@ -175,7 +179,8 @@ impl RebuildStep<'_> {
             HedgedRead::new(self.layout, self.wants.clone(), source_quality.collect());
         let mut slots = ReadSlots::none(self.layout);
         let (place, blocks) = (self.place, self.blocks);
-        let hedged_read = run(inner, place, blocks, hedged_read, &mut slots, deadline).await?;
+        let hedged_read =
+            fetch_pages(inner, place, blocks, hedged_read, &mut slots, deadline).await?;
         let store = &hedged_read.store;
         let mut assemblies: BTreeMap<u8, BlockAssembly> = hedged_read
             .wants
@@ -187,7 +192,7 @@ impl RebuildStep<'_> {
             .collect();
         let put = |index, first, bytes: &[u8]| {
             if let Some(reassemble) = assemblies.get_mut(&index) {
-                reassemble.put(store, first, bytes);
+                reassemble.put_decoded(store, first, bytes);
             }
         };
         decode_missing(&self.layout, &hedged_read.wants, store, put)?;

@@ -59,7 +59,7 @@ impl ReadaheadSegments {
     ///
     /// `begin` creates the task that reads a range. Returns the segments of this read if all of
     /// them are in flight.
-    pub(super) fn note<F>(
+    pub(super) fn record_read<F>(
         &self,
         range: Range<u64>,
         context: &ReadaheadContext<'_>,
@@ -69,14 +69,17 @@ impl ReadaheadSegments {
         F: Future<Output = ReadResult> + Send + 'static,
     {
         let mut state = self.0.lock();
-        let Some(ahead) = state.readahead.note(range.start, range.end, context.size) else {
+        let Some(ahead) = state
+            .readahead
+            .record_read(range.start, range.end, context.size)
+        else {
             state.segments.clear();
             return None;
         };
         state.forget_before(ahead.start.saturating_sub(BEHIND));
         let mut at = ahead.start / GRAIN * GRAIN;
         while let Some(gap) = state.next_gap(at, context.size) {
-            let piece = state.piece(&gap, &range, ahead.end, context.layout);
+            let piece = state.next_piece(&gap, &range, ahead.end, context.layout);
             let Some((piece, share)) = piece.and_then(|piece| take_share(piece, context.memory))
             else {
                 break;
@@ -125,7 +128,7 @@ impl SegmentState {
 
     /// Returns the next range to request in a gap. Skips ranges that are too small and not needed
     /// yet.
-    fn piece(
+    fn next_piece(
         &self,
         gap: &Range<u64>,
         needed: &Range<u64>,
@@ -135,7 +138,7 @@ impl SegmentState {
         if gap.start >= ahead {
             return None;
         }
-        let piece = self.readahead.piece();
+        let piece = self.readahead.request_bytes();
         let border = layout.end_of_extent(gap.start).unwrap_or(u64::MAX);
         let end = (gap.start / GRAIN * GRAIN).saturating_add(piece);
         let end = end.min(border).min(gap.end);
@@ -185,7 +188,7 @@ pub(super) struct PendingRange {
 
 impl PendingRange {
     /// Waits for the bytes of the range.
-    pub(super) async fn bytes(self) -> ReadResult {
+    pub(super) async fn wait_for_bytes(self) -> ReadResult {
         let skip = (self.range.start - self.start) as usize;
         let len = (self.range.end - self.range.start) as usize;
         if let [only] = &self.parts[..] {

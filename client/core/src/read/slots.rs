@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bytes::BytesMut;
 use eggs_proto::ExtentLayout;
 
-use super::buffers::allocate;
+use super::buffers::allocate_buffer;
 
 /// The free slots of each data block, in order.
 #[derive(Debug)]
@@ -22,10 +22,10 @@ pub(super) struct ReadSlots {
 
 impl ReadSlots {
     /// Splits memory for bytes `from..to` of an extent. Both are page boundaries.
-    pub(super) fn cut(layout: ExtentLayout, from: u64, to: u64, memory: BytesMut) -> Self {
+    pub(super) fn split_memory(layout: ExtentLayout, from: u64, to: u64, memory: BytesMut) -> Self {
         let mut by_block: BTreeMap<u8, Vec<BytesMut>> = BTreeMap::new();
         let mut left = memory;
-        for (block, len) in cells(layout, from, to) {
+        for (block, len) in cells_in(layout, from, to) {
             let rest = if left.capacity() > len {
                 left.split_off(len)
             } else {
@@ -44,30 +44,30 @@ impl ReadSlots {
 
     /// Returns no slots, for a caller that wants whole blocks.
     pub(super) fn none(layout: ExtentLayout) -> Self {
-        Self::cut(layout, 0, 0, BytesMut::new())
+        Self::split_memory(layout, 0, 0, BytesMut::new())
     }
 
     /// Takes the empty slots of a block.
-    pub(super) fn take(&mut self, block: u8) -> Option<Vec<BytesMut>> {
+    pub(super) fn take_slots(&mut self, block: u8) -> Option<Vec<BytesMut>> {
         self.by_block.remove(&block)
     }
 
     /// Allocates new slots for a block whose own are still in use. The join must copy them.
-    pub(super) fn replace(&self, block: u8) -> Vec<BytesMut> {
-        cells(self.layout, self.from, self.to)
+    pub(super) fn replace_slots(&self, block: u8) -> Vec<BytesMut> {
+        cells_in(self.layout, self.from, self.to)
             .filter(|(of, _)| *of == block)
-            .map(|(_, len)| allocate(len))
+            .map(|(_, len)| allocate_buffer(len))
             .collect()
     }
 
     /// Joins the full slots of all blocks.
-    pub(super) fn join(self, full: BTreeMap<u8, Vec<BytesMut>>) -> BytesMut {
+    pub(super) fn join_slots(self, full: BTreeMap<u8, Vec<BytesMut>>) -> BytesMut {
         let mut full: BTreeMap<u8, _> = full
             .into_iter()
             .map(|(block, pieces)| (block, pieces.into_iter()))
             .collect();
         let mut whole = BytesMut::new();
-        for (block, _) in cells(self.layout, self.from, self.to) {
+        for (block, _) in cells_in(self.layout, self.from, self.to) {
             let piece = full.get_mut(&block).and_then(Iterator::next);
             whole.unsplit(piece.expect("there is a piece for each cell"));
         }
@@ -76,7 +76,7 @@ impl ReadSlots {
 }
 
 /// Returns block and length of each cell or part of one, in file order.
-fn cells(layout: ExtentLayout, from: u64, to: u64) -> impl Iterator<Item = (u8, usize)> {
+fn cells_in(layout: ExtentLayout, from: u64, to: u64) -> impl Iterator<Item = (u8, usize)> {
     let mut at = from;
     std::iter::from_fn(move || {
         let left = to.checked_sub(at).filter(|left| *left > 0)?;
@@ -105,14 +105,14 @@ mod tests {
             let (from, to) = (from * PAGE as u64, to * PAGE as u64);
             let memory = BytesMut::with_capacity((to - from) as usize);
             let start = memory.as_ptr();
-            let mut slots = ReadSlots::cut(layout, from, to, memory);
+            let mut slots = ReadSlots::split_memory(layout, from, to, memory);
             let mut full = BTreeMap::new();
             for block in 0..3 {
-                let Some(mut pieces) = slots.take(block) else {
+                let Some(mut pieces) = slots.take_slots(block) else {
                     continue;
                 };
                 let rooms: Vec<usize> = pieces.iter().map(BytesMut::capacity).collect();
-                let fresh = slots.replace(block);
+                let fresh = slots.replace_slots(block);
                 assert_eq!(
                     rooms,
                     fresh.iter().map(BytesMut::capacity).collect::<Vec<_>>()
@@ -121,9 +121,9 @@ mod tests {
                     .iter_mut()
                     .for_each(|piece| piece.resize(piece.capacity(), block));
                 full.insert(block, pieces);
-                assert!(slots.take(block).is_none());
+                assert!(slots.take_slots(block).is_none());
             }
-            let whole = slots.join(full);
+            let whole = slots.join_slots(full);
             assert_eq!((whole.as_ptr(), whole.len()), (start, (to - from) as usize));
             for (at, byte) in (from..to).zip(&whole) {
                 assert_eq!(*byte, layout.locate(at).block, "{at}");

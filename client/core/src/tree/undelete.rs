@@ -81,7 +81,7 @@ impl Client {
                 }
             };
             for (name, dir) in inside.directories {
-                todo.push((dir, join(&path, &name)));
+                todo.push((dir, join_path(&path, &name)));
             }
             let each = inside.versions.into_iter().map(|version| async {
                 let outcome = match options.intent {
@@ -95,7 +95,7 @@ impl Client {
             });
             let mut done = stream::iter(each).buffer_unordered(IN_FLIGHT);
             while let Some((version, outcome)) = done.next().await {
-                let path = join(&path, &version.key.name);
+                let path = join_path(&path, &version.key.name);
                 if outcome.is_ok() && version.inode.is_directory() {
                     todo.push((version.inode, path.clone()));
                 }
@@ -146,7 +146,7 @@ pub fn push_if_newest(newest: &mut Vec<Snapshot>, version: Snapshot) {
     }
 }
 
-fn join(path: &[u8], name: &Name) -> Vec<u8> {
+fn join_path(path: &[u8], name: &Name) -> Vec<u8> {
     let mut joined = path.to_vec();
     if !joined.is_empty() {
         joined.push(b'/');

@@ -46,14 +46,16 @@ impl Client {
         let old = self.stat(version.inode).await?;
         if old.inode.kind() == InodeKind::Symlink {
             let target = self.read_link(old.inode).await?;
-            let link = self.symlink(dir, name, &target, like(&old)).await?;
+            let link = self
+                .symlink(dir, name, &target, copy_attributes(&old))
+                .await?;
             return self.copy_xattrs(&old, link).await;
         }
         // The shard checks again, but only after the client has copied all content.
         if replace == Replace::Never && self.lookup(dir, name).await.is_ok() {
             return Err(Refusal::Exists.into());
         }
-        let mut writer = self.create(dir, like(&old), &name.to_string());
+        let mut writer = self.create(dir, copy_attributes(&old), &name.to_string());
         let copied = self.link_copy(&mut writer, &old, name, replace).await;
         if copied.is_err() {
             let _ = writer.scrap().await; // an abandoned transient file expires anyway
@@ -84,7 +86,9 @@ impl Client {
             return Ok(step.inode);
         }
         let old = self.stat(step.inode).await?;
-        let made = self.make_directory(parent, name, like(&old)).await?;
+        let made = self
+            .make_directory(parent, name, copy_attributes(&old))
+            .await?;
         self.copy_xattrs(&old, made).await
     }
 
@@ -109,13 +113,13 @@ impl Client {
         for xattr in self.xattrs(old.inode).await? {
             writer.set_xattr(xattr).await?;
         }
-        let linked = writer.link(name, replace, AttributeChange::default());
+        let linked = writer.publish_as(name, replace, AttributeChange::default());
         Ok(linked.await?.inode)
     }
 }
 
 /// The attributes for a copy of an inode.
-const fn like(old: &Attributes) -> NewAttributes {
+const fn copy_attributes(old: &Attributes) -> NewAttributes {
     NewAttributes {
         mode: old.mode,
         uid: old.uid,

@@ -50,7 +50,7 @@ struct WalkLevel {
 }
 
 impl WalkLevel {
-    const fn of(dir: InodeId, path: Vec<u8>) -> Self {
+    const fn new(dir: InodeId, path: Vec<u8>) -> Self {
         Self {
             dir,
             path,
@@ -70,11 +70,11 @@ impl WalkLevel {
 }
 
 impl Client {
-    /// Starts a recursive walk. Sends no request before the first [`TreeWalk::next`].
+    /// Starts a recursive walk. Sends no request before the first [`TreeWalk::next_entry`].
     pub fn walk_tree(&self, dir: InodeId) -> TreeWalk {
         TreeWalk {
             client: self.clone(),
-            levels: vec![WalkLevel::of(dir, Vec::new())],
+            levels: vec![WalkLevel::new(dir, Vec::new())],
         }
     }
 }
@@ -91,7 +91,7 @@ impl TreeWalk {
                 let path = level.path_of(&entry);
                 let dir = entry.dentry.inode;
                 if dir.is_directory() && self.levels.len() < DEPTH_MAX {
-                    self.levels.push(WalkLevel::of(dir, path.clone()));
+                    self.levels.push(WalkLevel::new(dir, path.clone()));
                 }
                 return Ok(Some(TreeEntry { path, entry }));
             }
@@ -113,8 +113,8 @@ impl TreeWalk {
         Ok(None)
     }
 
-    /// Skips the content of the directory that [`TreeWalk::next`] returned last.
-    pub fn skip(&mut self) {
+    /// Skips the content of the directory that [`TreeWalk::next_entry`] returned last.
+    pub fn skip_directory(&mut self) {
         if self.levels.len() > 1 {
             if let Some(level) = self.levels.last() {
                 if level.page.is_empty() && level.next == Some(None) {

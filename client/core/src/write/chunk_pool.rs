@@ -58,13 +58,13 @@ impl ChunkPool {
     }
 
     /// Waits for a share of the budget. Returns `None` after 200 ms.
-    pub(super) async fn share(&self, chunks: u32) -> Option<BudgetShare> {
+    pub(super) async fn reserve_budget(&self, chunks: u32) -> Option<BudgetShare> {
         let share = self.budget.clone().acquire_many_owned(chunks);
         timeout(WAIT, share).await.ok()?.ok().map(BudgetShare)
     }
 
     /// Returns an empty chunk that holds the share.
-    pub(super) fn chunk(self: &Arc<Self>, share: Option<BudgetShare>) -> Chunk {
+    pub(super) fn empty_chunk(self: &Arc<Self>, share: Option<BudgetShare>) -> Chunk {
         let kept = self.kept.lock().pop();
         let bytes = kept.unwrap_or_else(|| vec![0; ALLOCATED_BYTES].into_boxed_slice());
         Chunk {
@@ -77,10 +77,10 @@ impl ChunkPool {
     }
 
     /// Returns a chunk of `len` bytes with arbitrary content; at most [`CHUNK_BYTES`].
-    pub(super) fn filled(self: &Arc<Self>, len: usize) -> Chunk {
+    pub(super) fn filled_chunk(self: &Arc<Self>, len: usize) -> Chunk {
         debug_assert!(len <= CHUNK_BYTES);
         if len >= CHUNK_BYTES / 4 {
-            let mut chunk = self.chunk(None);
+            let mut chunk = self.empty_chunk(None);
             chunk.len = len;
             return chunk;
         }
@@ -96,13 +96,13 @@ impl ChunkPool {
 
 impl Chunk {
     /// Returns the remaining capacity, in bytes.
-    pub(super) fn room(&self) -> usize {
+    pub(super) fn spare_bytes(&self) -> usize {
         self.bytes.len().min(CHUNK_BYTES) - self.len
     }
 
     /// Appends as much as fits and returns the rest.
     pub(super) fn append<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
-        let (now, later) = bytes.split_at(self.room().min(bytes.len()));
+        let (now, later) = bytes.split_at(self.spare_bytes().min(bytes.len()));
         self.bytes[self.start + self.len..][..now.len()].copy_from_slice(now);
         self.len += now.len();
         later
@@ -146,10 +146,13 @@ mod tests {
     #[tokio::test]
     async fn a_share_is_held_until_the_last_bytes_are_gone() {
         let chunks = ChunkPool::new(3 * CHUNK_BYTES);
-        let share = chunks.share(2).await;
+        let share = chunks.reserve_budget(2).await;
         assert!(share.is_some());
-        assert!(chunks.share(2).await.is_none(), "more than there is");
-        let mut chunk = chunks.chunk(share);
+        assert!(
+            chunks.reserve_budget(2).await.is_none(),
+            "more than there is"
+        );
+        let mut chunk = chunks.empty_chunk(share);
         assert_eq!(chunk.append(b"1234"), b"");
         let bytes = chunk.freeze();
         let part = bytes.slice(1..3);
@@ -162,22 +165,28 @@ mod tests {
     #[test]
     fn memory_is_used_again_and_not_hoarded() {
         let chunks = ChunkPool::new(0);
-        let first = chunks.chunk(None);
+        let first = chunks.empty_chunk(None);
         let address = first.as_ref().as_ptr();
         drop(first);
-        let mut again = chunks.chunk(None);
+        let mut again = chunks.empty_chunk(None);
         assert_eq!(
             (again.as_ref().as_ptr(), again.as_ref().len()),
             (address, 0)
         );
         let long = vec![7; CHUNK_BYTES + 5];
         assert_eq!(again.append(&long).len(), 5);
-        assert_eq!(again.room(), 0);
+        assert_eq!(again.spare_bytes(), 0);
         drop(again);
-        let many: Vec<_> = (0..2 * KEPT_MAX).map(|_| chunks.chunk(None)).collect();
+        let many: Vec<_> = (0..2 * KEPT_MAX)
+            .map(|_| chunks.empty_chunk(None))
+            .collect();
         drop(many);
         assert_eq!(chunks.kept.lock().len(), KEPT_MAX);
-        drop((0..10).map(|_| chunks.filled(100)).collect::<Vec<_>>());
+        drop(
+            (0..10)
+                .map(|_| chunks.filled_chunk(100))
+                .collect::<Vec<_>>(),
+        );
         assert!(
             chunks
                 .kept

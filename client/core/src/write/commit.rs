@@ -98,7 +98,7 @@ impl Client {
             };
             if bytes.len() <= TAIL_BYTES_MAX {
                 let change = ContentChange::Append(bytes.to_vec());
-                match self.commit(target, change).await {
+                match self.commit_content(target, change).await {
                     Err(ClientError::Refused(Refusal::Unsupported)) => {}
                     appended => return Ok(appended?.attributes),
                 }
@@ -150,19 +150,19 @@ impl Client {
             start,
             content: writer.new_content().await?,
         };
-        let committed = self.commit(target, change).await?;
-        writer.settle();
+        let committed = self.commit_content(target, change).await?;
+        writer.disarm_abort();
         Ok(committed.attributes)
     }
 
-    /// Starts content for an existing file of `dir`. See [`FileWriter::replace`].
+    /// Starts content for an existing file of `dir`. See [`FileWriter::replace_content`].
     pub fn create_content(&self, dir: InodeId, file: InodeId) -> FileWriter {
         let mut writer = self.create(dir, NO_ATTRIBUTES, &format!("content of {file}"));
         writer.shard = file.shard();
         writer
     }
 
-    async fn commit(
+    async fn commit_content(
         &self,
         target: CommitTarget<'_>,
         change: ContentChange,
@@ -180,7 +180,9 @@ impl Client {
     /// Enters an old version in a directory of another shard. The collector is the fallback.
     pub(super) async fn set_aside_away(&self, committed: CommittedFile, place: EntryName) {
         if let Some(file) = committed.away
-            && let Err(error) = self.cdc::<()>(CdcOperation::SetAside { file, place }).await
+            && let Err(error) = self
+                .run_transaction::<()>(CdcOperation::SetAside { file, place })
+                .await
         {
             tracing::debug!(%file, %error, "an old version appears later");
         }
@@ -195,7 +197,7 @@ impl FileWriter {
     /// # Errors
     /// As [`FileWriter::write`], and `NotFound`, `RetentionLocked`, or `Changed` unless the file
     /// has the content `old.base`. A retry is safe: the content is committed at most once.
-    pub async fn replace(
+    pub async fn replace_content(
         &mut self,
         target: CommitTarget<'_>,
         old: ReplacedContent,
@@ -206,14 +208,14 @@ impl FileWriter {
             place: old.place.clone(),
             keep: old.keep,
         };
-        let committed = self.client.commit(target, change).await?;
-        self.settle();
+        let committed = self.client.commit_content(target, change).await?;
+        self.disarm_abort();
         self.client.set_aside_away(committed, old.place).await;
         Ok(committed.attributes)
     }
 
     /// Uploads the remaining bytes, except those that fit into the last request. A caller that
-    /// sends that request itself calls [`FileWriter::settle`] when the shard has accepted it.
+    /// sends that request itself calls [`FileWriter::disarm_abort`] when the shard has accepted it.
     ///
     /// # Errors
     /// As [`FileWriter::sync`]. A failed upload cannot be retried.
@@ -222,7 +224,7 @@ impl FileWriter {
         self.grant = None; // of an attempt that has failed
         let inline = self.fits_inline().await?;
         if self.uploader.is_none() && inline {
-            self.reserve().await?;
+            self.reserve_inode().await?;
         }
         let last = if self.reserved && inline {
             LastContent::Inline(self.tail.to_vec())
@@ -230,9 +232,9 @@ impl FileWriter {
             LastContent::Granted(granted)
         } else {
             self.push_tail().await?;
-            LastContent::Proofs(self.started().drain().await?)
+            LastContent::Proofs(self.ensure_uploader().wait_stored().await?)
         };
-        let transient = self.started().transient().await?;
+        let transient = self.ensure_uploader().transient().await?;
         Ok(NewContent {
             file: transient.file,
             cookie: transient.cookie,
@@ -241,13 +243,13 @@ impl FileWriter {
     }
 
     /// The shard has taken the transient file over, so dropping the writer must not abort it.
-    pub fn settle(&mut self) {
+    pub fn disarm_abort(&mut self) {
         self.closed = Some(ClosedReason::Linked);
         if let Some(uploader) = self.uploader.take() {
-            uploader.settle();
+            uploader.disarm_abort();
         }
         if let Some(grant) = self.grant.take() {
-            grant.settle();
+            grant.disarm_abort();
         }
     }
 }

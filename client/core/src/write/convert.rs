@@ -17,7 +17,7 @@ use eggs_proto::{
 use super::chunk_pool::CHUNK_BYTES;
 use super::commit::NO_ATTRIBUTES;
 use super::encode::{EncodedExtent, encode};
-use super::exclusions::avoided;
+use super::exclusions::avoided_services;
 use super::rope::ChunkRope;
 use super::store_blocks::store_blocks;
 use super::transient::{NewFile, TransientFile};
@@ -25,7 +25,7 @@ use crate::client::Client;
 use crate::convert::OutdatedExtent;
 use crate::error::ClientError;
 use crate::namespace::ExtentSource;
-use crate::raw::shard::unexpected;
+use crate::raw::shard::unexpected_reply;
 use crate::read::RebuildSource;
 
 /// A file, and the directory whose policies it follows.
@@ -53,7 +53,7 @@ impl Client {
         OutdatedExtent { extent, plan, .. }: &OutdatedExtent,
     ) -> Result<(), ClientError> {
         let content = self.read_verified(file, extent).await?;
-        let encoded = self.encode_anew(content.clone(), *plan).await?;
+        let encoded = self.reencode_extent(content.clone(), *plan).await?;
         let (scratch, placed) = self.create_scratch(file, "conversion", &encoded).await?;
         check_complete(placed.len(), *plan)?;
         let proofs = store_blocks(&scratch, 0, encoded, placed).await?;
@@ -71,7 +71,7 @@ impl Client {
             cookie: scratch.cookie,
         };
         self.shard_change(file.shard(), swap).await?;
-        scratch.settle();
+        scratch.disarm_abort();
         Ok(())
     }
 
@@ -89,7 +89,7 @@ impl Client {
             attributes: NO_ATTRIBUTES,
             note: format!("{purpose} of {file}"),
         };
-        let extent = encoded.to_request(avoided(&self.inner).failed);
+        let extent = encoded.to_request(avoided_services(&self.inner).failed);
         scratch.create_with(extent).await
     }
 
@@ -105,7 +105,7 @@ impl Client {
         let ExtentBody::Blocks { layout, .. } = &extent.body else {
             return Err(damaged());
         };
-        if !layout.holds(extent.size) {
+        if !layout.can_hold(extent.size) {
             return Err(damaged());
         }
         let indexes: Vec<u8> = (0..layout.scheme.data).collect();
@@ -123,7 +123,7 @@ impl Client {
         Ok(content.into())
     }
 
-    pub(super) async fn encode_anew(
+    pub(super) async fn reencode_extent(
         &self,
         content: Bytes,
         plan: ExtentPlan,
@@ -152,8 +152,11 @@ impl Client {
             cookie: Some(cookie),
             version: None,
         };
-        let mut page = self.inner.extents(source, 0, self.deadline()).await?;
-        let extent = page.extents.pop().ok_or_else(|| unexpected(file.shard()))?;
+        let mut page = self.inner.fetch_extents(source, 0, self.deadline()).await?;
+        let extent = page
+            .extents
+            .pop()
+            .ok_or_else(|| unexpected_reply(file.shard()))?;
         let has_class =
             matches!(extent.body, ExtentBody::Blocks { class, .. } if class == plan.class);
         let is_placed = |block: &&ExtentBlock| has_class && block.state == BlockState::Stored;

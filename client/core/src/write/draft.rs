@@ -41,13 +41,13 @@ impl FileWriter {
     ) -> Result<(SavedDraft, Attributes), ClientError> {
         let new = match &mut content {
             Some(other) => {
-                self.reserve().await?;
+                self.reserve_inode().await?;
                 self.sync().await?;
                 other.new_content().await?
             }
             None => self.new_content().await?,
         };
-        let transient = self.started().transient().await?;
+        let transient = self.ensure_uploader().transient().await?;
         let (file, cookie) = (transient.file, transient.cookie);
         let request = SaveDraft {
             file,
@@ -58,9 +58,9 @@ impl FileWriter {
             terms: terms.clone(),
         };
         let saved = self.client.shard_change(self.shard, request).await?;
-        self.settle();
+        self.disarm_abort();
         if let Some(other) = content {
-            other.settle();
+            other.disarm_abort();
         }
         let draft = SavedDraft {
             file,
@@ -74,7 +74,7 @@ impl FileWriter {
 impl Client {
     /// Returns the number by which the shards know this client now, for [`DraftTerms::owner`].
     pub fn id(&self) -> u64 {
-        self.inner.leases.client()
+        self.inner.leases.client_id()
     }
 
     /// Extends the deadline of a draft, and tells the shard its terms.

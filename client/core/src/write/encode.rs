@@ -51,9 +51,9 @@ pub(super) fn encode(
     let size = bytes.len() as u64;
     let layout = ExtentLayout::for_size(size, plan.scheme, plan.stripe_bytes);
     let (blocks, checksums) = if plan.scheme.data == 1 {
-        copies(bytes, &layout)
+        replicate_block(bytes, &layout)
     } else {
-        StripeCoder { bytes, layout }.code(chunks)?
+        StripeCoder { bytes, layout }.encode_stripes(chunks)?
     };
     Ok(EncodedExtent {
         size,
@@ -65,7 +65,7 @@ pub(super) fn encode(
 }
 
 /// Returns references to the same block for each copy.
-fn copies(bytes: &ChunkRope, layout: &ExtentLayout) -> (Vec<Payload>, Vec<Checksum>) {
+fn replicate_block(bytes: &ChunkRope, layout: &ExtentLayout) -> (Vec<Payload>, Vec<Checksum>) {
     let padding = layout.block_bytes() as usize - bytes.len();
     let parts: Vec<Bytes> = bytes.parts(0..bytes.len()).chain(zeros(padding)).collect();
     let mut sum = BlockSum::default();
@@ -81,29 +81,34 @@ struct StripeCoder<'a> {
 }
 
 impl StripeCoder<'_> {
-    fn cell(&self) -> usize {
+    fn cell_bytes(&self) -> usize {
         self.layout.cell_bytes as usize
     }
 
-    fn data(&self) -> usize {
+    fn data_blocks(&self) -> usize {
         usize::from(self.layout.scheme.data)
     }
 
     /// Returns the position of a cell in the extent.
-    fn start(&self, stripe: usize, block: usize) -> usize {
-        (stripe * self.data() + block) * self.cell()
+    fn cell_offset(&self, stripe: usize, block: usize) -> usize {
+        (stripe * self.data_blocks() + block) * self.cell_bytes()
     }
 
-    fn code(&self, chunks: &Arc<ChunkPool>) -> Result<(Vec<Payload>, Vec<Checksum>), CodingError> {
+    fn encode_stripes(
+        &self,
+        chunks: &Arc<ChunkPool>,
+    ) -> Result<(Vec<Payload>, Vec<Checksum>), CodingError> {
         let scheme = self.layout.scheme;
-        let mut parity: Vec<Vec<Chunk>> = (0..scheme.parity).map(|_| self.empty(chunks)).collect();
+        let mut parity: Vec<Vec<Chunk>> = (0..scheme.parity)
+            .map(|_| self.allocate_parity(chunks))
+            .collect();
         let mut sums = vec![BlockSum::default(); scheme.blocks()];
         let codec = Codec::shared(scheme)?;
         let mut in_block = 0;
-        while in_block < self.layout.stripes as usize * self.cell() {
-            in_block += self.step(&codec, in_block, &mut parity, &mut sums)?;
+        while in_block < self.layout.stripes as usize * self.cell_bytes() {
+            in_block += self.encode_run(&codec, in_block, &mut parity, &mut sums)?;
         }
-        let data = (0..self.data()).map(|block| self.block(block));
+        let data = (0..self.data_blocks()).map(|block| self.data_payload(block));
         let parity = parity.into_iter().map(|block| {
             let parts: Vec<Bytes> = block.into_iter().map(Chunk::freeze).collect();
             Payload::from(parts)
@@ -113,28 +118,30 @@ impl StripeCoder<'_> {
     }
 
     /// Allocates memory for a parity block.
-    fn empty(&self, chunks: &Arc<ChunkPool>) -> Vec<Chunk> {
+    fn allocate_parity(&self, chunks: &Arc<ChunkPool>) -> Vec<Chunk> {
         let len = self.layout.block_bytes() as usize;
         let starts = (0..len).step_by(CHUNK_BYTES);
         starts
-            .map(|start| chunks.filled(CHUNK_BYTES.min(len - start)))
+            .map(|start| chunks.filled_chunk(CHUNK_BYTES.min(len - start)))
             .collect()
     }
 
     /// Encodes the next bytes of each cell, as far as they are contiguous. Returns their number.
-    fn step(
+    fn encode_run(
         &self,
         codec: &Codec,
         in_block: usize,
         parity: &mut [Vec<Chunk>],
         sums: &mut [BlockSum],
     ) -> Result<usize, CodingError> {
-        let (stripe, at) = (in_block / self.cell(), in_block % self.cell());
+        let (stripe, at) = (in_block / self.cell_bytes(), in_block % self.cell_bytes());
         let (number, from) = (in_block / CHUNK_BYTES, in_block % CHUNK_BYTES);
-        let mut step = STEP_BYTES.min(self.cell() - at).min(CHUNK_BYTES - from);
-        let mut data: Vec<&[u8]> = Vec::with_capacity(self.data());
-        for block in 0..self.data() {
-            let run = match self.bytes.run(self.start(stripe, block) + at) {
+        let mut step = STEP_BYTES
+            .min(self.cell_bytes() - at)
+            .min(CHUNK_BYTES - from);
+        let mut data: Vec<&[u8]> = Vec::with_capacity(self.data_blocks());
+        for block in 0..self.data_blocks() {
+            let run = match self.bytes.slice_at(self.cell_offset(stripe, block) + at) {
                 [] => &ZEROS[..],
                 run => run,
             };
@@ -156,11 +163,11 @@ impl StripeCoder<'_> {
     }
 
     /// Returns the cells of a data block, without a copy.
-    fn block(&self, block: usize) -> Payload {
+    fn data_payload(&self, block: usize) -> Payload {
         let mut parts = Vec::new();
         for stripe in 0..self.layout.stripes as usize {
-            let start = self.start(stripe, block);
-            let end = start + self.cell();
+            let start = self.cell_offset(stripe, block);
+            let end = start + self.cell_bytes();
             let there = self.bytes.len().clamp(start, end);
             parts.extend(self.bytes.parts(start..there));
             parts.extend(zeros(end - there));
@@ -229,7 +236,7 @@ mod tests {
                 // Reused chunks contain old bytes, which must not matter.
                 drop(
                     (0..64)
-                        .map(|_| chunks.filled(CHUNK_BYTES))
+                        .map(|_| chunks.filled_chunk(CHUNK_BYTES))
                         .map(|mut c| c.bytes_mut().fill(0xa5))
                         .collect::<Vec<_>>(),
                 );
@@ -237,7 +244,7 @@ mod tests {
                     bytes: &rope,
                     layout,
                 };
-                let (blocks, sums) = coder.code(&chunks).unwrap();
+                let (blocks, sums) = coder.encode_stripes(&chunks).unwrap();
                 let expected = expected(&bytes, &layout);
                 assert_eq!((blocks.len(), sums.len()), (expected.len(), expected.len()));
                 for ((block, sum), expected) in blocks.iter().zip(sums).zip(expected) {
@@ -255,7 +262,7 @@ mod tests {
     fn copies_of_one_block_share_their_memory_and_data_is_not_copied() {
         let chunks = ChunkPool::new(0);
         let rope = ChunkRope::from(noise(10_000));
-        let encoded = encode(&rope, PolicySet::default().plan(10_000), &chunks).unwrap();
+        let encoded = encode(&rope, PolicySet::default().plan_extent(10_000), &chunks).unwrap();
         assert_eq!(encoded.blocks.len(), 5);
         let mut padded = noise(10_000);
         padded.resize(12_288, 0);
@@ -266,7 +273,7 @@ mod tests {
             assert_eq!(first(block), rope.chunks()[0].as_ptr());
         }
         let large = ChunkRope::from(noise(3 << 20));
-        let encoded = encode(&large, PolicySet::default().plan(3 << 20), &chunks).unwrap();
+        let encoded = encode(&large, PolicySet::default().plan_extent(3 << 20), &chunks).unwrap();
         assert_eq!(first(&encoded.blocks[0]), large.chunks()[0].as_ptr());
     }
 }

@@ -10,7 +10,7 @@ use eggs_proto::{
 };
 
 use crate::client::Inner;
-use crate::health::{AvoidedServices, NO_BLOCK, probe};
+use crate::health::{AvoidedServices, NO_BLOCK, probe_service};
 
 /// Requirements of an extent.
 #[derive(Clone, Copy, Debug)]
@@ -22,17 +22,17 @@ pub(super) struct PlacementNeeds {
 }
 
 /// Returns the services to avoid, and starts probes that are due.
-pub(super) fn avoided(inner: &Inner) -> AvoidedServices {
+pub(super) fn avoided_services(inner: &Inner) -> AvoidedServices {
     let avoided = inner.service_health.avoided();
     for service in &avoided.probes_due {
-        probe(inner, *service, NO_BLOCK, Checksum(0));
+        probe_service(inner, *service, NO_BLOCK, Checksum(0));
     }
     avoided
 }
 
 /// Returns the services to exclude for a new extent: all failed ones, and slow ones as long as
 /// enough failure domains remain.
-pub(super) fn exclusions(
+pub(super) fn choose_exclusions(
     map: &ClusterMap,
     needs: PlacementNeeds,
     avoided: &AvoidedServices,
@@ -106,7 +106,7 @@ mod tests {
             block_bytes: 1 << 20,
             blocks: 3,
         };
-        let excluded = exclusions(map, needs, &avoided);
+        let excluded = choose_exclusions(map, needs, &avoided);
         excluded.into_iter().map(|service| service.0).collect()
     }
 

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::encode::encode;
-use super::exclusions::{PlacementNeeds, avoided, exclusions};
+use super::exclusions::{PlacementNeeds, avoided_services, choose_exclusions};
 use super::piece::PieceContent;
 use super::store_blocks::store_blocks;
 use super::transient::{NewFile, TransientFile};
@@ -68,7 +68,7 @@ impl<T> GrantPool<T> {
     }
 
     /// Counts a file. Returns a grant for it, and how many more the caller has to ask for.
-    fn take(&mut self, now: Instant) -> (Option<T>, usize) {
+    fn take_grant(&mut self, now: Instant) -> (Option<T>, usize) {
         self.drop_old(now);
         let (files, last) = self.run;
         let files = if now < last + GOOD_FOR { files + 1 } else { 1 };
@@ -95,16 +95,17 @@ impl FileWriter {
             return Ok(None);
         }
         let policies = self.policies().await?;
-        let PieceContent::Blocks(bytes) = PieceContent::of(self.tail.to_rope(), &policies) else {
+        let PieceContent::Blocks(bytes) = PieceContent::classify(self.tail.to_rope(), &policies)
+        else {
             return Ok(None);
         };
-        let plan = policies.plan(size);
+        let plan = policies.plan_extent(size);
         let key = PoolKey {
             shard: self.shard,
             class: plan.class,
             scheme: plan.scheme,
         };
-        let Some(BlockGrant { holder, placed }) = take_grant(self.plan(), key) else {
+        let Some(BlockGrant { holder, placed }) = take_grant(self.file_plan(), key) else {
             return Ok(None);
         };
         let encoded = encode(&bytes, plan, &self.client.inner.chunks);
@@ -132,12 +133,12 @@ fn take_grant(file: NewFile, key: PoolKey) -> Option<BlockGrant> {
     let (grant, wanted) = {
         let mut pools = inner.grant_pools.0.lock();
         let pool = pools.entry(key).or_insert_with(|| GrantPool::new(now));
-        pool.take(now)
+        pool.take_grant(now)
     };
     if wanted > 0 {
         inner.runtime.spawn(fill_pool(file, key, wanted));
     }
-    let (map, failed) = (inner.cluster.map(), avoided(&inner).failed);
+    let (map, failed) = (inner.cluster.map(), avoided_services(&inner).failed);
     let takes_writes = |block: &PlacedBlock| {
         let service = block.facts.service;
         !failed.contains(&service)
@@ -157,8 +158,8 @@ async fn fill_pool(mut file: NewFile, key: PoolKey, count: usize) {
         block_bytes: PAGE_BYTES as u64,
         blocks: key.scheme.blocks(),
     };
-    let exclude = exclusions(&inner.cluster.map(), needs, &avoided(&inner));
-    let extent = NewExtent::grant(key.class, key.scheme, exclude);
+    let exclude = choose_exclusions(&inner.cluster.map(), needs, &avoided_services(&inner));
+    let extent = NewExtent::for_grant(key.class, key.scheme, exclude);
     let ask = |_| file.clone().create_with(extent.clone());
     let mut answers: FuturesUnordered<_> = (0..count).map(ask).collect();
     let with_pool = |change: &mut dyn FnMut(&mut GrantPool<BlockGrant>)| {
@@ -185,7 +186,7 @@ mod tests {
     /// Takes grants for a run of files. Returns how many got one, and how many are left.
     fn run(pool: &mut GrantPool<()>, now: Instant, files: usize) -> (usize, usize) {
         let served = (0..files).filter(|_| {
-            let (grant, wanted) = pool.take(now);
+            let (grant, wanted) = pool.take_grant(now);
             pool.grants.extend((0..wanted).map(|_| ((), now)));
             pool.is_filling = false;
             grant.is_some()

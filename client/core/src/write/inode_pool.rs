@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected;
+use crate::raw::shard::unexpected_reply;
 
 /// How long a reserved inode is usable. The writer needs the rest of its lifetime.
 const GOOD_FOR: Duration = Duration::from_millis(TRANSIENT_MS / 2);
@@ -48,7 +48,7 @@ struct CreationRuns {
 
 impl CreationRuns {
     /// Counts a file. Returns how many its shard will probably get.
-    fn count(&mut self, shard: ShardId) -> u8 {
+    fn count_file(&mut self, shard: ShardId) -> u8 {
         if self.shard.replace(shard) != Some(shard) {
             self.previous = std::mem::take(&mut self.current);
         }
@@ -72,14 +72,14 @@ struct InodePool {
 }
 
 impl InodePools {
-    fn pool(&self, shard: ShardId) -> Arc<tokio::sync::Mutex<InodePool>> {
+    fn pool_for(&self, shard: ShardId) -> Arc<tokio::sync::Mutex<InodePool>> {
         let mut pools = self.pools.lock();
         pools.entry(shard).or_default().clone()
     }
 }
 
 impl InodePool {
-    fn take(&mut self, now: Instant) -> Option<(InodeId, Cookie)> {
+    fn take_inode(&mut self, now: Instant) -> Option<(InodeId, Cookie)> {
         // The shard collects old ones after their deadline.
         let mut files = std::iter::from_fn(|| self.files.pop_front());
         let (file, cookie, _) = files.find(|(.., asked)| now.duration_since(*asked) < GOOD_FOR)?;
@@ -92,7 +92,7 @@ impl InodePool {
     }
 
     /// Returns true if the caller has to fill the pool ahead.
-    fn begins_filling(&mut self, now: Instant) -> bool {
+    fn try_begin_fill(&mut self, now: Instant) -> bool {
         let is_busy = self.total >= BUSY_FILES && self.is_in_use(now);
         let is_low = self.files.len() < usize::from(RESERVE_FILES_MAX);
         is_busy && is_low && !std::mem::replace(&mut self.is_filling, true)
@@ -106,7 +106,7 @@ impl InodePool {
         }
     }
 
-    fn fill(&mut self, files: Vec<(InodeId, Cookie)>, count: u8, now: Instant) {
+    fn add_inodes(&mut self, files: Vec<(InodeId, Cookie)>, count: u8, now: Instant) {
         let before = if self.is_in_use(now) { self.total } else { 0 };
         self.total = before.saturating_add(count.into());
         let files = files.into_iter();
@@ -124,13 +124,13 @@ impl Client {
         shard: ShardId,
         dir: InodeId,
     ) -> Result<(InodeId, Cookie), ClientError> {
-        let shared = self.inner.inode_pools.pool(shard);
-        let expected = self.inner.inode_pools.runs.lock().count(shard);
+        let shared = self.inner.inode_pools.pool_for(shard);
+        let expected = self.inner.inode_pools.runs.lock().count_file(shard);
         // Held during the request, so that concurrent callers share its answer.
         let mut pool = shared.lock().await;
         let now = Instant::now();
-        if let Some(file) = pool.take(now) {
-            if pool.begins_filling(now) {
+        if let Some(file) = pool.take_inode(now) {
+            if pool.try_begin_fill(now) {
                 let filling = self.clone().fill_ahead(shard, dir, shared.clone());
                 self.inner.runtime.spawn(filling);
             }
@@ -140,8 +140,8 @@ impl Client {
         let files = self
             .shard_change(shard, ReserveFiles { dir, count })
             .await?;
-        pool.fill(files, count, now);
-        pool.take(now).ok_or_else(|| unexpected(shard))
+        pool.add_inodes(files, count, now);
+        pool.take_inode(now).ok_or_else(|| unexpected_reply(shard))
     }
 
     async fn fill_ahead(
@@ -156,7 +156,7 @@ impl Client {
         let mut pool = pool.lock().await;
         pool.is_filling = false;
         match reserved {
-            Ok(files) => pool.fill(files, count, asked),
+            Ok(files) => pool.add_inodes(files, count, asked),
             Err(_) => pool.total = 0, // the caller that finds the pool empty gets the error
         }
     }
@@ -183,7 +183,7 @@ mod tests {
         for _ in 0..7 {
             let count = pool.next_count(now);
             counts.push(count);
-            pool.fill(files(count), count, now);
+            pool.add_inodes(files(count), count, now);
             now += Duration::from_secs(1);
         }
         assert_eq!(counts, [1, 2, 4, 8, 16, 32, 32]);
@@ -195,22 +195,22 @@ mod tests {
         let mut pool = InodePool::default();
         let now = Instant::now();
         for _ in 0..BUSY_FILES / u32::from(FILES_MAX) {
-            assert!(!pool.begins_filling(now));
-            pool.fill(files(FILES_MAX), FILES_MAX, now);
-            while pool.take(now).is_some() {}
+            assert!(!pool.try_begin_fill(now));
+            pool.add_inodes(files(FILES_MAX), FILES_MAX, now);
+            while pool.take_inode(now).is_some() {}
         }
-        assert!(!pool.begins_filling(now + SOON), "after a pause");
-        assert!(pool.begins_filling(now));
-        assert!(!pool.begins_filling(now));
+        assert!(!pool.try_begin_fill(now + SOON), "after a pause");
+        assert!(pool.try_begin_fill(now));
+        assert!(!pool.try_begin_fill(now));
         pool.is_filling = false;
-        pool.fill(files(RESERVE_FILES_MAX), RESERVE_FILES_MAX, now);
-        assert!(!pool.begins_filling(now), "full");
+        pool.add_inodes(files(RESERVE_FILES_MAX), RESERVE_FILES_MAX, now);
+        assert!(!pool.try_begin_fill(now), "full");
     }
 
     #[test]
     fn a_shard_is_expected_to_get_as_many_files_as_the_one_before() {
         let mut runs = CreationRuns::default();
-        let expected = [1, 1, 1, 2, 2, 3, 4].map(|shard| runs.count(ShardId(shard)));
+        let expected = [1, 1, 1, 2, 2, 3, 4].map(|shard| runs.count_file(ShardId(shard)));
         assert_eq!(expected, [0, 0, 0, 3, 2, 2, 1]);
     }
 
@@ -218,11 +218,11 @@ mod tests {
     fn each_file_is_taken_once_and_old_ones_never() {
         let mut pool = InodePool::default();
         let now = Instant::now();
-        assert_eq!(pool.take(now), None);
-        pool.fill(files(3), 3, now);
-        let (first, second) = (pool.take(now), pool.take(now));
+        assert_eq!(pool.take_inode(now), None);
+        pool.add_inodes(files(3), 3, now);
+        let (first, second) = (pool.take_inode(now), pool.take_inode(now));
         assert!(first.is_some() && second.is_some() && first != second);
-        assert_eq!(pool.take(now + GOOD_FOR), None);
-        assert_eq!(pool.take(now), None);
+        assert_eq!(pool.take_inode(now + GOOD_FOR), None);
+        assert_eq!(pool.take_inode(now), None);
     }
 }

@@ -35,7 +35,7 @@ impl FileWriter {
     /// As [`FileWriter::write`], and `Exists` or `IsDirectory` if the name cannot be replaced.
     /// After these two, the caller may try another name. After a time-out, look the name up before
     /// a retry, which may publish a small file twice.
-    pub async fn link(
+    pub async fn publish_as(
         &mut self,
         name: &Name,
         replace: Replace,
@@ -48,7 +48,7 @@ impl FileWriter {
         };
         self.publish(Publication {
             target,
-            attributes: changed(self.attributes, attributes),
+            attributes: with_change(self.attributes, attributes),
             ctime: None,
         })
         .await
@@ -57,7 +57,7 @@ impl FileWriter {
     /// Uploads the remaining bytes and makes the file visible, atomically.
     ///
     /// # Errors
-    /// As [`FileWriter::link`], with the same rules for a retry, and `Changed` if the target is no
+    /// As [`FileWriter::publish_as`], with the same rules for a retry, and `Changed` if the target is no
     /// longer the expected version.
     pub async fn publish(&mut self, publication: Publication) -> Result<Linked, ClientError> {
         self.check_open()?;
@@ -89,7 +89,7 @@ impl FileWriter {
                 self.client.shard_change(shard, publish).await?
             }
         };
-        self.settle();
+        self.disarm_abort();
         Ok(Linked { inode, created })
     }
 
@@ -100,8 +100,8 @@ impl FileWriter {
     /// `Exists` if another file has or reserves the name, `NotFound` for the directory. Also the
     /// [common errors](crate#errors). A retry is safe.
     pub async fn reserve_name(&mut self, name: &Name) -> Result<(), ClientError> {
-        self.reserve().await?;
-        let transient = self.started().transient().await?;
+        self.reserve_inode().await?;
+        let transient = self.ensure_uploader().transient().await?;
         let change = ReserveName {
             file: transient.file,
             cookie: transient.cookie,
@@ -125,7 +125,7 @@ impl FileWriter {
 }
 
 /// Returns the attributes with a change applied.
-fn changed(old: NewAttributes, change: AttributeChange) -> NewAttributes {
+fn with_change(old: NewAttributes, change: AttributeChange) -> NewAttributes {
     let time = |old, new: Option<NewTime>| match new {
         None => old,
         Some(NewTime::Now) => None,

@@ -19,7 +19,7 @@ pub(super) enum PieceContent {
 
 impl PieceContent {
     /// Chooses how to store these bytes; requires at least one.
-    pub(super) fn of(bytes: ChunkRope, policies: &PolicySet) -> Self {
+    pub(super) fn classify(bytes: ChunkRope, policies: &PolicySet) -> Self {
         if bytes.len() >= PAGE_BYTES && is_zero(&bytes) {
             Self::Hole(bytes.len() as u64)
         } else if bytes.len() <= policies.inline.inline_bytes_max as usize {
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn content_gets_the_cheapest_storage_form() {
         let policies = PolicySet::default();
-        let of = |bytes: Vec<u8>| PieceContent::of(ChunkRope::from(bytes), &policies);
+        let of = |bytes: Vec<u8>| PieceContent::classify(ChunkRope::from(bytes), &policies);
         assert_eq!(of(vec![0; 8192]), PieceContent::Hole(8192));
         assert!(matches!(of(vec![0; 100]), PieceContent::Inline(_)));
         assert!(matches!(of(vec![1; 4096]), PieceContent::Inline(_)));

@@ -42,7 +42,7 @@ impl Client {
             class: *class,
             stripe_bytes: layout.cell_bytes.saturating_mul(layout.scheme.data.into()),
         };
-        let encoded = self.encode_anew(content.into(), plan).await?;
+        let encoded = self.reencode_extent(content.into(), plan).await?;
         let (scratch, placed) = self.create_scratch(file, "restore", &encoded).await?;
         let proofs = store_blocks(&scratch, 0, encoded, placed).await?;
         scratch.certify_extent(proofs).await?;
@@ -56,7 +56,7 @@ impl Client {
             },
         };
         self.shard_change(file.shard(), relink).await?;
-        scratch.settle();
+        scratch.disarm_abort();
         Ok(())
     }
 

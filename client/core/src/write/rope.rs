@@ -33,7 +33,7 @@ impl ChunkRope {
     }
 
     /// Returns the bytes from `offset` to the end of its chunk; empty at the end of the rope.
-    pub(super) fn run(&self, offset: usize) -> &[u8] {
+    pub(super) fn slice_at(&self, offset: usize) -> &[u8] {
         let chunk = self.chunks.get(offset / CHUNK_BYTES);
         chunk
             .and_then(|chunk| chunk.get(offset % CHUNK_BYTES..))
@@ -96,10 +96,13 @@ mod tests {
             let there = range.start..range.end.min(len);
             assert!(parts.concat() == bytes[there], "{range:?}");
         }
-        assert_eq!(rope.run(3), &bytes[3..CHUNK_BYTES]);
-        assert_eq!(rope.run(2 * CHUNK_BYTES + 1), &bytes[2 * CHUNK_BYTES + 1..]);
+        assert_eq!(rope.slice_at(3), &bytes[3..CHUNK_BYTES]);
         assert_eq!(
-            (rope.run(len), rope.run(len + 1_000_000)),
+            rope.slice_at(2 * CHUNK_BYTES + 1),
+            &bytes[2 * CHUNK_BYTES + 1..]
+        );
+        assert_eq!(
+            (rope.slice_at(len), rope.slice_at(len + 1_000_000)),
             (&[][..], &[][..])
         );
         assert!(rope.to_vec() == bytes);

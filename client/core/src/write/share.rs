@@ -11,7 +11,7 @@ use eggs_proto::{Extent, ExtentBody, InvalidArgument, PAGE_BYTES, PolicySet, Ref
 use super::writer::FileWriter;
 use crate::convert::ClassDomains;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected;
+use crate::raw::shard::unexpected_reply;
 use crate::read::FileReader;
 
 const PAGE: u64 = PAGE_BYTES as u64;
@@ -73,8 +73,8 @@ impl FileWriter {
         }
         let mut at = range.start;
         while at < range.end {
-            let shareable = self.shareable(from, at..range.end, kinds).await?;
-            let shared = self.share(from, shareable).await?;
+            let shareable = self.shareable_range(from, at..range.end, kinds).await?;
+            let shared = self.share_extents(from, shareable).await?;
             if shared > at {
                 at = shared;
                 continue;
@@ -82,7 +82,7 @@ impl FileWriter {
             let extent = from.extent_at(at).await?;
             let end = extent.end().min(range.end);
             if matches!(extent.body, ExtentBody::Hole) {
-                self.hole(end - at).await?;
+                self.write_hole(end - at).await?;
                 at = end;
             }
             while at < end {
@@ -96,7 +96,7 @@ impl FileWriter {
     }
 
     /// Returns the first part of `range` that is worth sharing.
-    async fn shareable(
+    async fn shareable_range(
         &mut self,
         from: &FileReader,
         range: Range<u64>,
@@ -111,8 +111,9 @@ impl FileWriter {
         let (full, mut domains) = (policies.extent_bytes_max(), None);
         while end < range.end {
             let extent = from.extent_at(end).await?;
-            let count = || *domains.get_or_insert_with(|| ClassDomains::of(&self.client.map()));
-            if kinds == SharedKinds::Conforming && !conforms(&extent, &policies, count) {
+            let count =
+                || *domains.get_or_insert_with(|| ClassDomains::from_map(&self.client.map()));
+            if kinds == SharedKinds::Conforming && !matches_policy(&extent, &policies, count) {
                 break;
             }
             match shared_part(&extent, end..range.end, full) {
@@ -127,15 +128,19 @@ impl FileWriter {
     }
 
     /// Shares the extents of a range. Returns its new end, or its start if the shard refuses.
-    async fn share(&mut self, from: &FileReader, range: Range<u64>) -> Result<u64, ClientError> {
+    async fn share_extents(
+        &mut self,
+        from: &FileReader,
+        range: Range<u64>,
+    ) -> Result<u64, ClientError> {
         if range.is_empty() {
             return Ok(range.start);
         }
-        let file = self.reserve().await?;
+        let file = self.reserve_inode().await?;
         self.push_tail().await?;
         let offset = self.len();
-        let uploader = self.started();
-        uploader.drain().await?;
+        let uploader = self.ensure_uploader();
+        uploader.wait_stored().await?;
         let change = ShareExtents {
             file,
             cookie: uploader.transient().await?.cookie,
@@ -149,10 +154,10 @@ impl FileWriter {
         let shard = file.shard();
         match self.client.shard_change(shard, change).await {
             Ok(SharedExtents { end }) if end > range.start && end <= range.end => {
-                self.skip(end - range.start);
+                self.skip_bytes(end - range.start);
                 Ok(end)
             }
-            Ok(_other) => Err(unexpected(shard)),
+            Ok(_other) => Err(unexpected_reply(shard)),
             // Too many files share the extent, or the file has another version by now.
             Err(ClientError::Refused(
                 Refusal::Unsupported | Refusal::Changed | Refusal::NotFound,
@@ -164,12 +169,17 @@ impl FileWriter {
 
 /// Returns true if a writer would store an extent with the same scheme and class. Counting the
 /// domains reads the whole cluster map, so it happens only if the class differs.
-fn conforms(extent: &Extent, policies: &PolicySet, domains: impl FnOnce() -> ClassDomains) -> bool {
+fn matches_policy(
+    extent: &Extent,
+    policies: &PolicySet,
+    domains: impl FnOnce() -> ClassDomains,
+) -> bool {
     let ExtentBody::Blocks { class, layout, .. } = &extent.body else {
         return false;
     };
-    let plan = policies.plan(extent.size);
-    layout.scheme == plan.scheme && (*class == plan.class || *class == domains().adapt(plan).class)
+    let plan = policies.plan_extent(extent.size);
+    layout.scheme == plan.scheme
+        && (*class == plan.class || *class == domains().adapt_plan(plan).class)
 }
 
 /// Returns how many bytes of the extent to share if `rest` follows; 0 if copying is better.

@@ -23,7 +23,7 @@ pub(super) struct SpareDomains(AtomicUsize);
 impl SpareDomains {
     /// Counts the spare domains, at most one per block. Such a domain has a writable disk of the
     /// same class with enough space that is not in `avoid`.
-    pub(super) fn of(
+    pub(super) fn count(
         map: &ClusterMap,
         placed: &[PlacedBlock],
         exclusions: &[BlockServiceId],
@@ -51,7 +51,7 @@ impl SpareDomains {
     }
 
     /// Takes one spare domain, if any remains.
-    pub(super) fn take(&self) -> SpareDomain {
+    pub(super) fn take_spare(&self) -> SpareDomain {
         let one_less = |left: usize| left.checked_sub(1);
         match self
             .0
@@ -119,8 +119,8 @@ mod tests {
             ..ClusterMap::default()
         };
         let count = |placed_on: &[u64], exclusions: &[BlockServiceId]| {
-            let spares = SpareDomains::of(&map, &placed(placed_on), exclusions);
-            std::iter::from_fn(|| (spares.take() == SpareDomain::Taken).then_some(())).count()
+            let spares = SpareDomains::count(&map, &placed(placed_on), exclusions);
+            std::iter::from_fn(|| (spares.take_spare() == SpareDomain::Taken).then_some(())).count()
         };
         assert_eq!(count(&[10, 20], &[]), 2);
         assert_eq!(count(&[10, 20], &[BlockServiceId(50)]), 1);

@@ -15,7 +15,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::encode::EncodedExtent;
-use super::exclusions::avoided;
+use super::exclusions::avoided_services;
 use super::spare_domains::{SpareDomain, SpareDomains};
 use super::stragglers::{StragglerAction, StragglerDetector};
 use super::transient::TransientFile;
@@ -40,7 +40,7 @@ pub(super) async fn store_blocks(
     let scheme = encoded.layout.scheme;
     let mut proofs: Vec<Option<MacTag>> = vec![None; count];
     let store = ExtentStore {
-        spares: SpareDomains::of(
+        spares: SpareDomains::count(
             &transient.client.inner.cluster.map(),
             &placed,
             &to_avoid(transient),
@@ -56,7 +56,7 @@ pub(super) async fn store_blocks(
         .filter_map(|place| {
             let index = usize::from(place.index);
             let block = encoded.blocks.get(index)?.clone();
-            Some(store.block(place, block, *encoded.checksums.get(index)?))
+            Some(store.store_block(place, block, *encoded.checksums.get(index)?))
         })
         .collect();
     drop(encoded);
@@ -65,7 +65,7 @@ pub(super) async fn store_blocks(
         match outcome {
             Ok((index, proof)) => {
                 proofs[usize::from(index)] = Some(proof);
-                store.stragglers.stored(proofs.iter().flatten().count());
+                store.stragglers.set_stored(proofs.iter().flatten().count());
             }
             Err(error) => problem = Some(error),
         }
@@ -125,7 +125,7 @@ impl ExtentStore<'_> {
     ///
     /// If no other service can take the block, and the extent needs it, this waits for the first
     /// one: its server may be restarting.
-    async fn block(
+    async fn store_block(
         &self,
         mut place: PlacedBlock,
         block: Payload,
@@ -146,33 +146,38 @@ impl ExtentStore<'_> {
             let spare_domains = match self.write_or_overtake(&place, block.clone(), last).await {
                 WriteOutcome::Proved(proof) => return Ok((place.index, proof)),
                 WriteOutcome::Overtaken => {
-                    service_health.record(service, ServiceFault::WriteSlow);
+                    service_health.record_fault(service, ServiceFault::WriteSlow);
                     tracing::info!(%service, %file, offset, "a block write is slow; moving the block to another service");
                     SpareDomain::Taken
                 }
                 WriteOutcome::GivenUp => {
-                    service_health.record(service, ServiceFault::WriteSlow);
-                    service_health.record(service, ServiceFault::Failed);
+                    service_health.record_fault(service, ServiceFault::WriteSlow);
+                    service_health.record_fault(service, ServiceFault::Failed);
                     tracing::info!(%service, %file, offset, "a block write is slow; storing the extent without this block");
                     let what = format!("block service {service}");
                     return Err(ClientError::Deadline { what });
                 }
                 WriteOutcome::Failed(error) => {
-                    service_health.record(service, ServiceFault::WriteRefused);
+                    service_health.record_fault(service, ServiceFault::WriteRefused);
                     tracing::info!(%service, %file, offset, %error, "a block write failed; moving the block to another service");
                     if last {
                         return Err(error);
                     }
                     is_unreachable = matches!(error, ClientError::Unreachable { .. });
-                    self.spares.take()
+                    self.spares.take_spare()
                 }
             };
-            let replaced = self.replace(place.index, &tried, spare_domains).await;
+            let replaced = self
+                .replace_service(place.index, &tried, spare_domains)
+                .await;
             place = match replaced {
                 Ok(Some(new)) => new,
                 Ok(None) => return Err(NOWHERE.into()),
                 Err(ClientError::Refused(Refusal::NoSpace { .. })) if is_unreachable => {
-                    let pause = self.deadline.clip(RESTART_PAUSE).unwrap_or_default();
+                    let pause = self
+                        .deadline
+                        .attempt_timeout(RESTART_PAUSE)
+                        .unwrap_or_default();
                     tokio::time::sleep(pause).await;
                     place
                 }
@@ -199,7 +204,7 @@ impl ExtentStore<'_> {
             biased;
             written = &mut writing => return ended(written),
             () = self.stragglers.wait_until_straggling(began, StragglerAction::Move), if !last_try => {
-                match self.spares.take() {
+                match self.spares.take_spare() {
                     SpareDomain::Taken => return WriteOutcome::Overtaken,
                     SpareDomain::None => {}
                 }
@@ -218,7 +223,7 @@ impl ExtentStore<'_> {
     /// the block, and this returns `None`. So without a spare domain the client excludes only
     /// failed services, not slow ones. If the extent needs the block, the shard refuses with
     /// `NoSpace` and changes nothing.
-    async fn replace(
+    async fn replace_service(
         &self,
         index: u8,
         tried: &[BlockServiceId],
@@ -229,7 +234,7 @@ impl ExtentStore<'_> {
         let inner = &transient.client.inner;
         let mut exclude = match spare_domains {
             SpareDomain::Taken => to_avoid(transient),
-            SpareDomain::None => avoided(inner).failed,
+            SpareDomain::None => avoided_services(inner).failed,
         };
         exclude.retain(|service| !tried.contains(service));
         exclude.truncate(EXCLUDE_MAX.saturating_sub(tried.len()));
@@ -249,6 +254,6 @@ impl ExtentStore<'_> {
 
 /// Returns the services that blocks should not move to; failed ones come first.
 fn to_avoid(transient: &TransientFile) -> Vec<BlockServiceId> {
-    let avoided = avoided(&transient.client.inner);
+    let avoided = avoided_services(&transient.client.inner);
     [avoided.failed, avoided.slow].concat()
 }

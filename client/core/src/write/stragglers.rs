@@ -48,7 +48,7 @@ impl StragglerDetector {
     }
 
     /// Reports how many blocks are stored now.
-    pub(super) fn stored(&self, count: usize) {
+    pub(super) fn set_stored(&self, count: usize) {
         if count == self.quorum {
             self.took.send_replace(Some(self.began.elapsed()));
         }
@@ -90,12 +90,12 @@ mod tests {
         let began = Instant::now();
         let mut wait_until_straggling =
             std::pin::pin!(stragglers.wait_until_straggling(began, StragglerAction::Move));
-        stragglers.stored(1);
+        stragglers.set_stored(1);
         assert!(futures::poll!(&mut wait_until_straggling).is_pending());
-        stragglers.stored(2);
+        stragglers.set_stored(2);
         wait_until_straggling.await;
         let known = *stragglers.took.borrow();
-        stragglers.stored(3);
+        stragglers.set_stored(3);
         assert_eq!(*stragglers.took.borrow(), known, "the first ones count");
     }
 }

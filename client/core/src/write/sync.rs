@@ -14,7 +14,7 @@ impl FileWriter {
     pub async fn sync(&mut self) -> Result<(), ClientError> {
         self.check_open()?;
         match &self.uploader {
-            Some(uploader) => uploader.drain().await.map(drop),
+            Some(uploader) => uploader.wait_stored().await.map(drop),
             None => Ok(()),
         }
     }

@@ -24,18 +24,18 @@ impl UnsentTail {
     }
 
     /// Returns how many bytes fit without another chunk.
-    pub(super) fn room(&self) -> usize {
-        self.last.as_ref().map_or(0, Chunk::room)
+    pub(super) fn spare_bytes(&self) -> usize {
+        self.last.as_ref().map_or(0, Chunk::spare_bytes)
     }
 
     /// Returns the number of chunks in use.
-    pub(super) fn chunks(&self) -> usize {
+    pub(super) fn chunk_count(&self) -> usize {
         self.full.chunks().len() + usize::from(self.last.is_some())
     }
 
     /// Adds an empty chunk. The chunks before it must be full.
-    pub(super) fn grow(&mut self, chunk: Chunk) {
-        self.seal();
+    pub(super) fn add_chunk(&mut self, chunk: Chunk) {
+        self.seal_chunk();
         self.last = Some(chunk);
     }
 
@@ -48,7 +48,7 @@ impl UnsentTail {
     }
 
     /// Copies an existing range.
-    pub(super) fn copy(&self, range: Range<usize>) -> BytesMut {
+    pub(super) fn copy_range(&self, range: Range<usize>) -> BytesMut {
         let mut out = BytesMut::with_capacity(range.len());
         for part in self.full.parts(range.clone()) {
             out.extend_from_slice(&part);
@@ -61,8 +61,8 @@ impl UnsentTail {
     }
 
     /// Takes all bytes and starts anew.
-    pub(super) fn take(&mut self) -> ChunkRope {
-        self.seal();
+    pub(super) fn take_rope(&mut self) -> ChunkRope {
+        self.seal_chunk();
         std::mem::take(&mut self.full)
     }
 
@@ -77,14 +77,14 @@ impl UnsentTail {
 
     /// Copies all bytes into one vector.
     pub(super) fn to_vec(&self) -> Vec<u8> {
-        self.copy(0..self.len()).into()
+        self.copy_range(0..self.len()).into()
     }
 
     fn last_bytes(&self) -> &[u8] {
         self.last.as_ref().map_or(&[], AsRef::as_ref)
     }
 
-    fn seal(&mut self) {
+    fn seal_chunk(&mut self) {
         if let Some(last) = self.last.take() {
             let bytes: Bytes = last.freeze();
             if !bytes.is_empty() {
@@ -103,28 +103,31 @@ mod tests {
     fn appended_bytes_read_back_whole_and_in_parts() {
         let chunks = ChunkPool::new(0);
         let mut tail = UnsentTail::default();
-        assert_eq!((tail.len(), tail.room(), tail.copy(0..0).len()), (0, 0, 0));
+        assert_eq!(
+            (tail.len(), tail.spare_bytes(), tail.copy_range(0..0).len()),
+            (0, 0, 0)
+        );
         let bytes: Vec<u8> = (0..2 * CHUNK_BYTES + 9).map(|i| (i / 3) as u8).collect();
         let mut left = &bytes[..];
         while !left.is_empty() {
-            if tail.room() == 0 {
-                tail.grow(chunks.chunk(None));
+            if tail.spare_bytes() == 0 {
+                tail.add_chunk(chunks.empty_chunk(None));
             }
-            let (now, later) = left.split_at(left.len().min(100_000).min(tail.room()));
+            let (now, later) = left.split_at(left.len().min(100_000).min(tail.spare_bytes()));
             tail.append(now);
             left = later;
         }
-        assert_eq!((tail.len(), tail.chunks()), (bytes.len(), 3));
+        assert_eq!((tail.len(), tail.chunk_count()), (bytes.len(), 3));
         for range in [
             0..bytes.len(),
             3..4,
             CHUNK_BYTES - 1..bytes.len(),
             2 * CHUNK_BYTES + 1..2 * CHUNK_BYTES + 4,
         ] {
-            assert!(tail.copy(range.clone())[..] == bytes[range]);
+            assert!(tail.copy_range(range.clone())[..] == bytes[range]);
         }
-        let taken = tail.take();
+        let taken = tail.take_rope();
         assert!(taken.to_vec() == bytes);
-        assert!(tail.is_empty() && tail.room() == 0);
+        assert!(tail.is_empty() && tail.spare_bytes() == 0);
     }
 }

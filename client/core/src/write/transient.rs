@@ -12,7 +12,7 @@ use eggs_trace::inherit;
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected;
+use crate::raw::shard::unexpected_reply;
 
 /// A transient file. Dropping the last handle aborts it in the background, unless it was settled.
 pub(super) struct TransientFile {
@@ -34,7 +34,7 @@ pub(super) struct NewFile {
 
 impl NewFile {
     /// Takes a file from the pool of reserved inodes. It gets its attributes when it is linked.
-    pub(super) async fn reserved(self) -> Result<Arc<TransientFile>, ClientError> {
+    pub(super) async fn take_reserved(self) -> Result<Arc<TransientFile>, ClientError> {
         let (file, cookie) = self.client.reserved_file(self.shard, self.dir).await?;
         Ok(TransientFile::new(self.client, file, cookie))
     }
@@ -46,7 +46,7 @@ impl NewFile {
             attributes: self.attributes,
             note: self.note,
         });
-        let (transient, _) = make(self.client, self.shard, change).await?;
+        let (transient, _) = spawn_create(self.client, self.shard, change).await?;
         Ok(transient)
     }
 
@@ -61,12 +61,12 @@ impl NewFile {
             note: self.note,
             extent,
         });
-        make(self.client, self.shard, change).await
+        spawn_create(self.client, self.shard, change).await
     }
 }
 
 /// Runs in its own task. So if the caller is cancelled, the new file is still aborted.
-async fn make(
+async fn spawn_create(
     client: Client,
     shard: ShardId,
     change: ShardChange,
@@ -80,7 +80,7 @@ async fn make(
                 cookie,
                 blocks,
             }) => (file, cookie, blocks),
-            _other => return Err(unexpected(shard)),
+            _other => return Err(unexpected_reply(shard)),
         };
         Ok((TransientFile::new(client, file, cookie), blocks))
     }));
@@ -111,7 +111,7 @@ impl TransientFile {
     }
 
     /// Marks the file as linked or aborted, so that dropping it does nothing.
-    pub(super) fn settle(&self) {
+    pub(super) fn disarm_abort(&self) {
         self.settled.store(true, Ordering::Release);
     }
 
@@ -126,8 +126,8 @@ impl TransientFile {
 
     /// Aborts the file.
     pub(super) async fn scrap(&self) -> Result<(), ClientError> {
-        self.settle();
-        scrap(&self.client, self.file, self.cookie).await
+        self.disarm_abort();
+        abort_file(&self.client, self.file, self.cookie).await
     }
 }
 
@@ -139,14 +139,14 @@ impl Drop for TransientFile {
         let (client, file, cookie) = (self.client.clone(), self.file, self.cookie);
         let runtime = client.inner.runtime.clone();
         runtime.spawn(async move {
-            if let Err(error) = scrap(&client, file, cookie).await {
+            if let Err(error) = abort_file(&client, file, cookie).await {
                 tracing::debug!(%file, %error, "cannot abort a transient file; it will expire");
             }
         });
     }
 }
 
-async fn scrap(client: &Client, file: InodeId, cookie: Cookie) -> Result<(), ClientError> {
+async fn abort_file(client: &Client, file: InodeId, cookie: Cookie) -> Result<(), ClientError> {
     let change = ScrapTransient { file, cookie };
     client.shard_change(file.shard(), change).await
 }

@@ -14,7 +14,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
 
 use super::encode::{EncodedExtent, encode};
-use super::exclusions::{PlacementNeeds, avoided, exclusions};
+use super::exclusions::{PlacementNeeds, avoided_services, choose_exclusions};
 use super::piece::PieceContent;
 use super::rope::ChunkRope;
 use super::store_blocks::store_blocks;
@@ -60,7 +60,7 @@ impl UploadWorker {
             match timeout(IDLE, jobs.recv()).await {
                 Ok(Some(UploadJob::Store(piece, request))) => {
                     if self.failed.check().is_ok() {
-                        if let Err(error) = request.scope(self.store(piece)).await {
+                        if let Err(error) = request.scope(self.store_piece(piece)).await {
                             self.failed.set(error);
                         }
                     }
@@ -73,7 +73,7 @@ impl UploadWorker {
                 Ok(Some(UploadJob::Certify(told))) => {
                     self.wait_for_stores(0).await;
                     if self.failed.check().is_ok() {
-                        if let Err(error) = self.certify().await {
+                        if let Err(error) = self.certify_extents().await {
                             self.failed.set(error);
                         }
                     }
@@ -96,16 +96,16 @@ impl UploadWorker {
     async fn wait_for_stores(&mut self, at_most: usize) {
         while self.stores.len() > at_most {
             match self.stores.join_next().await {
-                Some(stored) => self.stored(stored),
+                Some(stored) => self.record_stored(stored),
                 None => return,
             }
         }
         while let Some(stored) = self.stores.try_join_next() {
-            self.stored(stored);
+            self.record_stored(stored);
         }
     }
 
-    fn stored(&mut self, stored: Result<Result<ExtentProofs, ClientError>, JoinError>) {
+    fn record_stored(&mut self, stored: Result<Result<ExtentProofs, ClientError>, JoinError>) {
         match stored {
             Ok(Ok(proofs)) => self.proved.push_back(proofs),
             Ok(Err(error)) => self.failed.set(error),
@@ -114,16 +114,16 @@ impl UploadWorker {
     }
 
     /// Sends all proofs to the shard.
-    async fn certify(&mut self) -> Result<(), ClientError> {
+    async fn certify_extents(&mut self) -> Result<(), ClientError> {
         while let Some(proofs) = self.proved.front().cloned() {
-            self.file().await?.certify_extent(proofs).await?;
+            self.ensure_file().await?.certify_extent(proofs).await?;
             self.proved.pop_front();
         }
         Ok(())
     }
 
     /// Returns the file. Creates it if necessary.
-    async fn file(&self) -> Result<Arc<TransientFile>, ClientError> {
+    async fn ensure_file(&self) -> Result<Arc<TransientFile>, ClientError> {
         if let Some(made) = self.transient.get() {
             return Ok(made.clone());
         }
@@ -131,11 +131,11 @@ impl UploadWorker {
         Ok(self.transient.get_or_init(|| made).clone())
     }
 
-    async fn store(&mut self, piece: FilePiece) -> Result<(), ClientError> {
+    async fn store_piece(&mut self, piece: FilePiece) -> Result<(), ClientError> {
         let offset = piece.offset;
         match piece.content {
             PieceContent::Inline(bytes) => {
-                let transient = self.file().await?;
+                let transient = self.ensure_file().await?;
                 self.simple_change(AddInline {
                     file: transient.file,
                     cookie: transient.cookie,
@@ -145,7 +145,7 @@ impl UploadWorker {
                 .await
             }
             PieceContent::Hole(size) => {
-                let transient = self.file().await?;
+                let transient = self.ensure_file().await?;
                 self.simple_change(AddHole {
                     file: transient.file,
                     cookie: transient.cookie,
@@ -159,7 +159,7 @@ impl UploadWorker {
                 self.failed.check()?;
                 let encoding = self.encode(bytes, piece.policies);
                 let encoded = fallible_step(|| "encode".to_owned(), encoding).await?;
-                let (transient, placed) = self.place(offset, &encoded).await?;
+                let (transient, placed) = self.place_extent(offset, &encoded).await?;
                 self.stores.spawn(inherit(async move {
                     store_blocks(&transient, offset, encoded, placed).await
                 }));
@@ -182,7 +182,7 @@ impl UploadWorker {
         policies: Arc<PolicySet>,
     ) -> Result<EncodedExtent, ClientError> {
         let chunks = self.plan.client.inner.chunks.clone();
-        let plan = policies.plan(bytes.len() as u64);
+        let plan = policies.plan_extent(bytes.len() as u64);
         let encoded = if bytes.len() < ENCODE_ELSEWHERE {
             encode(&bytes, plan, &chunks)
         } else {
@@ -193,7 +193,7 @@ impl UploadWorker {
     }
 
     /// Asks the shard to place the blocks. Avoids unhealthy services if possible.
-    async fn place(
+    async fn place_extent(
         &mut self,
         offset: u64,
         encoded: &EncodedExtent,
@@ -204,7 +204,7 @@ impl UploadWorker {
             block_bytes: encoded.layout.block_bytes(),
             blocks: encoded.layout.scheme.blocks(),
         };
-        let exclude = exclusions(&inner.cluster.map(), needs, &avoided(inner));
+        let exclude = choose_exclusions(&inner.cluster.map(), needs, &avoided_services(inner));
         let all_welcome = exclude.is_empty();
         let mut extent = encoded.to_request(exclude);
         match self.place_at(offset, extent.clone()).await {

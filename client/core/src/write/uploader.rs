@@ -64,7 +64,10 @@ impl ExtentUploader {
     }
 
     /// Waits for room in the queue, then adds the piece that `make` returns.
-    pub(super) async fn push(&self, make: impl FnOnce() -> FilePiece) -> Result<(), ClientError> {
+    pub(super) async fn push_piece(
+        &self,
+        make: impl FnOnce() -> FilePiece,
+    ) -> Result<(), ClientError> {
         self.failed.check()?;
         let place = self
             .jobs
@@ -76,7 +79,7 @@ impl ExtentUploader {
     }
 
     /// Waits until all pieces are stored. Returns the proofs that the shard does not have yet.
-    pub(super) async fn drain(&self) -> Result<Vec<ExtentProofs>, ClientError> {
+    pub(super) async fn wait_stored(&self) -> Result<Vec<ExtentProofs>, ClientError> {
         let (sender, receiver) = oneshot::channel();
         let sent = self.jobs.send(UploadJob::Drain(sender)).await;
         sent.map_err(|_| ClientError::shutting_down())?;
@@ -86,7 +89,7 @@ impl ExtentUploader {
     }
 
     /// Waits until all pieces are stored and certified, and therefore readable.
-    pub(super) async fn certify(&self) -> Result<(), ClientError> {
+    pub(super) async fn certify_all(&self) -> Result<(), ClientError> {
         let (sender, receiver) = oneshot::channel();
         let sent = self.jobs.send(UploadJob::Certify(sender)).await;
         sent.map_err(|_| ClientError::shutting_down())?;
@@ -97,15 +100,15 @@ impl ExtentUploader {
     /// Returns the transient file. Waits for its creation.
     pub(super) async fn transient(&self) -> Result<&Arc<TransientFile>, ClientError> {
         if self.transient.get().is_none() {
-            self.drain().await?;
+            self.wait_stored().await?;
         }
         self.transient.get().ok_or_else(ClientError::shutting_down)
     }
 
     /// Marks the file as linked.
-    pub(super) fn settle(&self) {
+    pub(super) fn disarm_abort(&self) {
         if let Some(transient) = self.transient.get() {
-            transient.settle();
+            transient.disarm_abort();
         }
     }
 

@@ -28,7 +28,7 @@ pub(crate) async fn write_block(
         what: format!("block service {service}"),
     };
     let deadline = inner.cluster.with_grace(deadline);
-    let until = Deadline::after(deadline.clip(patience).ok_or_else(too_late)?);
+    let until = Deadline::after(deadline.attempt_timeout(patience).ok_or_else(too_late)?);
     let request = BlockRequest::Write {
         facts: place.facts,
         expiry: place.expiry,
@@ -37,7 +37,10 @@ pub(crate) async fn write_block(
     let mut backoff = Backoff::new();
     loop {
         let timeout = until.remaining().ok_or_else(too_late)?;
-        match inner.block(service, &request, block.clone(), timeout).await {
+        match inner
+            .call_block(service, &request, block.clone(), timeout)
+            .await
+        {
             Ok((BlockReply::Written { proof }, _)) => return Ok(proof),
             Ok(_other) => return Err(unexpected_reply(service)),
             Err(ClientError::Block {

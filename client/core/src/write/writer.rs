@@ -63,7 +63,7 @@ impl Client {
     /// Starts a new file in `dir`. Sends no request before there is data to store.
     ///
     /// `note` helps people to identify the file while it is transient; usually it is the file name.
-    /// Call [`FileWriter::link`] to make the file visible.
+    /// Call [`FileWriter::publish_as`] to make the file visible.
     pub fn create(&self, dir: InodeId, attributes: NewAttributes, note: &str) -> FileWriter {
         FileWriter {
             client: self.clone(),
@@ -90,22 +90,22 @@ impl FileWriter {
     /// # Errors
     /// `NotFound` or `NotDirectory` for the directory, [`ClientError::Closed`]. Also the
     /// [common errors](crate#errors). A retry is safe.
-    pub async fn reserve(&mut self) -> Result<InodeId, ClientError> {
+    pub async fn reserve_inode(&mut self) -> Result<InodeId, ClientError> {
         self.check_open()?;
         if self.uploader.is_none() {
-            let transient = self.plan().reserved().await?;
+            let transient = self.file_plan().take_reserved().await?;
             self.reserved = true;
-            self.uploader = Some(ExtentUploader::start(self.plan(), Some(transient)));
+            self.uploader = Some(ExtentUploader::start(self.file_plan(), Some(transient)));
         }
-        Ok(self.started().transient().await?.file)
+        Ok(self.ensure_uploader().transient().await?.file)
     }
 
     /// Sets an extended attribute. The file has it from the moment it becomes visible.
     ///
     /// # Errors
-    /// As [`FileWriter::reserve`] and [`Client::set_xattr`]. A retry is safe.
+    /// As [`FileWriter::reserve_inode`] and [`Client::set_xattr`]. A retry is safe.
     pub async fn set_xattr(&mut self, xattr: Xattr) -> Result<(), ClientError> {
-        let file = self.reserve().await?;
+        let file = self.reserve_inode().await?;
         self.client.set_xattr(file, xattr, XattrMode::Set).await
     }
 
@@ -137,7 +137,7 @@ impl FileWriter {
     pub async fn write(&mut self, mut bytes: &[u8]) -> Result<(), ClientError> {
         self.check_room(bytes.len() as u64).await?;
         while !bytes.is_empty() {
-            let room = self.room().await?;
+            let room = self.make_room().await?;
             let (now, later) = bytes.split_at(room.min(bytes.len()));
             self.client.inner.cluster.pace_bytes(now.len() as u64).await;
             self.tail.append(now);
@@ -154,19 +154,19 @@ impl FileWriter {
     ///
     /// # Errors
     /// As [`FileWriter::write`]. To retry, start a new writer.
-    pub async fn hole(&mut self, size: u64) -> Result<(), ClientError> {
+    pub async fn write_hole(&mut self, size: u64) -> Result<(), ClientError> {
         self.check_room(size).await?;
         if size < HOLE_BYTES_MIN {
-            return self.zeros(size).await;
+            return self.write_zeros(size).await;
         }
         let parts = split_hole(self.tail.len() as u64, size);
-        self.zeros(parts.before).await?;
+        self.write_zeros(parts.before).await?;
         self.push_tail().await?;
         if parts.hole > 0 {
-            self.push(PieceContent::Hole(parts.hole), parts.hole)
+            self.push_piece(PieceContent::Hole(parts.hole), parts.hole)
                 .await?;
         }
-        self.zeros(parts.after).await
+        self.write_zeros(parts.after).await
     }
 
     /// Ends the file with `size` zeros, none of which counts as stored. Nothing may follow them.
@@ -175,10 +175,10 @@ impl FileWriter {
     /// As [`FileWriter::write`]. To retry, start a new writer.
     pub async fn end_with_hole(&mut self, size: u64) -> Result<(), ClientError> {
         if !self.tail.is_empty() {
-            return self.hole(size).await;
+            return self.write_hole(size).await;
         }
         self.check_room(size).await?;
-        self.push(PieceContent::Hole(size), size).await
+        self.push_piece(PieceContent::Hole(size), size).await
     }
 
     /// Reads what was appended so far; returns fewer than `len` bytes only at the end.
@@ -194,11 +194,11 @@ impl FileWriter {
         }
         let in_tail = |at: u64| usize::try_from(at - self.tail_offset).unwrap_or(usize::MAX);
         if offset >= self.tail_offset {
-            return Ok(self.tail.copy(in_tail(offset)..in_tail(end)).freeze());
+            return Ok(self.tail.copy_range(in_tail(offset)..in_tail(end)).freeze());
         }
         let mut whole = Vec::with_capacity(len.min(1 << 30));
         if let Some(uploader) = &self.uploader {
-            uploader.certify().await?;
+            uploader.certify_all().await?;
             let stored = self.tail_offset;
             let transient = uploader.transient().await?;
             let content = ContentStamp {
@@ -206,12 +206,12 @@ impl FileWriter {
                 size: stored,
             };
             let cookie = Some(transient.cookie);
-            let reader = self.client.reader(transient.file, cookie, content);
+            let reader = self.client.reader_for(transient.file, cookie, content);
             let part = end.min(stored) - offset;
             whole.extend_from_slice(&reader.read_at(offset, part as usize).await?);
         }
         if end > self.tail_offset {
-            whole.extend_from_slice(&self.tail.copy(0..in_tail(end)));
+            whole.extend_from_slice(&self.tail.copy_range(0..in_tail(end)));
         }
         Ok(whole.into())
     }
@@ -261,7 +261,7 @@ impl FileWriter {
         Ok(self.policies.insert(policies).clone())
     }
 
-    pub(super) fn plan(&self) -> NewFile {
+    pub(super) fn file_plan(&self) -> NewFile {
         NewFile {
             client: self.client.clone(),
             dir: self.dir,
@@ -272,21 +272,21 @@ impl FileWriter {
     }
 
     /// Returns the uploader, started if necessary. It creates the file with the first extent.
-    pub(super) fn started(&mut self) -> &ExtentUploader {
+    pub(super) fn ensure_uploader(&mut self) -> &ExtentUploader {
         if self.uploader.is_none() {
-            self.uploader = Some(ExtentUploader::start(self.plan(), None));
+            self.uploader = Some(ExtentUploader::start(self.file_plan(), None));
         }
         self.uploader.as_ref().expect("it was put there just now")
     }
 
     /// Returns how many bytes the tail can take now; at least one. If memory is scarce, it uploads
     /// the tail as a smaller extent.
-    async fn room(&mut self) -> Result<usize, ClientError> {
+    async fn make_room(&mut self) -> Result<usize, ClientError> {
         let policies = self.policies().await?;
         let full = gather_bytes(&policies);
         loop {
             let len = self.tail.len();
-            let room = self.tail.room().min(full.saturating_sub(len));
+            let room = self.tail.spare_bytes().min(full.saturating_sub(len));
             if room > 0 {
                 return Ok(room);
             }
@@ -295,18 +295,21 @@ impl FileWriter {
                 continue;
             }
             let chunks = self.client.inner.chunks.clone();
-            if self.tail.chunks() < FREE_CHUNKS {
-                self.tail.grow(chunks.chunk(None));
+            if self.tail.chunk_count() < FREE_CHUNKS {
+                self.tail.add_chunk(chunks.empty_chunk(None));
                 continue;
             }
-            match chunks.share(share_of(self.tail.chunks(), &policies)).await {
-                Some(share) => self.tail.grow(chunks.chunk(Some(share))),
+            match chunks
+                .reserve_budget(budget_for(self.tail.chunk_count(), &policies))
+                .await
+            {
+                Some(share) => self.tail.add_chunk(chunks.empty_chunk(Some(share))),
                 None => self.push_tail().await?,
             }
         }
     }
 
-    async fn zeros(&mut self, size: u64) -> Result<(), ClientError> {
+    async fn write_zeros(&mut self, size: u64) -> Result<(), ClientError> {
         let mut left = size;
         while left > 0 {
             let part = left.min(ZEROS.len() as u64);
@@ -322,7 +325,7 @@ impl FileWriter {
             return Ok(());
         }
         let policies = self.policies().await?;
-        self.started();
+        self.ensure_uploader();
         let Some(uploader) = &self.uploader else {
             return Ok(());
         };
@@ -330,29 +333,29 @@ impl FileWriter {
         let (offset, size) = (self.tail_offset, tail.len() as u64);
         let make = || FilePiece {
             offset,
-            content: PieceContent::of(tail.take(), &policies),
+            content: PieceContent::classify(tail.take_rope(), &policies),
             policies: policies.clone(),
         };
-        uploader.push(make).await?;
+        uploader.push_piece(make).await?;
         self.tail_offset += size;
         Ok(())
     }
 
     /// Accounts for bytes that did not pass the uploader, such as shared extents.
-    pub(super) const fn skip(&mut self, size: u64) {
+    pub(super) const fn skip_bytes(&mut self, size: u64) {
         self.tail_offset += size;
     }
 
-    async fn push(&mut self, content: PieceContent, size: u64) -> Result<(), ClientError> {
+    async fn push_piece(&mut self, content: PieceContent, size: u64) -> Result<(), ClientError> {
         let policies = self.policies().await?;
         let offset = self.tail_offset;
-        let uploader = self.started();
+        let uploader = self.ensure_uploader();
         let make = || FilePiece {
             offset,
             content,
             policies,
         };
-        uploader.push(make).await?;
+        uploader.push_piece(make).await?;
         self.tail_offset += size;
         Ok(())
     }
@@ -360,8 +363,8 @@ impl FileWriter {
 
 /// Returns how many chunks of the memory budget chunk number `chunk` of an extent needs: itself and
 /// its part of the parity.
-fn share_of(chunk: usize, policies: &PolicySet) -> u32 {
-    let scheme = policies.plan(policies.extent_bytes_max()).scheme;
+fn budget_for(chunk: usize, policies: &PolicySet) -> u32 {
+    let scheme = policies.plan_extent(policies.extent_bytes_max()).scheme;
     let data = usize::from(scheme.data);
     // Copies share the same memory.
     let blocks = if data == 1 { 1 } else { scheme.blocks() };
@@ -386,7 +389,7 @@ mod tests {
                 }],
             }));
             let chunks = (20 << 20) / CHUNK_BYTES;
-            let sum: u32 = (0..chunks).map(|chunk| share_of(chunk, &policies)).sum();
+            let sum: u32 = (0..chunks).map(|chunk| budget_for(chunk, &policies)).sum();
             assert_eq!(sum, expected, "{data}+{parity}");
         }
     }

@@ -106,7 +106,7 @@ async fn reader_keeps_its_bytes_when_the_tail_is_rewritten() {
     writer.append(ROOT, file, b"tail").await.unwrap();
     bytes.extend(b"tail");
     let knows_extents = client.open(file).await.unwrap();
-    let knows_none = client.reader(file, None, knows_extents.content());
+    let knows_none = client.reader_for(file, None, knows_extents.content());
     let before = client.extents(file).await.unwrap();
 
     writer.append(ROOT, file, &noise(500_000, 2)).await.unwrap();

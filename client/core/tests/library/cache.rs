@@ -39,7 +39,7 @@ async fn open(dir: &Path, size: u64) -> Result<ReadCache, CacheError> {
 
 async fn settle(client: &Client) {
     let cache = client.cache().unwrap();
-    cache.settle(Duration::from_secs(20)).await;
+    cache.wait_for_writes(Duration::from_secs(20)).await;
 }
 
 /// Returns the number of requests to block services since the last call.

@@ -200,7 +200,7 @@ pub async fn put(client: &Client, dir: InodeId, file: &str, bytes: &[u8]) -> Lin
     }
     let change = AttributeChange::default();
     writer
-        .link(&name(file), Replace::Files, change)
+        .publish_as(&name(file), Replace::Files, change)
         .await
         .unwrap()
 }

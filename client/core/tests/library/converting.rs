@@ -30,13 +30,13 @@ async fn outdated(client: &Client) -> Vec<(InodeId, OutdatedExtent)> {
     let (dir, file) = (ROOT, None);
     let mut walk = ConversionWalk::new(ConversionScope { dir, file });
     let found = RefCell::new(Vec::new());
-    while let Some(batch) = walk.next(client).await {
+    while let Some(batch) = walk.next_batch(client).await {
         let note = async |file: OutdatedFile| {
             let inode = file.attributes.inode;
             let extents = file.extents.into_iter();
             found.borrow_mut().extend(extents.map(|one| (inode, one)));
         };
-        assert!(batch.unwrap().visit(client, note).await.is_empty());
+        assert!(batch.unwrap().visit_outdated(client, note).await.is_empty());
     }
     found.take()
 }
@@ -181,7 +181,10 @@ async fn copy_shares_only_conforming_extents_and_edit_shares_all() {
             writer.append_from(&reader, all).await.unwrap();
         }
         let (target, change) = (name("copy"), AttributeChange::default());
-        let copy = writer.link(&target, Replace::Files, change).await.unwrap();
+        let copy = writer
+            .publish_as(&target, Replace::Files, change)
+            .await
+            .unwrap();
         assert!(get(&client, copy.inode).await == bytes);
         let (ways, blocks) = stored(&client, copy.inode).await;
         let shared = blocks.iter().filter(|block| old.contains(block)).count();

@@ -80,7 +80,7 @@ async fn skip_after_a_file_omits_no_entry() {
     while let Some(entry) = within(20, walk.next()).await.unwrap() {
         met += 1;
         if !entry.entry.dentry.inode.is_directory() {
-            walk.skip();
+            walk.skip_directory();
         }
     }
     assert_eq!(met, 601);
@@ -180,7 +180,7 @@ async fn walk_visits_each_entry_once_and_directories_first() {
     while let Some(entry) = walk.next().await.unwrap() {
         left += 1;
         if entry.entry.dentry.inode == dirs[2].0 {
-            walk.skip();
+            walk.skip_directory();
         }
     }
     assert_eq!(left, expected.len() - 300);
@@ -205,7 +205,7 @@ async fn cancelled_write_leaves_a_prefix() {
             written = len;
         }
         let change = AttributeChange::default();
-        let linked = within(60, writer.link(&name("f"), Replace::Files, change))
+        let linked = within(60, writer.publish_as(&name("f"), Replace::Files, change))
             .await
             .unwrap();
         assert!(

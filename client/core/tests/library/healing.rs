@@ -130,7 +130,7 @@ async fn repair_rebuilds_damaged_and_removed_blocks_elsewhere() {
     }
     for new in &blocks(&after)[..2] {
         let disk = &cluster.world.blocks.disks[&new.service].0;
-        assert_eq!(disk.check(new.block).unwrap().checksum, new.checksum);
+        assert_eq!(disk.check_block(new.block).unwrap().checksum, new.checksum);
     }
     assert!(within(20, get(&client, file)).await == bytes);
     let again = healer.heal_extent(file, &before, &[0]).await;
@@ -189,12 +189,12 @@ async fn missing_block_costs_readers_few_requests() {
         reads.drain().map(|(_, reads)| reads.len()).sum::<usize>()
     };
     read_from();
-    let requests = client.requests();
+    let requests = client.request_count();
     for _ in 0..20 {
         let read = within(10, reader.read_at(0, bytes.len())).await.unwrap();
         assert!(read[..] == bytes[..]);
     }
-    let others = (client.requests() - requests) as usize - read_from();
+    let others = (client.request_count() - requests) as usize - read_from();
     // One report, one refresh of the layout, and the cluster map.
     assert!(others <= 4, "{others} requests besides those for pages");
 }
@@ -230,7 +230,7 @@ async fn heal_and_count(
     let new = blocks(&healer.extents(file).await.unwrap()[0])[usize::from(index)];
     assert!(new.service != old.service && new.checksum == old.checksum);
     let disk = &cluster.world.blocks.disks[&new.service].0;
-    assert_eq!(disk.check(new.block).unwrap().checksum, new.checksum);
+    assert_eq!(disk.check_block(new.block).unwrap().checksum, new.checksum);
     let reads = std::mem::take(&mut *cluster.world.blocks.reads.lock());
     let pages = |own: bool| {
         let of = reads.iter().filter(|(id, _)| (**id == old.service) == own);
@@ -266,7 +266,7 @@ async fn drain_rebuilds_unreadable_blocks_from_other_disks() {
     let path = cluster.world.blocks.file(block.service, block.block);
     let length = std::fs::metadata(&path).unwrap().len();
     let mut other = vec![7; eggs_block_store::data_bytes(length).unwrap() as usize];
-    let (trailer, _) = eggs_block_store::trailer(block.block, &other);
+    let (trailer, _) = eggs_block_store::build_trailer(block.block, &other);
     other.extend(trailer);
     std::fs::write(path, other).unwrap();
     let place = (index, block);
@@ -369,7 +369,7 @@ async fn repair_keeps_partial_progress_and_avoids_failed_targets() {
     let last = client.extents(file).await.unwrap().remove(0);
     for (old, new) in blocks(&first).iter().zip(blocks(&last)) {
         let disk = &cluster.world.blocks.disks[&new.service].0;
-        assert_eq!(disk.check(new.block).unwrap().checksum, old.checksum);
+        assert_eq!(disk.check_block(new.block).unwrap().checksum, old.checksum);
     }
     assert!(within(20, get(&client, file)).await == bytes);
 }

@@ -46,7 +46,7 @@ async fn a_descent_stays_below_its_directory() {
         ("a link", link),
         ("a b m", moved),
     ] {
-        let found = client.descend(ROOT, &names(path)).await.unwrap();
+        let found = client.lookup_names(ROOT, &names(path)).await.unwrap();
         let attributes = found.attributes.map(|attributes| attributes.inode);
         assert_eq!((found.inode, attributes), (inode, Some(inode)), "{path}");
     }
@@ -57,10 +57,16 @@ async fn a_descent_stays_below_its_directory() {
         ("a b f x", Refusal::NotDirectory),
     ];
     for (path, refusal) in errors {
-        let refused = client.descend(ROOT, &names(path)).await;
+        let refused = client.lookup_names(ROOT, &names(path)).await;
         assert_eq!(refused, Err(refusal.into()), "{path}");
     }
-    assert!(client.descend(ROOT, &[]).await.unwrap_err().is_not_found());
+    assert!(
+        client
+            .lookup_names(ROOT, &[])
+            .await
+            .unwrap_err()
+            .is_not_found()
+    );
 }
 
 #[tokio::test]
@@ -292,7 +298,7 @@ async fn extended_attributes_belong_to_the_inode() {
     writer.write(&noise(20_000, 1)).await.unwrap();
     writer.set_xattr(xattr("user.early", b"1")).await.unwrap();
     let linked = writer
-        .link(&name("f"), Replace::Never, AttributeChange::default())
+        .publish_as(&name("f"), Replace::Never, AttributeChange::default())
         .await
         .unwrap();
     for inode in [dir, linked.inode] {
@@ -347,7 +353,7 @@ async fn exchange_works_across_directories() {
     let of = |path| client.resolve(path, FollowLast::No);
     assert_eq!(of(at_f).await.unwrap().inode, e);
     assert_eq!(of(at_e).await.unwrap().inode, f);
-    assert_eq!(client.directory(e).await.unwrap().parent, ROOT);
+    assert_eq!(client.directory_info(e).await.unwrap().parent, ROOT);
     client.rename(pair, Replace::Exchange).await.unwrap();
     assert_eq!(of(at_e).await.unwrap().inode, e);
 }

@@ -39,11 +39,11 @@ async fn inodes_chosen_ahead_cost_a_request_for_a_batch() {
     let mut asked = Vec::new();
     for number in 0..7 {
         let mut writer = client.create(ROOT, NEW, "reserved");
-        let inode = writer.reserve().await.unwrap();
+        let inode = writer.reserve_inode().await.unwrap();
         let bytes = noise(if number == 6 { 10 << 10 } else { 100 * number }, 4);
         writer.write(&bytes).await.unwrap();
         let entry = name(&format!("r{number}"));
-        let linked = writer.link(&entry, Replace::Never, AttributeChange::default());
+        let linked = writer.publish_as(&entry, Replace::Never, AttributeChange::default());
         assert_eq!(linked.await.unwrap().inode, inode);
         asked.extend(cluster.asked());
         let attributes = client.stat(inode).await.unwrap();
@@ -108,7 +108,7 @@ async fn read_back_certifies_extents_and_publish_completes_the_file() {
     cluster.asked();
     let change = AttributeChange::default();
     for (text, accepted) in [("taken", false), ("free", true)] {
-        let linked = writer.link(&name(text), Replace::Never, change).await;
+        let linked = writer.publish_as(&name(text), Replace::Never, change).await;
         assert_eq!(linked.is_ok(), accepted);
     }
     let expected = ["AddExtent", "Publish", "Publish"];

@@ -9,7 +9,9 @@ use eggs_proto::shard::{ShardChange, ShardQuery, ShardReply};
 use eggs_proto::{
     BlockServiceId, ClusterMap, Refusal, RequestId, ServiceKey, ShardId, Time, decode, encode,
 };
-use eggs_shard::{PrepareContext, QueryContext, ShardMachine, finish, prepare, query};
+use eggs_shard::{
+    PrepareContext, QueryContext, ShardMachine, answer_query, prepare_command, sign_reply,
+};
 use parking_lot::Mutex;
 
 pub type Answer = Result<ShardReply, Refusal>;
@@ -48,7 +50,7 @@ impl Shards {
             origin,
             now: now(),
         };
-        query(shard, &*store, &context, asked).unwrap()
+        answer_query(shard, &*store, &context, asked).unwrap()
     }
 
     pub fn change(
@@ -67,13 +69,13 @@ impl Shards {
         let context = PrepareContext {
             map: &map,
             keys: &keys,
-            most_free: eggs_proto::MostFree::of(&map),
+            most_free: eggs_proto::MostFree::from_map(&map),
             shares: &eggs_shard::Shares::ALL_FULL,
             entropy,
             origin,
             now: now(),
         };
-        let command = prepare(shard, &*store, &context, change).unwrap()?;
+        let command = prepare_command(shard, &*store, &context, change).unwrap()?;
         let header = CommandHeader::at(now(), request);
         let body = encode(&command);
         let commands = vec![Command { header, body }];
@@ -82,7 +84,7 @@ impl Shards {
         store.commit(&applied.changes);
         let mut answer: Answer = decode(&applied.replies[0]).unwrap();
         if let Ok(reply) = &mut answer {
-            finish(reply, &keys);
+            sign_reply(reply, &keys);
         }
         answer
     }

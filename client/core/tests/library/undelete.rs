@@ -50,10 +50,10 @@ async fn every_version_of_a_file_can_be_read_and_brought_back() {
     assert_eq!((versions.old.len(), versions.current.is_some()), (2, true));
     for (time, content) in created.iter().zip(&contents) {
         let versions = client.versions_at("/f", *time).await.unwrap();
-        let inode = versions.at(*time).unwrap();
+        let inode = versions.inode_at(*time).unwrap();
         assert!(get(&client, inode).await == *content);
     }
-    assert_eq!(versions.at(Time(1)), None);
+    assert_eq!(versions.inode_at(Time(1)), None);
     let oldest = &versions.old[0];
     let (f, h) = (name("f"), name("h"));
     let taken = client.undelete(ROOT, oldest, &f, Replace::Never);
@@ -96,7 +96,7 @@ async fn undelete_restores_a_whole_tree() {
     let versions = client.versions("/a/b/deep").await.unwrap();
     assert_eq!(versions.newest_kept().unwrap().inode, deep.inode);
     let then = client.versions_at("/a/b/deep", deep.created).await.unwrap();
-    assert_eq!(then.at(deep.created), Some(deep.inode));
+    assert_eq!(then.inode_at(deep.created), Some(deep.inode));
 
     let early = last_removed(&client, "/a/early").await;
     let mut options = TreeOptions {
@@ -122,7 +122,7 @@ async fn undelete_restores_a_whole_tree() {
     let found = client.resolve("/a/b/deep", FollowLast::No).await.unwrap();
     assert_eq!(found.inode, deep.inode);
     assert!(get(&client, found.inode).await == noise(50_000, 9));
-    let own = client.directory(b).await.unwrap();
+    let own = client.directory_info(b).await.unwrap();
     assert_eq!((own.policies, own.parent), (vec![policy], a));
     assert!(client.resolve("/a/s", FollowLast::Yes).await.is_ok());
     assert!(client.resolve("/a/early", FollowLast::No).await.is_err());

@@ -34,7 +34,7 @@ async fn replace(
     };
     let (place, keep) = (place("f"), KeepOld::Always);
     let old = ReplacedContent { base, place, keep };
-    writer.replace(target, old).await
+    writer.replace_content(target, old).await
 }
 
 /// Does what a mount does with the file of a killed writer.
@@ -93,10 +93,10 @@ async fn each_moment_has_its_version_although_the_inode_stays() {
             client.unlink(ROOT, &name("f"), None).await.unwrap();
         }
         let versions = client.versions("/f").await.unwrap();
-        let starts = versions.old.iter().map(|old| versions.began(old));
+        let starts = versions.old.iter().map(|old| versions.start_of(old));
         let mut seen = Vec::new();
         for time in starts.chain(versions.current_since()) {
-            let bytes = get(&client, versions.at(time).unwrap()).await;
+            let bytes = get(&client, versions.inode_at(time).unwrap()).await;
             seen.push(String::from_utf8(bytes).unwrap());
         }
         // The draft is the second old version. At its time, the name still stood for "two".

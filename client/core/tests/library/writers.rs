@@ -33,7 +33,7 @@ async fn written_bytes_are_readable_before_publish() {
     let client = cluster.client().await;
     let bytes = noise(45 * MIB, 9);
     let mut writer = client.create(ROOT, NEW, "f");
-    let reserved = writer.reserve().await.unwrap();
+    let reserved = writer.reserve_inode().await.unwrap();
     for part in bytes.chunks(700_001) {
         writer.write(part).await.unwrap();
     }
@@ -56,7 +56,7 @@ async fn written_bytes_are_readable_before_publish() {
             .is_not_found()
     );
     let linked = writer
-        .link(&name("f"), Replace::Never, AttributeChange::default())
+        .publish_as(&name("f"), Replace::Never, AttributeChange::default())
         .await
         .unwrap();
     assert_eq!(linked.inode, reserved);
@@ -102,7 +102,7 @@ async fn sync_waits_for_full_extents_and_reports_their_failure() {
     let change = AttributeChange::default();
     assert!(
         writer
-            .link(&name("f"), Replace::Never, change)
+            .publish_as(&name("f"), Replace::Never, change)
             .await
             .is_err()
     );
@@ -115,15 +115,15 @@ async fn holes_take_no_space() {
     let mut writer = client.create(ROOT, NEW, "f");
     let mut expected = noise(10_000, 1);
     writer.write(&expected).await.unwrap();
-    writer.hole(3_000_000).await.unwrap();
+    writer.write_hole(3_000_000).await.unwrap();
     expected.resize(3_010_000, 0);
-    writer.hole(100).await.unwrap();
+    writer.write_hole(100).await.unwrap();
     expected.resize(3_010_100, 0);
     let end = noise(70_000, 2);
     writer.write(&end).await.unwrap();
     expected.extend(&end);
     let linked = writer
-        .link(&name("f"), Replace::Never, AttributeChange::default())
+        .publish_as(&name("f"), Replace::Never, AttributeChange::default())
         .await
         .unwrap();
     assert!(get(&client, linked.inode).await == expected);
@@ -143,9 +143,9 @@ async fn dropped_writer_leaves_no_file() {
     let client = cluster.client().await;
     let mut scrapped = client.create(ROOT, NEW, "scrapped");
     scrapped.write(&noise(100_000, 1)).await.unwrap();
-    scrapped.reserve().await.unwrap();
+    scrapped.reserve_inode().await.unwrap();
     let mut dropped = client.create(ROOT, NEW, "dropped");
-    dropped.reserve().await.unwrap();
+    dropped.reserve_inode().await.unwrap();
     let unused = client.create(ROOT, NEW, "unused");
     assert_eq!(
         transients(&client).await.len(),
@@ -175,10 +175,15 @@ async fn refused_publish_can_retry_another_name_and_replace_is_atomic() {
         let mut writer = client.create(ROOT, NEW, "f");
         writer.write(&bytes).await.unwrap();
         let change = AttributeChange::default();
-        let refused = writer.link(&name("taken"), Replace::Never, change).await;
+        let refused = writer
+            .publish_as(&name("taken"), Replace::Never, change)
+            .await;
         assert_eq!(refused.unwrap_err(), ClientError::Refused(Refusal::Exists));
         let other = name(&format!("free{size}"));
-        let linked = writer.link(&other, Replace::Never, change).await.unwrap();
+        let linked = writer
+            .publish_as(&other, Replace::Never, change)
+            .await
+            .unwrap();
         assert!(get(&client, linked.inode).await == bytes);
     }
     let new = put(&client, ROOT, "taken", b"new").await;
@@ -200,14 +205,16 @@ async fn a_run_of_small_files_uses_granted_blocks_and_survives_refusals() {
             noise(20_000 + 9_001 * number, number as u64),
         );
         let mut writer = client.create(ROOT, NEW, &text);
-        writer.reserve().await.unwrap();
+        writer.reserve_inode().await.unwrap();
         writer.write(&bytes).await.unwrap();
         let last = writer.new_content().await.unwrap().last;
         let is_granted = matches!(last, LastContent::Granted(_));
         granted += usize::from(is_granted);
         let none = AttributeChange::default();
         if is_granted && number % 5 == 0 {
-            let refused = writer.link(&name("taken"), Replace::Never, none).await;
+            let refused = writer
+                .publish_as(&name("taken"), Replace::Never, none)
+                .await;
             assert!(matches!(
                 refused,
                 Err(ClientError::Refused(Refusal::Exists))
@@ -223,7 +230,7 @@ async fn a_run_of_small_files_uses_granted_blocks_and_survives_refusals() {
             }
         }
         let linked = writer
-            .link(&name(&text), Replace::Never, none)
+            .publish_as(&name(&text), Replace::Never, none)
             .await
             .unwrap();
         assert!(get(&client, linked.inode).await == bytes, "{text}");

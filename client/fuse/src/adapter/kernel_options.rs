@@ -11,7 +11,7 @@ const BACKGROUND_MAX: u16 = 4096;
 const CONGESTION: u16 = 64;
 
 /// Asks the kernel for all capabilities that the mount uses.
-pub(super) fn negotiate(config: &mut KernelConfig) {
+pub(super) fn negotiate_capabilities(config: &mut KernelConfig) {
     let wanted = [
         InitFlags::FUSE_ATOMIC_O_TRUNC,
         InitFlags::FUSE_PARALLEL_DIROPS,

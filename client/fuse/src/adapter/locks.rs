@@ -46,7 +46,7 @@ impl FuseAdapter {
     ) {
         let request = MountRequest::of_file(MountOperation::Lock, req, FileHandle(lock.handle));
         let signal = waits.then(|| self.interrupts.watch_signals(req));
-        self.at_once(request, &[], |fs| async move {
+        self.answer_inline(request, &[], |fs| async move {
             let set = async {
                 fs.set_lock(lock.handle, lock_request(lock, kind)?, signal)
                     .await
@@ -61,7 +61,7 @@ impl FuseAdapter {
         let Ok(LockRequest::Take(wanted)) = lock_request(lock, kind) else {
             return reply.error(Errno::INVAL.into());
         };
-        self.query(request, req, &[], |fs| async move {
+        self.answer_query(request, req, &[], |fs| async move {
             match fs.test_lock(&wanted).await {
                 Ok(None) => reply.locked(0, 0, libc::F_UNLCK, 0),
                 Ok(Some(HeldLock { range, process, .. })) => {

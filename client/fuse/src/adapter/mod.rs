@@ -26,7 +26,7 @@ use crate::answers::{
     STATFS_BYTES, answer_attributes, answer_created, answer_empty, answer_lookup, answer_made,
     answer_xattr, entry_name, open_flags,
 };
-use crate::attr::{file_type, inode, new_time};
+use crate::attr::{file_type, new_time, to_inode};
 use crate::cluster::RenameRequest;
 use crate::directory::DirectoryItem;
 use crate::errno::Errno;
@@ -80,7 +80,7 @@ impl FuseAdapter {
 
 impl Filesystem for FuseAdapter {
     fn init(&mut self, _req: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        kernel_options::negotiate(config);
+        kernel_options::negotiate_capabilities(config);
         Ok(())
     }
 
@@ -96,8 +96,8 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Lookup, req);
         if name == "." || name == ".." {
             // The kernel asks for these to resolve a file handle, as NFS servers keep them.
-            let (inode, wants_parent) = (take!(inode(parent), reply), name == "..");
-            return self.query(request, req, &[inode], |fs| async move {
+            let (inode, wants_parent) = (take!(to_inode(parent), reply), name == "..");
+            return self.answer_query(request, req, &[inode], |fs| async move {
                 match wants_parent {
                     true => answer_made(reply, fs.lookup_parent(inode).await),
                     false => answer_made(reply, fs.lookup_node(parent).await),
@@ -105,8 +105,8 @@ impl Filesystem for FuseAdapter {
             });
         }
         let place = take!(entry_name(parent, name), reply);
-        let caller = Caller::of(req);
-        self.query(request, req, &[], |fs| async move {
+        let caller = Caller::from_request(req);
+        self.answer_query(request, req, &[], |fs| async move {
             answer_lookup(&fs, reply, &place, fs.lookup(caller, place.clone()).await);
         });
     }
@@ -118,11 +118,11 @@ impl Filesystem for FuseAdapter {
 
     fn getattr(&self, req: &Request, ino: INodeNo, _fh: Option<FileHandle>, reply: ReplyAttr) {
         let request = MountRequest::new(MountOperation::Getattr, req);
-        let inode = take!(inode(ino), reply);
-        let caller = Caller::of(req);
+        let inode = take!(to_inode(ino), reply);
+        let caller = Caller::from_request(req);
         // Each path leads through directories, so those do not wait for the closes in them.
         let file = Some(inode).filter(|inode| !inode.is_directory());
-        self.query(request, req, file.as_slice(), |fs| async move {
+        self.answer_query(request, req, file.as_slice(), |fs| async move {
             answer_attributes(&fs, reply, fs.getattr_by(caller, ino).await);
         });
     }
@@ -147,7 +147,7 @@ impl Filesystem for FuseAdapter {
         reply: ReplyAttr,
     ) {
         let request = MountRequest::new(MountOperation::Setattr, req);
-        let inode = take!(inode(ino), reply);
+        let inode = take!(to_inode(ino), reply);
         let caller = self.caller(req);
         let attributes = AttributeChange {
             mode: mode.map(|mode| mode & eggs_proto::MODE_MASK),
@@ -162,16 +162,16 @@ impl Filesystem for FuseAdapter {
             handle,
             attributes,
         };
-        self.later(request, &[inode], |fs| async move {
+        self.answer_later(request, &[inode], |fs| async move {
             answer_attributes(&fs, reply, fs.setattr(caller, ino, change).await);
         });
     }
 
     fn readlink(&self, req: &Request, ino: INodeNo, reply: ReplyData) {
         let request = MountRequest::new(MountOperation::Readlink, req);
-        let inode = take!(inode(ino), reply);
+        let inode = take!(to_inode(ino), reply);
         self.caller(req);
-        self.query(request, req, &[inode], |fs| async move {
+        self.answer_query(request, req, &[inode], |fs| async move {
             let target = take!(fs.cluster.client.read_link(inode).await, reply);
             reply.data(&target);
         });
@@ -191,7 +191,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Mknod, req);
         let place = take!(entry_name(parent, name), reply);
         let caller = self.caller(req);
-        self.later(request, &[place.dir], |fs| async move {
+        self.answer_later(request, &[place.dir], |fs| async move {
             let made = match SpecialKind::of_mode(mode) {
                 Some(_) => fs.make_special(caller, place, mode, rdev).await,
                 None => fs.make_file(caller, place, mode).await,
@@ -213,7 +213,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Mkdir, req);
         let place = take!(entry_name(parent, name), reply);
         let caller = self.caller(req);
-        self.later(request, &[place.dir], |fs| async move {
+        self.answer_later(request, &[place.dir], |fs| async move {
             answer_made(reply, fs.make_directory(caller, place, mode).await);
         });
     }
@@ -222,7 +222,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Unlink, req);
         let place = take!(entry_name(parent, name), reply);
         self.caller(req);
-        self.at_once(request, &[], |fs| async move {
+        self.answer_inline(request, &[], |fs| async move {
             answer_empty(reply, fs.unlink(place).await);
         });
     }
@@ -231,7 +231,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Rmdir, req);
         let place = take!(entry_name(parent, name), reply);
         self.caller(req);
-        self.later(request, &[place.dir], |fs| async move {
+        self.answer_later(request, &[place.dir], |fs| async move {
             answer_empty(reply, fs.remove_directory(place).await);
         });
     }
@@ -249,7 +249,7 @@ impl Filesystem for FuseAdapter {
         let place = take!(entry_name(parent, link_name), reply);
         let target = target.as_os_str().as_bytes().to_vec();
         let caller = self.caller(req);
-        self.later(request, &[place.dir], |fs| async move {
+        self.answer_later(request, &[place.dir], |fs| async move {
             answer_made(reply, fs.symlink(caller, place, target).await);
         });
     }
@@ -283,7 +283,7 @@ impl Filesystem for FuseAdapter {
             target,
             replace,
         };
-        self.at_once(request, &[], |fs| async move {
+        self.answer_inline(request, &[], |fs| async move {
             answer_empty(reply, fs.rename(rename).await);
         });
     }
@@ -297,10 +297,10 @@ impl Filesystem for FuseAdapter {
         reply: ReplyEntry,
     ) {
         let request = MountRequest::new(MountOperation::Link, req);
-        let inode = take!(inode(ino), reply);
+        let inode = take!(to_inode(ino), reply);
         let target = take!(entry_name(newparent, newname), reply);
         self.caller(req);
-        self.later(request, &[inode, target.dir], |fs| async move {
+        self.answer_later(request, &[inode, target.dir], |fs| async move {
             answer_made(reply, fs.link(ino, target).await);
         });
     }
@@ -314,9 +314,9 @@ impl Filesystem for FuseAdapter {
         reply: ReplyOpen,
     ) {
         let request = MountRequest::new(MountOperation::Open, req);
-        let inode = take!(inode(ino), reply);
+        let inode = take!(to_inode(ino), reply);
         let caller = self.caller(req);
-        self.at_once(request, &[inode], |fs| async move {
+        self.answer_inline(request, &[inode], |fs| async move {
             let opened = take!(fs.open(caller, ino, flags.0).await, reply);
             reply.opened(FileHandle(opened.handle), open_flags(opened.kind));
         });
@@ -337,7 +337,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Create, req);
         let place = take!(entry_name(parent, name), reply);
         let caller = self.caller(req);
-        self.at_once(request, &[], |fs| async move {
+        self.answer_inline(request, &[], |fs| async move {
             answer_created(reply, fs.create(caller, place, mode, flags).await);
         });
     }
@@ -354,9 +354,9 @@ impl Filesystem for FuseAdapter {
         reply: ReplyCreate,
     ) {
         let request = MountRequest::new(MountOperation::Create, req);
-        let dir = take!(inode(parent), reply);
+        let dir = take!(to_inode(parent), reply);
         let caller = self.caller(req);
-        self.at_once(request, &[], |fs| async move {
+        self.answer_inline(request, &[], |fs| async move {
             answer_created(reply, fs.create_unnamed(caller, dir, mode, flags).await);
         });
     }
@@ -375,7 +375,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::of_file(MountOperation::Read, req, fh);
         let interrupts = &self.interrupts;
         // Not in the thread that reads requests: it decodes and copies.
-        self.later(request, &[], |fs| {
+        self.answer_later(request, &[], |fs| {
             interrupts.until_killed(req, async move {
                 let data = take!(fs.read(fh.0, offset, size).await, reply);
                 reply.data(&data);
@@ -414,9 +414,9 @@ impl Filesystem for FuseAdapter {
             reply.written(written);
         };
         if data.len() <= AT_ONCE_BYTES_MAX {
-            self.at_once(request, &[], work)
+            self.answer_inline(request, &[], work)
         } else {
-            self.later(request, &[], work)
+            self.answer_later(request, &[], work)
         }
     }
 
@@ -431,7 +431,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::of_file(MountOperation::Flush, req, fh);
         let caller = self.caller(req);
         let owner = TableOwner(lock_owner.0);
-        self.later(request, &[], |fs| async move {
+        self.answer_later(request, &[], |fs| async move {
             answer_empty(reply, fs.flush(caller, fh.0, owner).await);
         });
     }
@@ -448,7 +448,7 @@ impl Filesystem for FuseAdapter {
     ) {
         let request = MountRequest::of_file(MountOperation::Release, req, fh)
             .for_opener(&self.fs.handles, fh);
-        self.at_once(request, &[], |fs| async move {
+        self.answer_inline(request, &[], |fs| async move {
             fs.release(fh.0).await;
             reply.ok();
         });
@@ -511,14 +511,14 @@ impl Filesystem for FuseAdapter {
         reply: ReplyEmpty,
     ) {
         let request = MountRequest::of_file(MountOperation::Fsync, req, fh);
-        self.later(request, &[], |fs| async move {
+        self.answer_later(request, &[], |fs| async move {
             answer_empty(reply, fs.sync(fh.0).await);
         });
     }
 
     fn opendir(&self, req: &Request, ino: INodeNo, _flags: OpenFlags, reply: ReplyOpen) {
         let _request = MountRequest::new(MountOperation::Opendir, req);
-        let inode = take!(inode(ino), reply);
+        let inode = take!(to_inode(ino), reply);
         let handle = self.fs.open_directory(inode);
         reply.opened(FileHandle(handle), FopenFlags::empty());
     }
@@ -534,9 +534,9 @@ impl Filesystem for FuseAdapter {
         mut reply: ReplyDirectory,
     ) {
         let request = MountRequest::new(MountOperation::Readdir, req);
-        let inode = take!(inode(ino), reply);
+        let inode = take!(to_inode(ino), reply);
         let directory = take!(self.fs.handles.directory(fh.0), reply);
-        self.query(request, req, &[inode], |fs| async move {
+        self.answer_query(request, req, &[inode], |fs| async move {
             let fits = |item: DirectoryItem<'_>| {
                 let (number, name) = (fs.shown_number(item.inode), OsStr::from_bytes(item.name));
                 let kind = file_type(item.inode.kind(), item.mode);
@@ -569,16 +569,16 @@ impl Filesystem for FuseAdapter {
         reply: ReplyEmpty,
     ) {
         let request = MountRequest::new(MountOperation::Fsyncdir, req);
-        let inode = take!(inode(ino), reply);
-        self.at_once(request, &[inode], |fs| async move {
+        let inode = take!(to_inode(ino), reply);
+        self.answer_inline(request, &[inode], |fs| async move {
             answer_empty(reply, fs.sync_directory(inode).await);
         });
     }
 
     fn statfs(&self, req: &Request, ino: INodeNo, reply: ReplyStatfs) {
         let request = MountRequest::new(MountOperation::Statfs, req);
-        self.query(request, req, &[], |fs| async move {
-            let space = take!(fs.space(ino).await, reply);
+        self.answer_query(request, req, &[], |fs| async move {
+            let space = take!(fs.free_space(ino).await, reply);
             let unit = u64::from(STATFS_BYTES);
             let free = space.free_bytes / unit;
             let free_files = space.free_files.unwrap_or(u64::from(u32::MAX));
@@ -606,19 +606,19 @@ impl Filesystem for FuseAdapter {
         reply: ReplyEmpty,
     ) {
         let request = MountRequest::new(MountOperation::Setxattr, req);
-        let inode = take!(inode(ino), reply);
+        let inode = take!(to_inode(ino), reply);
         let caller = self.caller(req);
         if name == "system.posix_acl_access"
-            && let Some(permissions) = acl::permissions(value)
+            && let Some(permissions) = acl::permission_bits(value)
         {
-            return self.later(request, &[inode], |fs| async move {
+            return self.answer_later(request, &[inode], |fs| async move {
                 answer_empty(reply, fs.set_permissions(caller, ino, permissions).await);
             });
         }
-        let name = take!(XattrNamespace::writable(name.as_bytes()), reply);
-        let mode = take!(xattrs::mode(flags), reply);
+        let name = take!(XattrNamespace::writable_name(name.as_bytes()), reply);
+        let mode = take!(xattrs::parse_mode(flags), reply);
         let value = value.to_vec();
-        self.later(request, &[inode], |fs| async move {
+        self.answer_later(request, &[inode], |fs| async move {
             let xattr = Xattr { name, value };
             answer_empty(reply, fs.set_xattr(ino, xattr, mode).await);
         });
@@ -627,19 +627,19 @@ impl Filesystem for FuseAdapter {
     /// Unsupported namespaces cost no request, because the kernel asks for them before each write.
     fn getxattr(&self, req: &Request, ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
         let request = MountRequest::new(MountOperation::Getxattr, req);
-        let name = take!(XattrNamespace::readable(name.as_bytes()), reply);
-        let inode = take!(inode(ino), reply);
+        let name = take!(XattrNamespace::readable_name(name.as_bytes()), reply);
+        let inode = take!(to_inode(ino), reply);
         self.caller(req);
-        self.query(request, req, &[inode], |fs| async move {
+        self.answer_query(request, req, &[inode], |fs| async move {
             answer_xattr(reply, size, fs.get_xattr(ino, &name).await);
         });
     }
 
     fn listxattr(&self, req: &Request, ino: INodeNo, size: u32, reply: ReplyXattr) {
         let request = MountRequest::new(MountOperation::Listxattr, req);
-        let inode = take!(inode(ino), reply);
+        let inode = take!(to_inode(ino), reply);
         let caller = self.caller(req);
-        self.query(request, req, &[inode], |fs| async move {
+        self.answer_query(request, req, &[inode], |fs| async move {
             answer_xattr(reply, size, fs.list_xattrs(caller, ino).await);
         });
     }
@@ -649,10 +649,10 @@ impl Filesystem for FuseAdapter {
         if name.as_bytes().starts_with(b"system.posix_acl_") {
             return reply.ok(); // there is none
         }
-        let name = take!(XattrNamespace::writable(name.as_bytes()), reply);
-        let inode = take!(inode(ino), reply);
+        let name = take!(XattrNamespace::writable_name(name.as_bytes()), reply);
+        let inode = take!(to_inode(ino), reply);
         self.caller(req);
-        self.later(request, &[inode], |fs| async move {
+        self.answer_later(request, &[inode], |fs| async move {
             answer_empty(reply, fs.remove_xattr(ino, &name).await);
         });
     }
@@ -670,7 +670,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::of_file(MountOperation::Fallocate, req, fh);
         let caller = self.caller(req);
         let end = offset.saturating_add(length);
-        self.later(request, &[], |fs| async move {
+        self.answer_later(request, &[], |fs| async move {
             answer_empty(reply, fs.allocate(caller, fh.0, end, mode).await);
         });
     }
@@ -697,7 +697,7 @@ impl Filesystem for FuseAdapter {
             target_offset: offset_out,
             len: len.min(COPY_BYTES_MAX.into()),
         };
-        self.later(request, &[], |fs| async move {
+        self.answer_later(request, &[], |fs| async move {
             let copied = take!(fs.copy_range(copy).await, reply);
             reply.written(copied as u32); // as limited above
         });
@@ -721,7 +721,7 @@ impl Filesystem for FuseAdapter {
         let Ok(offset) = u64::try_from(offset) else {
             return reply.error(Errno::NXIO.into());
         };
-        self.later(request, &[], |fs| async move {
+        self.answer_later(request, &[], |fs| async move {
             let found = take!(fs.seek(fh.0, offset, sought).await, reply);
             // A file has at most `FILE_BYTES_MAX` bytes.
             reply.offset(found as i64);

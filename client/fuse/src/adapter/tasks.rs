@@ -24,14 +24,14 @@ impl FuseAdapter {
         touched: &[InodeId],
         work: impl FnOnce(Arc<FileSystem>) -> F,
     ) -> impl Answering + 'static {
-        let waits: BarrierWait = self.fs.gates.before(touched);
+        let waits: BarrierWait = self.fs.gates.pending_for(touched);
         let dir = touched.iter().copied().find(|inode| inode.is_directory());
         let lent = dir.map(|dir| (self.fs.clone(), dir));
         let work = work(self.fs.clone());
         request.context().scope(async move {
             waits.wait().await;
             if let Some((fs, dir)) = lent {
-                fs.loans.drain(dir).await;
+                fs.loans.drain_directory(dir).await;
             }
             work.await;
             drop(request);
@@ -39,7 +39,7 @@ impl FuseAdapter {
     }
 
     /// Answers a request in a task of the runtime.
-    pub(super) fn later<F: Answering>(
+    pub(super) fn answer_later<F: Answering>(
         &self,
         request: MountRequest,
         touched: &[InodeId],
@@ -51,18 +51,18 @@ impl FuseAdapter {
 
     /// Starts on a request in the thread that reads requests, because waking another thread costs
     /// more than a cached answer. If the request has to wait, a task continues it.
-    pub(super) fn at_once<F: Answering>(
+    pub(super) fn answer_inline<F: Answering>(
         &self,
         request: MountRequest,
         touched: &[InodeId],
         work: impl FnOnce(Arc<FileSystem>) -> F,
     ) {
-        self.begin(self.in_order(request, touched, work));
+        self.start_task(self.in_order(request, touched, work));
     }
 
     /// The same for a request that only reads. It ends when the process that waits for it is
     /// killed.
-    pub(super) fn query<F: Answering>(
+    pub(super) fn answer_query<F: Answering>(
         &self,
         request: MountRequest,
         sent: &Request,
@@ -70,17 +70,17 @@ impl FuseAdapter {
         work: impl FnOnce(Arc<FileSystem>) -> F,
     ) {
         let task = self.in_order(request, touched, work);
-        self.begin(self.interrupts.until_killed(sent, task));
+        self.start_task(self.interrupts.until_killed(sent, task));
     }
 
     /// Returns the calling process, and drops its entry in the lookup cache: the system call that
     /// made the lookup has ended.
     pub(super) fn caller(&self, request: &Request) -> Caller {
-        self.fs.recent.forget(request.pid());
-        Caller::of(request)
+        self.fs.recent.forget_thread(request.pid());
+        Caller::from_request(request)
     }
 
-    fn begin(&self, task: impl Answering) {
+    fn start_task(&self, task: impl Answering) {
         let mut task = Box::pin(task);
         let _runtime = self.runtime.enter();
         if (&mut task).now_or_never().is_none() {

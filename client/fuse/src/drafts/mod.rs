@@ -38,12 +38,12 @@ impl KeptDraft {
     }
 
     /// Sets what the shard does when the draft expires. The next renewal sends it.
-    pub(crate) async fn expect(&self, fate: DraftFate) {
+    pub(crate) async fn set_fate(&self, fate: DraftFate) {
         self.saved.lock().await.terms.at_deadline = fate;
     }
 
-    /// Like [`KeptDraft::expect`], and renews the draft at once.
-    pub(crate) async fn renew(&self, fate: DraftFate) -> Result<(), ClientError> {
+    /// Like [`KeptDraft::set_fate`], and renews the draft at once.
+    pub(crate) async fn renew_with(&self, fate: DraftFate) -> Result<(), ClientError> {
         let mut saved = self.saved.lock().await;
         saved.terms.at_deadline = fate;
         self.client.renew_draft(saved.clone()).await

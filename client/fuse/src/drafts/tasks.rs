@@ -24,7 +24,7 @@ impl FileSystem {
         let (fs, renewed) = (self.clone(), saved.clone());
         let keeper = tokio::spawn(eggs_trace::inherit(async move {
             sleep(LISTEN_AFTER).await;
-            let _listener = fs.listen(file.shard(), owner);
+            let _listener = fs.recall_listener(file.shard(), owner);
             loop {
                 sleep(Duration::from_millis(DRAFT_RENEW_MS)).await;
                 let draft = renewed.lock().await;
@@ -45,7 +45,11 @@ impl FileSystem {
         }
     }
 
-    pub(crate) fn listen(self: &Arc<Self>, shard: ShardId, owner: u64) -> Arc<RecallListener> {
+    pub(crate) fn recall_listener(
+        self: &Arc<Self>,
+        shard: ShardId,
+        owner: u64,
+    ) -> Arc<RecallListener> {
         let mut listeners = self.recalls.0.lock();
         listeners.retain(|_, listener| listener.strong_count() > 0);
         if let Some(listener) = listeners.get(&(shard, owner)).and_then(Weak::upgrade) {
@@ -65,8 +69,8 @@ impl FileSystem {
                 Ok(None) => {}
                 Ok(recall) => {
                     self.read_kernel_queue().await;
-                    self.gates.all().wait().await;
-                    self.loans.recall(shard).await;
+                    self.gates.all_pending().wait().await;
+                    self.loans.recall_shard(shard).await;
                     answered = recall;
                 }
                 Err(error) => {

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{BACKLOG_MAX, HeldLoan, LENT_FILE_BYTES_MAX, LoanState, LoanUse};
-use crate::attr::node;
+use crate::attr::to_node;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::mount_metrics;
@@ -39,7 +39,7 @@ impl FileSystem {
         if client.identity().is_some() {
             return Ok(false);
         }
-        match client.policies(self.cluster.inside(dir)).await {
+        match client.policies(self.cluster.to_cluster(dir)).await {
             Ok(policies) => Ok(policies.durability == DurabilityPolicy::Fsync),
             Err(ClientError::Refused(_)) => Ok(false),
             Err(error) => Err(error.into()),
@@ -47,14 +47,14 @@ impl FileSystem {
     }
 
     /// Borrows such a directory, or goes on using it. With `None` the caller asks the cluster.
-    pub(crate) async fn borrow(self: &Arc<Self>, dir: InodeId) -> Option<LoanUse> {
+    pub(crate) async fn borrow_directory(self: &Arc<Self>, dir: InodeId) -> Option<LoanUse> {
         let loans = &self.loans;
         // A quota that refused a batch would lose changes that programs take for done.
         let room = 2 * BACKLOG_MAX as u64;
         let checked = (self.cluster).check_quota(dir, room * LENT_FILE_BYTES_MAX, room);
         checked.await.ok()?;
         let has_room = || (loans.backlog() < BACKLOG_MAX).then_some(());
-        loans.until(has_room).await;
+        loans.wait_until(has_room).await;
         let loan = self.loan_of(dir)?;
         let _operation = loan.operations.clone().read_owned().await;
         let is_usable = loan.state.lock().core.is_usable(boot_time());
@@ -70,7 +70,7 @@ impl FileSystem {
         if is_shunned || tables.held.len() >= LOANS_MAX {
             return None;
         }
-        let (inside, holder) = (self.cluster.inside(dir), self.cluster.client.id());
+        let (inside, holder) = (self.cluster.to_cluster(dir), self.cluster.client.id());
         let loan = Arc::new(HeldLoan {
             shard: inside.shard(),
             state: Mutex::new(LoanState {
@@ -101,8 +101,8 @@ impl FileSystem {
         self.send_batch(dir, &loan).await;
         drop(beginning);
         if !loan.state.lock().core.has_ended() {
-            let _listener = self.listen(loan.shard, holder);
-            tokio::join!(self.send_batches(dir, &loan), self.wind_up(dir, &loan));
+            let _listener = self.recall_listener(loan.shard, holder);
+            tokio::join!(self.send_batches(dir, &loan), self.finish_loan(dir, &loan));
         }
         self.loans.tables.lock().held.remove(&dir);
         self.loans.progress.notify_waiters();
@@ -130,9 +130,9 @@ impl FileSystem {
         };
         let reply = self.cluster.client.send_loan_batch(batch).await;
         let mut state = loan.state.lock();
-        state.core.answered(reply.as_ref().ok());
+        state.core.on_reply(reply.as_ref().ok());
         if let Err(error) = reply {
-            self.loans.shun(dir);
+            self.loans.pause_borrowing(dir);
             state.errno = match Errno::from(error) {
                 errno @ Errno(libc::EDQUOT | libc::ENOSPC) => errno,
                 _other => Errno::IO,
@@ -150,7 +150,9 @@ impl FileSystem {
     pub(crate) fn note_loss(&self, dir: InodeId, changes: usize, errno: Errno) {
         mount_metrics::add_to(|all| &all.lost_changes, changes);
         let names = self.names.lock();
-        let path = names.last_place(node(dir)).map(|place| names.path(place));
+        let path = names
+            .last_place(to_node(dir))
+            .map(|place| names.path(place));
         drop(names);
         tracing::warn!(
             %errno,
@@ -168,7 +170,7 @@ impl FileSystem {
 
     /// Waits until the loan is idle or wanted back. Then stops its operations, and lets the new
     /// files that are still open do without it.
-    async fn wind_up(self: &Arc<Self>, dir: InodeId, loan: &HeldLoan) {
+    async fn finish_loan(self: &Arc<Self>, dir: InodeId, loan: &HeldLoan) {
         loop {
             let idle = loan.state.lock().used + IDLE;
             let sleep = tokio::time::sleep_until(idle);
@@ -179,14 +181,14 @@ impl FileSystem {
         // A closed file belongs in the queue. Otherwise it could outlast the loss of earlier ones.
         if !self.files.lent_nodes(dir).is_empty() {
             self.read_kernel_queue().await;
-            self.gates.before(&[dir]).wait().await;
+            self.gates.pending_for(&[dir]).wait().await;
         }
         let _alone = loan.operations.write().await;
-        loan.state.lock().core.recall();
+        loan.state.lock().core.on_recall();
         let open = self.files.lent_nodes(dir).into_iter().map(async |node| {
             let mut file = node.lock().await?;
             self.leave_loan(&mut file).await;
-            self.settle(&node, file).await.map(drop)
+            self.settle_file(&node, file).await.map(drop)
         });
         futures::future::join_all(open).await; // the last close of each tries again
         loan.state.lock().core.close();

@@ -88,7 +88,7 @@ pub(crate) struct LoanUse {
 
 impl HeldLoan {
     /// Queues or completes a change.
-    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut DirectoryLoan) -> T) -> T {
+    pub(crate) fn apply_change<T>(&self, change: impl FnOnce(&mut DirectoryLoan) -> T) -> T {
         let mut state = self.state.lock();
         (state.used, state.changed) = (Instant::now(), Some(crate::attr::now()));
         self.news.notify_one();
@@ -106,9 +106,9 @@ impl HeldLoan {
     }
 
     /// Sends the queued changes without waiting for more. Returns the last of them.
-    pub(crate) fn hurry(&self) -> ChangeNumber {
+    pub(crate) fn flush_now(&self) -> ChangeNumber {
         let mut state = self.state.lock();
-        state.awaited = state.core.last();
+        state.awaited = state.core.last_change();
         self.news.notify_one();
         state.awaited
     }
@@ -127,8 +127,12 @@ impl MountLoans {
     }
 
     /// What a name refers to after the queued changes. `None` if the cluster knows that.
-    pub(crate) fn name(&self, place: &EntryName) -> Option<Option<InodeId>> {
-        self.get(place.dir)?.state.lock().core.name(&place.name)
+    pub(crate) fn lookup_name(&self, place: &EntryName) -> Option<Option<InodeId>> {
+        self.get(place.dir)?
+            .state
+            .lock()
+            .core
+            .lookup_name(&place.name)
     }
 
     /// When a directory was last changed, if the cluster does not know that yet.
@@ -140,7 +144,7 @@ impl MountLoans {
 
     /// Waits until the shard has a change. Fails if it is lost.
     pub(crate) async fn wait_for(&self, loan: &HeldLoan, change: ChangeNumber) -> FsResult<()> {
-        self.until(|| {
+        self.wait_until(|| {
             let state = loan.state.lock();
             let lost = state.core.has_ended().then_some(Err(state.errno));
             (state.core.applied() >= change).then_some(Ok(())).or(lost)
@@ -149,9 +153,9 @@ impl MountLoans {
     }
 
     /// Waits until the changes of a directory are durable or lost.
-    pub(crate) async fn drain(&self, dir: InodeId) {
+    pub(crate) async fn drain_directory(&self, dir: InodeId) {
         let Some(loan) = self.get(dir) else { return };
-        let _told_by_fsync = self.wait_for(&loan, loan.hurry()).await;
+        let _told_by_fsync = self.wait_for(&loan, loan.flush_now()).await;
     }
 
     /// Returns why a directory has lost changes since the last call, if it has.
@@ -165,28 +169,28 @@ impl MountLoans {
     }
 
     /// Returns the directories that `is_meant` selects, and waits for that.
-    pub(crate) async fn end(&self, is_meant: impl Fn(InodeId, &HeldLoan) -> bool) {
+    pub(crate) async fn return_loans(&self, is_meant: impl Fn(InodeId, &HeldLoan) -> bool) {
         let mut loans = Vec::from_iter(self.tables.lock().held.clone());
         loans.retain(|(dir, loan)| is_meant(*dir, loan));
         loans.iter().for_each(|(_, loan)| loan.ending.cancel());
         for (dir, loan) in loans {
             let is_held = || self.get(dir).is_some_and(|held| Arc::ptr_eq(&held, &loan));
-            self.until(|| (!is_held()).then_some(())).await;
+            self.wait_until(|| (!is_held()).then_some(())).await;
         }
     }
 
     /// Returns the directories of a shard, because another client waits for one of them.
-    pub(crate) async fn recall(&self, shard: ShardId) {
-        self.end(|dir, loan| {
+    pub(crate) async fn recall_shard(&self, shard: ShardId) {
+        self.return_loans(|dir, loan| {
             if loan.shard == shard {
-                self.shun(dir);
+                self.pause_borrowing(dir);
             }
             loan.shard == shard
         })
         .await;
     }
 
-    fn shun(&self, dir: InodeId) {
+    fn pause_borrowing(&self, dir: InodeId) {
         let (shunned, now) = (&mut self.tables.lock().shunned, Instant::now());
         shunned.retain(|_, until| now < *until);
         shunned.insert(dir, now + SHUNNED);
@@ -198,7 +202,7 @@ impl MountLoans {
         each.sum()
     }
 
-    async fn until<T>(&self, look: impl Fn() -> Option<T>) -> T {
+    async fn wait_until<T>(&self, look: impl Fn() -> Option<T>) -> T {
         loop {
             let progress = self.progress.notified();
             if let Some(found) = look() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use eggs_proto::{AttributeChange, InodeId, InodeKind, NewAttributes};
 use fuser::INodeNo;
 
-use crate::attr::{SeenAttributes, changed, inode};
+use crate::attr::{SeenAttributes, to_inode, with_change};
 use crate::cluster::FreeSpace;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
@@ -23,7 +23,7 @@ pub(crate) struct SetattrRequest {
 
 impl FileSystem {
     /// The attributes of an inode that the caller creates in a directory.
-    pub(super) async fn owned(
+    pub(super) async fn new_file_attributes(
         &self,
         who: Caller,
         dir: InodeId,
@@ -64,9 +64,9 @@ impl FileSystem {
         }
         let attributes = self
             .cluster
-            .set_attributes(inode(id)?, change.attributes)
+            .set_attributes(to_inode(id)?, change.attributes)
             .await?;
-        self.groups.note(&attributes);
+        self.groups.record_directory(&attributes);
         Ok(SeenAttributes::open(id, attributes))
     }
 
@@ -85,7 +85,7 @@ impl FileSystem {
 
     /// `truncate(2)` is an open, a change and a close in one.
     async fn truncate(self: &Arc<Self>, who: Caller, id: INodeNo, size: u64) -> FsResult<()> {
-        if inode(id)?.kind() != InodeKind::File {
+        if to_inode(id)?.kind() != InodeKind::File {
             return Err(Errno::INVAL);
         }
         let handle = self.open(who, id, libc::O_WRONLY).await?.handle;
@@ -94,11 +94,11 @@ impl FileSystem {
             let file = node.lock().await?;
             let mut file = self.resize(who, node, file, Some(handle), size).await?;
             if file.core.has_one_writer() {
-                file.core.show();
+                file.core.make_visible();
             } else {
-                file.core.store();
+                file.core.make_durable();
             }
-            self.settle(node, file).await.map(drop)
+            self.settle_file(node, file).await.map(drop)
         };
         let truncated = truncated.await;
         self.release(handle).await;
@@ -111,7 +111,7 @@ impl FileSystem {
         file: &mut FileState,
         change: AttributeChange,
     ) -> FsResult<()> {
-        let (after, mut rest) = (changed(file.attributes, change), change);
+        let (after, mut rest) = (with_change(file.attributes, change), change);
         if change.mtime.is_some() && file.core.unsaved().is_some() {
             (file.mtime, rest.mtime) = (Some(after.mtime), None);
         } else if let Some(draft) = file.draft.as_ref().filter(|_| !file.core.is_new()) {
@@ -133,11 +133,11 @@ impl FileSystem {
     }
 
     /// The free space of a directory, or of the directory of a file.
-    pub(crate) async fn space(&self, id: INodeNo) -> FsResult<FreeSpace> {
+    pub(crate) async fn free_space(&self, id: INodeNo) -> FsResult<FreeSpace> {
         let place = self.names.lock().last_place(id).map(|place| place.dir);
-        let dir = Some(inode(id)?).filter(|inode| inode.is_directory());
+        let dir = Some(to_inode(id)?).filter(|inode| inode.is_directory());
         self.cluster
-            .space(dir.or(place).unwrap_or(InodeId::ROOT))
+            .free_space(dir.or(place).unwrap_or(InodeId::ROOT))
             .await
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use eggs_proto::InodeId;
 use eggs_proto::cdc::EntryName;
 
-use crate::attr::{SeenAttributes, node};
+use crate::attr::{SeenAttributes, to_node};
 use crate::directory::{DirectoryItem, OpenDirectory};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
@@ -19,8 +19,8 @@ impl FileSystem {
         place: EntryName,
         mode: u32,
     ) -> FsResult<SeenAttributes> {
-        self.must_be_free(&place)?;
-        let mut new = self.owned(who, place.dir, mode).await?;
+        self.check_name_free(&place)?;
+        let mut new = self.new_file_attributes(who, place.dir, mode).await?;
         if self
             .groups
             .find_group(&self.cluster, place.dir)
@@ -30,25 +30,25 @@ impl FileSystem {
             new.mode |= libc::S_ISGID;
         }
         let attributes = self.cluster.make_directory(&place, new).await?;
-        self.groups.note(&attributes);
-        Ok(self.made(place, attributes))
+        self.groups.record_directory(&attributes);
+        Ok(self.record_created(place, attributes))
     }
 
     /// Removes an empty directory.
     pub(crate) async fn remove_directory(&self, place: EntryName) -> FsResult<()> {
         self.wait_until_empty(&place).await?;
         self.cluster.remove_directory(&place).await?;
-        let removed = self.names.lock().inode(&place);
+        let removed = self.names.lock().inode_at(&place);
         let _no_fsync_follows = removed.and_then(|dir| self.loans.take_loss(dir));
-        self.names.lock().unlinked(&place);
+        self.names.lock().record_unlink(&place);
         Ok(())
     }
 
     /// Waits for the closes at a name. Fails if it is a directory with a new file of this mount.
     pub(super) async fn wait_until_empty(&self, place: &EntryName) -> FsResult<()> {
-        let known = self.names.lock().inode(place);
-        self.gates.before(known.as_slice()).wait().await;
-        self.loans.end(|dir, _| Some(dir) == known).await;
+        let known = self.names.lock().inode_at(place);
+        self.gates.pending_for(known.as_slice()).wait().await;
+        self.loans.return_loans(|dir, _| Some(dir) == known).await;
         match known.and_then(|dir| self.files.last_creation(dir)) {
             Some(_) => Err(Errno::NOTEMPTY),
             None => Ok(()),
@@ -75,10 +75,11 @@ impl FileSystem {
     ) -> FsResult<()> {
         let new_files = || async {
             let new_files = self.files.in_directory(open.dir);
-            self.loans.drain(open.dir).await;
+            self.loans.drain_directory(open.dir).await;
             new_files
         };
-        open.read(&self.cluster, new_files, offset, fits).await
+        open.read_entries(&self.cluster, new_files, offset, fits)
+            .await
     }
 
     /// Opens a directory.
@@ -86,7 +87,7 @@ impl FileSystem {
         let parent = self
             .names
             .lock()
-            .last_place(node(dir))
+            .last_place(to_node(dir))
             .map_or(dir, |place| place.dir);
         let directory = Arc::new(OpenDirectory::new(dir, parent));
         self.handles.add(Handle::Directory(directory))

@@ -10,7 +10,7 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{FinishedFile, Replace};
 use eggs_proto::{ContentStamp, InodeId, Xattr};
 
-use crate::attr::node;
+use crate::attr::to_node;
 use crate::cluster::RenameRequest;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
@@ -22,22 +22,22 @@ impl FileSystem {
     /// Borrows the directory of a name that is free.
     pub(super) async fn borrow_name(self: &Arc<Self>, place: &EntryName) -> Option<LoanUse> {
         (self.files.new_count(place.dir) < LENT_OPEN_MAX).then_some(())?;
-        let used = self.borrow(place.dir).await?;
+        let used = self.borrow_directory(place.dir).await?;
         self.plain_name(place).await?.is_none().then_some(used)
     }
 
     /// Removes a file in memory. Returns `None` if the cluster has to.
     pub(super) async fn unlink_lent(self: &Arc<Self>, place: &EntryName) -> Option<()> {
-        let used = self.borrow(place.dir).await?;
+        let used = self.borrow_directory(place.dir).await?;
         self.plain_name(place).await??;
-        let unlink = |core: &mut DirectoryLoan| core.unlink(place.name.clone());
-        used.loan.change(unlink).map(drop)
+        let unlink = |core: &mut DirectoryLoan| core.queue_unlink(place.name.clone());
+        used.loan.apply_change(unlink).map(drop)
     }
 
     /// Renames a file within its directory, in memory. Returns `None` if the cluster has to.
     pub(super) async fn rename_lent(self: &Arc<Self>, rename: &RenameRequest) -> Option<()> {
         let (source, target) = (&rename.source, &rename.target);
-        let used = self.borrow(source.dir).await?;
+        let used = self.borrow_directory(source.dir).await?;
         let inode = self.plain_name(source).await??;
         let replaced = self.plain_name(target).await?;
         let is_certain = match rename.replace {
@@ -46,21 +46,23 @@ impl FileSystem {
             Replace::Exchange => false,
         };
         let (source, target) = (source.name.clone(), target.name.clone());
-        let rename = |core: &mut DirectoryLoan| core.rename(source, target, inode);
-        is_certain.then(|| used.loan.change(rename))?.map(drop)
+        let rename = |core: &mut DirectoryLoan| core.queue_rename(source, target, inode);
+        is_certain
+            .then(|| used.loan.apply_change(rename))?
+            .map(drop)
     }
 
     /// What a name refers to: nothing, or a file with one name that no program here writes.
     /// Returns `None` for anything else.
     async fn plain_name(&self, place: &EntryName) -> Option<Option<InodeId>> {
-        self.must_be_free(place).ok()?;
-        let found = match self.loans.name(place) {
+        self.check_name_free(place).ok()?;
+        let found = match self.loans.lookup_name(place) {
             Some(None) => return Some(None),
             Some(Some(inode)) if self.queued_file(inode).is_some() => return Some(Some(inode)),
             Some(Some(inode)) => self.cluster.stat(inode).await.ok()?,
             None => {
                 // A lookup would recall the draft of such a writer.
-                let known = self.names.lock().inode(place);
+                let known = self.names.lock().inode_at(place);
                 known.is_none_or(|it| !self.has_writers(it)).then_some(())?;
                 match self.cluster.lookup(place).await {
                     Err(Errno::NOENT) => return Some(None),
@@ -79,7 +81,7 @@ impl FileSystem {
 
     /// The attributes of a closed file that waits for its batch.
     pub(super) fn queued_file(&self, inode: InodeId) -> Option<eggs_proto::Attributes> {
-        let node = self.files.get(node(inode))?;
+        let node = self.files.get(to_node(inode))?;
         let view = node.view.lock();
         view.attributes.filter(|_| view.is_queued)
     }
@@ -89,19 +91,19 @@ impl FileSystem {
         file.core.stop_deferring();
         let owes = file.lent.take().is_some_and(|lent| lent.owes_reservation);
         if owes && file.core.is_new() {
-            self.loans.drain(file.place.dir).await;
+            self.loans.drain_directory(file.place.dir).await;
             if let Some(transient) = file.content.transient() {
                 let reserved = transient.reserve_name(&file.place.name).await;
                 file.is_exclusive = reserved.map_err(Errno::from).is_ok();
             }
             if !file.is_exclusive {
-                file.core.missed_reservation();
+                file.core.on_missed_reservation();
             }
         }
     }
 
     /// Queues a closed file, uploads it, and waits for its batch.
-    pub(crate) async fn publish(
+    pub(crate) async fn publish_lent(
         &self,
         node: &FileNode,
         file: &mut FileState,
@@ -113,17 +115,18 @@ impl FileSystem {
         let mut writer = file.content.inode.take().ok_or(Errno::IO)?;
         let published = async {
             node.view.lock().is_queued = true;
-            let queue = |core: &mut DirectoryLoan| core.publish(file.place.name.clone(), inode);
-            let Some(number) = loan.change(queue) else {
+            let queue =
+                |core: &mut DirectoryLoan| core.queue_publish(file.place.name.clone(), inode);
+            let Some(number) = loan.apply_change(queue) else {
                 self.note_loss(file.place.dir, 1, Errno::IO);
                 return Err(Errno::IO);
             };
             // The queue now has its name, and its place among the other changes.
             self.files.leave_name(&file.place, node);
             file.closing = None;
-            let finished = finish(file, &mut writer).await;
+            let finished = finish_file(file, &mut writer).await;
             let finished = finished.inspect_err(|errno| loan.note_failure(*errno));
-            loan.change(|core| core.uploaded(number, finished.ok()));
+            loan.apply_change(|core| core.on_upload(number, finished.ok()));
             self.loans.wait_for(&loan, number).await
         };
         let published = published.await;
@@ -132,9 +135,9 @@ impl FileSystem {
             file.content.inode = Some(writer);
             return Err(errno);
         }
-        writer.settle();
+        writer.disarm_abort();
         let content = file.attributes.content();
-        file.content.base = Some(self.cluster.client.reader(inode, None, content));
+        file.content.base = Some(self.cluster.client.reader_for(inode, None, content));
         Ok(content)
     }
 }
@@ -153,8 +156,8 @@ impl FileState {
     }
 }
 
-async fn finish(file: &mut FileState, writer: &mut FileWriter) -> FsResult<FinishedFile> {
-    file.content.upload(&file.core, None, writer).await?;
+async fn finish_file(file: &mut FileState, writer: &mut FileWriter) -> FsResult<FinishedFile> {
+    file.content.upload_all(&file.core, None, writer).await?;
     for (name, value) in file.xattrs.clone() {
         writer.set_xattr(Xattr { name, value }).await?;
     }

@@ -55,11 +55,11 @@ impl FileSystem {
         };
         let mut file = node.lock().await?;
         file.core.prepare_lock();
-        drop(self.settle(node, file).await?);
+        drop(self.settle_file(node, file).await?);
         if !self.change_locks(node, request).await? {
             self.wait_for_lock(node, wanted, signal).await?;
         }
-        if let Err(errno) = self.refresh(node).await {
+        if let Err(errno) = self.refresh_after_lock(node).await {
             let _ = self
                 .unlock(node, LockRequest::End(wanted.owner, wanted.range))
                 .await;
@@ -71,10 +71,10 @@ impl FileSystem {
 
     /// The holder of a lock sees what the last one has written, and whether it has removed the
     /// file.
-    async fn refresh(self: &Arc<Self>, node: &Arc<FileNode>) -> FsResult<()> {
+    async fn refresh_after_lock(self: &Arc<Self>, node: &Arc<FileNode>) -> FsResult<()> {
         let mut file = node.lock().await?;
-        file.core.refresh();
-        file = self.settle(node, file).await?;
+        file.core.request_refresh();
+        file = self.settle_file(node, file).await?;
         if file.core.differs_from_cluster() && !file.keeps_attributes() {
             file.attributes.links = self.cluster.stat(file.attributes.inode).await?.links;
             node.update_view(&mut file);
@@ -111,7 +111,7 @@ impl FileSystem {
                 () = tokio::time::sleep(pause) => pause = PAUSE_MAX.min(2 * pause),
             }
             // Test first: unlike taking the lock, that needs no Raft commit.
-            if self.conflict(node, &wanted).await?.is_none()
+            if self.find_conflict(node, &wanted).await?.is_none()
                 && self.change_locks(node, LockRequest::Take(wanted)).await?
             {
                 return Ok(());
@@ -123,19 +123,30 @@ impl FileSystem {
     /// A lock that is in the way: `F_GETLK`. One of another host has the process number 0.
     pub(crate) async fn test_lock(&self, wanted: &HeldLock) -> FsResult<Option<HeldLock>> {
         let node = self.handles.file(wanted.handle)?.node.clone();
-        self.conflict(&node, wanted).await
+        self.find_conflict(&node, wanted).await
     }
 
-    async fn conflict(&self, node: &FileNode, wanted: &HeldLock) -> FsResult<Option<HeldLock>> {
+    async fn find_conflict(
+        &self,
+        node: &FileNode,
+        wanted: &HeldLock,
+    ) -> FsResult<Option<HeldLock>> {
         let file = file_of(node)?;
-        if let Some(held) = self.locks.of(file).await.ranges.table.conflict(wanted) {
+        if let Some(held) = self
+            .locks
+            .lock_file(file)
+            .await
+            .ranges
+            .table
+            .find_conflict(wanted)
+        {
             return Ok(Some(held));
         }
         let found = self
             .cluster
             .client
             .test_lock(file, self.locks.client, wanted.range);
-        let found = found.await.map_err(|error| no_lock(file, &error))?;
+        let found = found.await.map_err(|error| lock_errno(file, &error))?;
         Ok(found.map(|range| HeldLock {
             range,
             process: 0,
@@ -167,19 +178,19 @@ impl FileSystem {
         request: LockRequest,
     ) -> FsResult<bool> {
         let file = file_of(node)?;
-        let mut turn = self.locks.of(file).await;
+        let mut turn = self.locks.lock_file(file).await;
         let held = &mut *turn.ranges;
-        let Ok(next) = held.table.after(request) else {
+        let Ok(next) = held.table.after_request(request) else {
             return Ok(false);
         };
         let (takes, mut result) = (matches!(request, LockRequest::Take(_)), Ok(true));
-        if held.table.lets_others_in(&next) {
+        if held.table.releases_bytes(&next) {
             let mut open = node.lock().await?;
             open.core.prepare_unlock();
-            result = self.settle(node, open).await.map(|_| true);
+            result = self.settle_file(node, open).await.map(|_| true);
         }
         if next.ranges() != held.table.ranges() {
-            match self.tell_shard(file, held, next.ranges()).await {
+            match self.send_locks(file, held, next.ranges()).await {
                 Ok(false) => return Ok(false),
                 Ok(true) => {}
                 Err(errno) if takes => return Err(errno),
@@ -197,7 +208,7 @@ impl FileSystem {
         result
     }
 
-    async fn tell_shard(
+    async fn send_locks(
         self: &Arc<Self>,
         file: InodeId,
         held: &mut LockedRanges,
@@ -221,7 +232,7 @@ impl FileSystem {
             Ok(Some(_)) => Ok(false),
             Err(error) => {
                 held.is_lost = matches!(error, ClientError::Refused(Refusal::Expired));
-                Err(no_lock(file, &error))
+                Err(lock_errno(file, &error))
             }
         }
     }
@@ -230,9 +241,9 @@ impl FileSystem {
         Box::pin(async move {
             loop {
                 tokio::time::sleep(Duration::from_millis(LOCK_RENEW_MS)).await;
-                let mut turn = self.locks.of(file).await;
+                let mut turn = self.locks.lock_file(file).await;
                 let ranges = turn.ranges.table.ranges();
-                if self.tell_shard(file, &mut turn.ranges, ranges).await == Ok(false) {
+                if self.send_locks(file, &mut turn.ranges, ranges).await == Ok(false) {
                     turn.ranges.is_lost = true;
                 }
             }
@@ -243,14 +254,14 @@ impl FileSystem {
     pub(crate) async fn unlock_all(self: &Arc<Self>) {
         let files: Vec<_> = self.locks.files.lock().keys().copied().collect();
         let unlocks = files.into_iter().map(async |file| {
-            let mut turn = self.locks.of(file).await;
-            self.tell_shard(file, &mut turn.ranges, Vec::new()).await
+            let mut turn = self.locks.lock_file(file).await;
+            self.send_locks(file, &mut turn.ranges, Vec::new()).await
         });
         futures::future::join_all(unlocks).await;
     }
 }
 
-fn no_lock(file: InodeId, error: &ClientError) -> Errno {
+fn lock_errno(file: InodeId, error: &ClientError) -> Errno {
     match error {
         ClientError::Refused(Refusal::Expired) => {
             tracing::warn!(%file, "the locks of a file have expired: another host may have them");

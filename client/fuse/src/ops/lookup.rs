@@ -6,7 +6,7 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::{Attributes, InodeId, InodeKind};
 use fuser::INodeNo;
 
-use crate::attr::{SeenAttributes, inode, node};
+use crate::attr::{SeenAttributes, to_inode, to_node};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::node::{FileNode, FileState};
@@ -18,16 +18,16 @@ impl FileSystem {
         who: Caller,
         place: EntryName,
     ) -> FsResult<SeenAttributes> {
-        let known = self.names.lock().inode(&place);
-        self.gates.before(known.as_slice()).wait().await;
-        let new = self.files.at(&place);
+        let known = self.names.lock().inode_at(&place);
+        self.gates.pending_for(known.as_slice()).wait().await;
+        let new = self.files.new_file_at(&place);
         let new =
             new.and_then(|new| Some(SeenAttributes::open(new.id, new.view.lock().attributes?)));
-        let seen = match (new, self.loans.name(&place)) {
+        let seen = match (new, self.loans.lookup_name(&place)) {
             (Some(seen), _) => seen,
             (None, Some(None)) => return Err(Errno::NOENT),
             (None, Some(Some(inode))) => match self.queued_file(inode) {
-                Some(queued) => SeenAttributes::open(node(inode), queued),
+                Some(queued) => SeenAttributes::open(to_node(inode), queued),
                 None => self.choose_node(self.cluster.stat(inode).await?).await?,
             },
             (None, None) => {
@@ -40,8 +40,8 @@ impl FileSystem {
                 .await?
             }
         };
-        self.groups.note(&seen.attributes);
-        self.names.lock().looked_up(place, &seen);
+        self.groups.record_directory(&seen.attributes);
+        self.names.lock().record_lookup(place, &seen);
         if !seen.is_volatile {
             self.recent.put(who.pid, seen.attributes);
         }
@@ -74,13 +74,13 @@ impl FileSystem {
             if !is_current && view.writers > 0 {
                 let mut file = node.lock().await?;
                 if !file.core.differs_from_cluster() {
-                    file.core.refresh();
+                    file.core.request_refresh();
                 }
-                let attributes = self.settle(&node, file).await?.attributes;
+                let attributes = self.settle_file(&node, file).await?.attributes;
                 return Ok(SeenAttributes::open(node.id, attributes));
             }
             if is_current {
-                return self.seen_through(&node, current).await;
+                return self.open_attributes(&node, current).await;
             }
         }
         Ok(SeenAttributes::open(
@@ -90,7 +90,11 @@ impl FileSystem {
     }
 
     /// The attributes of an open file. Its content follows the appends of other hosts.
-    async fn seen_through(&self, node: &FileNode, current: Attributes) -> FsResult<SeenAttributes> {
+    async fn open_attributes(
+        &self,
+        node: &FileNode,
+        current: Attributes,
+    ) -> FsResult<SeenAttributes> {
         let view = node.view.lock().clone();
         let attributes = match (view.stored, view.attributes) {
             (Some(stored), _) if stored.content() == current.content() => current,
@@ -113,11 +117,11 @@ impl FileSystem {
         file: &mut FileState,
         current: &Attributes,
     ) {
-        if file.core.grew(current.content()) {
+        if file.core.follow_growth(current.content()) {
             let reader = self
                 .cluster
                 .client
-                .reader(current.inode, None, current.content());
+                .reader_for(current.inode, None, current.content());
             (file.content.base, file.attributes) = (Some(reader), *current);
             node.update_view(file);
         }
@@ -126,13 +130,13 @@ impl FileSystem {
     /// Finds a node again that the kernel, or an NFS client, knows by its number.
     pub(crate) async fn lookup_node(&self, id: INodeNo) -> FsResult<SeenAttributes> {
         let seen = self.getattr(id).await?;
-        self.names.lock().referenced(id);
+        self.names.lock().add_reference(id);
         Ok(seen)
     }
 
     /// The parent of a directory.
     pub(crate) async fn lookup_parent(&self, dir: InodeId) -> FsResult<SeenAttributes> {
-        self.lookup_node(node(self.cluster.parent(dir).await?))
+        self.lookup_node(to_node(self.cluster.parent(dir).await?))
             .await
     }
 
@@ -140,7 +144,7 @@ impl FileSystem {
     pub(crate) async fn getattr_by(&self, who: Caller, id: INodeNo) -> FsResult<SeenAttributes> {
         match self
             .recent
-            .get(who.pid, inode(id)?)
+            .get(who.pid, to_inode(id)?)
             .map(SeenAttributes::closed)
         {
             Some(seen) if seen.node == id && self.files.get(id).is_none() => Ok(seen),
@@ -161,10 +165,10 @@ impl FileSystem {
                 let created = self.last_change(inode);
                 let found = self.cluster.stat(inode).await;
                 let current = found.map_err(|errno| self.stale_if_gone(id, errno))?;
-                self.groups.note(&current);
+                self.groups.record_directory(&current);
                 match self.files.get(id) {
-                    Some(open) => self.seen_through(&open, current).await?,
-                    None if node(inode) == id => {
+                    Some(open) => self.open_attributes(&open, current).await?,
+                    None if to_node(inode) == id => {
                         SeenAttributes::closed(with_creation(current, created))
                     }
                     None => SeenAttributes::open(id, current),
@@ -193,13 +197,13 @@ impl FileSystem {
             .files
             .get(id)
             .and_then(|open| open.view.lock().attributes);
-        open.map_or_else(|| inode(id), |open| Ok(open.inode))
+        open.map_or_else(|| to_inode(id), |open| Ok(open.inode))
     }
 
     /// A new file that has joined another host's is gone after its close, but its name is not.
     /// `ESTALE` makes the kernel look the name up again.
     pub(super) fn stale_if_gone(&self, id: INodeNo, errno: Errno) -> Errno {
-        let is_file = inode(id).is_ok_and(|inode| !inode.is_directory());
+        let is_file = to_inode(id).is_ok_and(|inode| !inode.is_directory());
         if errno == Errno::NOENT && is_file && self.names.lock().last_place(id).is_some() {
             Errno::STALE
         } else {
@@ -209,7 +213,7 @@ impl FileSystem {
 
     /// The same for a closed node whose own number is that of an old version by now.
     pub(super) fn refuse_moved(&self, id: INodeNo) -> FsResult<()> {
-        let (own, (_, known)) = (inode(id)?, self.names.lock().last_seen(id));
+        let (own, (_, known)) = (to_inode(id)?, self.names.lock().last_seen(id));
         if !own.is_directory() && known.is_some_and(|known| known.inode != own) {
             return Err(Errno::STALE);
         }
@@ -217,16 +221,20 @@ impl FileSystem {
     }
 
     /// The kernel is told of an inode that this mount has just made.
-    pub(super) fn made(&self, place: EntryName, attributes: Attributes) -> SeenAttributes {
-        let seen = SeenAttributes::open(node(attributes.inode), attributes);
-        self.names.lock().looked_up(place, &seen);
+    pub(super) fn record_created(
+        &self,
+        place: EntryName,
+        attributes: Attributes,
+    ) -> SeenAttributes {
+        let seen = SeenAttributes::open(to_node(attributes.inode), attributes);
+        self.names.lock().record_lookup(place, &seen);
         seen
     }
 
     /// The kernel dropped references to a node.
     pub(crate) fn forget(&self, id: INodeNo, lookups: u64) {
         if let Some(inode) = self.names.lock().forget(id, lookups) {
-            self.groups.forget(inode);
+            self.groups.forget_inode(inode);
         }
     }
 }

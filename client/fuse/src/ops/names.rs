@@ -11,7 +11,7 @@ use eggs_proto::shard::Replace;
 use eggs_proto::{InodeId, SPECIAL_MASK};
 use fuser::INodeNo;
 
-use super::open::stand_in;
+use super::open::placeholder_name;
 use crate::attr::SeenAttributes;
 use crate::cluster::RenameRequest;
 use crate::errno::{Errno, FsResult};
@@ -26,10 +26,10 @@ impl FileSystem {
         place: EntryName,
         target: Vec<u8>,
     ) -> FsResult<SeenAttributes> {
-        self.must_be_free(&place)?;
-        let new = self.owned(who, place.dir, 0o777).await?;
+        self.check_name_free(&place)?;
+        let new = self.new_file_attributes(who, place.dir, 0o777).await?;
         let attributes = self.cluster.symlink(&place, &target, new).await?;
-        Ok(self.made(place, attributes))
+        Ok(self.record_created(place, attributes))
     }
 
     /// Makes a named pipe, a socket or a device.
@@ -40,13 +40,13 @@ impl FileSystem {
         mode: u32,
         device: u32,
     ) -> FsResult<SeenAttributes> {
-        self.must_be_free(&place)?;
-        let mut new = self.owned(who, place.dir, mode).await?;
+        self.check_name_free(&place)?;
+        let mut new = self.new_file_attributes(who, place.dir, mode).await?;
         new.mode |= mode & SPECIAL_MASK;
         let target = device.to_string();
         let mut made = self.cluster.symlink(&place, target.as_bytes(), new).await?;
         made.size = device.into();
-        Ok(self.made(place, made))
+        Ok(self.record_created(place, made))
     }
 
     /// Gives a file one more name.
@@ -55,21 +55,21 @@ impl FileSystem {
         id: INodeNo,
         target: EntryName,
     ) -> FsResult<SeenAttributes> {
-        self.must_be_free(&target)?;
+        self.check_name_free(&target)?;
         if let Some(node) = self.files.get(id) {
             let file = node.lock().await?;
             if file.core.is_nameless() {
                 return self.link_nameless(&node, file, target).await;
             }
-            self.show(&node, file).await?;
+            self.make_visible(&node, file).await?;
         }
         let source = self.names.lock().place_near(id, target.dir).cloned();
         let (source, inode) = (source.ok_or(Errno::NOENT)?, self.inode_of(id)?);
-        self.loans.drain(source.dir).await;
+        self.loans.drain_directory(source.dir).await;
         self.cluster.add_name(&source, inode, &target).await?;
         self.count_links(Some(inode)).await;
         let seen = self.getattr(id).await?;
-        self.names.lock().looked_up(target, &seen);
+        self.names.lock().record_lookup(target, &seen);
         Ok(seen)
     }
 
@@ -81,32 +81,32 @@ impl FileSystem {
         target: EntryName,
     ) -> FsResult<SeenAttributes> {
         // A draft would take the name from a file that another host has created with `O_EXCL`.
-        let dir = self.cluster.inside(target.dir);
+        let dir = self.cluster.to_cluster(target.dir);
         let mut claim = self.cluster.client.create_content(dir, dir);
         claim.reserve_name(&target.name).await?;
         (file.place, file.attributes.links) = (target.clone(), 1);
-        file.core.linked();
-        let seen = SeenAttributes::open(node.id, self.settle(node, file).await?.attributes);
-        self.names.lock().looked_up(target, &seen);
+        file.core.on_link();
+        let seen = SeenAttributes::open(node.id, self.settle_file(node, file).await?.attributes);
+        self.names.lock().record_lookup(target, &seen);
         Ok(seen)
     }
 
     /// Removes a file or symlink.
     pub(crate) async fn unlink(self: &Arc<Self>, place: EntryName) -> FsResult<()> {
-        self.gates.before(&[place.dir]).wait().await;
+        self.gates.pending_for(&[place.dir]).wait().await;
         match self.new_file_at(&place).await? {
             Some((node, file)) => self.unlink_new(&node, file).await?,
             None => {
-                let known = self.names.lock().inode(&place);
-                self.gates.before(known.as_slice()).wait().await;
+                let known = self.names.lock().inode_at(&place);
+                self.gates.pending_for(known.as_slice()).wait().await;
                 if !self.may_borrow(place.dir).await? || self.unlink_lent(&place).await.is_none() {
-                    self.loans.drain(place.dir).await;
+                    self.loans.drain_directory(place.dir).await;
                     self.cluster.unlink(&place).await?;
                     self.count_links(known).await;
                 }
             }
         }
-        self.names.lock().unlinked(&place);
+        self.names.lock().record_unlink(&place);
         Ok(())
     }
 
@@ -116,18 +116,21 @@ impl FileSystem {
         if source == target {
             return Ok(());
         }
-        self.gates.before(&[source.dir, target.dir]).wait().await;
+        self.gates
+            .pending_for(&[source.dir, target.dir])
+            .wait()
+            .await;
         let may_borrow = source.dir == target.dir && self.may_borrow(source.dir).await?;
         if may_borrow && self.rename_lent(&rename).await.is_some() {
-            self.names.lock().renamed(source, target.clone());
+            self.names.lock().record_rename(source, target.clone());
             return Ok(());
         }
-        self.loans.drain(source.dir).await;
-        self.loans.drain(target.dir).await;
-        self.show_at(source).await?;
+        self.loans.drain_directory(source.dir).await;
+        self.loans.drain_directory(target.dir).await;
+        self.make_visible_at(source).await?;
         match rename.replace {
-            Replace::Exchange => self.show_at(target).await?,
-            Replace::Never => self.must_be_free(target)?,
+            Replace::Exchange => self.make_visible_at(target).await?,
+            Replace::Never => self.check_name_free(target)?,
             Replace::Files => self.wait_until_empty(target).await?,
         }
         // Locking a new file at the target keeps it from taking the name back.
@@ -137,8 +140,10 @@ impl FileSystem {
             self.unlink_new(&node, file).await?;
         }
         match rename.replace {
-            Replace::Exchange => self.names.lock().exchanged(source, target),
-            Replace::Never | Replace::Files => self.names.lock().renamed(source, target.clone()),
+            Replace::Exchange => self.names.lock().record_exchange(source, target),
+            Replace::Never | Replace::Files => {
+                self.names.lock().record_rename(source, target.clone())
+            }
         }
         Ok(())
     }
@@ -157,23 +162,27 @@ impl FileSystem {
         }
     }
 
-    async fn show_at(self: &Arc<Self>, place: &EntryName) -> FsResult<()> {
-        let known = self.names.lock().inode(place);
+    async fn make_visible_at(self: &Arc<Self>, place: &EntryName) -> FsResult<()> {
+        let known = self.names.lock().inode_at(place);
         let mut nodes = known.map_or_else(Vec::new, |inode| self.files.nodes_of(inode));
-        nodes.extend(self.files.at(place));
+        nodes.extend(self.files.new_file_at(place));
         nodes.retain(|node| node.view.lock().writers > 0);
         for node in nodes {
             match node.lock().await {
                 Err(Errno::STALE) => {} // its open has failed, so nothing was written
-                file => self.show(&node, file?).await?,
+                file => self.make_visible(&node, file?).await?,
             }
         }
         Ok(())
     }
 
-    async fn show(self: &Arc<Self>, node: &Arc<FileNode>, mut file: LockedFile) -> FsResult<()> {
-        file.core.show();
-        self.settle(node, file).await.map(drop)
+    async fn make_visible(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        mut file: LockedFile,
+    ) -> FsResult<()> {
+        file.core.make_visible();
+        self.settle_file(node, file).await.map(drop)
     }
 
     /// Finds and locks the file with this name, if only this mount knows the name.
@@ -181,7 +190,7 @@ impl FileSystem {
         &self,
         place: &EntryName,
     ) -> FsResult<Option<(Arc<FileNode>, LockedFile)>> {
-        let Some(node) = self.files.at(place) else {
+        let Some(node) = self.files.new_file_at(place) else {
             return Ok(None);
         };
         let file = node.lock().await?;
@@ -193,7 +202,7 @@ impl FileSystem {
         node: &Arc<FileNode>,
         mut file: LockedFile,
     ) -> FsResult<()> {
-        let guard = stand_in(file.place.dir, file.attributes.inode)?;
+        let guard = placeholder_name(file.place.dir, file.attributes.inode)?;
         let is_exclusive = std::mem::take(&mut file.is_exclusive);
         if let Some(unused) = file.content.inode.take() {
             unused.scrap().await?; // frees what it has reserved
@@ -201,12 +210,14 @@ impl FileSystem {
             stream.reserve_name(&guard.name).await?; // it reserves only one name
         }
         file.was_deferred = false;
-        file.core.unlinked();
-        self.settle(node, file).await.map(drop)
+        file.core.on_unlink();
+        self.settle_file(node, file).await.map(drop)
     }
 
     /// Refuses names of files that only this mount knows; the cluster refuses all others.
-    pub(crate) fn must_be_free(&self, place: &EntryName) -> FsResult<()> {
-        self.files.at(place).map_or(Ok(()), |_| Err(Errno::EXIST))
+    pub(crate) fn check_name_free(&self, place: &EntryName) -> FsResult<()> {
+        self.files
+            .new_file_at(place)
+            .map_or(Ok(()), |_| Err(Errno::EXIST))
     }
 }

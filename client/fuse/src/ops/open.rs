@@ -12,14 +12,14 @@ use eggs_proto::{AttributeChange, InodeId, Name};
 use fuser::INodeNo;
 use futures::future::OptionFuture;
 
-use crate::attr::{SeenAttributes, inode, node};
-use crate::cluster::made;
+use crate::attr::{SeenAttributes, to_inode, to_node};
+use crate::cluster::created_attributes;
 use crate::content::FileContent;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::handles::{FileHandle, Handle};
 use crate::loans::LentFile;
-use crate::node::{FileNode, FileState, LockedFile, loaded};
+use crate::node::{FileNode, FileState, LockedFile, require_loaded};
 use crate::reading::HandleReader;
 
 /// A new file that is still open after this time keeps other hosts from removing its directory.
@@ -55,7 +55,7 @@ const fn write_mode(flags: i32) -> Option<WriteMode> {
 }
 
 /// A name for a file that has none of its own, or whose name the mount does not know.
-pub(super) fn stand_in(dir: InodeId, file: InodeId) -> FsResult<EntryName> {
+pub(super) fn placeholder_name(dir: InodeId, file: InodeId) -> FsResult<EntryName> {
     let name = Name::new(format!(".eggsfs-{:x}", file.get()))?;
     Ok(EntryName { dir, name })
 }
@@ -77,11 +77,11 @@ impl FileSystem {
                 opened.await.map(|()| OpenedAs::Direct)
             }
         };
-        self.opened(handle, opened).await
+        self.finish_open(handle, opened).await
     }
 
     fn add_handle(&self, id: INodeNo, flags: i32) -> FsResult<(Arc<FileNode>, u64)> {
-        let node = self.files.acquire(id, inode(id)?);
+        let node = self.files.acquire_node(id, to_inode(id)?);
         let writes = write_mode(flags).is_some();
         let mut view = node.view.lock();
         view.writers += u32::from(writes);
@@ -97,7 +97,7 @@ impl FileSystem {
     }
 
     /// The kernel sends no RELEASE after a failed open.
-    async fn opened(
+    async fn finish_open(
         self: &Arc<Self>,
         handle: u64,
         kind: FsResult<OpenedAs>,
@@ -109,16 +109,16 @@ impl FileSystem {
     }
 
     /// Returns the state of a node, and true if this call has fetched it.
-    async fn load(&self, node: &FileNode) -> FsResult<(LockedFile, bool)> {
+    async fn load_node(&self, node: &FileNode) -> FsResult<(LockedFile, bool)> {
         let mut slot = node.lock_slot().await;
         let is_first = slot.is_none();
         if is_first {
-            let (file, client) = (inode(node.id)?, &self.cluster.client);
+            let (file, client) = (to_inode(node.id)?, &self.cluster.client);
             let opened = client.open(file).await.map_err(Errno::from);
             let base = opened.map_err(|errno| self.stale_if_gone(node.id, errno))?;
             let (place, known) = self.names.lock().last_seen(node.id);
             self.refuse_moved(node.id)?;
-            let place = place.map_or_else(|| stand_in(InodeId::ROOT, file), Ok)?;
+            let place = place.map_or_else(|| placeholder_name(InodeId::ROOT, file), Ok)?;
             let mut attributes = match known.filter(|known| known.content() == base.content()) {
                 Some(known) => known,
                 None => {
@@ -134,14 +134,14 @@ impl FileSystem {
             content.base = Some(base);
             node.update_view(slot.insert(FileState::new(core, content, attributes, place)));
         }
-        Ok((loaded(slot)?, is_first))
+        Ok((require_loaded(slot)?, is_first))
     }
 
     /// A reader that finds the node open shares its content. The lookup has just chosen the node
     /// for having the current one.
     async fn open_to_read(&self, node: &FileNode) -> FsResult<OpenedAs> {
         if node.view.lock().attributes.is_none() {
-            drop(self.load(node).await?);
+            drop(self.load_node(node).await?);
         }
         self.drop_outdated_pages(node).await;
         Ok(if self.has_locks(node) {
@@ -159,7 +159,7 @@ impl FileSystem {
         mode: WriteMode,
         truncates: bool,
     ) -> FsResult<()> {
-        let (mut file, is_first) = self.load(node).await?;
+        let (mut file, is_first) = self.load_node(node).await?;
         if file.core.is_nameless() && !file.core.has_writers() {
             return Err(Errno::STALE); // its writer was killed: the kernel looks the name up again
         }
@@ -167,11 +167,11 @@ impl FileSystem {
             self.cluster.check_writable(file.attributes.inode).await?;
         }
         if !is_first && !file.core.differs_from_cluster() {
-            file.core.refresh();
-            file = self.settle(node, file).await?;
+            file.core.request_refresh();
+            file = self.settle_file(node, file).await?;
         } else if !is_first && truncates && !file.keeps_attributes() && file.draft.is_none() {
             let current = self.cluster.stat(file.attributes.inode).await?;
-            file.core.replaces(current.content());
+            file.core.set_replaced(current.content());
         }
         if file.attributes.links == 0 && !file.core.has_writers() {
             return Err(Errno::STALE); // since the lookup, it has become an old version
@@ -181,22 +181,22 @@ impl FileSystem {
             self.cluster.check_rewritable(file.place.dir).await?;
         }
         let access = if truncates {
-            WriteAccess::free(mode)
+            WriteAccess::unrestricted(mode)
         } else {
             self.access_by_policy(&file, mode).await?
         };
-        file.core.opened(handle, access);
+        file.core.on_open(handle, access);
         if truncates {
             file = self.resize(who, node, file, None, 0).await?;
         }
-        drop(self.settle(node, file).await?);
+        drop(self.settle_file(node, file).await?);
         Ok(())
     }
 
     async fn access_by_policy(&self, file: &FileState, mode: WriteMode) -> FsResult<WriteAccess> {
         let size = file.core.size();
         if size == 0 || file.core.is_replacement() || file.core.is_nameless() {
-            return Ok(WriteAccess::free(mode));
+            return Ok(WriteAccess::unrestricted(mode));
         }
         let policy = self.cluster.edit_policy(file.place.dir).await?;
         let access = WriteAccess::by_policy(policy, mode, size);
@@ -209,7 +209,7 @@ impl FileSystem {
                 .await?
                 .is_none()
         {
-            return Ok(WriteAccess::free(mode));
+            return Ok(WriteAccess::unrestricted(mode));
         }
         access.ok_or(Errno::ROFS)
     }
@@ -248,7 +248,7 @@ impl FileSystem {
         mode: u32,
         flags: i32,
     ) -> FsResult<(SeenAttributes, OpenedFile)> {
-        let (place, flags) = (stand_in(dir, dir)?, flags & !libc::O_EXCL);
+        let (place, flags) = (placeholder_name(dir, dir)?, flags & !libc::O_EXCL);
         self.create_to_write(who, place, mode, flags, NewFile::Nameless)
             .await
     }
@@ -267,8 +267,8 @@ impl FileSystem {
         if write_mode(flags) == Some(WriteMode::Append) {
             self.cluster.check_rewritable(place.dir).await?; // only its first commit would succeed
         }
-        let new = self.owned(who, place.dir, mode).await?;
-        let dir = self.cluster.inside(place.dir);
+        let new = self.new_file_attributes(who, place.dir, mode).await?;
+        let dir = self.cluster.to_cluster(place.dir);
         let mut writer = self
             .cluster
             .client
@@ -277,23 +277,23 @@ impl FileSystem {
             && write_mode(flags) != Some(WriteMode::Append)
             && self.may_borrow(place.dir).await?;
         let borrowing = OptionFuture::from(may_defer.then(|| self.borrow_name(&place)));
-        let (reserved, lent) = tokio::join!(writer.reserve(), borrowing);
-        let (attributes, lent) = (made(reserved?, 0, new), lent.flatten());
+        let (reserved, lent) = tokio::join!(writer.reserve_inode(), borrowing);
+        let (attributes, lent) = (created_attributes(reserved?, 0, new), lent.flatten());
         let is_exclusive = flags & libc::O_EXCL != 0;
         let owes_reservation =
             is_exclusive && lent.as_ref().is_some_and(|it| !it.loan.has_reservations());
         let is_exclusive = is_exclusive && !owes_reservation;
         if is_exclusive {
-            self.loans.drain(place.dir).await;
+            self.loans.drain_directory(place.dir).await;
             writer.reserve_name(&place.name).await?;
         }
-        let (node, handle) = self.add_handle(node(attributes.inode), flags)?;
+        let (node, handle) = self.add_handle(to_node(attributes.inode), flags)?;
         let mut content = FileContent::new(self.settings.spool_dir.clone());
         content.inode = Some(writer);
         let mut state = FileState::new(OpenFile::new(how), content, attributes, place.clone());
         (state.began_by, state.is_exclusive) = (who.pid, is_exclusive);
         if let Some(loan) = lent.as_ref().map(|used| used.loan.clone()) {
-            loan.change(|_| state.core.defer());
+            loan.apply_change(|_| state.core.defer_store());
             state.was_deferred = true;
             state.lent = Some(LentFile {
                 loan,
@@ -303,25 +303,25 @@ impl FileSystem {
         let mut slot = node.lock_slot().await;
         node.update_view(slot.insert(state));
         let created = async {
-            let mut file = loaded(slot)?;
+            let mut file = require_loaded(slot)?;
             if how != NewFile::Nameless && !self.files.enter_name(&place, &node) {
-                file.core.unlinked();
+                file.core.on_unlink();
                 return Err(Errno::STALE); // the kernel looks the other file up
             }
             let mode = write_mode(flags).ok_or(Errno::INVAL)?;
-            file.core.opened(handle, WriteAccess::free(mode));
-            Ok(self.settle(&node, file).await?.attributes)
+            file.core.on_open(handle, WriteAccess::unrestricted(mode));
+            Ok(self.settle_file(&node, file).await?.attributes)
         };
         let created = created.await;
         drop(lent);
         let opened = self
-            .opened(handle, created.map(|_| OpenedAs::Direct))
+            .finish_open(handle, created.map(|_| OpenedAs::Direct))
             .await?;
         let seen = SeenAttributes::open(node.id, created?);
         if how == NewFile::Nameless {
-            self.names.lock().referenced(node.id);
+            self.names.lock().add_reference(node.id);
         } else {
-            self.names.lock().looked_up(place, &seen);
+            self.names.lock().record_lookup(place, &seen);
             tokio::spawn(guard_directory(Arc::downgrade(&node)));
         }
         Ok((seen, opened))
@@ -334,16 +334,16 @@ impl FileSystem {
         place: EntryName,
         mode: u32,
     ) -> FsResult<SeenAttributes> {
-        self.must_be_free(&place)?;
-        self.loans.drain(place.dir).await;
-        let new = self.owned(who, place.dir, mode).await?;
+        self.check_name_free(&place)?;
+        self.loans.drain_directory(place.dir).await;
+        let new = self.new_file_attributes(who, place.dir, mode).await?;
         let mut writer = self
             .cluster
             .client
-            .create(self.cluster.inside(place.dir), new, "");
-        let linked = writer.link(&place.name, Replace::Never, AttributeChange::default());
-        let attributes = made(linked.await?.inode, 0, new);
-        Ok(self.made(place, attributes))
+            .create(self.cluster.to_cluster(place.dir), new, "");
+        let linked = writer.publish_as(&place.name, Replace::Never, AttributeChange::default());
+        let attributes = created_attributes(linked.await?.inode, 0, new);
+        Ok(self.record_created(place, attributes))
     }
 }
 
@@ -351,7 +351,7 @@ impl FileSystem {
 async fn guard_directory(node: std::sync::Weak<FileNode>) -> Option<()> {
     tokio::time::sleep(GUARD_AFTER).await;
     let mut file = node.upgrade()?.lock().await.ok()?;
-    let guard = stand_in(file.place.dir, file.attributes.inode).ok()?;
+    let guard = placeholder_name(file.place.dir, file.attributes.inode).ok()?;
     let is_needed = file.core.is_new() && !file.is_exclusive;
     let transient = file.content.transient().filter(|_| is_needed)?;
     transient.reserve_name(&guard.name).await.ok()

@@ -9,7 +9,7 @@ use crate::attr::SeenAttributes;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::handles::Handle;
-use crate::node::{FileNode, loaded};
+use crate::node::{FileNode, require_loaded};
 use crate::{mount_metrics, process};
 
 impl FileSystem {
@@ -49,26 +49,26 @@ impl FileSystem {
             redirects: is_seen && process::has_as_output(who.pid, &numbers),
         };
         file.defer_only_if_small();
-        file.core.closed(close);
+        file.core.on_close(close);
         let is_exposed = file.core.is_new() && file.draft.is_some() && !file.is_exclusive;
         if is_exposed && !close.killed && self.cluster.lookup(&file.place).await.is_ok() {
-            file.core.lost_name();
+            file.core.on_lost_name();
         }
-        self.settle(node, file).await.map(drop)
+        self.settle_file(node, file).await.map(drop)
     }
 
     /// Makes all that was written durable.
     pub(crate) async fn sync(self: &Arc<Self>, handle: u64) -> FsResult<()> {
         let node = &self.handles.file(handle)?.node.clone();
         let mut file = node.lock().await?;
-        file.core.synced();
+        file.core.on_fsync();
         let known = self.names.lock().last_place(node.id).map(|place| place.dir);
         let dir = known.unwrap_or(file.place.dir);
         if file.was_deferred && file.core.is_nameless() {
             return Err(Errno::IO); // it was lost with its loan
         }
-        drop(self.settle(node, file).await?);
-        self.loans.drain(dir).await;
+        drop(self.settle_file(node, file).await?);
+        self.loans.drain_directory(dir).await;
         Ok(())
     }
 
@@ -84,19 +84,19 @@ impl FileSystem {
         if open.writes {
             let dir = self.names.lock().last_place(node.id).map(|place| place.dir);
             let inode = node.view.lock().attributes.map(|seen| seen.inode);
-            let gate = self.gates.close(dir.into_iter().chain(inode));
+            let gate = self.gates.block_inodes(dir.into_iter().chain(inode));
             self.names.lock().renew_pages(node.id, None);
-            if let Ok(mut file) = loaded(node.lock_slot().await) {
+            if let Ok(mut file) = require_loaded(node.lock_slot().await) {
                 file.defer_only_if_small();
-                file.core.released(handle);
+                file.core.on_release(handle);
                 file.closing = Some(gate);
                 // The loan itself reports a file that it loses.
                 let has_left = file.was_deferred && !file.core.is_deferred();
                 let unreported = has_left.then_some(file.place.dir);
-                match self.settle(node, file).await {
+                match self.settle_file(node, file).await {
                     Ok(mut file) => {
                         // An open that is under way must not take the old number for the file.
-                        let has_moved = crate::attr::inode(node.id) != Ok(file.attributes.inode);
+                        let has_moved = crate::attr::to_inode(node.id) != Ok(file.attributes.inode);
                         if has_moved || file.core.is_nameless() {
                             let gone = SeenAttributes::open(node.id, file.attributes);
                             self.names.lock().note_attributes(&gone);
@@ -106,7 +106,10 @@ impl FileSystem {
                     Err(errno) => {
                         unreported.inspect(|dir| self.note_loss(*dir, 1, errno));
                         mount_metrics::add_to(|all| &all.lost_files, 1);
-                        drop(loaded(node.lock_slot().await).map(|mut file| file.closing.take()));
+                        drop(
+                            require_loaded(node.lock_slot().await)
+                                .map(|mut file| file.closing.take()),
+                        );
                     }
                 }
             }
@@ -117,16 +120,16 @@ impl FileSystem {
         view.writers -= u32::from(open.writes);
         view.readers -= u32::from(!open.writes);
         drop(view);
-        self.files.release(node);
+        self.files.release_node(node);
     }
 
     /// Stores what programs have written, because the mount ends. They cannot close it any more.
     pub(crate) async fn store_open_files(self: &Arc<Self>) {
-        self.loans.end(|_, _| true).await;
-        let stores = self.files.all().into_iter().map(async |node| {
+        self.loans.return_loans(|_, _| true).await;
+        let stores = self.files.all_nodes().into_iter().map(async |node| {
             let mut file = node.lock().await?;
-            file.core.store();
-            self.settle(&node, file).await.map(drop)
+            file.core.make_durable();
+            self.settle_file(&node, file).await.map(drop)
         });
         futures::future::join_all(stores).await;
     }

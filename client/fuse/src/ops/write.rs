@@ -61,15 +61,19 @@ impl FileSystem {
         // The kernel asks for the size before it reads at the end, unless it bypasses its cache.
         let (client, end) = (&self.cluster.client, offset.saturating_add(len.into()));
         let bytes = match stored.filter(|stored| !open.writes || end <= stored.size()) {
-            Some(stored) => match self.walks.read(client, &stored, offset..end).await {
+            Some(stored) => match self
+                .walks
+                .read_prefetched(client, &stored, offset..end)
+                .await
+            {
                 Some(fetched) => fetched,
                 None => open.reader.read(&stored, offset, len).await?,
             },
             None => {
                 let mut file = node.lock().await?;
                 if file.core.has_unsaved_appends() && end > file.core.base_size() {
-                    file.core.store();
-                    file = self.settle(node, file).await?;
+                    file.core.make_durable();
+                    file = self.settle_file(node, file).await?;
                 } else if !file.core.differs_from_cluster() {
                     let current = self.cluster.stat(file.attributes.inode).await?;
                     self.follow_appends(node, &mut file, &current);
@@ -111,9 +115,9 @@ impl FileSystem {
         };
         file.core.prepare_write(position);
         if std::mem::take(&mut file.has_failed) {
-            file.core.store();
+            file.core.make_durable();
         }
-        file = self.settle(node, file).await?;
+        file = self.settle_file(node, file).await?;
         let offset = file.core.offset_of(position);
         let range = offset..offset.saturating_add(write.data.len() as u64);
         self.check_write(&file, write.owner.map(|_| write.handle), position, &range)
@@ -121,19 +125,19 @@ impl FileSystem {
         self.drop_privileges(who, node, &mut file).await?;
         self.keep_bytes(&mut file, position, write.data).await?;
         let owner = write.owner.unwrap_or(TableOwner::UNKNOWN);
-        file.core.wrote(owner, position, range.end - offset);
+        file.core.on_write(owner, position, range.end - offset);
         file.touch();
         let is_full = len as usize > WRITE_BYTES_MAX as usize - PAGE_BYTES;
         file.split_write = is_full.then(Instant::now);
         if write.flags & libc::O_DSYNC != 0 {
-            file.core.synced();
+            file.core.on_fsync();
         } else if file.core.has_unsaved_appends() && !std::mem::replace(&mut file.stores_soon, true)
         {
             tokio::spawn(eggs_trace::inherit(
                 self.clone().store_appends(node.clone()),
             ));
         }
-        drop(self.settle(node, file).await?);
+        drop(self.settle_file(node, file).await?);
         mount_metrics::add_to(|all| &all.written_bytes, len as usize);
         // The kernel drops these pages before a write that bypasses them, but not always after it.
         if write.owner.is_some() && node.view.lock().readers > 0 {
@@ -177,9 +181,12 @@ impl FileSystem {
         position: WritePosition,
         data: Bytes,
     ) -> FsResult<()> {
-        let (dir, inode) = (self.cluster.inside(file.place.dir), file.attributes.inode);
+        let (dir, inode) = (
+            self.cluster.to_cluster(file.place.dir),
+            file.attributes.inode,
+        );
         let stream = || self.cluster.client.create_content(dir, inode);
-        let stream = (!file.core.appends(position)).then_some(stream);
+        let stream = (!file.core.is_append(position)).then_some(stream);
         let offset = file.core.offset_of(position);
         file.content.write(&file.core, offset, data, stream).await
     }
@@ -226,8 +233,8 @@ impl FileSystem {
             {
                 continue;
             }
-            file.core.store();
-            if self.settle(&node, file).await.is_err() {
+            file.core.make_durable();
+            if self.settle_file(&node, file).await.is_err() {
                 node.lock().await?.has_failed = true;
                 tokio::time::sleep(10 * APPEND_DELAY).await;
             }
@@ -251,14 +258,14 @@ impl FileSystem {
             return Err(Errno::ROFS);
         }
         file.core.prepare_resize(size);
-        file = self.settle(node, file).await?;
+        file = self.settle_file(node, file).await?;
         let state = &mut *file;
         if size < state.core.size() || size == 0 {
-            state.content.cut(&state.core, size).await?;
+            state.content.truncate(&state.core, size).await?;
         }
         match handle {
-            Some(handle) => state.core.resize(handle, size),
-            None => state.core.replace(),
+            Some(handle) => state.core.on_resize(handle, size),
+            None => state.core.on_replace(),
         }
         if size == 0 {
             state.began_by = who.pid;
@@ -269,7 +276,7 @@ impl FileSystem {
         };
         match self.change_open_file(state, touch).await {
             // An identity may truncate a file that it does not own.
-            Ok(()) | Err(Errno::ACCES | Errno::PERM) => self.settle(node, file).await,
+            Ok(()) | Err(Errno::ACCES | Errno::PERM) => self.settle_file(node, file).await,
             Err(errno) => Err(errno),
         }
     }
@@ -280,11 +287,11 @@ impl FileSystem {
     pub(crate) async fn copy_range(self: &Arc<Self>, copy: CopyRequest) -> FsResult<u64> {
         let source = self.handles.file(copy.source)?;
         let stored = source.node.view.lock().stored.clone();
-        let source = source.reader.of(&*stored.ok_or(Errno::OPNOTSUPP)?);
+        let source = source.reader.for_content(&*stored.ok_or(Errno::OPNOTSUPP)?);
         let node = &self.handles.file(copy.target)?.node.clone();
         let (offset, mut file) = (copy.target_offset, node.lock().await?);
         file.core.prepare_write(WritePosition::At(offset));
-        file = self.settle(node, file).await?;
+        file = self.settle_file(node, file).await?;
         let len = copy
             .len
             .min(source.size().saturating_sub(copy.source_offset));
@@ -297,7 +304,7 @@ impl FileSystem {
         if len > 0 {
             state
                 .core
-                .wrote(TableOwner::UNKNOWN, WritePosition::At(offset), len);
+                .on_write(TableOwner::UNKNOWN, WritePosition::At(offset), len);
             state.touch();
             node.update_view(state);
         }

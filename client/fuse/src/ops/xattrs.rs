@@ -9,7 +9,7 @@ use super::SetattrRequest;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::node::LockedFile;
-use crate::xattrs::{self, list};
+use crate::xattrs::{self, encode_list};
 
 impl FileSystem {
     /// The value of an extended attribute.
@@ -17,17 +17,17 @@ impl FileSystem {
         let client = &self.cluster.client;
         match self.keeper_of_xattrs(id).await {
             Some(file) => file.xattrs.get(name).cloned().ok_or(Errno::NODATA),
-            None => Ok(client.xattr(self.holder(id)?, name).await?),
+            None => Ok(client.xattr(self.xattr_holder(id)?, name).await?),
         }
     }
 
     /// The names of all extended attributes, each ended by NUL.
     pub(crate) async fn list_xattrs(&self, who: Caller, id: INodeNo) -> FsResult<Vec<u8>> {
         if let Some(file) = self.keeper_of_xattrs(id).await {
-            return Ok(list(file.xattrs.keys(), who.uid));
+            return Ok(encode_list(file.xattrs.keys(), who.uid));
         }
-        let all = self.cluster.client.xattrs(self.holder(id)?).await?;
-        Ok(list(all.iter().map(|one| &one.name), who.uid))
+        let all = self.cluster.client.xattrs(self.xattr_holder(id)?).await?;
+        Ok(encode_list(all.iter().map(|one| &one.name), who.uid))
     }
 
     /// Sets an extended attribute.
@@ -39,8 +39,10 @@ impl FileSystem {
     ) -> FsResult<()> {
         let client = &self.cluster.client;
         match self.keeper_of_xattrs(id).await {
-            Some(mut file) => xattrs::set(&mut file.xattrs, xattr, mode),
-            None => Ok(client.set_xattr(self.holder(id)?, xattr, mode).await?),
+            Some(mut file) => xattrs::set_local(&mut file.xattrs, xattr, mode),
+            None => Ok(client
+                .set_xattr(self.xattr_holder(id)?, xattr, mode)
+                .await?),
         }
     }
 
@@ -70,7 +72,7 @@ impl FileSystem {
         let client = &self.cluster.client;
         match self.keeper_of_xattrs(id).await {
             Some(mut file) => file.xattrs.remove(name).map(drop).ok_or(Errno::NODATA),
-            None => Ok(client.remove_xattr(self.holder(id)?, name).await?),
+            None => Ok(client.remove_xattr(self.xattr_holder(id)?, name).await?),
         }
     }
 
@@ -80,7 +82,7 @@ impl FileSystem {
         file.keeps_attributes().then_some(file)
     }
 
-    fn holder(&self, id: INodeNo) -> FsResult<eggs_proto::InodeId> {
-        Ok(self.cluster.inside(self.inode_of(id)?))
+    fn xattr_holder(&self, id: INodeNo) -> FsResult<eggs_proto::InodeId> {
+        Ok(self.cluster.to_cluster(self.inode_of(id)?))
     }
 }

@@ -12,7 +12,7 @@ use object_store::{
 };
 
 use super::{EggsStore, key_of, meta_of};
-use crate::object_error::failed;
+use crate::object_error::key_error;
 use crate::{FoundObject, ObjectKey};
 
 /// Ranges that are closer than this are read as one, in bytes: reading on costs less than asking
@@ -36,11 +36,11 @@ impl EggsStore {
         let bytes = async {
             match options.head {
                 true => Ok(stream::empty().boxed()),
-                false => self.tree.stream(&object, range.clone()).await,
+                false => self.tree.stream_range(&object, range.clone()).await,
             }
         };
         let mut described = object.clone();
-        let both = try_join(bytes, self.tree.describe(&mut described));
+        let both = try_join(bytes, self.tree.describe_object(&mut described));
         let (bytes, properties) = both.await?;
         Ok(GetResult {
             payload: GetResultPayload::Stream(bytes.err_into().boxed()),
@@ -61,9 +61,9 @@ impl EggsStore {
         let wanted = ranges.iter().cloned().map(GetRange::Bounded);
         let wanted = wanted.map(|range| range_of(location, &range, meta.size));
         let wanted = wanted.collect::<Result<Vec<_>>>()?;
-        let reader = self.tree.read(&object).await?;
+        let reader = self.tree.open_reader(&object).await?;
         let read = |range: Range<u64>| {
-            let (reader, failed) = (reader.clone(), failed(&key));
+            let (reader, failed) = (reader.clone(), key_error(&key));
             async move {
                 let len = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
                 let bytes = reader.read_at(range.start, len).await;
@@ -79,14 +79,14 @@ impl EggsStore {
         version: Option<&str>,
     ) -> Result<(FoundObject, ObjectMeta)> {
         let found = match version {
-            None => self.tree.find(key).await,
+            None => self.tree.find_object(key).await,
             Some(version) => {
-                let version = version.parse().map_err(|_| key.missing())?;
+                let version = version.parse().map_err(|_| key.not_found())?;
                 self.tree.find_version(key, version).await
             }
         };
         let found = found?;
-        let meta = meta_of(&found).ok_or_else(|| key.missing())?;
+        let meta = meta_of(&found).ok_or_else(|| key.not_found())?;
         Ok((found, meta))
     }
 }

@@ -63,7 +63,7 @@ impl SharedUpload {
                 break; // not met: all up to `end` was waiting
             };
             let done = progress.done;
-            let writer = progress.writer.as_mut().ok_or_else(over)?;
+            let writer = progress.writer.as_mut().ok_or_else(upload_ended)?;
             // A future that was dropped may have written the first bytes.
             let begun = usize::try_from(writer.len() - done).unwrap_or(usize::MAX);
             let rest = bytes.get(begun..).unwrap_or_default();
@@ -74,8 +74,13 @@ impl SharedUpload {
         Ok(())
     }
 
-    async fn take(&self) -> Result<ObjectWriter> {
-        self.progress.lock().await.writer.take().ok_or_else(over)
+    async fn take_writer(&self) -> Result<ObjectWriter> {
+        self.progress
+            .lock()
+            .await
+            .writer
+            .take()
+            .ok_or_else(upload_ended)
     }
 }
 
@@ -92,12 +97,12 @@ impl MultipartUpload for UploadInOrder {
 
     async fn complete(&mut self) -> Result<PutResult> {
         self.shared.write_to(self.len).await?;
-        let mut writer = self.shared.take().await?;
+        let mut writer = self.shared.take_writer().await?;
         Ok(put_result(&writer.finish(PutCondition::Always).await?))
     }
 
     async fn abort(&mut self) -> Result<()> {
-        let writer = self.shared.take().await?;
+        let writer = self.shared.take_writer().await?;
         Ok(writer.abort().await?)
     }
 }
@@ -110,7 +115,7 @@ impl fmt::Debug for UploadInOrder {
     }
 }
 
-fn over() -> Error {
+fn upload_ended() -> Error {
     Error::Generic {
         store: "EggsFS",
         source: "the upload was already completed or aborted".into(),

@@ -19,7 +19,11 @@ impl EggsStore {
         prefix: Option<&Path>,
         after: &str,
     ) -> BoxStream<'static, Result<ObjectMeta>> {
-        let (tree, prefix, after) = (self.tree.clone(), directory(prefix), after.to_owned());
+        let (tree, prefix, after) = (
+            self.tree.clone(),
+            directory_prefix(prefix),
+            after.to_owned(),
+        );
         let entries = async move {
             let listing = KeyListing {
                 prefix: &prefix,
@@ -34,15 +38,15 @@ impl EggsStore {
 
     pub(super) async fn list_directory(&self, prefix: Option<&Path>) -> Result<ListResult> {
         let listing = KeyListing {
-            prefix: &directory(prefix),
+            prefix: &directory_prefix(prefix),
             after: "",
             delimiter: "/",
             wanted: PAGE_MAX,
         };
         let mut walk = self.tree.list(listing).await?;
         let mut listed = empty_list();
-        while let Some(entry) = walk.next().await? {
-            add(&mut listed, &entry);
+        while let Some(entry) = walk.next_entry().await? {
+            add_entry(&mut listed, &entry);
         }
         Ok(listed)
     }
@@ -66,13 +70,13 @@ impl PaginatedListStore for EggsStore {
         };
         let mut walk = self.tree.list(listing).await?;
         let (mut result, mut last, mut count) = (empty_list(), None, 0);
-        while let Some(entry) = walk.next().await? {
+        while let Some(entry) = walk.next_entry().await? {
             if count == room {
                 let page_token = last;
                 return Ok(PaginatedListResult { result, page_token });
             }
             count += 1;
-            add(&mut result, &entry);
+            add_entry(&mut result, &entry);
             last = Some(entry.key().to_owned());
         }
         Ok(PaginatedListResult {
@@ -83,7 +87,7 @@ impl PaginatedListStore for EggsStore {
 }
 
 async fn next_object(mut walk: KeyWalk) -> Result<Option<(ObjectMeta, KeyWalk)>> {
-    while let Some(entry) = walk.next().await? {
+    while let Some(entry) = walk.next_entry().await? {
         if let KeyEntry::Object(object) = entry {
             if let Some(meta) = meta_of(&object) {
                 return Ok(Some((meta, walk)));
@@ -94,7 +98,7 @@ async fn next_object(mut walk: KeyWalk) -> Result<Option<(ObjectMeta, KeyWalk)>>
 }
 
 /// A prefix of the trait ends between names.
-fn directory(prefix: Option<&Path>) -> String {
+fn directory_prefix(prefix: Option<&Path>) -> String {
     match prefix.map_or("", Path::as_ref) {
         "" => String::new(),
         path => format!("{path}/"),
@@ -109,7 +113,7 @@ fn empty_list() -> ListResult {
     }
 }
 
-fn add(listed: &mut ListResult, entry: &KeyEntry) {
+fn add_entry(listed: &mut ListResult, entry: &KeyEntry) {
     match entry {
         KeyEntry::Object(object) => listed.objects.extend(meta_of(object)),
         KeyEntry::History(_) => {} // only listings of versions have them

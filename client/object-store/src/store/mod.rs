@@ -68,7 +68,10 @@ impl ObjectStore for EggsStore {
             PutMode::Update(expected) => PutCondition::Is(expected_version(location, &expected)?),
         };
         let key = key_of(location)?;
-        let mut writer = self.tree.begin(&key, &options.attributes.into()).await?;
+        let mut writer = self
+            .tree
+            .begin_object(&key, &options.attributes.into())
+            .await?;
         for bytes in &payload {
             writer.write(bytes).await?;
         }
@@ -81,7 +84,10 @@ impl ObjectStore for EggsStore {
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
         let key = key_of(location)?;
-        let writer = self.tree.begin(&key, &options.attributes.into()).await?;
+        let writer = self
+            .tree
+            .begin_object(&key, &options.attributes.into())
+            .await?;
         Ok(Box::new(in_order::UploadInOrder::new(writer)))
     }
 
@@ -132,7 +138,7 @@ impl ObjectStore for EggsStore {
             CopyMode::Create => PutCondition::Absent,
         };
         let (from, to) = (key_of(from)?, key_of(to)?);
-        let original = self.tree.find(&from).await?;
+        let original = self.tree.find_object(&from).await?;
         self.tree.copy(original, &to, condition).await?;
         Ok(())
     }

@@ -51,7 +51,7 @@ impl MultipartStore for EggsStore {
         parts: Vec<PartId>,
     ) -> Result<PutResult> {
         let upload = self.find_upload(path, id).await?;
-        let mut stored = upload.parts().await?;
+        let mut stored = upload.list_parts().await?;
         let parts = parts.iter().enumerate().map(|(index, named)| {
             let number = number_of(index);
             let part = stored.remove(&number);
@@ -62,7 +62,7 @@ impl MultipartStore for EggsStore {
             })
         });
         let parts = parts.collect::<Result<Vec<_>, _>>()?;
-        let mut writer = upload.assemble(&parts).await?;
+        let mut writer = upload.assemble_parts(&parts).await?;
         let object = writer.finish(PutCondition::Always).await?;
         upload.clean_up().await;
         Ok(put_result(&object))
@@ -81,7 +81,7 @@ impl EggsStore {
             key: key.to_string(),
             upload: id.to_owned(),
         })?;
-        Ok(self.tree.upload(&key, id).await?)
+        Ok(self.tree.find_upload(&key, id).await?)
     }
 }
 

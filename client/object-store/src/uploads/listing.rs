@@ -6,7 +6,7 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use super::{ListedUpload, UploadIntent, parse_name};
 use crate::directories::listing_of;
-use crate::object_error::failed;
+use crate::object_error::key_error;
 use crate::{ObjectError, ObjectTree};
 
 /// Directories read or parts removed at the same time.
@@ -20,13 +20,13 @@ impl ObjectTree {
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn open_uploads(&self) -> Result<Vec<ListedUpload>, ObjectError> {
-        let spools = self.all_spools().await.map_err(failed(self))?;
+        let spools = self.all_spools().await.map_err(key_error(self))?;
         let each = stream::iter(spools).map(|spool| self.uploads_in(spool));
         let mut uploads = each
             .buffer_unordered(IN_FLIGHT)
             .try_concat()
             .await
-            .map_err(failed(self))?;
+            .map_err(key_error(self))?;
         uploads.sort();
         Ok(uploads)
     }
@@ -38,18 +38,21 @@ impl ObjectTree {
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn expire_uploads(&self, before: Time) -> Result<usize, ObjectError> {
         let mut removed = 0;
-        let spools = self.all_spools().await.map_err(failed(self))?;
+        let spools = self.all_spools().await.map_err(key_error(self))?;
         for spool in spools {
-            let mut old = self.spooled(spool, "").await.map_err(failed(self))?;
+            let mut old = self.list_spool(spool, "").await.map_err(key_error(self))?;
             old.retain(|entry| entry.dentry.is_some_and(|file| file.created < before));
             removed += old.len();
-            self.unlink_all(spool, old).await.map_err(failed(self))?;
+            self.unlink_all(spool, old).await.map_err(key_error(self))?;
         }
         Ok(removed)
     }
 
     /// `None` if the file is gone or describes no upload.
-    pub(super) async fn intent(&self, file: InodeId) -> Result<Option<UploadIntent>, ClientError> {
+    pub(super) async fn read_intent(
+        &self,
+        file: InodeId,
+    ) -> Result<Option<UploadIntent>, ClientError> {
         let reader = match self.client.open(file).await {
             Err(error) if error.is_not_found() => return Ok(None),
             opened => opened?,
@@ -59,11 +62,11 @@ impl ObjectTree {
 
     async fn uploads_in(&self, spool: InodeId) -> Result<Vec<ListedUpload>, ClientError> {
         let mut uploads = Vec::new();
-        for entry in self.spooled(spool, "").await? {
+        for entry in self.list_spool(spool, "").await? {
             let (Some((id, None)), Some(file)) = (parse_name(&entry.name), entry.dentry) else {
                 continue;
             };
-            let intent = self.intent(file.inode).await?;
+            let intent = self.read_intent(file.inode).await?;
             let mine = intent.filter(|intent| intent.tree == self.root.get());
             uploads.extend(mine.map(|intent| ListedUpload {
                 key: intent.key,
@@ -90,7 +93,7 @@ impl ObjectTree {
     }
 
     /// The files of a spool whose names have a prefix.
-    pub(super) async fn spooled(
+    pub(super) async fn list_spool(
         &self,
         spool: InodeId,
         prefix: &str,

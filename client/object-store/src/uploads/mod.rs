@@ -62,16 +62,16 @@ impl UploadId {
     }
 
     /// The file that says what it is going to be.
-    fn name(self) -> Result<Name, ObjectError> {
-        self.named("")
+    fn intent_name(self) -> Result<Name, ObjectError> {
+        self.name_with("")
     }
 
     /// The file of a part.
     fn part_name(self, number: u32) -> Result<Name, ObjectError> {
-        self.named(&format!(".{number:05}"))
+        self.name_with(&format!(".{number:05}"))
     }
 
-    fn named(self, end: &str) -> Result<Name, ObjectError> {
+    fn name_with(self, end: &str) -> Result<Name, ObjectError> {
         let text = format!("{self}{end}");
         Name::new(text.clone()).map_err(|why| ObjectError::BadKey {
             key: text,
@@ -79,7 +79,7 @@ impl UploadId {
         })
     }
 
-    fn missing(self, key: &ObjectKey) -> ObjectError {
+    fn not_found(self, key: &ObjectKey) -> ObjectError {
         ObjectError::NoUpload {
             key: key.to_string(),
             upload: self.to_string(),
@@ -129,7 +129,7 @@ mod tests {
     fn file_names_encode_upload_and_part() {
         let id = UploadId::new(ShardId(0xab));
         assert_eq!(id.to_string().parse(), Ok(id));
-        assert_eq!(parse_name(&id.name().unwrap()), Some((id, None)));
+        assert_eq!(parse_name(&id.intent_name().unwrap()), Some((id, None)));
         assert_eq!(parse_name(&id.part_name(12).unwrap()), Some((id, Some(12))));
         assert_eq!(parse_name(&Name::new("x").unwrap()), None);
         for bad in ["", "a", "ab+1", &format!("{id}0")] {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use eggs_client::{AttributeChange, ClientError, InodeId, Replace};
 
 use super::{UploadId, UploadIntent, parse_name};
-use crate::object_error::failed;
-use crate::properties::json;
+use crate::object_error::key_error;
+use crate::properties::to_json;
 use crate::{
     BadKey, ChecksumMethod, FoundObject, KeyVersion, ObjectError, ObjectKey, ObjectProperties,
     ObjectTree, ObjectWriter,
@@ -39,29 +39,32 @@ impl ObjectTree {
         checksum: Option<ChecksumMethod>,
     ) -> Result<UploadId, ObjectError> {
         if key.is_directory() {
-            return Err(key.refuse(BadKey::Directory));
+            return Err(key.bad_key(BadKey::Directory));
         }
         let intent = UploadIntent {
             tree: self.root.get(),
             key: key.to_string(),
-            xattrs: properties.xattrs(key)?,
+            xattrs: properties.to_xattrs(key)?,
             checksum,
         };
-        let shard = self.directory_for(key).await?.shard();
-        let spool = self.spool(shard).await.map_err(failed(key))?;
+        let shard = self.ensure_directory(key).await?.shard();
+        let spool = self.ensure_spool(shard).await.map_err(key_error(key))?;
         let id = UploadId::new(shard);
-        let name = id.name()?;
+        let name = id.intent_name()?;
         let mut writer = self
             .client
             .create(spool, self.owner.of_file(), key.as_str());
-        writer.write(&json(&intent)).await.map_err(failed(key))?;
-        let linked = writer.link(&name, Replace::Never, AttributeChange::default());
+        writer
+            .write(&to_json(&intent))
+            .await
+            .map_err(key_error(key))?;
+        let linked = writer.publish_as(&name, Replace::Never, AttributeChange::default());
         let linked = linked.await;
         // A person removed the directory. The next attempt makes another one.
         if linked.as_ref().is_err_and(ClientError::is_not_found) {
-            self.spools.forget(shard);
+            self.spools.forget_shard(shard);
         }
-        linked.map_err(failed(key))?;
+        linked.map_err(key_error(key))?;
         Ok(id)
     }
 
@@ -70,16 +73,20 @@ impl ObjectTree {
     /// # Errors
     /// `NoUpload` if it has ended, or belongs to another key. Also the
     /// [common errors](crate#errors). A retry is safe.
-    pub async fn upload(&self, key: &ObjectKey, id: UploadId) -> Result<OpenUpload, ObjectError> {
-        let missing = || id.missing(key);
+    pub async fn find_upload(
+        &self,
+        key: &ObjectKey,
+        id: UploadId,
+    ) -> Result<OpenUpload, ObjectError> {
+        let missing = || id.not_found(key);
         let spool = self.known_spool(id.shard).await;
-        let spool = spool.map_err(failed(key))?.ok_or_else(missing)?;
-        let found = match self.client.lookup(spool, &id.name()?).await {
+        let spool = spool.map_err(key_error(key))?.ok_or_else(missing)?;
+        let found = match self.client.lookup(spool, &id.intent_name()?).await {
             Err(error) if error.is_not_found() => return Err(missing()),
-            found => found.map_err(failed(key))?,
+            found => found.map_err(key_error(key))?,
         };
-        let intent = self.intent(found.inode).await;
-        let intent = intent.map_err(failed(key))?.ok_or_else(missing)?;
+        let intent = self.read_intent(found.inode).await;
+        let intent = intent.map_err(key_error(key))?.ok_or_else(missing)?;
         // The id is no permission for another key.
         if intent.tree != self.root.get() || intent.key != key.as_str() {
             return Err(missing());
@@ -98,14 +105,14 @@ impl ObjectTree {
     ///
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
-    pub async fn completed(
+    pub async fn completed_object(
         &self,
         key: &ObjectKey,
         id: UploadId,
     ) -> Result<Option<FoundObject>, ObjectError> {
         let mut entries = self.history(key).await?.entries;
         entries.truncate(SEARCHED_MAX);
-        let versions = self.resolve(key.as_str(), &entries).await?;
+        let versions = self.resolve_entries(key.as_str(), &entries).await?;
         Ok(versions.into_iter().find_map(|version| match version {
             KeyVersion::Object(object) => {
                 (object.record.as_ref()?.upload == Some(id)).then_some(object)
@@ -125,10 +132,10 @@ impl OpenUpload {
     ///
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
-    pub async fn parts(&self) -> Result<BTreeMap<u32, FoundObject>, ObjectError> {
+    pub async fn list_parts(&self) -> Result<BTreeMap<u32, FoundObject>, ObjectError> {
         let prefix = format!("{}.", self.id);
-        let files = self.tree.spooled(self.spool, &prefix).await;
-        let files = files.map_err(failed(&self.key))?.into_iter();
+        let files = self.tree.list_spool(self.spool, &prefix).await;
+        let files = files.map_err(key_error(&self.key))?.into_iter();
         let parts = files.filter_map(|entry| {
             let number = parse_name(&entry.name)?.1?;
             let (key, record) = (self.key.to_string(), entry.xattr.as_deref());
@@ -143,9 +150,9 @@ impl OpenUpload {
     /// # Errors
     /// `Contended` if a part is replaced or removed meanwhile, and the errors of
     /// [`ObjectWriter::write`]. Also the [common errors](crate#errors). A retry is safe.
-    pub async fn assemble(&self, parts: &[FoundObject]) -> Result<ObjectWriter, ObjectError> {
-        let properties = ObjectProperties::of(&self.intent.xattrs);
-        let mut writer = self.tree.begin(&self.key, &properties).await?;
+    pub async fn assemble_parts(&self, parts: &[FoundObject]) -> Result<ObjectWriter, ObjectError> {
+        let properties = ObjectProperties::from_xattrs(&self.intent.xattrs);
+        let mut writer = self.tree.begin_object(&self.key, &properties).await?;
         writer.upload = Some(self.id);
         for part in parts {
             match writer.copy_from(part, 0..part.version.size).await {
@@ -159,7 +166,7 @@ impl OpenUpload {
 
     /// Removes the parts of a completed upload. After a failure they stay until uploads expire.
     pub async fn clean_up(&self) {
-        if let Err(error) = self.remove().await {
+        if let Err(error) = self.remove_files().await {
             tracing::debug!(key = %self.key, upload = %self.id, %error, "parts are left");
         }
     }
@@ -170,13 +177,16 @@ impl OpenUpload {
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn abort(&self) -> Result<(), ObjectError> {
-        self.remove().await.map_err(failed(&self.key))?;
-        self.tree.prune(self.key.directories()).await;
+        self.remove_files().await.map_err(key_error(&self.key))?;
+        self.tree.prune_directories(self.key.directories()).await;
         Ok(())
     }
 
-    async fn remove(&self) -> Result<(), ClientError> {
-        let files = self.tree.spooled(self.spool, &self.id.to_string()).await?;
+    async fn remove_files(&self) -> Result<(), ClientError> {
+        let files = self
+            .tree
+            .list_spool(self.spool, &self.id.to_string())
+            .await?;
         self.tree.unlink_all(self.spool, files).await
     }
 }

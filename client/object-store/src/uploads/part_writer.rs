@@ -3,7 +3,7 @@
 use eggs_client::{PublishTarget, Replace};
 
 use super::{OpenUpload, PART_NUMBER_MAX};
-use crate::object_error::failed;
+use crate::object_error::key_error;
 use crate::{FoundObject, ObjectError, ObjectWriter};
 
 /// A part being written. Dropped before [`PartWriter::finish`], it never was.
@@ -26,9 +26,9 @@ impl OpenUpload {
             return Err(ObjectError::NoPart { key, number });
         }
         // The policies of the object's directory decide how the part is stored.
-        let dir = tree.directory_for(key).await?;
+        let dir = tree.ensure_directory(key).await?;
         let mut content = tree.writer_in(dir, key);
-        if dir.shard() != self.spool.shard() || !content.reserve().await? {
+        if dir.shard() != self.spool.shard() || !content.reserve_inode().await? {
             content = tree.writer_in(self.spool, key);
         }
         Ok(PartWriter {
@@ -50,7 +50,7 @@ impl PartWriter {
     pub async fn finish(mut self) -> Result<FoundObject, ObjectError> {
         let size = self.content.len();
         let linked = self.content.publish(self.target).await;
-        let linked = linked.map_err(failed(&self.content.key))?;
-        Ok(self.content.found(linked, size))
+        let linked = linked.map_err(key_error(&self.content.key))?;
+        Ok(self.content.published_object(linked, size))
     }
 }

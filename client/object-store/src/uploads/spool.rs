@@ -25,7 +25,7 @@ impl SpoolDirectories {
         self.0.lock().get(&shard).copied()
     }
 
-    pub(super) fn forget(&self, shard: ShardId) {
+    pub(super) fn forget_shard(&self, shard: ShardId) {
         self.0.lock().remove(&shard);
     }
 }
@@ -60,7 +60,7 @@ impl ObjectTree {
     }
 
     /// The spool on a shard, which is made unless it is there.
-    pub(super) async fn spool(&self, shard: ShardId) -> Result<InodeId, ClientError> {
+    pub(super) async fn ensure_spool(&self, shard: ShardId) -> Result<InodeId, ClientError> {
         if let Some(dir) = self.known_spool(shard).await? {
             return Ok(dir);
         }

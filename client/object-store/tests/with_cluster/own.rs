@@ -134,7 +134,7 @@ pub async fn parts_become_extents(client: &Client) {
     let key = ObjectKey::new("deep/er/object").unwrap();
     let none = ObjectProperties::default();
     let id = tree.begin_upload(&key, &none, None).await.unwrap();
-    let upload = tree.upload(&key, id).await.unwrap();
+    let upload = tree.find_upload(&key, id).await.unwrap();
     let mut parts = Vec::new();
     for number in 1..=3 {
         let mut part = upload.begin_part(number).await.unwrap();
@@ -142,7 +142,7 @@ pub async fn parts_become_extents(client: &Client) {
         parts.push(part.finish().await.unwrap());
     }
     assert!(keys(&store).await.is_empty(), "parts are not shown");
-    assert_eq!(upload.parts().await.unwrap().len(), 3);
+    assert_eq!(upload.list_parts().await.unwrap().len(), 3);
     let blocks = |file: InodeId| async move {
         let query = ShardQuery::Extents {
             file,
@@ -169,9 +169,9 @@ pub async fn parts_become_extents(client: &Client) {
         stored.extend(blocks(part.version.id).await);
     }
     let other = ObjectKey::new("other").unwrap();
-    let stolen = tree.upload(&other, id).await;
+    let stolen = tree.find_upload(&other, id).await;
     assert!(matches!(stolen, Err(ObjectError::NoUpload { .. })));
-    let mut writer = upload.assemble(&parts).await.unwrap();
+    let mut writer = upload.assemble_parts(&parts).await.unwrap();
     let object = writer.finish(PutCondition::Absent).await.unwrap();
     upload.clean_up().await;
     assert_eq!(blocks(object.inode).await, stored);
@@ -188,7 +188,7 @@ pub async fn parts_become_extents(client: &Client) {
             .iter()
             .all(|byte| *byte == part as u8 + 1)
     }));
-    let gone = tree.upload(&key, id).await;
+    let gone = tree.find_upload(&key, id).await;
     assert!(matches!(gone, Err(ObjectError::NoUpload { .. })));
 }
 
@@ -199,7 +199,7 @@ pub async fn a_writer_outlives_its_directory(client: &Client) {
     store.put(&first, "1".into()).await.unwrap();
     let key = ObjectKey::new("a/b/second").unwrap();
     let mut writer = tree
-        .begin(&key, &ObjectProperties::default())
+        .begin_object(&key, &ObjectProperties::default())
         .await
         .unwrap();
     let content = vec![7; 9 << 20];
@@ -231,7 +231,7 @@ pub async fn what_is_dropped_leaves_nothing(client: &Client) {
     let tree = store.tree();
     let key = ObjectKey::new("object").unwrap();
     let none = ObjectProperties::default();
-    let mut writer = tree.begin(&key, &none).await.unwrap();
+    let mut writer = tree.begin_object(&key, &none).await.unwrap();
     writer.write(&vec![1; 30 << 20]).await.unwrap();
     let wait_until = async |expected| {
         let began = std::time::Instant::now();
@@ -243,7 +243,7 @@ pub async fn what_is_dropped_leaves_nothing(client: &Client) {
     wait_until(true).await;
     drop(writer);
     let id = tree.begin_upload(&key, &none, None).await.unwrap();
-    let upload = tree.upload(&key, id).await.unwrap();
+    let upload = tree.find_upload(&key, id).await.unwrap();
     let mut part = upload.begin_part(1).await.unwrap();
     part.content.write(b"part").await.unwrap();
     part.finish().await.unwrap();
@@ -255,7 +255,7 @@ pub async fn what_is_dropped_leaves_nothing(client: &Client) {
         2
     );
     assert!(matches!(
-        tree.upload(&key, id).await,
+        tree.find_upload(&key, id).await,
         Err(ObjectError::NoUpload { .. })
     ));
     assert!(keys(&store).await.is_empty());
@@ -280,7 +280,7 @@ pub async fn versions_follow_changes_in_place(client: &Client) {
     };
     let first = store.put(&path, "one".into()).await.unwrap();
     let (tree, dir) = (store.tree(), store.tree().root());
-    let file = tree.find(&key).await.unwrap().inode;
+    let file = tree.find_object(&key).await.unwrap().inode;
 
     client.append(dir, file, b" two").await.unwrap();
     let grown = store.head(&path).await.unwrap();
@@ -288,7 +288,7 @@ pub async fn versions_follow_changes_in_place(client: &Client) {
     assert_eq!(read(&first.version).await, "one");
     assert!(is_outdated(first.clone().into()).await);
 
-    let found = tree.find(&key).await.unwrap();
+    let found = tree.find_object(&key).await.unwrap();
     let mut writer = client.create_content(dir, file);
     writer.write(b"another").await.unwrap();
     let target = CommitTarget {
@@ -304,11 +304,11 @@ pub async fn versions_follow_changes_in_place(client: &Client) {
         place: EntryName { dir, name },
         keep: KeepOld::Always,
     };
-    writer.replace(target, old).await.unwrap();
+    writer.replace_content(target, old).await.unwrap();
     let replaced = store.head(&path).await.unwrap();
     assert_eq!(replaced.size, grown.size);
     assert_ne!(replaced.e_tag, grown.e_tag);
-    let reader = tree.read(&found).await.unwrap();
+    let reader = tree.open_reader(&found).await.unwrap();
     assert_eq!(reader.read_at(0, 100).await.unwrap(), "one two");
     assert_eq!(read(&first.version).await, "one");
     assert_eq!(read(&grown.version).await, "one two");

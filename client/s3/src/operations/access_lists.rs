@@ -16,7 +16,7 @@ const ALL_USERS: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
 
 impl S3Call {
     pub async fn get_bucket_acl(&self, input: GetBucketAclInput) -> S3Result<GetBucketAclOutput> {
-        self.bucket(&input.bucket).await?;
+        self.open_bucket(&input.bucket).await?;
         Ok(GetBucketAclOutput {
             grants: Some(self.grants(&input.bucket)),
             owner: self.owner(),
@@ -24,7 +24,7 @@ impl S3Call {
     }
 
     pub async fn get_object_acl(&self, input: GetObjectAclInput) -> S3Result<GetObjectAclOutput> {
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         find_object(&tree, &input.key, input.version_id.as_deref()).await?;
         Ok(GetObjectAclOutput {
             grants: Some(self.grants(&input.bucket)),
@@ -35,7 +35,7 @@ impl S3Call {
 
     pub async fn put_bucket_acl(&self, input: PutBucketAclInput) -> S3Result<PutBucketAclOutput> {
         refuse_feature(input.access_control_policy.is_some(), "an ACL document")?;
-        self.bucket(&input.bucket).await?;
+        self.open_bucket(&input.bucket).await?;
         self.check_unchanged(
             &input.bucket,
             input.acl.as_ref().map(BucketCannedACL::as_str),
@@ -45,7 +45,7 @@ impl S3Call {
 
     pub async fn put_object_acl(&self, input: PutObjectAclInput) -> S3Result<PutObjectAclOutput> {
         refuse_feature(input.access_control_policy.is_some(), "an ACL document")?;
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         find_object(&tree, &input.key, input.version_id.as_deref()).await?;
         self.check_unchanged(
             &input.bucket,

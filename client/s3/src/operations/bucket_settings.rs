@@ -26,7 +26,7 @@ impl S3Call {
         &self,
         input: GetBucketVersioningInput,
     ) -> S3Result<GetBucketVersioningOutput> {
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let status = match tree.versioning() {
             Versioning::Off => None,
             Versioning::Enabled { .. } => Some(BucketVersioningStatus::ENABLED),
@@ -52,7 +52,7 @@ impl S3Call {
                 return Err(answer!(MalformedXML, "Status must be Enabled or Suspended"));
             }
         };
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         tree.change_versioning(change).await.map_err(s3_error)?;
         Ok(PutBucketVersioningOutput::default())
     }
@@ -61,8 +61,8 @@ impl S3Call {
         &self,
         input: GetBucketTaggingInput,
     ) -> S3Result<GetBucketTaggingOutput> {
-        let tree = self.bucket(&input.bucket).await?;
-        let tags: Option<ObjectTags> = tree.setting(TAGS_SETTING).await.map_err(s3_error)?;
+        let tree = self.open_bucket(&input.bucket).await?;
+        let tags: Option<ObjectTags> = tree.read_setting(TAGS_SETTING).await.map_err(s3_error)?;
         let tags = tags.ok_or_else(|| answer!(NoSuchTagSet, "the bucket has no tags"))?;
         let tag_set = tag_set(tags);
         Ok(GetBucketTaggingOutput { tag_set })
@@ -73,7 +73,7 @@ impl S3Call {
         input: PutBucketTaggingInput,
     ) -> S3Result<PutBucketTaggingOutput> {
         let tags = checked_tags(input.tagging.tag_set, TAGS_MAX)?;
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let set = tree.set_setting(TAGS_SETTING, Some(&tags)).await;
         set.map_err(s3_error)?;
         Ok(PutBucketTaggingOutput::default())
@@ -83,7 +83,7 @@ impl S3Call {
         &self,
         input: DeleteBucketTaggingInput,
     ) -> S3Result<DeleteBucketTaggingOutput> {
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let removed = tree.set_setting(TAGS_SETTING, None::<&()>).await;
         removed.map_err(s3_error)?;
         Ok(DeleteBucketTaggingOutput::default())
@@ -93,8 +93,9 @@ impl S3Call {
         &self,
         input: GetBucketCorsInput,
     ) -> S3Result<GetBucketCorsOutput> {
-        let tree = self.bucket(&input.bucket).await?;
-        let rules: Option<Vec<CorsRule>> = tree.setting(CORS_SETTING).await.map_err(s3_error)?;
+        let tree = self.open_bucket(&input.bucket).await?;
+        let rules: Option<Vec<CorsRule>> =
+            tree.read_setting(CORS_SETTING).await.map_err(s3_error)?;
         let rules = rules.ok_or_else(|| answer!(NoSuchCORSConfiguration))?;
         Ok(GetBucketCorsOutput {
             cors_rules: Some(rules.into_iter().map(Into::into).collect()),
@@ -106,7 +107,7 @@ impl S3Call {
         input: PutBucketCorsInput,
     ) -> S3Result<PutBucketCorsOutput> {
         let rules = checked_rules(input.cors_configuration.cors_rules)?;
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let set = tree.set_setting(CORS_SETTING, Some(&rules)).await;
         set.map_err(s3_error)?;
         Ok(PutBucketCorsOutput::default())
@@ -116,7 +117,7 @@ impl S3Call {
         &self,
         input: DeleteBucketCorsInput,
     ) -> S3Result<DeleteBucketCorsOutput> {
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let removed = tree.set_setting(CORS_SETTING, None::<&()>).await;
         removed.map_err(s3_error)?;
         Ok(DeleteBucketCorsOutput::default())

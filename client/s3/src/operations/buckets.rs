@@ -28,7 +28,12 @@ impl S3Call {
         };
         let after = key_of(input.continuation_token.as_deref().unwrap_or_default())?;
         let begin = input.prefix.as_deref().unwrap_or_default();
-        let mut found = self.buckets().await?.subtrees().await.map_err(s3_error)?;
+        let mut found = self
+            .bucket_root()
+            .await?
+            .list_subtrees()
+            .await
+            .map_err(s3_error)?;
         found.retain(|(name, _)| {
             check_bucket_name(name) && name.starts_with(begin) && *name > after
         });
@@ -61,7 +66,7 @@ impl S3Call {
         check_acl(input.acl.as_ref().map(BucketCannedACL::as_str))?;
         let region = location_constraint.map(|region| region.as_str().to_owned());
         let region = region.filter(|region| !matches!(region.as_str(), "" | "us-east-1"));
-        let tree = self.buckets().await?;
+        let tree = self.bucket_root().await?;
         let name = ObjectKey::new(&input.bucket).map_err(bucket_error)?;
         match tree.make_subtree(&name).await {
             // In its default region, S3 lets the owner make a bucket again.
@@ -83,13 +88,13 @@ impl S3Call {
 
     pub async fn delete_bucket(&self, input: DeleteBucketInput) -> S3Result<DeleteBucketOutput> {
         let name = ObjectKey::new(&input.bucket).map_err(bucket_error)?;
-        let removed = self.buckets().await?.remove_subtree(&name).await;
+        let removed = self.bucket_root().await?.remove_subtree(&name).await;
         removed.map_err(bucket_error)?;
         Ok(DeleteBucketOutput::default())
     }
 
     pub async fn head_bucket(&self, input: HeadBucketInput) -> S3Result<HeadBucketOutput> {
-        self.bucket(&input.bucket).await?;
+        self.open_bucket(&input.bucket).await?;
         Ok(HeadBucketOutput::default())
     }
 
@@ -98,8 +103,8 @@ impl S3Call {
         &self,
         input: GetBucketLocationInput,
     ) -> S3Result<GetBucketLocationOutput> {
-        let tree = self.bucket(&input.bucket).await?;
-        let region: Option<String> = tree.setting(LOCATION).await.map_err(s3_error)?;
+        let tree = self.open_bucket(&input.bucket).await?;
+        let region: Option<String> = tree.read_setting(LOCATION).await.map_err(s3_error)?;
         Ok(GetBucketLocationOutput {
             location_constraint: region.map(Into::into),
         })

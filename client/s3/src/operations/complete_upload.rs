@@ -18,14 +18,15 @@ use s3s::dto::{
 use s3s::{S3Result, s3_error as answer};
 use tokio::time::timeout;
 
-use super::uploads::{number, upload_id};
+use super::uploads::{parse_part_number, upload_id};
 use crate::checksums::{
-    KINDS, SentChecksums, combine, digest_of, method_of, name_of, shown_of, type_of, with_checksum,
+    KINDS, SentChecksums, combine_parts, digest_of, method_of, name_of, object_fields, type_of,
+    with_checksum,
 };
 use crate::conditions::WriteConditions;
 use crate::object_service::{S3Call, object_key};
 use crate::s3_errors::s3_error;
-use crate::translate::{e_tag, new_version_id, size};
+use crate::translate::{e_tag, new_version_id, to_size};
 
 /// After this time a client that waits for an object to be put together is told that it comes: most
 /// give up after a minute of silence. What goes wrong later they learn from the body.
@@ -71,7 +72,7 @@ impl S3Call {
     ) -> S3Result<CompleteMultipartUploadOutput> {
         let CompletedMultipartUpload { parts } = input.multipart_upload.unwrap_or_default();
         let wanted = WantedObject {
-            tree: self.bucket(&input.bucket).await?,
+            tree: self.open_bucket(&input.bucket).await?,
             key: object_key(&input.key)?,
             id: upload_id(&input.upload_id)?,
             parts: named_parts(parts.unwrap_or_default())?,
@@ -84,8 +85,8 @@ impl S3Call {
             },
         };
         let completion = async move {
-            let object = wanted.complete().await?;
-            let sums = shown_of(&object);
+            let object = wanted.complete_upload().await?;
+            let sums = object_fields(&object);
             Ok(with_checksum!(
                 sums,
                 CompleteMultipartUploadOutput {
@@ -113,22 +114,22 @@ impl S3Call {
 impl WantedObject {
     /// A client repeats the request if the answer is lost or late. So the first request may have
     /// made the object before this one begins, or while it runs.
-    async fn complete(&self) -> S3Result<FoundObject> {
-        if let Some(object) = self.completed().await? {
+    async fn complete_upload(&self) -> S3Result<FoundObject> {
+        if let Some(object) = self.find_completed().await? {
             // The first request ends with its connection, which may be before it has cleaned up.
-            if let Ok(upload) = self.tree.upload(&self.key, self.id).await {
+            if let Ok(upload) = self.tree.find_upload(&self.key, self.id).await {
                 upload.clean_up().await;
             }
             return Ok(object);
         }
-        match self.assemble().await {
-            Err(error) => self.completed().await?.ok_or(error),
+        match self.assemble_parts().await {
+            Err(error) => self.find_completed().await?.ok_or(error),
             made => made,
         }
     }
 
-    async fn completed(&self) -> S3Result<Option<FoundObject>> {
-        let found = self.tree.completed(&self.key, self.id).await;
+    async fn find_completed(&self) -> S3Result<Option<FoundObject>> {
+        let found = self.tree.completed_object(&self.key, self.id).await;
         let Some(object) = found.map_err(s3_error)? else {
             return Ok(None);
         };
@@ -141,13 +142,13 @@ impl WantedObject {
         }
     }
 
-    async fn assemble(&self) -> S3Result<FoundObject> {
-        let upload = self.tree.upload(&self.key, self.id).await;
+    async fn assemble_parts(&self) -> S3Result<FoundObject> {
+        let upload = self.tree.find_upload(&self.key, self.id).await;
         let upload = upload.map_err(s3_error)?;
         let method = upload
             .checksum()
-            .map_or_else(|| self.method(), |method| Ok(Some(method)))?;
-        let mut stored = upload.parts().await.map_err(s3_error)?;
+            .map_or_else(|| self.checksum_method(), |method| Ok(Some(method)))?;
+        let mut stored = upload.list_parts().await.map_err(s3_error)?;
         let (mut files, mut parts) = (Vec::new(), Vec::new());
         for (number, named) in &self.parts {
             let missing = || answer!(InvalidPart, "part {number} was not uploaded");
@@ -170,12 +171,14 @@ impl WantedObject {
         let digest = ObjectDigest {
             md5: self.md5(),
             parts: u32::try_from(parts.len()).unwrap_or(u32::MAX),
-            checksum: method.map(|method| combine(method, &parts)),
+            checksum: method.map(|method| combine_parts(method, &parts)),
         };
         self.check_whole(&digest, parts.iter().map(|part| part.size).sum())?;
-        let mut writer = upload.assemble(&files).await.map_err(s3_error)?;
+        let mut writer = upload.assemble_parts(&files).await.map_err(s3_error)?;
         writer.set_digest(digest, &parts);
-        let object = self.conditions.finish(&self.tree, &self.key, &mut writer);
+        let object = self
+            .conditions
+            .publish_if_met(&self.tree, &self.key, &mut writer);
         let object = object.await?;
         upload.clean_up().await;
         Ok(object)
@@ -188,7 +191,7 @@ impl WantedObject {
     }
 
     /// The method of the checksum in this request, for an upload that has begun without one.
-    fn method(&self) -> S3Result<Option<ChecksumMethod>> {
+    fn checksum_method(&self) -> S3Result<Option<ChecksumMethod>> {
         let Some((kind, sent)) = each_sent(&self.checksums).next() else {
             return Ok(None);
         };
@@ -230,7 +233,7 @@ impl WantedObject {
 
     /// Compares the size and the checksum of the whole with what the client says.
     fn check_whole(&self, digest: &ObjectDigest, bytes: u64) -> S3Result<()> {
-        if self.size.is_some_and(|sent| sent != size(bytes)) {
+        if self.size.is_some_and(|sent| sent != to_size(bytes)) {
             return Err(answer!(
                 InvalidRequest,
                 "the parts have {bytes} bytes, not x-amz-mp-object-size"
@@ -278,7 +281,7 @@ fn named_parts(named: Vec<CompletedPart>) -> S3Result<BTreeMap<u32, NamedPart>> 
             .and_then(|e_tag| decode_to_vec(e_tag.value()).ok());
         let md5 = md5.ok_or_else(|| answer!(InvalidPart, "the ETag of a part is no MD5 sum"))?;
         let checksums = sent_checksums!(part);
-        let number = number(part.part_number.unwrap_or_default())?;
+        let number = parse_part_number(part.part_number.unwrap_or_default())?;
         Ok((number, NamedPart { md5, checksums }))
     });
     parts.collect()

@@ -9,7 +9,7 @@ use s3s::{S3Result, s3_error as answer};
 
 use super::get::find_content;
 use super::tags::tags_of_header;
-use crate::checksums::{digest_of, kind_of, shown_of, stored, with_checksum};
+use crate::checksums::{digest_of, kind_of, object_fields, stored_checksum, with_checksum};
 use crate::conditions::{ReadConditions, WriteConditions, source_conditions};
 use crate::object_service::{S3Call, object_key};
 use crate::s3_errors::s3_error;
@@ -25,13 +25,13 @@ pub(super) struct CopyOriginal {
 
 impl S3Call {
     pub async fn copy_object(&self, input: CopyObjectInput) -> S3Result<CopyObjectOutput> {
-        let has_new_headers = replaces(
+        let has_new_headers = is_replace(
             input
                 .metadata_directive
                 .as_ref()
                 .map(MetadataDirective::as_str),
         )?;
-        let has_new_tags = replaces(
+        let has_new_tags = is_replace(
             input
                 .tagging_directive
                 .as_ref()
@@ -43,7 +43,7 @@ impl S3Call {
         }
         check_storage(input.acl, input.storage_class, input.bucket_key_enabled)?;
         let conditions = source_conditions!(input);
-        let from = self.original(input.copy_source, conditions);
+        let from = self.find_original(input.copy_source, conditions);
         let mut from = from.await?;
         if has_new_tags {
             from.properties.tags = tags_of_header(input.tagging)?;
@@ -52,9 +52,9 @@ impl S3Call {
             let headers = object_headers!(input);
             from.properties = headers.into_properties(from.properties.tags);
         }
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let object = self.write_copy(&from, &tree, &input.key, kind).await?;
-        let sums = shown_of(&object);
+        let sums = object_fields(&object);
         let result = with_checksum!(
             sums,
             CopyObjectResult {
@@ -93,10 +93,14 @@ impl S3Call {
         };
         let (original, key) = (&from.object, object_key(key)?);
         let whole = 0..original.version.size;
-        let mut writer = tree.begin(&key, &from.properties).await.map_err(s3_error)?;
+        let mut writer = tree
+            .begin_object(&key, &from.properties)
+            .await
+            .map_err(s3_error)?;
         let copied = writer.copy_from(original, whole.clone()).await;
         copied.map_err(s3_error)?;
-        let is_kept = kind.is_none() || kind == stored(original).map(|known| known.method.kind);
+        let is_kept =
+            kind.is_none() || kind == stored_checksum(original).map(|known| known.method.kind);
         match &original.record {
             Some(record) if is_kept => {
                 let parts = tree.parts_of(original).await.map_err(s3_error)?;
@@ -104,11 +108,11 @@ impl S3Call {
             }
             Some(_) | None => writer.set_digest(digest_of(tree, original, whole, kind).await?, &[]),
         }
-        conditions.finish(tree, &key, &mut writer).await
+        conditions.publish_if_met(tree, &key, &mut writer).await
     }
 
     /// The object that a request copies from: one that its key may read.
-    pub(super) async fn original(
+    pub(super) async fn find_original(
         &self,
         source: CopySource,
         conditions: ReadConditions,
@@ -121,7 +125,7 @@ impl S3Call {
         else {
             return Err(answer!(NotImplemented, "access points are not supported"));
         };
-        let tree = self.bucket(&bucket).await?;
+        let tree = self.open_bucket(&bucket).await?;
         let (object, properties) = find_content(&tree, &key, version_id.as_deref()).await?;
         conditions.check_source(&object)?;
         Ok(CopyOriginal {
@@ -133,7 +137,7 @@ impl S3Call {
 }
 
 /// Reads a directive. With `COPY`, S3 ignores the metadata or tags of the request by definition.
-fn replaces(directive: Option<&str>) -> S3Result<bool> {
+fn is_replace(directive: Option<&str>) -> S3Result<bool> {
     match directive {
         None | Some(MetadataDirective::COPY) => Ok(false),
         Some(MetadataDirective::REPLACE) => Ok(true),

@@ -11,7 +11,9 @@ use s3s::dto::{
 use s3s::{S3Result, s3_error as answer};
 
 use super::get::parse_version;
-use crate::conditions::{DeleteConditions, RACES_MAX, conflict, described, failed};
+use crate::conditions::{
+    DeleteConditions, RACES_MAX, conflict_error, describe_current, precondition_failed,
+};
 use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
 
@@ -22,13 +24,14 @@ const IN_FLIGHT: usize = 16;
 
 impl S3Call {
     pub async fn delete_object(&self, input: DeleteObjectInput) -> S3Result<DeleteObjectOutput> {
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let conditions = DeleteConditions {
             matches: input.if_match,
             modified: input.if_match_last_modified_time,
             size: input.if_match_size,
         };
-        let marker = delete(&tree, &input.key, input.version_id.as_deref(), &conditions).await?;
+        let marker =
+            delete_key(&tree, &input.key, input.version_id.as_deref(), &conditions).await?;
         Ok(DeleteObjectOutput {
             delete_marker: marker.map(|_| true),
             version_id: input.version_id.or(marker.map(|id| id.to_string())),
@@ -37,7 +40,7 @@ impl S3Call {
     }
 
     pub async fn delete_objects(&self, input: DeleteObjectsInput) -> S3Result<DeleteObjectsOutput> {
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         if input.delete.objects.len() > OBJECTS_MAX {
             return Err(answer!(MalformedXML, "more than 1000 objects"));
         }
@@ -92,7 +95,7 @@ async fn delete_listed(
         modified,
         size,
     };
-    match delete(tree, &key, version_id.as_deref(), &conditions).await {
+    match delete_key(tree, &key, version_id.as_deref(), &conditions).await {
         Ok(marker) => Ok(DeletedObject {
             delete_marker: marker.map(|_| true),
             delete_marker_version_id: marker.map(|id| id.to_string()),
@@ -110,7 +113,7 @@ async fn delete_listed(
 
 /// Returns the id of the delete marker that was made or removed. Deleting a key that never was
 /// there is no error, even under a condition.
-async fn delete(
+async fn delete_key(
     tree: &ObjectTree,
     key: &str,
     version: Option<&str>,
@@ -126,14 +129,14 @@ async fn delete(
     for _ in 0..RACES_MAX {
         let deleted = match version {
             None => {
-                let Some(object) = described(tree, &key).await? else {
+                let Some(object) = describe_current(tree, &key).await? else {
                     return check_deleted(tree, &key, conditions).await.map(|()| None);
                 };
                 conditions.check(&object)?;
                 tree.delete(&key, Some(&object)).await
             }
             Some(id) => {
-                let Some(found) = tree.version(&key, id).await.map_err(s3_error)? else {
+                let Some(found) = tree.get_version(&key, id).await.map_err(s3_error)? else {
                     return check_gone(tree, &key, id).await.map(|()| None);
                 };
                 let marker = match &found {
@@ -148,7 +151,7 @@ async fn delete(
             deleted => return deleted.map_err(s3_error),
         }
     }
-    Err(conflict())
+    Err(conflict_error())
 }
 
 /// A delete marker has no ETag, size or time that a condition could name.
@@ -167,7 +170,7 @@ async fn check_deleted(
     let history = tree.history(key).await.map_err(s3_error)?;
     match history.entries.is_empty() {
         true => Ok(()),
-        false => Err(failed("If-Match")),
+        false => Err(precondition_failed("If-Match")),
     }
 }
 

@@ -14,11 +14,11 @@ use s3s::dto::{
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error as answer};
 use sync_wrapper::SyncStream;
 
-use crate::checksums::{shown_of, shown_of_part, with_checksum};
+use crate::checksums::{object_fields, part_fields, with_checksum};
 use crate::conditions::ReadConditions;
 use crate::object_service::S3Call;
 use crate::s3_errors::{ErrorDetails as _, s3_error};
-use crate::translate::{ObjectHeaders, e_tag, http_date, last_modified, size, version_id};
+use crate::translate::{ObjectHeaders, e_tag, http_date, last_modified, to_size, version_id};
 
 const DELETE_MARKER: HeaderName = HeaderName::from_static("x-amz-delete-marker");
 const TAG_COUNT: HeaderName = HeaderName::from_static("x-amz-tagging-count");
@@ -38,7 +38,7 @@ struct SelectedBytes {
 macro_rules! read_operation {
     ($name:ident, $input:ident, $output:ident) => {
         async fn $name(&self, input: $input) -> S3Result<(FoundBytes, $output)> {
-            let tree = self.bucket(&input.bucket).await?;
+            let tree = self.open_bucket(&input.bucket).await?;
             let (object, properties) =
                 find_content(&tree, &input.key, input.version_id.as_deref()).await?;
             let conditions = ReadConditions {
@@ -49,13 +49,13 @@ macro_rules! read_operation {
             };
             conditions.check(&object)?;
             let range = input.range.filter(|_| self.is_range_current(&object));
-            let selected = select(&tree, &object, range, input.part_number).await?;
+            let selected = select_bytes(&tree, &object, range, input.part_number).await?;
             let content_range = selected.content_range(&object);
             let sums = input
                 .checksum_mode
                 .map(|_| selected.checksum)
                 .unwrap_or_default();
-            let headers = ObjectHeaders::of(&properties);
+            let headers = ObjectHeaders::from_properties(&properties);
             let output = with_checksum!(
                 sums,
                 $output {
@@ -67,7 +67,7 @@ macro_rules! read_operation {
                         .or(headers.content_disposition),
                     content_encoding: input.response_content_encoding.or(headers.content_encoding),
                     content_language: input.response_content_language.or(headers.content_language),
-                    content_length: Some(size(selected.range.end - selected.range.start)),
+                    content_length: Some(to_size(selected.range.end - selected.range.start)),
                     content_range,
                     content_type: input.response_content_type.or(headers.content_type),
                     e_tag: Some(e_tag(&object)),
@@ -105,7 +105,7 @@ impl S3Call {
 
     pub async fn get_object(&self, input: GetObjectInput) -> S3Result<GetObjectOutput> {
         let (found, output) = self.describe_for_get(input).await?;
-        let bytes = found.tree.stream(&found.object, found.range).await;
+        let bytes = found.tree.stream_range(&found.object, found.range).await;
         Ok(GetObjectOutput {
             body: Some(StreamingBlob::wrap(SyncStream::new(
                 bytes.map_err(s3_error)?,
@@ -135,20 +135,20 @@ pub(super) async fn find_object(
 ) -> S3Result<(FoundObject, ObjectProperties)> {
     let key = ObjectKey::new(key).map_err(|_| answer!(NoSuchKey))?;
     let mut object = match version.map(parse_version).transpose()? {
-        None => match tree.find(&key).await {
-            Err(ObjectError::NotFound { .. }) => return Err(deleted(tree, &key).await?),
+        None => match tree.find_object(&key).await {
+            Err(ObjectError::NotFound { .. }) => return Err(no_such_key(tree, &key).await?),
             found => found.map_err(s3_error)?,
         },
-        Some(id) => match tree.version(&key, id).await.map_err(s3_error)? {
+        Some(id) => match tree.get_version(&key, id).await.map_err(s3_error)? {
             Some(KeyVersion::Object(object)) => object,
             Some(KeyVersion::Marker { id, .. }) => {
                 let refusal = answer!(MethodNotAllowed, "the version is a delete marker");
-                return Err(of_marker(refusal, id));
+                return Err(with_marker(refusal, id));
             }
             None => return Err(answer!(NoSuchVersion, "'{key}' has no version {id}")),
         },
     };
-    let properties = tree.describe(&mut object).await.map_err(s3_error)?;
+    let properties = tree.describe_object(&mut object).await.map_err(s3_error)?;
     Ok((object, properties))
 }
 
@@ -172,7 +172,7 @@ pub(super) async fn find_content(
         Err(ObjectError::NotFound { .. }) => return Err(missing),
         found => found.map_err(s3_error)?,
     };
-    let properties = tree.describe(&mut object).await.map_err(s3_error)?;
+    let properties = tree.describe_object(&mut object).await.map_err(s3_error)?;
     Ok((object, properties))
 }
 
@@ -182,20 +182,20 @@ pub(super) fn parse_version(text: &str) -> S3Result<VersionId> {
 }
 
 /// The answer for a key without an object. It names the delete marker, if there is one.
-async fn deleted(tree: &ObjectTree, key: &ObjectKey) -> S3Result<S3Error> {
+async fn no_such_key(tree: &ObjectTree, key: &ObjectKey) -> S3Result<S3Error> {
     let missing = answer!(NoSuchKey, "there is no object '{key}'");
     if tree.versioning() != Versioning::Off {
         let mut entries = tree.history(key).await.map_err(s3_error)?.entries;
         entries.truncate(1);
-        let newest = tree.resolve(key.as_str(), &entries).await;
+        let newest = tree.resolve_entries(key.as_str(), &entries).await;
         if let [KeyVersion::Marker { id, .. }] = newest.map_err(s3_error)?.as_slice() {
-            return Ok(of_marker(missing, *id));
+            return Ok(with_marker(missing, *id));
         }
     }
     Ok(missing.with_header(DELETE_MARKER, "false"))
 }
 
-fn of_marker(error: S3Error, id: VersionId) -> S3Error {
+fn with_marker(error: S3Error, id: VersionId) -> S3Error {
     let error = error.with_header(DELETE_MARKER, "true");
     error.with_header(VERSION_ID, &id.to_string())
 }
@@ -207,7 +207,7 @@ impl SelectedBytes {
     }
 }
 
-async fn select(
+async fn select_bytes(
     tree: &ObjectTree,
     object: &FoundObject,
     range: Option<WantedRange>,
@@ -218,7 +218,7 @@ async fn select(
         range: 0..size,
         is_partial: range.is_some() || part.is_some(),
         parts: None,
-        checksum: shown_of(object),
+        checksum: object_fields(object),
     };
     match (range, part) {
         (None, None) => Ok(whole),
@@ -262,6 +262,6 @@ async fn select_part(
         range: start..start + part.size,
         is_partial: true,
         parts: i32::try_from(parts.len()).ok(),
-        checksum: shown_of_part(object, part),
+        checksum: part_fields(object, part),
     })
 }

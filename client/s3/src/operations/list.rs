@@ -7,10 +7,10 @@ use s3s::dto::{
 };
 use s3s::{S3Result, s3_error as answer};
 
-use crate::checksums::{algorithm_of, stored, type_of};
+use crate::checksums::{algorithm_of, stored_checksum, type_of};
 use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
-use crate::translate::{KeyEncoding, e_tag, key_of, last_modified, size, token_of};
+use crate::translate::{KeyEncoding, e_tag, key_of, last_modified, to_size, token_of};
 
 /// Most entries of a page, as in S3.
 const PAGE_MAX: i32 = 1000;
@@ -27,7 +27,7 @@ struct ListedPage {
 impl S3Call {
     pub async fn list_objects(&self, input: ListObjectsInput) -> S3Result<ListObjectsOutput> {
         let max = page_size(input.max_keys)?;
-        let encoding = KeyEncoding::of(&input.encoding_type)?;
+        let encoding = KeyEncoding::parse(&input.encoding_type)?;
         let prefix = input.prefix.unwrap_or_default();
         let marker = input.marker.unwrap_or_default();
         let delimiter = input.delimiter.filter(|text| !text.is_empty());
@@ -38,13 +38,13 @@ impl S3Call {
             name: Some(input.bucket),
             // Clients do not decode the prefix of this version of the request.
             prefix: Some(prefix),
-            marker: Some(encoding.apply(marker)),
+            marker: Some(encoding.encode(marker)),
             max_keys: Some(max),
             is_truncated: Some(page.last.is_some()),
             contents: Some(page.objects),
             common_prefixes: Some(page.prefixes),
-            delimiter: encoding.map(delimiter),
-            next_marker: encoding.map(page.last),
+            delimiter: encoding.encode_optional(delimiter),
+            next_marker: encoding.encode_optional(page.last),
             encoding_type: input.encoding_type,
             request_charged: None,
         })
@@ -55,7 +55,7 @@ impl S3Call {
         input: ListObjectsV2Input,
     ) -> S3Result<ListObjectsV2Output> {
         let max = page_size(input.max_keys)?;
-        let encoding = KeyEncoding::of(&input.encoding_type)?;
+        let encoding = KeyEncoding::parse(&input.encoding_type)?;
         let after = match input.continuation_token.as_deref() {
             None | Some("") => input.start_after.clone().unwrap_or_default(),
             Some(token) => key_of(token)?,
@@ -68,7 +68,7 @@ impl S3Call {
         let page = read_page(walk.await?, max, encoding, owner).await?;
         Ok(ListObjectsV2Output {
             name: Some(input.bucket),
-            prefix: Some(encoding.apply(prefix)),
+            prefix: Some(encoding.encode(prefix)),
             max_keys: Some(max),
             key_count: i32::try_from(page.objects.len() + page.prefixes.len()).ok(),
             continuation_token: input.continuation_token,
@@ -76,8 +76,8 @@ impl S3Call {
             next_continuation_token: page.last.as_deref().map(token_of),
             contents: Some(page.objects),
             common_prefixes: Some(page.prefixes),
-            delimiter: encoding.map(delimiter),
-            start_after: encoding.map(input.start_after),
+            delimiter: encoding.encode_optional(delimiter),
+            start_after: encoding.encode_optional(input.start_after),
             encoding_type: input.encoding_type,
             request_charged: None,
         })
@@ -115,13 +115,13 @@ async fn read_page(
     let mut page = ListedPage::default();
     let mut last = None;
     for left in (0..max).rev() {
-        let Some(entry) = walk.next().await.map_err(s3_error)? else {
+        let Some(entry) = walk.next_entry().await.map_err(s3_error)? else {
             return Ok(page);
         };
         last = (left == 0).then(|| entry.key().to_owned());
         match entry {
             KeyEntry::Object(object) => {
-                let method = stored(&object).map(|checksum| checksum.method);
+                let method = stored_checksum(&object).map(|checksum| checksum.method);
                 let class = ObjectStorageClass::from_static(ObjectStorageClass::STANDARD);
                 page.objects.push(Object {
                     checksum_algorithm: method.map(|method| vec![algorithm_of(method)]),
@@ -130,18 +130,18 @@ async fn read_page(
                     last_modified: Some(last_modified(&object)),
                     owner: owner.clone(),
                     restore_status: None,
-                    size: Some(size(object.version.size)),
+                    size: Some(to_size(object.version.size)),
                     storage_class: Some(class),
-                    key: Some(encoding.apply(object.key)),
+                    key: Some(encoding.encode(object.key)),
                 });
             }
             KeyEntry::Prefix(prefix) => page.prefixes.push(CommonPrefix {
-                prefix: Some(encoding.apply(prefix)),
+                prefix: Some(encoding.encode(prefix)),
             }),
             KeyEntry::History(_) => {} // only listings of versions have them
         }
     }
-    if walk.next().await.map_err(s3_error)?.is_some() {
+    if walk.next_entry().await.map_err(s3_error)?.is_some() {
         page.last = last;
     }
     Ok(page)

@@ -9,29 +9,29 @@ use s3s::dto::{
 
 use super::list::{listing_of, page_size};
 use super::uploads::open_upload;
-use crate::checksums::{algorithm_of, shown_of, type_of, with_checksum};
+use crate::checksums::{algorithm_of, object_fields, type_of, with_checksum};
 use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
-use crate::translate::{KeyEncoding, e_tag, last_modified, size, timestamp};
+use crate::translate::{KeyEncoding, e_tag, last_modified, timestamp, to_size};
 
 impl S3Call {
     pub async fn list_multipart_uploads(
         &self,
         input: ListMultipartUploadsInput,
     ) -> S3Result<ListMultipartUploadsOutput> {
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let max = page_size(input.max_uploads)?;
-        let encoding = KeyEncoding::of(&input.encoding_type)?;
+        let encoding = KeyEncoding::parse(&input.encoding_type)?;
         let all = tree.open_uploads().await.map_err(s3_error)?;
         let begin = input.prefix.as_deref().unwrap_or_default();
         let after = input.key_marker.as_deref().unwrap_or_default();
         let listing = listing_of(begin, after, &input.delimiter, max);
-        let mut entries = entries(&all, listing, input.upload_id_marker.as_deref());
+        let mut entries = entries_after(&all, listing, input.upload_id_marker.as_deref());
         let is_truncated = max > 0 && entries.len() > max as usize;
         entries.truncate(max as usize);
         let (mut prefixes, mut uploads) = (Vec::new(), Vec::new());
         for (key, upload) in &entries {
-            let key = Some(encoding.apply((*key).to_owned()));
+            let key = Some(encoding.encode((*key).to_owned()));
             match upload {
                 None => prefixes.push(CommonPrefix { prefix: key }),
                 Some(upload) => uploads.push(MultipartUpload {
@@ -48,13 +48,13 @@ impl S3Call {
         let (next_key, next_upload) = entries.pop().filter(|_| is_truncated).unzip();
         Ok(ListMultipartUploadsOutput {
             bucket: Some(input.bucket),
-            prefix: encoding.map(input.prefix),
-            delimiter: encoding.map(input.delimiter),
-            key_marker: encoding.map(input.key_marker),
+            prefix: encoding.encode_optional(input.prefix),
+            delimiter: encoding.encode_optional(input.delimiter),
+            key_marker: encoding.encode_optional(input.key_marker),
             upload_id_marker: input.upload_id_marker,
             max_uploads: Some(max),
             is_truncated: Some(is_truncated),
-            next_key_marker: encoding.map(next_key.map(str::to_owned)),
+            next_key_marker: encoding.encode_optional(next_key.map(str::to_owned)),
             next_upload_id_marker: next_upload.flatten().map(|upload| upload.id.to_string()),
             common_prefixes: Some(prefixes),
             uploads: Some(uploads),
@@ -64,20 +64,20 @@ impl S3Call {
     }
 
     pub async fn list_parts(&self, input: ListPartsInput) -> S3Result<ListPartsOutput> {
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let upload = open_upload(&tree, &input.key, &input.upload_id).await?;
         let after = input.part_number_marker.unwrap_or_default();
         let max = page_size(input.max_parts)?;
-        let found = upload.parts().await.map_err(s3_error)?.into_iter();
+        let found = upload.list_parts().await.map_err(s3_error)?.into_iter();
         let found = found.map(|(number, part)| {
-            let sums = shown_of(&part);
+            let sums = object_fields(&part);
             with_checksum!(
                 sums,
                 Part {
                     e_tag: Some(e_tag(&part)),
                     last_modified: Some(last_modified(&part)),
                     part_number: i32::try_from(number).ok(),
-                    size: Some(size(part.version.size)),
+                    size: Some(to_size(part.version.size)),
                 }
             )
         });
@@ -113,7 +113,7 @@ impl S3Call {
 }
 
 /// The keys after the markers with their uploads, and common prefixes without one.
-fn entries<'a>(
+fn entries_after<'a>(
     all: &'a [ListedUpload],
     listing: KeyListing<'_>,
     id_marker: Option<&str>,

@@ -13,10 +13,10 @@ use s3s::{S3Result, s3_error as answer};
 
 use super::get::parse_version;
 use super::list::{listing_of, page_size};
-use crate::checksums::{algorithm_of, stored, type_of};
+use crate::checksums::{algorithm_of, stored_checksum, type_of};
 use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
-use crate::translate::{KeyEncoding, e_tag, last_modified, size, timestamp};
+use crate::translate::{KeyEncoding, e_tag, last_modified, timestamp, to_size};
 
 /// Keys whose versions are described at the same time.
 const IN_FLIGHT: usize = 8;
@@ -64,9 +64,9 @@ impl S3Call {
         &self,
         input: ListObjectVersionsInput,
     ) -> S3Result<ListObjectVersionsOutput> {
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let max = page_size(input.max_keys)?;
-        let encoding = KeyEncoding::of(&input.encoding_type)?;
+        let encoding = KeyEncoding::parse(&input.encoding_type)?;
         let prefix = input.prefix.unwrap_or_default();
         let after = input.key_marker.unwrap_or_default();
         let delimiter = input.delimiter.filter(|text| !text.is_empty());
@@ -82,18 +82,18 @@ impl S3Call {
         }
         let listing = listing_of(&prefix, &after, &delimiter, max);
         let marker = marker.map_or(Ok(None), VersionMarker::parse)?;
-        let mut entries = entries(&tree, listing, marker).await?;
+        let mut entries = entries_after(&tree, listing, marker).await?;
         let next = entries.drain(entries.len().min(max as usize)..).next();
         let border = entries.last().zip(next.as_ref());
         let mut output = ListObjectVersionsOutput {
             name: Some(input.bucket),
-            prefix: Some(encoding.apply(prefix)),
-            delimiter: encoding.map(delimiter),
-            key_marker: Some(encoding.apply(after)),
+            prefix: Some(encoding.encode(prefix)),
+            delimiter: encoding.encode_optional(delimiter),
+            key_marker: Some(encoding.encode(after)),
             version_id_marker: Some(input.version_id_marker.unwrap_or_default()),
             max_keys: Some(max),
             is_truncated: Some(border.is_some()),
-            next_key_marker: encoding.map(border.map(|(last, _)| last.key.clone())),
+            next_key_marker: encoding.encode_optional(border.map(|(last, _)| last.key.clone())),
             next_version_id_marker: border
                 .and_then(|(last, next)| VersionMarker::between(last, next)),
             encoding_type: input.encoding_type,
@@ -111,7 +111,7 @@ impl S3Call {
         entry: VersionEntry,
         encoding: KeyEncoding,
     ) {
-        let (key, is_latest) = (Some(encoding.apply(entry.key)), Some(entry.is_latest));
+        let (key, is_latest) = (Some(encoding.encode(entry.key)), Some(entry.is_latest));
         match entry.version {
             None => {
                 let prefixes = output.common_prefixes.get_or_insert_default();
@@ -128,7 +128,7 @@ impl S3Call {
                 });
             }
             Some((id, KeyVersion::Object(object))) => {
-                let method = stored(&object).map(|checksum| checksum.method);
+                let method = stored_checksum(&object).map(|checksum| checksum.method);
                 let class = ObjectVersionStorageClass::STANDARD;
                 output.versions.get_or_insert_default().push(ObjectVersion {
                     checksum_algorithm: method.map(|method| vec![algorithm_of(method)]),
@@ -139,7 +139,7 @@ impl S3Call {
                     last_modified: Some(last_modified(&object)),
                     owner: self.owner(),
                     restore_status: None,
-                    size: Some(size(object.version.size)),
+                    size: Some(to_size(object.version.size)),
                     storage_class: Some(ObjectVersionStorageClass::from_static(class)),
                     version_id: Some(id.to_string()),
                 });
@@ -149,7 +149,7 @@ impl S3Call {
 }
 
 /// The entries after the markers: as many as are wanted, unless the listing ends.
-async fn entries(
+async fn entries_after(
     tree: &ObjectTree,
     listing: KeyListing<'_>,
     marker: Option<VersionMarker>,
@@ -164,7 +164,7 @@ async fn entries(
         while left > 0 {
             let (entry, from) = match found.pop() {
                 Some(rest) => rest,
-                None => match walk.next().await.map_err(s3_error)? {
+                None => match walk.next_entry().await.map_err(s3_error)? {
                     Some(entry) => (entry, 0),
                     None => break,
                 },
@@ -174,7 +174,7 @@ async fn entries(
                 KeyEntry::Object(_) | KeyEntry::Prefix(_) => 1,
             };
             left -= count;
-            each.push(describe(tree, entry, from..from + count));
+            each.push(describe_entry(tree, entry, from..from + count));
         }
         let described = stream::iter(each).buffered(IN_FLIGHT);
         entries.extend(described.try_concat().await?);
@@ -202,7 +202,7 @@ async fn rest_of_key(
     // After a rename on a mount, several versions of a key may have the id `null`.
     places.sort_by_key(|(id, step)| (*id == VersionId::Null, *step == 0));
     for (id, step) in places {
-        if let Some((at, _)) = tree.locate(&history, id).await.map_err(s3_error)? {
+        if let Some((at, _)) = tree.locate_version(&history, id).await.map_err(s3_error)? {
             return Ok(Some((KeyEntry::History(history), at + step)));
         }
     }
@@ -210,7 +210,7 @@ async fn rest_of_key(
     Ok(Some((KeyEntry::History(history), 0)))
 }
 
-async fn describe(
+async fn describe_entry(
     tree: &ObjectTree,
     entry: KeyEntry,
     wanted: std::ops::Range<usize>,
@@ -220,7 +220,9 @@ async fn describe(
         KeyEntry::Prefix(_) => vec![None],
         KeyEntry::Object(object) => vec![Some((VersionId::Null, KeyVersion::Object(object)))],
         KeyEntry::History(history) => {
-            let all = tree.resolve(&key, &history.entries[wanted.clone()]).await;
+            let all = tree
+                .resolve_entries(&key, &history.entries[wanted.clone()])
+                .await;
             let all = all.map_err(s3_error)?.into_iter();
             all.map(|version| Some((version.id(), version))).collect()
         }

@@ -9,17 +9,17 @@ use s3s::{S3Result, s3_error as answer};
 
 use super::get::find_object;
 use super::list::page_size;
-use crate::checksums::{shown_of, shown_of_part, stored, with_checksum};
+use crate::checksums::{object_fields, part_fields, stored_checksum, with_checksum};
 use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
-use crate::translate::{e_tag, last_modified, size, version_id};
+use crate::translate::{e_tag, last_modified, to_size, version_id};
 
 impl S3Call {
     pub async fn get_object_attributes(
         &self,
         input: GetObjectAttributesInput,
     ) -> S3Result<GetObjectAttributesOutput> {
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let (object, _) = find_object(&tree, &input.key, input.version_id.as_deref()).await?;
         let mut output = GetObjectAttributesOutput {
             last_modified: Some(last_modified(&object)),
@@ -32,10 +32,10 @@ impl S3Call {
             match name.trim() {
                 ObjectAttributes::ETAG => output.e_tag = Some(e_tag(&object)),
                 ObjectAttributes::OBJECT_SIZE => {
-                    output.object_size = Some(size(object.version.size))
+                    output.object_size = Some(to_size(object.version.size))
                 }
                 ObjectAttributes::CHECKSUM => {
-                    output.checksum = stored(&object).map(|_| shown_of(&object));
+                    output.checksum = stored_checksum(&object).map(|_| object_fields(&object));
                 }
                 ObjectAttributes::STORAGE_CLASS => {
                     output.storage_class = Some(StorageClass::from_static(StorageClass::STANDARD));
@@ -44,7 +44,7 @@ impl S3Call {
                     let parts = tree.parts_of(&object).await.map_err(s3_error)?;
                     let (marker, max) = (input.part_number_marker, page_size(input.max_parts)?);
                     output.object_parts =
-                        (!parts.is_empty()).then(|| list(&object, &parts, marker, max));
+                        (!parts.is_empty()).then(|| parts_page(&object, &parts, marker, max));
                 }
                 other => return Err(answer!(InvalidArgument, "'{other}' is no attribute")),
             }
@@ -53,7 +53,7 @@ impl S3Call {
     }
 }
 
-fn list(
+fn parts_page(
     object: &FoundObject,
     parts: &[PartSummary],
     marker: Option<i32>,
@@ -62,12 +62,12 @@ fn list(
     let after = marker.unwrap_or_default();
     let rest = (1..).zip(parts).filter(|(number, _)| *number > after);
     let page = rest.take(max as usize).map(|(number, part)| {
-        let sums = shown_of_part(object, part);
+        let sums = part_fields(object, part);
         with_checksum!(
             sums,
             ObjectPart {
                 part_number: Some(number),
-                size: Some(size(part.size)),
+                size: Some(to_size(part.size)),
             }
         )
     });

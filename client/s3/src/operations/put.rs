@@ -5,7 +5,7 @@ use s3s::dto::{PutObjectInput, PutObjectOutput};
 
 use super::tags::tags_of_header;
 use crate::checked_body::ExpectedSums;
-use crate::checksums::{kind_of, shown_of, with_checksum};
+use crate::checksums::{kind_of, object_fields, with_checksum};
 use crate::conditions::WriteConditions;
 use crate::object_service::{S3Call, object_key};
 use crate::s3_errors::s3_error;
@@ -18,20 +18,25 @@ impl S3Call {
         check_storage(input.acl, input.storage_class, input.bucket_key_enabled)?;
         let headers = object_headers!(input);
         let properties = headers.into_properties(tags_of_header(input.tagging)?);
-        let expected = ExpectedSums::of(&self.headers)?;
+        let expected = ExpectedSums::from_headers(&self.headers)?;
         let kind = expected.kind().or(kind_of(input.checksum_algorithm)?);
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let key = object_key(&input.key)?;
-        let mut writer = tree.begin(&key, &properties).await.map_err(s3_error)?;
+        let mut writer = tree
+            .begin_object(&key, &properties)
+            .await
+            .map_err(s3_error)?;
         let (body, trailers) = (input.body, self.trailers.as_ref());
-        let sums = expected.receive(body, trailers, kind, &mut writer).await?;
+        let sums = expected
+            .receive_body(body, trailers, kind, &mut writer)
+            .await?;
         writer.set_digest(sums.digest(kind), &[]);
         let conditions = WriteConditions {
             matches: input.if_match,
             differs: input.if_none_match,
         };
-        let object = conditions.finish(&tree, &key, &mut writer).await?;
-        let sums = shown_of(&object);
+        let object = conditions.publish_if_met(&tree, &key, &mut writer).await?;
+        let sums = object_fields(&object);
         Ok(with_checksum!(
             sums,
             PutObjectOutput {

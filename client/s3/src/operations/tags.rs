@@ -9,7 +9,7 @@ use s3s::{S3Result, s3_error as answer};
 
 use super::get::find_object;
 use crate::object_service::S3Call;
-use crate::request_rules::parameters;
+use crate::request_rules::query_parameters;
 use crate::s3_errors::s3_error;
 use crate::translate::version_id;
 
@@ -23,7 +23,7 @@ impl S3Call {
         &self,
         input: GetObjectTaggingInput,
     ) -> S3Result<GetObjectTaggingOutput> {
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let (object, properties) =
             find_object(&tree, &input.key, input.version_id.as_deref()).await?;
         Ok(GetObjectTaggingOutput {
@@ -37,7 +37,7 @@ impl S3Call {
         input: PutObjectTaggingInput,
     ) -> S3Result<PutObjectTaggingOutput> {
         let tags = checked_tags(input.tagging.tag_set, OBJECT_TAGS_MAX)?;
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let (object, _) = find_object(&tree, &input.key, input.version_id.as_deref()).await?;
         tree.set_tags(&object, &tags).await.map_err(s3_error)?;
         let version_id = version_id(&tree, &object);
@@ -48,7 +48,7 @@ impl S3Call {
         &self,
         input: DeleteObjectTaggingInput,
     ) -> S3Result<DeleteObjectTaggingOutput> {
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let (object, _) = find_object(&tree, &input.key, input.version_id.as_deref()).await?;
         let none = ObjectTags::new();
         tree.set_tags(&object, &none).await.map_err(s3_error)?;
@@ -59,7 +59,7 @@ impl S3Call {
 
 /// The tags in the header `x-amz-tagging`, which has the form of a query.
 pub(super) fn tags_of_header(header: Option<String>) -> S3Result<ObjectTags> {
-    let pairs = parameters(header.as_deref()).into_owned();
+    let pairs = query_parameters(header.as_deref()).into_owned();
     checked_tags(tag_set(pairs), OBJECT_TAGS_MAX)
 }
 

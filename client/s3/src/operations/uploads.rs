@@ -13,7 +13,7 @@ use s3s::{S3Result, s3_error as answer};
 use super::tags::tags_of_header;
 use crate::checked_body::ExpectedSums;
 use crate::checksums::{
-    algorithm_of, digest_of, kind_of, method_of, shown_of, type_of, with_checksum,
+    algorithm_of, digest_of, kind_of, method_of, object_fields, type_of, with_checksum,
 };
 use crate::conditions::source_conditions;
 use crate::object_service::{S3Call, object_key};
@@ -37,7 +37,7 @@ impl S3Call {
         };
         let headers = object_headers!(input);
         let properties = headers.into_properties(tags_of_header(input.tagging)?);
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let id = tree
             .begin_upload(&object_key(&input.key)?, &properties, method)
             .await;
@@ -52,20 +52,22 @@ impl S3Call {
     }
 
     pub async fn upload_part(&self, input: UploadPartInput) -> S3Result<UploadPartOutput> {
-        let expected = ExpectedSums::of(&self.headers)?;
+        let expected = ExpectedSums::from_headers(&self.headers)?;
         let own = expected.kind().or(kind_of(input.checksum_algorithm)?);
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let upload = open_upload(&tree, &input.key, &input.upload_id).await?;
         let kind = upload.checksum().map(|method| method.kind).or(own);
-        let part = upload.begin_part(number(input.part_number)?).await;
+        let part = upload
+            .begin_part(parse_part_number(input.part_number)?)
+            .await;
         let mut part = part.map_err(s3_error)?;
         let (body, trailers) = (input.body, self.trailers.as_ref());
         let sums = expected
-            .receive(body, trailers, kind, &mut part.content)
+            .receive_body(body, trailers, kind, &mut part.content)
             .await?;
         part.content.set_digest(sums.digest(kind), &[]);
         let part = part.finish().await.map_err(s3_error)?;
-        let sums = shown_of(&part);
+        let sums = object_fields(&part);
         Ok(with_checksum!(
             sums,
             UploadPartOutput {
@@ -81,20 +83,22 @@ impl S3Call {
         input: UploadPartCopyInput,
     ) -> S3Result<UploadPartCopyOutput> {
         let conditions = source_conditions!(input);
-        let from = self.original(input.copy_source, conditions);
+        let from = self.find_original(input.copy_source, conditions);
         let from = from.await?;
         let range = copied_range(input.copy_source_range.as_deref(), &from.object)?;
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let upload = open_upload(&tree, &input.key, &input.upload_id).await?;
         let kind = upload.checksum().map(|method| method.kind);
-        let part = upload.begin_part(number(input.part_number)?).await;
+        let part = upload
+            .begin_part(parse_part_number(input.part_number)?)
+            .await;
         let mut part = part.map_err(s3_error)?;
         let digest = digest_of(&tree, &from.object, range.clone(), kind).await?;
         let copied = part.content.copy_from(&from.object, range).await;
         copied.map_err(s3_error)?;
         part.content.set_digest(digest, &[]);
         let part = part.finish().await.map_err(s3_error)?;
-        let sums = shown_of(&part);
+        let sums = object_fields(&part);
         let result = with_checksum!(
             sums,
             CopyPartResult {
@@ -113,7 +117,7 @@ impl S3Call {
         &self,
         input: AbortMultipartUploadInput,
     ) -> S3Result<AbortMultipartUploadOutput> {
-        let tree = self.bucket(&input.bucket).await?;
+        let tree = self.open_bucket(&input.bucket).await?;
         let upload = open_upload(&tree, &input.key, &input.upload_id).await?;
         upload.abort().await.map_err(s3_error)?;
         Ok(AbortMultipartUploadOutput::default())
@@ -125,11 +129,11 @@ pub(super) fn upload_id(text: &str) -> S3Result<UploadId> {
 }
 
 pub(super) async fn open_upload(tree: &ObjectTree, key: &str, id: &str) -> S3Result<OpenUpload> {
-    let found = tree.upload(&object_key(key)?, upload_id(id)?).await;
+    let found = tree.find_upload(&object_key(key)?, upload_id(id)?).await;
     found.map_err(s3_error)
 }
 
-pub(super) fn number(number: i32) -> S3Result<u32> {
+pub(super) fn parse_part_number(number: i32) -> S3Result<u32> {
     let number = u32::try_from(number).ok();
     let number = number.filter(|number| (1..=PART_NUMBER_MAX).contains(number));
     number.ok_or_else(|| answer!(InvalidArgument, "part number must be 1 to 10000"))

@@ -13,7 +13,7 @@ use eggs_proto::{
 
 use super::permissions::PermissionCheck;
 use super::{AccessNeed, InodeUse};
-use crate::parents::{ParentView, TimedValue, remember};
+use crate::parents::{ParentView, TimedValue, insert_bounded};
 
 /// Older knowledge does not count. A directory that leaves the roots of an identity is inaccessible
 /// after this time.
@@ -34,7 +34,7 @@ pub struct AccessView {
 /// Why a request is not permitted, or not yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessStop {
-    /// The check goes on when [`AccessCheck::note`] has the answer to this query.
+    /// The check goes on when [`AccessCheck::record_answer`] has the answer to this query.
     Ask(ShardQuery),
     /// The request is refused.
     Refuse(Refusal),
@@ -80,7 +80,7 @@ impl<'a> AccessCheck<'a> {
         }
     }
 
-    /// The inode whose holder [`Self::next`] has to know, and the cookie that the client shows.
+    /// The inode whose holder [`Self::evaluate`] has to know, and the cookie that the client shows.
     pub fn inode(&self) -> Option<(InodeId, Option<Cookie>)> {
         let placed = match self.place {
             Some(FilePlace::Writer(cookie)) => Some(*cookie),
@@ -96,20 +96,24 @@ impl<'a> AccessCheck<'a> {
 
     /// Returns `Ok` if the request is permitted. The caller reads `held` anew for each call,
     /// because a file may get its name during the check.
-    pub fn next(&self, view: &mut AccessView, held: Option<HeldInode>) -> Result<(), AccessStop> {
+    pub fn evaluate(
+        &self,
+        view: &mut AccessView,
+        held: Option<HeldInode>,
+    ) -> Result<(), AccessStop> {
         for need in &self.needs {
-            let modes = self.modes(view);
+            let modes = self.permission_check(view);
             match need {
-                AccessNeed::Directory(dir, right) => modes.enter(*dir, *right),
-                AccessNeed::Mode(dir, used) => modes.use_directory(*dir, *used),
-                AccessNeed::Owner(uid) => modes.own(*uid),
-                AccessNeed::NewMode(new) => modes.create_with(*new),
-                AccessNeed::FileMode(mode) => modes.change_mode(*mode),
-                AccessNeed::Group(inode, gid) => modes.change_group(*inode, *gid),
-                AccessNeed::Place(entry, new) => modes.place(entry, *new),
-                AccessNeed::Draft(file, new) => modes.draft(*file, *new),
-                AccessNeed::Displace(entry) => modes.displace(entry),
-                AccessNeed::Restore(dir, inode) => modes.restore(*dir, *inode),
+                AccessNeed::Directory(dir, right) => modes.check_enter(*dir, *right),
+                AccessNeed::Mode(dir, used) => modes.check_directory(*dir, *used),
+                AccessNeed::Owner(uid) => modes.check_owner(*uid),
+                AccessNeed::NewMode(new) => modes.check_create(*new),
+                AccessNeed::FileMode(mode) => modes.check_chmod(*mode),
+                AccessNeed::Group(inode, gid) => modes.check_chgrp(*inode, *gid),
+                AccessNeed::Place(entry, new) => modes.check_place(entry, *new),
+                AccessNeed::Draft(file, new) => modes.check_draft(*file, *new),
+                AccessNeed::Displace(entry) => modes.check_displace(entry),
+                AccessNeed::Restore(dir, inode) => modes.check_restore(*dir, *inode),
                 AccessNeed::Marker(entry, inode) => check_marker(&modes, entry, *inode),
                 AccessNeed::Unrestricted => Err(modes.denied(AccessProblem::Request, None)),
                 AccessNeed::Inode(inode, used, _) => match held {
@@ -122,7 +126,7 @@ impl<'a> AccessCheck<'a> {
     }
 
     /// Notes the answer to a query that was sent at the time `asked`.
-    pub fn note(
+    pub fn record_answer(
         &mut self,
         view: &mut AccessView,
         query: ShardQuery,
@@ -130,13 +134,13 @@ impl<'a> AccessCheck<'a> {
         asked: Duration,
     ) {
         if let ShardQuery::Directory { .. } = query {
-            view.parents.note(&query, &answer, asked);
+            view.parents.record_answer(&query, &answer, asked);
         } else {
             self.answers.push((query, answer));
         }
     }
 
-    fn modes<'b>(&'b self, view: &'b AccessView) -> PermissionCheck<'b> {
+    fn permission_check<'b>(&'b self, view: &'b AccessView) -> PermissionCheck<'b> {
         PermissionCheck {
             parents: &view.parents,
             answers: &self.answers,
@@ -153,32 +157,32 @@ impl<'a> AccessCheck<'a> {
         used: InodeUse,
         held: HeldInode,
     ) -> Result<(), AccessStop> {
-        let modes = self.modes(view);
+        let modes = self.permission_check(view);
         let reach = |dir| {
-            modes.enter(dir, used.right())?;
+            modes.check_enter(dir, used.right())?;
             if dir == inode {
                 return Ok(());
             }
-            modes.use_directory(dir, DirectoryUse::Search)
+            modes.check_directory(dir, DirectoryUse::Search)
         };
         match (held.holder, self.place) {
             (InodeHolder::Writer, _) => return Ok(()),
             (InodeHolder::Directory(dir), _) => reach(dir)?,
             (InodeHolder::Unknown, Some(FilePlace::Name(entry))) => {
                 reach(entry.dir)?;
-                self.holds(view, entry, inode, used.right())?;
+                self.check_place(view, entry, inode, used.right())?;
             }
             (InodeHolder::Unknown, Some(FilePlace::Writer(_)) | None) => {
                 return Err(modes.denied(AccessProblem::Outside, Some(inode)));
             }
         }
-        let modes = self.modes(view);
-        (held.ownership).map_or(Ok(()), |ownership| modes.use_inode(ownership, used))
+        let modes = self.permission_check(view);
+        (held.ownership).map_or(Ok(()), |ownership| modes.check_inode(ownership, used))
     }
 
     /// A name stands for a file. To read a file, an old version of the name is enough: the file may
     /// have other names elsewhere by now.
-    fn holds(
+    fn check_place(
         &self,
         view: &mut AccessView,
         place: &EntryName,
@@ -190,7 +194,7 @@ impl<'a> AccessCheck<'a> {
         if known.is_some_and(|known| known.at >= since && known.value >= right) {
             return Ok(());
         }
-        let modes = self.modes(view);
+        let modes = self.permission_check(view);
         let given = if modes.lookup(place)? == Some(file) {
             AccessRight::Write
         } else if right == AccessRight::Read && was_at(&modes, place, file)? {
@@ -198,7 +202,7 @@ impl<'a> AccessCheck<'a> {
         } else {
             return Err(Refusal::NotFound.into()); // the name was removed or replaced
         };
-        remember(&mut view.held, (dir, file), given, self.began);
+        insert_bounded(&mut view.held, (dir, file), given, self.began);
         Ok(())
     }
 }
@@ -211,7 +215,7 @@ fn check_marker(
     entry: &EntryName,
     inode: InodeId,
 ) -> Result<(), AccessStop> {
-    modes.restore_any(entry.dir)?;
+    modes.check_restore_any(entry.dir)?;
     let denied = || modes.denied(AccessProblem::Request, None);
     if modes.lookup(entry)? == Some(inode) {
         return Err(denied());
@@ -227,7 +231,7 @@ fn check_marker(
             after: Some(after),
             limit: [VERSIONS_MAX, LIST_ENTRIES_MAX][page.min(1)],
         };
-        let Some(ShardReply::Snapshots { snapshots, more }) = modes.answer(query)? else {
+        let Some(ShardReply::Snapshots { snapshots, more }) = modes.answer_to(query)? else {
             return Err(Refusal::NotFound.into());
         };
         let mut of_name = snapshots.iter().filter(|old| old.key.name == entry.name);
@@ -257,7 +261,7 @@ fn was_at(
         }),
         limit: VERSIONS_MAX,
     };
-    let Some(ShardReply::Snapshots { snapshots, .. }) = modes.answer(versions)? else {
+    let Some(ShardReply::Snapshots { snapshots, .. }) = modes.answer_to(versions)? else {
         return Ok(false);
     };
     let mut of_name = snapshots.iter().filter(|old| old.key.name == place.name);

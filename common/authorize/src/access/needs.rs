@@ -76,14 +76,14 @@ impl InodeUse {
 }
 
 /// The needs of a request that uses a directory.
-fn inside(dir: InodeId, used: DirectoryUse) -> Vec<AccessNeed> {
+fn to_use_dir(dir: InodeId, used: DirectoryUse) -> Vec<AccessNeed> {
     let right = if used == Change { Write } else { Read };
     vec![Directory(dir, right), AccessNeed::Mode(dir, used)]
 }
 
 /// The needs of a request that may remove or replace these names.
-fn displacing<'a>(dir: InodeId, names: impl IntoIterator<Item = &'a Name>) -> Vec<AccessNeed> {
-    let mut needs = inside(dir, Change);
+fn to_displace<'a>(dir: InodeId, names: impl IntoIterator<Item = &'a Name>) -> Vec<AccessNeed> {
+    let mut needs = to_use_dir(dir, Change);
     let names = names.into_iter().cloned();
     needs.extend(names.map(|name| AccessNeed::Displace(EntryName { dir, name })));
     needs
@@ -95,22 +95,22 @@ fn writes_below(dir: InodeId) -> Vec<AccessNeed> {
 }
 
 /// The needs of a request that shows new content under a name.
-fn publishes_at(dir: InodeId, name: &Name, attributes: &NewAttributes) -> Vec<AccessNeed> {
+fn to_publish(dir: InodeId, name: &Name, attributes: &NewAttributes) -> Vec<AccessNeed> {
     let (name, new) = (name.clone(), attributes.into());
     let place = AccessNeed::Place(EntryName { dir, name }, new);
     [writes_below(dir), vec![AccessNeed::NewMode(new), place]].concat()
 }
 
 /// The needs of a request that replaces the content of a file, which then stays in `dir`.
-fn replaces_content(file: InodeId, dir: InodeId) -> Vec<AccessNeed> {
+fn to_replace_content(file: InodeId, dir: InodeId) -> Vec<AccessNeed> {
     [vec![Inode(file, InodeUse::Write, None)], writes_below(dir)].concat()
 }
 
 /// The needs of a request that says what a draft is meant for.
 fn of_terms(terms: &DraftTerms) -> Vec<AccessNeed> {
     match terms.replaces {
-        Some(file) => replaces_content(file, terms.place.dir),
-        None => inside(terms.place.dir, Change),
+        Some(file) => to_replace_content(file, terms.place.dir),
+        None => to_use_dir(terms.place.dir, Change),
     }
 }
 
@@ -135,7 +135,7 @@ pub fn of_shard(request: &ShardRequest) -> Vec<AccessNeed> {
         } => vec![Unrestricted],
         ShardRequest::Query { query, .. } => of_query(query),
         ShardRequest::Change { change, .. } => of_change(change),
-        ShardRequest::Lease(LeaseRequest { dir, .. }) => inside(*dir, List),
+        ShardRequest::Lease(LeaseRequest { dir, .. }) => to_use_dir(*dir, List),
         // Only the owner of drafts knows its number.
         ShardRequest::AwaitRecall(_) => Vec::new(),
     }
@@ -144,10 +144,10 @@ pub fn of_shard(request: &ShardRequest) -> Vec<AccessNeed> {
 fn of_query(query: &Q) -> Vec<AccessNeed> {
     match query {
         // A walk leads only downwards. The shard ends it where a mode could forbid it.
-        Q::Lookup { dir, .. } | Q::Walk { dir, .. } | Q::Tree { dir } => inside(*dir, Search),
-        Q::List { dir, .. } | Q::Snapshots { dir, .. } => inside(*dir, List),
+        Q::Lookup { dir, .. } | Q::Walk { dir, .. } | Q::Tree { dir } => to_use_dir(*dir, Search),
+        Q::List { dir, .. } | Q::Snapshots { dir, .. } => to_use_dir(*dir, List),
         // The shard leaves out the values of files that the client may not read.
-        Q::ListSorted(listing) => inside(listing.dir, List),
+        Q::ListSorted(listing) => to_use_dir(listing.dir, List),
         Q::Directory { dir } => vec![Directory(*dir, Read)],
         // The shard leaves out values of extended attributes that the client may not read.
         Q::Stat { inode } | Q::ReadLink { inode } | Q::ListXattrs { inode } => {
@@ -176,12 +176,12 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         C::CreateTransient(CreateTransient { dir, .. })
         | C::CreateWithExtent(CreateWithExtent { dir, .. })
         | C::Reserve(ReserveFiles { dir, .. }) => writes_below(*dir),
-        C::CreateFile(file) => publishes_at(file.dir, &file.name, &file.attributes),
+        C::CreateFile(file) => to_publish(file.dir, &file.name, &file.attributes),
         C::Symlink(CreateSymlink {
             dir, attributes, ..
         }) => match SpecialKind::of_mode(attributes.mode) {
             None | Some(SpecialKind::Fifo | SpecialKind::Socket) => {
-                [inside(*dir, Change), vec![Owner(attributes.uid)]].concat()
+                [to_use_dir(*dir, Change), vec![Owner(attributes.uid)]].concat()
             }
             // A device gives its owner a way around the permissions of another host.
             Some(SpecialKind::CharacterDevice | SpecialKind::BlockDevice) => vec![Unrestricted],
@@ -190,14 +190,14 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
             target, attributes, ..
         }) => match target {
             PublishTarget::Name { dir, name, .. } | PublishTarget::Version { dir, name, .. } => {
-                publishes_at(*dir, name, attributes)
+                to_publish(*dir, name, attributes)
             }
         },
         C::Commit(commit @ CommitContent { draft: None, .. }) => match &commit.change {
             ContentChange::Append(_) | ContentChange::Extend { .. } => {
                 vec![Inode(commit.file, InodeUse::Write, None)]
             }
-            ContentChange::Replace { place, .. } => replaces_content(commit.file, place.dir),
+            ContentChange::Replace { place, .. } => to_replace_content(commit.file, place.dir),
         },
         C::SaveDraft(SaveDraft {
             attributes, terms, ..
@@ -219,24 +219,24 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
                 vec![Inode(*file, InodeUse::Lock, None)]
             }
         }
-        C::ReserveName(ReserveName { dir, .. }) => inside(*dir, Change),
+        C::ReserveName(ReserveName { dir, .. }) => to_use_dir(*dir, Change),
         C::Unlink(UnlinkFile { dir, name, .. }) | C::AddName(AddName { dir, name, .. }) => {
-            displacing(*dir, [name])
+            to_displace(*dir, [name])
         }
         C::Undelete(old) => {
             let restore = AccessNeed::Restore(old.dir, old.inode);
-            [displacing(old.dir, [&old.name]), vec![restore]].concat()
+            [to_displace(old.dir, [&old.name]), vec![restore]].concat()
         }
-        C::MarkDeleted(MarkDeleted { dir, name, .. }) => displacing(*dir, [name]),
+        C::MarkDeleted(MarkDeleted { dir, name, .. }) => to_displace(*dir, [name]),
         // Discarding a file ends the hold of a versioned bucket on it.
         C::DiscardVersion(DiscardVersion {
             dir, name, inode, ..
         }) => {
             let (dir, name) = (*dir, name.clone());
             let marker = AccessNeed::Marker(EntryName { dir, name }, *inode);
-            [inside(dir, Change), vec![marker]].concat()
+            [to_use_dir(dir, Change), vec![marker]].concat()
         }
-        C::Rename(rename) => displacing(rename.dir, [&rename.source, &rename.target]),
+        C::Rename(rename) => to_displace(rename.dir, [&rename.source, &rename.target]),
         C::SetAttributes(SetAttributes { inode, change }) => {
             let file_mode = change.mode.filter(|_| !inode.is_directory());
             let needs = [
@@ -279,13 +279,13 @@ pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
             return vec![Unrestricted];
         }
     };
-    let displaced = |entry: &EntryName| displacing(entry.dir, [&entry.name]);
+    let displaced = |entry: &EntryName| to_displace(entry.dir, [&entry.name]);
     match operation {
         CdcOperation::MakeDirectory { entry, attributes } => {
-            [inside(entry.dir, Change), vec![Owner(attributes.uid)]].concat()
+            [to_use_dir(entry.dir, Change), vec![Owner(attributes.uid)]].concat()
         }
         CdcOperation::UndeleteDirectory { entry, inode, .. } => [
-            inside(entry.dir, Change),
+            to_use_dir(entry.dir, Change),
             vec![AccessNeed::Restore(entry.dir, *inode)],
         ]
         .concat(),
@@ -295,7 +295,7 @@ pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
         }
         // A second name gives the same rights to the file as the first one.
         CdcOperation::Link { source, target, .. } => {
-            [writes_below(source.dir), inside(target.dir, Change)].concat()
+            [writes_below(source.dir), to_use_dir(target.dir, Change)].concat()
         }
         // No current name changes, so the mode of the directory does not matter.
         CdcOperation::SetAside { place, .. } => vec![Directory(place.dir, Write)],

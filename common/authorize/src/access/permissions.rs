@@ -42,8 +42,8 @@ fn closed_if(
 
 impl PermissionCheck<'_> {
     /// The identity has a right in `dir`, and may search all directories above it, up to its root.
-    pub fn enter(&self, dir: InodeId, right: AccessRight) -> Result<(), AccessStop> {
-        let is_root = |at| self.identity.grants(at, right);
+    pub fn check_enter(&self, dir: InodeId, right: AccessRight) -> Result<(), AccessStop> {
+        let is_root = |at| self.identity.has_right(at, right);
         if !is_below(self.parents, dir, self.began.saturating_sub(STALE), is_root)? {
             return Err(self.denied(AccessProblem::Outside, Some(dir)));
         }
@@ -64,18 +64,18 @@ impl PermissionCheck<'_> {
             }
             Ok(Some((at, 0))) // it has just left the root
         };
-        self.refuse(self.find_closed(find)?)
+        self.refuse_closed(self.find_closed(find)?)
     }
 
     /// The mode of a directory permits this.
-    pub fn use_directory(&self, dir: InodeId, used: DirectoryUse) -> Result<(), AccessStop> {
+    pub fn check_directory(&self, dir: InodeId, used: DirectoryUse) -> Result<(), AccessStop> {
         let refuses = |own: &Ownership| !own.permits(self.identity, used);
         let find = |view: &_, since| closed_if(view, dir, since, refuses);
-        self.refuse(self.find_closed(find)?)
+        self.refuse_closed(self.find_closed(find)?)
     }
 
     /// Files may belong to this user.
-    pub fn own(&self, uid: u32) -> Result<(), AccessStop> {
+    pub fn check_owner(&self, uid: u32) -> Result<(), AccessStop> {
         if self.identity.may_own(uid) {
             return Ok(());
         }
@@ -83,17 +83,17 @@ impl PermissionCheck<'_> {
     }
 
     /// A new file may have this group and mode.
-    pub fn create_with(&self, new: Ownership) -> Result<(), AccessStop> {
+    pub fn check_create(&self, new: Ownership) -> Result<(), AccessStop> {
         self.forbid_if(Ownership::sets_group(new.mode) && !self.identity.gids.contains(&new.gid))
     }
 
     /// A file may get this mode.
-    pub fn change_mode(&self, mode: u32) -> Result<(), AccessStop> {
+    pub fn check_chmod(&self, mode: u32) -> Result<(), AccessStop> {
         self.forbid_if(Ownership::sets_group(mode))
     }
 
     /// An inode may get this group. A directory may also keep a foreign one.
-    pub fn change_group(&self, inode: InodeId, gid: u32) -> Result<(), AccessStop> {
+    pub fn check_chgrp(&self, inode: InodeId, gid: u32) -> Result<(), AccessStop> {
         if !self.identity.obeys_modes() || self.identity.gids.contains(&gid) {
             return Ok(());
         }
@@ -104,15 +104,15 @@ impl PermissionCheck<'_> {
 
     /// A new file may take a name. Or it is the next version of a file that the identity may write:
     /// that needs no permission to change the directory.
-    pub fn place(&self, entry: &EntryName, new: Ownership) -> Result<(), AccessStop> {
+    pub fn check_place(&self, entry: &EntryName, new: Ownership) -> Result<(), AccessStop> {
         let as_new_file = || {
-            self.own(new.uid)?;
-            self.use_directory(entry.dir, DirectoryUse::Change)?;
-            self.displace(entry)
+            self.check_owner(new.uid)?;
+            self.check_directory(entry.dir, DirectoryUse::Change)?;
+            self.check_displace(entry)
         };
         match as_new_file() {
             Err(denial @ AccessStop::Refuse(Refusal::Denied(_))) => match self.lookup(entry)? {
-                Some(old) if old.kind() == InodeKind::File => self.rewrite(old, new),
+                Some(old) if old.kind() == InodeKind::File => self.check_rewrite(old, new),
                 Some(_) | None => Err(denial),
             },
             answer => answer,
@@ -120,15 +120,16 @@ impl PermissionCheck<'_> {
     }
 
     /// A draft for a file may have this ownership: that of the identity, or that of the file.
-    pub fn draft(&self, file: InodeId, new: Ownership) -> Result<(), AccessStop> {
-        self.own(new.uid).or_else(|_| self.rewrite(file, new))
+    pub fn check_draft(&self, file: InodeId, new: Ownership) -> Result<(), AccessStop> {
+        self.check_owner(new.uid)
+            .or_else(|_| self.check_rewrite(file, new))
     }
 
     /// The owner and mode of an inode permit this use.
     ///
     /// New content keeps the mode. So a program with set-id bits accepts it only from an identity
     /// that could have created the program.
-    pub fn use_inode(&self, inode: Ownership, used: InodeUse) -> Result<(), AccessStop> {
+    pub fn check_inode(&self, inode: Ownership, used: InodeUse) -> Result<(), AccessStop> {
         let reads = !self.identity.obeys_modes() || inode.is_readable_by(self.identity);
         let writes = inode.is_rewritable_by(self.identity, inode);
         let is_open_to_others = match used {
@@ -136,7 +137,7 @@ impl PermissionCheck<'_> {
             InodeUse::Content => reads,
             InodeUse::Lock => reads || writes,
             InodeUse::Write => {
-                self.create_with(inode)?;
+                self.check_create(inode)?;
                 writes
             }
             InodeUse::Change => false,
@@ -144,39 +145,39 @@ impl PermissionCheck<'_> {
         if is_open_to_others {
             return Ok(());
         }
-        self.own(inode.uid)
+        self.check_owner(inode.uid)
     }
 
     /// A file may get a next version with this ownership.
-    fn rewrite(&self, file: InodeId, new: Ownership) -> Result<(), AccessStop> {
+    fn check_rewrite(&self, file: InodeId, new: Ownership) -> Result<(), AccessStop> {
         if self.identity.uids.is_empty() {
             return Ok(());
         }
         let old = self.ownership(file)?.ok_or(Refusal::NotFound)?;
         let refuses = !old.is_rewritable_by(self.identity, new);
-        self.refuse(refuses.then_some((file, old.uid)))
+        self.refuse_closed(refuses.then_some((file, old.uid)))
     }
 
     /// The sticky bit does not protect a name.
-    pub fn displace(&self, entry: &EntryName) -> Result<(), AccessStop> {
+    pub fn check_displace(&self, entry: &EntryName) -> Result<(), AccessStop> {
         if self.is_sticky(entry.dir)?
             && let Some(inode) = self.lookup(entry)?
         {
-            self.own_inode(inode)?;
+            self.check_inode_owner(inode)?;
         }
         Ok(())
     }
 
     /// The sticky bit of a directory does not protect an old version.
-    pub fn restore(&self, dir: InodeId, inode: InodeId) -> Result<(), AccessStop> {
+    pub fn check_restore(&self, dir: InodeId, inode: InodeId) -> Result<(), AccessStop> {
         if self.is_sticky(dir)? {
-            self.own_inode(inode)?;
+            self.check_inode_owner(inode)?;
         }
         Ok(())
     }
 
     /// The sticky bit of a directory protects none of its old versions.
-    pub fn restore_any(&self, dir: InodeId) -> Result<(), AccessStop> {
+    pub fn check_restore_any(&self, dir: InodeId) -> Result<(), AccessStop> {
         self.forbid_if(self.is_sticky(dir)?)
     }
 
@@ -186,10 +187,10 @@ impl PermissionCheck<'_> {
         Ok(self.find_closed(find)?.is_some())
     }
 
-    fn own_inode(&self, inode: InodeId) -> Result<(), AccessStop> {
+    fn check_inode_owner(&self, inode: InodeId) -> Result<(), AccessStop> {
         let owner = self.ownership(inode)?.map(|found| found.uid);
         let other = owner.filter(|uid| !self.identity.may_own(*uid));
-        self.refuse(other.map(|uid| (inode, uid)))
+        self.refuse_closed(other.map(|uid| (inode, uid)))
     }
 
     /// Looks for a directory whose mode refuses a request. Only current knowledge refuses, because
@@ -209,21 +210,21 @@ impl PermissionCheck<'_> {
 
     pub fn lookup(&self, entry: &EntryName) -> Result<Option<InodeId>, AccessStop> {
         let EntryName { dir, name } = entry.clone();
-        Ok(match self.answer(ShardQuery::Lookup { dir, name })? {
+        Ok(match self.answer_to(ShardQuery::Lookup { dir, name })? {
             Some(ShardReply::Dentry(dentry)) => Some(dentry.inode),
             Some(_) | None => None,
         })
     }
 
     fn ownership(&self, inode: InodeId) -> Result<Option<Ownership>, AccessStop> {
-        Ok(match self.answer(ShardQuery::Stat { inode })? {
+        Ok(match self.answer_to(ShardQuery::Stat { inode })? {
             Some(ShardReply::Attributes(attributes)) => Some(Ownership::from(attributes)),
             Some(_) | None => None,
         })
     }
 
     /// Returns `None` if the name or inode does not exist.
-    pub fn answer(&self, query: ShardQuery) -> Result<Option<&ShardReply>, AccessStop> {
+    pub fn answer_to(&self, query: ShardQuery) -> Result<Option<&ShardReply>, AccessStop> {
         match self.answers.iter().find(|(asked, _)| *asked == query) {
             None => Err(query.into()),
             Some((_, Err(Refusal::Locked))) => Err(Refusal::Locked.into()), // the client retries
@@ -242,7 +243,7 @@ impl PermissionCheck<'_> {
     }
 
     /// Refuses because of an inode of another user.
-    fn refuse(&self, closed: Option<(InodeId, u32)>) -> Result<(), AccessStop> {
+    fn refuse_closed(&self, closed: Option<(InodeId, u32)>) -> Result<(), AccessStop> {
         closed.map_or(Ok(()), |(inode, uid)| {
             Err(self.denied(AccessProblem::User(uid), Some(inode)))
         })

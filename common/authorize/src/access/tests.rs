@@ -76,7 +76,7 @@ fn verdict(
                     panic!("{query:?}");
                 };
                 let reply = answer(tree, *dir);
-                view.note(&query, &Ok(reply), now);
+                view.record_answer(&query, &Ok(reply), now);
             }
         }
     }

@@ -48,7 +48,7 @@ impl AccessWatch {
     }
 
     /// Checks the needs of a request. `find` reads what this shard knows about an inode.
-    pub async fn check(
+    pub async fn check_needs(
         &self,
         identity: &ClientIdentity,
         needs: Vec<AccessNeed>,
@@ -62,15 +62,15 @@ impl AccessWatch {
                 Some((inode, cookie)) => find(inode, cookie)?,
                 None => None,
             };
-            let query = match check.next(&mut self.view.lock(), held) {
+            let query = match check.evaluate(&mut self.view.lock(), held) {
                 Ok(()) => return Ok(()),
                 Err(AccessStop::Refuse(refusal)) => return Err(refusal.into()),
                 Err(AccessStop::Ask(query)) => query,
             };
             let now = self.now(); // before the question, because the answer may be as old
             let answer = ask_shard(&self.cluster, &query, deadline).await;
-            let answer = answer.map_err(unknown)?;
-            check.note(&mut self.view.lock(), query, answer, now);
+            let answer = answer.map_err(unavailable_error)?;
+            check.record_answer(&mut self.view.lock(), query, answer, now);
         }
     }
 
@@ -107,7 +107,7 @@ impl AccessWatch {
             let Ok(answer) = ask_shard(&self.cluster, &query, deadline).await else {
                 return true;
             };
-            self.view.lock().parents.note(&query, &answer, now);
+            self.view.lock().parents.record_answer(&query, &answer, now);
         }
     }
 
@@ -125,7 +125,7 @@ impl AccessWatch {
         for _ in 0..DEPTH_MAX {
             let query = ShardQuery::Directory { dir };
             let answer = ask_shard(&self.cluster, &query, deadline).await;
-            let Ok(ShardReply::Directory(info)) = answer.map_err(unknown)? else {
+            let Ok(ShardReply::Directory(info)) = answer.map_err(unavailable_error)? else {
                 break;
             };
             for policy in info.policies {
@@ -147,6 +147,6 @@ impl AccessWatch {
 }
 
 /// Another shard does not answer. The client may try again.
-fn unknown(error: GroupError) -> CallError {
+fn unavailable_error(error: GroupError) -> CallError {
     CallError::Unavailable(format!("cannot check the rights of the client: {error}"))
 }

@@ -102,9 +102,9 @@ impl QuotaCheck {
         }
     }
 
-    /// Returns the verdict, or a query whose answer [`Self::note`] expects. `since` is the same in
-    /// all steps of a check, as in [`QuotaView::above`].
-    pub fn next(
+    /// Returns the verdict, or a query whose answer [`Self::record_answer`] expects. `since` is the same in
+    /// all steps of a check, as in [`QuotaView::quotas_above`].
+    pub fn evaluate(
         &self,
         view: &QuotaView,
         quotas: &[Quota],
@@ -114,29 +114,32 @@ impl QuotaCheck {
             return Ok(QuotaVerdict::Fits);
         }
         match &self.demand {
-            QuotaDemand::Adds { dir, charge } => {
-                Ok(verdict(&view.above(quotas, *dir, since)?, &[], *charge))
-            }
+            QuotaDemand::Adds { dir, charge } => Ok(check_quotas(
+                &view.quotas_above(quotas, *dir, since)?,
+                &[],
+                *charge,
+            )),
             QuotaDemand::Moves {
                 source,
                 target,
                 replace,
             } => {
-                let left = view.above(quotas, source.dir, since)?;
-                let entered = view.above(quotas, target.dir, since)?;
+                let left = view.quotas_above(quotas, source.dir, since)?;
+                let entered = view.quotas_above(quotas, target.dir, since)?;
                 let is_same = |a: &QuotaUse, b: &QuotaUse| a.quota.dir == b.quota.dir;
                 let enters = |from: &[QuotaUse], to: &[QuotaUse]| {
                     to.iter()
                         .any(|to| !from.iter().any(|from| is_same(from, to)))
                 };
                 if enters(&left, &entered)
-                    && verdict(&entered, &left, self.size(source)?) == QuotaVerdict::Exceeds
+                    && check_quotas(&entered, &left, self.charge_of(source)?)
+                        == QuotaVerdict::Exceeds
                 {
                     return Ok(QuotaVerdict::Exceeds);
                 }
                 match replace {
                     Replace::Exchange if enters(&entered, &left) => {
-                        Ok(verdict(&left, &entered, self.size(target)?))
+                        Ok(check_quotas(&left, &entered, self.charge_of(target)?))
                     }
                     Replace::Exchange | Replace::Never | Replace::Files => Ok(QuotaVerdict::Fits),
                 }
@@ -145,29 +148,29 @@ impl QuotaCheck {
     }
 
     /// Notes the answer to a query.
-    pub fn note(
+    pub fn record_answer(
         &mut self,
         view: &mut QuotaView,
         query: ShardQuery,
         answer: Result<ShardReply, Refusal>,
         now: Duration,
     ) {
-        view.note(&query, &answer, now);
+        view.record_answer(&query, &answer, now);
         self.answers.push((query, answer));
     }
 
     /// What the inode of a name counts. Nothing if the name does not exist: then the move fails.
-    fn size(&self, entry: &EntryName) -> Result<QuotaCharge, ShardQuery> {
+    fn charge_of(&self, entry: &EntryName) -> Result<QuotaCharge, ShardQuery> {
         let lookup = ShardQuery::Lookup {
             dir: entry.dir,
             name: entry.name.clone(),
         };
-        let Some(ShardReply::Dentry(dentry)) = self.answer(lookup)? else {
+        let Some(ShardReply::Dentry(dentry)) = self.answer_to(lookup)? else {
             return Ok(QuotaCharge::default());
         };
         let inode = dentry.inode;
         if !inode.is_directory() {
-            let bytes = match self.answer(ShardQuery::Stat { inode })? {
+            let bytes = match self.answer_to(ShardQuery::Stat { inode })? {
                 Some(ShardReply::Attributes(found)) => u128::from(found.size),
                 Some(_) | None => 0,
             };
@@ -177,7 +180,7 @@ impl QuotaCheck {
                 old_bytes: 0,
             });
         }
-        let totals = match self.answer(ShardQuery::Tree { dir: inode })? {
+        let totals = match self.answer_to(ShardQuery::Tree { dir: inode })? {
             Some(ShardReply::Tree(totals)) => *totals,
             Some(_) | None => TreeTotals::default(),
         };
@@ -190,7 +193,7 @@ impl QuotaCheck {
     }
 
     /// The answer to a query; `None` if the shard refused it.
-    fn answer(&self, query: ShardQuery) -> Result<Option<&ShardReply>, ShardQuery> {
+    fn answer_to(&self, query: ShardQuery) -> Result<Option<&ShardReply>, ShardQuery> {
         match self.answers.iter().find(|(asked, _)| *asked == query) {
             Some((_, answer)) => Ok(answer.as_ref().ok()),
             None => Err(query),
@@ -199,7 +202,7 @@ impl QuotaCheck {
 }
 
 /// Judges the quotas of `entered` that are not in `left`.
-fn verdict(entered: &[QuotaUse], left: &[QuotaUse], charge: QuotaCharge) -> QuotaVerdict {
+fn check_quotas(entered: &[QuotaUse], left: &[QuotaUse], charge: QuotaCharge) -> QuotaVerdict {
     let is_left = |quota: &QuotaUse| left.iter().any(|left| left.quota.dir == quota.quota.dir);
     let mut entered = entered.iter().filter(|quota| !is_left(quota));
     if entered.all(|quota| quota.has_room(charge)) {

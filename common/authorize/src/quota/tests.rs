@@ -85,11 +85,11 @@ impl SmallTree {
         let now = Duration::from_secs(now);
         let mut check = QuotaCheck::new(demand);
         loop {
-            match check.next(view, quotas, now.saturating_sub(Duration::from_secs(1))) {
+            match check.evaluate(view, quotas, now.saturating_sub(Duration::from_secs(1))) {
                 Ok(verdict) => return verdict,
                 Err(query) => {
                     let answer = self.answer(&query);
-                    check.note(view, query, answer, now);
+                    check.record_answer(view, query, answer, now);
                 }
             }
         }
@@ -184,7 +184,7 @@ fn move_charges_only_entered_quotas() {
         };
         let mut check = QuotaCheck::new(demand);
         loop {
-            let query = match check.next(&view, &quotas, Duration::ZERO) {
+            let query = match check.evaluate(&view, &quotas, Duration::ZERO) {
                 Ok(verdict) => return verdict,
                 Err(query) => query,
             };
@@ -200,7 +200,7 @@ fn move_charges_only_entered_quotas() {
                 })),
                 query => tree.answer(query),
             };
-            check.note(&mut view, query, answer, Duration::ZERO);
+            check.record_answer(&mut view, query, answer, Duration::ZERO);
         }
     };
     assert_eq!(check(dir(9), dir(3), Replace::Never), Exceeds);

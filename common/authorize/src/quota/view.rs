@@ -7,7 +7,7 @@ use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::tree::TreeTotals;
 use eggs_proto::{DEPTH_MAX, InodeId, Quota, QuotaUse, Refusal};
 
-use crate::parents::{ParentView, TimedValue, remember};
+use crate::parents::{ParentView, TimedValue, insert_bounded};
 
 /// What a process knows about quotas. All times are measured from any fixed moment.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ impl QuotaView {
     /// The quotas that limit a directory, with their use: its own one and those above it. Returns a
     /// query if the view has to know more. `quotas` are those of the cluster map. Knowledge from
     /// before `since` does not count.
-    pub fn above(
+    pub fn quotas_above(
         &self,
         quotas: &[Quota],
         dir: InodeId,
@@ -51,8 +51,8 @@ impl QuotaView {
         Ok(found)
     }
 
-    /// Notes the answer to a query of [`Self::above`].
-    pub fn note(
+    /// Notes the answer to a query of [`Self::quotas_above`].
+    pub fn record_answer(
         &mut self,
         query: &ShardQuery,
         answer: &Result<ShardReply, Refusal>,
@@ -60,12 +60,12 @@ impl QuotaView {
     ) {
         match (query, answer) {
             (ShardQuery::Tree { dir }, Ok(ShardReply::Tree(totals))) => {
-                remember(&mut self.used, *dir, *totals, now);
+                insert_bounded(&mut self.used, *dir, *totals, now);
             }
             (ShardQuery::Tree { dir }, Err(_)) => {
-                remember(&mut self.used, *dir, TreeTotals::default(), now);
+                insert_bounded(&mut self.used, *dir, TreeTotals::default(), now);
             }
-            (_, _) => self.parents.note(query, answer, now),
+            (_, _) => self.parents.record_answer(query, answer, now),
         }
     }
 }

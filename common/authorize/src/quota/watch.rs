@@ -50,26 +50,28 @@ impl QuotaWatch {
     }
 
     /// Returns true if any directory has a quota.
-    pub fn any(&self) -> bool {
+    pub fn has_quotas(&self) -> bool {
         !self.cluster.map().quotas.is_empty()
     }
 
     /// Returns the quotas that limit a directory: its own one and those above it, the nearest
     /// first.
-    pub async fn above(
+    pub async fn quotas_above(
         &self,
         dir: InodeId,
         deadline: Deadline,
     ) -> Result<Vec<QuotaUse>, GroupError> {
         let map = self.cluster.map();
-        if let Some(known) = self.recall(dir, |view, since| view.above(&map.quotas, dir, since)) {
+        if let Some(known) = self.read_cached(dir, |view, since| {
+            view.quotas_above(&map.quotas, dir, since)
+        }) {
             return Ok(known);
         }
-        self.fetch(&map.quotas, dir, deadline).await
+        self.fetch_quotas(&map.quotas, dir, deadline).await
     }
 
     /// Returns whether a change fits into its quotas. If a shard does not answer in time, it does.
-    pub async fn check(&self, demand: QuotaDemand) -> QuotaVerdict {
+    pub async fn check_demand(&self, demand: QuotaDemand) -> QuotaVerdict {
         let map = self.cluster.map();
         if map.quotas.is_empty() {
             return QuotaVerdict::Fits;
@@ -77,7 +79,7 @@ impl QuotaWatch {
         let mut check = QuotaCheck::new(demand);
         if let Some(dir) = check.dir() {
             if let Some(verdict) =
-                self.recall(dir, |view, since| check.next(view, &map.quotas, since))
+                self.read_cached(dir, |view, since| check.evaluate(view, &map.quotas, since))
             {
                 return verdict;
             }
@@ -85,7 +87,7 @@ impl QuotaWatch {
         let deadline = Deadline::after(PATIENCE);
         let since = self.now().saturating_sub(FRESH);
         loop {
-            let next = check.next(&self.state.lock().view, &map.quotas, since);
+            let next = check.evaluate(&self.state.lock().view, &map.quotas, since);
             let query = match next {
                 Ok(verdict) => return verdict,
                 Err(query) => query,
@@ -93,7 +95,7 @@ impl QuotaWatch {
             match ask_shard(&self.cluster, &query, deadline).await {
                 Ok(answer) => {
                     let now = self.now();
-                    check.note(&mut self.state.lock().view, query, answer, now);
+                    check.record_answer(&mut self.state.lock().view, query, answer, now);
                 }
                 Err(error) => {
                     tracing::debug!(%error, "cannot check a quota");
@@ -105,21 +107,23 @@ impl QuotaWatch {
 
     /// Returns true if a quota is known to limit the directory. Otherwise it finds out in the
     /// background.
-    pub fn covers(&self, dir: InodeId) -> bool {
+    pub fn is_limited(&self, dir: InodeId) -> bool {
         let map = self.cluster.map();
         if map.quotas.is_empty() {
             return false;
         }
-        let known = self.recall(dir, |view, since| view.above(&map.quotas, dir, since));
+        let known = self.read_cached(dir, |view, since| {
+            view.quotas_above(&map.quotas, dir, since)
+        });
         if known.is_none() {
-            self.refresh(dir);
+            self.refresh_quotas(dir);
         }
         known.is_some_and(|quotas| !quotas.is_empty())
     }
 
     /// Answers from the view. If the answer is not fresh, it also refreshes the view in the
     /// background.
-    fn recall<T>(
+    fn read_cached<T>(
         &self,
         dir: InodeId,
         look: impl Fn(&QuotaView, Duration) -> Result<T, ShardQuery>,
@@ -132,13 +136,13 @@ impl QuotaWatch {
         let known = look(&state.view, now.saturating_sub(STALE)).ok();
         drop(state);
         if known.is_some() {
-            self.refresh(dir);
+            self.refresh_quotas(dir);
         }
         known
     }
 
     /// Refreshes the quotas of a directory in the background, unless that is happening already.
-    fn refresh(&self, dir: InodeId) {
+    fn refresh_quotas(&self, dir: InodeId) {
         let mut state = self.state.lock();
         if state.refreshed.len() >= REFRESHES_MAX || !state.refreshed.insert(dir) {
             return;
@@ -148,14 +152,14 @@ impl QuotaWatch {
         self.cluster.runtime().spawn(async move {
             let map = this.cluster.map();
             let deadline = Deadline::after(PATIENCE);
-            if let Err(error) = this.fetch(&map.quotas, dir, deadline).await {
+            if let Err(error) = this.fetch_quotas(&map.quotas, dir, deadline).await {
                 tracing::debug!(%error, %dir, "cannot refresh the quotas of a directory");
             }
             this.state.lock().refreshed.remove(&dir);
         });
     }
 
-    async fn fetch(
+    async fn fetch_quotas(
         &self,
         quotas: &[Quota],
         dir: InodeId,
@@ -163,14 +167,14 @@ impl QuotaWatch {
     ) -> Result<Vec<QuotaUse>, GroupError> {
         let since = self.now().saturating_sub(FRESH);
         loop {
-            let next = self.state.lock().view.above(quotas, dir, since);
+            let next = self.state.lock().view.quotas_above(quotas, dir, since);
             let query = match next {
                 Ok(found) => return Ok(found),
                 Err(query) => query,
             };
             let answer = ask_shard(&self.cluster, &query, deadline).await?;
             let now = self.now();
-            self.state.lock().view.note(&query, &answer, now);
+            self.state.lock().view.record_answer(&query, &answer, now);
         }
     }
 

@@ -27,7 +27,7 @@ pub async fn report_activity(
             let report = meter.take_report(since.elapsed());
             since = Instant::now();
             let request = ReportActivity { node, report };
-            if let Err(error) = registry.registry(request, ANNOUNCE_TIMEOUT).await {
+            if let Err(error) = registry.call_registry(request, ANNOUNCE_TIMEOUT).await {
                 tracing::debug!(%error, "the registry was not told of the activity");
             }
         }
@@ -37,7 +37,11 @@ pub async fn report_activity(
 
 /// Describes a process and the disks that it has registered. `run` is its random number. Returns
 /// false if the next heartbeat has to repeat it.
-pub(crate) async fn describe(registry: &ClusterClient, registered: &Member, run: u64) -> bool {
+pub(crate) async fn describe_process(
+    registry: &ClusterClient,
+    registered: &Member,
+    run: u64,
+) -> bool {
     let mut disks = registered.devices.clone();
     disks.retain(|(id, _)| registered.services.iter().any(|disk| disk.service == *id));
     let host = host_name();
@@ -45,7 +49,7 @@ pub(crate) async fn describe(registry: &ClusterClient, registered: &Member, run:
         node: registered.node,
         description: ProcessDescription { host, run, disks },
     };
-    let described = registry.registry(request, ANNOUNCE_TIMEOUT).await;
+    let described = registry.call_registry(request, ANNOUNCE_TIMEOUT).await;
     matches!(described, Ok(()) | Err(GroupError::Refused(_)))
 }
 

@@ -12,7 +12,7 @@ use eggs_proto::upgrade::{Admission, ProgramVersion};
 use eggs_proto::{BlockServiceId, FeatureLevel, GroupId, NodeId};
 use tokio_util::sync::CancellationToken;
 
-use super::activity::describe;
+use super::activity::describe_process;
 use super::announcer::{
     ANNOUNCE_TIMEOUT, AnnounceAction, AnnounceEvent, Announcer, HeartbeatExtra,
 };
@@ -106,7 +106,7 @@ fn wrong_level(program: &ProgramVersion, level: FeatureLevel, install: &str) -> 
 
 /// Registers a process and reports its condition until `stop`, or until the registry refuses the
 /// program or finds a copy. Keeps the date of the process meanwhile. `condition` must not block.
-pub async fn announce(
+pub async fn announce_process(
     registry: ClusterClient,
     member: Member,
     mut condition: impl FnMut() -> Condition + Send,
@@ -122,11 +122,11 @@ pub async fn announce(
     let mut registered = member.clone();
     loop {
         let execute = async {
-            let event = match announcer.next(event) {
+            let event = match announcer.next_action(event) {
                 AnnounceAction::Register => {
                     is_described = false;
-                    claimer.expire();
-                    match claimer.claim(&registry, ANNOUNCE_TIMEOUT).await? {
+                    claimer.expire_claim();
+                    match claimer.claim_location(&registry, ANNOUNCE_TIMEOUT).await? {
                         ClaimOutcome::Acts => {}
                         ClaimOutcome::Waits => return Ok(AnnounceEvent::Failed),
                         ClaimOutcome::Unknown(error) => {
@@ -134,23 +134,25 @@ pub async fn announce(
                         }
                     }
                     // The registry keeps the location only of what is registered.
-                    claimer.expire();
+                    claimer.expire_claim();
                     registered = member.clone();
                     registered
                         .services
-                        .retain(|disk| claimer.serves(disk.service));
-                    register(&registry, &registered, &mut complained).await?
+                        .retain(|disk| claimer.can_serve(disk.service));
+                    register_process(&registry, &registered, &mut complained).await?
                 }
                 AnnounceAction::Heartbeat(extra) => {
                     let mut condition = condition();
                     condition
                         .services
-                        .retain(|disk| claimer.serves(disk.service));
-                    condition.paces.retain(|disk| claimer.serves(disk.service));
-                    let beat = heartbeat(&registry, member.node, condition, extra).await;
+                        .retain(|disk| claimer.can_serve(disk.service));
+                    condition
+                        .paces
+                        .retain(|disk| claimer.can_serve(disk.service));
+                    let beat = send_heartbeat(&registry, member.node, condition, extra).await;
                     if beat.is_ok() && !is_described {
                         is_described = report_metrics_address(&registry, &member).await
-                            && describe(&registry, &registered, run).await;
+                            && describe_process(&registry, &registered, run).await;
                     }
                     match beat {
                         Ok(()) => claim_again(&registry, &mut claimer, &registered).await?,
@@ -183,7 +185,7 @@ async fn claim_again(
     claimer: &mut LocationClaimer,
     registered: &Member,
 ) -> Result<AnnounceEvent, CopyRefused> {
-    let outcome = claimer.claim(registry, CLAIM_TIMEOUT).await?;
+    let outcome = claimer.claim_location(registry, CLAIM_TIMEOUT).await?;
     let is_registered = |service: BlockServiceId| {
         let mut disks = registered.services.iter();
         disks.any(|disk| disk.service == service)
@@ -196,7 +198,7 @@ async fn claim_again(
 
 /// Reports the program and registers the process. Logs only the first failure in a row. Fails if
 /// the registry refuses the program.
-async fn register(
+async fn register_process(
     registry: &ClusterClient,
     member: &Member,
     complained: &mut bool,
@@ -207,7 +209,7 @@ async fn register(
         node,
         program: program.clone(),
     };
-    let registered = match registry.registry(report, ANNOUNCE_TIMEOUT).await {
+    let registered = match registry.call_registry(report, ANNOUNCE_TIMEOUT).await {
         Ok(Admission::WrongLevel { level, version }) => {
             return Err(AnnounceEnd::WrongLevel {
                 program,
@@ -222,7 +224,7 @@ async fn register(
                 groups: member.groups.clone(),
                 services: member.services.clone(),
             };
-            registry.registry(request, ANNOUNCE_TIMEOUT).await
+            registry.call_registry(request, ANNOUNCE_TIMEOUT).await
         }
         Err(error) => Err(error),
     };
@@ -241,7 +243,7 @@ fn not_registered(node: NodeId, error: &GroupError, complained: &mut bool) -> An
     AnnounceEvent::Failed
 }
 
-async fn heartbeat(
+async fn send_heartbeat(
     registry: &ClusterClient,
     node: NodeId,
     condition: Condition,
@@ -252,9 +254,9 @@ async fn heartbeat(
         leads: condition.leads,
         services: condition.services,
     };
-    registry.heartbeat(heartbeat, ANNOUNCE_TIMEOUT).await?;
+    registry.send_heartbeat(heartbeat, ANNOUNCE_TIMEOUT).await?;
     if condition.has_damage {
-        let reported = registry.registry(ReportDamage(node), ANNOUNCE_TIMEOUT);
+        let reported = registry.call_registry(ReportDamage(node), ANNOUNCE_TIMEOUT);
         if let Err(error) = reported.await {
             tracing::debug!(%error, "damage was not reported; the next heartbeat repeats it");
         }
@@ -262,7 +264,7 @@ async fn heartbeat(
     let disks = condition.paces;
     if extra == HeartbeatExtra::Latencies && !disks.is_empty() {
         // The next report replaces one that a new leader missed.
-        let reported = registry.registry(ReportLatencies { node, disks }, ANNOUNCE_TIMEOUT);
+        let reported = registry.call_registry(ReportLatencies { node, disks }, ANNOUNCE_TIMEOUT);
         if let Err(error) = reported.await {
             tracing::debug!(%error, "latencies not told");
         }
@@ -273,7 +275,7 @@ async fn heartbeat(
 /// Reports the address of the metrics. Returns false if the next heartbeat has to repeat it.
 async fn report_metrics_address(registry: &ClusterClient, member: &Member) -> bool {
     let (node, address) = (member.node, member.metrics_address());
-    let reported = registry.registry(ReportMetricsAddress { node, address }, ANNOUNCE_TIMEOUT);
+    let reported = registry.call_registry(ReportMetricsAddress { node, address }, ANNOUNCE_TIMEOUT);
     matches!(reported.await, Ok(()) | Err(GroupError::Refused(_)))
 }
 

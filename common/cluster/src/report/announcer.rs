@@ -69,7 +69,7 @@ enum Registration {
 
 impl Announcer {
     /// Decides what to do after an event.
-    pub fn next(&mut self, event: AnnounceEvent) -> AnnounceAction {
+    pub fn next_action(&mut self, event: AnnounceEvent) -> AnnounceAction {
         match (&self.registration, event) {
             (_, AnnounceEvent::Outdated) => {
                 self.registration = Registration::Needed;
@@ -87,9 +87,9 @@ impl Announcer {
                     registration: Registration::Done,
                     ..Self::default()
                 };
-                self.heartbeat()
+                self.next_heartbeat()
             }
-            (Registration::Done, AnnounceEvent::Resumed) => self.heartbeat(),
+            (Registration::Done, AnnounceEvent::Resumed) => self.next_heartbeat(),
             (Registration::Done, AnnounceEvent::Accepted) => {
                 self.failed = 0;
                 AnnounceAction::Pause(HEARTBEAT)
@@ -104,7 +104,7 @@ impl Announcer {
         }
     }
 
-    fn heartbeat(&mut self) -> AnnounceAction {
+    fn next_heartbeat(&mut self) -> AnnounceAction {
         self.heartbeats = self.heartbeats.wrapping_add(1);
         let with_latencies = self.heartbeats % HEARTBEATS_PER_LATENCY_REPORT == 0;
         AnnounceAction::Heartbeat(if with_latencies {
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn a_forgotten_process_registers_again() {
         let mut announcer = Announcer::default();
-        let mut next = |event| announcer.next(event);
+        let mut next = |event| announcer.next_action(event);
         assert_eq!(next(AnnounceEvent::Resumed), AnnounceAction::Register);
         assert_eq!(next(AnnounceEvent::Failed), AnnounceAction::Pause(PAUSE));
         assert_eq!(next(AnnounceEvent::Resumed), AnnounceAction::Register);
@@ -145,13 +145,13 @@ mod tests {
     #[test]
     fn every_tenth_heartbeat_reports_latencies() {
         let mut announcer = Announcer::default();
-        announcer.next(AnnounceEvent::Resumed);
+        announcer.next_action(AnnounceEvent::Resumed);
         let mut reports = 0;
-        let mut action = announcer.next(AnnounceEvent::Accepted);
+        let mut action = announcer.next_action(AnnounceEvent::Accepted);
         for _ in 0..30 {
             reports += u32::from(action == AnnounceAction::Heartbeat(HeartbeatExtra::Latencies));
-            announcer.next(AnnounceEvent::Accepted);
-            action = announcer.next(AnnounceEvent::Resumed);
+            announcer.next_action(AnnounceEvent::Accepted);
+            action = announcer.next_action(AnnounceEvent::Resumed);
         }
         assert_eq!(reports, 3);
     }

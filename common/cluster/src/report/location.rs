@@ -63,14 +63,14 @@ impl ProcessLocation {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "this process is a copy: {} runs at {} with the same {}. {} To use this copy instead, stop the other process first",
-    .holder.node, .holder.address, if .holder.node == *.node { "--id" } else { "disks" }, advice(*.node)
+    .holder.node, .holder.address, if .holder.node == *.node { "--id" } else { "disks" }, advice_for(*.node)
 )]
 pub struct CopyRefused {
     node: NodeId,
     holder: NameHolder,
 }
 
-fn advice(node: NodeId) -> &'static str {
+fn advice_for(node: NodeId) -> &'static str {
     match node.role() {
         ProcessRole::Blocks => {
             "To add this host, empty its --dir and its disks, and give it an --id and a --domain of its own."
@@ -123,7 +123,7 @@ impl LocationClaimer {
     }
 
     /// Returns true if the process may register a disk and report on it.
-    pub(crate) fn serves(&self, service: BlockServiceId) -> bool {
+    pub(crate) fn can_serve(&self, service: BlockServiceId) -> bool {
         self.location.disks.is_none() || self.granted.contains(&service)
     }
 
@@ -132,12 +132,12 @@ impl LocationClaimer {
     }
 
     /// Makes the next claim due.
-    pub(crate) fn expire(&mut self) {
+    pub(crate) fn expire_claim(&mut self) {
         self.granted_at = None;
     }
 
     /// Claims the name and the disks, unless the registry has granted the same a moment ago.
-    pub async fn claim(
+    pub async fn claim_location(
         &mut self,
         registry: &ClusterClient,
         timeout: Duration,
@@ -148,10 +148,10 @@ impl LocationClaimer {
         if self.granted_at.is_some_and(is_recent) && claims == self.claim.disks {
             return Ok(ClaimOutcome::Acts);
         }
-        self.expire();
+        self.expire_claim();
         self.claim.disks = claims;
-        match registry.registry(self.claim.clone(), timeout).await {
-            Ok(verdicts) => self.note(&verdicts),
+        match registry.call_registry(self.claim.clone(), timeout).await {
+            Ok(verdicts) => self.record_verdicts(&verdicts),
             // The registration fails for the same cause, and reports it.
             Err(GroupError::Refused(_) | GroupError::Forbidden | GroupError::Protocol { .. }) => {
                 self.granted = self.claim.disks.iter().map(|disk| disk.service).collect();
@@ -165,7 +165,7 @@ impl LocationClaimer {
         }
     }
 
-    fn note(&mut self, verdicts: &ClaimVerdicts) -> Result<ClaimOutcome, CopyRefused> {
+    fn record_verdicts(&mut self, verdicts: &ClaimVerdicts) -> Result<ClaimOutcome, CopyRefused> {
         // Later claims prove nothing: another host may have taken the address meanwhile.
         self.claim.has_bound_address = false;
         self.granted.clear();
@@ -250,7 +250,9 @@ mod tests {
             };
             claimer.claim.disks = (0..disks.len() as u64).map(claim).collect();
             let (process, disks) = (Granted, disks.to_vec());
-            claimer.note(&ClaimVerdicts { process, disks }).ok()
+            claimer
+                .record_verdicts(&ClaimVerdicts { process, disks })
+                .ok()
         };
         let acts = |disks: &[_]| outcome(disks).map(|it| matches!(it, ClaimOutcome::Acts));
         assert_eq!(acts(&[]), Some(true));

@@ -42,7 +42,7 @@ pub async fn report_members(
             continue;
         }
         let groups = now.clone();
-        let telling = registry.registry(ReportMembers { node, groups }, TIMEOUT);
+        let telling = registry.call_registry(ReportMembers { node, groups }, TIMEOUT);
         let Some(answer) = stop.run_until_cancelled(telling).await else {
             return;
         };

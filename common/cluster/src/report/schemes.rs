@@ -63,7 +63,7 @@ pub async fn report_schemes(
     while stop.run_until_cancelled(ticks.tick()).await.is_some() {
         untold.extend(take());
         let Some(answer) = stop
-            .run_until_cancelled(tell(&registry, node, &mut untold))
+            .run_until_cancelled(send_news(&registry, node, &mut untold))
             .await
         else {
             return;
@@ -75,7 +75,7 @@ pub async fn report_schemes(
 }
 
 /// Reports the news, and removes what the registry has accepted.
-async fn tell(
+async fn send_news(
     registry: &ClusterClient,
     node: NodeId,
     untold: &mut SchemeNews,
@@ -83,13 +83,13 @@ async fn tell(
     if let Some(root) = &untold.root {
         let in_use = root.iter().copied().collect();
         let request = ReplaceSchemes(ReportSchemes { node, in_use });
-        registry.registry(request, TIMEOUT).await?;
+        registry.call_registry(request, TIMEOUT).await?;
         untold.root = None;
     }
     if !untold.used.is_empty() {
         let in_use = untold.used.iter().copied().collect();
         let request = ReportSchemes { node, in_use };
-        registry.registry(request, TIMEOUT).await?;
+        registry.call_registry(request, TIMEOUT).await?;
         untold.used.clear();
     }
     Ok(())

@@ -35,7 +35,7 @@ pub async fn report_space(
         if is_known || report.capacity_bytes == 0 {
             continue;
         }
-        let telling = registry.registry(ReportSpace { node, report }, TIMEOUT);
+        let telling = registry.call_registry(ReportSpace { node, report }, TIMEOUT);
         let Some(answer) = stop.run_until_cancelled(telling).await else {
             return;
         };

@@ -128,16 +128,16 @@ proptest! {
         base.iter().for_each(|w| write(&mut under, w));
         let mut expected = Overlay::new(&under);
         let mut overlay = Overlay::new(&under);
-        overlay.savepoint();
+        overlay.set_savepoint();
         for store in [&mut overlay, &mut expected] {
             kept.iter().for_each(|w| write(store, w));
         }
-        overlay.release();
-        overlay.savepoint();
+        overlay.release_savepoint();
+        overlay.set_savepoint();
         dropped.iter().for_each(|w| write(&mut overlay, w));
         if released {
             dropped.iter().for_each(|w| write(&mut expected, w));
-            overlay.release();
+            overlay.release_savepoint();
         }
         overlay.rollback();
         for store in [&mut overlay, &mut expected] {

@@ -21,10 +21,13 @@ pub fn routes(metrics: Metrics, health: Health) -> Router {
             "/metrics",
             get(async move || answer_scrape(metrics.encode())),
         )
-        .route("/health/live", get(async move || answer_probe(live.live())))
+        .route(
+            "/health/live",
+            get(async move || answer_probe(live.check_live())),
+        )
         .route(
             "/health/ready",
-            get(async move || answer_probe(ready.ready())),
+            get(async move || answer_probe(ready.check_ready())),
         )
 }
 

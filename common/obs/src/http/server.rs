@@ -108,7 +108,8 @@ impl HttpServer {
         let graceful = GracefulShutdown::new();
         while let Some((socket, peer)) = stop.run_until_cancelled(self.accept_socket()).await {
             let displaced = CancellationToken::new();
-            let Some(place) = table.admit(ConnectionOwner::host(peer.ip()), displaced.clone())
+            let Some(place) =
+                table.admit_connection(ConnectionOwner::host(peer.ip()), displaced.clone())
             else {
                 continue;
             };

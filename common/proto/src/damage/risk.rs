@@ -43,7 +43,7 @@ pub struct LostDisks(u64);
 
 impl LostDisks {
     /// The set in a cluster map with current times.
-    pub fn of(map: &ClusterMap) -> Self {
+    pub fn from_map(map: &ClusterMap) -> Self {
         let lost = map.services.iter().filter(|info| {
             info.state == ServiceState::Decommissioned && info.blocks > 0 && is_silent(map, info)
         });
@@ -73,7 +73,7 @@ pub struct DiskFacts {
 
 impl DiskFacts {
     /// The facts of a cluster map with current times.
-    pub fn of(map: Arc<ClusterMap>) -> Self {
+    pub fn from_map(map: Arc<ClusterMap>) -> Self {
         let silent = map.services.iter().filter(|info| is_silent(&map, info));
         let nowhere = std::iter::once(BlockServiceId::NOWHERE);
         let suspects = nowhere.chain(silent.map(|info| info.service)).collect();
@@ -84,7 +84,7 @@ impl DiskFacts {
         Self {
             suspects,
             has_moved_disks: false,
-            lost_disks: LostDisks::of(&map),
+            lost_disks: LostDisks::from_map(&map),
             writable,
             map,
         }
@@ -120,17 +120,17 @@ impl DiskFacts {
     }
 
     /// Returns true if a disk is known and sends heartbeats.
-    pub fn answers(&self, service: BlockServiceId) -> bool {
-        self.answering(service).is_some()
+    pub fn is_alive(&self, service: BlockServiceId) -> bool {
+        self.live_service(service).is_some()
     }
 
-    fn answering(&self, service: BlockServiceId) -> Option<&BlockServiceInfo> {
+    fn live_service(&self, service: BlockServiceId) -> Option<&BlockServiceInfo> {
         let info = self.map.service(service)?;
         (!is_silent(&self.map, info)).then_some(info)
     }
 
     /// Returns `None` if the extent has all the redundancy of its scheme.
-    pub fn judge(&self, extent: &Extent) -> Option<ExtentRisk> {
+    pub fn assess_risk(&self, extent: &Extent) -> Option<ExtentRisk> {
         let ExtentBody::Blocks {
             class,
             layout,
@@ -142,7 +142,7 @@ impl DiskFacts {
         let (mut damaged, mut missing, mut silent) = (0u8, 0u8, 0u8);
         let mut domains: BTreeMap<FailureDomainId, u8> = BTreeMap::new();
         for block in blocks {
-            let count = match (block.state, self.answering(block.service)) {
+            let count = match (block.state, self.live_service(block.service)) {
                 (BlockState::Damaged, _) => &mut damaged,
                 (BlockState::Missing | BlockState::Pending, _) => &mut missing,
                 (BlockState::Stored, None) => &mut silent,
@@ -229,11 +229,11 @@ mod tests {
     }
 
     fn facts(map: &ClusterMap) -> DiskFacts {
-        DiskFacts::of(Arc::new(map.clone()))
+        DiskFacts::from_map(Arc::new(map.clone()))
     }
 
     fn spare(map: &ClusterMap, data: u8, states: &str) -> Option<Option<u8>> {
-        let risk = facts(map).judge(&extent(data, states));
+        let risk = facts(map).assess_risk(&extent(data, states));
         risk.map(|risk| risk.spare)
     }
 
@@ -254,7 +254,7 @@ mod tests {
         assert_eq!(spare(&map_of(&[1, 1, 1]), 1, "..."), Some(Some(0)));
         assert_eq!(spare(&map_of(&[1, 1, 2, 3]), 2, "...."), Some(Some(1)));
         let map = map_of(&[1, 1, 1, 2]);
-        let risk = facts(&map).judge(&extent(2, "....")).unwrap();
+        let risk = facts(&map).assess_risk(&extent(2, "....")).unwrap();
         assert_eq!((risk.spare, risk.crowded), (Some(0), 2));
         assert!(!risk.is_repairable, "two domains cannot hold four blocks");
     }
@@ -264,10 +264,10 @@ mod tests {
         let mut map = map_of(&[1, 2, 3, 4]);
         map.services[0].state = ServiceState::Decommissioned;
         assert_eq!(spare(&map, 1, "..."), None);
-        assert_eq!(LostDisks::of(&map), LostDisks::default());
+        assert_eq!(LostDisks::from_map(&map), LostDisks::default());
         map.time = Time(SILENT_MS);
         let facts = facts(&map);
-        let risk = facts.judge(&extent(1, "...")).unwrap();
+        let risk = facts.assess_risk(&extent(1, "...")).unwrap();
         assert_eq!((risk.spare, risk.silent), (Some(1), 1));
         assert!(risk.is_repairable);
         assert_eq!(facts.suspects(), [0, 1].map(BlockServiceId));

@@ -47,35 +47,35 @@ impl Finding {
 
     /// Adds an inode.
     #[must_use]
-    pub fn of_inode(mut self, inode: InodeId) -> Self {
+    pub fn with_inode(mut self, inode: InodeId) -> Self {
         self.inode = Some(inode);
         self
     }
 
     /// Adds a name.
     #[must_use]
-    pub fn of_name(mut self, dir: InodeId, name: Name) -> Self {
+    pub fn with_name(mut self, dir: InodeId, name: Name) -> Self {
         self.name = Some(EntryName { dir, name });
         self
     }
 
     /// Adds a block.
     #[must_use]
-    pub fn of_block(mut self, block: BlockId) -> Self {
+    pub fn with_block(mut self, block: BlockId) -> Self {
         self.block = Some(block);
         self
     }
 
     /// Adds a service.
     #[must_use]
-    pub fn of_service(mut self, service: BlockServiceId) -> Self {
+    pub fn with_service(mut self, service: BlockServiceId) -> Self {
         self.service = Some(service);
         self
     }
 
     /// Adds a step of the repair.
     #[must_use]
-    pub fn repaired_by(mut self, step: RepairStep) -> Self {
+    pub fn with_fix(mut self, step: RepairStep) -> Self {
         self.repair.push(step);
         self
     }
@@ -280,7 +280,7 @@ impl ShardRepair {
 
 impl ShardRepair {
     /// The request that continues an unfinished count. `None` if this repair does not count.
-    pub const fn next(&self) -> Option<Self> {
+    pub const fn continuation(&self) -> Option<Self> {
         match self {
             Self::Directory { dir } => Some(Self::GoOn { inode: *dir }),
             Self::File { file } | Self::ServiceIndex { file, .. } => {

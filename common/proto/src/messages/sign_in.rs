@@ -56,7 +56,7 @@ pub struct TokenHash(pub [u8; 32]);
 
 impl TokenHash {
     /// Hashes a token.
-    pub fn of(token: &str) -> Self {
+    pub fn of_token(token: &str) -> Self {
         Self(Sha256::digest(token).into())
     }
 }
@@ -88,7 +88,7 @@ pub struct DashboardGrant {
 
 impl DashboardGrant {
     /// The time from which the token is refused, if there is one.
-    pub const fn expires(&self) -> Option<Time> {
+    pub const fn expires_at(&self) -> Option<Time> {
         match self.kind {
             TokenKind::Code(_) => Some(self.issued.plus_ms(SIGN_IN_CODE_MS)),
             TokenKind::Session(_) => Some(self.issued.plus_ms(SESSION_MS)),

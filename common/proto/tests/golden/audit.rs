@@ -204,11 +204,11 @@ fn pages_are_pinned() {
         lock: Some(TRANSACTION),
         reference: None,
     };
-    let finding = Finding::new(FindingCode::BlockTwice, "x").of_inode(FILE);
+    let finding = Finding::new(FindingCode::BlockTwice, "x").with_inode(FILE);
     let finding = finding
-        .of_block(BLOCK)
-        .of_service(SERVICE)
-        .of_name(DIR, name());
+        .with_block(BLOCK)
+        .with_service(SERVICE)
+        .with_name(DIR, name());
     let page = AuditPage {
         findings: vec![finding],
         claims: vec![claim],

@@ -54,7 +54,7 @@ pub fn last_known() -> LastKnown {
     LastKnown {
         node: NODE,
         map: ClusterMap::default(),
-        health: HealthReport::of(Vec::new()),
+        health: HealthReport::from_findings(Vec::new()),
     }
 }
 

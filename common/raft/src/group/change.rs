@@ -37,7 +37,7 @@ impl Group {
         };
         self.wake(Instant::from_std(deadline)).await;
         let replica = Arc::clone(&self.replica);
-        let task = tokio::spawn(async move { replica.change(change, turn).await });
+        let task = tokio::spawn(async move { replica.apply_change(change, turn).await });
         match tokio::time::timeout_at(Instant::from_std(deadline), task).await {
             Ok(Ok(changed)) => changed,
             Ok(Err(_)) => Err(ChangeError::Stopped), // the runtime is shutting down
@@ -54,7 +54,7 @@ impl Replica {
         if metrics.current_leader != Some(self.node.get()) {
             return None;
         }
-        let members = Members::of(&metrics.membership_config);
+        let members = Members::from_stored(&metrics.membership_config);
         let all = members.voters.iter().chain(&members.learners);
         let rested = self.quiesce_state.was_quiesced_within(JUST_WOKEN);
         let progress = all.map(|node| {
@@ -64,7 +64,7 @@ impl Replica {
             let heard = heard.and_then(|all| all.get(&node.get())?.as_ref());
             let heard = heard.map(|at| at.elapsed());
             // Members of a quiesced group get no heartbeats. Their processes answer probes instead.
-            let probe = self.monitor.heard(*node).filter(|_| rested);
+            let probe = self.monitor.since_answer(*node).filter(|_| rested);
             let progress = Progress {
                 matched: matched.map(LogId::index),
                 heard: heard.into_iter().chain(probe).min(),
@@ -80,7 +80,7 @@ impl Replica {
         Some((change_context, *metrics.membership_config.log_id()))
     }
 
-    async fn change(
+    async fn apply_change(
         &self,
         change: MemberStep,
         _turn: OwnedMutexGuard<()>,
@@ -93,7 +93,7 @@ impl Replica {
         if version > committed {
             return Err(ChangeError::Busy);
         }
-        let step = change_context.decide(change)?;
+        let step = change_context.decide_step(change)?;
         let members = match step {
             ChangeStep::Done => return Ok(()),
             ChangeStep::HandOver(successor) => {
@@ -121,13 +121,13 @@ impl Replica {
             .await;
         match changed {
             Ok(_) => Ok(()),
-            Err(RaftError::APIError(error)) => Err(refused(&error)),
+            Err(RaftError::APIError(error)) => Err(to_change_error(&error)),
             Err(RaftError::Fatal(_)) => Err(ChangeError::Stopped),
         }
     }
 }
 
-fn refused(error: &ClientWriteError<TypeConfig>) -> ChangeError {
+fn to_change_error(error: &ClientWriteError<TypeConfig>) -> ChangeError {
     match error {
         ClientWriteError::ForwardToLeader(forward)
         | ClientWriteError::LogEntryDiscarded(forward) => ChangeError::NotLeader {

@@ -22,7 +22,7 @@ impl Group {
     }
 
     /// The header of a command that is proposed now.
-    pub fn header(&self, request: Option<RequestId>) -> CommandHeader {
+    pub fn command_header(&self, request: Option<RequestId>) -> CommandHeader {
         let clock = self.clock();
         CommandHeader { clock, request }
     }

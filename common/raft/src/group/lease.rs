@@ -60,7 +60,7 @@ struct PublishedMetrics {
 }
 
 impl PublishedMetrics {
-    fn of(raft: &Raft, node: NodeId) -> Self {
+    fn from_raft(raft: &Raft, node: NodeId) -> Self {
         // Read the acknowledgement before the term. An acknowledgement of an earlier term of this
         // leader is valid, too.
         let acknowledged = raft.quorum_ack_age();
@@ -74,7 +74,7 @@ impl PublishedMetrics {
 impl LeaseState {
     /// True if the leader may answer a read now from its applied state.
     pub(crate) fn is_valid(&self, raft: &Raft, node: NodeId, lease: Duration) -> bool {
-        self.is_valid_for(PublishedMetrics::of(raft, node), lease)
+        self.is_valid_for(PublishedMetrics::from_raft(raft, node), lease)
     }
 
     fn is_valid_for(&self, seen: PublishedMetrics, lease: Duration) -> bool {
@@ -89,14 +89,14 @@ impl LeaseState {
 
     /// Grants a lease until the end of the read lease, but for at most `most`. Returns the term and
     /// the end.
-    pub(crate) fn grant(
+    pub(crate) fn grant_lease(
         &self,
         raft: &Raft,
         node: NodeId,
         timing: crate::Timing,
         most: Duration,
     ) -> Option<(u64, std::time::Instant)> {
-        let (seen, now) = (PublishedMetrics::of(raft, node), Instant::now());
+        let (seen, now) = (PublishedMetrics::from_raft(raft, node), Instant::now());
         let lease = timing.read_lease();
         let left = lease.checked_sub(seen.acknowledged?)?;
         let (term, until) = (seen.leads_in?, now + left.min(most));
@@ -122,7 +122,7 @@ impl LeaseState {
 
     /// Records that the core has confirmed a read. It counts only if this replica led in the same
     /// term before and after.
-    pub(crate) fn confirm(&self, raft: &Raft, node: NodeId, before: Option<u64>) {
+    pub(crate) fn confirm_read(&self, raft: &Raft, node: NodeId, before: Option<u64>) {
         if let Some(term) = before
             && raft.term_led_by(node) == before
         {

@@ -16,7 +16,7 @@ use crate::{ReadError, Timing};
 
 /// The index that this replica must have applied before a read, if it leads. `None` if no quorum
 /// confirmed it in time; a later call may succeed.
-async fn linearizer(
+async fn get_linearizer(
     raft: &Raft,
     timing: Timing,
     timeout: Duration,
@@ -51,19 +51,19 @@ impl LeaseReader {
 
     /// Confirms leadership by lease or quorum and waits until the read index is applied. Returns
     /// that index, or `None` if no quorum answered in time.
-    pub(crate) async fn confirm(
+    pub(crate) async fn confirm_leadership(
         &self,
         asking: Duration,
         applying: Duration,
     ) -> Result<Option<u64>, ReadError> {
         let before = self.raft.term_led_by(self.node);
-        let Some(linearizer) = linearizer(&self.raft, self.timing, asking).await? else {
+        let Some(linearizer) = get_linearizer(&self.raft, self.timing, asking).await? else {
             return Ok(None);
         };
         let index = linearizer.read_log_id().index();
         match linearizer.try_await_ready(&self.raft, Some(applying)).await {
             Ok(Ok(_)) => {
-                self.lease_state.confirm(&self.raft, self.node, before);
+                self.lease_state.confirm_read(&self.raft, self.node, before);
                 Ok(Some(index))
             }
             Ok(Err(_)) => Err(ReadError::Deadline),
@@ -73,13 +73,13 @@ impl LeaseReader {
 
     /// The read index for a follower. Under a lease it is the last applied index, because the
     /// leader applies before it answers.
-    pub(crate) async fn index(&self, timeout: Duration) -> Result<u64, ReadError> {
+    pub(crate) async fn read_index(&self, timeout: Duration) -> Result<u64, ReadError> {
         if self.has_lease()
             && let Some(applied_index) = self.slot.applied_index()
         {
             return Ok(applied_index);
         }
-        let confirmed = self.confirm(timeout, timeout).await?;
+        let confirmed = self.confirm_leadership(timeout, timeout).await?;
         confirmed.ok_or(ReadError::Deadline)
     }
 }

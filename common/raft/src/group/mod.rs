@@ -93,11 +93,11 @@ impl Replica {
 
     /// True if this replica may campaign.
     pub(crate) fn may_campaign(&self) -> bool {
-        self.quiesce_state.campaigns() && self.takes_part() && !self.log.is_forked()
+        self.quiesce_state.can_campaign() && self.is_participant() && !self.log.is_forked()
     }
 
     /// True unless this replica knows that it has left the group.
-    pub(crate) fn takes_part(&self) -> bool {
+    pub(crate) fn is_participant(&self) -> bool {
         self.left.load(Ordering::Relaxed) == 0 && !self.reclaimed.is_set()
     }
 
@@ -151,10 +151,10 @@ pub struct LeaderWatch {
 impl LeaderWatch {
     /// The current leader.
     pub fn current(&self) -> Leadership {
-        leadership(&self.metrics.borrow_watched())
+        leadership_of(&self.metrics.borrow_watched())
     }
 
-    /// The leadership from which the next one that [`Self::changed`] returns will differ.
+    /// The leadership from which the next one that [`Self::watch_leader`] returns will differ.
     pub(crate) const fn last(&self) -> Leadership {
         self.current
     }
@@ -173,7 +173,7 @@ impl LeaderWatch {
     }
 }
 
-fn leadership(metrics: &RaftServerMetrics<TypeConfig>) -> Leadership {
+fn leadership_of(metrics: &RaftServerMetrics<TypeConfig>) -> Leadership {
     Leadership {
         term: metrics.vote.leader_id.term,
         leader: metrics.current_leader.and_then(NodeId::from_u64),
@@ -213,18 +213,18 @@ impl Group {
     where
         F: FnOnce(&dyn StoreRead) -> R,
     {
-        self.ready_to_read(deadline).await?;
+        self.wait_readable(deadline).await?;
         Ok(self.read_local(read))
     }
 
     /// Waits until a [`Group::read_local`] right after it is linearizable. The leader needs a valid
     /// lease or the confirmation of a quorum.
-    pub async fn ready_to_read(&self, deadline: std::time::Instant) -> Result<(), ReadError> {
+    pub async fn wait_readable(&self, deadline: std::time::Instant) -> Result<(), ReadError> {
         self.confirm_leadership(deadline).await?;
         self.check_readable()
     }
 
-    /// Like [`Group::ready_to_read`], and grants a [`LeaderLease`]: no other replica leads until it
+    /// Like [`Group::wait_readable`], and grants a [`LeaderLease`]: no other replica leads until it
     /// ends.
     ///
     /// The lease lasts at most `most`, which must be less than the longest election timeout. A
@@ -234,14 +234,14 @@ impl Group {
         deadline: std::time::Instant,
         most: Duration,
     ) -> Result<Option<LeaderLease>, ReadError> {
-        self.replica.quiesce_state.touch(); // only heartbeats keep the lease long
-        self.ready_to_read(deadline).await?;
+        self.replica.quiesce_state.record_request(); // only heartbeats keep the lease long
+        self.wait_readable(deadline).await?;
         let (replica, lease_reader) = (&self.replica, &self.replica.lease_reader);
-        let restored = replica.restoring.begun();
+        let restored = replica.restoring.begun_count();
         let granted =
             lease_reader
                 .lease_state
-                .grant(&replica.raft, replica.node, replica.timing, most);
+                .grant_lease(&replica.raft, replica.node, replica.timing, most);
         Ok(granted.map(|(term, until)| LeaderLease {
             epoch: (term, restored),
             until,
@@ -292,7 +292,7 @@ impl Group {
                     Some(_) => return Ok(()),
                     None => {
                         // Without a quorum the group must wake, so that its leader can be replaced.
-                        quiesce_state.touch();
+                        quiesce_state.record_request();
                         tokio::time::sleep(RETRY_DELAY).await;
                     }
                 }
@@ -303,7 +303,7 @@ impl Group {
 
     /// Wakes a quiesced group. Its leader needs a new lease before it can propose.
     pub(crate) async fn wake(&self, deadline: Instant) {
-        if self.replica.quiesce_state.touch() == WakeResult::Woken {
+        if self.replica.quiesce_state.record_request() == WakeResult::Woken {
             // On failure, the caller's next step fails with the same error.
             let _ = self.ask_quorum(deadline).await;
         }
@@ -315,14 +315,17 @@ impl Group {
         if leader == Some(self.replica.node) {
             return self.replica.quiesce_state.is_quiesced();
         }
-        let (quiesced_in, _) = self.replica.quiesce_state.following();
+        let (quiesced_in, _) = self.replica.quiesce_state.follower_state();
         leader.is_some() && quiesced_in == Some(vote.leader_id.term)
     }
 
     async fn ask_quorum(&self, deadline: Instant) -> Result<Option<u64>, ReadError> {
         let timeout = deadline.saturating_duration_since(Instant::now());
         let asking = timeout.min(self.replica.timing.vote_pause());
-        self.replica.lease_reader.confirm(asking, timeout).await
+        self.replica
+            .lease_reader
+            .confirm_leadership(asking, timeout)
+            .await
     }
 
     /// Reads the applied state of this replica without any confirmation. The state may be stale. On
@@ -356,7 +359,7 @@ impl Group {
         let metrics = self.replica.raft.data_metrics();
         let term = metrics.borrow_watched().last_applied?.leader_id.term;
         let restoring = &self.replica.restoring;
-        let restores = restoring.begun();
+        let restores = restoring.begun_count();
         (self.is_leader() && !restoring.is_under_way()).then_some((term, restores))
     }
 
@@ -383,16 +386,16 @@ impl Group {
             committed: metrics.local_committed.map(|id| id.index()),
             applied: metrics.last_applied.map(|id| id.index()),
             purged: metrics.purged.map(|id| id.index()),
-            members: Members::of(&metrics.committed_membership_config),
+            members: Members::from_stored(&metrics.committed_membership_config),
             progress: change_context.map_or_else(BTreeMap::new, |(known, _)| known.progress),
         }
     }
 
-    /// Transfers leadership to `to`, if this replica leads. Returns at once; [`Group::changed`]
+    /// Transfers leadership to `to`, if this replica leads. Returns at once; [`Group::watch_leader`]
     /// reports the outcome.
     pub async fn transfer_leader(&self, to: NodeId) {
         if to != self.replica.node {
-            self.replica.quiesce_state.touch();
+            self.replica.quiesce_state.record_request();
             self.replica.hand_over(to).await;
         }
     }
@@ -404,13 +407,13 @@ impl Group {
         if space.is_ample_everywhere(now) {
             return SpaceLevel::Ample;
         }
-        space.of_group(self.members().target.iter(), now)
+        space.group_level(self.members().target.iter(), now)
     }
 
     /// The last committed membership that this replica knows.
     pub fn members(&self) -> Members {
         let metrics = self.replica.raft.metrics();
-        Members::of(&metrics.borrow_watched().committed_membership_config)
+        Members::from_stored(&metrics.borrow_watched().committed_membership_config)
     }
 
     /// True if this replica is a member of the last committed membership that it knows.
@@ -418,14 +421,14 @@ impl Group {
         let metrics = self.replica.raft.metrics();
         let metrics = metrics.borrow_watched();
         let members = metrics.committed_membership_config.membership();
-        self.replica.takes_part() && members.get_node(&self.replica.node.get()).is_some()
+        self.replica.is_participant() && members.get_node(&self.replica.node.get()).is_some()
     }
 
     /// The preferred leader, if all members are healthy.
-    pub fn preferred(&self) -> Option<NodeId> {
+    pub fn preferred_leader(&self) -> Option<NodeId> {
         let metrics = self.replica.raft.metrics();
-        let members = Members::of(&metrics.borrow_watched().membership_config);
-        members::preferred(self.replica.group.0, &members.target)
+        let members = Members::from_stored(&metrics.borrow_watched().membership_config);
+        members::preferred_leader(self.replica.group.0, &members.target)
     }
 
     /// Tells this replica that it is no member since membership `version`. It stops campaigning
@@ -457,9 +460,9 @@ impl Group {
     }
 
     /// Watches the group's leadership.
-    pub fn changed(&self) -> LeaderWatch {
+    pub fn watch_leader(&self) -> LeaderWatch {
         let metrics = self.replica.raft.server_metrics();
-        let current = leadership(&metrics.borrow_watched());
+        let current = leadership_of(&metrics.borrow_watched());
         LeaderWatch { metrics, current }
     }
 }

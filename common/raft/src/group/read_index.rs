@@ -73,7 +73,7 @@ impl ReadIndexes {
     }
 
     /// Returns an index that is requested after this call.
-    async fn next(self: &Arc<Self>, deadline: Instant) -> IndexResult {
+    async fn next_index(self: &Arc<Self>, deadline: Instant) -> IndexResult {
         let (answer, answered) = oneshot::channel();
         {
             let mut round = self.round.lock();
@@ -83,7 +83,7 @@ impl ReadIndexes {
             round.waiting.push(answer);
             if !round.asking {
                 round.asking = true;
-                tokio::spawn(Arc::clone(self).ask_all());
+                tokio::spawn(Arc::clone(self).serve_waiters());
             }
         }
         match tokio::time::timeout_at(deadline, answered).await {
@@ -94,7 +94,7 @@ impl ReadIndexes {
     }
 
     /// Sends requests until no read waits.
-    async fn ask_all(self: Arc<Self>) {
+    async fn serve_waiters(self: Arc<Self>) {
         loop {
             tokio::task::yield_now().await; // let other ready reads join
             let waiting = {
@@ -106,25 +106,25 @@ impl ReadIndexes {
             if waiting.is_empty() {
                 return;
             }
-            let index = self.ask().await;
+            let index = self.request_index().await;
             for answer in waiting {
                 let _ = answer.send(index.clone()); // the reader may have given up
             }
         }
     }
 
-    async fn ask(&self) -> IndexResult {
+    async fn request_index(&self) -> IndexResult {
         // A lost request delays the reads after it, so the timeout is short.
         let timeout = Duration::from_millis(self.local.timing.election_ms_min);
         let Some(leader) = self.local.raft.known_leader() else {
             return Err(ReadError::NotLeader { leader: None });
         };
         if leader == self.local.node {
-            return self.local.index(timeout).await;
+            return self.local.read_index(timeout).await;
         }
         let link = self.peer_links.read_link(leader);
         let request = PeerRequest::ReadIndex.encode();
-        match link.ask(self.group, request, timeout).await {
+        match link.call_peer(self.group, request, timeout).await {
             Ok(PeerResponse::ReadIndex(index)) => Ok(index),
             Ok(PeerResponse::NotLeading { leader }) => Err(ReadError::NotLeader {
                 leader: leader.and_then(NodeId::from_u64),
@@ -140,7 +140,7 @@ impl ReadIndexes {
 impl Group {
     /// Waits until a [`Group::read_at`] is linearizable on this replica. A follower asks the leader
     /// for the read index.
-    pub async fn ready_to_read_anywhere(
+    pub async fn wait_readable_anywhere(
         &self,
         deadline: std::time::Instant,
     ) -> Result<ReadPoint, ReadError> {
@@ -151,14 +151,14 @@ impl Group {
             self.confirm_leadership(deadline.into_std()).await?;
             0 // it has applied everything that was answered
         } else {
-            let index = self.replica.indexes.next(deadline).await?;
-            self.until_applied(index, deadline).await?;
+            let index = self.replica.indexes.next_index(deadline).await?;
+            self.wait_applied(index, deadline).await?;
             index
         };
         self.check_readable().map(|()| ReadPoint { index })
     }
 
-    async fn until_applied(&self, index: u64, deadline: Instant) -> Result<(), ReadError> {
+    async fn wait_applied(&self, index: u64, deadline: Instant) -> Result<(), ReadError> {
         if self.replica.lease_reader.slot.applied_index() >= Some(index) {
             return Ok(());
         }

@@ -72,7 +72,7 @@ enum EntryMatch {
     Collides,
 }
 
-fn compare(id: LogId, own: Option<EntryProof>, leader: EntryProof) -> EntryMatch {
+fn compare_entry(id: LogId, own: Option<EntryProof>, leader: EntryProof) -> EntryMatch {
     let wanted = id.leader_id.term;
     let (own_hash, own_origin) = match own {
         Some(EntryProof::Held { term, hash, origin }) if term == wanted => (hash, origin),
@@ -98,18 +98,18 @@ fn compare(id: LogId, own: Option<EntryProof>, leader: EntryProof) -> EntryMatch
 }
 
 /// Compares the follower's proof with that of the leader of `term`, for the same claim.
-pub(crate) fn judge(
+pub(crate) fn judge_proofs(
     own: &HistoryProof,
     term: u64,
     leader: &HistoryProof,
     resets: VoterResets,
 ) -> ForkVerdict {
     let committed = own.claim.committed.zip(leader.committed);
-    let committed = committed.map(|(id, proof)| compare(id, own.committed, proof));
+    let committed = committed.map(|(id, proof)| compare_entry(id, own.committed, proof));
     if matches!(committed, Some(EntryMatch::Lacks | EntryMatch::Collides)) {
         return ForkVerdict::Forked;
     }
-    match compare(own.claim.last, Some(own.last), leader.last) {
+    match compare_entry(own.claim.last, Some(own.last), leader.last) {
         EntryMatch::Same => ForkVerdict::Follow,
         EntryMatch::Collides => ForkVerdict::Forked,
         // A leader has written all entries of its term.
@@ -149,7 +149,7 @@ mod tests {
         };
         let (own, leader) = (proof(held(3, 1), held(4, 2)), proof(committed, last));
         [VoterResets::None, VoterResets::Pending, VoterResets::Found]
-            .map(|resets| judge(&own, term, &leader, resets))
+            .map(|resets| judge_proofs(&own, term, &leader, resets))
     }
 
     #[test]

@@ -10,7 +10,7 @@ use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::fork::{ForkVerdict, HistoryClaim, HistoryProof, VoterResets, judge};
+use super::fork::{ForkVerdict, HistoryClaim, HistoryProof, VoterResets, judge_proofs};
 use super::witness::ResetWitness;
 use crate::group::members::Members;
 use crate::net::PeerResponse;
@@ -47,7 +47,7 @@ impl ForkGuard {
     }
 
     /// The response to a leader that may not change this replica yet; `None` if it may.
-    pub(crate) async fn challenge(&self, raft: &Raft, vote: Vote) -> Option<PeerResponse> {
+    pub(crate) async fn challenge_leader(&self, raft: &Raft, vote: Vote) -> Option<PeerResponse> {
         match self.open_claim(raft, vote).await {
             Ok(claim) => claim.map(PeerResponse::Prove),
             Err(response) => Some(response),
@@ -86,7 +86,7 @@ impl ForkGuard {
     }
 
     /// Judges the proof of a leader.
-    pub(crate) async fn verify(
+    pub(crate) async fn verify_proof(
         &self,
         replica: ReplicaView<'_>,
         vote: Vote,
@@ -98,11 +98,11 @@ impl ForkGuard {
             Ok(None) => return PeerResponse::Proven,
             Err(response) => return response,
         };
-        let Ok(own) = self.log.prove(claim) else {
+        let Ok(own) = self.log.prove_claim(claim) else {
             return PeerResponse::Stopped;
         };
         let resets = self.voter_resets(replica.raft);
-        match judge(&own, vote.leader_id.term, proof, resets) {
+        match judge_proofs(&own, vote.leader_id.term, proof, resets) {
             ForkVerdict::Follow => {
                 *self.verified.lock() = Some(vote);
                 *self.waiting_since.lock() = None;
@@ -126,7 +126,7 @@ impl ForkGuard {
     }
 
     fn other_voters(&self, raft: &Raft) -> Vec<NodeId> {
-        let members = Members::of(&raft.metrics().borrow_watched().membership_config);
+        let members = Members::from_stored(&raft.metrics().borrow_watched().membership_config);
         let voters = members.voters.into_iter();
         voters.filter(|voter| *voter != self.monitor.node).collect()
     }
@@ -142,7 +142,7 @@ impl ForkGuard {
         if others.iter().any(is_unknown) {
             return Err(PeerResponse::Late);
         }
-        Ok(others.iter().any(|voter| self.witness.doubts(*voter)))
+        Ok(others.iter().any(|voter| self.witness.is_suspect(*voter)))
     }
 
     fn voter_resets(&self, raft: &Raft) -> VoterResets {
@@ -153,7 +153,7 @@ impl ForkGuard {
             .all(|voter| self.monitor.status(*voter).is_alive());
         let patience = self.monitor.timing.peer_silence();
         let waiting_since = *self.waiting_since.lock();
-        if others.iter().any(|voter| self.witness.doubts(*voter)) {
+        if others.iter().any(|voter| self.witness.is_suspect(*voter)) {
             VoterResets::Found
         } else if have_answered || waiting_since.is_some_and(|at| at.elapsed() >= patience) {
             VoterResets::None

@@ -37,7 +37,7 @@ const ROUND: Duration = Duration::from_millis(100);
 const COMMITS_EVERY: u32 = 10;
 
 /// Stores what this process has seen, without a sync of its own, until the node is dropped.
-pub(crate) async fn run(node: Weak<NodeInner>) {
+pub(crate) async fn persist_positions(node: Weak<NodeInner>) {
     let mut rounds = tokio::time::interval(ROUND);
     rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let (mut alive, mut scans) = (BTreeSet::new(), ScanRounds::default());
@@ -56,7 +56,7 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
         if round > 0 {
             continue;
         }
-        let covers = scans.begin(&node);
+        let covers = scans.begin_scan(&node);
         for group in node.groups.iter().filter(|group| covers(group)) {
             let metrics = group.replica.raft.metrics();
             let committed = metrics.borrow_watched().local_committed;
@@ -67,7 +67,7 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
 
 fn live_peers(node: &NodeInner) -> BTreeSet<NodeId> {
     let detector = node.monitor.detector();
-    let peers = detector.watched();
+    let peers = detector.watched_peers();
     peers
         .filter(|peer| detector.status(*peer).is_alive())
         .collect()

@@ -24,7 +24,7 @@ pub(crate) struct StoreRuns(Vec<BatchRun>);
 
 impl StoreRuns {
     /// Begins a run after the batch `after`.
-    pub(crate) fn begin(&mut self, id: u64, after: u64) {
+    pub(crate) fn begin_run(&mut self, id: u64, after: u64) {
         if self.0.len() >= RUNS_MAX {
             self.0.remove(0);
         }
@@ -62,10 +62,10 @@ mod tests {
     fn reset_is_detected_at_any_later_batch_count() {
         let mut runs = StoreRuns::default();
         assert!(!runs.contains(0, at(7, 1)));
-        runs.begin(7, 0);
+        runs.begin_run(7, 0);
         assert!(runs.contains(100, at(7, 100)) && !runs.contains(100, at(7, 101)));
         // The copy was taken after batch 100, and the original went on to run 8.
-        runs.begin(9, 100);
+        runs.begin_run(9, 100);
         assert!(runs.contains(5000, at(7, 100)) && runs.contains(5000, at(9, 5000)));
         assert!(!runs.contains(5000, at(7, 101)) && !runs.contains(5000, at(8, 150)));
     }
@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn a_forgotten_run_is_no_reset() {
         let mut runs = StoreRuns::default();
-        (0..2000).for_each(|run| runs.begin(run, run * 10));
+        (0..2000).for_each(|run| runs.begin_run(run, run * 10));
         assert_eq!(runs.0.len(), RUNS_MAX);
         assert!(runs.contains(20_000, at(3, 35)));
         assert!(!runs.contains(20_000, at(9999, 19_000)));

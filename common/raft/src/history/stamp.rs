@@ -34,14 +34,14 @@ struct ResponseStamp {
     seen: Option<StorePosition>,
 }
 
-fn attach(body: Bytes, stamp: &impl Serialize) -> Bytes {
+fn attach_stamp(body: Bytes, stamp: &impl Serialize) -> Bytes {
     let before = body.len();
     let mut frame = eggs_proto::encode_after(body.into(), stamp);
     frame.push(u8::try_from(frame.len() - before).expect("a stamp has at most five numbers"));
     frame.into()
 }
 
-fn detach<T: DeserializeOwned>(frame: &Bytes) -> Option<(Bytes, T)> {
+fn detach_stamp<T: DeserializeOwned>(frame: &Bytes) -> Option<(Bytes, T)> {
     let (length, rest) = frame.split_last()?;
     let (body, stamp) = rest.split_at(rest.len().checked_sub(usize::from(*length))?);
     Some((frame.slice(..body.len()), eggs_proto::decode(stamp).ok()?))
@@ -63,51 +63,52 @@ impl Transport for StampedTransport {
         payload: Bytes,
         deadline: Duration,
     ) -> Result<(Bytes, Bytes), TransportError> {
-        let (from, seen) = (self.node, self.witness.seen(to));
-        let request = attach(body, &RequestStamp { from, to, seen });
+        let (from, seen) = (self.node, self.witness.seen_position(to));
+        let request = attach_stamp(body, &RequestStamp { from, to, seen });
         let (frame, payload) = self.inner.send(to, request, payload, deadline).await?;
         if wire::is_refusal(&frame) {
             return Ok((frame, payload));
         }
         let failed = |cause: &str| TransportError::Unreachable(to, cause.into());
         let (body, stamp): (_, ResponseStamp) =
-            detach(&frame).ok_or_else(|| failed("its response has no stamp"))?;
-        if self.witness.check(Some(to), stamp.seen) == ResetVerdict::Reset {
+            detach_stamp(&frame).ok_or_else(|| failed("its response has no stamp"))?;
+        if self.witness.check_reset(Some(to), stamp.seen) == ResetVerdict::Reset {
             return Err(failed("the store of this process was reset"));
         }
-        self.witness.note(to, stamp.position, stamp.verdict);
+        self.witness
+            .record_position(to, stamp.position, stamp.verdict);
         Ok((body, payload))
     }
 }
 
 /// Answers a stamped frame to the process `node`, unless its store was reset.
-pub(crate) async fn answer(
+pub(crate) async fn answer_stamped(
     node: NodeId,
     witness: &ResetWitness,
     server: &PeerServer,
     frame: &Bytes,
     payload: &[u8],
 ) -> Bytes {
-    let Some((body, stamp)) = detach::<RequestStamp>(frame) else {
-        return wire::refusal(BadFrame::Malformed);
+    let Some((body, stamp)) = detach_stamp::<RequestStamp>(frame) else {
+        return wire::encode_refusal(BadFrame::Malformed);
     };
     if stamp.to != node {
-        return wire::refusal(BadFrame::Misdirected);
+        return wire::encode_refusal(BadFrame::Misdirected);
     }
-    let verdict = witness.check(Some(stamp.from), stamp.seen);
+    let verdict = witness.check_reset(Some(stamp.from), stamp.seen);
     if verdict == ResetVerdict::Reset {
-        return wire::refusal(BadFrame::Refused);
+        return wire::encode_refusal(BadFrame::Refused);
     }
-    let answers = server.answer(&body, payload).await;
+    let answers = server.answer_frame(&body, payload).await;
     if wire::is_refusal(&answers) {
         return answers;
     }
     let response = ResponseStamp {
         position: witness.position(),
         verdict,
-        seen: witness.seen(stamp.from),
+        seen: witness.seen_position(stamp.from),
     };
-    attach(answers, &response)
+    attach_stamp(answers, &response)
 }
 
 #[cfg(test)]
@@ -123,10 +124,17 @@ mod tests {
             to: NodeId::new(ProcessRole::Shard, 2),
             seen: Some(StorePosition { run: 3, batch: 4 }),
         };
-        let frame = attach(Bytes::from_static(b"body"), &stamp);
-        assert_eq!(detach(&frame), Some((Bytes::from_static(b"body"), stamp)));
+        let frame = attach_stamp(Bytes::from_static(b"body"), &stamp);
+        assert_eq!(
+            detach_stamp(&frame),
+            Some((Bytes::from_static(b"body"), stamp))
+        );
         for cut in 0..frame.len() {
-            assert_eq!(detach::<RequestStamp>(&frame.slice(..cut)), None, "{cut}");
+            assert_eq!(
+                detach_stamp::<RequestStamp>(&frame.slice(..cut)),
+                None,
+                "{cut}"
+            );
         }
     }
 }

@@ -63,7 +63,7 @@ impl LogTerms {
     /// before it is unknown.
     pub(crate) fn purge(&mut self, id: LogId) {
         let (term, first) = (id.leader_id.term, id.index());
-        if self.at(first).is_none_or(|(known, _)| known != term) {
+        if self.term_at(first).is_none_or(|(known, _)| known != term) {
             self.0.retain(|span| span.first > first);
         }
         // A span before the remembered ones would claim the forgotten terms in between.
@@ -78,7 +78,7 @@ impl LogTerms {
     }
 
     /// The term at an index that the log has or had. The first entry of a term has no origin.
-    pub(crate) fn at(&self, index: u64) -> Option<(u64, Option<u64>)> {
+    pub(crate) fn term_at(&self, index: u64) -> Option<(u64, Option<u64>)> {
         let span = self.0.iter().rfind(|span| span.first <= index)?;
         Some((span.term, span.origin.filter(|_| index > span.first)))
     }
@@ -101,10 +101,13 @@ mod tests {
     fn two_leaders_of_one_term_differ_after_a_purge() {
         let (mut one, other) = (log(&[0, 1, 1, 1, 3], b"a"), log(&[0, 1, 1, 1], b"b"));
         one.purge(LogId::new_term_index(3, 4));
-        assert_eq!((one.at(1), other.at(1)), (Some((1, None)), Some((1, None))));
-        assert_eq!(one.at(3), Some((1, Some(xxh64(b"a", 0)))));
-        assert_ne!(one.at(3), other.at(3));
-        assert_eq!(one.at(4), Some((3, None)));
+        assert_eq!(
+            (one.term_at(1), other.term_at(1)),
+            (Some((1, None)), Some((1, None)))
+        );
+        assert_eq!(one.term_at(3), Some((1, Some(xxh64(b"a", 0)))));
+        assert_ne!(one.term_at(3), other.term_at(3));
+        assert_eq!(one.term_at(4), Some((3, None)));
     }
 
     #[test]
@@ -121,16 +124,19 @@ mod tests {
     fn a_forgotten_term_stays_unknown() {
         let mut log = log(&Vec::from_iter(0..300), b"a");
         log.purge(LogId::new_term_index(10, 10));
-        assert_eq!((log.at(20), log.at(299)), (None, Some((299, None))));
+        assert_eq!(
+            (log.term_at(20), log.term_at(299)),
+            (None, Some((299, None)))
+        );
     }
 
     #[test]
     fn a_checkpoint_of_another_term_leaves_the_past_unknown() {
         let mut log = log(&[0, 1, 1], b"a");
         log.purge(LogId::new_term_index(1, 9));
-        assert_eq!(log.at(5), Some((1, Some(xxh64(b"a", 0)))));
+        assert_eq!(log.term_at(5), Some((1, Some(xxh64(b"a", 0)))));
         log.purge(LogId::new_term_index(4, 20));
         log.append(LogId::new_term_index(4, 21), b"a");
-        assert_eq!((log.at(19), log.at(21)), (None, Some((4, None))));
+        assert_eq!((log.term_at(19), log.term_at(21)), (None, Some((4, None))));
     }
 }

@@ -85,7 +85,7 @@ impl ResetWitness {
     }
 
     /// Lets the process take part even if its store was reset.
-    pub(crate) fn trust(&self) {
+    pub(crate) fn trust_store(&self) {
         self.state.lock().is_trusted = true;
     }
 
@@ -103,7 +103,7 @@ impl ResetWitness {
             return None;
         }
         state.met.clear();
-        state.past.runs.begin(rand::random(), after);
+        state.past.runs.begin_run(rand::random(), after);
         Some(state.past.runs.clone())
     }
 
@@ -127,7 +127,11 @@ impl ResetWitness {
 
     /// Compares the store with what a peer has seen of it; `None` stands for the registry. Ends
     /// the process if the verdict is [`ResetVerdict::Reset`].
-    pub(crate) fn check(&self, peer: Option<NodeId>, seen: Option<StorePosition>) -> ResetVerdict {
+    pub(crate) fn check_reset(
+        &self,
+        peer: Option<NodeId>,
+        seen: Option<StorePosition>,
+    ) -> ResetVerdict {
         let mut state = self.state.lock();
         if state.is_reset {
             return ResetVerdict::Reset;
@@ -154,7 +158,7 @@ impl ResetWitness {
             return ResetVerdict::ResetEarlier;
         }
         state.is_reset = true;
-        self.fatal.report(format!(
+        self.fatal.report_fault(format!(
             "this store {WAS_RESET}: it lacks batch {}, which {by} has seen; the next start rebuilds it",
             lost.batch
         ));
@@ -162,12 +166,12 @@ impl ResetWitness {
     }
 
     /// The last known position of a peer.
-    pub(crate) fn seen(&self, peer: NodeId) -> Option<StorePosition> {
+    pub(crate) fn seen_position(&self, peer: NodeId) -> Option<StorePosition> {
         self.state.lock().past.seen.get(&peer).copied()
     }
 
-    /// Records the position of a peer that has compared its store with [`Self::seen`].
-    pub(crate) fn note(
+    /// Records the position of a peer that has compared its store with [`Self::seen_position`].
+    pub(crate) fn record_position(
         &self,
         peer: NodeId,
         position: Option<StorePosition>,
@@ -191,7 +195,7 @@ impl ResetWitness {
     }
 
     /// True if this process has just learned that the peer took part after a reset.
-    pub(crate) fn doubts(&self, peer: NodeId) -> bool {
+    pub(crate) fn is_suspect(&self, peer: NodeId) -> bool {
         let state = self.state.lock();
         let learned = state.reset_peers.get(&peer);
         learned.is_some_and(|at| at.elapsed() < DOUBT)
@@ -221,7 +225,7 @@ mod tests {
     /// A store that was reset to batch 10.
     fn started() -> ResetWitness {
         let mut past = RecordedPast::default();
-        past.runs.begin(7, 0);
+        past.runs.begin_run(7, 0);
         ResetWitness::new(past, 10, FaultReporter::new())
     }
 
@@ -234,20 +238,24 @@ mod tests {
     fn reset_store_stops_its_process_before_participation() {
         let witness = started();
         sync(&witness, 11); // a start may write by itself
-        assert_eq!(witness.check(STALE, None), Intact);
-        assert_eq!(witness.check(NEWER, LOST), Reset);
+        assert_eq!(witness.check_reset(STALE, None), Intact);
+        assert_eq!(witness.check_reset(NEWER, LOST), Reset);
         assert!(witness.fatal.is_set());
-        assert_eq!(witness.check(STALE, None), Reset);
+        assert_eq!(witness.check_reset(STALE, None), Reset);
     }
 
     #[test]
     fn a_reset_store_that_has_taken_part_stays() {
         let witness = started();
-        assert_eq!(witness.check(STALE, None), Intact);
+        assert_eq!(witness.check_reset(STALE, None), Intact);
         sync(&witness, 11);
-        assert_eq!(witness.check(NEWER, LOST), ResetEarlier);
-        assert_eq!(witness.check(NEWER, witness.position()), Intact);
-        assert_eq!(witness.check(NEWER, LOST), ResetEarlier, "a late frame");
+        assert_eq!(witness.check_reset(NEWER, LOST), ResetEarlier);
+        assert_eq!(witness.check_reset(NEWER, witness.position()), Intact);
+        assert_eq!(
+            witness.check_reset(NEWER, LOST),
+            ResetEarlier,
+            "a late frame"
+        );
         assert!(!witness.fatal.is_set());
     }
 
@@ -255,11 +263,11 @@ mod tests {
     fn a_reset_with_the_memory_ends_the_process() {
         let witness = started();
         sync(&witness, 11);
-        assert_eq!(witness.check(NEWER, witness.position()), Intact);
+        assert_eq!(witness.check_reset(NEWER, witness.position()), Intact);
         sync(&witness, 12);
         let ahead = witness
             .position()
             .map(|at| StorePosition { batch: 13, ..at });
-        assert_eq!(witness.check(NEWER, ahead), Reset);
+        assert_eq!(witness.check_reset(NEWER, ahead), Reset);
     }
 }

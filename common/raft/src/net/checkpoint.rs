@@ -54,7 +54,7 @@ pub(crate) struct CheckpointTarget {
 }
 
 /// Sends the newest state of a group, chunk by chunk.
-pub(crate) async fn send(
+pub(crate) async fn send_checkpoint(
     to: &CheckpointTarget,
     state: Arc<StateDb>,
     vote: Vote,
@@ -63,10 +63,10 @@ pub(crate) async fn send(
     let (chunk_sender, mut chunks) = blocking::channel::<Bytes>(2);
     let group = to.group;
     let reading = blocking::spawn_blocking(move || {
-        let view = GroupView::moment(&state, group);
-        let applied = view.applied()?;
+        let view = GroupView::capture(&state, group);
+        let applied = view.applied_state()?;
         let _ = meta_sender.send(applied); // `send` waits for it below
-        state.stream(&view, &mut |chunk| chunk_sender.send(chunk))
+        state.stream_checkpoint(&view, &mut |chunk| chunk_sender.send(chunk))
     });
     let transfer = rand::random();
     let mut sequence = 0;
@@ -76,7 +76,7 @@ pub(crate) async fn send(
             sequence,
             finish: None,
         };
-        match deliver(to, vote, part, chunk).await? {
+        match deliver_part(to, vote, part, chunk).await? {
             PeerResponse::CheckpointNext => sequence += 1,
             _ => return Err(SendError::Refused),
         }
@@ -97,14 +97,14 @@ pub(crate) async fn send(
         sequence,
         finish: Some(CheckpointEnd { vote, meta }),
     };
-    match deliver(to, vote, part, Bytes::new()).await? {
+    match deliver_part(to, vote, part, Bytes::new()).await? {
         PeerResponse::CheckpointDone(response) => Ok(response),
         _ => Err(SendError::Refused),
     }
 }
 
 /// Repeats a part until the receiver has decided on it.
-async fn deliver(
+async fn deliver_part(
     to: &CheckpointTarget,
     vote: Vote,
     part: CheckpointPart,
@@ -113,13 +113,13 @@ async fn deliver(
     let mut heard = Instant::now();
     let request = PeerRequest::Checkpoint(part).encode();
     loop {
-        match ask(to, &request, chunk.clone()).await {
+        match call_peer(to, &request, chunk.clone()).await {
             Ok(PeerResponse::Installing) => heard = Instant::now(),
             Ok(PeerResponse::Prove(claim)) => {
                 let proof = to.log.prove_as_leader(vote, claim);
                 let proof = proof.ok_or(SendError::Refused)?;
                 // The next answer to the part tells the result.
-                let _ = ask(
+                let _ = call_peer(
                     to,
                     &PeerRequest::Proof { vote, proof }.encode(),
                     Bytes::new(),
@@ -133,7 +133,7 @@ async fn deliver(
     }
 }
 
-async fn ask(
+async fn call_peer(
     to: &CheckpointTarget,
     request: &Bytes,
     chunk: Bytes,
@@ -180,7 +180,7 @@ impl CheckpointReceiver {
     }
 
     /// Stores one part. The last part begins the installation, and its repetitions ask for the end.
-    pub(crate) async fn take(
+    pub(crate) async fn receive_part(
         &self,
         raft: &Raft,
         part: CheckpointPart,
@@ -197,7 +197,7 @@ impl CheckpointReceiver {
                 *slot = None; // a new transfer replaces an unfinished one
                 match ChunkWriter::create(self.staging.join(self.group.0.to_string())) {
                     Ok(file) => TransferStage::Receiving { next: 0, file },
-                    Err(cause) => return self.not_staged(&cause),
+                    Err(cause) => return self.fail_staging(&cause),
                 }
             }
         };
@@ -206,8 +206,8 @@ impl CheckpointReceiver {
                 return PeerResponse::CheckpointRestart;
             }
             TransferStage::Receiving { next, mut file } if part.sequence == next => {
-                if let Err(cause) = file.push(chunk) {
-                    return self.not_staged(&cause);
+                if let Err(cause) = file.write_chunk(chunk) {
+                    return self.fail_staging(&cause);
                 }
                 let next = next.saturating_add(1);
                 match part.finish {
@@ -229,7 +229,7 @@ impl CheckpointReceiver {
         }
     }
 
-    fn not_staged(&self, cause: &std::io::Error) -> PeerResponse {
+    fn fail_staging(&self, cause: &std::io::Error) -> PeerResponse {
         tracing::warn!(group = %self.group, %cause, "cannot write a received checkpoint to disk");
         PeerResponse::CheckpointRestart
     }
@@ -239,7 +239,7 @@ impl CheckpointReceiver {
         let (raft, installing) = (raft.clone(), Arc::clone(&self.installing));
         installing.store(true, Ordering::SeqCst);
         let task = tokio::spawn(async move {
-            let installed = install(&raft, file, end).await;
+            let installed = install_checkpoint(&raft, file, end).await;
             installing.store(false, Ordering::SeqCst);
             installed
         });
@@ -247,7 +247,7 @@ impl CheckpointReceiver {
     }
 }
 
-async fn install(
+async fn install_checkpoint(
     raft: &Raft,
     file: ChunkWriter,
     end: CheckpointEnd,

@@ -58,7 +58,7 @@ impl PeerLinks {
         })
     }
 
-    pub(crate) fn link(&self, peer: NodeId) -> PeerLink {
+    pub(crate) fn link_to(&self, peer: NodeId) -> PeerLink {
         self.link_in(&self.links, peer)
     }
 
@@ -114,7 +114,7 @@ impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
     type Network = PeerClient;
 
     async fn new_client(&mut self, target: u64, _node: &openraft::EmptyNode) -> PeerClient {
-        let peer = NodeId::from_u64(target).map(|peer| (peer, self.shared.link(peer)));
+        let peer = NodeId::from_u64(target).map(|peer| (peer, self.shared.link_to(peer)));
         PeerClient {
             net: self.clone(),
             target,
@@ -126,7 +126,7 @@ impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
 }
 
 impl PeerClient {
-    async fn ask(
+    async fn call_peer(
         &self,
         request: &PeerRequest,
         timeout: Duration,
@@ -134,7 +134,9 @@ impl PeerClient {
         let Some((_, link)) = &self.peer else {
             return Err(self.unreachable("unknown process"));
         };
-        let asked = link.ask(self.net.group, request.encode(), timeout).await;
+        let asked = link
+            .call_peer(self.net.group, request.encode(), timeout)
+            .await;
         asked.map_err(|error| self.unreachable(error))
     }
 
@@ -148,7 +150,7 @@ impl PeerClient {
         Unreachable::from_string(format!("{} at {}: {cause}", self.net.group, self.target))
     }
 
-    fn unexpected(&self, answer: &PeerResponse) -> RPCError<TypeConfig> {
+    fn unexpected_response(&self, answer: &PeerResponse) -> RPCError<TypeConfig> {
         self.unreachable(format_args!("the peer answered {answer:?}"))
     }
 
@@ -157,9 +159,9 @@ impl PeerClient {
         request: PeerRequest,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.ask(&request, option.soft_ttl()).await? {
+        match self.call_peer(&request, option.soft_ttl()).await? {
             PeerResponse::Vote(response) => Ok(response),
-            other => Err(self.unexpected(&other)),
+            other => Err(self.unexpected_response(&other)),
         }
     }
 }
@@ -183,20 +185,24 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         let committed = committed_end(&rpc);
         let vote = rpc.vote;
         let request = PeerRequest::Append(rpc).encode();
-        let mut asked = link.lead(self.net.group, request.clone(), timeout).await;
+        let mut asked = link
+            .call_as_leader(self.net.group, request.clone(), timeout)
+            .await;
         if let Ok(PeerResponse::Prove(claim)) = asked
             && let Some(proof) = self.net.log.prove_as_leader(vote, claim)
         {
             let proof = PeerRequest::Proof { vote, proof };
-            asked = link.ask(self.net.group, proof.encode(), timeout).await;
+            asked = link
+                .call_peer(self.net.group, proof.encode(), timeout)
+                .await;
             if matches!(asked, Ok(PeerResponse::Proven)) {
-                asked = link.lead(self.net.group, request, timeout).await;
+                asked = link.call_as_leader(self.net.group, request, timeout).await;
             }
         }
         match asked.map_err(|error| self.unreachable(error))? {
             PeerResponse::Append(response) => {
                 if matches!(response, AppendEntriesResponse::Success) {
-                    self.announced.tell(committed);
+                    self.announced.record_commit(committed);
                 }
                 Ok(response)
             }
@@ -204,7 +210,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                 if matches!(other, PeerResponse::Reclaimed) {
                     self.net.reclaimed.note_follower();
                 }
-                Err(self.unexpected(&other))
+                Err(self.unexpected_response(&other))
             }
         }
     }
@@ -223,7 +229,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             announced: Arc::clone(&self.announced),
             timeout: heartbeat * 3,
         };
-        stream_append_sequential(self, delay.hold(input), option)
+        stream_append_sequential(self, delay.delay_notices(input), option)
     }
 
     async fn vote(
@@ -265,7 +271,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         };
         // A replica that is down or forked takes no turn, and no state is read for it.
         match self
-            .ask(&PeerRequest::Digest { id: 0 }, APPEND_TIMEOUT)
+            .call_peer(&PeerRequest::Digest { id: 0 }, APPEND_TIMEOUT)
             .await
         {
             Ok(PeerResponse::Digest(_)) => {}
@@ -291,13 +297,13 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             }));
         };
         let next = snapshot.meta.last_log_id.map_or(0, |id| id.index() + 1);
-        let transfer = self.net.catch_ups.begin(to.peer, next);
+        let transfer = self.net.catch_ups.begin_transfer(to.peer, next);
         let sent = tokio::select! {
-            sent = checkpoint::send(&to, state, vote) => sent,
+            sent = checkpoint::send_checkpoint(&to, state, vote) => sent,
             closed = cancel => return Err(closed.into()),
         };
         let response = sent.map_err(|error| self.as_unreachable(error))?;
-        transfer.complete();
+        transfer.mark_installed();
         tracing::info!(group = %self.net.group, peer = %to.peer, "a replica has installed the state");
         Ok(response)
     }
@@ -308,9 +314,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let request = PeerRequest::Transfer(rpc);
-        match self.ask(&request, option.soft_ttl()).await? {
+        match self.call_peer(&request, option.soft_ttl()).await? {
             PeerResponse::Transfer(response) => Ok(response),
-            other => Err(self.unexpected(&other)),
+            other => Err(self.unexpected_response(&other)),
         }
     }
 }

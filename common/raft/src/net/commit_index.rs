@@ -34,7 +34,7 @@ pub(crate) struct CommitNotices {
 
 impl CommitNotices {
     /// Call this when a follower must apply the entry `index` for a read.
-    pub(crate) fn want(&self, index: u64) {
+    pub(crate) fn want_index(&self, index: u64) {
         let end = index.saturating_add(1);
         if self.wanted.fetch_max(end, Ordering::SeqCst) < end {
             self.want.notify_waiters();
@@ -48,7 +48,7 @@ pub(crate) struct AnnouncedCommit(AtomicU64);
 
 impl AnnouncedCommit {
     /// The follower has accepted a message with this commit index.
-    pub(super) fn tell(&self, end: u64) {
+    pub(super) fn record_commit(&self, end: u64) {
         self.0.fetch_max(end, Ordering::SeqCst);
     }
 
@@ -73,7 +73,7 @@ pub(super) struct CommitDelay {
 
 impl CommitDelay {
     /// Removes notices from the stream if another message has carried their commit index.
-    pub(super) fn hold<S>(self, input: S) -> BoxStream<'static, AppendRequest>
+    pub(super) fn delay_notices<S>(self, input: S) -> BoxStream<'static, AppendRequest>
     where
         S: Stream<Item = AppendRequest> + Send + Unpin + 'static,
     {
@@ -83,7 +83,7 @@ impl CommitDelay {
                 // The first message of a stream is a probe or a heartbeat. The leader needs its
                 // response.
                 StreamPosition::First => input.next().await?,
-                StreamPosition::Later => delay.next(&mut input).await?,
+                StreamPosition::Later => delay.next_message(&mut input).await?,
             };
             Some((request, (delay, input, StreamPosition::Later)))
         });
@@ -91,7 +91,7 @@ impl CommitDelay {
     }
 
     /// The next message to send.
-    async fn next<S>(&self, input: &mut Fuse<S>) -> Option<AppendRequest>
+    async fn next_message<S>(&self, input: &mut Fuse<S>) -> Option<AppendRequest>
     where
         S: Stream<Item = AppendRequest> + Unpin,
     {

@@ -206,8 +206,8 @@ fn answers() -> Vec<PeerResponse> {
 /// A sample of every kind, with the name of its decoder.
 fn kept() -> Vec<(&'static str, Vec<u8>)> {
     let mut chunk = RowChunk::default();
-    chunk.push(16, b"key", b"value");
-    chunk.push(17, b"", b"");
+    chunk.push_row(16, b"key", b"value");
+    chunk.push_row(17, b"", b"");
     let mut kept: Vec<(&str, Vec<u8>)> = requests()
         .iter()
         .map(|request| ("question", request.encode().to_vec()))
@@ -222,7 +222,7 @@ fn kept() -> Vec<(&'static str, Vec<u8>)> {
     kept.push(("vote", codec::encode_vote(&vote())));
     kept.push(("log-id", codec::encode_log_id(&log_id(300))));
     kept.push(("membership", codec::encode_membership(&stored_members())));
-    kept.push(("chunk", chunk.take().to_vec()));
+    kept.push(("chunk", chunk.take_bytes().to_vec()));
     kept
 }
 

@@ -45,7 +45,7 @@ impl PeerLink {
     /// Starts the link's task. It ends when all clones are dropped.
     pub(crate) fn start(peer: NodeId, transport: Arc<dyn Transport>, timing: Timing) -> Self {
         let (calls, waiting) = mpsc::channel(QUEUE_MAX);
-        tokio::spawn(run(peer, transport, waiting));
+        tokio::spawn(run_link(peer, transport, waiting));
         let reachability = Arc::new(PeerReachability::new(timing));
         Self {
             peer,
@@ -56,7 +56,7 @@ impl PeerLink {
 
     /// Sends a request that keeps the peer from campaigning. Fails without sending if the peer has
     /// not responded for too long.
-    pub(crate) async fn lead(
+    pub(crate) async fn call_as_leader(
         &self,
         group: GroupId,
         request: Bytes,
@@ -66,11 +66,11 @@ impl PeerLink {
             let cause = "it has not responded for too long, so it may follow another leader".into();
             return Err(TransportError::Unreachable(self.peer, cause));
         }
-        self.ask(group, request, timeout).await
+        self.call_peer(group, request, timeout).await
     }
 
     /// Sends a request and waits for the response.
-    pub(crate) async fn ask(
+    pub(crate) async fn call_peer(
         &self,
         group: GroupId,
         request: Bytes,
@@ -87,17 +87,17 @@ impl PeerLink {
         };
         let asking = async {
             if self.calls.send(call).await.is_err() {
-                return Err(self.gone());
+                return Err(self.stopped_error());
             }
-            answered.await.unwrap_or_else(|_| Err(self.gone()))
+            answered.await.unwrap_or_else(|_| Err(self.stopped_error()))
         };
         let answer = match tokio::time::timeout_at(deadline, asking).await {
             Ok(answer) => answer,
             Err(_) => Err(TransportError::Timeout(self.peer)),
         };
         match &answer {
-            Ok(_) => self.reachability.heard(),
-            Err(TransportError::Timeout(_)) => self.reachability.missed(asked),
+            Ok(_) => self.reachability.record_response(),
+            Err(TransportError::Timeout(_)) => self.reachability.record_miss(asked),
             Err(TransportError::Unreachable(..)) => {}
         }
         answer
@@ -105,15 +105,19 @@ impl PeerLink {
 
     /// Records that the peer has answered a probe, although other requests may take too long.
     pub(crate) fn note_answer(&self) {
-        self.reachability.heard();
+        self.reachability.record_response();
     }
 
-    fn gone(&self) -> TransportError {
+    fn stopped_error(&self) -> TransportError {
         TransportError::Unreachable(self.peer, "the link has stopped".into())
     }
 }
 
-async fn run(peer: NodeId, transport: Arc<dyn Transport>, mut waiting: mpsc::Receiver<PeerCall>) {
+async fn run_link(
+    peer: NodeId,
+    transport: Arc<dyn Transport>,
+    mut waiting: mpsc::Receiver<PeerCall>,
+) {
     let mut in_flight = FuturesUnordered::new();
     let mut calls = Vec::new();
     loop {
@@ -125,10 +129,10 @@ async fn run(peer: NodeId, transport: Arc<dyn Transport>, mut waiting: mpsc::Rec
                 }
                 for _ in 0..GATHER_TURNS {
                     tokio::task::yield_now().await;
-                    gather(&mut calls, &mut waiting);
+                    gather_calls(&mut calls, &mut waiting);
                 }
-                for frame in frames(std::mem::take(&mut calls)) {
-                    in_flight.push(exchange(peer, Arc::clone(&transport), frame));
+                for frame in split_frames(std::mem::take(&mut calls)) {
+                    in_flight.push(exchange_frame(peer, Arc::clone(&transport), frame));
                 }
             }
             Some(()) = in_flight.next() => {}
@@ -136,7 +140,7 @@ async fn run(peer: NodeId, transport: Arc<dyn Transport>, mut waiting: mpsc::Rec
     }
 }
 
-fn gather(calls: &mut Vec<PeerCall>, waiting: &mut mpsc::Receiver<PeerCall>) {
+fn gather_calls(calls: &mut Vec<PeerCall>, waiting: &mut mpsc::Receiver<PeerCall>) {
     while calls.len() < FRAME_REQUESTS_MAX
         && let Ok(call) = waiting.try_recv()
     {
@@ -145,7 +149,7 @@ fn gather(calls: &mut Vec<PeerCall>, waiting: &mut mpsc::Receiver<PeerCall>) {
 }
 
 /// Splits calls into frames of limited size.
-fn frames(calls: Vec<PeerCall>) -> Vec<Vec<PeerCall>> {
+fn split_frames(calls: Vec<PeerCall>) -> Vec<Vec<PeerCall>> {
     let mut frames = vec![Vec::new()];
     let mut bytes = 0;
     for call in calls {
@@ -167,13 +171,13 @@ fn frames(calls: Vec<PeerCall>) -> Vec<Vec<PeerCall>> {
 }
 
 /// Sends one frame and distributes the responses.
-async fn exchange(peer: NodeId, transport: Arc<dyn Transport>, calls: Vec<PeerCall>) {
+async fn exchange_frame(peer: NodeId, transport: Arc<dyn Transport>, calls: Vec<PeerCall>) {
     let now = Instant::now();
     let deadline = calls.iter().map(|call| call.deadline).max();
     let timeout = deadline.map_or(Duration::ZERO, |at| at.saturating_duration_since(now));
     let body = wire::encode_requests(peer, calls.iter().map(|call| (call.group, &call.request)));
     let sent = transport.send(peer, body, Bytes::new(), timeout).await;
-    let answers = sent.and_then(|(body, _)| read(peer, &body, calls.len()));
+    let answers = sent.and_then(|(body, _)| read_responses(peer, &body, calls.len()));
     match answers {
         Ok(answers) => {
             for (call, answer) in calls.into_iter().zip(answers) {
@@ -188,7 +192,11 @@ async fn exchange(peer: NodeId, transport: Arc<dyn Transport>, calls: Vec<PeerCa
     }
 }
 
-fn read(peer: NodeId, body: &[u8], expected: usize) -> Result<Vec<PeerResponse>, TransportError> {
+fn read_responses(
+    peer: NodeId,
+    body: &[u8],
+    expected: usize,
+) -> Result<Vec<PeerResponse>, TransportError> {
     let answers = wire::decode_answers(body)
         .map_err(|bad| TransportError::Unreachable(peer, bad.to_string()))?;
     if answers.len() == expected {

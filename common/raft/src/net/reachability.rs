@@ -39,12 +39,12 @@ impl PeerReachability {
     }
 
     /// The peer has responded.
-    pub(crate) fn heard(&self) {
+    pub(crate) fn record_response(&self) {
         *self.unanswered.lock() = None;
     }
 
     /// A request that was sent at `asked` got no response.
-    pub(crate) fn missed(&self, asked: Instant) {
+    pub(crate) fn record_miss(&self, asked: Instant) {
         self.unanswered.lock().get_or_insert(asked);
     }
 
@@ -77,16 +77,16 @@ mod tests {
         let begin = Instant::now();
         let at = |ms| begin + Duration::from_millis(ms);
         assert!(reachability.may_lead(at(0)));
-        reachability.missed(at(0));
-        reachability.missed(at(150));
+        reachability.record_miss(at(0));
+        reachability.record_miss(at(150));
         assert!(reachability.may_lead(at(199)));
         assert!(!reachability.may_lead(at(200)));
         assert!(!reachability.may_lead(at(499)));
         assert!(reachability.may_lead(at(500)), "all may be well again");
-        reachability.missed(at(500));
+        reachability.record_miss(at(500));
         assert!(reachability.may_lead(at(699)));
         assert!(!reachability.may_lead(at(700)));
-        reachability.heard();
+        reachability.record_response();
         assert!(reachability.may_lead(at(701)));
     }
 }

@@ -47,7 +47,7 @@ impl RpcTransport {
         })
     }
 
-    fn address(&self, peer: NodeId) -> Option<SocketAddr> {
+    fn address_of(&self, peer: NodeId) -> Option<SocketAddr> {
         let given = self.peers.get(&peer).copied();
         let elsewhere = self.elsewhere.lock();
         match (elsewhere.get(&peer), given) {
@@ -73,7 +73,7 @@ impl Transport for RpcTransport {
         payload: Bytes,
         deadline: Duration,
     ) -> Result<(Bytes, Bytes), TransportError> {
-        let Some(address) = self.address(to) else {
+        let Some(address) = self.address_of(to) else {
             let cause = "its address is not known".into();
             return Err(TransportError::Unreachable(to, cause));
         };

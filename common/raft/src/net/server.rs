@@ -65,7 +65,7 @@ impl PeerServer {
         }
     }
 
-    pub(crate) fn add(
+    pub(crate) fn add_replica(
         &mut self,
         replica: &Arc<Replica>,
         notices: Arc<CommitNotices>,
@@ -84,21 +84,21 @@ impl PeerServer {
     }
 
     /// Answers all requests of a frame.
-    pub(crate) async fn answer(&self, body: &[u8], payload: &[u8]) -> Bytes {
+    pub(crate) async fn answer_frame(&self, body: &[u8], payload: &[u8]) -> Bytes {
         let requests = match wire::decode_requests(self.monitor.node, body) {
             Ok(requests) => requests,
-            Err(cause) => return wire::refusal(cause),
+            Err(cause) => return wire::encode_refusal(cause),
         };
         let answering = requests
             .into_iter()
-            .map(|(group, request)| self.answer_one(group, request, payload));
+            .map(|(group, request)| self.answer_request(group, request, payload));
         wire::encode_answers(&futures::future::join_all(answering).await)
     }
 
-    async fn answer_one(&self, group: GroupId, request: &[u8], payload: &[u8]) -> PeerResponse {
+    async fn answer_request(&self, group: GroupId, request: &[u8], payload: &[u8]) -> PeerResponse {
         if group == PROBE_GROUP {
             return match PeerRequest::decode(request) {
-                Some(PeerRequest::Probe(request)) => self.probe(&request),
+                Some(PeerRequest::Probe(request)) => self.answer_probe(&request),
                 Some(_) | None => PeerResponse::Malformed,
             };
         }
@@ -114,19 +114,19 @@ impl PeerServer {
         if let PeerRequest::Checkpoint(part) = request {
             let raft = &served.replica.raft;
             if let Some(end) = &part.finish
-                && let Some(challenge) = served.fork_guard.challenge(raft, end.vote).await
+                && let Some(challenge) = served.fork_guard.challenge_leader(raft, end.vote).await
             {
                 return challenge;
             }
-            return served.receiver.take(raft, part, payload).await;
+            return served.receiver.receive_part(raft, part, payload).await;
         }
-        tokio::time::timeout(ANSWER_TIMEOUT, served.answer(request))
+        tokio::time::timeout(ANSWER_TIMEOUT, served.answer_request(request))
             .await
             .unwrap_or(PeerResponse::Late)
     }
 
     /// Answers a probe, and disputes wrong claims about quiesced groups.
-    fn probe(&self, request: &ProbeRequest) -> PeerResponse {
+    fn answer_probe(&self, request: &ProbeRequest) -> PeerResponse {
         let is_right = |group: u16, term: u64| {
             let replica = self.replicas.get(&GroupId(group));
             replica.is_some_and(|replica| replica.may_quiesce_under(term))
@@ -134,7 +134,7 @@ impl PeerServer {
         let disputed = request.quiesced.iter();
         let disputed = disputed.filter(|(group, term)| !is_right(*group, *term));
         PeerResponse::Probe(ProbeResponse {
-            space: self.space.own().level,
+            space: self.space.own_report().level,
             incarnation: self.monitor.incarnation,
             disputed: disputed.map(|(group, _)| *group).collect(),
         })
@@ -142,7 +142,7 @@ impl PeerServer {
 }
 
 impl ServedReplica {
-    async fn answer(&self, request: PeerRequest) -> PeerResponse {
+    async fn answer_request(&self, request: PeerRequest) -> PeerResponse {
         let replica = &self.replica;
         match request {
             // Consensus would answer after the installation, and delay the whole frame.
@@ -152,7 +152,8 @@ impl ServedReplica {
                     return PeerResponse::Reclaimed;
                 };
                 let raft = &replica.raft;
-                if let Some(challenge) = self.fork_guard.challenge(raft, request.vote).await {
+                if let Some(challenge) = self.fork_guard.challenge_leader(raft, request.vote).await
+                {
                     return challenge;
                 }
                 let term = request.vote.leader_id.term;
@@ -163,7 +164,7 @@ impl ServedReplica {
                 if let Ok(response) = &done
                     && !matches!(response, AppendEntriesResponse::HigherVote(_))
                 {
-                    replica.quiesce_state.heard(term);
+                    replica.quiesce_state.record_leader(term);
                 }
                 done.map_or(PeerResponse::Stopped, PeerResponse::Append)
             }
@@ -190,10 +191,14 @@ impl ServedReplica {
             PeerRequest::Checkpoint(_) => PeerResponse::Malformed, // see `answer_one`
             PeerRequest::Probe(_) => PeerResponse::Malformed,      // belongs to no replica
             PeerRequest::Proof { vote, proof } => {
-                self.fork_guard.verify(replica.view(), vote, &proof).await
+                self.fork_guard
+                    .verify_proof(replica.view(), vote, &proof)
+                    .await
             }
             PeerRequest::ReadIndex => self.read_index().await,
-            PeerRequest::Digest { id } => PeerResponse::Digest(self.digests.of(replica.group, id)),
+            PeerRequest::Digest { id } => {
+                PeerResponse::Digest(self.digests.find_digest(replica.group, id))
+            }
             PeerRequest::Differs { id, right } => {
                 check_own_digest(&self.digests, &self.fatal, replica.group, id, &right);
                 PeerResponse::Digest(None)
@@ -203,10 +208,10 @@ impl ServedReplica {
 
     async fn read_index(&self) -> PeerResponse {
         let replica = &self.replica;
-        replica.quiesce_state.touch(); // without a lease, a quorum confirms below
-        match replica.lease_reader.index(READ_INDEX_TIMEOUT).await {
+        replica.quiesce_state.record_request(); // without a lease, a quorum confirms below
+        match replica.lease_reader.read_index(READ_INDEX_TIMEOUT).await {
             Ok(index) => {
-                self.notices.want(index);
+                self.notices.want_index(index);
                 PeerResponse::ReadIndex(index)
             }
             Err(ReadError::NotLeader { leader }) => PeerResponse::NotLeading {
@@ -231,12 +236,12 @@ impl ServedReplica {
             return false;
         }
         // The successor may be dead, so the followers need their election timers.
-        if replica.quiesce_state.handed_over(term) {
+        if replica.quiesce_state.has_handed_over(term) {
             return false;
         }
         let silence = replica.monitor.timing.group_silence();
         replica.quiesce_state.is_quiesced()
-            || replica.quiesce_state.idle() < silence
+            || replica.quiesce_state.idle_time() < silence
             || replica.raft.is_acked_within(silence)
     }
 
@@ -245,10 +250,10 @@ impl ServedReplica {
     async fn has_live_leader(&self) -> bool {
         let replica = &self.replica;
         if let Some(term) = replica.raft.term_led_by(replica.node) {
-            if replica.quiesce_state.handed_over(term) {
+            if replica.quiesce_state.has_handed_over(term) {
                 return false;
             }
-            if replica.quiesce_state.touch() == WakeResult::Woken {
+            if replica.quiesce_state.record_request() == WakeResult::Woken {
                 // An error means that the group has stopped.
                 let _ = replica.raft.trigger().heartbeat().await;
             }

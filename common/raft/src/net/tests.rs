@@ -49,7 +49,7 @@ async fn start(dir: &Path) -> Arc<Node> {
 async fn ask(node: &Node, request: &PeerRequest) -> PeerResponse {
     let request = request.encode();
     let body = wire::encode_requests(node.id(), [(GROUP, &request)].into_iter());
-    let body = node.shared.peer_server.answer(&body, &[]).await;
+    let body = node.shared.peer_server.answer_frame(&body, &[]).await;
     wire::decode_answers(&body).unwrap().pop().unwrap()
 }
 
@@ -115,7 +115,7 @@ async fn append_in_progress_prevents_reclaim() {
         PeerResponse::Append(AppendEntriesResponse::Success)
     ));
     // The follower has recorded the heartbeat by now.
-    let heard = replica.quiesce_state.following().1;
+    let heard = replica.quiesce_state.follower_state().1;
     assert!(heard.is_some_and(|(term, _)| term == 60), "{heard:?}");
     assert!(replica.reclaimed.try_set() && replica.reclaimed.is_set());
     assert!(matches!(
@@ -139,7 +139,7 @@ async fn request_for_an_unhosted_group_is_refused() {
     let nonsense = Bytes::from_static(b"\xff\xff");
     let here = [(GroupId(9), &request), (GROUP, &nonsense)];
     let body = wire::encode_requests(node_id(0), here.into_iter());
-    let body = node.shared.peer_server.answer(&body, &[]).await;
+    let body = node.shared.peer_server.answer_frame(&body, &[]).await;
     let answers = wire::decode_answers(&body).unwrap();
     assert!(matches!(
         answers[..],

@@ -233,7 +233,7 @@ pub(crate) fn encode_answers(answers: &[PeerResponse]) -> Bytes {
     body.freeze()
 }
 
-pub(crate) fn refusal(cause: BadFrame) -> Bytes {
+pub(crate) fn encode_refusal(cause: BadFrame) -> Bytes {
     Bytes::from_static(match cause {
         BadFrame::Misdirected => &[WIRE_VERSION, STATUS_MISDIRECTED],
         BadFrame::Version | BadFrame::Malformed | BadFrame::Refused => {
@@ -329,7 +329,7 @@ mod tests {
         let body = encode_requests(ME, [(GroupId(1), &Bytes::new())].into_iter());
         let read = decode_requests(other, &body);
         assert_eq!(read, Err(BadFrame::Misdirected));
-        let answer = refusal(BadFrame::Misdirected);
+        let answer = encode_refusal(BadFrame::Misdirected);
         assert!(is_misdirected(&answer) && !is_misdirected(&encode_answers(&[])));
         assert!(matches!(
             decode_answers(&answer),
@@ -346,7 +346,7 @@ mod tests {
             [PeerResponse::VotesPaused, PeerResponse::CheckpointNext]
         ));
         assert!(matches!(
-            decode_answers(&refusal(BadFrame::Malformed)),
+            decode_answers(&encode_refusal(BadFrame::Malformed)),
             Err(BadFrame::Refused)
         ));
         assert!(decode_answers(&body[..body.len() - 1]).is_err());

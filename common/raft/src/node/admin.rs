@@ -21,16 +21,18 @@ impl Node {
         match request {
             MetaRequest::Replicas { group: Some(group) } => {
                 let group = self.group(group).ok_or(CallError::NotHosted)?;
-                Ok(MetaReply::Replicas(vec![describe(&group)]))
+                Ok(MetaReply::Replicas(vec![describe_replica(&group)]))
             }
             MetaRequest::Replicas { group: None } => {
                 let groups = self.groups().filter(Group::is_member);
-                Ok(MetaReply::Replicas(groups.map(|g| describe(&g)).collect()))
+                Ok(MetaReply::Replicas(
+                    groups.map(|g| describe_replica(&g)).collect(),
+                ))
             }
-            MetaRequest::Transfer { group, to } => self.transfer(group, to).await,
+            MetaRequest::Transfer { group, to } => self.transfer_leadership(group, to).await,
             MetaRequest::Change { group, change } => {
                 let group = self.group(group).ok_or(CallError::NotHosted)?;
-                answer(group.change_members(change, deadline).await)
+                change_reply(group.change_members(change, deadline).await)
             }
             MetaRequest::Standing => {
                 let founders = Vec::new();
@@ -39,14 +41,14 @@ impl Node {
             MetaRequest::Space => Ok(MetaReply::Space(self.space())),
             // Only the CDC process holds transactions, and the host of the node does recoveries.
             MetaRequest::Hold { .. } | MetaRequest::Recovery(_) => Err(CallError::NotHosted),
-            MetaRequest::Pin { pin } => self.pin(pin, deadline).await,
+            MetaRequest::Pin { pin } => self.pin_groups(pin, deadline).await,
             MetaRequest::Piece {
                 pin,
                 group,
                 after,
                 known,
             } => {
-                let piece = self.shared.pins.piece(pin, group, after, known);
+                let piece = self.shared.pins.read_piece(pin, group, after, known);
                 piece.await.map(MetaReply::Piece)
             }
             MetaRequest::Unpin { pin } => {
@@ -57,17 +59,19 @@ impl Node {
                 group,
                 restore,
                 step,
-            } => self.restore(group, restore, step, deadline).await,
+            } => self.run_restore_step(group, restore, step, deadline).await,
             MetaRequest::Digest { group, id } => self.compute_digests(group, id, deadline).await,
-            MetaRequest::DigestOf { group, id } => {
-                Ok(MetaReply::Digest(self.shared.digests.of(group, id)))
-            }
+            MetaRequest::DigestOf { group, id } => Ok(MetaReply::Digest(
+                self.shared.digests.find_digest(group, id),
+            )),
         }
     }
 
     /// The voters of this node's groups, except of those with a change in progress.
     pub fn decided_members(&self) -> Vec<GroupMembers> {
-        self.groups().filter_map(|group| decided(&group)).collect()
+        self.groups()
+            .filter_map(|group| decided_voters(&group))
+            .collect()
     }
 
     /// True if all groups have been quiesced for some seconds, so that their members are the same.
@@ -79,7 +83,7 @@ impl Node {
 
     /// Learns newer memberships from the registry. This node may have been removed from a group
     /// without receiving the log entry.
-    pub fn hear_of_members(&self, newer: &[GroupMembers]) {
+    pub fn learn_members(&self, newer: &[GroupMembers]) {
         let without_us = |known: &&GroupMembers| !known.voters.contains(&self.id());
         for known in newer.iter().filter(without_us) {
             if let Some(group) = self.group(known.group) {
@@ -88,7 +92,7 @@ impl Node {
         }
     }
 
-    async fn transfer(&self, group: GroupId, to: NodeId) -> CallResult<MetaReply> {
+    async fn transfer_leadership(&self, group: GroupId, to: NodeId) -> CallResult<MetaReply> {
         let group = self.group(group).ok_or(CallError::NotHosted)?;
         if !group.is_leader() {
             let leader = group.leader().filter(|leader| *leader != self.id());
@@ -107,7 +111,7 @@ impl Node {
     }
 }
 
-fn answer(changed: Result<(), ChangeError>) -> CallResult<MetaReply> {
+fn change_reply(changed: Result<(), ChangeError>) -> CallResult<MetaReply> {
     let wait = match changed {
         Ok(()) => return Ok(MetaReply::Done),
         Err(ChangeError::NotLeader { leader }) => return Err(CallError::NotLeader { leader }),
@@ -122,7 +126,7 @@ fn answer(changed: Result<(), ChangeError>) -> CallResult<MetaReply> {
     Ok(MetaReply::Waits(wait))
 }
 
-fn decided(group: &Group) -> Option<GroupMembers> {
+fn decided_voters(group: &Group) -> Option<GroupMembers> {
     let members = group.members();
     if members.is_joint() || members.voters.is_empty() {
         return None;
@@ -134,7 +138,7 @@ fn decided(group: &Group) -> Option<GroupMembers> {
     })
 }
 
-fn describe(group: &Group) -> ReplicaInfo {
+fn describe_replica(group: &Group) -> ReplicaInfo {
     let status = group.status();
     let ms = |ago: Duration| u64::try_from(ago.as_millis()).unwrap_or(u64::MAX);
     let progress = status

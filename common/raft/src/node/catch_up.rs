@@ -39,7 +39,7 @@ pub(crate) struct TransferGuard<'a> {
 
 impl CatchUps {
     /// Keeps the entries from `next` on for a follower.
-    pub(crate) fn begin(&self, peer: NodeId, next: u64) -> TransferGuard<'_> {
+    pub(crate) fn begin_transfer(&self, peer: NodeId, next: u64) -> TransferGuard<'_> {
         let is_installed = false;
         self.0.lock().insert(peer, CatchUp { next, is_installed });
         TransferGuard {
@@ -61,7 +61,7 @@ impl CatchUps {
 
 impl TransferGuard<'_> {
     /// The follower has installed the checkpoint.
-    pub(crate) fn complete(self) {
+    pub(crate) fn mark_installed(self) {
         if let Some(catch_up) = self.catch_ups.0.lock().get_mut(&self.peer) {
             catch_up.is_installed = true;
         }
@@ -90,7 +90,7 @@ pub(crate) fn first_needed(group: &Group, purged: u64) -> Option<u64> {
     let mut catch_ups = replica.catch_ups.0.lock();
     catch_ups.retain(|peer, catch_up| {
         let has_caught_up = next_of(peer).is_some_and(|next| next + LAG_MAX > leader.last_log);
-        let heard = replica.monitor.heard(*peer);
+        let heard = replica.monitor.since_answer(*peer);
         let is_gone = heard.is_none_or(|ago| ago > RECEIVER_SILENCE);
         !(catch_up.is_installed && (has_caught_up || is_gone))
     });
@@ -116,7 +116,7 @@ impl LogBudget {
     }
 
     /// Returns false if a log of this size does not fit.
-    pub(crate) fn take(&mut self, bytes: u64) -> bool {
+    pub(crate) fn try_reserve(&mut self, bytes: u64) -> bool {
         let left = self.0.checked_sub(bytes);
         self.0 = left.unwrap_or(self.0);
         left.is_some()
@@ -132,11 +132,11 @@ mod tests {
     #[test]
     fn only_a_transfer_that_succeeds_keeps_its_entries() {
         let (catch_ups, peer) = (CatchUps::default(), NodeId::new(ProcessRole::Shard, 1));
-        let transfer = catch_ups.begin(peer, 7);
+        let transfer = catch_ups.begin_transfer(peer, 7);
         assert_eq!(catch_ups.first_needed(), Some(7));
         drop(transfer);
         assert_eq!(catch_ups.first_needed(), None);
-        catch_ups.begin(peer, 9).complete();
+        catch_ups.begin_transfer(peer, 9).mark_installed();
         assert_eq!(catch_ups.first_needed(), Some(9));
     }
 
@@ -151,8 +151,8 @@ mod tests {
             LogBudget::new(100, &space)
         };
         let mut ample = budget(SpaceLevel::Ample, 9000);
-        assert!(ample.take(60) && !ample.take(41) && ample.take(40));
-        assert!(!budget(SpaceLevel::Ample, 200).take(51));
-        assert!(!budget(SpaceLevel::Low, 9000).take(1));
+        assert!(ample.try_reserve(60) && !ample.try_reserve(41) && ample.try_reserve(40));
+        assert!(!budget(SpaceLevel::Ample, 200).try_reserve(51));
+        assert!(!budget(SpaceLevel::Low, 9000).try_reserve(1));
     }
 }

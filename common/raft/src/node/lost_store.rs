@@ -29,9 +29,9 @@ pub const LOG_MARK: &str = "log.mark";
 const FIRST_FILES: [&str; 2] = ["log", LOG_MARK];
 
 /// Records durably that this process has a store. Call it before the process answers requests.
-pub async fn note_begun(dir: &Path) -> Result<(), StartError> {
+pub async fn mark_store_created(dir: &Path) -> Result<(), StartError> {
     let place = dir.to_path_buf();
-    let noted = spawn_blocking(move || note(&place)).await;
+    let noted = spawn_blocking(move || write_marker(&place)).await;
     let noted = noted.unwrap_or_else(|panicked| Err(io::Error::other(panicked)));
     noted.map_err(|source| StartError::Io {
         action: format!("record that there is a store in {}", dir.display()),
@@ -39,7 +39,7 @@ pub async fn note_begun(dir: &Path) -> Result<(), StartError> {
     })
 }
 
-fn note(dir: &Path) -> io::Result<()> {
+fn write_marker(dir: &Path) -> io::Result<()> {
     let note = dir.join(BEGUN);
     if note.exists() {
         return Ok(());
@@ -55,7 +55,7 @@ pub fn is_gone(dir: &Path) -> bool {
 }
 
 /// Renames the store to `raft.lost` and removes an older `raft.lost`.
-pub fn put_away(dir: &Path) -> io::Result<()> {
+pub fn move_aside(dir: &Path) -> io::Result<()> {
     ignore_missing(fs::remove_file(dir.join(BEGUN)))?;
     let (store, away) = (dir.join(STORE), dir.join(AWAY));
     let mut entries = match fs::read_dir(&store) {
@@ -67,24 +67,24 @@ pub fn put_away(dir: &Path) -> io::Result<()> {
     if entries.next().is_none() {
         return Ok(()); // may be a mount point, which cannot be renamed
     }
-    remove(dir)?;
+    remove_lost(dir)?;
     fs::rename(&store, &away)?;
     sync_directory(dir)?;
-    if !may_stay(&away, dir) {
+    if !has_room_to_keep(&away, dir) {
         tracing::warn!(dir = %away.display(), "removing the old damaged store, because the new one needs its space");
-        remove(dir)?;
+        remove_lost(dir)?;
     }
     Ok(())
 }
 
 /// Removes `raft.lost`, if it exists.
-pub fn remove(dir: &Path) -> io::Result<()> {
+pub fn remove_lost(dir: &Path) -> io::Result<()> {
     ignore_missing(fs::remove_dir_all(dir.join(AWAY)))
 }
 
 /// True if the free space is at least twice the size of the old store, because stores need extra
 /// space during compaction. If the size is unknown, the new store has priority.
-fn may_stay(away: &Path, dir: &Path) -> bool {
+fn has_room_to_keep(away: &Path, dir: &Path) -> bool {
     let (Ok(held), Ok(disk)) = (bytes_below(away), statvfs(dir)) else {
         return false;
     };
@@ -119,8 +119,8 @@ mod tests {
         let (dir, store) = (dir.path(), dir.path().join(STORE));
         assert!(!is_gone(dir), "new");
         fs::create_dir_all(store.join("log")).unwrap();
-        note(dir).unwrap();
-        note(dir).unwrap();
+        write_marker(dir).unwrap();
+        write_marker(dir).unwrap();
         assert!(!is_gone(dir), "as it should be");
         fs::rename(&store, dir.join("elsewhere")).unwrap();
         assert!(is_gone(dir), "no directory");
@@ -129,13 +129,13 @@ mod tests {
         fs::write(store.join("log.mark"), []).unwrap();
         assert!(!is_gone(dir), "the mark says what is missing");
         fs::remove_file(store.join("log.mark")).unwrap();
-        put_away(dir).unwrap();
+        move_aside(dir).unwrap();
         assert!(!is_gone(dir) && store.exists() && !dir.join(AWAY).exists());
         fs::create_dir(store.join("state")).unwrap();
-        put_away(dir).unwrap();
+        move_aside(dir).unwrap();
         assert!(!store.exists() && dir.join(AWAY).join("state").exists());
-        put_away(dir).unwrap();
+        move_aside(dir).unwrap();
         fs::write(&store, []).unwrap();
-        assert!(put_away(dir).is_err(), "it cannot be looked at");
+        assert!(move_aside(dir).is_err(), "it cannot be looked at");
     }
 }

@@ -35,7 +35,7 @@ const PURGED_ENTRIES_MIN: u64 = 64;
 pub(crate) const LOW_SPACE_FACTOR: u64 = 16;
 
 /// Runs until the node is dropped.
-pub(crate) async fn run(node: Weak<NodeInner>) {
+pub(crate) async fn maintain_groups(node: Weak<NodeInner>) {
     let mut up_to_date_since = BTreeMap::new();
     let mut left = reclaim::LeftReplicas::default();
     let mut compaction = CompactionPolicy::default();
@@ -46,20 +46,23 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
             return;
         };
         let mut misplaced = Vec::new();
-        let logs = node.groups.iter().map(|group| group.replica.log.bytes());
+        let logs = node
+            .groups
+            .iter()
+            .map(|group| group.replica.log.bytes_since_purge());
         let large_log_bytes = large_log_bytes(&node.limits, logs);
-        let mut budget = LogBudget::new(node.limits.catch_up_bytes, &node.space.own());
-        let covers = rounds.begin(&node);
+        let mut budget = LogBudget::new(node.limits.catch_up_bytes, &node.space.own_report());
+        let covers = rounds.begin_scan(&node);
         for group in node.groups.iter().filter(|group| covers(group)) {
             check_running(&node, group);
             limit_log(&node, group, large_log_bytes, &mut budget).await;
-            reclaim::maintain(&node, group, &mut left).await;
+            reclaim::maintain_replica(&node, group, &mut left).await;
             group.return_if_readmitted();
             if group.is_leader() {
                 finish_voter_change(group);
                 // A node with little space has transferred its groups. It gets them back once it
                 // has space.
-                let preferred = group.preferred().filter(|p| {
+                let preferred = group.preferred_leader().filter(|p| {
                     *p != group.replica.node && node.space.is_ample(*p, Instant::now())
                 });
                 // Another leader would send its state from the beginning.
@@ -68,12 +71,12 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
                 misplaced.extend(preferred.map(|preferred| (group, preferred)));
             }
         }
-        reclaim::compact(&node, &mut left);
+        reclaim::compact_groups(&node, &mut left);
         // Compaction needs temporary space. A failed write for lack of space would stop the store.
-        if node.space.own().level == SpaceLevel::Ample {
-            compaction.adjust(&node.state);
+        if node.space.own_report().level == SpaceLevel::Ample {
+            compaction.adjust_triggers(&node.state);
         }
-        if !misplaced.is_empty() || node.space.own().level != SpaceLevel::Ample {
+        if !misplaced.is_empty() || node.space.own_report().level != SpaceLevel::Ample {
             rounds.cover_all();
         }
         hand_back(&misplaced, &mut up_to_date_since).await;
@@ -89,7 +92,7 @@ fn check_running(node: &NodeInner, group: &Group) {
         && !node.fatal.is_set()
     {
         node.fatal
-            .report(format!("{} has stopped: {cause}", group.id()));
+            .report_fault(format!("{} has stopped: {cause}", group.id()));
     }
 }
 
@@ -102,7 +105,7 @@ pub(crate) struct LogPositions {
 }
 
 impl LogPositions {
-    pub(crate) fn of(group: &Group) -> Self {
+    pub(crate) fn of_group(group: &Group) -> Self {
         let metrics = group.replica.raft.data_metrics();
         let metrics = metrics.borrow_watched();
         let next = |id: &Option<crate::types::LogId>| id.map_or(0, |id| id.index() + 1);
@@ -127,25 +130,25 @@ fn large_log_bytes(limits: &Limits, logs: impl Iterator<Item = u64>) -> u64 {
 
 /// Makes a checkpoint when the log has grown, and purges all but the last entries before it.
 async fn limit_log(node: &NodeInner, group: &Group, large_log_bytes: u64, budget: &mut LogBudget) {
-    let (log, positions) = (&group.replica.log, LogPositions::of(group));
+    let (log, positions) = (&group.replica.log, LogPositions::of_group(group));
     if log.is_forked() {
         return;
     }
-    let factor = match node.space.own().level {
+    let factor = match node.space.own_report().level {
         SpaceLevel::Ample => 1,
         SpaceLevel::Low | SpaceLevel::Critical => LOW_SPACE_FACTOR,
     };
-    let large = log.bytes() >= large_log_bytes / factor;
-    let mut needed = LogMaintenance::of(&node.limits, &positions, large, factor);
+    let large = log.bytes_since_purge() >= large_log_bytes / factor;
+    let mut needed = LogMaintenance::plan(&node.limits, &positions, large, factor);
     let wanted = catch_up::first_needed(group, positions.purged);
     if let Some(first) = wanted.filter(|first| needed.purge_upto >= Some(*first)) {
-        if budget.take(log.size()) {
+        if budget.try_reserve(log.total_bytes()) {
             needed.purge_upto = (first > positions.purged).then(|| first - 1);
             if needed.checkpoint {
-                log.restart_bytes(); // or each round would make a checkpoint
+                log.reset_bytes(); // or each round would make a checkpoint
             }
         } else {
-            tracing::warn!(group = %group.id(), bytes = log.size(), "the log is too large to be kept for a follower, which will get the whole state");
+            tracing::warn!(group = %group.id(), bytes = log.total_bytes(), "the log is too large to be kept for a follower, which will get the whole state");
         }
     }
     let trigger = group.replica.raft.trigger();
@@ -168,7 +171,7 @@ struct LogMaintenance {
 
 impl LogMaintenance {
     /// `large` is true if the log has too many bytes.
-    fn of(limits: &Limits, positions: &LogPositions, large: bool, factor: u64) -> Self {
+    fn plan(limits: &Limits, positions: &LogPositions, large: bool, factor: u64) -> Self {
         let since = positions.applied.saturating_sub(positions.checkpoint);
         let long = since >= limits.checkpoint_entries / factor;
         // A checkpoint flushes the state of all groups. It is not worth it for the few entries that
@@ -264,7 +267,7 @@ mod tests {
                 checkpoint: 10_000,
                 purged: 10_000 - kept,
             };
-            let needed = LogMaintenance::of(&limits, &positions, large, factor);
+            let needed = LogMaintenance::plan(&limits, &positions, large, factor);
             (needed.checkpoint, needed.purge_upto)
         };
         let (few, many) = (KEPT_ENTRIES_WHEN_LARGE, 1000);

@@ -74,7 +74,7 @@ impl NodeInner {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn find(&self, group: GroupId) -> Option<&Group> {
+    pub(crate) fn find_group(&self, group: GroupId) -> Option<&Group> {
         let at = self.groups.binary_search_by_key(&group, Group::id).ok()?;
         self.groups.get(at)
     }
@@ -88,7 +88,7 @@ impl Node {
         transport: Arc<dyn Transport>,
     ) -> Result<Arc<Self>, StartError> {
         let builder = NodeBuilder::open(config, transport).await?;
-        builder.start(groups).await
+        builder.start_node(groups).await
     }
 
     /// The identity of this process.
@@ -98,7 +98,7 @@ impl Node {
 
     /// The replica of a group, or `None` if this node hosts none.
     pub fn group(&self, group: GroupId) -> Option<Group> {
-        self.shared.find(group).cloned()
+        self.shared.find_group(group).cloned()
     }
 
     /// All replicas, ordered by group.
@@ -108,7 +108,7 @@ impl Node {
 
     /// Free space and space level of this process's disk.
     pub fn space(&self) -> SpaceReport {
-        self.shared.space.own()
+        self.shared.space.own_report()
     }
 
     /// Answers a [`eggs_proto::MessageKind::Raft`] request of a peer. Malformed requests get an
@@ -116,14 +116,20 @@ impl Node {
     pub async fn handle_peer(&self, body: Bytes, payload: Bytes) -> (Bytes, Bytes) {
         let shared = &*self.shared;
         let (witness, server) = (&shared.log.witness, &shared.peer_server);
-        let answer = stamp::answer(shared.node, witness, server, &body, &payload);
+        let answer = stamp::answer_stamped(shared.node, witness, server, &body, &payload);
         (answer.await, Bytes::new())
     }
 
     /// The condition of the replicas, for the registry.
     pub fn report(&self) -> ReplicaReport {
         // A store without peers cannot be rebuilt, so any copy of it is the best there is.
-        let has_peers = self.shared.monitor.detector().watched().next().is_some();
+        let has_peers = self
+            .shared
+            .monitor
+            .detector()
+            .watched_peers()
+            .next()
+            .is_some();
         ReplicaReport {
             position: self.shared.log.witness.position().filter(|_| has_peers),
             ..self.shared.findings.lock().clone()
@@ -131,9 +137,9 @@ impl Node {
     }
 
     /// Compares the store with a position that this process has reported earlier. If the store was
-    /// reset and has not taken part yet, [`Node::fatal`] says so, and this returns false.
+    /// reset and has not taken part yet, [`Node::wait_fatal`] says so, and this returns false.
     pub fn check_position(&self, reported: Option<StorePosition>) -> bool {
-        self.shared.log.witness.check(None, reported) != ResetVerdict::Reset
+        self.shared.log.witness.check_reset(None, reported) != ResetVerdict::Reset
     }
 
     /// Transfers leadership, stops all groups and flushes the state.
@@ -159,21 +165,21 @@ impl Node {
 
     /// Changes a row of this replica without a log entry. For tests.
     #[doc(hidden)]
-    pub fn alter(&self, group: GroupId, table: Table, key: &[u8], value: Option<&[u8]>) {
+    pub fn alter_row(&self, group: GroupId, table: Table, key: &[u8], value: Option<&[u8]>) {
         self.shared
             .state
-            .alter(group, table, key, value)
+            .alter_row(group, table, key, value)
             .expect("tests name tables that exist");
     }
 
     /// Resolves with a description when a fault must end this process.
-    pub async fn fatal(&self) -> String {
+    pub async fn wait_fatal(&self) -> String {
         self.shared.fatal.wait().await
     }
 
-    /// Ends this process because of a fault outside of its replicas. [`Node::fatal`] reports it.
-    pub fn end(&self, why: &str) {
-        self.shared.fatal.report(why);
+    /// Ends this process because of a fault outside of its replicas. [`Node::wait_fatal`] reports it.
+    pub fn report_fatal(&self, why: &str) {
+        self.shared.fatal.report_fault(why);
     }
 
     fn stop_side_tasks(&self) -> bool {
@@ -194,7 +200,7 @@ impl Node {
             if group.is_leader()
                 && let Some(successor) = successor
             {
-                waiting.push(group.changed());
+                waiting.push(group.watch_leader());
                 handing.push(group.transfer_leader(successor));
             }
         }

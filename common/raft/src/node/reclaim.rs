@@ -1,7 +1,7 @@
 //! Deletes the state of a replica that has left its group, and frees its disk space.
 //!
 //! When a group moves to another process, the old replica keeps rows that no client reads. After
-//! [`retention`] this module deletes the rows and purges the log up to the last applied entry. The
+//! [`retention_period`] this module deletes the rows and purges the log up to the last applied entry. The
 //! vote, the end of the log and the membership remain. So the replica still answers vote requests
 //! correctly.
 //!
@@ -70,7 +70,7 @@ pub(crate) struct LeftReplicas {
 
 /// Handles one replica: deletes its state if it has left, and helps reclaimed followers if it
 /// leads.
-pub(crate) async fn maintain(node: &NodeInner, group: &Group, left: &mut LeftReplicas) {
+pub(crate) async fn maintain_replica(node: &NodeInner, group: &Group, left: &mut LeftReplicas) {
     let replica = &group.replica;
     if replica.reclaimed.is_set() {
         left.since.remove(&group.id());
@@ -85,27 +85,27 @@ pub(crate) async fn maintain(node: &NodeInner, group: &Group, left: &mut LeftRep
         return;
     }
     let since = *left.since.entry(group.id()).or_insert_with(Instant::now);
-    let timeout = retention(node);
+    let timeout = retention_period(node);
     if since.elapsed() >= timeout && delete_state(group, timeout).await {
         left.to_compact.insert(group.id());
     }
 }
 
 /// Compacts the tables of one group after another, which frees the space of deleted rows.
-pub(crate) fn compact(node: &NodeInner, left: &mut LeftReplicas) {
+pub(crate) fn compact_groups(node: &NodeInner, left: &mut LeftReplicas) {
     if left.compacting.as_ref().is_some_and(|it| !it.is_finished()) {
         return;
     }
     if let Some(group) = left.to_compact.pop_first() {
         let state = Arc::clone(&node.state);
-        left.compacting = Some(spawn_blocking(move || state.compact(group)));
+        left.compacting = Some(spawn_blocking(move || state.compact_group(group)));
     }
 }
 
 /// How long a replica that has left keeps its state.
-fn retention(node: &NodeInner) -> Duration {
+fn retention_period(node: &NodeInner) -> Duration {
     let timeout = Duration::from_millis(node.limits.left_kept_ms);
-    match node.space.own().level {
+    match node.space.own_report().level {
         SpaceLevel::Ample => timeout,
         SpaceLevel::Low | SpaceLevel::Critical => timeout / LOW_SPACE_FACTOR as u32,
     }
@@ -116,8 +116,8 @@ fn has_left(group: &Group) -> bool {
     let metrics = metrics.borrow_watched();
     let knowledge = KnownMembership {
         node: group.replica.node,
-        decided: Members::of(&metrics.committed_membership_config),
-        newest: Members::of(&metrics.membership_config),
+        decided: Members::from_stored(&metrics.committed_membership_config),
+        newest: Members::from_stored(&metrics.membership_config),
         told: group.replica.left_as_of(),
     };
     metrics.current_leader != Some(group.replica.node.get()) && knowledge.has_left()
@@ -126,7 +126,7 @@ fn has_left(group: &Group) -> bool {
 /// The last applied entry, if the replica received no message from a leader for `timeout` and has
 /// applied all committed entries.
 fn last_applied_if_quiet(group: &Group, timeout: Duration) -> Option<LogId> {
-    let (_, heard) = group.replica.quiesce_state.following();
+    let (_, heard) = group.replica.quiesce_state.follower_state();
     let metrics = group.replica.raft.metrics();
     let metrics = metrics.borrow_watched();
     let quiet = heard.is_none_or(|(_, ago)| ago >= timeout);
@@ -164,7 +164,7 @@ async fn delete_state(group: &Group, timeout: Duration) -> bool {
 
 /// Purges the log of a reclaimed replica up to the last applied entry.
 async fn purge_log(group: &Group) {
-    let positions = LogPositions::of(group);
+    let positions = LogPositions::of_group(group);
     let trigger = group.replica.raft.trigger();
     // Errors mean that the group has stopped.
     if positions.checkpoint < positions.applied {
@@ -180,8 +180,10 @@ async fn offer_checkpoint(group: &Group) {
     let Some((change_context, _)) = group.replica.change_context() else {
         return;
     };
-    let positions = LogPositions::of(group);
-    let everywhere = change_context.everywhere().map_or(0, |index| index + 1);
+    let positions = LogPositions::of_group(group);
+    let everywhere = change_context
+        .replicated_index()
+        .map_or(0, |index| index + 1);
     // The follower asks until it has installed the checkpoint, and then needs the entries after it.
     let needed = group.replica.catch_ups.first_needed();
     let everywhere = needed.map_or(everywhere, |needed| needed.min(everywhere));

@@ -38,10 +38,10 @@ pub struct RefoundError(String);
 
 impl Node {
     /// What each replica of this node has in its log.
-    pub async fn survey(&self) -> Vec<ReplicaSurvey> {
+    pub async fn survey_replicas(&self) -> Vec<ReplicaSurvey> {
         let mut replicas = Vec::new();
         for group in &self.shared.groups {
-            replicas.extend(group.survey().await);
+            replicas.extend(group.survey_log().await);
         }
         replicas
     }
@@ -49,19 +49,23 @@ impl Node {
     /// The other members of this node's groups that have answered in the last seconds.
     pub fn heard_peers(&self) -> Vec<NodeId> {
         let monitor = &self.shared.monitor;
-        let mut peers: Vec<NodeId> = monitor.detector().watched().collect();
-        peers.retain(|peer| monitor.heard(*peer).is_some_and(|ago| ago < HEARD_WITHIN));
+        let mut peers: Vec<NodeId> = monitor.detector().watched_peers().collect();
+        peers.retain(|peer| {
+            monitor
+                .since_answer(*peer)
+                .is_some_and(|ago| ago < HEARD_WITHIN)
+        });
         peers
     }
 }
 
 impl Group {
     /// What this replica has in its log. `None` if it is no member of its group.
-    pub async fn survey(&self) -> Option<ReplicaSurvey> {
+    pub async fn survey_log(&self) -> Option<ReplicaSurvey> {
         let last = self.replica.log.ends().1?;
         let nodes = |ids: BTreeSet<u64>| ids.into_iter().filter_map(NodeId::from_u64).collect();
         let voters: Vec<_> = self.voter_sets().into_iter().map(nodes).collect();
-        if voters.is_empty() || !self.replica.takes_part() {
+        if voters.is_empty() || !self.replica.is_participant() {
             return None;
         }
         Some(ReplicaSurvey {

@@ -25,7 +25,7 @@ pub(crate) struct ScanRounds(u32);
 
 impl ScanRounds {
     /// Begins a scan, and returns whether it covers a group. It covers all while a peer is missing.
-    pub(crate) fn begin(&mut self, node: &NodeInner) -> impl Fn(&Group) -> bool + use<> {
+    pub(crate) fn begin_scan(&mut self, node: &NodeInner) -> impl Fn(&Group) -> bool + use<> {
         let is_full = self.0 == 0 || !node.monitor.detector().are_all_alive();
         self.0 = (self.0 + 1) % FULL_SCAN_EVERY;
         let now = Instant::now();
@@ -40,10 +40,10 @@ impl ScanRounds {
 
 /// The time between a scan that was due at `due` and has just ended, and the next one.
 pub(crate) fn pause_after(due: Instant, period: Duration) -> Duration {
-    period.mul_f64(stretch(due.elapsed()))
+    period.mul_f64(stretch_factor(due.elapsed()))
 }
 
-fn stretch(lag: Duration) -> f64 {
+fn stretch_factor(lag: Duration) -> f64 {
     lag.div_duration_f64(LAG_NORMAL).clamp(1.0, STRETCH_MAX)
 }
 
@@ -55,7 +55,7 @@ mod tests {
     fn only_a_late_scan_stretches_the_pause_and_only_so_far() {
         let period = Duration::from_secs(1);
         let pauses =
-            [0, 10, 30, 60_000].map(|ms| period.mul_f64(stretch(Duration::from_millis(ms))));
+            [0, 10, 30, 60_000].map(|ms| period.mul_f64(stretch_factor(Duration::from_millis(ms))));
         assert_eq!(
             pauses.map(|pause| pause.as_secs_f64().round() as u64),
             [1, 1, 3, 5]

@@ -72,7 +72,7 @@ impl NodeBuilder {
                 return Err(StartError::Reset(position.batch));
             }
             ResetCheck::Reached(_) | ResetCheck::Peers => {}
-            ResetCheck::Off => log.witness.trust(),
+            ResetCheck::Off => log.witness.trust_store(),
         }
         let transport: Arc<dyn Transport> = Arc::new(StampedTransport {
             node: config.node,
@@ -95,7 +95,10 @@ impl NodeBuilder {
         })
     }
 
-    pub(crate) async fn start(self, mut specs: Vec<GroupSpec>) -> Result<Arc<Node>, StartError> {
+    pub(crate) async fn start_node(
+        self,
+        mut specs: Vec<GroupSpec>,
+    ) -> Result<Arc<Node>, StartError> {
         specs.sort_by_key(|spec| spec.group);
         let votes_from = Instant::now() + self.config.timing.vote_pause();
         let mut peer_server = PeerServer::new(
@@ -106,10 +109,10 @@ impl NodeBuilder {
         );
         let mut begun = Vec::with_capacity(specs.len());
         for spec in specs {
-            let one = self.begin(spec).await?;
+            let one = self.start_group(spec).await?;
             let alone = one.voters.len() == 1 && one.voters.contains(&self.config.node);
             let vote_pause = (!one.pristine && !alone).then_some(votes_from);
-            peer_server.add(&one.group.replica, Arc::clone(&one.notices), vote_pause);
+            peer_server.add_replica(&one.group.replica, Arc::clone(&one.notices), vote_pause);
             begun.push(one);
         }
         let shared = Arc::new(NodeInner {
@@ -133,26 +136,26 @@ impl NodeBuilder {
         let (timing, node) = (self.config.timing, || Arc::downgrade(&shared));
         let period = Duration::from_millis(timing.heartbeat_ms);
         let tasks = [
-            tokio::spawn(elections(begun, votes_from, timing)),
-            tokio::spawn(maintenance::run(node())),
-            tokio::spawn(space::run(node())),
-            tokio::spawn(scrub::run(node())),
-            tokio::spawn(history::run(node())),
-            tokio::spawn(watchdog::run(node())),
+            tokio::spawn(enable_elections(begun, votes_from, timing)),
+            tokio::spawn(maintenance::maintain_groups(node())),
+            tokio::spawn(space::watch_space(node())),
+            tokio::spawn(scrub::compare_groups(node())),
+            tokio::spawn(history::persist_positions(node())),
+            tokio::spawn(watchdog::watch_groups(node())),
             tokio::spawn(quiesce::run_heartbeats(node(), period)),
             tokio::spawn(quiesce::run_probes(node())),
             tokio::spawn(quiesce::run_election_timers(node(), timing)),
         ];
         #[cfg(not(feature = "sim"))]
-        scrub::reread::begin(&shared);
+        scrub::reread::spawn_reader(&shared);
         let tasks = tasks.map(|task| task.abort_handle()).into();
         Ok(Arc::new(Node { shared, tasks }))
     }
 
-    async fn begin(&self, spec: GroupSpec) -> Result<StartedGroup, StartError> {
+    async fn start_group(&self, spec: GroupSpec) -> Result<StartedGroup, StartError> {
         let group = spec.group;
         let failed = |cause: String| StartError::Group { group, cause };
-        let log = self.log.group(group);
+        let log = self.log.group_log(group);
         let context = ReplicaContext {
             fatal: self.fatal.clone(),
             digests: Arc::clone(&self.digests),
@@ -197,7 +200,7 @@ impl NodeBuilder {
                 .map_err(|cause| failed(cause.to_string()))?;
         }
         let members = raft
-            .with_raft_state(|state| Members::of(state.membership_state.effective()))
+            .with_raft_state(|state| Members::from_stored(state.membership_state.effective()))
             .await
             .map_err(|cause| failed(cause.to_string()))?;
         // A reclaimed replica has left its group. It campaigns again once a later membership
@@ -306,13 +309,13 @@ fn raft_config(timing: &Timing, limits: &Limits) -> Result<openraft::Config, Sta
 
 /// Lets groups campaign. Groups that prefer this node begin, the others follow a little later. So a
 /// cluster that starts together spreads its leaders without competing elections.
-async fn elections(begun: Vec<StartedGroup>, votes_from: Instant, timing: Timing) {
+async fn enable_elections(begun: Vec<StartedGroup>, votes_from: Instant, timing: Timing) {
     let start = Instant::now();
     let head_start = Duration::from_millis(2 * timing.election_ms_min);
     let (mut first, mut second) = (Vec::new(), Vec::new());
     for one in begun {
         let replica = &one.group.replica;
-        let preferred = members::preferred(replica.group.0, &one.voters);
+        let preferred = members::preferred_leader(replica.group.0, &one.voters);
         let ours = preferred == Some(replica.node);
         let at = if one.voters.len() == 1 || one.pristine {
             start
@@ -333,8 +336,8 @@ async fn elections(begun: Vec<StartedGroup>, votes_from: Instant, timing: Timing
         tokio::time::sleep_until(at).await;
         let replica = &one.group.replica;
         let raft = &replica.raft;
-        replica.quiesce_state.let_campaign();
-        if !replica.takes_part() {
+        replica.quiesce_state.allow_campaign();
+        if !replica.is_participant() {
             continue;
         }
         raft.runtime_config().elect(true);

@@ -65,7 +65,7 @@ struct GroupWatch {
 }
 
 /// Updates the troubles of the node until it is dropped.
-pub(crate) async fn run(node: Weak<NodeInner>) {
+pub(crate) async fn watch_groups(node: Weak<NodeInner>) {
     let mut watches: BTreeMap<GroupId, GroupWatch> = BTreeMap::new();
     // The first round is at once, so that a restart does not interrupt the report of a fork.
     let mut rounds = tokio::time::interval(ROUND);
@@ -77,9 +77,12 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
             return;
         };
         let mut troubles = Vec::new();
-        let covers = scans.begin(&node);
+        let covers = scans.begin_scan(&node);
         for group in node.groups.iter().filter(|group| covers(group)) {
-            let found = watches.entry(group.id()).or_default().check(&node, group);
+            let found = watches
+                .entry(group.id())
+                .or_default()
+                .find_troubles(&node, group);
             let group = group.id();
             let found = found.into_iter();
             troubles.extend(found.map(|(node, kind)| ReplicaTrouble { group, node, kind }));
@@ -101,7 +104,7 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
 }
 
 impl GroupWatch {
-    fn check(&mut self, node: &NodeInner, group: &Group) -> Vec<(NodeId, TroubleKind)> {
+    fn find_troubles(&mut self, node: &NodeInner, group: &Group) -> Vec<(NodeId, TroubleKind)> {
         let (own, mut found) = (node.node, Vec::new());
         if group.replica.log.is_forked() {
             return vec![(own, TroubleKind::Forked)];
@@ -111,7 +114,7 @@ impl GroupWatch {
         let (applied, committed) = (end(status.applied), end(status.committed));
         if status.leader != Some(own) {
             self.followers.clear();
-            node.comparisons.forget(group.id());
+            node.comparisons.forget_group(group.id());
             let is_late = self.applied.is_late(applied, committed);
             return Vec::from_iter(is_late.then_some((own, TroubleKind::Lags)));
         }
@@ -130,8 +133,8 @@ impl GroupWatch {
             silent += usize::from(is_silent);
             let matched = status.progress.get(&peer).and_then(|known| known.matched);
             let is_late = watch.log.is_late(end(matched), committed);
-            watch.is_unknown =
-                matched.is_none() && (watch.is_unknown || node.monitor.heard(peer).is_none());
+            watch.is_unknown = matched.is_none()
+                && (watch.is_unknown || node.monitor.since_answer(peer).is_none());
             let catches_up = is_alive && group.replica.catch_ups.contains(peer);
             if is_late || is_silent || catches_up || watch.is_unknown {
                 found.push((peer, TroubleKind::Lags));

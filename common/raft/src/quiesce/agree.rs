@@ -23,9 +23,9 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 pub(super) fn has_new_entries(group: &Group) -> bool {
     let last = group.replica.raft.data_metrics().borrow_watched().last_log;
     let quiesce_state = &group.replica.quiesce_state;
-    let moved = !last.is_some_and(|last| quiesce_state.quiesced_after(last.index()));
+    let moved = !last.is_some_and(|last| quiesce_state.is_quiesced_after(last.index()));
     if moved {
-        quiesce_state.touch();
+        quiesce_state.record_request();
     }
     moved
 }
@@ -33,7 +33,7 @@ pub(super) fn has_new_entries(group: &Group) -> bool {
 /// Asks the members to quiesce if the group is idle.
 pub(super) fn quiesce_if_idle(node: &NodeInner, group: &Group) {
     let quiesce_state = &group.replica.quiesce_state;
-    if quiesce_state.idle() < IDLE || node.is_stopping() {
+    if quiesce_state.idle_time() < IDLE || node.is_stopping() {
         return;
     }
     let Some(request) = quiesce_request(node, group) else {
@@ -47,7 +47,7 @@ pub(super) fn quiesce_if_idle(node: &NodeInner, group: &Group) {
             if asking.await {
                 quiesce_state.quiesce(request.last_log.index(), IDLE);
             }
-            quiesce_state.done_asking();
+            quiesce_state.end_asking();
         });
     }
 }
@@ -100,9 +100,9 @@ fn ask_members(
     let request = PeerRequest::Quiesce(request).encode();
     let group = group.id();
     let asking = peers.into_iter().map(|peer| {
-        let link = node.peer_links.link(peer);
+        let link = node.peer_links.link_to(peer);
         let request = request.clone();
-        async move { link.ask(group, request, TIMEOUT).await }
+        async move { link.call_peer(group, request, TIMEOUT).await }
     });
     let answers = futures::future::join_all(asking);
     async move {

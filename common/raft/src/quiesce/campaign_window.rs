@@ -52,7 +52,7 @@ impl CampaignWindow {
 
     /// Ends and begins turns. `leaderless` has the groups that want to campaign, in the order in
     /// which they should begin. Returns the new size if the window has shrunk.
-    pub(super) fn update(&mut self, leaderless: &[GroupId], now: Instant) -> Option<usize> {
+    pub(super) fn update_turns(&mut self, leaderless: &[GroupId], now: Instant) -> Option<usize> {
         let mut before = std::mem::take(&mut self.groups);
         let keep = |group: &GroupId| (*group, before.remove(group).unwrap_or_default());
         self.groups = leaderless.iter().map(keep).collect();
@@ -116,11 +116,11 @@ mod tests {
     fn failed_turns_shrink_the_window_until_all_groups_have_leaders() {
         let (mut window, all, begin) = (CampaignWindow::new(TURN), groups(256), Instant::now());
         for (turns, size) in (0..).zip([256, 64, 16, 4, 1, 1]) {
-            window.update(&all, begin + TURN * turns);
+            window.update_turns(&all, begin + TURN * turns);
             assert_eq!(running(&window, &all).len(), size);
         }
-        window.update(&[], begin + TURN * 6);
-        window.update(&all, begin + TURN * 6);
+        window.update_turns(&[], begin + TURN * 6);
+        window.update_turns(&all, begin + TURN * 6);
         assert_eq!(running(&window, &all), all);
     }
 
@@ -129,7 +129,7 @@ mod tests {
         let (mut window, mut now) = (CampaignWindow::new(TURN), Instant::now());
         let mut leaderless = groups(256);
         for _ in 0..1000 {
-            window.update(&leaderless, now);
+            window.update_turns(&leaderless, now);
             let campaigns = running(&window, &leaderless);
             if campaigns.len() <= 3 {
                 leaderless.retain(|group| !campaigns.contains(group));
@@ -143,11 +143,11 @@ mod tests {
     fn groups_that_never_win_do_not_keep_the_window() {
         let (mut window, all, begin) = (CampaignWindow::new(TURN), groups(4), Instant::now());
         for turns in 0..100 {
-            window.update(&all[..1], begin + TURN * turns);
+            window.update_turns(&all[..1], begin + TURN * turns);
         }
         // The groups that come later have had fewer turns, but each gets only one in a row.
         for (turns, group) in (100..).zip([1, 2, 3, 0, 1]) {
-            window.update(&all, begin + TURN * turns);
+            window.update_turns(&all, begin + TURN * turns);
             assert_eq!(running(&window, &all), [GroupId(group)]);
         }
     }

@@ -29,7 +29,7 @@ const ROUND_AS_SUCCESSOR: Duration = Duration::from_millis(25);
 const CAMPAIGN_AGAIN: Duration = Duration::from_millis(75);
 
 /// Runs until the node is dropped.
-pub(crate) async fn run(node: Weak<NodeInner>, timing: Timing) {
+pub(crate) async fn run_timers(node: Weak<NodeInner>, timing: Timing) {
     let mut known = BTreeMap::new();
     let mut window = CampaignWindow::new(timing.campaign_turn());
     let mut timers = ElectionTimers::default();
@@ -38,7 +38,7 @@ pub(crate) async fn run(node: Weak<NodeInner>, timing: Timing) {
         let Some(node) = node.upgrade() else {
             return;
         };
-        let changes = changes(&node, &mut known);
+        let changes = peer_changes(&node, &mut known);
         for group in node.groups.iter().filter(|_| changes.returned) {
             if !changes.restarted.is_empty()
                 && group
@@ -48,7 +48,7 @@ pub(crate) async fn run(node: Weak<NodeInner>, timing: Timing) {
                 group.replica.quiesce_state.forget_leader();
             }
             if group.is_leader() {
-                wake(group).await;
+                wake_group(group).await;
             }
         }
         if changes.returned || changes.left || Instant::now() >= due {
@@ -69,7 +69,7 @@ pub(crate) async fn run(node: Weak<NodeInner>, timing: Timing) {
 struct ElectionTimers(BTreeSet<GroupId>);
 
 impl ElectionTimers {
-    fn switch(&mut self, group: &Group, runs: bool) {
+    fn set_running(&mut self, group: &Group, runs: bool) {
         let has_changed = match runs {
             true => self.0.remove(&group.id()),
             false => self.0.insert(group.id()),
@@ -89,7 +89,7 @@ struct PeerChanges {
     restarted: Vec<NodeId>,
 }
 
-fn changes(
+fn peer_changes(
     node: &NodeInner,
     known: &mut BTreeMap<NodeId, (Option<u64>, PeerStatus)>,
 ) -> PeerChanges {
@@ -99,7 +99,7 @@ fn changes(
         restarted: Vec::new(),
     };
     let detector = node.monitor.detector();
-    let peers: Vec<NodeId> = detector.watched().collect();
+    let peers: Vec<NodeId> = detector.watched_peers().collect();
     for peer in peers {
         let status = detector.status(peer);
         let (life, before) = known
@@ -124,8 +124,8 @@ fn changes(
 }
 
 /// Wakes a quiesced group, so that its members get a heartbeat.
-async fn wake(group: &Group) {
-    if group.replica.quiesce_state.touch() == WakeResult::Woken {
+async fn wake_group(group: &Group) {
+    if group.replica.quiesce_state.record_request() == WakeResult::Woken {
         // An error means that the group has stopped.
         let _ = group.replica.raft.trigger().heartbeat().await;
     }
@@ -153,7 +153,7 @@ async fn adjust_timers(
             | ElectionPolicy::Defer => CampaignProspect::Hopeless,
         };
         match prospect {
-            CampaignProspect::Hopeless => timers.switch(group, false),
+            CampaignProspect::Hopeless => timers.set_running(group, false),
             CampaignProspect::Preferred | CampaignProspect::Eligible => {
                 candidates.push((prospect, group, policy));
             }
@@ -161,7 +161,7 @@ async fn adjust_timers(
     }
     candidates.sort_by_key(|(prospect, ..)| *prospect);
     let leaderless: Vec<GroupId> = candidates.iter().map(|(_, group, _)| group.id()).collect();
-    if let Some(at_once) = window.update(&leaderless, Instant::now())
+    if let Some(at_once) = window.update_turns(&leaderless, Instant::now())
         && at_once < leaderless.len()
     {
         let groups = leaderless.len();
@@ -180,7 +180,7 @@ async fn adjust_timers(
     };
     for (_, group, policy) in candidates {
         let (replica, has_turn) = (&group.replica, window.has_turn(group.id()));
-        timers.switch(group, has_turn);
+        timers.set_running(group, has_turn);
         if has_turn && policy == ElectionPolicy::Campaign {
             round = ROUND_AS_SUCCESSOR;
             // A new campaign discards the answers to the last one. So it waits until they are due.

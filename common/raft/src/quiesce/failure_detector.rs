@@ -76,17 +76,17 @@ impl Detector {
     }
 
     /// Advances the clock.
-    pub(crate) fn look(&mut self, now: Instant) {
-        self.clock.look(now);
+    pub(crate) fn advance_clock(&mut self, now: Instant) {
+        self.clock.advance_to(now);
     }
 
-    /// The current running time. Pass it to [`Self::answered`] with the answer.
+    /// The current running time. Pass it to [`Self::record_answer`] with the answer.
     pub(crate) const fn now(&self) -> Duration {
         self.clock.elapsed()
     }
 
     /// Sets the peers to monitor.
-    pub(crate) fn watch(&mut self, peers: impl Iterator<Item = NodeId>) {
+    pub(crate) fn watch_peers(&mut self, peers: impl Iterator<Item = NodeId>) {
         let now = self.now();
         let mut before = std::mem::take(&mut self.peers);
         for id in peers {
@@ -101,16 +101,17 @@ impl Detector {
         }
     }
 
-    pub(crate) fn watched(&self) -> impl Iterator<Item = NodeId> + '_ {
+    pub(crate) fn watched_peers(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.peers.keys().copied()
     }
 
     pub(crate) fn are_all_alive(&self) -> bool {
-        self.watched().all(|peer| self.status(peer).is_alive())
+        self.watched_peers()
+            .all(|peer| self.status(peer).is_alive())
     }
 
     /// The peer has answered the probe that was sent at `asked`.
-    pub(crate) fn answered(&mut self, peer: NodeId, asked: Duration, incarnation: u64) {
+    pub(crate) fn record_answer(&mut self, peer: NodeId, asked: Duration, incarnation: u64) {
         let round_trip = self.now().saturating_sub(asked);
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.round_trip = round_trip.max(peer.round_trip * 15 / 16);
@@ -121,7 +122,7 @@ impl Detector {
     }
 
     /// A connection to the peer failed.
-    pub(crate) fn failed(&mut self, peer: NodeId) {
+    pub(crate) fn record_failure(&mut self, peer: NodeId) {
         let now = self.now();
         if let Some(peer) = self.peers.get_mut(&peer) {
             if peer.failures == 0 {
@@ -132,7 +133,7 @@ impl Detector {
     }
 
     /// Time since the peer's last answer.
-    pub(crate) fn heard(&self, peer: NodeId) -> Option<Duration> {
+    pub(crate) fn since_answer(&self, peer: NodeId) -> Option<Duration> {
         let peer = self.peers.get(&peer)?;
         peer.incarnation?;
         Some(self.now().saturating_sub(peer.heard))
@@ -188,7 +189,7 @@ mod tests {
     fn watching() -> (Detector, Instant) {
         let begin = Instant::now();
         let mut detector = Detector::new(500 * MS, 200 * MS, begin);
-        detector.watch([PEER].into_iter());
+        detector.watch_peers([PEER].into_iter());
         (detector, begin)
     }
 
@@ -196,7 +197,7 @@ mod tests {
         let mut at = detector.now();
         while at < until_ms * MS {
             at += 100 * MS;
-            detector.look(begin + at);
+            detector.advance_clock(begin + at);
         }
     }
 
@@ -204,7 +205,7 @@ mod tests {
     fn silence_raises_suspicion_and_an_answer_clears_suspicion() {
         let (mut detector, begin) = watching();
         assert_eq!(detector.status(PEER), PeerStatus::Unknown);
-        detector.answered(PEER, detector.now(), 7);
+        detector.record_answer(PEER, detector.now(), 7);
         let alive = PeerStatus::Alive { incarnation: 7 };
         assert_eq!(detector.status(PEER), alive);
         pass(&mut detector, begin, 500);
@@ -214,9 +215,9 @@ mod tests {
         assert_eq!(detector.status(PEER), PeerStatus::Suspect { since });
         // An answer that took longer than any backoff does not prove that the peer is alive now.
         pass(&mut detector, begin, 5000);
-        detector.answered(PEER, 50 * MS, 7);
+        detector.record_answer(PEER, 50 * MS, 7);
         assert!(!detector.status(PEER).is_alive());
-        detector.answered(PEER, 4950 * MS, 8);
+        detector.record_answer(PEER, 4950 * MS, 8);
         let status = detector.status(PEER);
         assert_eq!(status, PeerStatus::Alive { incarnation: 8 });
     }
@@ -225,13 +226,13 @@ mod tests {
     fn silence_tolerance_follows_the_round_trip_time() {
         let (mut detector, begin) = watching();
         pass(&mut detector, begin, 400);
-        detector.answered(PEER, Duration::ZERO, 7);
+        detector.record_answer(PEER, Duration::ZERO, 7);
         pass(&mut detector, begin, 1600);
         assert!(detector.status(PEER).is_alive());
         pass(&mut detector, begin, 1700);
         assert!(!detector.status(PEER).is_alive());
         for _ in 0..20 {
-            detector.answered(PEER, detector.now(), 7);
+            detector.record_answer(PEER, detector.now(), 7);
         }
         pass(&mut detector, begin, 2300);
         assert!(!detector.status(PEER).is_alive());
@@ -240,24 +241,24 @@ mod tests {
     #[test]
     fn own_pause_raises_no_suspicion() {
         let (mut detector, begin) = watching();
-        detector.answered(PEER, detector.now(), 7);
-        detector.look(begin + 60_000 * MS);
+        detector.record_answer(PEER, detector.now(), 7);
+        detector.advance_clock(begin + 60_000 * MS);
         assert!(detector.status(PEER).is_alive());
-        assert_eq!(detector.heard(PEER), Some(200 * MS));
+        assert_eq!(detector.since_answer(PEER), Some(200 * MS));
     }
 
     #[test]
     fn suspicion_needs_two_lost_connections() {
         let (mut detector, _) = watching();
-        detector.answered(PEER, detector.now(), 7);
-        detector.failed(PEER);
+        detector.record_answer(PEER, detector.now(), 7);
+        detector.record_failure(PEER);
         assert!(detector.status(PEER).is_alive());
-        detector.answered(PEER, detector.now(), 7);
-        detector.failed(PEER);
+        detector.record_answer(PEER, detector.now(), 7);
+        detector.record_failure(PEER);
         assert!(detector.status(PEER).is_alive());
-        detector.failed(PEER);
+        detector.record_failure(PEER);
         assert!(matches!(detector.status(PEER), PeerStatus::Suspect { .. }));
-        detector.watch(std::iter::empty());
+        detector.watch_peers(std::iter::empty());
         assert_eq!(detector.status(PEER), PeerStatus::Unknown);
     }
 }

@@ -15,7 +15,7 @@ use crate::node::scan_pace::ScanRounds;
 use crate::published::PublishedState as _;
 
 /// Runs until the node is dropped.
-pub(crate) async fn run(node: Weak<NodeInner>, period: Duration) {
+pub(crate) async fn send_heartbeats(node: Weak<NodeInner>, period: Duration) {
     let mut heartbeats = tokio::time::interval(period);
     heartbeats.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let Some(mut changes) = node.upgrade().map(|node| leader_changes(&node)) else {
@@ -38,7 +38,7 @@ pub(crate) async fn run(node: Weak<NodeInner>, period: Duration) {
         let Some(node) = node.upgrade() else {
             return;
         };
-        let covers = scans.begin(&node);
+        let covers = scans.begin_scan(&node);
         for group in led.iter().map(|at| &node.groups[*at]) {
             let is_quiesced = group.replica.quiesce_state.is_quiesced();
             if is_quiesced && !(covers(group) && agree::has_new_entries(group)) {
@@ -62,7 +62,7 @@ pub(crate) async fn run(node: Weak<NodeInner>, period: Duration) {
 fn leader_changes(node: &NodeInner) -> impl Stream<Item = (usize, bool)> + Unpin + use<> {
     let own = Some(node.node);
     stream::select_all(node.groups.iter().enumerate().map(|(at, group)| {
-        let watch = group.changed();
+        let watch = group.watch_leader();
         let first = stream::iter([watch.last()]);
         let later = stream::unfold(watch, |mut watch| async {
             Some((watch.changed().await?, watch))

@@ -23,7 +23,7 @@ const CLAIM_EVERY: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(15);
 
 /// Probes all members of this node's groups until the node is dropped.
-pub(crate) async fn run(node: Weak<NodeInner>) {
+pub(crate) async fn probe_peers(node: Weak<NodeInner>) {
     let (mut claim_at, mut scans) = (Instant::now(), ScanRounds::default());
     loop {
         let Some(node) = node.upgrade() else {
@@ -34,24 +34,24 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
         if is_claiming {
             claim_at = now + CLAIM_EVERY;
         }
-        let may_differ = is_claiming && node.groups.iter().any(scans.begin(&node));
-        let members = may_differ.then(|| members(&node));
+        let may_differ = is_claiming && node.groups.iter().any(scans.begin_scan(&node));
+        let members = may_differ.then(|| all_members(&node));
         let (peers, are_all_alive): (Vec<NodeId>, _) = {
             let mut detector = node.monitor.detector();
-            detector.look(now);
+            detector.advance_clock(now);
             if let Some(members) = members {
-                detector.watch(members.into_iter());
+                detector.watch_peers(members.into_iter());
             }
-            (detector.watched().collect(), detector.are_all_alive())
+            (detector.watched_peers().collect(), detector.are_all_alive())
         };
         for peer in peers {
             let claims = if is_claiming {
-                claims(&node, peer)
+                quiesce_claims(&node, peer)
             } else {
                 Vec::new()
             };
             let monitor = Arc::clone(&node.monitor);
-            tokio::spawn(exchange(monitor, Arc::downgrade(&node), peer, claims));
+            tokio::spawn(probe_peer(monitor, Arc::downgrade(&node), peer, claims));
         }
         let period = if are_all_alive {
             PROBE_PERIOD
@@ -68,7 +68,7 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
     }
 }
 
-fn members(node: &NodeInner) -> std::collections::BTreeSet<NodeId> {
+fn all_members(node: &NodeInner) -> std::collections::BTreeSet<NodeId> {
     let mut all = std::collections::BTreeSet::new();
     for group in &node.groups {
         let metrics = group.replica.raft.metrics();
@@ -81,9 +81,9 @@ fn members(node: &NodeInner) -> std::collections::BTreeSet<NodeId> {
 }
 
 /// The local groups that are quiesced under a peer, with their terms.
-fn claims(node: &NodeInner, peer: NodeId) -> Vec<(u16, u64)> {
+fn quiesce_claims(node: &NodeInner, peer: NodeId) -> Vec<(u16, u64)> {
     let resting = |group: &Group| {
-        let (quiesced_in, _) = group.replica.quiesce_state.following();
+        let (quiesced_in, _) = group.replica.quiesce_state.follower_state();
         let term = quiesced_in?;
         (group.leader() == Some(peer)).then_some((group.id().0, term))
     };
@@ -92,7 +92,7 @@ fn claims(node: &NodeInner, peer: NodeId) -> Vec<(u16, u64)> {
 
 /// Sends one probe and handles the answer. It does not hold the node, because a silent peer delays
 /// the answer.
-async fn exchange(
+async fn probe_peer(
     monitor: Arc<PeerMonitor>,
     node: Weak<NodeInner>,
     peer: NodeId,
@@ -115,13 +115,13 @@ async fn exchange(
             if let Some(PeerResponse::Probe(answer)) = answer
                 && let Some(node) = node.upgrade()
             {
-                take(&node, peer, asked, &claims, &answer);
+                handle_answer(&node, peer, asked, &claims, &answer);
             }
         }
         Err(TransportError::Unreachable(..)) => {
             let suspected = {
                 let mut detector = monitor.detector();
-                detector.failed(peer);
+                detector.record_failure(peer);
                 !detector.status(peer).is_alive()
             };
             if suspected {
@@ -134,7 +134,7 @@ async fn exchange(
     }
 }
 
-fn take(
+fn handle_answer(
     node: &NodeInner,
     peer: NodeId,
     asked: Duration,
@@ -143,15 +143,15 @@ fn take(
 ) {
     node.monitor
         .detector()
-        .answered(peer, asked, answer.incarnation);
-    node.peer_links.link(peer).note_answer();
-    node.space.heard(peer, answer.space, Instant::now());
+        .record_answer(peer, asked, answer.incarnation);
+    node.peer_links.link_to(peer).note_answer();
+    node.space.record_peer(peer, answer.space, Instant::now());
     for (group, term) in claims {
         if answer.disputed.contains(group)
-            && let Some(group) = node.find(GroupId(*group))
+            && let Some(group) = node.find_group(GroupId(*group))
         {
             tracing::debug!(group = %group.id(), %peer, "the leader disputes that the group is quiesced");
-            group.replica.quiesce_state.dispute(*term);
+            group.replica.quiesce_state.record_dispute(*term);
         }
     }
 }

@@ -36,9 +36,9 @@ mod waking_clock;
 
 pub(crate) use agree::answer_quiesce;
 pub(crate) use election_policy::ElectionPolicy;
-pub(crate) use election_timer::run as run_election_timers;
+pub(crate) use election_timer::run_timers as run_election_timers;
 pub(crate) use failure_detector::PeerStatus;
-pub(crate) use heartbeats::run as run_heartbeats;
-pub(crate) use liveness::run as run_probes;
+pub(crate) use heartbeats::send_heartbeats as run_heartbeats;
+pub(crate) use liveness::probe_peers as run_probes;
 pub(crate) use peer_monitor::{PeerMonitor, ReplicaView};
 pub(crate) use quiesce_state::{QuiesceState, WakeResult};

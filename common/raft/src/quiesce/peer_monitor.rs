@@ -83,11 +83,11 @@ impl PeerMonitor {
     }
 
     /// Time since a peer process last answered.
-    pub(crate) fn heard(&self, peer: NodeId) -> Option<Duration> {
-        self.detector().heard(peer)
+    pub(crate) fn since_answer(&self, peer: NodeId) -> Option<Duration> {
+        self.detector().since_answer(peer)
     }
 
-    fn timeout(&self, leader: NodeId) -> LeaderTimeouts {
+    fn timeouts_for(&self, leader: NodeId) -> LeaderTimeouts {
         let backoff = self.detector().backoff(leader);
         LeaderTimeouts {
             group: self.timing.group_silence().mul_f64(backoff),
@@ -105,7 +105,7 @@ impl PeerMonitor {
             return ElectionPolicy::RunTimer;
         };
         let status = self.status(leader);
-        let (quiesced_in, heard) = of.quiesce_state.following();
+        let (quiesced_in, heard) = of.quiesce_state.follower_state();
         let successor = match status {
             PeerStatus::Suspect { .. } => self.successor(of),
             PeerStatus::Alive { .. } | PeerStatus::Unknown => Successor::Other,
@@ -117,7 +117,7 @@ impl PeerMonitor {
             heard,
             successor,
         };
-        following.election_policy(self.timeout(leader))
+        following.election_policy(self.timeouts_for(leader))
     }
 
     /// Whether a replica without a leader can win an election.
@@ -140,7 +140,7 @@ impl PeerMonitor {
         let has_quorum = configs.all(|ids| ids.iter().filter(is_suspect).count() * 2 < ids.len());
         if !voters.contains(&self.node) || !has_quorum {
             CampaignProspect::Hopeless
-        } else if crate::group::members::preferred(of.group, &voters) == Some(self.node) {
+        } else if crate::group::members::preferred_leader(of.group, &voters) == Some(self.node) {
             CampaignProspect::Preferred
         } else {
             CampaignProspect::Eligible
@@ -151,12 +151,12 @@ impl PeerMonitor {
     fn successor(&self, of: ReplicaView<'_>) -> Successor {
         let members = {
             let metrics = of.raft.metrics();
-            crate::group::members::Members::of(&metrics.borrow_watched().membership_config)
+            crate::group::members::Members::from_stored(&metrics.borrow_watched().membership_config)
         };
         let detector = self.detector();
         let lives = |id: &NodeId| *id == self.node || detector.status(*id).is_alive();
         let living: BTreeSet<NodeId> = members.target.into_iter().filter(lives).collect();
-        if crate::group::members::preferred(of.group, &living) == Some(self.node) {
+        if crate::group::members::preferred_leader(of.group, &living) == Some(self.node) {
             Successor::This
         } else {
             Successor::Other

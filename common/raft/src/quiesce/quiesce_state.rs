@@ -15,7 +15,7 @@ const CONFIRMATION: Duration = Duration::from_millis(100);
 /// A group rests once it has been quiesced for this time. Each scan has seen its state by then.
 const RESTS_AFTER_MS: u64 = 3_000;
 
-/// Result of [`QuiesceState::touch`].
+/// Result of [`QuiesceState::record_request`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WakeResult {
     /// The group was awake.
@@ -79,7 +79,7 @@ impl QuiesceState {
     }
 
     /// Records a request, and wakes the group.
-    pub(crate) fn touch(&self) -> WakeResult {
+    pub(crate) fn record_request(&self) -> WakeResult {
         // Store first, then check. `quiesce` does the same in reverse, so one of the two sees the
         // other.
         self.active_ms.store(self.now_ms(), Ordering::SeqCst);
@@ -101,19 +101,19 @@ impl QuiesceState {
         let is_repeated =
             (CONFIRMATION.as_millis()..idle).contains(&u128::from(now.saturating_sub(last)));
         if is_repeated || !self.is_quiesced() {
-            self.touch();
+            self.record_request();
         }
     }
 
     /// Records a read under a valid lease. It keeps the group awake, but does not wake it.
     pub(crate) fn note_leased_read(&self) {
         if !self.is_quiesced() {
-            self.touch();
+            self.record_request();
         }
     }
 
     /// Time since the leader's last request.
-    pub(crate) fn idle(&self) -> Duration {
+    pub(crate) fn idle_time(&self) -> Duration {
         let active = self.active_ms.load(Ordering::SeqCst);
         Duration::from_millis(self.now_ms().saturating_sub(active))
     }
@@ -124,7 +124,7 @@ impl QuiesceState {
     }
 
     /// True if the group quiesced with exactly this last entry.
-    pub(crate) fn quiesced_after(&self, index: u64) -> bool {
+    pub(crate) fn is_quiesced_after(&self, index: u64) -> bool {
         self.quiesced_after.load(Ordering::SeqCst) == index.saturating_add(1)
     }
 
@@ -141,7 +141,7 @@ impl QuiesceState {
         self.begin_rest();
         self.quiesced_after
             .store(index.saturating_add(1), Ordering::SeqCst);
-        if self.idle() < idle {
+        if self.idle_time() < idle {
             self.quiesced_after.store(0, Ordering::SeqCst);
             self.end_rest();
         }
@@ -170,26 +170,26 @@ impl QuiesceState {
     }
 
     /// True if this leader has transferred its leadership in this term.
-    pub(crate) fn handed_over(&self, term: u64) -> bool {
+    pub(crate) fn has_handed_over(&self, term: u64) -> bool {
         let handed_over = self.handed_over.load(Ordering::SeqCst) == term.saturating_add(1);
         handed_over && !planted(Bug::SuccessorAwaited)
     }
 
-    /// True if the caller may ask the members. It must call [`QuiesceState::done_asking`]
+    /// True if the caller may ask the members. It must call [`QuiesceState::end_asking`]
     /// afterwards.
     pub(crate) fn begin_asking(&self) -> bool {
         !self.asking.swap(true, Ordering::SeqCst)
     }
 
-    pub(crate) fn done_asking(&self) {
+    pub(crate) fn end_asking(&self) {
         self.asking.store(false, Ordering::SeqCst);
     }
 
-    pub(crate) fn campaigns(&self) -> bool {
+    pub(crate) fn can_campaign(&self) -> bool {
         self.campaigns.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn let_campaign(&self) {
+    pub(crate) fn allow_campaign(&self) {
         self.campaigns.store(true, Ordering::Relaxed);
     }
 
@@ -200,7 +200,7 @@ impl QuiesceState {
     }
 
     /// The follower has accepted a message from the leader of this term.
-    pub(crate) fn heard(&self, term: u64) {
+    pub(crate) fn record_leader(&self, term: u64) {
         self.follower.lock().heard = Some((term, Instant::now()));
     }
 
@@ -211,7 +211,7 @@ impl QuiesceState {
     }
 
     /// The leader disputes that the group is quiesced in this term.
-    pub(crate) fn dispute(&self, term: u64) {
+    pub(crate) fn record_dispute(&self, term: u64) {
         let mut follower = self.follower.lock();
         if follower.quiesced_in == Some(term) {
             *follower = FollowerState::default();
@@ -241,7 +241,7 @@ impl QuiesceState {
 
     /// The term in which this follower is quiesced, and term and age of the last message from a
     /// leader.
-    pub(crate) fn following(&self) -> (Option<u64>, Option<(u64, Duration)>) {
+    pub(crate) fn follower_state(&self) -> (Option<u64>, Option<(u64, Duration)>) {
         let follower = *self.follower.lock();
         let heard = follower.heard.map(|(term, at)| (term, at.elapsed()));
         (follower.quiesced_in, heard)
@@ -256,18 +256,18 @@ mod tests {
     async fn group_quiesces_only_when_idle_and_wakes_once() {
         let idle = Duration::from_millis(100);
         let quiesce_state = QuiesceState::new();
-        quiesce_state.touch();
+        quiesce_state.record_request();
         quiesce_state.quiesce(8, idle);
         assert!(!quiesce_state.is_quiesced());
         tokio::time::sleep(2 * idle).await;
         quiesce_state.quiesce(8, idle);
         assert!(
             quiesce_state.is_quiesced()
-                && quiesce_state.quiesced_after(8)
-                && !quiesce_state.quiesced_after(9)
+                && quiesce_state.is_quiesced_after(8)
+                && !quiesce_state.is_quiesced_after(9)
         );
-        assert_eq!(quiesce_state.touch(), WakeResult::Woken);
-        assert_eq!(quiesce_state.touch(), WakeResult::Awake);
+        assert_eq!(quiesce_state.record_request(), WakeResult::Woken);
+        assert_eq!(quiesce_state.record_request(), WakeResult::Awake);
         assert!(!quiesce_state.is_quiesced());
     }
 
@@ -287,16 +287,16 @@ mod tests {
         assert!(!quiesce_state.is_quiesced());
         quiesce_state.begin -= IDLE;
         quiesce_state.note_leased_read();
-        assert!(quiesce_state.idle() < IDLE);
+        assert!(quiesce_state.idle_time() < IDLE);
     }
 
     #[test]
     fn dispute_of_another_term_is_ignored() {
         let quiesce_state = QuiesceState::new();
         quiesce_state.quiesce_follower(4);
-        quiesce_state.dispute(3);
-        assert_eq!(quiesce_state.following().0, Some(4));
-        quiesce_state.dispute(4);
-        assert_eq!(quiesce_state.following().0, None);
+        quiesce_state.record_dispute(3);
+        assert_eq!(quiesce_state.follower_state().0, Some(4));
+        quiesce_state.record_dispute(4);
+        assert_eq!(quiesce_state.follower_state().0, None);
     }
 }

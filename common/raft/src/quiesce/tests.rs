@@ -79,7 +79,7 @@ async fn all_rest(groups: &[Group]) -> usize {
 async fn ask(node: &Node, group: GroupId, request: &PeerRequest) -> PeerResponse {
     let request = request.encode();
     let body = wire::encode_requests(node.id(), [(group, &request)].into_iter());
-    let body = node.shared.peer_server.answer(&body, &[]).await;
+    let body = node.shared.peer_server.answer_frame(&body, &[]).await;
     wire::decode_answers(&body).unwrap().pop().unwrap()
 }
 
@@ -145,7 +145,7 @@ async fn quiesced_follower_refuses_to_depose_its_leader() {
         (leader + 2) % 3,
     );
     eventually("lapsed lease", || {
-        let (_, heard) = groups[one].replica.quiesce_state.following();
+        let (_, heard) = groups[one].replica.quiesce_state.follower_state();
         heard.filter(|(_, ago)| *ago > lease)
     })
     .await;

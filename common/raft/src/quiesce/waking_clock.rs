@@ -23,7 +23,7 @@ impl WakingClock {
     }
 
     /// Reads the system clock.
-    pub(crate) fn look(&mut self, now: Instant) {
+    pub(crate) fn advance_to(&mut self, now: Instant) {
         self.elapsed += now.saturating_duration_since(self.looked).min(self.step);
         self.looked = self.looked.max(now);
     }

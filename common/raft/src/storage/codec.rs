@@ -66,7 +66,7 @@ impl From<&Membership> for StoredMembers {
 }
 
 impl StoredMembers {
-    fn restore(self) -> Membership {
+    fn into_membership(self) -> Membership {
         Membership::new_with_defaults(self.configs, self.nodes)
     }
 }
@@ -114,7 +114,7 @@ pub(crate) fn decode_entry(bytes: &[u8]) -> Result<LogEntry, Undecodable> {
     let payload = match stored.payload {
         StoredPayload::Blank => EntryPayload::Blank,
         StoredPayload::Commands(bytes) => EntryPayload::Normal(Proposal(bytes)),
-        StoredPayload::Members(members) => EntryPayload::Membership(members.restore()),
+        StoredPayload::Members(members) => EntryPayload::Membership(members.into_membership()),
     };
     Ok(LogEntry {
         log_id: stored.id.into(),
@@ -156,6 +156,6 @@ pub(crate) fn decode_membership(bytes: &[u8]) -> Result<StoredMembership, Undeco
     let stored: StoredApplied = decode("a membership", bytes)?;
     Ok(StoredMembership::new(
         stored.members_id.map(LogId::from),
-        stored.members.restore(),
+        stored.members.into_membership(),
     ))
 }

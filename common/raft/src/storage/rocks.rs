@@ -51,7 +51,7 @@ impl StoreKind {
 
 /// True if the fault that ended a node was a corrupt store. Only the text of the error is left when
 /// a node ends, so this looks for RocksDB's words.
-pub fn is_rot(reason: &str) -> bool {
+pub fn is_bit_rot(reason: &str) -> bool {
     reason.contains("Corruption: ") || reason.contains(DIFFERS)
 }
 
@@ -87,7 +87,7 @@ pub(crate) fn open(
     let descriptors = names
         .chain(unknown.iter().map(String::as_str))
         .map(|name| ColumnFamilyDescriptor::new(name, family_options(kind, name, limits, memory)));
-    let failed = |cause| StartError::of_store(kind.name(), cause);
+    let failed = |cause| StartError::from_store(kind.name(), cause);
     let db = DB::open_cf_descriptors(&options, path, descriptors).map_err(failed)?;
     for name in unknown {
         let family = db.cf_handle(&name);
@@ -128,7 +128,7 @@ const FILES_OF_LOGS: i32 = 16;
 
 /// Number of level 0 files that triggers a compaction. Most log entries and replies are deleted
 /// soon, so frequent compaction wastes work. It used to be half of all compaction (ADR 39).
-const fn files_merged_at_once(kind: StoreKind, is_replies: bool) -> i32 {
+const fn compaction_trigger(kind: StoreKind, is_replies: bool) -> i32 {
     match kind {
         StoreKind::State if !is_replies => FILES_WHEN_BUSY as i32,
         StoreKind::State | StoreKind::Log => FILES_OF_LOGS,
@@ -139,7 +139,7 @@ const fn files_merged_at_once(kind: StoreKind, is_replies: bool) -> i32 {
 /// log data is in one table, so the log store needs a large value to reach its file count first.
 /// The state is spread over many tables, and each compaction rewrites level 1, so it has a small
 /// one.
-const fn flushes_of_base(kind: StoreKind) -> u64 {
+const fn level1_flushes(kind: StoreKind) -> u64 {
     match kind {
         StoreKind::State => 4,
         StoreKind::Log => FILES_OF_LOGS as u64,
@@ -214,8 +214,8 @@ fn family_options(kind: StoreKind, name: &str, limits: &Limits, memory: &SharedM
     // Each memtable allocates one arena block at once. There are many, and most stay small.
     options.set_arena_block_size(64 << 10);
     options.set_target_file_size_base(32 << 20);
-    options.set_max_bytes_for_level_base(flushes_of_base(kind) * buffer as u64);
-    options.set_level_zero_file_num_compaction_trigger(files_merged_at_once(kind, is_replies));
+    options.set_max_bytes_for_level_base(level1_flushes(kind) * buffer as u64);
+    options.set_level_zero_file_num_compaction_trigger(compaction_trigger(kind, is_replies));
     // Do not throttle writes when compaction falls behind. The writing thread also answers clients.
     // Until compaction catches up, reads cost a little more.
     options.set_level_zero_slowdown_writes_trigger(60);
@@ -290,7 +290,7 @@ mod tests {
         let error = db.get(0u32.to_be_bytes()).unwrap_err();
         assert!(crate::storage::kv::is_corruption(&error));
         let fault = eggs_machine::Fault::Store(error.into_string());
-        assert!(is_rot(&fault.to_string()));
+        assert!(is_bit_rot(&fault.to_string()));
         drop(db);
         // RocksDB reads the manifest when it opens the store.
         let current = fs::read_to_string(dir.path().join("CURRENT")).unwrap();
@@ -299,7 +299,7 @@ mod tests {
         bytes[20] ^= 1;
         fs::write(&list, bytes).unwrap();
         assert!(open().err().unwrap().is_lost());
-        assert!(!is_rot(
+        assert!(!is_bit_rot(
             "write to the log failed: IO error: No space left on device"
         ));
     }

@@ -64,7 +64,7 @@ impl StoreBuilder<TypeConfig, GroupLog, GroupMachine, tempfile::TempDir> for Tes
             reclaimed: ReclaimState::default(),
         };
         let machine = GroupMachine::open(GroupId(3), state, Arc::new(Silent), context).unwrap();
-        Ok((dir, log.group(GroupId(3)), machine))
+        Ok((dir, log.group_log(GroupId(3)), machine))
     }
 }
 
@@ -81,7 +81,7 @@ struct Direct {
 
 impl StoreRead for Direct {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        GroupView::moment(&self.state, self.group).get(table, key)
+        GroupView::capture(&self.state, self.group).get(table, key)
     }
 
     fn get_many(&self, table: Table, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, Fault> {
@@ -260,14 +260,14 @@ fn an_interrupted_installation_is_finished_at_the_next_start() {
         };
         neighbour.set(TABLES[0].table, b"old", Some(b"2"));
         let mut chunk = RowChunk::default();
-        chunk.push(TABLES[1].table.0, b"new", b"3");
+        chunk.push_row(TABLES[1].table.0, b"new", b"3");
         let mut writer = ChunkWriter::create(state.staging.join("7")).unwrap();
-        writer.push(&chunk.take()).unwrap();
+        writer.write_chunk(&chunk.take_bytes()).unwrap();
         let staged = writer.finish().unwrap();
         std::fs::write(state.staging.join("9"), b"abandoned").unwrap();
-        let before = GroupView::moment(&state, group);
-        state.note(group, &staged, &applied).unwrap();
-        let during = GroupView::moment(&state, group);
+        let before = GroupView::capture(&state, group);
+        state.record_install(group, &staged, &applied).unwrap();
+        let during = GroupView::capture(&state, group);
         assert!(before.applied_if_complete().unwrap().is_some());
         assert!(
             during.applied_if_complete().unwrap().is_none(),
@@ -276,11 +276,11 @@ fn an_interrupted_installation_is_finished_at_the_next_start() {
         // The process crashes here.
     }
     let state = open_state(dir.path());
-    assert_eq!(state.applied(group).unwrap().last, None);
+    assert_eq!(state.applied_state(group).unwrap().last, None);
     state.finish_installs().unwrap();
-    assert_eq!(state.applied(group).unwrap().last, applied.last);
+    assert_eq!(state.applied_state(group).unwrap().last, applied.last);
     let get = |group, table: usize, key| {
-        let view = GroupView::moment(&state, group);
+        let view = GroupView::capture(&state, group);
         view.get(TABLES[table].table, key).unwrap()
     };
     assert_eq!(get(group, 0, b"old"), None);

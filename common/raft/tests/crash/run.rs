@@ -299,7 +299,7 @@ async fn tell(world: Arc<World>) {
         }
         let told: Vec<_> = newest.values().cloned().collect();
         for (at, node) in running {
-            node.hear_of_members(&told);
+            node.learn_members(&told);
             for group in node.groups().filter(|group| !group.is_member()) {
                 let status = group.status();
                 if let Some(purged) = status.purged.filter(|_| status.purged == status.applied) {

@@ -66,7 +66,7 @@ async fn pieces(node: &Arc<Node>, pin: u64) -> Vec<(PieceId, Vec<u8>)> {
     loop {
         let sent = piece(node, pin, (after, None)).await.unwrap();
         let bytes = sent.bytes.expect("it is not known").to_vec();
-        assert_eq!(PieceId::of(&bytes), sent.id);
+        assert_eq!(PieceId::of_bytes(&bytes), sent.id);
         all.push((sent.id, bytes));
         match sent.next {
             Some(next) => after = Some(next),
@@ -178,7 +178,7 @@ async fn restore_fills_only_an_empty_group() {
     let group = cluster.group(leader, 1);
     let refused = group.propose(command("a", None), within(1_000)).await;
     assert_eq!(refused, Err(ProposeError::Restoring));
-    let refused = group.ready_to_read(within(1_000)).await;
+    let refused = group.wait_readable(within(1_000)).await;
     assert_eq!(refused, Err(ReadError::Restoring));
     cluster.start_node(behind).await;
     let last = parts.len() - 1;
@@ -254,7 +254,7 @@ async fn a_replica_that_was_altered_is_found_under_load() {
         );
     }
     let altered = (cluster.leader(0).await + 1) % 3;
-    node(&cluster, altered).alter(GROUP, TABLE, b"name 7", Some(&[0; 8]));
+    node(&cluster, altered).alter_row(GROUP, TABLE, b"name 7", Some(&[0; 8]));
     let digests = compare(&cluster, GROUP, 10).await;
     assert_eq!(digests.len(), 2);
     assert_eq!(digests[0].index, digests[1].index);
@@ -262,16 +262,16 @@ async fn a_replica_that_was_altered_is_found_under_load() {
     let tables: Vec<_> = digests[0].tables.iter().filter(|t| differ(t)).collect();
     assert_eq!(tables.len(), 1);
     assert_eq!(tables[0].table, TABLE.0);
-    node(&cluster, altered).alter(GROUP, TABLE, b"name 7", Some(&1u64.to_be_bytes()));
+    node(&cluster, altered).alter_row(GROUP, TABLE, b"name 7", Some(&1u64.to_be_bytes()));
     assert_eq!(compare(&cluster, GROUP, 11).await.len(), 1);
-    node(&cluster, altered).alter(GROUP, TABLE, b"name 7", None);
+    node(&cluster, altered).alter_row(GROUP, TABLE, b"name 7", None);
     assert_eq!(compare(&cluster, GROUP, 12).await.len(), 2);
     load.abort();
     // A replica's digest matches its rows.
     let leader = pin(&cluster, 3).await;
     let mut digester = Digester::default();
     for (_, bytes) in pieces(&leader, 3).await {
-        assert!(for_each_row(&bytes, |t, k, v| digester.add(t, k, v)));
+        assert!(for_each_row(&bytes, |t, k, v| digester.add_row(t, k, v)));
     }
     let rows = digester.finish();
     assert!(

@@ -228,7 +228,7 @@ async fn leaders_are_spread_and_handed_over() {
         .await;
     }
     let group = cluster.group(0, 3);
-    let mut watch = group.changed();
+    let mut watch = group.watch_leader();
     group.transfer_leader(node_id(1)).await;
     eventually("the heir", async || {
         (watch.changed().await?.leader == Some(node_id(1))).then_some(())

@@ -46,7 +46,7 @@ async fn a_reader_of_a_follower_does_not_wait_for_a_heartbeat() {
         assert_eq!(cluster.add(0, "a").await, change);
         for index in 0..3 {
             let group = cluster.group(index, 0);
-            let point = group.ready_to_read_anywhere(end).await.unwrap();
+            let point = group.wait_readable_anywhere(end).await.unwrap();
             let seen = group.read_at(point, |store| counter(store, b"a").unwrap());
             assert_eq!(seen, Some(change), "node {index}");
         }

@@ -14,7 +14,7 @@ fn count(store: &dyn StoreRead) -> u64 {
 }
 
 async fn read(group: &Group, deadline: Instant) -> Result<u64, ReadError> {
-    let point = group.ready_to_read_anywhere(deadline).await?;
+    let point = group.wait_readable_anywhere(deadline).await?;
     Ok(group.read_at(point, count).expect("no checkpoint is about"))
 }
 

@@ -47,7 +47,7 @@ async fn tell_everybody(cluster: &Cluster) {
     })
     .await;
     for node in cluster.nodes.iter().flatten() {
-        node.hear_of_members(std::slice::from_ref(&members));
+        node.learn_members(std::slice::from_ref(&members));
     }
 }
 
@@ -60,7 +60,7 @@ async fn is_hollow(cluster: &Cluster, index: u32) {
     assert_eq!(seen(cluster, index, "some"), 0);
     let group = cluster.group(index, 0);
     assert!(!group.is_member());
-    assert!(group.ready_to_read_anywhere(within(300)).await.is_err());
+    assert!(group.wait_readable_anywhere(within(300)).await.is_err());
 }
 
 async fn start() -> Cluster {
@@ -167,7 +167,7 @@ async fn replica_in_contact_with_its_leader_never_reclaims() {
         voters: vec![node_id(leader), node_id((leader + 2) % 3), node_id(3)],
     };
     let node = cluster.nodes[follower as usize].as_ref().unwrap();
-    node.hear_of_members(&[wrong]);
+    node.learn_members(&[wrong]);
     tokio::time::sleep(Duration::from_millis(6 * SOON.left_kept_ms)).await;
     assert_eq!(seen(&cluster, follower, "some"), 20);
     let count = load.end().await;

@@ -68,7 +68,7 @@ async fn stale_peer_stops_a_node_that_was_reset() {
     reset_without_the_newer_node(&mut cluster).await;
 
     let reset = node(&cluster, RESET);
-    let reason = tokio::time::timeout(Duration::from_secs(20), reset.fatal()).await;
+    let reason = tokio::time::timeout(Duration::from_secs(20), reset.wait_fatal()).await;
     assert!(is_reset(&reason.unwrap()));
     // It runs on here, and must not vote.
     tokio::time::sleep(Duration::from_secs(2)).await;
@@ -110,7 +110,7 @@ async fn keeps_the_newer_replica(lost: u64, new: u64) {
             assert_eq!(local(&cluster, NEWER, group, "lost"), lost);
             assert_eq!(local(&cluster, NEWER, group, "new"), 0);
             let forked = cluster.group(NEWER, group);
-            assert!(forked.ready_to_read(within(100)).await.is_err());
+            assert!(forked.wait_readable(within(100)).await.is_err());
         }
         cluster.crash(NEWER).await;
     }

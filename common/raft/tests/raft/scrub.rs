@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::GroupId;
-use eggs_raft::{Limits, Node, is_rot};
+use eggs_raft::{Limits, Node, is_bit_rot};
 
 use crate::common::{Cluster, Load, TABLE, TIMING};
 
@@ -34,12 +34,12 @@ fn node(cluster: &Cluster, index: u32) -> Arc<Node> {
 /// Only this node ends, and the reason says that it must be rebuilt.
 async fn ends_alone(cluster: &Cluster, index: u32) -> String {
     let ending = node(cluster, index);
-    let reason = tokio::time::timeout(BOUND, ending.fatal()).await;
+    let reason = tokio::time::timeout(BOUND, ending.wait_fatal()).await;
     let reason = reason.expect("it is found");
-    assert!(is_rot(&reason), "{reason}");
+    assert!(is_bit_rot(&reason), "{reason}");
     for other in (0..3).filter(|other| *other != index) {
         let other = node(cluster, other);
-        let fine = tokio::time::timeout(Duration::from_millis(500), other.fatal()).await;
+        let fine = tokio::time::timeout(Duration::from_millis(500), other.wait_fatal()).await;
         assert!(fine.is_err(), "{fine:?}");
     }
     reason
@@ -50,7 +50,7 @@ async fn is_found_when_altered(which: impl Fn(u32) -> u32) {
     let load = Load::start(cluster.network.clone(), GROUP);
     let altered = which(cluster.leader(GROUP).await);
     let row = Some(&[0; 8][..]);
-    node(&cluster, altered).alter(GroupId(GROUP), TABLE, b"name 7", row);
+    node(&cluster, altered).alter_row(GroupId(GROUP), TABLE, b"name 7", row);
     let reason = ends_alone(&cluster, altered).await;
     assert!(reason.contains("other rows"), "{reason}");
     load.end().await;
@@ -79,7 +79,7 @@ async fn a_difference_in_a_later_range_is_found_without_new_entries() {
         cluster.add(GROUP, &format!("name {n}")).await;
     }
     let altered = (cluster.leader(GROUP).await + 1) % 3;
-    node(&cluster, altered).alter(GroupId(GROUP), TABLE, b"the last row", Some(&[0; 8][..]));
+    node(&cluster, altered).alter_row(GroupId(GROUP), TABLE, b"the last row", Some(&[0; 8][..]));
     cluster.add(GROUP, "name 0").await;
     ends_alone(&cluster, altered).await;
     cluster.shutdown().await;
@@ -132,7 +132,7 @@ async fn sole_replica_keeps_running() {
         cluster.add(GROUP, "name").await;
     }
     let rot = keep_rotting(path);
-    let ended = tokio::time::timeout(Duration::from_secs(5), node(&cluster, 0).fatal()).await;
+    let ended = tokio::time::timeout(Duration::from_secs(5), node(&cluster, 0).wait_fatal()).await;
     assert!(ended.is_err(), "{ended:?}");
     rot.abort();
     cluster.shutdown().await;

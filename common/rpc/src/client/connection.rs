@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::pending::PendingCalls;
-use crate::filled_reply::{ReceivedReply, room};
+use crate::filled_reply::{ReceivedReply, spare_capacity};
 use crate::founding_gate::GatePass;
 use crate::frame_reader::{FrameReader, ReadError};
 use crate::handshake::{HandshakeConnection, PeerCertificate};
@@ -90,7 +90,7 @@ impl ClientConnection {
 
     /// Returns true if requests are waiting but the server has been silent for too long.
     pub(super) fn is_silent(&self) -> bool {
-        self.pending.silent_for(self.silence)
+        self.pending.is_silent_for(self.silence)
     }
 
     /// Sends a request and waits for its reply.
@@ -105,7 +105,7 @@ impl ClientConnection {
                 .map_err(|_| late(Delivery::NotExecuted))?
                 .map_err(|_| closed(Delivery::NotExecuted))?,
         };
-        let (request, answer) = self.pending.add(outgoing.parts, Instant::now());
+        let (request, answer) = self.pending.add_call(outgoing.parts, Instant::now());
         let mut ticket = CallGuard {
             connection: self,
             request,
@@ -129,7 +129,7 @@ impl ClientConnection {
                 ticket.settled = true;
                 outcome.unwrap_or(Err(Delivery::Unknown)).map_err(closed)
             }
-            Err(_) => Err(late(ticket.withdraw())),
+            Err(_) => Err(late(ticket.withdraw_request())),
         }
     }
 
@@ -158,7 +158,7 @@ impl ClientConnection {
         let address = self.address;
         tokio::select! {
             biased;
-            result = self.receive(&mut reader, frame) => match result {
+            result = self.receive_replies(&mut reader, frame) => match result {
                 Ok(()) => tracing::debug!(%address, "server closed the connection"),
                 Err(ReadError::Io(error)) => tracing::debug!(%address, %error, "connection lost"),
                 Err(ReadError::Header(error)) => {
@@ -170,16 +170,20 @@ impl ClientConnection {
         }
     }
 
-    async fn receive(&self, reader: &mut FrameReader, limit: Duration) -> Result<(), ReadError> {
-        while let Some(header) = reader.header().await? {
+    async fn receive_replies(
+        &self,
+        reader: &mut FrameReader,
+        limit: Duration,
+    ) -> Result<(), ReadError> {
+        while let Some(header) = reader.read_header().await? {
             if header.direction != Direction::Answer || header.kind == MessageKind::Hello {
                 return Err(BadHeader::Message(header.kind as u16).into());
             }
             let length = (header.body_bytes + header.payload_bytes) as usize;
             if reader.buffered() >= length {
-                self.receive_one(reader, header).await?;
+                self.receive_reply(reader, header).await?;
             } else {
-                timeout(limit, self.receive_one(reader, header))
+                timeout(limit, self.receive_reply(reader, header))
                     .await
                     .map_err(std::io::Error::from)??;
             }
@@ -187,28 +191,28 @@ impl ClientConnection {
         Ok(())
     }
 
-    async fn receive_one(&self, reader: &mut FrameReader, header: Header) -> std::io::Result<()> {
+    async fn receive_reply(&self, reader: &mut FrameReader, header: Header) -> std::io::Result<()> {
         let (body, payload) = (header.body_bytes as usize, header.payload_bytes as usize);
-        match self.pending.answered(header.request, Instant::now()) {
+        match self.pending.take_answered(header.request, Instant::now()) {
             Some(waiter) => {
                 let mut arrived = ReceivedReply {
-                    body: reader.bytes(body).await?,
+                    body: reader.read_bytes(body).await?,
                     trace: header.trace,
                     ..ReceivedReply::default()
                 };
                 match waiter.parts {
-                    None => arrived.payload = reader.bytes(payload).await?,
-                    Some(mut parts) if room(&parts) == payload => {
+                    None => arrived.payload = reader.read_bytes(payload).await?,
+                    Some(mut parts) if spare_capacity(&parts) == payload => {
                         reader.fill_parts(&mut parts).await?;
                         arrived.parts = Some(parts);
                     }
-                    Some(_) => reader.skip(payload).await?,
+                    Some(_) => reader.skip_bytes(payload).await?,
                 }
                 // Sending fails if the caller was cancelled. Then the reply does not matter.
                 let _ = waiter.reply_to.send(Ok(arrived));
                 Ok(())
             }
-            None => reader.skip(body + payload).await,
+            None => reader.skip_bytes(body + payload).await,
         }
     }
 
@@ -240,10 +244,10 @@ struct CallGuard<'a> {
 }
 
 impl CallGuard<'_> {
-    fn withdraw(&mut self) -> Delivery {
+    fn withdraw_request(&mut self) -> Delivery {
         self.settled = true;
-        self.connection.pending.forget(self.request);
-        if self.connection.queue.withdraw(self.request) {
+        self.connection.pending.remove_call(self.request);
+        if self.connection.queue.withdraw_frame(self.request) {
             Delivery::NotExecuted
         } else {
             Delivery::Unknown
@@ -254,7 +258,7 @@ impl CallGuard<'_> {
 impl Drop for CallGuard<'_> {
     fn drop(&mut self) {
         if !self.settled {
-            self.withdraw();
+            self.withdraw_request();
         }
     }
 }

@@ -124,7 +124,7 @@ impl Client {
         target.check_server(&session.peer.claims.holder, kind)?;
         session
             .detach()
-            .map_err(|error| config.explain(address, error.into()))
+            .map_err(|error| config.explain_failure(address, error.into()))
     }
 
     /// Returns the number of calls by this client and its clones, including failed ones. Those
@@ -149,13 +149,13 @@ impl Client {
     ) -> Result<Reply, RpcError> {
         let request = CallRequest {
             kind,
-            deadline: deadline(timeout),
+            deadline: deadline_after(timeout),
             trace: TracePrefix::Absent,
             body,
             payload: payload.into(),
             parts: None,
         };
-        let ReceivedReply { body, payload, .. } = self.send(target.into(), request).await?;
+        let ReceivedReply { body, payload, .. } = self.send_request(target.into(), request).await?;
         Ok(Reply { body, payload })
     }
 
@@ -173,17 +173,17 @@ impl Client {
     ) -> Result<FilledReply, RpcError> {
         let request = CallRequest {
             kind,
-            deadline: deadline(timeout),
+            deadline: deadline_after(timeout),
             trace: TracePrefix::Absent,
             body,
             payload: Payload::default(),
             parts: Some(parts),
         };
-        let ReceivedReply { body, parts, .. } = self.send(target.into(), request).await?;
+        let ReceivedReply { body, parts, .. } = self.send_request(target.into(), request).await?;
         Ok(FilledReply { body, parts })
     }
 
-    async fn send(
+    async fn send_request(
         &self,
         target: Target,
         mut request: CallRequest,
@@ -196,20 +196,20 @@ impl Client {
             self.pool.calls.fetch_add(1, Ordering::Relaxed);
         }
         let address = target.address;
-        let pooled = self.pool.connection(address);
-        let connection = match pooled.open() {
+        let pooled = self.pool.connection_to(address);
+        let connection = match pooled.get_open() {
             Some(connection) => connection,
             None => {
-                let connecting = connect(&pooled, address, request.deadline);
+                let connecting = connect_before(&pooled, address, request.deadline);
                 fallible_step(|| format!("connect to {address}"), connecting).await?
             }
         };
         target.check_server(&connection.server.claims.holder, request.kind)?;
         let step = OpenStep::begin(|| address.to_string());
-        request.trace = TracePrefix::of_request(&step).within(BODY_BYTES_MAX as usize - body);
+        request.trace = TracePrefix::of_request(&step).limited_to(BODY_BYTES_MAX as usize - body);
         let result = connection.call(request).await;
         if matches!(result, Err(RpcError::Deadline { .. })) && connection.is_silent() {
-            pooled.retire(&connection);
+            pooled.retire_silent(&connection);
         }
         let result = result.and_then(|reply| without_steps(reply, address, &step));
         step.end_with(&result);
@@ -217,7 +217,7 @@ impl Client {
     }
 }
 
-async fn connect(
+async fn connect_before(
     pooled: &Arc<PooledConnection>,
     address: SocketAddr,
     deadline: Instant,
@@ -241,18 +241,18 @@ fn without_steps(
             reason: "the steps of a trace are malformed".to_owned(),
         })?;
         reply.body.advance(length);
-        call.adopt(steps);
+        call.adopt_steps(steps);
     }
     Ok(reply)
 }
 
 /// Returns the end of a time-out, which is limited to [`DEADLINE_MS_MAX`].
-fn deadline(timeout: Duration) -> Instant {
+fn deadline_after(timeout: Duration) -> Instant {
     Instant::now() + timeout.min(ms(u64::from(DEADLINE_MS_MAX)))
 }
 
 impl ConnectionPool {
-    fn connection(&self, to: SocketAddr) -> Arc<PooledConnection> {
+    fn connection_to(&self, to: SocketAddr) -> Arc<PooledConnection> {
         let known = self.addresses.read().get(&to).cloned();
         let create = || Arc::new(PooledConnection::new(self.config.clone(), to));
         known.unwrap_or_else(|| Arc::clone(self.addresses.write().entry(to).or_insert_with(create)))

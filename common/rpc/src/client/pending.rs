@@ -34,7 +34,7 @@ pub(super) struct PendingCalls(Mutex<PendingState>);
 
 impl PendingCalls {
     /// Registers a request.
-    pub(super) fn add(
+    pub(super) fn add_call(
         &self,
         parts: Option<Vec<BytesMut>>,
         now: Instant,
@@ -51,13 +51,13 @@ impl PendingCalls {
     }
 
     /// Removes a request whose caller stopped waiting.
-    pub(super) fn forget(&self, request: u64) {
+    pub(super) fn remove_call(&self, request: u64) {
         let forgotten = self.0.lock().waiting.remove(&request);
         drop(forgotten); // frees its memory outside the lock
     }
 
     /// Removes and returns the call whose reply has started to arrive.
-    pub(super) fn answered(&self, request: u64, now: Instant) -> Option<WaitingCall> {
+    pub(super) fn take_answered(&self, request: u64, now: Instant) -> Option<WaitingCall> {
         let mut state = self.0.lock();
         let waiter = state.waiting.remove(&request);
         state.silent_since = (!state.waiting.is_empty()).then_some(now);
@@ -79,7 +79,7 @@ impl PendingCalls {
     }
 
     /// Returns true if calls have been waiting this long without a sign of life.
-    pub(super) fn silent_for(&self, limit: Duration) -> bool {
+    pub(super) fn is_silent_for(&self, limit: Duration) -> bool {
         self.0
             .lock()
             .silent_since

@@ -53,7 +53,7 @@ impl PooledConnection {
     }
 
     /// Returns the connection, if it is open.
-    pub(super) fn open(&self) -> Option<Arc<ClientConnection>> {
+    pub(super) fn get_open(&self) -> Option<Arc<ClientConnection>> {
         match &*self.state.lock() {
             ConnectionState::Open(connection) if self.is_usable(connection) => {
                 Some(connection.clone())
@@ -78,8 +78,8 @@ impl PooledConnection {
         }
         let pooled_connection = self.clone();
         let attempt = tokio::spawn(async move {
-            let result = pooled_connection.attempt().await;
-            pooled_connection.settle(&result);
+            let result = pooled_connection.try_connect().await;
+            pooled_connection.finish_attempt(&result);
             result
         });
         let (pooled_connection, address) = (self.clone(), self.address);
@@ -88,7 +88,7 @@ impl PooledConnection {
                 // The runtime is shutting down, or the attempt panicked.
                 let source = Arc::new(std::io::Error::other(stopped));
                 let result = Err(RpcError::Connect { address, source });
-                pooled_connection.settle(&result);
+                pooled_connection.finish_attempt(&result);
                 result
             })
         };
@@ -98,7 +98,7 @@ impl PooledConnection {
     }
 
     /// Replaces a silent connection for new requests. Earlier requests may still get their replies.
-    pub(super) fn retire(&self, silent: &Arc<ClientConnection>) {
+    pub(super) fn retire_silent(&self, silent: &Arc<ClientConnection>) {
         let mut state = self.state.lock();
         if let ConnectionState::Open(connection) = &*state {
             if Arc::ptr_eq(connection, silent) {
@@ -118,7 +118,7 @@ impl PooledConnection {
         *state = ConnectionState::Closed;
     }
 
-    fn settle(&self, result: &Result<Arc<ClientConnection>, RpcError>) {
+    fn finish_attempt(&self, result: &Result<Arc<ClientConnection>, RpcError>) {
         let mut state = self.state.lock();
         match (result, matches!(*state, ConnectionState::Closed)) {
             (Ok(connection), true) => connection.close(),
@@ -128,13 +128,13 @@ impl PooledConnection {
         }
     }
 
-    async fn attempt(&self) -> Result<Arc<ClientConnection>, RpcError> {
+    async fn try_connect(&self) -> Result<Arc<ClientConnection>, RpcError> {
         let (config, address) = (&self.config, self.address);
         let session = config.open_session(address).await?;
         let server = session.peer.clone();
         let connection = session
             .split()
-            .map_err(|error| config.explain(address, error.into()))?;
+            .map_err(|error| config.explain_failure(address, error.into()))?;
         Ok(ClientConnection::start(
             address,
             server,
@@ -153,10 +153,10 @@ impl ConnectionConfig {
         };
         let opened = timeout(ms(self.limits.connect_ms), opening).await;
         let opened = opened.unwrap_or_else(|elapsed| Err(HandshakeError::Io(elapsed.into())));
-        opened.map_err(|error| self.explain(address, error))
+        opened.map_err(|error| self.explain_failure(address, error))
     }
 
-    pub(super) fn explain(&self, address: SocketAddr, error: HandshakeError) -> RpcError {
+    pub(super) fn explain_failure(&self, address: SocketAddr, error: HandshakeError) -> RpcError {
         // A process renews its expired certificate within seconds.
         let will_renew = self.credentials.holder().process_role().is_some();
         let passes = |verdict| {

@@ -126,7 +126,7 @@ impl Credentials {
 
     /// Makes all connections with these credentials pass the gate.
     #[must_use]
-    pub fn behind(mut self, gate: &FoundingGate) -> Self {
+    pub fn with_gate(mut self, gate: &FoundingGate) -> Self {
         self.gate = Some(gate.clone());
         self
     }
@@ -151,12 +151,12 @@ impl Credentials {
     }
 
     /// Takes note of the date of the cluster.
-    pub fn hear_date(&self, date: Time) {
+    pub fn learn_date(&self, date: Time) {
         self.shared.date.store(date.0, Ordering::Relaxed);
     }
 
     /// Checks a verified certificate of a peer for revocation and expiry.
-    pub fn judge_peer(&self, peer: &CertificateClaims) -> AdmissionVerdict {
+    pub fn check_peer(&self, peer: &CertificateClaims) -> AdmissionVerdict {
         // A host with a wrong clock must still reach the servers, which tell it the date.
         let date = match peer.holder.peer_role() {
             PeerRole::Server => match self.shared.date.load(Ordering::Relaxed) {
@@ -179,7 +179,7 @@ impl Credentials {
     }
 
     /// Adds revocations, or the end of a replacement. [`Self::sync_file`] must follow.
-    pub fn hear_trust(&self, heard: &TrustBundle) -> Result<(), BadCredential> {
+    pub fn learn_trust(&self, heard: &TrustBundle) -> Result<(), BadCredential> {
         let _updating = self.shared.file.lock();
         let current = self.current();
         if heard != current.trust() {

@@ -72,7 +72,7 @@ impl ActivityMeter {
         let mut clients = Vec::new();
         self.0.clients.lock().retain(|name, counters| {
             let is_connected = Arc::strong_count(counters) > 1;
-            clients.push((name.clone(), counters.take()));
+            clients.push((name.clone(), counters.take_traffic()));
             is_connected
         });
         let clients_total = clients.len() as u64;
@@ -80,15 +80,15 @@ impl ActivityMeter {
         clients.truncate(REPORTED_CLIENTS_MAX);
         ActivityReport {
             elapsed_ms: u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
-            traffic: self.0.traffic.take(),
-            queries: self.0.queries.take(),
-            changes: self.0.changes.take(),
+            traffic: self.0.traffic.take_traffic(),
+            queries: self.0.queries.take_counts(),
+            changes: self.0.changes.take_counts(),
             clients,
             clients_total,
         }
     }
 
-    pub(super) fn connect(&self, peer: &Peer) -> ConnectionMeter {
+    pub(super) fn meter_connection(&self, peer: &Peer) -> ConnectionMeter {
         let client = peer.is_client.then(|| {
             self.counters_of(ClientName {
                 address: peer.address.ip().to_canonical().to_string(),
@@ -111,14 +111,14 @@ impl ActivityMeter {
 
 impl ConnectionMeter {
     /// Counts an answered request. Of other servers, only reads and writes of blocks count.
-    pub(super) fn count(&self, kind: MessageKind, payload: PayloadBytes) {
+    pub(super) fn count_request(&self, kind: MessageKind, payload: PayloadBytes) {
         let moves_block = kind == MessageKind::Block && payload.received + payload.sent > 0;
         let payload = moves_block.then_some(payload);
         if moves_block || self.client.is_some() {
-            self.server.0.traffic.count(payload);
+            self.server.0.traffic.count_request(payload);
         }
         if let Some(client) = &self.client {
-            client.count(payload);
+            client.count_request(payload);
         }
     }
 }
@@ -133,7 +133,7 @@ struct TrafficCounters {
 }
 
 impl TrafficCounters {
-    fn count(&self, block: Option<PayloadBytes>) {
+    fn count_request(&self, block: Option<PayloadBytes>) {
         let add = |counter: &AtomicU64, count: usize| {
             counter.fetch_add(count as u64, Ordering::Relaxed);
         };
@@ -150,13 +150,13 @@ impl TrafficCounters {
         }
     }
 
-    fn take(&self) -> Traffic {
+    fn take_traffic(&self) -> Traffic {
         Traffic {
-            read_bytes: take(&self.read_bytes),
-            written_bytes: take(&self.written_bytes),
-            reads: take(&self.reads),
-            writes: take(&self.writes),
-            others: take(&self.others),
+            read_bytes: take_count(&self.read_bytes),
+            written_bytes: take_count(&self.written_bytes),
+            reads: take_count(&self.reads),
+            writes: take_count(&self.writes),
+            others: take_count(&self.others),
         }
     }
 }
@@ -171,15 +171,15 @@ impl Default for LatencyCounters {
 }
 
 impl LatencyCounters {
-    fn take(&self) -> Vec<u64> {
-        let mut counts: Vec<u64> = self.0.iter().map(take).collect();
+    fn take_counts(&self) -> Vec<u64> {
+        let mut counts: Vec<u64> = self.0.iter().map(take_count).collect();
         let last = counts.iter().rposition(|count| *count > 0);
         counts.truncate(last.map_or(0, |last| last + 1));
         counts
     }
 }
 
-fn take(counter: &AtomicU64) -> u64 {
+fn take_count(counter: &AtomicU64) -> u64 {
     counter.swap(0, Ordering::Relaxed)
 }
 
@@ -211,12 +211,12 @@ mod tests {
         let meter = ActivityMeter::default();
         let report = || meter.take_report(Duration::from_secs(10));
         let payload = |received, sent| PayloadBytes { received, sent };
-        let mount = meter.connect(&peer("client"));
-        let collector = meter.connect(&peer("gc0"));
-        mount.count(MessageKind::Block, payload(4096, 0));
-        mount.count(MessageKind::Shard, payload(0, 0));
-        collector.count(MessageKind::Block, payload(0, 8192));
-        collector.count(MessageKind::Raft, payload(500, 0));
+        let mount = meter.meter_connection(&peer("client"));
+        let collector = meter.meter_connection(&peer("gc0"));
+        mount.count_request(MessageKind::Block, payload(4096, 0));
+        mount.count_request(MessageKind::Shard, payload(0, 0));
+        collector.count_request(MessageKind::Block, payload(0, 8192));
+        collector.count_request(MessageKind::Raft, payload(500, 0));
         let of_mount = Traffic {
             written_bytes: 4096,
             writes: 1,

@@ -17,13 +17,13 @@ const CHECK: Duration = Duration::from_secs(5);
 
 impl<H: Handler> ServerState<H> {
     /// Decides about a verified certificate.
-    pub(super) fn admission(&self, claims: &CertificateClaims) -> AdmissionVerdict {
+    pub(super) fn check_admission(&self, claims: &CertificateClaims) -> AdmissionVerdict {
         let (own, holder) = (self.credentials.holder(), &claims.holder);
         if !holder.may_connect_to(own) {
             return AdmissionVerdict::Unsupported;
         }
-        match (self.credentials.judge_peer(claims), holder.identity()) {
-            (AdmissionVerdict::Accepted, Some(grant)) => self.handler.admit(&grant.identity),
+        match (self.credentials.check_peer(claims), holder.identity()) {
+            (AdmissionVerdict::Accepted, Some(grant)) => self.handler.admit_client(&grant.identity),
             // The registry lets such a process ask for a renewal, and for nothing else.
             (AdmissionVerdict::Expired, _)
                 if own.is_authority() && holder.process_role().is_some() =>
@@ -35,9 +35,9 @@ impl<H: Handler> ServerState<H> {
     }
 
     /// Gives the buckets of an identity its current limits, and returns them.
-    pub(super) fn police(&self, identity: &ClientIdentity) -> Arc<IdentityBuckets> {
-        let buckets = self.policed.of(&identity.name);
-        buckets.set(self.handler.limits(identity));
+    pub(super) fn update_buckets(&self, identity: &ClientIdentity) -> Arc<IdentityBuckets> {
+        let buckets = self.policed.buckets_of(&identity.name);
+        buckets.set_limits(self.handler.limits_of(identity));
         buckets
     }
 
@@ -47,7 +47,7 @@ impl<H: Handler> ServerState<H> {
         let reason = loop {
             tokio::time::sleep(peer.identity.as_ref().map_or(CHECK, |_| IDENTITY_CHECK)).await;
             if let Some(identity) = &peer.identity {
-                self.police(identity);
+                self.update_buckets(identity);
             }
             if !self.credentials.is_current(&verified_by) {
                 verified_by = self.credentials.current();
@@ -55,12 +55,12 @@ impl<H: Handler> ServerState<H> {
                     break "its authority was replaced".to_owned();
                 }
             }
-            match self.admission(peer.claims()) {
+            match self.check_admission(peer.claims()) {
                 AdmissionVerdict::Accepted | AdmissionVerdict::NotReady => {}
                 verdict => break verdict.to_string(),
             }
         };
         let line = format!("{} is no longer admitted: {reason}", peer.holder());
-        self.log.report(peer.address, &line);
+        self.log.log_close(peer.address, &line);
     }
 }

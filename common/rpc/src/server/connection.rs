@@ -101,8 +101,8 @@ pub(super) async fn serve<H: Handler>(
         buckets: peer
             .identity
             .as_deref()
-            .map(|identity| shared.police(identity)),
-        meter: shared.meter.connect(&peer),
+            .map(|identity| shared.update_buckets(identity)),
+        meter: shared.meter.meter_connection(&peer),
         shared,
         peer,
         pass,
@@ -131,7 +131,7 @@ pub(super) async fn serve<H: Handler>(
     } else if matches!(ended, EndReason::Stopping) {
         // Closing a socket with unread bytes resets it. Then the peer could lose replies it has not
         // read yet.
-        let _ = timeout(GOODBYE, reader.drain()).await;
+        let _ = timeout(GOODBYE, reader.discard_rest()).await;
     }
 }
 
@@ -141,12 +141,12 @@ impl<H: Handler> ServerConnection<H> {
         tokio::select! {
             biased;
             () = self.stop.cancelled() => EndReason::Stopping,
-            result = self.read(reader) => {
+            result = self.read_requests(reader) => {
                 match result {
                     Ok(()) => {}
                     Err(ReadError::Io(error)) => tracing::debug!(%peer, %error, "connection lost"),
                     Err(error @ ReadError::Header(_)) => {
-                        self.shared.log.report(peer, &error);
+                        self.shared.log.log_close(peer, &error);
                     }
                 }
                 EndReason::Broken
@@ -156,13 +156,13 @@ impl<H: Handler> ServerConnection<H> {
         }
     }
 
-    async fn read(self: &Arc<Self>, reader: &mut FrameReader) -> Result<(), ReadError> {
+    async fn read_requests(self: &Arc<Self>, reader: &mut FrameReader) -> Result<(), ReadError> {
         let mut inline_policy = InlinePolicy::default();
         loop {
             // Inline requests must not starve other tasks of this thread.
             consume_budget().await;
             let slot = take_slot(&self.slots).await;
-            let Some(header) = reader.header().await? else {
+            let Some(header) = reader.read_header().await? else {
                 return Ok(());
             };
             if header.direction != Direction::Request || header.kind == MessageKind::Hello {
@@ -172,7 +172,7 @@ impl<H: Handler> ServerConnection<H> {
             let deadline = Instant::now() + wait;
             self.requests.fetch_add(1, Ordering::Relaxed);
             if let Some(buckets) = &self.buckets {
-                buckets.admit(&header).await;
+                buckets.admit_request(&header).await;
             }
             if let Some(share) = &self.share {
                 let limit = self.shared.limits.unread_reply_bytes;
@@ -180,9 +180,9 @@ impl<H: Handler> ServerConnection<H> {
             }
             let length = (header.body_bytes + header.payload_bytes) as usize;
             let (mut request, memory) = if reader.buffered() >= length {
-                self.receive(reader, &header, deadline).await?
+                self.receive_request(reader, &header, deadline).await?
             } else {
-                let receiving = self.receive(reader, &header, deadline);
+                let receiving = self.receive_request(reader, &header, deadline);
                 let received = timeout(ms(self.shared.limits.frame_ms), receiving).await;
                 received.map_err(std::io::Error::from)??
             };
@@ -193,7 +193,7 @@ impl<H: Handler> ServerConnection<H> {
             if request.deadline <= arrived {
                 continue;
             }
-            let trace = RequestTrace::take(header.trace, &mut request.body);
+            let trace = RequestTrace::strip_from(header.trace, &mut request.body);
             let runs_inline = self.shared.handler.runs_inline();
             let received = ReceivedRequest {
                 request,
@@ -201,9 +201,9 @@ impl<H: Handler> ServerConnection<H> {
                 trace,
                 arrived,
             };
-            let answering = self.clone().answer(received, slot, memory);
+            let answering = self.clone().answer_request(received, slot, memory);
             if runs_inline && inline_policy.runs_next_inline() {
-                begin(answering, &mut inline_policy).await
+                poll_or_spawn(answering, &mut inline_policy).await
             } else {
                 drop(tokio::spawn(answering))
             }
@@ -211,7 +211,7 @@ impl<H: Handler> ServerConnection<H> {
     }
 
     /// Receives body and payload, and charges them as they arrive.
-    async fn receive(
+    async fn receive_request(
         &self,
         reader: &mut FrameReader,
         header: &Header,
@@ -234,7 +234,7 @@ impl<H: Handler> ServerConnection<H> {
                     *part = payload_buffer(length);
                 }
                 let step = credit.min(length - part.len());
-                reader.append(part, step).await?;
+                reader.read_into(part, step).await?;
                 credit -= step;
             }
         }
@@ -251,7 +251,7 @@ impl<H: Handler> ServerConnection<H> {
     }
 
     /// Handles a request. Never cancelled.
-    async fn answer(
+    async fn answer_request(
         self: Arc<Self>,
         received: ReceivedRequest,
         slot: OwnedSemaphorePermit,
@@ -267,13 +267,14 @@ impl<H: Handler> ServerConnection<H> {
         let received = request.payload.len();
         let unanswered = AbandonOnDrop(&self);
         let handling = self.shared.handler.handle(&self.peer, request);
-        let handling = handling.inspect(|_| self.log(kind, arrived));
+        let handling = handling.inspect(|_| self.log_request(kind, arrived));
         let reply = context.scope(handling).await;
         std::mem::forget(unanswered);
         drop(memory);
         let sent = reply.payload.len();
-        self.meter.count(kind, PayloadBytes { received, sent });
-        self.reply(
+        self.meter
+            .count_request(kind, PayloadBytes { received, sent });
+        self.send_reply(
             reply,
             slot,
             OutFrame {
@@ -290,7 +291,7 @@ impl<H: Handler> ServerConnection<H> {
     }
 
     /// Logs a slow or traced request. Messages between replicas belong to no request of a client.
-    fn log(&self, kind: MessageKind, arrived: Instant) {
+    fn log_request(&self, kind: MessageKind, arrived: Instant) {
         if kind != MessageKind::Raft {
             let Peer {
                 program, address, ..
@@ -303,7 +304,7 @@ impl<H: Handler> ServerConnection<H> {
         }
     }
 
-    fn reply(&self, reply: Answer, slot: OwnedSemaphorePermit, frame: OutFrame) {
+    fn send_reply(&self, reply: Answer, slot: OwnedSemaphorePermit, frame: OutFrame) {
         let (body, payload) = (reply.body.len(), reply.payload.len());
         if body > BODY_BYTES_MAX as usize || payload > PAYLOAD_BYTES_MAX as usize {
             tracing::error!(kind = ?frame.kind, body, payload, "reply exceeds the limit of a frame");
@@ -312,7 +313,7 @@ impl<H: Handler> ServerConnection<H> {
         if let Some(buckets) = &self.buckets {
             buckets.bytes.charge(payload as u64);
         }
-        let trace = frame.trace.within(BODY_BYTES_MAX as usize - body);
+        let trace = frame.trace.limited_to(BODY_BYTES_MAX as usize - body);
         let (bytes, limit) = (
             trace.len() + body + payload,
             self.shared.limits.unread_reply_bytes,
@@ -324,7 +325,7 @@ impl<H: Handler> ServerConnection<H> {
                 _unread: unread,
             }),
             Err(overrun) => {
-                self.shared.log.report(self.peer.address, &overrun);
+                self.shared.log.log_close(self.peer.address, &overrun);
                 return self.abandon();
             }
         };
@@ -368,14 +369,14 @@ impl<H: Handler> ServerConnection<H> {
 }
 
 /// Polls a request once on this task, and spawns a task for the rest if it blocks.
-async fn begin(
+async fn poll_or_spawn(
     answering: impl Future<Output = ()> + Send + 'static,
     inline_policy: &mut InlinePolicy,
 ) {
     let mut answering = Box::pin(answering);
     let began = Instant::now();
     let done = futures::poll!(&mut answering);
-    inline_policy.record(began.elapsed());
+    inline_policy.record_duration(began.elapsed());
     if done.is_pending() {
         tokio::spawn(answering);
     }

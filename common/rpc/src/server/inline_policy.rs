@@ -28,7 +28,7 @@ impl InlinePolicy {
     }
 
     /// Records how long an inline request occupied the thread.
-    pub(super) fn record(&mut self, time: Duration) {
+    pub(super) fn record_duration(&mut self, time: Duration) {
         if time > INLINE_MAX {
             self.spawned_left = SPAWNED;
         }
@@ -44,10 +44,10 @@ mod tests {
         let mut inline_policy = InlinePolicy::default();
         for _ in 0..3 {
             assert!(inline_policy.runs_next_inline());
-            inline_policy.record(INLINE_MAX);
+            inline_policy.record_duration(INLINE_MAX);
         }
         assert!(inline_policy.runs_next_inline());
-        inline_policy.record(INLINE_MAX * 2);
+        inline_policy.record_duration(INLINE_MAX * 2);
         for _ in 0..SPAWNED {
             assert!(!inline_policy.runs_next_inline());
         }

@@ -109,7 +109,7 @@ impl<H: Handler> Server<H> {
     }
 
     /// Counts requests and clients with this meter.
-    pub fn metered(mut self, meter: ActivityMeter) -> Self {
+    pub fn with_meter(mut self, meter: ActivityMeter) -> Self {
         let shared = Arc::get_mut(&mut self.shared).expect("connections share it only in `run`");
         shared.meter = meter;
         self
@@ -145,7 +145,7 @@ impl<H: Handler> Server<H> {
             let (stream, address) = match self.listener.accept().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    self.shared.log.report(self.local, &error);
+                    self.shared.log.log_close(self.local, &error);
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                     continue;
                 }
@@ -153,7 +153,7 @@ impl<H: Handler> Server<H> {
             let (shared, stop) = (self.shared.clone(), shutdown.child_token());
             let displaced = stop.child_token();
             let Some(place) =
-                handshakes.admit(ConnectionOwner::host(address.ip()), displaced.clone())
+                handshakes.admit_connection(ConnectionOwner::host(address.ip()), displaced.clone())
             else {
                 continue;
             };
@@ -161,7 +161,7 @@ impl<H: Handler> Server<H> {
                 let greeted = tokio::select! {
                     biased;
                     () = displaced.cancelled() => return,
-                    greeted = shared.greet(stream, address, &stop) => greeted,
+                    greeted = shared.greet_peer(stream, address, &stop) => greeted,
                 };
                 drop(place);
                 if let Some(greeted) = greeted {
@@ -183,7 +183,7 @@ struct AuthenticatedPeer {
 impl<H: Handler> ServerState<H> {
     /// Runs the handshake and logs failures. `stop` is cancelled when another connection takes the
     /// place of this one.
-    async fn greet(
+    async fn greet_peer(
         &self,
         stream: TcpStream,
         address: SocketAddr,
@@ -195,12 +195,12 @@ impl<H: Handler> ServerState<H> {
             // Port checks connect and leave without a message. They are not worth a log line.
             Ok(Err(HandshakeError::Io(_))) => None,
             Ok(Err(error)) => {
-                self.log.report(address, &error);
+                self.log.log_close(address, &error);
                 None
             }
             Err(_) => {
                 let reason = "handshake took too long";
-                self.log.report(address, &reason);
+                self.log.log_close(address, &reason);
                 None
             }
         }
@@ -217,11 +217,11 @@ impl<H: Handler> ServerState<H> {
         let certificate = session.peer.clone();
         let holder = &certificate.claims.holder;
         // A peer that is refused must neither displace another one nor tell a founding.
-        let verdict = self.admission(&certificate.claims);
+        let verdict = self.check_admission(&certificate.claims);
         if verdict != AdmissionVerdict::Accepted {
-            session.welcome(verdict, None).await?;
+            session.send_welcome(verdict, None).await?;
             self.log
-                .report(address, &format!("{holder} is not admitted: {verdict}"));
+                .log_close(address, &format!("{holder} is not admitted: {verdict}"));
             return Ok(None);
         }
         let founding = session.pass_gate(&self.credentials, &hello).await?;
@@ -229,13 +229,13 @@ impl<H: Handler> ServerState<H> {
             PeerRole::Client => (&self.clients, self.protection),
             PeerRole::Server => (&self.servers, WireProtection::Encrypted),
         };
-        let Some(place) = table.admit(owner_of(holder, address), stop.clone()) else {
-            self.log.report(address, &"too many connections");
+        let Some(place) = table.admit_connection(owner_of(holder, address), stop.clone()) else {
+            self.log.log_close(address, &"too many connections");
             return Ok(None);
         };
         let busy = place.begin_work();
         session.protection = protection;
-        session.welcome(verdict, founding).await?;
+        session.send_welcome(verdict, founding).await?;
         Ok(Some(AuthenticatedPeer {
             connection: session.split()?,
             peer: Peer {

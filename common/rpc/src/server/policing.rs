@@ -25,14 +25,14 @@ pub(super) struct IdentityBuckets {
 }
 
 impl IdentityBuckets {
-    pub(super) fn set(&self, limits: RateLimits) {
+    pub(super) fn set_limits(&self, limits: RateLimits) {
         let tolerated = |rate: u64| rate.saturating_mul(TOLERANCE);
         self.requests.set_rate(limits.requests.map(tolerated));
         self.bytes.set_rate(limits.bytes.map(tolerated));
     }
 
     /// Waits until the server may read a request.
-    pub(super) async fn admit(&self, header: &Header) {
+    pub(super) async fn admit_request(&self, header: &Header) {
         if header.kind == MessageKind::Block {
             // Even a request without content costs the disk an operation.
             let least = PAGE_BYTES as u64 / 4;
@@ -50,7 +50,7 @@ impl IdentityBuckets {
 pub(super) struct PolicedIdentities(Mutex<HashMap<String, Arc<IdentityBuckets>>>);
 
 impl PolicedIdentities {
-    pub(super) fn of(&self, name: &str) -> Arc<IdentityBuckets> {
+    pub(super) fn buckets_of(&self, name: &str) -> Arc<IdentityBuckets> {
         let mut all = self.0.lock();
         if all.len() > IDENTITIES_MAX {
             all.retain(|_, buckets| Arc::strong_count(buckets) > 1);

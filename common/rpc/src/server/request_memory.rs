@@ -47,24 +47,24 @@ impl MemoryLimit {
     }
 
     /// A request that is larger than the limit takes all of it.
-    fn charge(&self, length: usize) -> u32 {
+    fn permits_for(&self, length: usize) -> u32 {
         u32::try_from(length).unwrap_or(u32::MAX).min(self.bytes)
     }
 
-    fn try_take(&self, length: usize) -> Option<OwnedSemaphorePermit> {
+    fn try_reserve(&self, length: usize) -> Option<OwnedSemaphorePermit> {
         self.free
             .clone()
-            .try_acquire_many_owned(self.charge(length))
+            .try_acquire_many_owned(self.permits_for(length))
             .ok()
     }
 
-    async fn take(&self, length: usize) -> Option<OwnedSemaphorePermit> {
-        match self.try_take(length) {
+    async fn reserve(&self, length: usize) -> Option<OwnedSemaphorePermit> {
+        match self.try_reserve(length) {
             // The semaphore is never closed.
             None => self
                 .free
                 .clone()
-                .acquire_many_owned(self.charge(length))
+                .acquire_many_owned(self.permits_for(length))
                 .await
                 .ok(),
             taken => taken,
@@ -108,7 +108,7 @@ impl MemoryHalf {
     }
 
     /// Waits for `bytes` more for a request.
-    async fn take(
+    async fn reserve(
         &self,
         share: Option<&ShareLimit>,
         request: &MemoryGrant,
@@ -118,21 +118,23 @@ impl MemoryHalf {
         let bytes = bytes.min((self.pool.bytes - self.identities.bytes) as usize);
         match share {
             Some(ShareLimit::Identity(share)) => {
-                let bytes = share.charge(bytes) as usize;
-                let own = share.take(bytes).await;
+                let bytes = share.permits_for(bytes) as usize;
+                let own = share.reserve(bytes).await;
                 let common = match request.length {
                     ..=SMALL_BYTES => None,
-                    _ => self.identities.take(bytes).await,
+                    _ => self.identities.reserve(bytes).await,
                 };
-                [own, common, self.pool.take(bytes).await]
+                [own, common, self.pool.reserve(bytes).await]
             }
-            Some(ShareLimit::Host(share)) => {
-                [share.take(bytes).await, self.pool.take(bytes).await, None]
-            }
+            Some(ShareLimit::Host(share)) => [
+                share.reserve(bytes).await,
+                self.pool.reserve(bytes).await,
+                None,
+            ],
             None => tokio::select! {
                 biased;
-                permit = self.pool.take(bytes) => [permit, None, None],
-                permit = self.reserve.take(bytes) => [permit, None, None],
+                permit = self.pool.reserve(bytes) => [permit, None, None],
+                permit = self.reserve.reserve(bytes) => [permit, None, None],
             },
         }
     }
@@ -216,8 +218,8 @@ impl RequestMemory {
             .unzip();
         let (permits, bytes) = tokio::select! {
             biased;
-            permits = self.arriving.take(arriving, grant, step) => (permits, step),
-            permits = self.finishing.take(finishing, grant, rest) => (permits, rest),
+            permits = self.arriving.reserve(arriving, grant, step) => (permits, step),
+            permits = self.finishing.reserve(finishing, grant, rest) => (permits, rest),
         };
         grant.permits.push(permits);
         grant.granted += bytes;

@@ -17,7 +17,7 @@ fn issue(authority: &CertifiedKey, name: &str) -> CertifiedKey {
 fn hear_revocation(credentials: &Credentials, name: &str) {
     let mut trust = credentials.current().trust().clone();
     trust.revoked.insert(name.into(), Time(u64::MAX));
-    credentials.hear_trust(&trust).unwrap();
+    credentials.learn_trust(&trust).unwrap();
 }
 
 async fn echo(client: &Client, server: &Running) -> Result<(), RpcError> {
@@ -97,8 +97,8 @@ async fn revocation_and_expiry_end_connections_in_both_directions() {
     );
 
     let later = client_as(named("client"));
-    later.credentials().hear_date(Time(u64::MAX));
-    own.hear_date(Time(u64::MAX));
+    later.credentials().learn_date(Time(u64::MAX));
+    own.learn_date(Time(u64::MAX));
     for client in [later, client_as(named("gc0"))] {
         assert!(
             echo(&client, &server)
@@ -125,15 +125,15 @@ async fn two_authorities_work_together_until_the_replacement_is_finished() {
     }
     let mut finished = next.trust().clone();
     finished.previous = None;
-    own.hear_trust(&finished).unwrap();
+    own.learn_trust(&finished).unwrap();
     // Neither an outdated replica nor an outdated file brings the old authority back.
-    own.hear_trust(next.trust()).unwrap();
+    own.learn_trust(next.trust()).unwrap();
     own.adopt_key(&issue(&AUTHORITY, "blocks0")).unwrap();
     assert!(matches!(
         await_refusal(&old, &new_server).await,
         RpcError::Unauthorized { .. }
     ));
-    new.credentials().hear_trust(&finished).unwrap();
+    new.credentials().learn_trust(&finished).unwrap();
     echo(&new, &new_server).await.unwrap();
     assert!(matches!(
         echo(&new, &old_server).await,

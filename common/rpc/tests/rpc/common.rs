@@ -100,7 +100,7 @@ impl Handler for Scripted {
         }
     }
 
-    fn admit(&self, _identity: &ClientIdentity) -> AdmissionVerdict {
+    fn admit_client(&self, _identity: &ClientIdentity) -> AdmissionVerdict {
         if self.revoked.load(Ordering::SeqCst) {
             AdmissionVerdict::Revoked
         } else {

@@ -16,7 +16,7 @@ use crate::common::{LOCAL, LONG, RequestMode, Scripted};
 const BOUND: FoundingRule = FoundingRule::Bound { invited: None };
 
 fn serve(name: &str, gate: &FoundingGate) -> SocketAddr {
-    let credentials = test_cluster::named(name).behind(gate);
+    let credentials = test_cluster::named(name).with_gate(gate);
     let handler = Arc::new(Scripted::new(RequestMode::Spawned));
     let server = Server::bind(LOCAL, credentials, ServerLimits::default(), handler).unwrap();
     let address = server.local_addr();
@@ -29,7 +29,7 @@ fn client(credentials: Credentials) -> Client {
 }
 
 fn server_client(gate: &FoundingGate) -> Client {
-    client(test_cluster::named("shuckle1").behind(gate))
+    client(test_cluster::named("shuckle1").with_gate(gate))
 }
 
 async fn is_served(client: &Client, address: SocketAddr) -> bool {
@@ -61,7 +61,7 @@ async fn a_block_server_refuses_the_old_founding_on_open_connections_and_after_a
         FoundingGate::in_memory(Founding::default(), BOUND),
     );
     assert!(!is_served(&server_client(&lost), address).await);
-    assert_eq!(lost.superseded().await, recovered);
+    assert_eq!(lost.wait_superseded().await, recovered);
     assert!(!is_served(&server_client(&lost), address).await);
 }
 
@@ -70,9 +70,9 @@ async fn a_metadata_server_supersedes_another_but_no_client_or_block_server_does
     let lost = FoundingGate::in_memory(Founding::default(), BOUND);
     let newer = FoundingGate::in_memory(Founding::default().after_recovery(1), BOUND);
     let (address, credentials) = (serve("shuckle0", &lost), test_cluster::named("client"));
-    let hostile = client(credentials.behind(&newer));
+    let hostile = client(credentials.with_gate(&newer));
     assert!(is_served(&hostile, address).await);
-    let unsealed = client(test_cluster::named("blocks0").behind(&newer));
+    let unsealed = client(test_cluster::named("blocks0").with_gate(&newer));
     assert!(!is_served(&unsealed, address).await);
     assert_eq!(lost.record().part, FoundingPart::Member);
     assert!(!is_served(&server_client(&newer), address).await);

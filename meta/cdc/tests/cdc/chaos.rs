@@ -296,7 +296,9 @@ impl Chaos {
                 Ok(Some(dir))
             }
             TransactionOutcome::Refused(refusal) => Err(refusal),
-            TransactionOutcome::Stuck => panic!("{:?}", eggs_cdc::stuck(&self.world.cdc)),
+            TransactionOutcome::Stuck => {
+                panic!("{:?}", eggs_cdc::stuck_transactions(&self.world.cdc))
+            }
         };
         let ended = self.now();
         self.events.push(Event {
@@ -317,7 +319,7 @@ impl Chaos {
         let key = (step.transaction, step.serial);
         match self.flights.get(&key).cloned().flatten() {
             None => {
-                let call = step.call();
+                let call = step.shard_call();
                 if self.random.below(20) == 0 {
                     self.calls.push(call); // delayed, perhaps until the driver has stopped
                 } else {
@@ -340,7 +342,7 @@ impl Chaos {
     fn send(&mut self, step: &NextStep, call: ShardCall) {
         self.world.tick(5);
         self.calls.push(call.clone());
-        let outcome = StepOutcome::of_answer(self.world.send(&call)).unwrap();
+        let outcome = StepOutcome::from_answer(self.world.send(&call)).unwrap();
         let key = (step.transaction, step.serial);
         self.flights.insert(key, Some(outcome));
     }

@@ -34,7 +34,7 @@ fn next(
         },
         monotonic: Duration::from_millis(monotonic_ms),
     };
-    driver.next(event, clocks, &w.cdc).unwrap()
+    driver.next_action(event, clocks, &w.cdc).unwrap()
 }
 
 fn apply(w: &mut World, command: &CdcCommand) -> DriverEvent {
@@ -53,7 +53,7 @@ fn every_reply_may_be_lost_once() {
             DriverAction::Ask(call) => {
                 let answer = w.send(&call);
                 lost = !lost;
-                match StepOutcome::of_answer(answer) {
+                match StepOutcome::from_answer(answer) {
                     Some(outcome) if !lost => DriverEvent::Answered(outcome),
                     _ => DriverEvent::NotAnswered,
                 }
@@ -125,12 +125,16 @@ fn a_new_leader_drives_each_pending_transaction_once() {
     let mut w = World::default();
     let one = begin(&mut w, mkdir(at(ROOT, "a")));
     let mut driven = DrivenTransactions::default();
-    assert_eq!(driven.search(&w.cdc).unwrap(), [one]);
+    assert_eq!(driven.find_undriven(&w.cdc).unwrap(), [one]);
     let two = begin(&mut w, mkdir(at(ROOT, "b")));
-    assert_eq!(driven.begin(two), Some(two));
-    assert_eq!(driven.begin(two), None);
-    assert_eq!(driven.search(&w.cdc).unwrap(), []);
-    assert_eq!(driven.end(one, &w.cdc).unwrap(), []);
+    assert_eq!(driven.begin_driving(two), Some(two));
+    assert_eq!(driven.begin_driving(two), None);
+    assert_eq!(driven.find_undriven(&w.cdc).unwrap(), []);
+    assert_eq!(driven.end_driving(one, &w.cdc).unwrap(), []);
     assert_eq!(driven.count(), 1);
-    assert_eq!(driven.search(&w.cdc).unwrap(), [one], "its driver died");
+    assert_eq!(
+        driven.find_undriven(&w.cdc).unwrap(),
+        [one],
+        "its driver died"
+    );
 }

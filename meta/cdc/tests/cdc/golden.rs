@@ -29,11 +29,11 @@ fn everything() -> World {
     while let Some(step) = w.pending().pop() {
         let outcome = match &step.change {
             ShardChange::ReleaseDentry { .. } => StepOutcome::Refused(Refusal::Changed),
-            _other => StepOutcome::of_answer(w.send(&step.call())).unwrap(),
+            _other => StepOutcome::from_answer(w.send(&step.shard_call())).unwrap(),
         };
         w.report(&step, outcome);
     }
-    assert_eq!(eggs_cdc::stuck(&w.cdc).unwrap().len(), 1);
+    assert_eq!(eggs_cdc::stuck_transactions(&w.cdc).unwrap().len(), 1);
 
     let operations = [
         (rename(at(a, "b"), at(c, "b"), FILES), 3), // committed, and about to remove the old name
@@ -46,7 +46,7 @@ fn everything() -> World {
         begin(&mut w, operation);
         for _ in 0..steps {
             let step = w.pending().pop().unwrap(); // the newest
-            let outcome = StepOutcome::of_answer(w.send(&step.call())).unwrap();
+            let outcome = StepOutcome::from_answer(w.send(&step.shard_call())).unwrap();
             w.report(&step, outcome);
         }
     }
@@ -64,7 +64,7 @@ fn the_bytes_of_a_state_are_pinned() {
     let w = everything();
     expect_file!["../../../../golden/form-1/cdc.txt"].assert_eq(&dump(&w.cdc));
     assert_eq!(load(&dump(&w.cdc)), w.cdc);
-    assert_eq!(eggs_cdc::check(&w.cdc).unwrap(), []);
+    assert_eq!(eggs_cdc::check_state(&w.cdc).unwrap(), []);
 }
 
 /// Loads a stored state while transactions are running. All of them must end as expected.
@@ -80,7 +80,7 @@ fn stored_state_loads_and_finishes_its_transactions() {
     w.lookup(&at(a, "d")).unwrap();
     w.lookup(&at(a, "new")).unwrap();
     assert_eq!(w.lookup(&at(c, "e")), Err(Refusal::NotFound));
-    assert_eq!(eggs_cdc::check(&w.cdc).unwrap(), []);
+    assert_eq!(eggs_cdc::check_state(&w.cdc).unwrap(), []);
     // The coordinator deletes old outcomes.
     w.tick(REPLY_MS + 1);
     for n in 0..10 {

@@ -187,7 +187,7 @@ fn of_two_exchanges_that_would_make_a_loop_one_is_refused() {
     w.begin(one, rename(at(ROOT, "a"), at(c, "x"), EXCHANGE));
     w.begin(two, rename(at(ROOT, "c"), at(a, "file"), EXCHANGE));
     w.drain();
-    let outcomes = [one, two].map(|id| eggs_cdc::recorded(&w.cdc, id).unwrap().unwrap());
+    let outcomes = [one, two].map(|id| eggs_cdc::recorded_answer(&w.cdc, id).unwrap().unwrap());
     let loops = eggs_cdc::TransactionOutcome::Refused(Refusal::Loop);
     let refused = outcomes.iter().filter(
         |answer| matches!(answer, CdcAnswer::Finished { outcome, .. } if *outcome == loops),
@@ -265,7 +265,7 @@ fn one_of_two_concurrent_undeletes_wins() {
         id
     });
     w.drain();
-    let outcomes = ids.map(|id| eggs_cdc::recorded(&w.cdc, id).unwrap().unwrap());
+    let outcomes = ids.map(|id| eggs_cdc::recorded_answer(&w.cdc, id).unwrap().unwrap());
     let done = outcomes.iter().filter(|answer| {
         matches!(answer, CdcAnswer::Finished { outcome, .. }
             if *outcome == eggs_cdc::TransactionOutcome::Done)
@@ -282,7 +282,7 @@ fn of_two_moves_that_would_make_a_loop_one_is_refused() {
     w.begin(one, rename(at(ROOT, "a"), at(c, "x"), FILES));
     w.begin(two, rename(at(ROOT, "c"), at(a, "x"), FILES));
     w.drain();
-    let outcomes = [one, two].map(|id| eggs_cdc::recorded(&w.cdc, id).unwrap().unwrap());
+    let outcomes = [one, two].map(|id| eggs_cdc::recorded_answer(&w.cdc, id).unwrap().unwrap());
     let refused = outcomes.iter().filter(|answer| {
         matches!(answer, CdcAnswer::Finished { outcome, .. }
             if *outcome == eggs_cdc::TransactionOutcome::Refused(Refusal::Loop))
@@ -306,7 +306,7 @@ fn outcome_of_a_transaction_is_stored_and_expires() {
     assert_eq!(w.begin(id, operation), known);
     w.tick(2000);
     w.run(mkdir(at(ROOT, "c"))).unwrap();
-    assert_eq!(eggs_cdc::recorded(&w.cdc, id).unwrap(), None);
+    assert_eq!(eggs_cdc::recorded_answer(&w.cdc, id).unwrap(), None);
     let status = eggs_cdc::status(&w.cdc).unwrap();
     assert_eq!((status.running.len(), status.finished), (0, 3));
     check(&w);
@@ -319,7 +319,7 @@ fn lock_wait_times_out_with_a_refusal() {
     w.begin(holder, rename(at(a, "file"), at(c, "x"), FILES));
     // The first transaction locks its name and then stops.
     let step = w.pending().remove(0);
-    let outcome = eggs_cdc::StepOutcome::of_answer(w.send(&step.call())).unwrap();
+    let outcome = eggs_cdc::StepOutcome::from_answer(w.send(&step.shard_call())).unwrap();
     let answer = w.report(&step, outcome);
     let CdcAnswer::Running(holder) = answer else {
         panic!("{answer:?}")
@@ -329,8 +329,8 @@ fn lock_wait_times_out_with_a_refusal() {
     let step = |w: &World| w.pending().into_iter().find(|s| s.transaction != holder);
     for attempt in 0..3 {
         let step = step(&w).unwrap();
-        let answer = w.send(&step.call());
-        let outcome = eggs_cdc::StepOutcome::of_answer(answer).unwrap();
+        let answer = w.send(&step.shard_call());
+        let outcome = eggs_cdc::StepOutcome::from_answer(answer).unwrap();
         assert_eq!(outcome, eggs_cdc::StepOutcome::Refused(Refusal::Locked));
         let before = w.now;
         w.report(&step, outcome);
@@ -339,7 +339,7 @@ fn lock_wait_times_out_with_a_refusal() {
     }
     assert_eq!(step(&w), None);
     w.drain();
-    let refused = eggs_cdc::recorded(&w.cdc, waiter).unwrap().unwrap();
+    let refused = eggs_cdc::recorded_answer(&w.cdc, waiter).unwrap().unwrap();
     let locked = eggs_cdc::TransactionOutcome::Refused(Refusal::Locked);
     assert!(matches!(refused, CdcAnswer::Finished { outcome, .. } if outcome == locked));
     check(&w);

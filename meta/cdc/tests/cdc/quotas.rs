@@ -155,7 +155,7 @@ fn run(seed: u64, knowledge: Knowledge) -> (usize, usize) {
         };
         let mut check = QuotaCheck::new(demand.clone());
         let verdict = loop {
-            let query = match check.next(&view, &quotas, since) {
+            let query = match check.evaluate(&view, &quotas, since) {
                 Ok(verdict) => break verdict,
                 Err(query) => query,
             };
@@ -167,7 +167,7 @@ fn run(seed: u64, knowledge: Knowledge) -> (usize, usize) {
                 panic!("{query:?}")
             };
             let answer = forest.world.query(inode.shard(), &query);
-            check.note(&mut view, query, answer, now);
+            check.record_answer(&mut view, query, answer, now);
         };
         wrong += usize::from(verdict != exact(&forest.world, &quotas, &demand));
         refused += usize::from(verdict == QuotaVerdict::Exceeds);

@@ -73,7 +73,7 @@ fn client_and_collector_set_a_draft_aside_once_in_any_order() {
             let Some(step) = pending.get(order >> bit & 1).or(pending.first()) else {
                 break;
             };
-            let outcome = StepOutcome::of_answer(world.send(&step.call())).unwrap();
+            let outcome = StepOutcome::from_answer(world.send(&step.shard_call())).unwrap();
             world.report(step, outcome);
         }
         world.drain();
@@ -96,7 +96,7 @@ fn each_step_may_be_applied_twice() {
     while let Some(step) = world.pending().pop() {
         world.change(step.shard, step.change.clone()).unwrap();
         world.tick(2 * REPLY_MS);
-        let outcome = StepOutcome::of_answer(world.send(&step.call())).unwrap();
+        let outcome = StepOutcome::from_answer(world.send(&step.shard_call())).unwrap();
         world.report(&step, outcome);
     }
     assert_eq!(owned(&world, place.dir), [old]);

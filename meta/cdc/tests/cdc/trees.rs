@@ -9,7 +9,7 @@ use eggs_proto::shard::{
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{InodeId, Refusal, ShardId, Time};
-use eggs_shard::trees::{ReportRound, RoundAction, RoundEvent, pending};
+use eggs_shard::trees::{ReportRound, RoundAction, RoundEvent, pending_work};
 
 use crate::world::{ATTRIBUTES, World, at, link, mkdir, rename, rmdir, set_aside};
 
@@ -150,10 +150,10 @@ impl Forest {
     /// One round of a shard's leader. Some requests or replies are lost, late or repeated, and the
     /// forest changes between the requests. Returns true if there was work.
     fn round(&mut self, shard: ShardId, lossy: bool) -> bool {
-        let work = pending(shard, &self.world.shards[&shard], 3).unwrap();
+        let work = pending_work(shard, &self.world.shards[&shard], 3).unwrap();
         let busy = !work.is_empty();
         let (mut round, mut event) = (ReportRound::new(shard, work), RoundEvent::Begun);
-        while let RoundAction::Change(target, change) = round.next(event) {
+        while let RoundAction::Change(target, change) = round.next_action(event) {
             let fate = if lossy { self.random.below(8) } else { 7 };
             if fate <= 1 {
                 self.late.push((target, change.clone()));
@@ -325,8 +325,9 @@ fn settled_trees_send_no_reports_and_a_burst_sends_one() {
         let entry = at(dir, &format!("f{n}"));
         forest.world.create_file(&entry).unwrap();
     }
-    let pending =
-        |forest: &Forest, shard: ShardId| pending(shard, &forest.world.shards[&shard], 10).unwrap();
+    let pending = |forest: &Forest, shard: ShardId| {
+        pending_work(shard, &forest.world.shards[&shard], 10).unwrap()
+    };
     assert_eq!(pending(&forest, dir.shard()).reports.len(), 1);
     assert_eq!(forest.kept(InodeId::ROOT).current.files, 0);
     forest.round(dir.shard(), false);
@@ -356,9 +357,9 @@ fn directory_keeps_watching_a_file_that_returns_during_the_drop() {
     let away = rename(place.clone(), home.clone(), Replace::Never);
     forest.world.run(away).unwrap();
     forest.world.append(file, 5).unwrap();
-    let work = pending(shard, &forest.world.shards[&shard], 10).unwrap();
+    let work = pending_work(shard, &forest.world.shards[&shard], 10).unwrap();
     let (mut round, mut event) = (ReportRound::new(shard, work), RoundEvent::Begun);
-    while let RoundAction::Change(target, change) = round.next(event) {
+    while let RoundAction::Change(target, change) = round.next_action(event) {
         if let ShardChange::SettleTrees(settle) = &change {
             assert_eq!(settle.left.len(), 1);
             let back = rename(home.clone(), place.clone(), Replace::Never);
@@ -385,7 +386,7 @@ fn a_file_that_moves_often_reports_to_few_directories() {
         place = next;
     }
     forest.world.append(file, 5).unwrap();
-    let work = pending(file.shard(), &forest.world.shards[&file.shard()], 10).unwrap();
+    let work = pending_work(file.shard(), &forest.world.shards[&file.shard()], 10).unwrap();
     let parents: Vec<_> = work.reports.iter().map(|report| report.parent).collect();
     assert_eq!(parents, [place.dir]);
 }

@@ -71,7 +71,7 @@ impl World {
     }
 
     pub fn pending(&self) -> Vec<NextStep> {
-        eggs_cdc::pending(&self.cdc, None, usize::MAX).unwrap()
+        eggs_cdc::pending_steps(&self.cdc, None, usize::MAX).unwrap()
     }
 
     /// Sends a change to its shard, as a server.
@@ -84,14 +84,14 @@ impl World {
         let context = PrepareContext {
             map: &map,
             keys: &|_| None,
-            most_free: eggs_proto::MostFree::of(&map),
+            most_free: eggs_proto::MostFree::from_map(&map),
             shares: &eggs_shard::Shares::ALL_FULL,
             entropy: [0; 32],
             origin: PeerRole::Server,
             now: self.now,
         };
         let store = self.shards.entry(shard).or_default();
-        let prepared = eggs_shard::prepare(shard, store, &context, change).unwrap();
+        let prepared = eggs_shard::prepare_command(shard, store, &context, change).unwrap();
         let header = CommandHeader::at(self.now, Some(id));
         let body = eggs_proto::encode(&prepared?);
         let reply = apply(&ShardMachine { shard }, store, Command { header, body });
@@ -118,7 +118,7 @@ impl World {
         };
         let empty = MemoryStore::default();
         let store = self.shards.get(&shard).unwrap_or(&empty);
-        eggs_shard::query(shard, store, &context, query).unwrap()
+        eggs_shard::answer_query(shard, store, &context, query).unwrap()
     }
 
     pub fn create_file(&mut self, entry: &EntryName) -> Result<InodeId, Refusal> {
@@ -294,7 +294,7 @@ impl World {
             }
             for step in pending {
                 self.tick(5);
-                let outcome = StepOutcome::of_answer(self.send(&step.call())).unwrap();
+                let outcome = StepOutcome::from_answer(self.send(&step.shard_call())).unwrap();
                 self.report(&step, outcome);
             }
         }
@@ -314,7 +314,9 @@ impl World {
             eggs_cdc::TransactionOutcome::Done => Ok(None),
             eggs_cdc::TransactionOutcome::Made { dir } => Ok(Some(dir)),
             eggs_cdc::TransactionOutcome::Refused(refusal) => Err(refusal),
-            eggs_cdc::TransactionOutcome::Stuck => panic!("{:?}", eggs_cdc::stuck(&self.cdc)),
+            eggs_cdc::TransactionOutcome::Stuck => {
+                panic!("{:?}", eggs_cdc::stuck_transactions(&self.cdc))
+            }
         }
     }
 
@@ -332,7 +334,7 @@ impl World {
                 };
                 assert_eq!(page.findings, [], "what one shard sees is certain");
                 after = page.next.take();
-                of_shard.add(page).unwrap();
+                of_shard.add_page(page).unwrap();
                 if after.is_none() {
                     break;
                 }
@@ -351,7 +353,7 @@ impl World {
                 }
             }
         }
-        join.add_cdc(eggs_cdc::audit(&self.cdc, None, 4096).unwrap())
+        join.add_cdc(eggs_cdc::check_page(&self.cdc, None, 4096).unwrap())
             .unwrap();
         findings.extend(join.finish().unwrap());
         findings
@@ -359,14 +361,14 @@ impl World {
 
     /// Checks the rules that hold when no transaction is running.
     pub fn check_at_rest(&self, names: &[EntryName]) {
-        assert_eq!(eggs_cdc::stuck(&self.cdc).unwrap(), []);
+        assert_eq!(eggs_cdc::stuck_transactions(&self.cdc).unwrap(), []);
         self.check_consistent(names);
     }
 
     /// The same, but shards may have refused steps of committed transactions.
     pub fn check_consistent(&self, names: &[EntryName]) {
         assert_eq!(self.suspects(), []);
-        assert_eq!(eggs_cdc::check(&self.cdc).unwrap(), []);
+        assert_eq!(eggs_cdc::check_state(&self.cdc).unwrap(), []);
         assert_eq!(self.pending(), []);
         let directories = self.directories();
         let mut dentries: BTreeMap<InodeId, Vec<InodeId>> = BTreeMap::new();
@@ -380,7 +382,10 @@ impl World {
                 assert_ne!(found, Err(Refusal::Locked), "{entry:?} is still locked");
             }
         }
-        let parents: BTreeMap<_, _> = eggs_cdc::parents(&self.cdc).unwrap().into_iter().collect();
+        let parents: BTreeMap<_, _> = eggs_cdc::list_parents(&self.cdc)
+            .unwrap()
+            .into_iter()
+            .collect();
         for (dir, info) in &directories {
             if *dir == InodeId::ROOT {
                 continue;

@@ -51,7 +51,7 @@ pub(super) struct NewTransactions {
 
 impl NewTransactions {
     /// Wakes the driver for a new transaction of the current request. Only the leader calls this.
-    pub fn start(&self, transaction: TransactionId) {
+    pub fn wake_driver(&self, transaction: TransactionId) {
         let mut begun = self.begun.lock();
         // The next search of the state finds the others.
         if begun.len() < DRIVEN_MAX {
@@ -61,7 +61,7 @@ impl NewTransactions {
         self.notify.notify_one();
     }
 
-    fn take(&self) -> BegunTransactions {
+    fn take_begun(&self) -> BegunTransactions {
         std::mem::take(&mut *self.begun.lock())
     }
 }
@@ -77,7 +77,7 @@ struct DriverTasks {
 impl TransactionService {
     /// Drives transactions whenever this server leads, until `stop` or the end of the group.
     pub async fn run(self: Arc<Self>, group: Group, stop: CancellationToken) {
-        let mut leadership = group.changed();
+        let mut leadership = group.watch_leader();
         loop {
             if group.is_leader() {
                 let term = leadership.current();
@@ -85,10 +85,10 @@ impl TransactionService {
                     biased;
                     () = stop.cancelled() => return,
                     changed = leadership.changed() => if changed.is_none() { return },
-                    () = self.clone().lead(&group) => {}
+                    () = self.clone().drive_as_leader(&group) => {}
                 }
                 tracing::info!(?term, "no longer driving transactions");
-                self.waiters.dismiss();
+                self.waiters.dismiss_all();
                 self.metrics.running.set(0);
                 continue;
             }
@@ -102,8 +102,8 @@ impl TransactionService {
 
     /// Drives transactions. Returns once this server finds that it does not lead. Its tasks end
     /// with it.
-    async fn lead(self: Arc<Self>, group: &Group) {
-        while let Err(error) = group.ready_to_read(Instant::now() + PROPOSE).await {
+    async fn drive_as_leader(self: Arc<Self>, group: &Group) {
+        while let Err(error) = group.wait_readable(Instant::now() + PROPOSE).await {
             tracing::debug!(%error, "leadership is not confirmed yet");
             tokio::time::sleep(PAUSE).await;
             if !group.is_leader() {
@@ -117,11 +117,11 @@ impl TransactionService {
         loop {
             let mut begun = BegunTransactions::new();
             let found = tokio::select! {
-                _ = tick.tick() => group.read_local(|store| tasks.driven.search(store)),
+                _ = tick.tick() => group.read_local(|store| tasks.driven.find_undriven(store)),
                 () = self.wake.notify.notified() => {
-                    begun = self.wake.take();
+                    begun = self.wake.take_begun();
                     let begun = begun.keys().copied();
-                    Ok(begun.filter_map(|begun| tasks.driven.begin(begun)).collect())
+                    Ok(begun.filter_map(|begun| tasks.driven.begin_driving(begun)).collect())
                 }
                 Some(ended) = tasks.set.join_next_with_id() => {
                     let id = match ended {
@@ -129,7 +129,7 @@ impl TransactionService {
                         Err(error) => error.id(), // the task panicked; the state still has the transaction
                     };
                     match tasks.transactions.remove(&id) {
-                        Some(ended) => group.read_local(|store| tasks.driven.end(ended, store)),
+                        Some(ended) => group.read_local(|store| tasks.driven.end_driving(ended, store)),
                         None => Ok(Vec::new()),
                     }
                 }
@@ -150,11 +150,11 @@ impl TransactionService {
     ) {
         let found = match found {
             Ok(found) => found,
-            Err(fault) => return drop(self.fault.report(&fault)),
+            Err(fault) => return drop(self.fault.report_fault(&fault)),
         };
         for transaction in found {
             let (service, group) = (self.clone(), group.clone());
-            let task = async move { service.drive(&group, transaction).await };
+            let task = async move { service.drive_transaction(&group, transaction).await };
             let request = begun.remove(&transaction).unwrap_or_default();
             let id = tasks.set.spawn(request.scope(task)).id();
             tasks.transactions.insert(id, transaction);
@@ -162,7 +162,7 @@ impl TransactionService {
     }
 
     /// Drives one transaction until it ends, or until this server no longer leads.
-    async fn drive(&self, group: &Group, transaction: TransactionId) {
+    async fn drive_transaction(&self, group: &Group, transaction: TransactionId) {
         let began = Instant::now();
         let mut driver = TransactionDriver::new(transaction);
         let mut event = DriverEvent::Resumed;
@@ -172,18 +172,18 @@ impl TransactionService {
                 group: group.clock(),
                 monotonic: began.elapsed(),
             };
-            let action = match group.read_local(|store| driver.next(event, clocks, store)) {
+            let action = match group.read_local(|store| driver.next_action(event, clocks, store)) {
                 Ok(action) => action,
-                Err(fault) => return drop(self.fault.report(&fault)),
+                Err(fault) => return drop(self.fault.report_fault(&fault)),
             };
             event = match action {
-                DriverAction::Ask(call) => self.caller.ask(&call, &mut wait).await,
+                DriverAction::Ask(call) => self.caller.call_shard(&call, &mut wait).await,
                 DriverAction::Pause(pause) => {
                     tokio::time::sleep(pause).await;
                     DriverEvent::Resumed
                 }
                 DriverAction::Propose(header, command) => {
-                    match propose(group, header, &command).await {
+                    match propose_command(group, header, &command).await {
                         Some(event) => event,
                         None => return,
                     }
@@ -192,12 +192,12 @@ impl TransactionService {
                     self.waiters.send_outcome(request, &outcome);
                     DriverEvent::Resumed
                 }
-                DriverAction::End(end) => return self.end(transaction, end),
+                DriverAction::End(end) => return self.handle_end(transaction, end),
             };
         }
     }
 
-    fn end(&self, transaction: TransactionId, end: DriverEnd) {
+    fn handle_end(&self, transaction: TransactionId, end: DriverEnd) {
         match end {
             DriverEnd::Finished { request, outcome } => {
                 if outcome == TransactionOutcome::Stuck {
@@ -214,7 +214,7 @@ impl TransactionService {
 }
 
 /// Proposes a command. Returns `None` if this server no longer leads.
-async fn propose(
+async fn propose_command(
     group: &Group,
     header: CommandHeader,
     command: &CdcCommand,

@@ -63,7 +63,7 @@ pub async fn start_cdc(config: ServerConfig) -> anyhow::Result<RunningServer> {
         tables: CDC_TABLES.to_vec(),
     };
     let stop = parts.stop.clone();
-    let running = parts.launch(program).await?;
+    let running = parts.launch_server(program).await?;
     if let Some(group) = router.node.get().and_then(|node| node.group(GroupId::CDC)) {
         tokio::spawn(driver.run(group, stop));
     }

@@ -28,14 +28,14 @@ pub(super) enum PauseGate {
 
 impl TransactionPause {
     /// Starts a pause of `ms` milliseconds. Zero ends the current one.
-    pub fn set(&self, ms: u32) {
+    pub fn set_duration(&self, ms: u32) {
         let pause = Duration::from_millis(ms.min(HOLD_MS_MAX).into());
         let until = (!pause.is_zero()).then(|| Instant::now() + pause);
         self.0.send_replace(until);
     }
 
     /// Waits for the end of the pause.
-    pub async fn pass(&self, deadline: Instant) -> PauseGate {
+    pub async fn wait_for_end(&self, deadline: Instant) -> PauseGate {
         let mut changes = self.0.subscribe();
         loop {
             let until = *changes.borrow_and_update();
@@ -60,15 +60,16 @@ mod tests {
     async fn paused_request_waits_until_the_end_or_its_deadline() {
         let pause = TransactionPause::default();
         let long = || Instant::now() + Duration::from_secs(10);
-        assert_eq!(pause.pass(long()).await, PauseGate::Open);
-        pause.set(20_000);
+        assert_eq!(pause.wait_for_end(long()).await, PauseGate::Open);
+        pause.set_duration(20_000);
         let soon = Instant::now() + Duration::from_millis(20);
-        assert_eq!(pause.pass(soon).await, PauseGate::Shut);
-        let (released, ()) = tokio::join!(pause.pass(long()), async { pause.set(0) });
+        assert_eq!(pause.wait_for_end(soon).await, PauseGate::Shut);
+        let (released, ()) =
+            tokio::join!(pause.wait_for_end(long()), async { pause.set_duration(0) });
         assert_eq!(released, PauseGate::Open);
         let begin = Instant::now();
-        pause.set(30);
-        assert_eq!(pause.pass(long()).await, PauseGate::Open);
+        pause.set_duration(30);
+        assert_eq!(pause.wait_for_end(long()).await, PauseGate::Open);
         assert!(begin.elapsed() >= Duration::from_millis(30));
     }
 }

@@ -7,7 +7,7 @@ use eggs_authorize::access::{AccessWatch, needs};
 use eggs_authorize::{AuditLog, QuotaDemand, QuotaVerdict, QuotaWatch, RetentionWatch};
 use eggs_cdc::{CdcAnswer, CdcCommand};
 use eggs_cluster::{ClusterClient, Deadline};
-use eggs_host::{not_proposed, not_read};
+use eggs_host::{propose_error, read_error};
 use eggs_machine::Command;
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::hello::PeerRole;
@@ -18,7 +18,7 @@ use eggs_proto::{
 };
 use eggs_raft::{Group, Node};
 use eggs_rpc::{ActivityMeter, MetadataOperation, Peer, Reply, Request};
-use eggs_shard::leader::{Admission, admit};
+use eggs_shard::leader::{Admission, admit_change};
 use eggs_trace::name_request;
 
 use super::driver::TransactionService;
@@ -45,10 +45,12 @@ pub(super) struct CdcService {
 impl MessageService for CdcService {
     const KIND: MessageKind = MessageKind::Cdc;
 
-    async fn serve(&self, node: &Arc<Node>, peer: &Peer, request: Request) -> Reply {
+    async fn serve_message(&self, node: &Arc<Node>, peer: &Peer, request: Request) -> Reply {
         let began = Instant::now();
         let deadline = request.deadline.into_std();
-        let answer = self.answer(node, peer, deadline, &request.body).await;
+        let answer = self
+            .answer_request(node, peer, deadline, &request.body)
+            .await;
         let seconds = began.elapsed().as_secs_f64();
         self.metrics.request_seconds.observe(seconds);
         if peer.is_client && !matches!(answer, Err(CallError::NotLeader { .. })) {
@@ -57,31 +59,31 @@ impl MessageService for CdcService {
         }
         self.metrics
             .requests
-            .get_or_create(&[("outcome", errors::outcome(&answer))])
+            .get_or_create(&[("outcome", errors::outcome_label(&answer))])
             .inc();
-        errors::complain(peer, &answer);
-        errors::reply(&answer)
+        errors::log_bad_peer(peer, &answer);
+        errors::encode_reply(&answer)
     }
 
     fn cluster(&self) -> &ClusterClient {
         &self.cluster
     }
 
-    fn audit(&self) -> &AuditLog {
+    fn audit_log(&self) -> &AuditLog {
         &self.access.audit
     }
 
     fn pause_transactions(&self, node: &Node, ms: u32) -> CallResult<MetaReply> {
         let group = node.group(GroupId::CDC).ok_or(CallError::NotHosted)?;
         require_leader(&group)?;
-        self.pause.set(ms);
+        self.pause.set_duration(ms);
         Ok(MetaReply::Done)
     }
 }
 
 impl CdcService {
     /// Checks a request of a restricted client (ADR 57).
-    async fn permit(
+    async fn authorize_request(
         &self,
         peer: &Peer,
         identity: &ClientIdentity,
@@ -89,15 +91,16 @@ impl CdcService {
         deadline: Instant,
     ) -> CallResult<()> {
         let (needs, no_files) = (needs::of_cdc(request), |_, _| Ok(None));
-        let checked = (self.access).check(identity, needs, None, no_files, Deadline::at(deadline));
+        let checked =
+            (self.access).check_needs(identity, needs, None, no_files, Deadline::at(deadline));
         let checked = checked.await;
         if let Err(CallError::Refused(denial @ Refusal::Denied(_))) = &checked {
-            self.access.audit.denied(peer, request.kind(), denial);
+            self.access.audit.log_denial(peer, request.kind(), denial);
         }
         checked
     }
 
-    async fn answer(
+    async fn answer_request(
         &self,
         node: &Node,
         peer: &Peer,
@@ -110,41 +113,44 @@ impl CdcService {
         let group = node.group(GroupId::CDC).ok_or(CallError::NotHosted)?;
         if let Some(identity) = &peer.identity {
             require_leader(&group)?;
-            Box::pin(self.permit(peer, identity, &request, deadline)).await?;
+            Box::pin(self.authorize_request(peer, identity, &request, deadline)).await?;
         }
         match request {
             CdcRequest::Run { id, operation } if self.access.is_auditing() => {
-                group.ready_to_read(deadline).await.map_err(not_read)?;
+                group.wait_readable(deadline).await.map_err(read_error)?;
                 let change = AuditedChange::of_cdc(id, operation.clone());
-                let answer = self.run(&group, role, deadline, id, operation);
-                Box::pin(change.run(&self.access, peer, None, answer)).await
+                let answer = self.run_transaction(&group, role, deadline, id, operation);
+                Box::pin(change.run_logged(&self.access, peer, None, answer)).await
             }
             CdcRequest::Run { id, operation } => {
-                self.run(&group, role, deadline, id, operation).await
+                self.run_transaction(&group, role, deadline, id, operation)
+                    .await
             }
             CdcRequest::Status => {
-                group.ready_to_read(deadline).await.map_err(not_read)?;
+                group.wait_readable(deadline).await.map_err(read_error)?;
                 group
                     .read_local(|store| eggs_cdc::status(store))
                     .map(CdcReply::Status)
-                    .map_err(|fault| self.fault.report(&fault))
+                    .map_err(|fault| self.fault.report_fault(&fault))
             }
             CdcRequest::Audit { after, limit } => {
-                group.ready_to_read(deadline).await.map_err(not_read)?;
+                group.wait_readable(deadline).await.map_err(read_error)?;
                 let read = tokio::task::spawn_blocking(move || {
-                    group.read_local(|store| eggs_cdc::audit(store, after, limit))
+                    group.read_local(|store| eggs_cdc::check_page(store, after, limit))
                 });
                 read.await
                     .map_err(|_| CallError::Unavailable("the audit was interrupted".into()))?
                     .map(CdcReply::Audit)
-                    .map_err(|fault| self.fault.report(&fault))
+                    .map_err(|fault| self.fault.report_fault(&fault))
             }
             CdcRequest::RepairParent { .. } if role != PeerRole::Server => {
                 Err(CallError::Forbidden)
             }
             CdcRequest::RepairParent { dir, known, parent } => {
                 let repair = CdcCommand::RepairParent { dir, known, parent };
-                let CdcAnswer::Repaired(answer) = propose(&group, &repair, deadline).await? else {
+                let CdcAnswer::Repaired(answer) =
+                    propose_command(&group, &repair, deadline).await?
+                else {
                     return Err(unexpected_reply());
                 };
                 Ok(answer.map(|()| CdcReply::Done)?)
@@ -152,7 +158,7 @@ impl CdcService {
         }
     }
 
-    async fn run(
+    async fn run_transaction(
         &self,
         group: &Group,
         role: PeerRole,
@@ -162,25 +168,28 @@ impl CdcService {
     ) -> CallResult<CdcReply> {
         require_leader(group)?;
         let retention = match RetentionDemand::of_transaction(&operation) {
-            Some(demand) => Box::pin(self.retention.check(&demand, Deadline::at(deadline))).await?,
+            Some(demand) => {
+                Box::pin(self.retention.check_demand(&demand, Deadline::at(deadline))).await?
+            }
             None => None,
         };
-        if self.pause.pass(deadline).await == PauseGate::Shut {
+        if self.pause.wait_for_end(deadline).await == PauseGate::Shut {
             return Err(CallError::Deadline);
         }
         let quota = match QuotaDemand::of_transaction(&operation) {
-            Some(demand) => self.quotas.check(demand).await,
+            Some(demand) => self.quotas.check_demand(demand).await,
             None => QuotaVerdict::Fits,
         };
         let quota = (quota == QuotaVerdict::Exceeds).then_some(Refusal::QuotaExceeded);
-        let begin = match admit(operation.growth(), role, group.space(), retention.or(quota)) {
+        let begin = match admit_change(operation.growth(), role, group.space(), retention.or(quota))
+        {
             Admission::RefuseInLog(refusal) => CdcCommand::Refuse { id, refusal },
             Admission::RefuseAtOnce(refusal) => return Err(refusal.into()),
             Admission::Propose => CdcCommand::Begin { id, operation },
         };
-        let mut waiting = self.driver.waiters.join(id);
-        match propose(group, &begin, deadline).await? {
-            CdcAnswer::Running(transaction) => self.driver.wake.start(transaction),
+        let mut waiting = self.driver.waiters.add_waiter(id);
+        match propose_command(group, &begin, deadline).await? {
+            CdcAnswer::Running(transaction) => self.driver.wake.wake_driver(transaction),
             CdcAnswer::Finished { outcome, .. } => return outcome.into_answer(),
             CdcAnswer::Overloaded => return Err(CallError::Overloaded),
             CdcAnswer::Ignored | CdcAnswer::Repaired(_) => return Err(unexpected_reply()),
@@ -197,10 +206,14 @@ impl CdcService {
 
 /// Proposes a command without a request id. The state machine recognizes a repeat itself, because
 /// the reply table would forget long transactions too early.
-async fn propose(group: &Group, command: &CdcCommand, deadline: Instant) -> CallResult<CdcAnswer> {
-    let (header, body) = (group.header(None), command.encode());
+async fn propose_command(
+    group: &Group,
+    command: &CdcCommand,
+    deadline: Instant,
+) -> CallResult<CdcAnswer> {
+    let (header, body) = (group.command_header(None), command.encode());
     let reply = group.propose(Command { header, body }, deadline).await;
-    CdcAnswer::decode(&reply.map_err(not_proposed)?).ok_or_else(unexpected_reply)
+    CdcAnswer::decode(&reply.map_err(propose_error)?).ok_or_else(unexpected_reply)
 }
 
 fn unexpected_reply() -> CallError {

@@ -35,7 +35,7 @@ impl ShardCaller {
     }
 
     /// Asks the replicas of the shard once. `wait` belongs to the transaction.
-    pub async fn ask(&self, call: &ShardCall, wait: &mut StepWait) -> DriverEvent {
+    pub async fn call_shard(&self, call: &ShardCall, wait: &mut StepWait) -> DriverEvent {
         let began = *wait.since.get_or_insert_with(Instant::now);
         let last = match self.try_once(call).await {
             Ok(outcome) => {
@@ -64,8 +64,8 @@ impl ShardCaller {
             Err(GroupError::Refused(refusal)) => Err(CallError::Refused(refusal)),
             Err(error) => return Err(error.to_string()),
         };
-        let outcome = [("outcome", errors::outcome(&answer))];
+        let outcome = [("outcome", errors::outcome_label(&answer))];
         self.metrics.steps.get_or_create(&outcome).inc();
-        StepOutcome::of_answer(answer).ok_or_else(|| "the reply is not definite".to_owned())
+        StepOutcome::from_answer(answer).ok_or_else(|| "the reply is not definite".to_owned())
     }
 }

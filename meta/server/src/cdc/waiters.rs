@@ -22,7 +22,7 @@ pub(super) struct PendingOutcome<'a> {
 
 impl OutcomeWaiters {
     /// Adds a waiting client. This must happen before the transaction can end.
-    pub fn join(&self, request: RequestId) -> PendingOutcome<'_> {
+    pub fn add_waiter(&self, request: RequestId) -> PendingOutcome<'_> {
         let (sender, outcome) = oneshot::channel();
         self.waiting.lock().entry(request).or_default().push(sender);
         PendingOutcome {
@@ -40,7 +40,7 @@ impl OutcomeWaiters {
     }
 
     /// Ends all waits, because another server leads now.
-    pub fn dismiss(&self) {
+    pub fn dismiss_all(&self) {
         self.waiting.lock().clear();
     }
 }

@@ -3,7 +3,7 @@
 
 use eggs_authorize::access::{AccessNeed, needs};
 use eggs_cluster::Deadline;
-use eggs_host::not_read;
+use eggs_host::read_error;
 use eggs_machine::StoreRead;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::shard::{HeldInode, QueryRoute, ShardQuery, ShardReply, ShardRequest, SortedPage};
@@ -26,7 +26,7 @@ impl ShardService {
         identity: &ClientIdentity,
         request: ShardRequest,
     ) -> CallResult<ShardReply> {
-        if let Err(error) = self.permit(call, identity, &request).await {
+        if let Err(error) = self.authorize_call(call, identity, &request).await {
             // Clients also ask for leases of directories that they may only search.
             if let (ShardRequest::Lease(_), CallError::Refused(Refusal::Denied(denial))) =
                 (&request, &error)
@@ -35,10 +35,10 @@ impl ShardService {
                 return Ok(ShardReply::Leased(None));
             }
             if let CallError::Refused(denial @ Refusal::Denied(_)) = &error {
-                self.access.audit.denied(peer, request.kind(), denial);
+                self.access.audit.log_denial(peer, request.kind(), denial);
             }
             let answer = Err(error);
-            let outcome = [("outcome", errors::outcome(&answer))];
+            let outcome = [("outcome", errors::outcome_label(&answer))];
             self.metrics.queries.get_or_create(&outcome).inc();
             return answer;
         }
@@ -47,7 +47,7 @@ impl ShardService {
             // The client sees a root of its identity as the root of the file system.
             ShardReply::Directory(info)
                 if info.parent != info.attributes.inode
-                    && identity.grants(info.attributes.inode, AccessRight::Read) =>
+                    && identity.has_right(info.attributes.inode, AccessRight::Read) =>
             {
                 let root = self.access.make_root(info, Deadline::at(call.deadline));
                 Ok(ShardReply::Directory(root.await?))
@@ -74,14 +74,14 @@ impl ShardService {
         }
     }
 
-    async fn permit(
+    async fn authorize_call(
         &self,
         call: &RequestContext<'_>,
         identity: &ClientIdentity,
         request: &ShardRequest,
     ) -> CallResult<()> {
         if let Err(not_leader) = require_leader(&call.group) {
-            let permitted = self.permit_as_follower(call, identity, request);
+            let permitted = self.authorize_as_follower(call, identity, request);
             return permitted.await.map_err(|_| not_leader);
         }
         let place = match request {
@@ -100,12 +100,12 @@ impl ShardService {
         let find = |inode, cookie| read_holder(call, inode, cookie).map(Some);
         let deadline = Deadline::at(call.deadline);
         self.access
-            .check(identity, needs, place, find, deadline)
+            .check_needs(identity, needs, place, find, deadline)
             .await
     }
 
     /// Permits a query that any replica may answer.
-    async fn permit_as_follower(
+    async fn authorize_as_follower(
         &self,
         call: &RequestContext<'_>,
         identity: &ClientIdentity,
@@ -118,21 +118,22 @@ impl ShardService {
             ShardRequest::Query { route: QueryRoute::AnyReplica, query, .. }
                 if !matches!(query, ShardQuery::ListXattrs { .. })
         );
-        if !is_for_any_replica || self.cluster.limits(identity) != RateLimits::default() {
+        if !is_for_any_replica || self.cluster.limits_of(identity) != RateLimits::default() {
             return Err(CallError::Forbidden);
         }
         let group = &call.group;
-        let point = group.ready_to_read_anywhere(call.deadline).await;
-        let point = point.map_err(not_read)?;
+        let point = group.wait_readable_anywhere(call.deadline).await;
+        let point = point.map_err(read_error)?;
         let find = |inode, cookie| {
             let read =
                 |store: &dyn StoreRead| eggs_shard::inode_holder(call.shard, store, inode, cookie);
             let held = group.read_at(point, read).ok_or(CallError::Forbidden)?;
-            held.map(Some).map_err(|fault| self.fault.report(&fault))
+            held.map(Some)
+                .map_err(|fault| self.fault.report_fault(&fault))
         };
         let (needs, deadline) = (needs::of_shard(request), Deadline::at(call.deadline));
         self.access
-            .check(identity, needs, None, find, deadline)
+            .check_needs(identity, needs, None, find, deadline)
             .await
     }
 }
@@ -152,7 +153,7 @@ pub(super) fn read_holder(
     inode: InodeId,
     cookie: Option<Cookie>,
 ) -> CallResult<HeldInode> {
-    call.read(|store| eggs_shard::inode_holder(call.shard, store, inode, cookie))
+    call.read_state(|store| eggs_shard::inode_holder(call.shard, store, inode, cookie))
 }
 
 /// Removes the extended attributes of files that the identity may not read. An identity that may

@@ -19,7 +19,7 @@ impl ShardService {
         request: ShardRequest,
     ) -> CallResult<ShardReply> {
         if !self.access.is_auditing() {
-            return Box::pin(self.answer(call, peer, request)).await;
+            return Box::pin(self.answer_request(call, peer, request)).await;
         }
         let change = match &request {
             // The CDC logs its transactions itself.
@@ -32,7 +32,7 @@ impl ShardService {
             }
         };
         let read = subject_of(&request).filter(|_| peer.is_client);
-        let answer = Box::pin(self.answer(call, peer, request));
+        let answer = Box::pin(self.answer_request(call, peer, request));
         let Some(change) = change else {
             let reply = answer.await?;
             if let Some((verb, inode)) = read.filter(|_| self.access.is_auditing_reads()) {
@@ -46,6 +46,6 @@ impl ShardService {
             Some(InodeHolder::Directory(dir)) => Some(dir),
             Some(InodeHolder::Writer | InodeHolder::Unknown) | None => None,
         };
-        change.run(&self.access, peer, holder, answer).await
+        change.run_logged(&self.access, peer, holder, answer).await
     }
 }

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::context::RequestContext;
 use super::service::ShardService;
-use crate::audited_change::shown;
+use crate::audited_change::escape_name;
 
 impl ShardService {
     /// Logs an answered request if it read in an audited directory, or in an unknown one.
@@ -24,12 +24,12 @@ impl ShardService {
         inode: InodeId,
     ) -> CallResult<()> {
         let shard = call.shard;
-        let found = call.read(|store| {
+        let found = call.read_state(|store| {
             let holder = eggs_shard::inode_holder(shard, store, inode, None)?.holder;
             eggs_shard::file_name(shard, store, inode).map(|name| (holder, name))
         });
         let (dir, name) = match found? {
-            (InodeHolder::Directory(dir), name) => (Some(dir), name.as_ref().map(shown)),
+            (InodeHolder::Directory(dir), name) => (Some(dir), name.as_ref().map(escape_name)),
             (InodeHolder::Writer | InodeHolder::Unknown, _) => (None, None),
         };
         if let Some(dir) = dir
@@ -44,7 +44,7 @@ impl ShardService {
             "names": name.as_slice(),
             "inode": name.is_none().then_some(inode),
         });
-        AuditLog::watched(peer, line);
+        AuditLog::log_access(peer, line);
         Ok(())
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use eggs_authorize::{QuotaDemand, QuotaVerdict};
 use eggs_cluster::Deadline;
-use eggs_host::not_proposed;
+use eggs_host::propose_error;
 use eggs_machine::{Command, StoreRead};
 use eggs_proto::damage::DataNews;
 use eggs_proto::hello::PeerRole;
@@ -15,7 +15,7 @@ use eggs_proto::{
     CallError, CallResult, InodeId, PolicyKind, Refusal, RequestId, Time, decode, encode,
 };
 use eggs_rpc::clock;
-use eggs_shard::leader::{Admission, admit};
+use eggs_shard::leader::{Admission, admit_change};
 use eggs_shard::trees::{GATHER, GATHER_QUOTA};
 use eggs_shard::{PrepareContext, ShardCommand, lock_demand, quota_charge};
 
@@ -28,7 +28,7 @@ use super::service::ShardService;
 const MAP_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl ShardService {
-    pub(super) async fn change(
+    pub(super) async fn handle_change(
         &self,
         call: &RequestContext<'_>,
         client: u64,
@@ -40,25 +40,25 @@ impl ShardService {
         let retention = self.check_retention(call, &change).await?;
         let now = clock::date();
         let (used, sets_root_policy) = (stored_by(&change), sets_root_policy(&change));
-        let watched = WatchedChange::of(&change);
+        let watched = WatchedChange::from_change(&change);
         let (quota, charged) = self.quota_verdict(call, &change).await?;
         let gather = self.gather_time(&change, charged);
         let quota = (quota == QuotaVerdict::Exceeds).then_some(Refusal::QuotaExceeded);
         let growth = eggs_shard::growth(&change);
-        let command = match admit(growth, call.origin, group.space(), retention.or(quota)) {
+        let command = match admit_change(growth, call.origin, group.space(), retention.or(quota)) {
             Admission::RefuseInLog(refusal) => ShardCommand::refused(refusal),
             Admission::RefuseAtOnce(refusal) => return Err(refusal.into()),
-            Admission::Propose => self.command(call, now, change).await?,
+            Admission::Propose => self.build_command(call, now, change).await?,
         };
-        let command = call.read(|store| command.on_behalf_of(client, shard, store))?;
+        let command = call.read_state(|store| command.on_behalf_of(client, shard, store))?;
         let view = self.cluster.snapshot();
         let keys = |service| view.keys.get(&service).cloned();
         let body = encode(&command);
-        let header = group.header(Some(id));
+        let header = group.command_header(Some(id));
         let reply = group
             .propose(Command { header, body }, call.deadline)
             .await
-            .map_err(not_proposed)?;
+            .map_err(propose_error)?;
         let reply: Result<ShardReply, Refusal> = decode(&reply).map_err(|_| {
             // This is the server's own reply. It may come from an older version, remembered for the
             // same request id.
@@ -66,14 +66,14 @@ impl ShardService {
         })?;
         // Schemes without enough disks are noted, too. They matter most.
         if let (Some(used), Ok(_) | Err(Refusal::NoSpace { .. })) = (used, &reply) {
-            self.schemes.note(used);
+            self.schemes.record_scheme(used);
         }
-        if let Some(news) = watched.and_then(|it| it.news(reply.as_ref().err(), &view.map)) {
-            self.news.note(news);
+        if let Some(news) = watched.and_then(|it| it.to_news(reply.as_ref().err(), &view.map)) {
+            self.news.queue_news(news);
         }
         let mut reply = reply?;
-        self.changed.note(shard, gather);
-        eggs_shard::finish(&mut reply, &keys);
+        self.changed.record_change(shard, gather);
+        eggs_shard::sign_reply(&mut reply, &keys);
         if sets_root_policy {
             self.note_root_policy(call);
         }
@@ -92,13 +92,17 @@ impl ShardService {
         };
         if demand.is_none() && self.retention.may_have_locks() {
             let steady = call.group.clock().steady;
-            demand = call.read(|store| lock_demand(call.shard, store, change, steady))?;
+            demand = call.read_state(|store| lock_demand(call.shard, store, change, steady))?;
         }
         let Some(demand) = demand else {
             return Ok(None);
         };
         // In a box, because other changes must not pay for its size.
-        Box::pin(self.retention.check(&demand, Deadline::at(call.deadline))).await
+        Box::pin(
+            self.retention
+                .check_demand(&demand, Deadline::at(call.deadline)),
+        )
+        .await
     }
 
     /// Checks a change against the quotas above its directory. Also returns that directory.
@@ -107,12 +111,16 @@ impl ShardService {
         call: &RequestContext<'_>,
         change: &ShardChange,
     ) -> CallResult<(QuotaVerdict, Option<InodeId>)> {
-        if !self.quotas.any() {
+        if !self.quotas.has_quotas() {
             return Ok((QuotaVerdict::Fits, None));
         }
-        let charge = call.read(|store| quota_charge(call.shard, store, change))?;
+        let charge = call.read_state(|store| quota_charge(call.shard, store, change))?;
         let verdict = match charge {
-            Some((dir, charge)) => self.quotas.check(QuotaDemand::Adds { dir, charge }).await,
+            Some((dir, charge)) => {
+                self.quotas
+                    .check_demand(QuotaDemand::Adds { dir, charge })
+                    .await
+            }
             None => QuotaVerdict::Fits,
         };
         Ok((verdict, charge.map(|(dir, _)| dir)))
@@ -120,8 +128,8 @@ impl ShardService {
 
     /// How long the totals may wait for more changes. Below a quota, they are due sooner.
     fn gather_time(&self, change: &ShardChange, charged: Option<InodeId>) -> Duration {
-        let is_covered = |dir: InodeId| self.quotas.covers(dir);
-        let hurries = self.quotas.any()
+        let is_covered = |dir: InodeId| self.quotas.is_limited(dir);
+        let hurries = self.quotas.has_quotas()
             && match (change, change.footprint().touched) {
                 (ShardChange::ReportTrees(ReportTrees { reports }), _) => {
                     reports.iter().any(|report| is_covered(report.parent))
@@ -145,30 +153,30 @@ impl ShardService {
         if let Ok(ShardReply::Directory(info)) = call.group.read_local(read) {
             let mut placing = info.policies.clone();
             placing.retain(|one| matches!(one.kind(), PolicyKind::Extent | PolicyKind::Class));
-            self.news.note(DataNews::RootPolicies(placing));
+            self.news.queue_news(DataNews::RootPolicies(placing));
             let schemes = of_root(info.policies, &self.cluster.map());
             self.schemes.note_root(schemes);
         }
     }
 
     /// Prepares the command for a change.
-    async fn command(
+    async fn build_command(
         &self,
         call: &RequestContext<'_>,
         now: Time,
         change: ShardChange,
     ) -> CallResult<ShardCommand> {
-        let command = self.prepare(call, now, change)?;
-        if command.is_short_of_space() && self.cluster.refresh(MAP_TIMEOUT).await.is_ok() {
+        let command = self.prepare_command(call, now, change)?;
+        if command.is_short_of_space() && self.cluster.refresh_map(MAP_TIMEOUT).await.is_ok() {
             // Disks may have joined since the map was fetched. One more fetch costs little on a
             // full cluster.
-            return self.prepare(call, now, command.change);
+            return self.prepare_command(call, now, command.change);
         }
         Ok(command)
     }
 
     /// Prepares the command with the current cluster map.
-    fn prepare(
+    fn prepare_command(
         &self,
         call: &RequestContext<'_>,
         now: Time,
@@ -184,7 +192,7 @@ impl ShardService {
             origin: call.origin,
             now,
         };
-        call.read(|store| eggs_shard::prepare(call.shard, store, &context, change))?
+        call.read_state(|store| eggs_shard::prepare_command(call.shard, store, &context, change))?
             .map_err(CallError::Refused)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use eggs_host::not_read;
+use eggs_host::read_error;
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::{CallResult, ShardId, Time};
@@ -22,18 +22,21 @@ pub(super) struct RequestContext<'a> {
 
 impl RequestContext<'_> {
     /// Reads the applied state of the replica. A fault stops the server.
-    pub fn read<T>(&self, read: impl FnOnce(&dyn StoreRead) -> Result<T, Fault>) -> CallResult<T> {
+    pub fn read_state<T>(
+        &self,
+        read: impl FnOnce(&dyn StoreRead) -> Result<T, Fault>,
+    ) -> CallResult<T> {
         let result = self.group.read_local(read);
-        result.map_err(|fault| self.fault.report(&fault))
+        result.map_err(|fault| self.fault.report_fault(&fault))
     }
 
     /// Waits until this replica is the confirmed leader, and has applied all committed changes.
     pub async fn ready_to_read(&self) -> CallResult<()> {
-        let ready = self.group.ready_to_read(self.deadline);
-        ready.await.map_err(not_read)
+        let ready = self.group.wait_readable(self.deadline);
+        ready.await.map_err(read_error)
     }
 
-    pub const fn view<'s>(&self, store: &'s dyn StoreRead, steady: Time) -> ShardView<'s> {
+    pub const fn shard_view<'s>(&self, store: &'s dyn StoreRead, steady: Time) -> ShardView<'s> {
         ShardView {
             shard: self.shard,
             store,

@@ -33,7 +33,7 @@ pub(super) enum WatchedChange {
 }
 
 impl WatchedChange {
-    pub fn of(change: &ShardChange) -> Option<Self> {
+    pub fn from_change(change: &ShardChange) -> Option<Self> {
         let policy = |dir: InodeId, kind| {
             let places_blocks = matches!(kind, PolicyKind::Extent | PolicyKind::Class);
             (dir != InodeId::ROOT && places_blocks).then_some(Self::Policy)
@@ -81,7 +81,7 @@ impl WatchedChange {
         }
     }
 
-    pub fn news(self, refusal: Option<&Refusal>, map: &ClusterMap) -> Option<DataNews> {
+    pub fn to_news(self, refusal: Option<&Refusal>, map: &ClusterMap) -> Option<DataNews> {
         let lacks_space = matches!(refusal, Some(Refusal::NoSpace { .. }));
         match self {
             Self::NewExtent(layout) => lacks_space.then(|| {
@@ -100,7 +100,7 @@ impl WatchedChange {
 pub(super) struct DataReporter(Arc<(Mutex<Vec<DataNews>>, Notify)>);
 
 impl DataReporter {
-    pub fn note(&self, news: DataNews) {
+    pub fn queue_news(&self, news: DataNews) {
         let (untold, noted) = &*self.0;
         let mut untold = untold.lock();
         untold.retain(|known| discriminant(known) != discriminant(&news));
@@ -115,7 +115,7 @@ impl DataReporter {
             noted.notified().await;
             let all = std::mem::take(&mut *untold.lock());
             for news in all {
-                if let Err(error) = registry.registry(news.clone(), TIMEOUT).await {
+                if let Err(error) = registry.call_registry(news.clone(), TIMEOUT).await {
                     tracing::debug!(%error, ?news, "the registry was not told; trying again");
                     self.put_back(news);
                 }

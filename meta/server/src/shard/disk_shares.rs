@@ -32,17 +32,17 @@ impl DiskShares {
         let mut reduced = 0;
         loop {
             tokio::time::sleep(LOOK).await;
-            let disks = match cluster.disks(TIMEOUT).await {
+            let disks = match cluster.fetch_disks(TIMEOUT).await {
                 Ok(disks) => disks,
                 Err(error) => {
                     tracing::debug!(%error, "cannot fetch the condition of disks from the registry");
                     continue;
                 }
             };
-            let shares = watch.look(&cluster.map(), &disks, began.elapsed());
-            let now_reduced = shares.reduced().count();
+            let shares = watch.update_weights(&cluster.map(), &disks, began.elapsed());
+            let now_reduced = shares.reduced_disks().count();
             if now_reduced != reduced {
-                let worst = shares.reduced().min_by_key(|(_, share)| *share);
+                let worst = shares.reduced_disks().min_by_key(|(_, share)| *share);
                 tracing::debug!(
                     now_reduced,
                     ?worst,

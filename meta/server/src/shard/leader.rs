@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use eggs_host::not_read;
+use eggs_host::read_error;
 use eggs_machine::Command;
 use eggs_proto::registry::SpaceLevel;
 use eggs_proto::settings::AuditScope;
@@ -51,13 +51,13 @@ impl Default for ShardLeaders {
 }
 
 impl ShardLeaders {
-    fn of(&self, shard: ShardId) -> MutexGuard<'_, RunningLeader> {
+    fn lock_shard(&self, shard: ShardId) -> MutexGuard<'_, RunningLeader> {
         self.0[usize::from(shard.0)].lock()
     }
 }
 
 impl RunningLeader {
-    fn wake(&mut self) {
+    fn wake_waiters(&mut self) {
         for ticket in self.rules.take_woken() {
             self.sleepers.remove(&ticket);
         }
@@ -76,14 +76,16 @@ pub(super) struct RequestUnderWay<'a> {
 
 impl Drop for RequestUnderWay<'_> {
     fn drop(&mut self) {
-        let mut leader = self.leaders.of(self.shard);
+        let mut leader = self.leaders.lock_shard(self.shard);
         if let Some(ticket) = self.ticket {
             leader.sleepers.remove(&ticket);
         }
         if let Some(pending) = self.pending.take() {
-            leader.rules.finish(Instant::now(), pending, self.fate);
+            leader
+                .rules
+                .finish_request(Instant::now(), pending, self.fate);
         }
-        leader.wake();
+        leader.wake_waiters();
     }
 }
 
@@ -104,11 +106,11 @@ impl ShardService {
         };
         loop {
             let (until, woken) = {
-                let mut leader = self.leaders.of(shard);
+                let mut leader = self.leaders.lock_shard(shard);
                 let pending = request.pending.as_mut().expect("only a drop takes it");
                 let now = Instant::now();
-                let step = call.read(|store| leader.rules.step(now, store, pending));
-                leader.wake();
+                let step = call.read_state(|store| leader.rules.step_request(now, store, pending));
+                leader.wake_waiters();
                 let (ticket, until) = match step? {
                     LeaderStep::Wait(ticket, until) => (ticket, until),
                     step @ (LeaderStep::Serve | LeaderStep::Recall(_)) => {
@@ -152,13 +154,13 @@ impl ShardService {
             return Err(Refusal::Unsupported.into());
         }
         let (steady, since) = (group.clock().steady, group.leads_since());
-        let pending = call.read(|store| {
-            PendingRequest::change(call.view(store, steady), since, client, &change)
+        let pending = call.read_state(|store| {
+            PendingRequest::for_change(call.shard_view(store, steady), since, client, &change)
         })?;
         let (_, mut request) = self.await_turn(call, pending).await?;
         request.fate = Fate::Unknown; // if this task is dropped
-        let answer = self.change(call, client, id, change).await;
-        request.fate = Fate::of(&answer);
+        let answer = self.handle_change(call, client, id, change).await;
+        request.fate = Fate::from_answer(&answer);
         answer
     }
 
@@ -171,7 +173,7 @@ impl ShardService {
         // A deposed leader must not keep the owner from the new one.
         call.ready_to_read().await?;
         let timeout = call.deadline.saturating_duration_since(Instant::now());
-        let pending = PendingRequest::poll(poll, timeout);
+        let pending = PendingRequest::for_poll(poll, timeout);
         let (step, _) = self.await_turn(call, pending).await?;
         Ok(ShardReply::Recall(match step {
             LeaderStep::Recall(recall) => recall,
@@ -180,7 +182,7 @@ impl ShardService {
     }
 
     /// Grants a lease of a directory and returns its entries.
-    pub(super) async fn lease(
+    pub(super) async fn grant_lease(
         &self,
         call: &RequestContext<'_>,
         wanted: &LeaseRequest,
@@ -195,7 +197,7 @@ impl ShardService {
         let reign = group
             .leader_lease(call.deadline, LEASE_MAX)
             .await
-            .map_err(not_read)?;
+            .map_err(read_error)?;
         let Some(reign) = reign else {
             return Ok(ShardReply::Leased(None));
         };
@@ -204,10 +206,10 @@ impl ShardService {
             until: reign.until,
         };
         let steady = group.clock().steady;
-        let rules = &mut self.leaders.of(call.shard).rules;
-        let granted = call.read(|store| {
-            let view = call.view(store, steady);
-            let reply = rules.grant(Instant::now(), view, reign, wanted)?;
+        let rules = &mut self.leaders.lock_shard(call.shard).rules;
+        let granted = call.read_state(|store| {
+            let view = call.shard_view(store, steady);
+            let reply = rules.grant_lease(Instant::now(), view, reign, wanted)?;
             if let (Ok(ShardReply::Leased(Some(lease))), Some(_)) = (&reply, wanted.recall_owner)
                 && u64::from(lease.ms) <= LEASE_MS
                 && let Some(record) = rules.wanted_record(view, clock::date(), wanted.dir)?
@@ -226,7 +228,7 @@ async fn allow_long_leases(group: Group, record: AllowLongLeases) {
         return;
     }
     let (header, body) = (
-        group.header(None),
+        group.command_header(None),
         encode(&ShardCommand::plain(record.into())),
     );
     let deadline = Instant::now() + RECORD_TIMEOUT;

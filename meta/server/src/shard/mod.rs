@@ -62,14 +62,14 @@ pub async fn start_shard(config: ServerConfig) -> anyhow::Result<RunningServer> 
         tables: TABLES.to_vec(),
     };
     let (cluster, stop) = (parts.host.cluster.clone(), parts.stop.clone());
-    let running = parts.launch(program).await?;
+    let running = parts.launch_server(program).await?;
     let shares = router.service.shares.clone().run(cluster.clone());
     tokio::spawn(stop.clone().run_until_cancelled_owned(shares));
     let reporting = router.service.news.clone().run(cluster.clone());
     tokio::spawn(stop.clone().run_until_cancelled_owned(reporting));
     if let Some(node) = router.node.get().cloned() {
         let schemes = router.service.schemes.clone();
-        let used = move || schemes.take();
+        let used = move || schemes.take_news();
         tokio::spawn(report_schemes(cluster, node.id(), used, stop.clone()));
         tokio::spawn(TreeReporter { router, node }.run(stop));
     }

@@ -1,6 +1,6 @@
 //! Linearizable queries. They read the state without writing to the log.
 
-use eggs_host::not_read;
+use eggs_host::read_error;
 use eggs_machine::StoreRead;
 use eggs_proto::shard::{QueryRoute, ShardQuery, ShardReply};
 use eggs_proto::{CallError, CallResult, Refusal, Time};
@@ -22,7 +22,7 @@ enum QueryOutcome {
 impl ShardService {
     /// Only the leader answers the queries of fsck, because they keep a replica busy for long. It
     /// also answers tests of locks, because only the leader sees a deadline pass.
-    pub(super) async fn query(
+    pub(super) async fn answer_query(
         &self,
         call: &RequestContext<'_>,
         route: QueryRoute,
@@ -38,26 +38,26 @@ impl ShardService {
         );
         let group = &call.group;
         let point = if route == QueryRoute::AnyReplica && !needs_leader {
-            let point = group.ready_to_read_anywhere(call.deadline).await;
-            Some(point.map_err(not_read)?)
+            let point = group.wait_readable_anywhere(call.deadline).await;
+            Some(point.map_err(read_error)?)
         } else {
             call.ready_to_read().await?;
             None
         };
         if let ShardQuery::Audit { .. } = query {
-            return self.audit(call, query).await;
+            return self.run_fsck(call, query).await;
         }
         let now = steady_time(group, &query);
-        let look = |store: &dyn StoreRead| self.look(call, store, now, sender, &query);
+        let look = |store: &dyn StoreRead| self.evaluate_query(call, store, now, sender, &query);
         let being_replaced = || CallError::Unavailable("a checkpoint is being installed".into());
         let found = match point {
             Some(point) => group.read_at(point, look).ok_or_else(being_replaced)??,
             None => group.read_local(look)?,
         };
-        self.settle(call, sender, &query, found).await
+        self.settle_query(call, sender, &query, found).await
     }
 
-    fn look(
+    fn evaluate_query(
         &self,
         call: &RequestContext<'_>,
         store: &dyn StoreRead,
@@ -66,16 +66,16 @@ impl ShardService {
         query: &ShardQuery,
     ) -> CallResult<QueryOutcome> {
         let answer = self.answer_from(call, store, now, query);
-        let view = call.view(store, now);
-        let pending = PendingRequest::query(view, sender, query, answer.as_ref().ok());
-        match pending.map_err(|fault| self.fault.report(&fault))? {
+        let view = call.shard_view(store, now);
+        let pending = PendingRequest::for_query(view, sender, query, answer.as_ref().ok());
+        match pending.map_err(|fault| self.fault.report_fault(&fault))? {
             Some(pending) => Ok(QueryOutcome::Recall(Box::new(pending))),
             None => answer.map(QueryOutcome::Answer),
         }
     }
 
     /// Returns the answer. After a recall, which only the leader can make, it repeats the read.
-    async fn settle(
+    async fn settle_query(
         &self,
         call: &RequestContext<'_>,
         sender: QuerySender,
@@ -87,7 +87,7 @@ impl ShardService {
             // The first look did not know the time, and the loan may have expired.
             QueryOutcome::Recall(met) if met.has_met_loan() => {
                 let now = group.clock().steady;
-                group.read_local(|store| self.look(call, store, now, sender, query))?
+                group.read_local(|store| self.evaluate_query(call, store, now, sender, query))?
             }
             found => found,
         };
@@ -103,11 +103,13 @@ impl ShardService {
         })
         .await?;
         let now = group.clock().steady;
-        group.read_local(|store| match self.look(call, store, now, sender, query)? {
-            QueryOutcome::Answer(reply) => Ok(reply),
-            QueryOutcome::Recall(met) if met.has_met_loan() => Err(Refusal::Locked.into()),
-            QueryOutcome::Recall(_) => self.answer_from(call, store, now, query),
-        })
+        group.read_local(
+            |store| match self.evaluate_query(call, store, now, sender, query)? {
+                QueryOutcome::Answer(reply) => Ok(reply),
+                QueryOutcome::Recall(met) if met.has_met_loan() => Err(Refusal::Locked.into()),
+                QueryOutcome::Recall(_) => self.answer_from(call, store, now, query),
+            },
+        )
     }
 
     pub(super) fn answer_from(
@@ -124,8 +126,8 @@ impl ShardService {
             origin: call.origin,
             now,
         };
-        let mut reply = eggs_shard::query(call.shard, store, &context, query)
-            .map_err(|fault| self.fault.report(&fault))??;
+        let mut reply = eggs_shard::answer_query(call.shard, store, &context, query)
+            .map_err(|fault| self.fault.report_fault(&fault))??;
         if let ShardReply::Directory(info) = &mut reply {
             info.has_retention_lock = self.retention.has_lock(info.attributes.inode);
         }
@@ -134,7 +136,11 @@ impl ShardService {
 
     /// Runs an audit on a blocking thread, because it takes long. It reads a consistent snapshot,
     /// so the shard continues.
-    async fn audit(&self, call: &RequestContext<'_>, query: ShardQuery) -> CallResult<ShardReply> {
+    async fn run_fsck(
+        &self,
+        call: &RequestContext<'_>,
+        query: ShardQuery,
+    ) -> CallResult<ShardReply> {
         let (group, shard, origin) = (call.group.clone(), call.shard, call.origin);
         let read = tokio::task::spawn_blocking(move || {
             let context = QueryContext {
@@ -142,11 +148,11 @@ impl ShardService {
                 origin,
                 now: Time(0), // an audit checks no deadline
             };
-            group.read_local(|store| eggs_shard::query(shard, store, &context, &query))
+            group.read_local(|store| eggs_shard::answer_query(shard, store, &context, &query))
         });
         read.await
             .map_err(|_| CallError::Unavailable("the audit was interrupted".into()))?
-            .map_err(|fault| self.fault.report(&fault))?
+            .map_err(|fault| self.fault.report_fault(&fault))?
             .map_err(CallError::Refused)
     }
 }

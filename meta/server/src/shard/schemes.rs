@@ -51,7 +51,7 @@ pub(super) fn of_root(policies: Vec<Policy>, map: &ClusterMap) -> BTreeSet<Schem
     let mut smallest = 1;
     for row in &set.extent.rows {
         for size in [smallest, row.extent_bytes_max] {
-            let plan = set.plan(size);
+            let plan = set.plan_extent(size);
             let class = Some(&plan.class).filter(|class| present.contains(class));
             if let Some(class) = class.or(present.first()) {
                 schemes.insert(SchemeInUse {
@@ -67,7 +67,7 @@ pub(super) fn of_root(policies: Vec<Policy>, map: &ClusterMap) -> BTreeSet<Schem
 
 impl SchemesInUse {
     /// Notes a scheme. Clients choose schemes freely, so the number is limited.
-    pub fn note(&self, used: SchemeInUse) {
+    pub fn record_scheme(&self, used: SchemeInUse) {
         self.0.lock().add(used);
     }
 
@@ -77,7 +77,7 @@ impl SchemesInUse {
     }
 
     /// Returns the noted schemes and clears the list.
-    pub fn take(&self) -> SchemeNews {
+    pub fn take_news(&self) -> SchemeNews {
         std::mem::take(&mut self.0.lock())
     }
 }

@@ -51,24 +51,29 @@ pub(super) struct ShardService {
 impl MessageService for ShardService {
     const KIND: MessageKind = MessageKind::Shard;
 
-    async fn serve(&self, node: &Arc<Node>, peer: &Peer, request: Request) -> Reply {
-        let answer = self.dispatch(node, peer, &request).await;
-        errors::complain(peer, &answer);
-        errors::reply(&answer)
+    async fn serve_message(&self, node: &Arc<Node>, peer: &Peer, request: Request) -> Reply {
+        let answer = self.dispatch_request(node, peer, &request).await;
+        errors::log_bad_peer(peer, &answer);
+        errors::encode_reply(&answer)
     }
 
     fn cluster(&self) -> &ClusterClient {
         &self.cluster
     }
 
-    fn audit(&self) -> &AuditLog {
+    fn audit_log(&self) -> &AuditLog {
         &self.access.audit
     }
 }
 
 impl ShardService {
     /// Finds the replica. A request passes the access check and the audit log only if they apply.
-    async fn dispatch(&self, node: &Node, peer: &Peer, sent: &Request) -> CallResult<ShardReply> {
+    async fn dispatch_request(
+        &self,
+        node: &Node,
+        peer: &Peer,
+        sent: &Request,
+    ) -> CallResult<ShardReply> {
         let ShardCall { shard, request } = decode_request(&sent.body)?;
         let group = node.group(GroupId::of_shard(shard));
         let call = &RequestContext {
@@ -84,11 +89,11 @@ impl ShardService {
             None if self.access.is_auditing() => {
                 Box::pin(self.answer_audited(call, peer, request)).await
             }
-            None => self.answer(call, peer, request).await,
+            None => self.answer_request(call, peer, request).await,
         }
     }
 
-    pub(super) async fn answer(
+    pub(super) async fn answer_request(
         &self,
         call: &RequestContext<'_>,
         peer: &Peer,
@@ -98,7 +103,7 @@ impl ShardService {
         let began = Instant::now();
         let (answer, operation) = match request {
             ShardRequest::Query { route, query, .. } => {
-                let answer = self.query(call, route, query).await;
+                let answer = self.answer_query(call, route, query).await;
                 (answer, MetadataOperation::Query)
             }
             ShardRequest::Change { client, .. }
@@ -117,7 +122,7 @@ impl ShardService {
                 if peer.identity.is_some() {
                     (wanted.detail, wanted.recall_owner) = (LeaseDetail::Attributes, None);
                 }
-                let answer = self.lease(call, &wanted).await;
+                let answer = self.grant_lease(call, &wanted).await;
                 (answer, MetadataOperation::Query)
             }
             // It is not measured, because it waits on purpose.
@@ -136,7 +141,7 @@ impl ShardService {
             self.meter.record_latency(operation, took);
         }
         count
-            .get_or_create(&[("outcome", errors::outcome(&answer))])
+            .get_or_create(&[("outcome", errors::outcome_label(&answer))])
             .inc();
         answer
     }

@@ -11,7 +11,7 @@ use eggs_proto::shard::{ShardCall, ShardChange, ShardReply, ShardRequest};
 use eggs_proto::{GroupId, ShardId};
 use eggs_raft::{Group, Node};
 use eggs_shard::trees::{
-    ROUND_MAX, ReportRound, ReportSchedule, RoundAction, RoundEvent, RoundResult, pending,
+    ROUND_MAX, ReportRound, ReportSchedule, RoundAction, RoundEvent, RoundResult, pending_work,
 };
 use futures::stream::{self, StreamExt as _};
 use parking_lot::Mutex;
@@ -39,7 +39,7 @@ pub(super) struct ChangedShards {
 
 impl ChangedShards {
     /// Notes an accepted change of a shard, whose totals wait for `gather` at most.
-    pub fn note(&self, shard: ShardId, gather: Duration) {
+    pub fn record_change(&self, shard: ShardId, gather: Duration) {
         let at = Instant::now() + gather;
         let mut due = self.due.lock();
         if due.get(&shard).is_none_or(|known| at < *known) {
@@ -49,13 +49,13 @@ impl ChangedShards {
     }
 
     /// The time until the next round; `None` without a change.
-    fn wait(&self) -> Option<Duration> {
+    fn until_next_round(&self) -> Option<Duration> {
         let next = self.due.lock().values().min().copied();
         next.map(|next| next.saturating_duration_since(Instant::now()))
     }
 
     /// Takes the shards whose rounds begin now.
-    fn take(&self) -> BTreeSet<ShardId> {
+    fn take_due(&self) -> BTreeSet<ShardId> {
         let now = Instant::now();
         let mut all = self.due.lock();
         let due = all.extract_if(.., |_, at| *at <= now);
@@ -76,34 +76,36 @@ impl TreeReporter {
         let (began, mut epochs) = (Instant::now(), BTreeMap::new());
         loop {
             let changed = &self.router.service.changed;
-            let idle = schedule.wait(began.elapsed());
-            let wait = changed.wait().map_or(idle, |wait| wait.min(idle));
+            let idle = schedule.max_wait(began.elapsed());
+            let wait = changed
+                .until_next_round()
+                .map_or(idle, |wait| wait.min(idle));
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = changed.notify.notified() => continue, // perhaps it is due sooner
                 () = tokio::time::sleep(wait) => {}
             }
             // A restore, or another leader, has left work that no change here has announced.
-            let before = std::mem::replace(&mut epochs, self.epochs());
+            let before = std::mem::replace(&mut epochs, self.leader_epochs());
             let led: BTreeSet<ShardId> = epochs.keys().copied().collect();
-            let mut changed = changed.take();
+            let mut changed = changed.take_due();
             changed.extend(
                 led.iter()
                     .filter(|shard| before.get(shard) != epochs.get(shard)),
             );
-            let due = schedule.due(changed, led, began.elapsed());
+            let due = schedule.due_shards(changed, led, began.elapsed());
             let rounds = stream::iter(due)
-                .map(|shard| async move { (shard, this.round(shard).await) })
+                .map(|shard| async move { (shard, this.run_round(shard).await) })
                 .buffer_unordered(SHARDS_IN_FLIGHT);
             let mut rounds = std::pin::pin!(rounds);
             while let Some((shard, result)) = rounds.next().await {
-                schedule.ended(shard, result, began.elapsed());
+                schedule.end_round(shard, result, began.elapsed());
             }
         }
     }
 
     /// The shards that this server leads, each with its [`eggs_raft::Group::leader_epoch`].
-    fn epochs(&self) -> BTreeMap<ShardId, (u64, u64)> {
+    fn leader_epochs(&self) -> BTreeMap<ShardId, (u64, u64)> {
         let groups = self.node.groups();
         let led = groups.filter_map(|group| Some((group.id().shard()?, group.leader_epoch()?)));
         led.collect()
@@ -131,21 +133,21 @@ impl TreeReporter {
         answer.await.ok()
     }
 
-    async fn round(&self, shard: ShardId) -> RoundResult {
+    async fn run_round(&self, shard: ShardId) -> RoundResult {
         let Some(group) = self.node.group(GroupId::of_shard(shard)) else {
             return RoundResult::Done;
         };
-        let work = match group.read_local(|store| pending(shard, store, ROUND_MAX)) {
+        let work = match group.read_local(|store| pending_work(shard, store, ROUND_MAX)) {
             Ok(work) => work,
             Err(fault) => {
-                drop(self.router.service.fault.report(&fault));
+                drop(self.router.service.fault.report_fault(&fault));
                 return RoundResult::Done;
             }
         };
         let mut round = ReportRound::new(shard, work);
         let mut event = RoundEvent::Begun;
         loop {
-            event = match round.next(event) {
+            event = match round.next_action(event) {
                 RoundAction::Change(target, change) => {
                     RoundEvent::Changed(self.send_change(target, change).await)
                 }

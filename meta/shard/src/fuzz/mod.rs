@@ -133,7 +133,7 @@ fn directories(bench: &Bench) -> BTreeMap<InodeId, Lease> {
             names_max: u32::MAX,
             detail: LeaseDetail::Attributes,
         };
-        match grant::describe(read, &wanted, 1, Duration::ZERO, |_| false) {
+        match grant::lease_reply(read, &wanted, 1, Duration::ZERO, |_| false) {
             Ok(ShardReply::Leased(lease)) => Some((dir, lease?)),
             _locked => None,
         }

@@ -8,40 +8,45 @@ use super::cursor::AuditStage;
 use super::walk::AuditWalk;
 use crate::keys;
 use crate::records::{FileRecord, InodeRecord};
-use crate::state::{DraftList, KeyRange, listings};
+use crate::state::{DraftList, KeyRange, draft_listings};
 
 impl AuditWalk<'_> {
     /// Finds drafts that are not listed exactly once.
-    pub(super) fn judge_draft(&mut self, id: InodeId, file: &FileRecord) -> Result<(), Fault> {
-        for (subject, entry) in listings(id, file) {
+    pub(super) fn check_draft(&mut self, id: InodeId, file: &FileRecord) -> Result<(), Fault> {
+        for (subject, entry) in draft_listings(id, file) {
             let drafts = self.read.drafts(subject)?;
             let count = drafts.iter().filter(|listed| **listed == entry).count();
             if count != 1 {
                 let detail = format!("{subject} lists it {count} times");
-                self.find(Finding::new(FindingCode::DraftIndex, detail).of_inode(id));
+                self.add_finding(Finding::new(FindingCode::DraftIndex, detail).with_inode(id));
             }
         }
         Ok(())
     }
 
     /// Finds entries without a matching draft.
-    pub(super) fn drafts(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
-        let rest = self.scan(&KeyRange::from(keys::DRAFTS, from), |walk, key, value| {
-            let subject = keys::parse_inode(key)?;
-            let DraftList(drafts) = from_bytes(value)?;
-            for entry in drafts {
-                walk.spend(0);
-                let wanted = match walk.read.inode(entry.draft)? {
-                    Some(InodeRecord::File(file)) => listings(entry.draft, &file),
-                    Some(InodeRecord::Directory(_)) | None => Vec::new(),
-                };
-                if !wanted.contains(&(subject, entry)) {
-                    let detail = format!("it is no such draft of {subject}");
-                    walk.find(Finding::new(FindingCode::DraftIndex, detail).of_inode(entry.draft));
+    pub(super) fn check_drafts(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+        let rest = self.scan_range(
+            &KeyRange::starting_at(keys::DRAFTS, from),
+            |walk, key, value| {
+                let subject = keys::parse_inode(key)?;
+                let DraftList(drafts) = from_bytes(value)?;
+                for entry in drafts {
+                    walk.spend_budget(0);
+                    let wanted = match walk.read.inode(entry.draft)? {
+                        Some(InodeRecord::File(file)) => draft_listings(entry.draft, &file),
+                        Some(InodeRecord::Directory(_)) | None => Vec::new(),
+                    };
+                    if !wanted.contains(&(subject, entry)) {
+                        let detail = format!("it is no such draft of {subject}");
+                        walk.add_finding(
+                            Finding::new(FindingCode::DraftIndex, detail).with_inode(entry.draft),
+                        );
+                    }
                 }
-            }
-            Ok(())
-        })?;
+                Ok(())
+            },
+        )?;
         Ok(match rest {
             Some(from) => AuditStage::Drafts { from },
             None => AuditStage::Names { from: Vec::new() },

@@ -20,7 +20,7 @@ use crate::records::{
 const BLOCK_BYTES: usize = 16;
 
 impl AuditWalk<'_> {
-    pub(super) fn extent(
+    pub(super) fn check_extent(
         &mut self,
         file: InodeId,
         record: Option<&InodeRecord>,
@@ -32,20 +32,20 @@ impl AuditWalk<'_> {
         let (_, offset) = keys::parse_extent(key)?;
         let record_of_extent: ExtentRecord = from_bytes(value)?;
         let extent = &record_of_extent.extent;
-        self.spend(BLOCK_BYTES * (1 + blocks_on_disk(extent)));
+        self.spend_budget(BLOCK_BYTES * (1 + blocks_on_disk(extent)));
         // The extents of an earlier page may belong to replaced content.
         let has_gap = offset != tally.end && stability == InodeStability::Unchanged;
         if has_gap || extent.offset != offset {
             let detail = format!("at byte {offset}, {} expected", tally.end);
-            self.find(Finding::new(FindingCode::ExtentGap, detail).of_inode(file));
+            self.add_finding(Finding::new(FindingCode::ExtentGap, detail).with_inode(file));
         }
-        tally.extent(extent);
+        tally.count_extent(extent);
         if self.has_its_blocks(file, offset, &record_of_extent)? {
-            self.blocks(file, extent)?;
+            self.check_blocks(file, extent)?;
         }
         if !is_well_formed(&record_of_extent) {
             let detail = format!("at byte {offset}");
-            self.find(Finding::new(FindingCode::ExtentMalformed, detail).of_inode(file));
+            self.add_finding(Finding::new(FindingCode::ExtentMalformed, detail).with_inode(file));
         }
         let linked = record.is_some_and(|record| match record {
             InodeRecord::File(file) => file.lifecycle.is_linked() || file.draft().is_some(),
@@ -53,7 +53,7 @@ impl AuditWalk<'_> {
         });
         if linked && !extent.is_certified() {
             let detail = format!("at byte {offset}");
-            self.find(Finding::new(FindingCode::LinkedUncertified, detail).of_inode(file));
+            self.add_finding(Finding::new(FindingCode::LinkedUncertified, detail).with_inode(file));
         }
         Ok(())
     }
@@ -92,48 +92,48 @@ impl AuditWalk<'_> {
 
     pub(super) fn find_sharer(&mut self, file: InodeId, offset: u64, what: &str) {
         let detail = format!("at byte {offset}: {what}");
-        self.find(Finding::new(FindingCode::SharedExtent, detail).of_inode(file));
+        self.add_finding(Finding::new(FindingCode::SharedExtent, detail).with_inode(file));
     }
 
-    fn blocks(&mut self, file: InodeId, extent: &Extent) -> Result<(), Fault> {
-        for block in present(extent) {
-            self.block(file, block)?;
+    fn check_blocks(&mut self, file: InodeId, extent: &Extent) -> Result<(), Fault> {
+        for block in present_blocks(extent) {
+            self.check_block(file, block)?;
         }
         Ok(())
     }
 
-    fn block(&mut self, file: InodeId, block: &ExtentBlock) -> Result<(), Fault> {
+    fn check_block(&mut self, file: InodeId, block: &ExtentBlock) -> Result<(), Fault> {
         let id = block.block;
         self.sums.next_block = self.sums.next_block.max((id.0 >> 8).saturating_add(1));
         self.page.blocks.push((id, file));
         if self.read.garbage(id)?.is_some() {
             let finding = Finding::new(FindingCode::BlockTwice, "in the file and in the garbage");
-            self.find(finding.of_block(id).of_inode(file));
+            self.add_finding(finding.with_block(id).with_inode(file));
         }
         Ok(())
     }
 
     /// Compares the counts with the file's record and the indexes.
-    pub(super) fn judge_file(
+    pub(super) fn check_file(
         &mut self,
         id: InodeId,
         file: &FileRecord,
         tally: &InodeTally,
     ) -> Result<(), Fault> {
         let repair = || RepairStep::Shard(ShardRepair::File { file: id });
-        self.judge_content(id, &file.content, tally);
-        self.judge_draft(id, file)?;
+        self.check_content(id, &file.content, tally);
+        self.check_draft(id, file)?;
         if let FileLifecycle::Transient(transient) = &file.lifecycle {
             let (kept, found) = (transient.pending_extents, tally.pending);
             if kept != found {
                 let detail = format!("{kept} pending extents are recorded, {found} found");
-                let finding = Finding::new(FindingCode::FileCounts, detail).of_inode(id);
-                self.find(finding.repaired_by(repair()));
+                let finding = Finding::new(FindingCode::FileCounts, detail).with_inode(id);
+                self.add_finding(finding.with_fix(repair()));
             }
             let key = keys::transient(transient.deadline, id);
             if self.read.store.get(keys::TRANSIENTS, &key)?.is_none() {
                 let finding = Finding::new(FindingCode::DeadlineIndex, "it is not in the index");
-                self.find(finding.of_inode(id).repaired_by(repair()));
+                self.add_finding(finding.with_inode(id).with_fix(repair()));
             }
         }
         if tally.crowded {
@@ -150,7 +150,7 @@ impl AuditWalk<'_> {
         Ok(())
     }
 
-    fn judge_content(&mut self, id: InodeId, content: &FileContent, tally: &InodeTally) {
+    fn check_content(&mut self, id: InodeId, content: &FileContent, tally: &InodeTally) {
         match *content {
             FileContent::Extents {
                 size,
@@ -159,25 +159,27 @@ impl AuditWalk<'_> {
                 let (end, found) = (tally.end, tally.physical_bytes);
                 if end != size {
                     let detail = format!("the file has {size} bytes, its extents end at {end}");
-                    self.find(Finding::new(FindingCode::ExtentGap, detail).of_inode(id));
+                    self.add_finding(Finding::new(FindingCode::ExtentGap, detail).with_inode(id));
                 }
                 if found != physical_bytes {
                     let detail =
                         format!("{physical_bytes} bytes on disks are recorded, {found} found");
-                    let finding = Finding::new(FindingCode::FileCounts, detail).of_inode(id);
+                    let finding = Finding::new(FindingCode::FileCounts, detail).with_inode(id);
                     let file = ShardRepair::File { file: id };
-                    self.find(finding.repaired_by(RepairStep::Shard(file)));
+                    self.add_finding(finding.with_fix(RepairStep::Shard(file)));
                 }
             }
             FileContent::Whole(ref bytes) => {
                 if bytes.len() > WHOLE_BYTES_MAX {
                     let detail = format!("{} bytes with the inode", bytes.len());
-                    self.find(Finding::new(FindingCode::ExtentMalformed, detail).of_inode(id));
+                    self.add_finding(
+                        Finding::new(FindingCode::ExtentMalformed, detail).with_inode(id),
+                    );
                 }
                 if tally.extents > 0 {
                     let extents = tally.extents;
                     let detail = format!("all bytes are with the inode, and {extents} extents");
-                    self.find(Finding::new(FindingCode::ExtentGap, detail).of_inode(id));
+                    self.add_finding(Finding::new(FindingCode::ExtentGap, detail).with_inode(id));
                 }
             }
             FileContent::Target(_) => {}
@@ -194,17 +196,17 @@ impl AuditWalk<'_> {
         let detail = format!("{kept} blocks are indexed, {found} found");
         let finding = Finding::new(FindingCode::ServiceIndex, detail);
         let repair = RepairStep::Shard(ShardRepair::ServiceIndex { service, file });
-        self.find(
+        self.add_finding(
             finding
-                .of_inode(file)
-                .of_service(service)
-                .repaired_by(repair),
+                .with_inode(file)
+                .with_service(service)
+                .with_fix(repair),
         );
     }
 }
 
 /// The blocks that are or may be on a disk.
-fn present(extent: &Extent) -> impl Iterator<Item = &ExtentBlock> {
+fn present_blocks(extent: &Extent) -> impl Iterator<Item = &ExtentBlock> {
     let blocks = match &extent.body {
         ExtentBody::Blocks { blocks, .. } => blocks.as_slice(),
         ExtentBody::Inline(_) | ExtentBody::Hole => &[],
@@ -221,11 +223,12 @@ fn is_well_formed(record: &ExtentRecord) -> bool {
             content.len() as u64 == extent.size && (1..=INLINE_BYTES_MAX).contains(&content.len())
         }
         ExtentBody::Blocks { layout, blocks, .. } => {
-            let services: BTreeSet<BlockServiceId> = present(extent).map(|b| b.service).collect();
+            let services: BTreeSet<BlockServiceId> =
+                present_blocks(extent).map(|b| b.service).collect();
             // An extent that was cut keeps its layout.
-            layout.holds(extent.size)
+            layout.can_hold(extent.size)
                 && blocks.len() == layout.scheme.blocks()
-                && services.len() == present(extent).count()
+                && services.len() == present_blocks(extent).count()
                 && services.len() >= layout.scheme.blocks_min()
         }
     }

@@ -10,49 +10,55 @@ use super::cursor::AuditStage;
 use super::walk::AuditWalk;
 use crate::keys;
 use crate::records::{BlockCount, ExtentRecord, GarbageRecord, InodeRecord};
-use crate::state::{KeyRange, StateReader, visit};
+use crate::state::{KeyRange, StateReader, visit_range};
 
 /// The largest number of extents to search for a block on a service.
 const EXTENTS_MAX: usize = 1 << 16;
 
 impl AuditWalk<'_> {
-    pub(super) fn deadlines(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
-        let rest = self.scan(&KeyRange::from(keys::TRANSIENTS, from), |walk, key, _| {
-            let (deadline, file) = keys::parse_transient(key)?;
-            walk.spend(0);
-            let known = match walk.read.inode(file)? {
-                Some(InodeRecord::File(record)) => record.deadline(),
-                Some(InodeRecord::Directory(_)) | None => None,
-            };
-            if known != Some(deadline) {
-                let detail = format!("the index says {deadline}");
-                let repair = RepairStep::Shard(ShardRepair::DeadlineIndex { deadline, file });
-                let finding = Finding::new(FindingCode::DeadlineIndex, detail);
-                walk.find(finding.of_inode(file).repaired_by(repair));
-            }
-            Ok(())
-        })?;
+    pub(super) fn check_deadlines(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+        let rest = self.scan_range(
+            &KeyRange::starting_at(keys::TRANSIENTS, from),
+            |walk, key, _| {
+                let (deadline, file) = keys::parse_transient(key)?;
+                walk.spend_budget(0);
+                let known = match walk.read.inode(file)? {
+                    Some(InodeRecord::File(record)) => record.deadline(),
+                    Some(InodeRecord::Directory(_)) | None => None,
+                };
+                if known != Some(deadline) {
+                    let detail = format!("the index says {deadline}");
+                    let repair = RepairStep::Shard(ShardRepair::DeadlineIndex { deadline, file });
+                    let finding = Finding::new(FindingCode::DeadlineIndex, detail);
+                    walk.add_finding(finding.with_inode(file).with_fix(repair));
+                }
+                Ok(())
+            },
+        )?;
         Ok(match rest {
             Some(from) => AuditStage::Deadlines { from },
             None => AuditStage::Garbage { from: Vec::new() },
         })
     }
 
-    pub(super) fn garbage(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
-        let rest = self.scan(&KeyRange::from(keys::GARBAGE, from), |walk, key, value| {
-            let block = keys::parse_garbage(key)?;
-            let record: GarbageRecord = from_bytes(value)?;
-            walk.spend(0);
-            walk.sums.garbage_blocks += 1;
-            let after = (block.0 >> 8).saturating_add(1);
-            walk.sums.next_block = walk.sums.next_block.max(after);
-            if record.facts.block != block {
-                let detail = format!("it is {}", record.facts.block);
-                let finding = Finding::new(FindingCode::GarbageMisfiled, detail);
-                walk.find(finding.of_block(block));
-            }
-            Ok(())
-        })?;
+    pub(super) fn check_garbage(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+        let rest = self.scan_range(
+            &KeyRange::starting_at(keys::GARBAGE, from),
+            |walk, key, value| {
+                let block = keys::parse_garbage(key)?;
+                let record: GarbageRecord = from_bytes(value)?;
+                walk.spend_budget(0);
+                walk.sums.garbage_blocks += 1;
+                let after = (block.0 >> 8).saturating_add(1);
+                walk.sums.next_block = walk.sums.next_block.max(after);
+                if record.facts.block != block {
+                    let detail = format!("it is {}", record.facts.block);
+                    let finding = Finding::new(FindingCode::GarbageMisfiled, detail);
+                    walk.add_finding(finding.with_block(block));
+                }
+                Ok(())
+            },
+        )?;
         Ok(match rest {
             Some(from) => AuditStage::Garbage { from },
             None => AuditStage::Services { from: Vec::new() },
@@ -61,13 +67,13 @@ impl AuditWalk<'_> {
 
     /// Finds entries of files without blocks on the service. The check of the file covers the other
     /// entries.
-    pub(super) fn services(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
-        let rest = self.scan(
-            &KeyRange::from(keys::SERVICE_FILES, from),
+    pub(super) fn check_services(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+        let rest = self.scan_range(
+            &KeyRange::starting_at(keys::SERVICE_FILES, from),
             |walk, key, value| {
                 let (service, file) = keys::parse_service_file(key)?;
                 let kept: BlockCount = from_bytes(value)?;
-                walk.spend(0);
+                walk.spend_budget(0);
                 if !has_block_on(walk.read, file, service)? {
                     walk.find_service_index(service, file, kept.0, 0);
                 }
@@ -82,20 +88,23 @@ impl AuditWalk<'_> {
 
     /// Finds listed extents that do not share these blocks. The check of the file covers the other
     /// entries.
-    pub(super) fn sharers(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
-        let rest = self.scan(&KeyRange::from(keys::SHARERS, from), |walk, key, _| {
-            let (group, file, offset) = keys::parse_sharer(key)?;
-            walk.spend(0);
-            let record = walk.read.extent(file, offset)?;
-            if record.and_then(|record| record.group) != Some(group) {
-                walk.find_sharer(
-                    file,
-                    offset,
-                    "no extent shares the blocks that it is listed for",
-                );
-            }
-            Ok(())
-        })?;
+    pub(super) fn check_sharers(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+        let rest = self.scan_range(
+            &KeyRange::starting_at(keys::SHARERS, from),
+            |walk, key, _| {
+                let (group, file, offset) = keys::parse_sharer(key)?;
+                walk.spend_budget(0);
+                let record = walk.read.extent(file, offset)?;
+                if record.and_then(|record| record.group) != Some(group) {
+                    walk.find_sharer(
+                        file,
+                        offset,
+                        "no extent shares the blocks that it is listed for",
+                    );
+                }
+                Ok(())
+            },
+        )?;
         Ok(match rest {
             Some(from) => AuditStage::Sharers { from },
             None => AuditStage::Drafts { from: Vec::new() },
@@ -112,11 +121,11 @@ fn has_block_on(
 ) -> Result<bool, Fault> {
     let (mut found, mut looked) = (false, 0);
     let range = KeyRange::under(keys::EXTENTS, &keys::inode(file));
-    visit(read.store, &range, |_, value| {
+    visit_range(read.store, &range, |_, value| {
         let record: ExtentRecord = from_bytes(value)?;
         looked += 1;
-        found =
-            looked > EXTENTS_MAX || crate::state::services(&record.extent).any(|s| s == service);
+        found = looked > EXTENTS_MAX
+            || crate::state::block_services(&record.extent).any(|s| s == service);
         Ok::<_, Fault>(if found {
             ControlFlow::Break(())
         } else {

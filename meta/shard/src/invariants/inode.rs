@@ -9,30 +9,31 @@ use super::tally::InodeTally;
 use super::walk::AuditWalk;
 use crate::keys;
 use crate::records::{DirectoryRecord, DirectoryStatus, FileLifecycle, InodeRecord};
-use crate::state::{KeyRange, add};
+use crate::state::{KeyRange, count_inode};
 
 /// Approximate size of an inode on a page, in bytes.
 const INODE_BYTES: usize = 20;
 
 impl AuditWalk<'_> {
     pub(super) fn begin_inode(&mut self, raw: u64) -> Result<AuditStage, Fault> {
-        let id = parse(raw)?;
+        let id = parse_inode(raw)?;
         let record = self.read.inode(id)?;
-        self.spend(INODE_BYTES);
+        self.spend_budget(INODE_BYTES);
         if let Some(record) = &record {
-            add(&mut self.sums, record);
+            count_inode(&mut self.sums, record);
             if !id.is_directory() {
                 self.sums.next_inode = self.sums.next_inode.max(id.counter().saturating_add(1));
             }
             if id.shard() != self.read.shard {
                 let code = FindingCode::InodeOnWrongShard;
-                self.find(
-                    Finding::new(code, format!("it is on shard {}", self.read.shard)).of_inode(id),
+                self.add_finding(
+                    Finding::new(code, format!("it is on shard {}", self.read.shard))
+                        .with_inode(id),
                 );
             }
-            self.page.inodes.extend(present(id, record));
+            self.page.inodes.extend(present_inode(id, record));
         }
-        self.inode(InodeProgress {
+        self.continue_inode(InodeProgress {
             inode: raw,
             part: InodePart::Dentries,
             from: keys::inode(id).to_vec(),
@@ -42,8 +43,11 @@ impl AuditWalk<'_> {
         })
     }
 
-    pub(super) fn inode(&mut self, mut within: InodeProgress) -> Result<AuditStage, Fault> {
-        let id = parse(within.inode)?;
+    pub(super) fn continue_inode(
+        &mut self,
+        mut within: InodeProgress,
+    ) -> Result<AuditStage, Fault> {
+        let id = parse_inode(within.inode)?;
         let record = self.read.inode(id)?;
         let now = self.bytes_of(id, record.as_ref())?;
         let moved = now != within.record || within.tally.held > 0;
@@ -53,32 +57,38 @@ impl AuditWalk<'_> {
         let prefix = keys::inode(id);
         loop {
             let from = std::mem::take(&mut within.from);
-            let range = |table| KeyRange::prefix(table, &prefix, from.clone());
+            let range = |table| KeyRange::with_prefix(table, &prefix, from.clone());
             let (part, tally) = (within.part, &mut within.tally);
             let rest = match part {
-                InodePart::Dentries => self.scan(&range(keys::DENTRIES), |walk, key, value| {
-                    walk.dentry(record.as_ref(), tally, key, value)
-                })?,
+                InodePart::Dentries => self
+                    .scan_range(&range(keys::DENTRIES), |walk, key, value| {
+                        walk.check_dentry(record.as_ref(), tally, key, value)
+                    })?,
                 InodePart::Snapshots => self
-                    .scan(&range(keys::SNAPSHOTS), |walk, key, value| {
-                        walk.snapshot(record.as_ref(), tally, key, value)
+                    .scan_range(&range(keys::SNAPSHOTS), |walk, key, value| {
+                        walk.check_version(record.as_ref(), tally, key, value)
                     })?,
-                InodePart::Extents => self.scan(&range(keys::EXTENTS), |walk, key, value| {
-                    walk.extent(id, record.as_ref(), tally, within.stability, key, value)
-                })?,
+                InodePart::Extents => {
+                    self.scan_range(&range(keys::EXTENTS), |walk, key, value| {
+                        walk.check_extent(id, record.as_ref(), tally, within.stability, key, value)
+                    })?
+                }
                 InodePart::Children => self
-                    .scan(&range(keys::TREE_CHILDREN), |walk, key, value| {
-                        walk.child(tally, key, value)
+                    .scan_range(&range(keys::TREE_CHILDREN), |walk, key, value| {
+                        walk.check_child(tally, key, value)
                     })?,
-                InodePart::Xattrs => self.scan(&range(keys::XATTRS), |walk, key, value| {
-                    walk.xattr(tally, key, value)
-                })?,
-                InodePart::References => self.scan(&range(keys::REFERENCES), |walk, key, _| {
-                    keys::parse_reference(key)?;
-                    walk.spend(0);
-                    tally.away += 1;
-                    Ok(())
-                })?,
+                InodePart::Xattrs => self
+                    .scan_range(&range(keys::XATTRS), |walk, key, value| {
+                        walk.check_xattr(tally, key, value)
+                    })?,
+                InodePart::References => {
+                    self.scan_range(&range(keys::REFERENCES), |walk, key, _| {
+                        keys::parse_reference(key)?;
+                        walk.spend_budget(0);
+                        tally.away += 1;
+                        Ok(())
+                    })?
+                }
             };
             if let Some(rest) = rest {
                 within.from = rest;
@@ -95,7 +105,7 @@ impl AuditWalk<'_> {
             };
         }
         if within.stability == InodeStability::Unchanged {
-            self.judge(id, record.as_ref(), &within.tally)?;
+            self.check_tally(id, record.as_ref(), &within.tally)?;
         }
         Ok(match within.inode.checked_add(1) {
             Some(from) => AuditStage::Inodes { from },
@@ -111,36 +121,40 @@ impl AuditWalk<'_> {
     }
 
     /// Compares the counts with the records.
-    fn judge(
+    fn check_tally(
         &mut self,
         id: InodeId,
         record: Option<&InodeRecord>,
         tally: &InodeTally,
     ) -> Result<(), Fault> {
-        self.judge_tree(id, record, tally)?;
-        self.judge_xattrs(id, record, tally);
-        self.judge_references(id, record, tally);
+        self.check_tree(id, record, tally)?;
+        self.check_xattr_totals(id, record, tally);
+        self.check_references(id, record, tally);
         match record {
             None => {
                 if tally.extents > 0 {
                     let detail = format!("{} extents", tally.extents);
-                    self.find(Finding::new(FindingCode::ExtentWithoutFile, detail).of_inode(id));
+                    self.add_finding(
+                        Finding::new(FindingCode::ExtentWithoutFile, detail).with_inode(id),
+                    );
                 }
             }
             Some(InodeRecord::Directory(directory)) => {
                 if tally.extents > 0 {
                     let detail = "a directory has extents";
-                    self.find(Finding::new(FindingCode::ExtentWithoutFile, detail).of_inode(id));
+                    self.add_finding(
+                        Finding::new(FindingCode::ExtentWithoutFile, detail).with_inode(id),
+                    );
                 }
-                self.judge_directory(id, directory, tally);
+                self.check_directory(id, directory, tally);
             }
-            Some(InodeRecord::File(file)) => self.judge_file(id, file, tally)?,
+            Some(InodeRecord::File(file)) => self.check_file(id, file, tally)?,
         }
         Ok(())
     }
 
     /// Compares the number of references of other shards with the one that the file has counted.
-    fn judge_references(&mut self, id: InodeId, record: Option<&InodeRecord>, tally: &InodeTally) {
+    fn check_references(&mut self, id: InodeId, record: Option<&InodeRecord>, tally: &InodeTally) {
         let counted = match record {
             Some(InodeRecord::File(file)) => match file.lifecycle {
                 FileLifecycle::CrossLinked { away, .. } => u64::from(away),
@@ -155,11 +169,11 @@ impl AuditWalk<'_> {
             );
             let repair = RepairStep::Shard(ShardRepair::File { file: id });
             let finding = Finding::new(FindingCode::FileOwners, detail);
-            self.find(finding.of_inode(id).repaired_by(repair));
+            self.add_finding(finding.with_inode(id).with_fix(repair));
         }
     }
 
-    fn judge_directory(&mut self, dir: InodeId, kept: &DirectoryRecord, tally: &InodeTally) {
+    fn check_directory(&mut self, dir: InodeId, kept: &DirectoryRecord, tally: &InodeTally) {
         let counts = |record: [u64; 4]| {
             let [entries, placeholders, reserved, snapshots] = record;
             format!(
@@ -186,14 +200,14 @@ impl AuditWalk<'_> {
             );
             let repair = RepairStep::Shard(ShardRepair::Directory { dir });
             let finding = Finding::new(FindingCode::DirectoryCounts, detail);
-            self.find(finding.of_inode(dir).repaired_by(repair));
+            self.add_finding(finding.with_inode(dir).with_fix(repair));
         }
         match kept.status {
             DirectoryStatus::Attached => {}
             DirectoryStatus::Detaching(_) | DirectoryStatus::Removed(_) => {
                 if tally.entries + tally.placeholders + tally.reserved > 0 {
                     let finding = Finding::new(FindingCode::DetachedWithEntries, counts(counted));
-                    self.find(finding.of_inode(dir));
+                    self.add_finding(finding.with_inode(dir));
                 }
             }
         }
@@ -201,7 +215,7 @@ impl AuditWalk<'_> {
 }
 
 /// The kind of owner that an inode needs.
-fn present(inode: InodeId, record: &InodeRecord) -> Option<PresentInode> {
+fn present_inode(inode: InodeId, record: &InodeRecord) -> Option<PresentInode> {
     match record {
         InodeRecord::File(file) => match &file.lifecycle {
             FileLifecycle::Transient(_) => None,
@@ -231,6 +245,6 @@ fn present(inode: InodeId, record: &InodeRecord) -> Option<PresentInode> {
     }
 }
 
-fn parse(raw: u64) -> Result<InodeId, Fault> {
+fn parse_inode(raw: u64) -> Result<InodeId, Fault> {
     InodeId::try_from(raw).map_err(|_| Fault::Damaged("a key does not begin with an inode".into()))
 }

@@ -56,7 +56,7 @@ fn check_by_pages(
     loop {
         let (mut page, next) = AuditWalk::new(read, budget).run(cursor)?;
         findings.append(&mut page.findings);
-        join.add(page).map_err(unsorted)?;
+        join.add_page(page).map_err(unsorted)?;
         match next {
             Some(next) => cursor = next,
             None => break,
@@ -67,7 +67,7 @@ fn check_by_pages(
 }
 
 /// Checks one page of a shard.
-pub(crate) fn page(
+pub(crate) fn check_page(
     read: StateReader<'_>,
     after: Option<&AuditCursor>,
     limit: u32,

@@ -27,9 +27,9 @@ impl AuditWalk<'_> {
     }
 
     /// Finds rows without a matching dentry or snapshot.
-    pub(super) fn name_rows(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
-        let rest = self.scan(&KeyRange::from(keys::NAMES, from), |walk, key, _| {
-            walk.spend(0);
+    pub(super) fn check_name_index(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+        let rest = self.scan_range(&KeyRange::starting_at(keys::NAMES, from), |walk, key, _| {
+            walk.spend_budget(0);
             if !walk.read.needs_name_row(key)? {
                 walk.find_name_row(key.to_vec(), "the index has a stray row");
             }
@@ -44,10 +44,10 @@ impl AuditWalk<'_> {
     fn find_name_row(&mut self, key: Vec<u8>, detail: &str) {
         let mut finding = Finding::new(FindingCode::NameIndex, detail);
         if let Some((dir, name, _)) = keys::parse_name_row(&key) {
-            finding = finding.of_name(dir, name);
+            finding = finding.with_name(dir, name);
         }
         let shard = self.read.shard;
         let repair = RepairStep::Shard(ShardRepair::NameIndex { shard, key });
-        self.find(finding.repaired_by(repair));
+        self.add_finding(finding.with_fix(repair));
     }
 }

@@ -18,7 +18,7 @@ use crate::state::{dentry_rows, snapshot_row};
 const NAME_BYTES: usize = 60;
 
 impl AuditWalk<'_> {
-    pub(super) fn dentry(
+    pub(super) fn check_dentry(
         &mut self,
         dir_record: Option<&InodeRecord>,
         tally: &mut InodeTally,
@@ -27,15 +27,15 @@ impl AuditWalk<'_> {
     ) -> Result<(), Fault> {
         let (dir, hash, name) = keys::parse_dentry(key)?;
         let record: DentryRecord = from_bytes(value)?;
-        self.spend(NAME_BYTES + name.as_bytes().len());
+        self.spend_budget(NAME_BYTES + name.as_bytes().len());
         let reserved = match record.target {
-            DentryTarget::Writer(file) => self.read.reserves(file, dir, &name)?.is_some(),
+            DentryTarget::Writer(file) => self.read.reserved_until(file, dir, &name)?.is_some(),
             DentryTarget::Placeholder | DentryTarget::Inode(_) | DentryTarget::Reference(..) => {
                 false
             }
         };
         let held = record.lock.is_some() || reserved;
-        tally.dentry(&record, held);
+        tally.count_dentry(&record, held);
         let in_place = self.check_place(dir_record, dir, hash, &name);
         if in_place {
             self.check_name_rows(dir, &name, dentry_rows(&record))?;
@@ -56,7 +56,7 @@ impl AuditWalk<'_> {
             DentryTarget::Placeholder | DentryTarget::Writer(_) => {
                 let repair = RepairStep::Shard(ShardRepair::Directory { dir });
                 let finding = Finding::new(FindingCode::PlaceholderUnlocked, "");
-                self.find(finding.of_name(dir, name).repaired_by(repair));
+                self.add_finding(finding.with_name(dir, name).with_fix(repair));
                 return Ok(());
             }
         };
@@ -65,7 +65,7 @@ impl AuditWalk<'_> {
             let cache_owner = CacheOwner { dir, hash };
             self.check_cached(cache_owner, &name, &record, found.as_ref());
         }
-        self.holds(tally, dir, inode, ReferenceKind::Current)?;
+        self.count_holder(tally, dir, inode, ReferenceKind::Current)?;
         self.page.claims.push(Claim {
             inode,
             owner: OwnerKey::Current {
@@ -85,7 +85,7 @@ impl AuditWalk<'_> {
         Ok(())
     }
 
-    pub(super) fn snapshot(
+    pub(super) fn check_version(
         &mut self,
         dir_record: Option<&InodeRecord>,
         tally: &mut InodeTally,
@@ -94,7 +94,7 @@ impl AuditWalk<'_> {
     ) -> Result<(), Fault> {
         let (dir, key) = keys::parse_snapshot(key)?;
         let record: SnapshotRecord = from_bytes(value)?;
-        self.spend(NAME_BYTES + key.name.as_bytes().len());
+        self.spend_budget(NAME_BYTES + key.name.as_bytes().len());
         tally.snapshots += 1;
         if self.check_place(dir_record, dir, key.hash, &key.name) {
             self.check_name_rows(dir, &key.name, snapshot_row(&key, &record).as_slice())?;
@@ -104,7 +104,7 @@ impl AuditWalk<'_> {
             self.check_inode(dir, &key.name, record.inode)?;
         }
         if record.owned {
-            self.holds(tally, dir, record.inode, ReferenceKind::Old)?;
+            self.count_holder(tally, dir, record.inode, ReferenceKind::Old)?;
         }
         self.page.claims.push(Claim {
             inode: record.inode,
@@ -130,7 +130,7 @@ impl AuditWalk<'_> {
             Some(InodeRecord::Directory(_)) => FindingCode::NameMisplaced,
             Some(InodeRecord::File(_)) | None => FindingCode::NameWithoutDirectory,
         };
-        self.find(Finding::new(code, "").of_name(dir, name.clone()));
+        self.add_finding(Finding::new(code, "").with_name(dir, name.clone()));
         false
     }
 
@@ -148,7 +148,7 @@ impl AuditWalk<'_> {
         };
         let fine = match inode {
             Some(InodeRecord::File(file)) => {
-                file.cache_owner == Some(cache_owner) && CachedAttributes::of(file) == cached
+                file.cache_owner == Some(cache_owner) && CachedAttributes::from_file(file) == cached
             }
             Some(InodeRecord::Directory(_)) => false,
             None => id.shard() == self.read.shard,
@@ -160,8 +160,8 @@ impl AuditWalk<'_> {
                 name: name.clone(),
             });
             let finding = Finding::new(FindingCode::CarriedAttributes, "");
-            let finding = finding.of_name(dir, name.clone()).of_inode(id);
-            self.find(finding.repaired_by(repair));
+            let finding = finding.with_name(dir, name.clone()).with_inode(id);
+            self.add_finding(finding.with_fix(repair));
         }
     }
 
@@ -186,7 +186,7 @@ impl AuditWalk<'_> {
         };
         if !fine {
             let finding = Finding::new(code, "");
-            self.find(finding.of_name(dir, name.clone()).of_inode(inode));
+            self.add_finding(finding.with_name(dir, name.clone()).with_inode(inode));
         }
         Ok(found)
     }

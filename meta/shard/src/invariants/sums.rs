@@ -25,25 +25,25 @@ impl AuditWalk<'_> {
             let shard = self.read.shard;
             let detail = format!(
                 "the counters of shard {shard} are {}; an audit counts {}",
-                show(&kept),
-                show(&counted)
+                format_counters(&kept),
+                format_counters(&counted)
             );
             let from = RecountFrom::Beginning;
             let repair = RepairStep::Shard(ShardRepair::Recount { shard, from });
-            self.find(Finding::new(FindingCode::UsageCounters, detail).repaired_by(repair));
+            self.add_finding(Finding::new(FindingCode::UsageCounters, detail).with_fix(repair));
         }
         if self.sums.next_inode > kept.next_inode || self.sums.next_block > kept.next_block {
             let detail = format!(
                 "the next numbers are inode {} and block {}; in use are numbers before {} and {}",
                 kept.next_inode, kept.next_block, self.sums.next_inode, self.sums.next_block
             );
-            self.find(Finding::new(FindingCode::NumberReused, detail));
+            self.add_finding(Finding::new(FindingCode::NumberReused, detail));
         }
         Ok(())
     }
 }
 
-fn show(counters: &ShardCounters) -> String {
+fn format_counters(counters: &ShardCounters) -> String {
     format!(
         "{} files, {} directories, {} transient files, {} bytes, {} on disks, {} blocks in the garbage",
         counters.files,

@@ -48,7 +48,7 @@ pub(crate) struct InodeTally {
 
 impl InodeTally {
     /// `held` is true if the name is locked or reserved.
-    pub(crate) fn dentry(&mut self, record: &DentryRecord, held: bool) {
+    pub(crate) fn count_dentry(&mut self, record: &DentryRecord, held: bool) {
         match record.target {
             DentryTarget::Inode(_) | DentryTarget::Reference(..) => self.entries += 1,
             DentryTarget::Placeholder => {
@@ -62,14 +62,14 @@ impl InodeTally {
         }
     }
 
-    pub(crate) fn extent(&mut self, extent: &Extent) {
+    pub(crate) fn count_extent(&mut self, extent: &Extent) {
         self.extents += 1;
         self.end = extent.end();
         self.physical_bytes = self.physical_bytes.saturating_add(extent.physical_bytes());
         self.pending = self
             .pending
             .saturating_add(u32::from(!extent.is_certified()));
-        for service in crate::state::services(extent) {
+        for service in crate::state::block_services(extent) {
             if self.services.len() >= SERVICES_MAX && !self.services.contains_key(&service) {
                 self.crowded = true;
             } else {

@@ -8,7 +8,7 @@ use super::tally::InodeTally;
 use super::walk::AuditWalk;
 use crate::keys;
 use crate::records::InodeRecord;
-use crate::state::{TreeChild, TreeRecord, bytes_of, one};
+use crate::state::{TreeChild, TreeRecord, bytes_of, unit_sums};
 
 /// Whether a name or an old version refers to an inode.
 #[derive(Clone, Copy)]
@@ -19,20 +19,20 @@ pub(super) enum ReferenceKind {
 
 impl AuditWalk<'_> {
     /// Counts a name or owned snapshot that refers to an inode.
-    pub(super) fn holds(
+    pub(super) fn count_holder(
         &self,
         tally: &mut InodeTally,
         dir: InodeId,
         inode: InodeId,
         holding: ReferenceKind,
     ) -> Result<(), Fault> {
-        let mut each = one(inode);
+        let mut each = unit_sums(inode);
         if self.read.is_child(inode) {
             tally.references += 1;
         } else if let Some(record) = self.read.inode(inode)? {
             each = each.plus(bytes_of(&record));
             if let InodeRecord::File(file) = &record {
-                let holder = file.holders.of(dir);
+                let holder = file.holders.in_directory(dir);
                 let names = match holding {
                     ReferenceKind::Current => holder.current,
                     ReferenceKind::Old => holder.old,
@@ -48,7 +48,7 @@ impl AuditWalk<'_> {
         Ok(())
     }
 
-    pub(super) fn child(
+    pub(super) fn check_child(
         &mut self,
         tally: &mut InodeTally,
         key: &[u8],
@@ -56,13 +56,13 @@ impl AuditWalk<'_> {
     ) -> Result<(), Fault> {
         let (_, child) = keys::parse_tree_child(key)?;
         let record: TreeChild = from_bytes(value)?;
-        self.spend(0);
-        tally.children = tally.children.plus(record.adds(child));
+        self.spend_budget(0);
+        tally.children = tally.children.plus(record.totals_for(child));
         tally.recorded += u64::from(record.current) + u64::from(record.old);
         Ok(())
     }
 
-    pub(super) fn judge_tree(
+    pub(super) fn check_tree(
         &mut self,
         dir: InodeId,
         record: Option<&InodeRecord>,
@@ -91,12 +91,12 @@ impl AuditWalk<'_> {
             "recorded are {} and {} of children, found are {} and {}; {} children are recorded, {references} found; {unheld} files do not know the directory",
             kept.direct, kept.children, found.direct, found.children, tally.recorded,
         );
-        let mut finding = Finding::new(FindingCode::TreeSums, detail).of_inode(dir);
+        let mut finding = Finding::new(FindingCode::TreeSums, detail).with_inode(dir);
         if let Some(InodeRecord::Directory(_)) = record {
             let repair = RepairStep::Shard(ShardRepair::Directory { dir });
-            finding = finding.repaired_by(repair);
+            finding = finding.with_fix(repair);
         }
-        self.find(finding);
+        self.add_finding(finding);
         Ok(())
     }
 }

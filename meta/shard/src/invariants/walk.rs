@@ -9,7 +9,7 @@ use eggs_proto::audit::{AuditPage, Finding};
 use super::cursor::{AuditPosition, AuditStage};
 use crate::keys;
 use crate::records::ShardCounters;
-use crate::state::{KeyRange, StateReader, visit};
+use crate::state::{KeyRange, StateReader, visit_range};
 
 /// The work left for a page.
 #[derive(Clone, Copy)]
@@ -55,13 +55,13 @@ impl<'a> AuditWalk<'a> {
         loop {
             at = match at {
                 AuditStage::Inodes { from } => self.next_inode(from)?,
-                AuditStage::LargeInode(within) => self.inode(*within)?,
-                AuditStage::Deadlines { from } => self.deadlines(from)?,
-                AuditStage::Garbage { from } => self.garbage(from)?,
-                AuditStage::Services { from } => self.services(from)?,
-                AuditStage::Sharers { from } => self.sharers(from)?,
-                AuditStage::Drafts { from } => self.drafts(from)?,
-                AuditStage::Names { from } => self.name_rows(from)?,
+                AuditStage::LargeInode(within) => self.continue_inode(*within)?,
+                AuditStage::Deadlines { from } => self.check_deadlines(from)?,
+                AuditStage::Garbage { from } => self.check_garbage(from)?,
+                AuditStage::Services { from } => self.check_services(from)?,
+                AuditStage::Sharers { from } => self.check_sharers(from)?,
+                AuditStage::Drafts { from } => self.check_drafts(from)?,
+                AuditStage::Names { from } => self.check_name_index(from)?,
                 AuditStage::End => {
                     self.compare_sums(cursor.began)?;
                     return Ok((self.page, None));
@@ -76,7 +76,7 @@ impl<'a> AuditWalk<'a> {
     }
 
     /// Counts one record and its approximate size on the page, in bytes.
-    pub(super) fn spend(&mut self, bytes: usize) {
+    pub(super) fn spend_budget(&mut self, bytes: usize) {
         self.budget.records = self.budget.records.saturating_sub(1);
         self.budget.bytes = self.budget.bytes.saturating_sub(bytes);
     }
@@ -85,7 +85,7 @@ impl<'a> AuditWalk<'a> {
         self.budget.records == 0 || self.budget.bytes == 0
     }
 
-    pub(super) fn find(&mut self, finding: Finding) {
+    pub(super) fn add_finding(&mut self, finding: Finding) {
         self.budget.bytes = self.budget.bytes.saturating_sub(200);
         self.page.findings.push(finding);
     }
@@ -106,7 +106,7 @@ impl<'a> AuditWalk<'a> {
             keys::REFERENCES,
         ];
         for table in tables {
-            if let Some(found) = self.first(table, from)? {
+            if let Some(found) = self.first_inode(table, from)? {
                 first = Some(first.map_or(found, |known: u64| known.min(found)));
             }
         }
@@ -117,10 +117,10 @@ impl<'a> AuditWalk<'a> {
     }
 
     /// The smallest inode number from `from` on with a key in the table.
-    fn first(&self, table: Table, from: u64) -> Result<Option<u64>, Fault> {
+    fn first_inode(&self, table: Table, from: u64) -> Result<Option<u64>, Fault> {
         let mut found = None;
-        let range = KeyRange::from(table, from.to_be_bytes().to_vec());
-        visit(self.read.store, &range, |key, _| {
+        let range = KeyRange::starting_at(table, from.to_be_bytes().to_vec());
+        visit_range(self.read.store, &range, |key, _| {
             let first = key.first_chunk::<8>();
             let first = first.ok_or_else(|| Fault::Damaged("a key is too short".into()))?;
             found = Some(u64::from_be_bytes(*first));
@@ -131,14 +131,14 @@ impl<'a> AuditWalk<'a> {
 
     /// Passes each entry of a range to `look` until the budget is spent. Returns the key to
     /// continue from.
-    pub(super) fn scan(
+    pub(super) fn scan_range(
         &mut self,
         range: &KeyRange,
         mut look: impl FnMut(&mut Self, &[u8], &[u8]) -> Result<(), Fault>,
     ) -> Result<Option<Vec<u8>>, Fault> {
         let mut rest = None;
         let store = self.read.store;
-        visit(store, range, |key, value| {
+        visit_range(store, range, |key, value| {
             if self.is_spent() {
                 rest = Some(key.to_vec());
                 return Ok::<_, Fault>(ControlFlow::Break(()));

@@ -10,7 +10,7 @@ use crate::keys;
 use crate::records::{InodeRecord, XattrRecord};
 
 impl AuditWalk<'_> {
-    pub(super) fn xattr(
+    pub(super) fn check_xattr(
         &mut self,
         tally: &mut InodeTally,
         key: &[u8],
@@ -18,17 +18,17 @@ impl AuditWalk<'_> {
     ) -> Result<(), Fault> {
         let (inode, name) = keys::parse_xattr(key)?;
         let XattrRecord(value) = from_bytes(value)?;
-        self.spend(0);
+        self.spend_budget(0);
         tally.xattrs += 1;
         tally.xattr_bytes += (name.as_bytes().len() + value.len()) as u64;
         if value.len() > XATTR_VALUE_BYTES_MAX {
             let detail = format!("one has {} bytes", value.len());
-            self.find(Finding::new(FindingCode::XattrsTooLarge, detail).of_inode(inode));
+            self.add_finding(Finding::new(FindingCode::XattrsTooLarge, detail).with_inode(inode));
         }
         Ok(())
     }
 
-    pub(super) fn judge_xattrs(
+    pub(super) fn check_xattr_totals(
         &mut self,
         inode: InodeId,
         record: Option<&InodeRecord>,
@@ -37,10 +37,10 @@ impl AuditWalk<'_> {
         let detail = format!("{} of {} bytes", tally.xattrs, tally.xattr_bytes);
         if tally.xattrs > 0 && record.is_none() {
             let finding = Finding::new(FindingCode::XattrWithoutInode, detail.as_str());
-            self.find(finding.of_inode(inode));
+            self.add_finding(finding.with_inode(inode));
         }
         if tally.xattrs > XATTRS_MAX as u64 || tally.xattr_bytes > XATTRS_BYTES_MAX as u64 {
-            self.find(Finding::new(FindingCode::XattrsTooLarge, detail).of_inode(inode));
+            self.add_finding(Finding::new(FindingCode::XattrsTooLarge, detail).with_inode(inode));
         }
     }
 }

@@ -21,7 +21,7 @@ pub enum Admission {
 
 /// Decides about a change or a transaction. `origin` is the role of the sender, and `limit` is the
 /// refusal of a quota or of the rules for retention.
-pub fn admit(
+pub fn admit_change(
     growth: Growth,
     origin: PeerRole,
     space: SpaceLevel,
@@ -56,14 +56,14 @@ mod tests {
     fn changes_that_free_space_are_always_admitted() {
         for space in [Ample, Low, Critical] {
             for origin in [Client, Server] {
-                assert_eq!(admit(Growth::Finishes, origin, space, None), Propose);
+                assert_eq!(admit_change(Growth::Finishes, origin, space, None), Propose);
             }
         }
     }
 
     #[test]
     fn low_space_refuses_growth_and_logs_refusals_for_servers() {
-        let room = |origin, space| admit(Growth::Grows, origin, space, None);
+        let room = |origin, space| admit_change(Growth::Grows, origin, space, None);
         assert_eq!(room(Client, Ample), Propose);
         assert_eq!(room(Client, Low), RefuseInLog(MetadataFull));
         assert_eq!(room(Client, Critical), RefuseAtOnce(MetadataFull));
@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn a_full_quota_refuses_through_the_log() {
-        let verdict = admit(Growth::Finishes, Client, Critical, Some(QuotaExceeded));
+        let verdict = admit_change(Growth::Finishes, Client, Critical, Some(QuotaExceeded));
         assert_eq!(verdict, RefuseInLog(QuotaExceeded));
     }
 }

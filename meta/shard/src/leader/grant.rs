@@ -29,7 +29,7 @@ const FILE_EXTENTS_MAX: u32 = 4;
 ///
 /// `is_changing` tells the files with a change under way. That change may have looked for leases
 /// while its file was in another directory.
-pub(crate) fn describe(
+pub(crate) fn lease_reply(
     read: StateReader<'_>,
     wanted: &LeaseRequest,
     id: u64,
@@ -44,7 +44,7 @@ pub(crate) fn describe(
     } else if attributes.size > wanted.names_max.min(LEASED_NAMES_MAX).into() {
         LeasedNames::TooMany
     } else {
-        list(read, wanted, is_changing)?
+        list_names(read, wanted, is_changing)?
     };
     Ok(ShardReply::Leased(Some(Lease {
         id,
@@ -54,7 +54,7 @@ pub(crate) fn describe(
     })))
 }
 
-fn list(
+fn list_names(
     read: StateReader<'_>,
     wanted: &LeaseRequest,
     is_changing: impl Fn(InodeId) -> bool,

@@ -73,7 +73,7 @@ struct ClientLease {
     recall_owner: Option<u64>,
 }
 
-/// A pending change. The caller returns it to [`Leases::end`].
+/// A pending change. The caller returns it to [`Leases::end_change`].
 #[derive(Debug)]
 #[must_use]
 pub struct Turn {
@@ -95,7 +95,7 @@ pub enum Fate {
 
 impl Fate {
     /// Derives from the reply whether a change went through the log.
-    pub const fn of<T>(answer: &CallResult<T>) -> Self {
+    pub const fn from_answer<T>(answer: &CallResult<T>) -> Self {
         match answer {
             Ok(_) => Self::Applied,
             // A refused change has no effect on the directory, logged or not.
@@ -137,8 +137,8 @@ fn quiet_until(since: Instant, times: u32) -> Instant {
 
 impl Leases {
     /// Begins a change. From now on, only `client` can get a lease of the directories that the
-    /// change may alter. [`Leases::recall`] tells when the caller may propose the change.
-    pub fn begin(&mut self, now: Instant, client: u64, touched: Touched) -> Turn {
+    /// change may alter. [`Leases::recall_long`] tells when the caller may propose the change.
+    pub fn begin_change(&mut self, now: Instant, client: u64, touched: Touched) -> Turn {
         self.begun += 1;
         match touched {
             Touched::None => {}
@@ -161,7 +161,7 @@ impl Leases {
     }
 
     /// Ends a change.
-    pub fn end(&mut self, now: Instant, pending: Turn, outcome: Fate) {
+    pub fn end_change(&mut self, now: Instant, pending: Turn, outcome: Fate) {
         match pending.touched {
             Touched::None => {}
             Touched::One(dir) => {
@@ -193,7 +193,7 @@ impl Leases {
     /// The number is `id`, or the previous number if no other client could have changed the
     /// directory since. Returns `None` while another client changes the directory, and for a while
     /// after a change had to wait for leases.
-    pub fn grant(
+    pub fn grant_lease(
         &mut self,
         now: Instant,
         leader: Reign,
@@ -251,7 +251,7 @@ impl Leases {
     }
 
     /// Turns a lease that was just granted into a long one. Returns false if it stays as it is.
-    pub fn lengthen(&mut self, now: Instant, client: u64, dir: InodeId, owner: u64) -> bool {
+    pub fn make_long(&mut self, now: Instant, client: u64, dir: InodeId, owner: u64) -> bool {
         let Some(directory) = self.directories.get_mut(&dir) else {
             return false;
         };
@@ -279,7 +279,7 @@ impl Leases {
     ///
     /// `recall` returns true if an owner has answered since the change began. Its kernel may still
     /// have answers, so its lease then ends like an ordinary one.
-    pub fn recall(
+    pub fn recall_long(
         &mut self,
         now: Instant,
         turn: &Turn,
@@ -341,8 +341,8 @@ mod tests {
         }
 
         fn begin(&mut self, client: u64) -> (Turn, Option<Instant>) {
-            let turn = self.leases.begin(self.now, client, ONE);
-            let until = self.leases.recall(self.now, &turn, |_| false);
+            let turn = self.leases.begin_change(self.now, client, ONE);
+            let until = self.leases.recall_long(self.now, &turn, |_| false);
             (turn, until)
         }
 
@@ -352,7 +352,7 @@ mod tests {
                 until: self.now + Duration::from_millis(400),
             };
             let id = client * 1000;
-            self.leases.grant(self.now, leader, client, dir, id)
+            self.leases.grant_lease(self.now, leader, client, dir, id)
         }
     }
 
@@ -362,14 +362,14 @@ mod tests {
         let mut table = Table::new();
         let (lost, _) = table.begin(1);
         let (beside, _) = table.begin(2);
-        table.leases.end(table.now, lost, Fate::Unknown);
-        table.leases.end(table.now, beside, Fate::Applied);
+        table.leases.end_change(table.now, lost, Fate::Unknown);
+        table.leases.end_change(table.now, beside, Fate::Applied);
         assert_eq!(table.grant(3, DIR), None, "the lost one may come after it");
         let (refused, _) = table.begin(1);
-        table.leases.end(table.now, refused, Fate::Dropped);
+        table.leases.end_change(table.now, refused, Fate::Dropped);
         assert_eq!(table.grant(3, DIR), None, "that one never was in the log");
         let (later, _) = table.begin(1);
-        table.leases.end(table.now, later, Fate::Applied);
+        table.leases.end_change(table.now, later, Fate::Applied);
         assert!(table.grant(3, DIR).is_some());
     }
 
@@ -381,7 +381,7 @@ mod tests {
             assert!(table.grant(1, DIR).is_some());
             let (pending, until) = table.begin(2);
             assert!(until.is_some_and(|until| until > table.now));
-            table.leases.end(table.now, pending, Fate::Applied);
+            table.leases.end_change(table.now, pending, Fate::Applied);
             table.now += pause - Duration::from_millis(1);
             assert_eq!(table.grant(1, DIR), None);
             table.now += Duration::from_millis(1);
@@ -393,12 +393,12 @@ mod tests {
     fn fix_waits_for_all_leases_and_prevents_new_ones() {
         let mut table = Table::new();
         assert!(table.grant(1, DIR).is_some());
-        let pending = table.leases.begin(table.now, 2, Touched::Any);
-        let until = table.leases.recall(table.now, &pending, |_| false);
+        let pending = table.leases.begin_change(table.now, 2, Touched::Any);
+        let until = table.leases.recall_long(table.now, &pending, |_| false);
         assert!(until.is_some());
         let other = InodeId::new(eggs_proto::InodeKind::Directory, eggs_proto::ShardId(0), 9);
         assert_eq!(table.grant(1, other), None);
-        table.leases.end(table.now, pending, Fate::Applied);
+        table.leases.end_change(table.now, pending, Fate::Applied);
         assert!(table.grant(1, other).is_some());
     }
 

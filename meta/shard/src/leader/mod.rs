@@ -8,14 +8,14 @@
 //!
 //! 1. The caller makes a [`PendingRequest`] from the leader's current state. Most queries need
 //!    none. A follower that gets one for a query sends the client to the leader.
-//! 2. It calls [`ShardLeader::step`] until the result is no [`LeaderStep::Wait`].
+//! 2. It calls [`ShardLeader::step_request`] until the result is no [`LeaderStep::Wait`].
 //! 3. It serves the request: it answers a query anew, or proposes a change if [`admit`] agrees.
-//! 4. It calls [`ShardLeader::finish`] before it replies, and also if it gives up at any step.
+//! 4. It calls [`ShardLeader::finish_request`] before it replies, and also if it gives up at any step.
 //!
 //! After `step` and `finish`, [`ShardLeader::take_woken`] names the requests whose wait ends early.
 //! An extra call of `step` does no harm, so a simulator may step all waiting requests instead.
 //!
-//! A request for a lease never waits: see [`ShardLeader::grant`]. Quotas and the rights of
+//! A request for a lease never waits: see [`ShardLeader::grant_lease`]. Quotas and the rights of
 //! restricted clients depend on other shards: see `eggs-authorize`.
 //!
 //! **Invariant:** a request waits for drafts for at most [`RECALL_MS`], and then for leases for at
@@ -45,7 +45,7 @@ use eggs_proto::shard::{
 };
 use eggs_proto::{FileTime, InodeId, LONG_LEASE_MS, RECALL_MS, Refusal, ShardId, Time};
 
-pub use admission::{Admission, admit};
+pub use admission::{Admission, admit_change};
 pub use grant::LEASE_MAX;
 use grant::{LONG_LEASE, LONG_LEASE_TOLD};
 pub use leases::{Fate, Leases, Reign, Turn};
@@ -54,7 +54,7 @@ pub use pending::{PendingRequest, QuerySender, ShardView};
 use recalls::{RecallTable, WaitReason};
 
 use crate::records::InodeRecord;
-use crate::result::split;
+use crate::result::split_refusal;
 use crate::state::StateReader;
 use crate::{DraftSubject, draft_owners};
 
@@ -107,7 +107,7 @@ impl ShardLeader {
 
     /// Decides whether a request still waits. `store` must contain all finished changes. Only a
     /// change of a file and a request that has met a draft read it.
-    pub fn step(
+    pub fn step_request(
         &mut self,
         now: Instant,
         store: &dyn StoreRead,
@@ -115,10 +115,10 @@ impl ShardLeader {
     ) -> Result<LeaderStep, Fault> {
         let (ticket, arrived) = match request.arrival {
             Some(arrival) => arrival,
-            None => self.arrive(now, request),
+            None => self.register_request(now, request),
         };
-        self.recalls.unpark(ticket, request.parked.take());
-        if let Some(until) = self.recall(now, store, request, ticket, arrived)? {
+        self.recalls.unpark_request(ticket, request.parked.take());
+        if let Some(until) = self.recall_drafts(now, store, request, ticket, arrived)? {
             return Ok(LeaderStep::Wait(ticket, until));
         }
         Ok(match &mut request.kind {
@@ -126,14 +126,17 @@ impl ShardLeader {
             RequestKind::Change(change) => {
                 let begun = match change.begun.take() {
                     Some(begun) => begun,
-                    None => self.begin(now, store, change)?,
+                    None => self.begin_change(now, store, change)?,
                 };
                 let (until, awaited) = self.recall_leases(now, change.begun.insert(begun));
                 let until = until.filter(|until| now < *until && !planted(Bug::LeaseNotAwaited));
                 match (until, awaited.map(WaitReason::Answer)) {
                     (Some(until), Some(reason)) => {
                         request.parked = Some(reason);
-                        LeaderStep::Wait(ticket, self.recalls.park(now, ticket, reason, until))
+                        LeaderStep::Wait(
+                            ticket,
+                            self.recalls.park_request(now, ticket, reason, until),
+                        )
                     }
                     (Some(until), None) => LeaderStep::Wait(ticket, until),
                     (None, _) => LeaderStep::Serve,
@@ -142,27 +145,30 @@ impl ShardLeader {
             RequestKind::Poll(RecallRequest { owner, .. }, patience) => {
                 let (reason, until) = (WaitReason::Recall(*owner), arrived + *patience);
                 if self.recalls.is_wanted(*owner) {
-                    LeaderStep::Recall(Some(RecallId(self.number())))
+                    LeaderStep::Recall(Some(RecallId(self.next_number())))
                 } else if now >= until {
                     LeaderStep::Recall(None)
                 } else {
                     request.parked = Some(reason);
-                    LeaderStep::Wait(ticket, self.recalls.park(now, ticket, reason, until))
+                    LeaderStep::Wait(
+                        ticket,
+                        self.recalls.park_request(now, ticket, reason, until),
+                    )
                 }
             }
         })
     }
 
-    /// Ends a request. `fate` only matters for a change that was served: see [`Fate::of`].
-    pub fn finish(&mut self, now: Instant, request: PendingRequest, fate: Fate) {
+    /// Ends a request. `fate` only matters for a change that was served: see [`Fate::from_answer`].
+    pub fn finish_request(&mut self, now: Instant, request: PendingRequest, fate: Fate) {
         if let Some((ticket, _)) = request.arrival {
-            self.recalls.unpark(ticket, request.parked);
+            self.recalls.unpark_request(ticket, request.parked);
         }
         let RequestKind::Change(change) = request.kind else {
             return;
         };
         if let Some(begun) = change.begun {
-            self.leases.end(now, begun.turn, fate);
+            self.leases.end_change(now, begun.turn, fate);
             if let Some(Entry::Occupied(mut count)) = change.file.map(|id| self.changing.entry(id))
             {
                 *count.get_mut() -= 1;
@@ -174,7 +180,9 @@ impl ShardLeader {
         match (change.news, fate) {
             (None, _) | (_, Fate::Dropped) => {}
             (Some(DraftNews::Saved(owner)), _) => self.recalls.end_silence(owner),
-            (Some(DraftNews::Left(owner)), _) => self.recalls.wake(WaitReason::Answer(owner)),
+            (Some(DraftNews::Left(owner)), _) => {
+                self.recalls.wake_waiters(WaitReason::Answer(owner))
+            }
         }
     }
 
@@ -186,7 +194,7 @@ impl ShardLeader {
     /// Grants or extends a lease if it can, and returns the reply.
     ///
     /// `reign` ends at most [`LEASE_MAX`] from now. `store` must contain all finished changes.
-    pub fn grant(
+    pub fn grant_lease(
         &mut self,
         now: Instant,
         ShardView { store, steady, .. }: ShardView<'_>,
@@ -200,21 +208,22 @@ impl ShardLeader {
         if owners.iter().any(|owner| *owner != wanted.client) {
             return Ok(Ok(ShardReply::Leased(None)));
         }
-        let fresh = self.number();
-        let Some(id) = (self.leases).grant(now, reign, wanted.client, wanted.dir, fresh) else {
+        let fresh = self.next_number();
+        let Some(id) = (self.leases).grant_lease(now, reign, wanted.client, wanted.dir, fresh)
+        else {
             return Ok(Ok(ShardReply::Leased(None)));
         };
         let left = match wanted.recall_owner {
             Some(owner)
                 if allows_long_lease(read, wanted.dir, steady)?
-                    && (self.leases).lengthen(now, wanted.client, wanted.dir, owner) =>
+                    && (self.leases).make_long(now, wanted.client, wanted.dir, owner) =>
             {
                 LONG_LEASE_TOLD
             }
             Some(_) | None => reign.until - now,
         };
         let is_changing = |file| self.changing.contains_key(&file);
-        split(grant::describe(read, wanted, id, left, is_changing))
+        split_refusal(grant::lease_reply(read, wanted, id, left, is_changing))
     }
 
     /// Returns the record that the caller should propose, without waiting for it. Call this after
@@ -236,7 +245,7 @@ impl ShardLeader {
     }
 
     /// Begins a change. From now on, other clients get no lease that it would have to wait for.
-    fn begin(
+    fn begin_change(
         &mut self,
         now: Instant,
         store: &dyn StoreRead,
@@ -255,8 +264,8 @@ impl ShardLeader {
             *self.changing.entry(file).or_default() += 1;
         }
         Ok(BegunChange {
-            turn: self.leases.begin(now, change.client, touched),
-            ticket: RequestTicket(self.number()),
+            turn: self.leases.begin_change(now, change.client, touched),
+            ticket: RequestTicket(self.next_number()),
             inherited_until: (may_inherit && !planted(Bug::LongLeaseForgotten)).then_some(until),
         })
     }
@@ -268,8 +277,8 @@ impl ShardLeader {
         change: &BegunChange,
     ) -> (Option<Instant>, Option<u64>) {
         let mut awaited = None;
-        let until = self.leases.recall(now, &change.turn, |owner| {
-            self.recalls.recall(now, owner, change.ticket);
+        let until = self.leases.recall_long(now, &change.turn, |owner| {
+            self.recalls.recall_owner(now, owner, change.ticket);
             let has_answered = self.recalls.has_answered(owner, change.ticket);
             awaited = awaited.or(Some(owner).filter(|_| !has_answered));
             has_answered
@@ -277,18 +286,24 @@ impl ShardLeader {
         (until.max(change.inherited_until), awaited)
     }
 
-    fn arrive(&mut self, now: Instant, request: &mut PendingRequest) -> (RequestTicket, Instant) {
+    fn register_request(
+        &mut self,
+        now: Instant,
+        request: &mut PendingRequest,
+    ) -> (RequestTicket, Instant) {
         if let RequestKind::Poll(poll, _) = &request.kind {
             let is_ours = |id: &RecallId| self.first < id.0 && id.0 <= self.last;
             let answered = poll.answered.filter(is_ours);
             self.recalls.note_poll(now, poll.owner, answered);
         }
-        *request.arrival.insert((RequestTicket(self.number()), now))
+        *request
+            .arrival
+            .insert((RequestTicket(self.next_number()), now))
     }
 
     /// Recalls the drafts that a request has met, and that still exist. Returns until when it
     /// waits.
-    fn recall(
+    fn recall_drafts(
         &mut self,
         now: Instant,
         store: &dyn StoreRead,
@@ -303,17 +318,17 @@ impl ShardLeader {
         // All owners are recalled at once. The request sleeps until one of them answers.
         let mut first = None;
         request.met.owners.retain(|owner| {
-            let until = self.recalls.recall(now, *owner, ticket);
+            let until = self.recalls.recall_owner(now, *owner, ticket);
             first = first.or(until.map(|until| (WaitReason::Answer(*owner), until)));
             until.is_some()
         });
         Ok(first.map(|(reason, until)| {
             request.parked = Some(reason);
-            (self.recalls).park(now, ticket, reason, until.min(arrived + RECALL))
+            (self.recalls).park_request(now, ticket, reason, until.min(arrived + RECALL))
         }))
     }
 
-    const fn number(&mut self) -> u64 {
+    const fn next_number(&mut self) -> u64 {
         self.last += 1;
         self.last
     }

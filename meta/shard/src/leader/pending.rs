@@ -103,7 +103,7 @@ impl PendingRequest {
     ///
     /// Queries of servers never wait: the collector must not be held up, and a server that checks a
     /// request may be what the owner waits for.
-    pub fn query(
+    pub fn for_query(
         view: ShardView<'_>,
         sender: QuerySender,
         query: &Q,
@@ -120,7 +120,7 @@ impl PendingRequest {
             (_, Q::Stat { inode }) => Some(*inode).filter(|inode| inode.is_directory()),
             (_, _) => None,
         };
-        let subjects = [subject, loan(view, dir, holder)?];
+        let subjects = [subject, loan_subject(view, dir, holder)?];
         let met = MetDrafts::find(view.shard, view.store, subjects, None)?;
         Ok((!met.owners.is_empty()).then(|| Self::new(RequestKind::Query, met)))
     }
@@ -135,7 +135,7 @@ impl PendingRequest {
     /// A change for `client`: the one in its request id, or the one for which the CDC acts.
     ///
     /// `leads_since` must not be earlier than the election of this leader.
-    pub fn change(
+    pub fn for_change(
         view: ShardView<'_>,
         leads_since: Instant,
         client: u64,
@@ -168,12 +168,12 @@ impl PendingRequest {
         }
         let [first, second] = match footprint.input {
             ChangeInput::Nothing => [None, None],
-            ChangeInput::Entry(dir, name) => [named(dir, name), None],
-            ChangeInput::Entries(dir, names) => names.map(|name| named(dir, name)),
+            ChangeInput::Entry(dir, name) => [name_subject(dir, name), None],
+            ChangeInput::Entries(dir, names) => names.map(|name| name_subject(dir, name)),
             ChangeInput::Listing(dir) => [Some(DraftSubject::Directory(dir)), None],
-            ChangeInput::File(inode) => [file(inode), None],
+            ChangeInput::File(inode) => [file_subject(inode), None],
         };
-        let subjects = [first, second, loan(view, dir, Some(client))?];
+        let subjects = [first, second, loan_subject(view, dir, Some(client))?];
         let met = MetDrafts::find(shard, store, subjects, Some(client))?;
         let pending = PendingChange {
             client,
@@ -188,7 +188,7 @@ impl PendingRequest {
     }
 
     /// An `AwaitRecall` whose sender waits for `timeout`. The poll ends well before that.
-    pub fn poll(request: RecallRequest, timeout: Duration) -> Self {
+    pub fn for_poll(request: RecallRequest, timeout: Duration) -> Self {
         let patience = LONG_LEASE.min(timeout / 2);
         Self::new(RequestKind::Poll(request, patience), MetDrafts::default())
     }
@@ -241,7 +241,7 @@ impl MetDrafts {
 }
 
 /// The loan of a directory, if it keeps this client out.
-fn loan(
+fn loan_subject(
     view: ShardView<'_>,
     dir: Option<InodeId>,
     client: Option<u64>,
@@ -251,32 +251,32 @@ fn loan(
     Ok((holder.is_some() && holder != client).then_some(DraftSubject::Loan(dir)))
 }
 
-fn named(dir: InodeId, name: &Name) -> Option<DraftSubject> {
+fn name_subject(dir: InodeId, name: &Name) -> Option<DraftSubject> {
     Some(DraftSubject::Name(dir, name.clone()))
 }
 
 /// The attributes of a directory do not wait for the drafts in it.
-fn file(inode: InodeId) -> Option<DraftSubject> {
+fn file_subject(inode: InodeId) -> Option<DraftSubject> {
     (!inode.is_directory()).then_some(DraftSubject::File(inode))
 }
 
 /// The last name that a walk has looked up. All earlier ones are directories.
 fn walked_to(dir: InodeId, names: &[Name], reply: Option<&ShardReply>) -> Option<DraftSubject> {
     let Some(ShardReply::Walked { dentries, refusal }) = reply else {
-        return named(dir, names.first()?);
+        return name_subject(dir, names.first()?);
     };
     let entered = match refusal {
         Some(_) => dentries.as_slice(),
         None => dentries.split_last()?.1,
     };
     let dir = entered.last().map_or(dir, |dentry| dentry.inode);
-    named(dir, names.get(entered.len())?)
+    name_subject(dir, names.get(entered.len())?)
 }
 
 /// What a draft could change in the answer to a query.
 fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
     match query {
-        Q::Lookup { dir, name } => named(*dir, name),
+        Q::Lookup { dir, name } => name_subject(*dir, name),
         Q::Walk { dir, names } => walked_to(*dir, names, reply),
         Q::List { dir, .. } | Q::Snapshots { dir, .. } => Some(DraftSubject::Directory(*dir)),
         Q::ListSorted(listing) => Some(DraftSubject::Directory(listing.dir)),
@@ -287,7 +287,7 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
             file: inode,
             version: None,
             ..
-        } => file(*inode),
+        } => file_subject(*inode),
         Q::Extents {
             version: Some(_), ..
         }

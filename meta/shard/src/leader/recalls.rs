@@ -58,8 +58,13 @@ struct RecalledOwner {
 
 impl RecallTable {
     /// Recalls an owner for a request. Returns until when the request waits, if it has to.
-    pub fn recall(&mut self, now: Instant, owner: u64, ticket: RequestTicket) -> Option<Instant> {
-        self.prune(now);
+    pub fn recall_owner(
+        &mut self,
+        now: Instant,
+        owner: u64,
+        ticket: RequestTicket,
+    ) -> Option<Instant> {
+        self.prune_owners(now);
         if self.owners.len() >= OWNERS_MAX && !self.owners.contains_key(&owner) {
             return None;
         }
@@ -76,7 +81,7 @@ impl RecallTable {
         }
         known.wanted = known.wanted.max(ticket.0);
         let until = *known.owes_since.get_or_insert(now) + RECALL;
-        self.wake(WaitReason::Recall(owner));
+        self.wake_waiters(WaitReason::Recall(owner));
         (now < until).then_some(until)
     }
 
@@ -90,7 +95,7 @@ impl RecallTable {
         if was_silent || known.answered > known.wanted {
             known.owes_since = None;
         }
-        self.wake(WaitReason::Answer(owner));
+        self.wake_waiters(WaitReason::Answer(owner));
     }
 
     /// Returns true if the owner has answered a recall that it got after this ticket was taken.
@@ -113,7 +118,7 @@ impl RecallTable {
     }
 
     /// Notes that a request waits. Returns when it looks again unless it is woken.
-    pub fn park(
+    pub fn park_request(
         &mut self,
         now: Instant,
         ticket: RequestTicket,
@@ -128,7 +133,7 @@ impl RecallTable {
     }
 
     /// Notes that a request no longer waits.
-    pub fn unpark(&mut self, ticket: RequestTicket, reason: Option<WaitReason>) {
+    pub fn unpark_request(&mut self, ticket: RequestTicket, reason: Option<WaitReason>) {
         if let Some(reason) = reason {
             self.parked.remove(&(reason, ticket));
             self.woken.remove(&ticket);
@@ -136,7 +141,7 @@ impl RecallTable {
     }
 
     /// Wakes all requests that wait for this.
-    pub fn wake(&mut self, reason: WaitReason) {
+    pub fn wake_waiters(&mut self, reason: WaitReason) {
         let all = (reason, RequestTicket(0))..=(reason, RequestTicket(u64::MAX));
         let tickets = self.parked.range(all).map(|(_, ticket)| *ticket);
         self.woken.extend(tickets);
@@ -146,7 +151,7 @@ impl RecallTable {
         std::mem::take(&mut self.woken).into_iter().collect()
     }
 
-    fn prune(&mut self, now: Instant) {
+    fn prune_owners(&mut self, now: Instant) {
         if self.pruned.is_none_or(|pruned| now >= pruned + RECALL) {
             self.pruned = Some(now);
             self.owners.retain(|_, known| now < known.met + REMEMBERED);

@@ -53,7 +53,7 @@ impl DraftBench {
 
     fn query_as(&self, origin: PeerRole, query: &ShardQuery) -> Option<PendingRequest> {
         let (sender, reply) = (QuerySender::Peer(origin), self.bench.query(query).ok());
-        PendingRequest::query(view(&self.bench), sender, query, reply.as_ref()).unwrap()
+        PendingRequest::for_query(view(&self.bench), sender, query, reply.as_ref()).unwrap()
     }
 
     /// A lookup of `f` that has arrived, and its first step.
@@ -64,7 +64,8 @@ impl DraftBench {
     }
 
     fn change(&mut self, client: u64, change: &ShardChange) -> (PendingRequest, LeaderStep) {
-        let pending = PendingRequest::change(view(&self.bench), self.leads_since, client, change);
+        let pending =
+            PendingRequest::for_change(view(&self.bench), self.leads_since, client, change);
         let mut pending = pending.unwrap();
         let step = self.step(&mut pending);
         (pending, step)
@@ -76,12 +77,12 @@ impl DraftBench {
         let (pending, step) = self.change(OWNER, &change);
         assert_eq!(step, Serve);
         self.bench.change(change).unwrap();
-        self.leader.finish(self.now, pending, Fate::Applied);
+        self.leader.finish_request(self.now, pending, Fate::Applied);
     }
 
     fn poll(&mut self, answered: Option<RecallId>) -> (PendingRequest, LeaderStep) {
         let owner = OWNER;
-        let mut pending = PendingRequest::poll(RecallRequest { owner, answered }, RECALL);
+        let mut pending = PendingRequest::for_poll(RecallRequest { owner, answered }, RECALL);
         let step = self.step(&mut pending);
         (pending, step)
     }
@@ -96,7 +97,7 @@ impl DraftBench {
 
     fn step(&mut self, pending: &mut PendingRequest) -> LeaderStep {
         let store = &self.bench.store;
-        self.leader.step(self.now, store, pending).unwrap()
+        self.leader.step_request(self.now, store, pending).unwrap()
     }
 
     fn is_woken(&mut self, step: LeaderStep) -> bool {
@@ -114,7 +115,7 @@ impl DraftBench {
             recall_owner: self.recall_owner,
         };
         let reign = Reign { epoch, until };
-        match (self.leader).grant(self.now, view(&self.bench), reign, &wanted) {
+        match (self.leader).grant_lease(self.now, view(&self.bench), reign, &wanted) {
             Ok(Ok(ShardReply::Leased(lease))) => lease,
             other => panic!("{other:?}"),
         }
@@ -254,7 +255,7 @@ fn silent_owner_causes_no_wait_until_its_next_poll_or_save() {
     let silent_at = b.now + RECALL;
     let (impatient, _) = b.lookup();
     b.now += RECALL / 2;
-    b.leader.finish(b.now, impatient, Fate::Dropped);
+    b.leader.finish_request(b.now, impatient, Fate::Dropped);
     let (mut again, step) = b.lookup();
     assert!(matches!(step, Wait(_, until) if until == silent_at));
     b.now = silent_at;
@@ -323,7 +324,7 @@ fn a_lease_leaves_out_files_with_a_draft_or_a_change_under_way() {
     let append = commit(file, ContentChange::Append(b"more".to_vec()));
     let (pending, _) = b.change(OWNER, &append.into());
     assert_eq!(b.covered(), []);
-    b.leader.finish(b.now, pending, Fate::Dropped);
+    b.leader.finish_request(b.now, pending, Fate::Dropped);
     assert_eq!(b.covered().len(), 1);
     let next = b.bench.inline_content(b"1");
     b.bench
@@ -336,11 +337,11 @@ fn a_lease_leaves_out_files_with_a_draft_or_a_change_under_way() {
 fn the_table_of_owners_has_a_limit_and_empties_itself() {
     let (mut table, now, ticket) = (RecallTable::default(), Instant::now(), RequestTicket(1));
     for owner in 0..OWNERS_MAX as u64 {
-        assert!(table.recall(now, owner, ticket).is_some());
+        assert!(table.recall_owner(now, owner, ticket).is_some());
     }
-    assert_eq!(table.recall(now, u64::MAX, ticket), None);
+    assert_eq!(table.recall_owner(now, u64::MAX, ticket), None);
     let later = now + Duration::from_millis(2 * DRAFT_MS);
-    assert!(table.recall(later, u64::MAX, ticket).is_some());
+    assert!(table.recall_owner(later, u64::MAX, ticket).is_some());
 }
 
 impl DraftBench {

@@ -55,12 +55,12 @@ pub(crate) fn place_extent(
     random: &mut PlacementRandom,
 ) -> Result<(StorageClass, Vec<Option<BlockServiceId>>), Refusal> {
     let (wanted, needed) = (scheme.blocks(), scheme.blocks_min());
-    if let Some(mut chosen) = sample::sample(map, demand, wanted, random) {
+    if let Some(mut chosen) = sample::sample_services(map, demand, wanted, random) {
         random.shuffle(&mut chosen);
         return Ok((demand.class, chosen.into_iter().map(Some).collect()));
     }
-    let asked = domains(map, demand, demand.class);
-    let other = domains(map, demand, other_class(demand.class));
+    let asked = eligible_domains(map, demand, demand.class);
+    let other = eligible_domains(map, demand, other_class(demand.class));
     let (class, candidates) = if asked.len() >= wanted || other.len() < needed {
         (demand.class, asked)
     } else if other.len() >= wanted || asked.len() < needed {
@@ -69,9 +69,9 @@ pub(crate) fn place_extent(
         (demand.class, asked)
     };
     if candidates.len() < needed {
-        return Err(too_few(candidates.len(), needed));
+        return Err(too_few_domains(candidates.len(), needed));
     }
-    let mut chosen = draw(candidates, demand, wanted, random);
+    let mut chosen = draw_services(candidates, demand, wanted, random);
     random.shuffle(&mut chosen);
     let missing = wanted - chosen.len();
     let placed = chosen.into_iter().map(Some);
@@ -89,8 +89,14 @@ pub(crate) fn place_some(
     count: usize,
     random: &mut PlacementRandom,
 ) -> Vec<Option<BlockServiceId>> {
-    let chosen = sample::sample(map, demand, count, random)
-        .unwrap_or_else(|| draw(domains(map, demand, demand.class), demand, count, random));
+    let chosen = sample::sample_services(map, demand, count, random).unwrap_or_else(|| {
+        draw_services(
+            eligible_domains(map, demand, demand.class),
+            demand,
+            count,
+            random,
+        )
+    });
     let missing = count - chosen.len();
     let placed = chosen.into_iter().map(Some);
     placed.chain(std::iter::repeat_n(None, missing)).collect()
@@ -98,7 +104,7 @@ pub(crate) fn place_some(
 
 impl PlacementRequest<'_> {
     /// Returns true if a service of this class can take a block.
-    fn fits(&self, info: &BlockServiceInfo, class: StorageClass) -> bool {
+    fn can_use(&self, info: &BlockServiceInfo, class: StorageClass) -> bool {
         info.class == class
             && info.has_room_for(self.block_bytes)
             && !self.exclude.contains(&info.service)
@@ -107,8 +113,10 @@ impl PlacementRequest<'_> {
     }
 
     /// The weight of a service in the random choice.
-    fn weight(&self, info: &BlockServiceInfo) -> u128 {
-        self.shares.of(info.service).weight(info.available_bytes)
+    fn weight_of(&self, info: &BlockServiceInfo) -> u128 {
+        self.shares
+            .for_disk(info.service)
+            .weight(info.available_bytes)
     }
 }
 
@@ -126,12 +134,12 @@ struct DomainServices<'a> {
 
 impl DomainServices<'_> {
     fn weight(&self, demand: &PlacementRequest<'_>) -> u128 {
-        let weights = self.services.iter().map(|info| demand.weight(info));
+        let weights = self.services.iter().map(|info| demand.weight_of(info));
         weights.sum()
     }
 }
 
-fn domains<'a>(
+fn eligible_domains<'a>(
     map: &'a ClusterMap,
     demand: &PlacementRequest<'_>,
     class: StorageClass,
@@ -139,7 +147,7 @@ fn domains<'a>(
     let mut fitting: Vec<&BlockServiceInfo> = map
         .services
         .iter()
-        .filter(|info| demand.fits(info, class))
+        .filter(|info| demand.can_use(info, class))
         .collect();
     fitting.sort_by_key(|info| (info.domain, info.service));
     fitting
@@ -151,7 +159,7 @@ fn domains<'a>(
 }
 
 /// Draws up to `count` services of different failure domains.
-fn draw(
+fn draw_services(
     mut candidates: Vec<DomainServices<'_>>,
     demand: &PlacementRequest<'_>,
     count: usize,
@@ -173,7 +181,7 @@ fn draw(
         .map(|domain| domain.weight(demand))
         .collect();
     while chosen.len() < count
-        && let Some(at) = random.pick(&weights)
+        && let Some(at) = random.pick_weighted(&weights)
     {
         let domain = if planted(Bug::ServiceTakenTwice) {
             DomainServices {
@@ -186,9 +194,11 @@ fn draw(
         let within: Vec<u128> = domain
             .services
             .iter()
-            .map(|info| demand.weight(info))
+            .map(|info| demand.weight_of(info))
             .collect();
-        let service = random.pick(&within).and_then(|at| domain.services.get(at));
+        let service = random
+            .pick_weighted(&within)
+            .and_then(|at| domain.services.get(at));
         chosen.extend(service.map(|info| info.service));
     }
     chosen
@@ -201,7 +211,7 @@ pub(crate) mod share;
 mod simulation;
 
 /// The refusal if there are too few failure domains.
-pub(crate) fn too_few(healthy: usize, needed: usize) -> Refusal {
+pub(crate) fn too_few_domains(healthy: usize, needed: usize) -> Refusal {
     let small = |number: usize| u16::try_from(number).unwrap_or(u16::MAX);
     Refusal::NoSpace {
         healthy: small(healthy),

@@ -28,13 +28,13 @@ pub(crate) struct BlockRelocation<'a> {
 impl BlockRelocation<'_> {
     /// Chooses services if all the blocks move together. They avoid the failure domains of blocks
     /// that stay.
-    pub(crate) fn choose(
+    pub(crate) fn choose_together(
         &self,
         context: &PrepareContext<'_>,
         sticky: &[BlockServiceId],
     ) -> Vec<Option<BlockServiceId>> {
         let mut random = PlacementRandom::new(&context.entropy);
-        self.draw(context, self.class, sticky, self.indexes, &[], &mut random)
+        self.draw_services(context, self.class, sticky, self.indexes, &[], &mut random)
     }
 
     /// Chooses services if each block may move or stay, because writing its successor may fail.
@@ -52,12 +52,12 @@ impl BlockRelocation<'_> {
             let taken: Vec<BlockServiceId> = chosen.iter().flatten().copied().collect();
             let leaving = std::slice::from_ref(index);
             let old = blocks_at(self.blocks, leaving)
-                .find_map(|block| context.map.service(block.whereabouts()));
+                .find_map(|block| context.map.service(block.location()));
             let fallback = old
                 .map(|disk| disk.class)
                 .filter(|class| *class != self.class);
             let mut draw = |class| {
-                self.draw(context, class, sticky, leaving, &taken, &mut random)
+                self.draw_services(context, class, sticky, leaving, &taken, &mut random)
                     .pop()
                     .flatten()
             };
@@ -68,7 +68,7 @@ impl BlockRelocation<'_> {
 
     /// Draws services for `count` blocks. They avoid blocks that do not leave, and the services in
     /// `taken`.
-    fn draw(
+    fn draw_services(
         &self,
         context: &PrepareContext<'_>,
         class: StorageClass,

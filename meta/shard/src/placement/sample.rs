@@ -25,7 +25,7 @@ const TRIES_PER_BLOCK: usize = 64;
 
 /// Chooses `count` services of the requested class in different failure domains. Returns `None` if
 /// the tries do not suffice.
-pub(super) fn sample(
+pub(super) fn sample_services(
     map: &ClusterMap,
     demand: &PlacementRequest<'_>,
     count: usize,
@@ -38,7 +38,7 @@ pub(super) fn sample(
     for sticky in demand.sticky {
         if drawn.services.len() < count
             && let Some(info) = map.service(*sticky)
-            && demand.fits(info, demand.class)
+            && demand.can_use(info, demand.class)
         {
             drawn.add(info.service, info.domain);
         }
@@ -51,8 +51,8 @@ pub(super) fn sample(
         let at = random.below(map.services.len() as u128);
         let info = map.services.get(usize::try_from(at).ok()?)?;
         // The cheap test comes first. Its random number is drawn for each candidate.
-        let lucky = random.below(u128::from(most)) < demand.weight(info);
-        if lucky && demand.fits(info, demand.class) {
+        let lucky = random.below(u128::from(most)) < demand.weight_of(info);
+        if lucky && demand.can_use(info, demand.class) {
             drawn.add(info.service, info.domain);
         }
     }
@@ -97,7 +97,7 @@ mod tests {
             exclude: &[],
             occupied,
             usable: &|_| true,
-            most_free: MostFree::of(map),
+            most_free: MostFree::from_map(map),
             shares: &NO_SHARES,
         }
     }
@@ -126,9 +126,11 @@ mod tests {
         let mut random = PlacementRandom::new(&[3; 32]);
         let mut counts: BTreeMap<bool, [u32; 2]> = BTreeMap::new();
         for _ in 0..4000 {
-            let one = sample(&map, &demand(&map, &empty), 6, &mut random).unwrap();
-            let candidates = super::super::domains(&map, &demand(&map, &empty), StorageClass::Hdd);
-            let other = super::super::draw(candidates, &demand(&map, &empty), 6, &mut random);
+            let one = sample_services(&map, &demand(&map, &empty), 6, &mut random).unwrap();
+            let candidates =
+                super::super::eligible_domains(&map, &demand(&map, &empty), StorageClass::Hdd);
+            let other =
+                super::super::draw_services(candidates, &demand(&map, &empty), 6, &mut random);
             for (way, services) in [one, other].into_iter().enumerate() {
                 assert_eq!(services.len(), 6);
                 for service in services {
@@ -168,13 +170,13 @@ mod tests {
         };
         let mut random = PlacementRandom::new(&[4; 32]);
         for count in [1, 14, 60] {
-            let chosen = sample(&map, &demand, count, &mut random).unwrap();
+            let chosen = sample_services(&map, &demand, count, &mut random).unwrap();
             assert_eq!(chosen.len(), count);
             let infos = chosen.iter().map(|service| map.service(*service).unwrap());
             assert!(
                 infos
                     .clone()
-                    .all(|info| demand.fits(info, StorageClass::Hdd))
+                    .all(|info| demand.can_use(info, StorageClass::Hdd))
             );
             let domains: BTreeSet<_> = infos.map(|info| info.domain).collect();
             assert_eq!(domains.len(), count);
@@ -186,7 +188,7 @@ mod tests {
         let empty = BTreeSet::new();
         let mut random = PlacementRandom::new(&[5; 32]);
         assert_eq!(
-            sample(&map_of(16), &demand(&map_of(16), &empty), 6, &mut random),
+            sample_services(&map_of(16), &demand(&map_of(16), &empty), 6, &mut random),
             None
         );
         let mut map = large();
@@ -195,8 +197,14 @@ mod tests {
                 info.state = ServiceState::Stale;
             }
         }
-        assert_eq!(sample(&map, &demand(&map, &empty), 6, &mut random), None);
+        assert_eq!(
+            sample_services(&map, &demand(&map, &empty), 6, &mut random),
+            None
+        );
         let none = ClusterMap::default();
-        assert_eq!(sample(&none, &demand(&none, &empty), 1, &mut random), None);
+        assert_eq!(
+            sample_services(&none, &demand(&none, &empty), 1, &mut random),
+            None
+        );
     }
 }

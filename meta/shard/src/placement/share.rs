@@ -58,12 +58,12 @@ impl Share {
         Self::new(u64::from(Self::FULL.0) * usual / p95_us.max(usual))
     }
 
-    fn and(self, other: Self) -> Self {
+    fn combined_with(self, other: Self) -> Self {
         Self::new(u64::from(self.0) * u64::from(other.0) / u64::from(Self::FULL.0))
     }
 
     /// Moves halfway to the target, so that one bad minute does not count in full.
-    const fn towards(self, target: Self) -> Self {
+    const fn step_towards(self, target: Self) -> Self {
         let sum = self.0 + target.0;
         // Rounding towards the target. Otherwise the value would never reach it.
         let rounds_up = target.0 > self.0 && !sum.is_multiple_of(2);
@@ -87,12 +87,12 @@ impl Shares {
     }
 
     /// The share of a disk. It is full for an unknown disk.
-    pub fn of(&self, service: BlockServiceId) -> Share {
+    pub fn for_disk(&self, service: BlockServiceId) -> Share {
         self.0.get(&service).copied().unwrap_or(Share::FULL)
     }
 
     /// The disks with less than their full weight.
-    pub fn reduced(&self) -> impl Iterator<Item = (BlockServiceId, Share)> {
+    pub fn reduced_disks(&self) -> impl Iterator<Item = (BlockServiceId, Share)> {
         self.0.iter().map(|(service, share)| (*service, *share))
     }
 }
@@ -112,8 +112,13 @@ struct DiskHistory {
 impl DiskWatch {
     /// Takes the current condition of all disks and returns their shares. `now` is the time since
     /// any fixed start.
-    pub fn look(&mut self, map: &ClusterMap, disks: &[DiskCondition], now: Duration) -> Shares {
-        let peers = PeerLatencies::of(map, disks);
+    pub fn update_weights(
+        &mut self,
+        map: &ClusterMap,
+        disks: &[DiskCondition],
+        now: Duration,
+    ) -> Shares {
+        let peers = PeerLatencies::from_disks(map, disks);
         let mut seen = BTreeMap::new();
         for disk in disks {
             let service = disk.pace.service;
@@ -126,10 +131,10 @@ impl DiskWatch {
                 last_error: now,
                 share: Share::FULL,
             });
-            let mut known = before.count(disk.io_errors, now);
-            let latency = peers.share(info.class, &disk.pace);
-            let target = Share::of_errors(known.recent_errors).and(latency);
-            known.share = before.share.towards(target);
+            let mut known = before.count_errors(disk.io_errors, now);
+            let latency = peers.weight_for(info.class, &disk.pace);
+            let target = Share::of_errors(known.recent_errors).combined_with(latency);
+            known.share = before.share.step_towards(target);
             seen.insert(service, known);
         }
         self.0 = seen;
@@ -145,7 +150,7 @@ impl DiskWatch {
 impl DiskHistory {
     /// Counts new errors. Each process counts from its start, so after a restart all errors are
     /// new.
-    fn count(mut self, io_errors: u64, now: Duration) -> Self {
+    fn count_errors(mut self, io_errors: u64, now: Duration) -> Self {
         let new = io_errors.checked_sub(self.io_errors).unwrap_or(io_errors);
         if new > 0 {
             self.last_error = now;
@@ -164,19 +169,19 @@ struct PeerLatencies {
     medians_us: BTreeMap<StorageClass, [Option<u64>; 2]>,
 }
 
-const fn kinds(pace: &DiskPace) -> [Latency; 2] {
+const fn latencies_of(pace: &DiskPace) -> [Latency; 2] {
     [pace.reads, pace.writes]
 }
 
 impl PeerLatencies {
-    fn of(map: &ClusterMap, disks: &[DiskCondition]) -> Self {
+    fn from_disks(map: &ClusterMap, disks: &[DiskCondition]) -> Self {
         let mut p95s: BTreeMap<StorageClass, [Vec<u32>; 2]> = BTreeMap::new();
         for disk in disks {
             let Some(info) = map.service(disk.pace.service) else {
                 continue;
             };
             let of_class = p95s.entry(info.class).or_default();
-            for (all, latency) in of_class.iter_mut().zip(kinds(&disk.pace)) {
+            for (all, latency) in of_class.iter_mut().zip(latencies_of(&disk.pace)) {
                 if latency.count >= SAMPLES_MIN {
                     all.push(latency.p95_us);
                 }
@@ -195,7 +200,7 @@ impl PeerLatencies {
         }
     }
 
-    fn share(&self, class: StorageClass, pace: &DiskPace) -> Share {
+    fn weight_for(&self, class: StorageClass, pace: &DiskPace) -> Share {
         let medians = self.medians_us.get(&class).copied().unwrap_or_default();
         let of_kind = |(latency, median): (Latency, Option<u64>)| match median {
             Some(median) if latency.count >= SAMPLES_MIN => {
@@ -203,7 +208,7 @@ impl PeerLatencies {
             }
             Some(_) | None => Share::FULL,
         };
-        let shares = kinds(pace).into_iter().zip(medians).map(of_kind);
+        let shares = latencies_of(pace).into_iter().zip(medians).map(of_kind);
         shares.min().unwrap_or(Share::FULL)
     }
 }
@@ -241,9 +246,11 @@ mod tests {
     fn after(looks: u32, watch: &mut DiskWatch, disks: &[DiskCondition]) -> Share {
         let (map, mut share) = (map_of(16), Share::FULL);
         for look in 0..looks {
-            let shares = watch.look(&map, disks, LOOK * look);
-            share = shares.of(disks[0].pace.service);
-            let others = disks[1..].iter().map(|disk| shares.of(disk.pace.service));
+            let shares = watch.update_weights(&map, disks, LOOK * look);
+            share = shares.for_disk(disks[0].pace.service);
+            let others = disks[1..]
+                .iter()
+                .map(|disk| shares.for_disk(disk.pace.service));
             assert!(others.min() == Some(Share::FULL));
         }
         share
@@ -298,8 +305,11 @@ mod tests {
         of_flash[0].pace.writes = took(20_000);
         let slow = of_flash[0].pace.service;
         let mut watch = DiskWatch::default();
-        (0..20).for_each(|_| drop(watch.look(&map, &all, LOOK)));
-        let reduced: Vec<_> = watch.look(&map, &all, LOOK).reduced().collect();
+        (0..20).for_each(|_| drop(watch.update_weights(&map, &all, LOOK)));
+        let reduced: Vec<_> = watch
+            .update_weights(&map, &all, LOOK)
+            .reduced_disks()
+            .collect();
         assert_eq!(reduced, [(slow, Share(64))]);
     }
 
@@ -308,8 +318,8 @@ mod tests {
         let map = map_of(3);
         let mut few = disks(&map);
         few[0].pace.writes = took(10_000_000);
-        let shares = DiskWatch::default().look(&map, &few, LOOK);
-        assert_eq!(shares.reduced().count(), 0);
+        let shares = DiskWatch::default().update_weights(&map, &few, LOOK);
+        assert_eq!(shares.reduced_disks().count(), 0);
     }
 
     #[test]
@@ -320,8 +330,8 @@ mod tests {
         let service = all[0].pace.service;
         let mut look = |errors: u64, at: Duration| {
             all[0].io_errors = errors;
-            (0..20).for_each(|_| drop(watch.look(&map, &all, at)));
-            watch.look(&map, &all, at).of(service)
+            (0..20).for_each(|_| drop(watch.update_weights(&map, &all, at)));
+            watch.update_weights(&map, &all, at).for_disk(service)
         };
         assert_eq!(look(7, LOOK), Share::FULL, "those are old");
         assert_eq!(look(8, LOOK * 2), Share(128));

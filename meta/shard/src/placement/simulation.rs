@@ -67,7 +67,7 @@ fn fill(map: &mut ClusterMap, shares: &Shares) -> Vec<Vec<BlockServiceId>> {
             exclude: &[],
             occupied: &empty,
             usable: &|_| true,
-            most_free: MostFree::of(map),
+            most_free: MostFree::from_map(map),
             shares,
         };
         let (_, placed) = place_extent(map, &demand, SCHEME, &mut random).unwrap();
@@ -182,7 +182,7 @@ fn a_file_stays_on_few_services_and_another_one_goes_elsewhere() {
                 exclude: &[],
                 occupied: &empty,
                 usable: &|_| true,
-                most_free: MostFree::of(&map),
+                most_free: MostFree::from_map(&map),
                 shares: &Shares::ALL_FULL,
             };
             let (_, placed) = place_extent(&map, &demand, SCHEME, &mut random).unwrap();
@@ -236,7 +236,7 @@ fn ailing_disks_get_less_and_the_others_stay_in_balance() {
     let mut shares = Shares::default();
     for look in 0..10 {
         let disks = conditions(&before, look);
-        shares = watch.look(&before, &disks, Duration::from_secs(30) * look as u32);
+        shares = watch.update_weights(&before, &disks, Duration::from_secs(30) * look as u32);
     }
     let mut map = before.clone();
     let extents = fill(&mut map, &shares);
@@ -289,7 +289,7 @@ fn shards_draw_differently() {
                 exclude: &[],
                 occupied: &empty,
                 usable: &|_| true,
-                most_free: MostFree::of(&map),
+                most_free: MostFree::from_map(&map),
                 shares: &Shares::ALL_FULL,
             };
             let (_, placed) = place_extent(&map, &demand, SCHEME, &mut random).unwrap();

@@ -8,5 +8,7 @@ use crate::result::OpReply;
 use crate::state::StateReader;
 
 pub(crate) fn answer(read: StateReader<'_>, after: Option<&AuditCursor>, limit: u32) -> OpReply {
-    Ok(ShardReply::Audit(invariants::page(read, after, limit)??))
+    Ok(ShardReply::Audit(invariants::check_page(
+        read, after, limit,
+    )??))
 }

@@ -15,7 +15,7 @@ use super::page::ReplyPage;
 use crate::keys;
 use crate::records::InodeRecord;
 use crate::result::OpReply;
-use crate::state::{KeyRange, StateReader, TreeChild, visit};
+use crate::state::{KeyRange, StateReader, TreeChild, visit_range};
 
 /// Approximate size of an entry, in bytes.
 const ENTRY_BYTES: usize = 80;
@@ -23,15 +23,15 @@ const ENTRY_BYTES: usize = 80;
 pub(crate) fn answer(read: StateReader<'_>, after: Option<TreeCursor>, limit: u32) -> OpReply {
     let mut page = TreeAuditPage::default();
     match after {
-        None => reported(read, None, limit, &mut page)?,
-        Some(TreeCursor::Directory(last)) => reported(read, Some(last), limit, &mut page)?,
-        Some(TreeCursor::Child(dir, child)) => known(read, dir, child, limit, &mut page)?,
+        None => list_reported(read, None, limit, &mut page)?,
+        Some(TreeCursor::Directory(last)) => list_reported(read, Some(last), limit, &mut page)?,
+        Some(TreeCursor::Child(dir, child)) => list_children(read, dir, child, limit, &mut page)?,
     }
     Ok(ShardReply::TreeAudit(page))
 }
 
 /// Reported totals of directories. After the last directory, the page continues with child records.
-fn reported(
+fn list_reported(
     read: StateReader<'_>,
     after: Option<InodeId>,
     limit: u32,
@@ -40,18 +40,18 @@ fn reported(
     let from = after.map_or_else(Vec::new, |last| keys::after(&keys::inode(last)));
     let mut found: ReplyPage<ReportedTree> = ReplyPage::new(limit);
     let (mut looked, mut last) = (0u32, None);
-    let range = KeyRange::from(keys::INODES, from);
-    visit(read.store, &range, |key, value| {
+    let range = KeyRange::starting_at(keys::INODES, from);
+    visit_range(read.store, &range, |key, value| {
         let dir = keys::parse_inode(key)?;
         if !dir.is_directory() {
             return Ok::<_, Fault>(ControlFlow::Break(())); // directories come first
         }
         if looked == limit.max(1) {
-            return Ok(found.stop());
+            return Ok(found.mark_full());
         }
         looked += 1;
         if let Some(tree) = reported_tree(read, dir, &from_bytes(value)?)?
-            && found.add(tree, ENTRY_BYTES).is_break()
+            && found.add_entry(tree, ENTRY_BYTES).is_break()
         {
             return Ok(ControlFlow::Break(()));
         }
@@ -64,7 +64,7 @@ fn reported(
         return Ok(());
     }
     let root = InodeId::ROOT; // no child record has a smaller key
-    known(read, root, root, limit, page)
+    list_children(read, root, root, limit, page)
 }
 
 fn reported_tree(
@@ -87,7 +87,7 @@ fn reported_tree(
     }))
 }
 
-fn known(
+fn list_children(
     read: StateReader<'_>,
     dir: InodeId,
     child: InodeId,
@@ -97,10 +97,10 @@ fn known(
     let from = keys::after(&keys::tree_child(dir, child));
     let mut found: ReplyPage<TreeReport> = ReplyPage::new(limit);
     let (mut looked, mut last) = (0u32, (dir, child));
-    let range = KeyRange::from(keys::TREE_CHILDREN, from);
-    visit(read.store, &range, |key, value| {
+    let range = KeyRange::starting_at(keys::TREE_CHILDREN, from);
+    visit_range(read.store, &range, |key, value| {
         if looked == limit.max(1) {
-            return Ok::<_, Fault>(found.stop());
+            return Ok::<_, Fault>(found.mark_full());
         }
         looked += 1;
         let (parent, child) = keys::parse_tree_child(key)?;
@@ -111,7 +111,10 @@ fn known(
             version: record.version,
             totals: record.totals,
         };
-        if child.is_directory() && record.stands() && found.add(report, ENTRY_BYTES).is_break() {
+        if child.is_directory()
+            && record.is_referenced()
+            && found.add_entry(report, ENTRY_BYTES).is_break()
+        {
             return Ok(ControlFlow::Break(()));
         }
         last = (parent, child);

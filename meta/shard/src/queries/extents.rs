@@ -15,7 +15,7 @@ use super::page::ReplyPage;
 use crate::keys;
 use crate::records::{ExtentRecord, FileContent, FileLifecycle, FileRecord};
 use crate::result::{OpError, OpReply, OpResult};
-use crate::state::{KeyRange, StateReader, visit};
+use crate::state::{KeyRange, StateReader, visit_range};
 use eggs_machine::from_bytes;
 
 /// What permits reading a transient file.
@@ -62,14 +62,14 @@ pub(crate) fn read_page(
 ) -> OpResult<ReplyPage<Extent>> {
     let mut page = ReplyPage::new(limit);
     match file.content {
-        FileContent::Extents { .. } => fill(&mut page, read, id, offset)?,
+        FileContent::Extents { .. } => fill_page(&mut page, read, id, offset)?,
         FileContent::Whole(bytes) => fill_with_whole(&mut page, bytes, offset),
         FileContent::Target(_) => return Err(InvalidArgument::Kind.into()),
     }
     Ok(page)
 }
 
-fn fill(
+fn fill_page(
     page: &mut ReplyPage<Extent>,
     read: StateReader<'_>,
     id: InodeId,
@@ -79,18 +79,18 @@ fn fill(
     let first = at_or_before
         .first()
         .map_or(0, |record| record.extent.offset);
-    let range = KeyRange::prefix(
+    let range = KeyRange::with_prefix(
         keys::EXTENTS,
         &keys::inode(id),
         keys::extent(id, first).to_vec(),
     );
-    visit(read.store, &range, |_, value| {
+    visit_range(read.store, &range, |_, value| {
         let record: ExtentRecord = from_bytes(value)?;
         if record.extent.end() <= offset {
             return Ok::<_, OpError>(ControlFlow::Continue(()));
         }
         let bytes = encoded_bytes(&record.extent);
-        Ok(page.add(record.extent, bytes))
+        Ok(page.add_entry(record.extent, bytes))
     })
 }
 
@@ -103,7 +103,7 @@ fn fill_with_whole(page: &mut ReplyPage<Extent>, bytes: Vec<u8>, offset: u64) {
             body: ExtentBody::Inline(bytes),
         };
         let bytes = encoded_bytes(&extent);
-        let _the_only_one = page.add(extent, bytes);
+        let _the_only_one = page.add_entry(extent, bytes);
     }
 }
 

@@ -6,7 +6,7 @@ use eggs_proto::{BlockServiceId, InodeId};
 use super::page::ReplyPage;
 use crate::keys;
 use crate::result::{OpError, OpReply};
-use crate::state::{KeyRange, StateReader, visit};
+use crate::state::{KeyRange, StateReader, visit_range};
 
 /// The largest size of an inode number, in bytes.
 const ENTRY_BYTES: usize = 10;
@@ -22,11 +22,11 @@ pub(crate) fn answer(
         None => prefix.to_vec(),
         Some(last) => keys::after(&keys::service_file(service, last)),
     };
-    let range = KeyRange::prefix(keys::SERVICE_FILES, &prefix, from);
+    let range = KeyRange::with_prefix(keys::SERVICE_FILES, &prefix, from);
     let mut page = ReplyPage::new(limit);
-    visit(read.store, &range, |key, _| {
+    visit_range(read.store, &range, |key, _| {
         let (_, file) = keys::parse_service_file(key)?;
-        Ok::<_, OpError>(page.add(file, ENTRY_BYTES))
+        Ok::<_, OpError>(page.add_entry(file, ENTRY_BYTES))
     })?;
     Ok(ShardReply::Inodes {
         inodes: page.entries,

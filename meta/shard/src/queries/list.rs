@@ -11,7 +11,7 @@ use super::page::ReplyPage;
 use crate::keys;
 use crate::records::DentryRecord;
 use crate::result::{OpError, OpReply, OpResult};
-use crate::state::{KeyRange, StateReader, visit};
+use crate::state::{KeyRange, StateReader, visit_range};
 use eggs_machine::from_bytes;
 
 /// Approximate size of an entry without its name, in bytes.
@@ -46,28 +46,28 @@ pub(crate) fn read_page(
             name: Some(name),
         }) => keys::after(&keys::dentry(dir, *hash, name)),
     };
-    let range = KeyRange::prefix(keys::DENTRIES, &keys::inode(dir), from);
+    let range = KeyRange::with_prefix(keys::DENTRIES, &keys::inode(dir), from);
     let mut page = ReplyPage::new(limit);
     let mut skip = planted(Bug::CursorThatSkips) && after.is_some();
-    visit(read.store, &range, |key, value| {
+    visit_range(read.store, &range, |key, value| {
         if std::mem::take(&mut skip) {
             return Ok(std::ops::ControlFlow::Continue(()));
         }
         let (_, hash, name) = keys::parse_dentry(key)?;
         let record: DentryRecord = from_bytes(value)?;
-        let inode = match record.unlocked() {
+        let inode = match record.visible_inode() {
             Ok(Some(inode)) => inode,
             Ok(None) => return Ok(std::ops::ControlFlow::Continue(())), // reserved names are free for readers
-            Err(_) if !page.entries.is_empty() => return Ok(page.stop()),
+            Err(_) if !page.entries.is_empty() => return Ok(page.mark_full()),
             Err(refusal) => return Err(OpError::Refused(refusal)),
         };
         let bytes = ENTRY_BYTES + name.as_bytes().len();
         let dentry = Dentry {
             inode,
             created: record.created,
-            attributes: record.cached.map(|cached| cached.attributes(inode)),
+            attributes: record.cached.map(|cached| cached.to_attributes(inode)),
         };
-        Ok(page.add(ListEntry { hash, name, dentry }, bytes))
+        Ok(page.add_entry(ListEntry { hash, name, dentry }, bytes))
     })?;
     Ok(page)
 }

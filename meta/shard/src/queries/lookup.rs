@@ -9,28 +9,28 @@ use crate::result::{OpReply, OpResult};
 use crate::state::StateReader;
 
 pub(crate) fn answer(read: StateReader<'_>, dir: InodeId, name: &Name) -> OpReply {
-    Ok(ShardReply::Dentry(find(read, dir, name)?))
+    Ok(ShardReply::Dentry(find_dentry(read, dir, name)?))
 }
 
 /// The dentry of a name. Refuses names that a transaction has locked.
-pub(crate) fn find(read: StateReader<'_>, dir: InodeId, name: &Name) -> OpResult<Dentry> {
+pub(crate) fn find_dentry(read: StateReader<'_>, dir: InodeId, name: &Name) -> OpResult<Dentry> {
     read.directory(dir)?;
     let record = read.dentry(dir, name)?.ok_or(Refusal::NotFound)?;
     let inode = match record.inode() {
         Some(inode) if planted(Bug::ReaderIgnoresLock) => inode,
-        Some(_) | None => record.unlocked()?.ok_or(Refusal::NotFound)?,
+        Some(_) | None => record.visible_inode()?.ok_or(Refusal::NotFound)?,
     };
-    describe(read, &record, inode)
+    describe_dentry(read, &record, inode)
 }
 
 /// The dentry with the attributes of its inode, if the inode is on this shard.
-pub(crate) fn describe(
+pub(crate) fn describe_dentry(
     read: StateReader<'_>,
     record: &DentryRecord,
     inode: InodeId,
 ) -> OpResult<Dentry> {
     let attributes = match record.cached {
-        Some(cached) => Some(cached.attributes(inode)),
+        Some(cached) => Some(cached.to_attributes(inode)),
         None if inode.shard() == read.shard => {
             read.inode(inode)?.map(|found| found.attributes(inode))
         }

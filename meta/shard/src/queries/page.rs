@@ -27,11 +27,11 @@ impl<T> ReplyPage<T> {
     }
 
     /// Adds an entry. If the page is full, ends it instead.
-    pub(crate) fn add(&mut self, entry: T, bytes: usize) -> ControlFlow<()> {
+    pub(crate) fn add_entry(&mut self, entry: T, bytes: usize) -> ControlFlow<()> {
         let total = self.bytes.saturating_add(bytes);
         let full = self.entries.len() >= self.limit || total > PAGE_BYTES_MAX;
         if full && !self.entries.is_empty() {
-            return self.stop();
+            return self.mark_full();
         }
         self.entries.push(entry);
         self.bytes = total;
@@ -39,12 +39,12 @@ impl<T> ReplyPage<T> {
     }
 
     /// The number of further entries that the limit permits.
-    pub(crate) const fn room(&self) -> usize {
+    pub(crate) const fn entries_left(&self) -> usize {
         self.limit.saturating_sub(self.entries.len())
     }
 
     /// Ends the page and notes that more entries follow.
-    pub(crate) fn stop(&mut self) -> ControlFlow<()> {
+    pub(crate) fn mark_full(&mut self) -> ControlFlow<()> {
         self.more = true;
         ControlFlow::Break(())
     }
@@ -57,13 +57,13 @@ mod tests {
     #[test]
     fn a_page_is_bounded_but_never_empty() {
         let mut page = ReplyPage::new(0);
-        assert!(page.add(1, usize::MAX).is_continue());
-        assert!(page.add(2, 1).is_break());
+        assert!(page.add_entry(1, usize::MAX).is_continue());
+        assert!(page.add_entry(2, 1).is_break());
         assert!(page.more);
         assert_eq!(page.entries, [1]);
 
         let mut page = ReplyPage::new(u32::MAX);
-        let added = (0..).find(|n| page.add(*n, 1000).is_break());
+        let added = (0..).find(|n| page.add_entry(*n, 1000).is_break());
         assert_eq!(added, Some(PAGE_BYTES_MAX / 1000));
     }
 }

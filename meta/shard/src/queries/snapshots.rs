@@ -7,7 +7,7 @@ use super::page::ReplyPage;
 use crate::keys;
 use crate::records::SnapshotRecord;
 use crate::result::{OpError, OpReply};
-use crate::state::{KeyRange, StateReader, visit};
+use crate::state::{KeyRange, StateReader, visit_range};
 use eggs_machine::from_bytes;
 
 /// Approximate size of an entry without its name, in bytes.
@@ -24,9 +24,9 @@ pub(crate) fn answer(
         None => keys::inode(dir).to_vec(),
         Some(last) => keys::after(&keys::snapshot(dir, last)),
     };
-    let range = KeyRange::prefix(keys::SNAPSHOTS, &keys::inode(dir), from);
+    let range = KeyRange::with_prefix(keys::SNAPSHOTS, &keys::inode(dir), from);
     let mut page = ReplyPage::new(limit);
-    visit(read.store, &range, |key, value| {
+    visit_range(read.store, &range, |key, value| {
         let (_, key) = keys::parse_snapshot(key)?;
         let record: SnapshotRecord = from_bytes(value)?;
         let bytes = ENTRY_BYTES + key.name.as_bytes().len();
@@ -40,7 +40,7 @@ pub(crate) fn answer(
             reference: record.reference,
             kind: record.kind,
         };
-        Ok::<_, OpError>(page.add(snapshot, bytes))
+        Ok::<_, OpError>(page.add_entry(snapshot, bytes))
     })?;
     Ok(ShardReply::Snapshots {
         snapshots: page.entries,

@@ -9,7 +9,7 @@ use super::page::ReplyPage;
 use crate::keys;
 use crate::records::GarbageRecord;
 use crate::result::{OpError, OpReply};
-use crate::state::{ForwardRecord, KeyRange, StateReader, visit};
+use crate::state::{ForwardRecord, KeyRange, StateReader, visit_range};
 use eggs_machine::from_bytes;
 
 /// The largest size of an entry, in bytes.
@@ -23,9 +23,9 @@ pub(crate) fn answer(
 ) -> OpReply {
     let mut forwards = ReplyPage::new(LIST_ENTRIES_MAX);
     let all = KeyRange::all(keys::FORWARDS);
-    visit(read.store, &all, |key, value| {
+    visit_range(read.store, &all, |key, value| {
         let ForwardRecord(forward) = from_bytes(value)?;
-        Ok::<_, OpError>(forwards.add((keys::parse_forward(key)?, forward), value.len()))
+        Ok::<_, OpError>(forwards.add_entry((keys::parse_forward(key)?, forward), value.len()))
     })?;
     if forwards.more {
         return Ok(ShardReply::Garbage {
@@ -39,8 +39,8 @@ pub(crate) fn answer(
         Some(last) => keys::after(&keys::garbage(last)),
     };
     let mut page = ReplyPage::new(limit);
-    let range = KeyRange::from(keys::GARBAGE, from);
-    visit(read.store, &range, |_, value| {
+    let range = KeyRange::starting_at(keys::GARBAGE, from);
+    visit_range(read.store, &range, |_, value| {
         let GarbageRecord {
             facts,
             write_expiry,
@@ -51,7 +51,7 @@ pub(crate) fn answer(
             write_expiry,
             certificate: service_keys(facts.service).map(|key| key.sign(statement, &facts)),
         };
-        Ok::<_, OpError>(page.add(block, ENTRY_BYTES))
+        Ok::<_, OpError>(page.add_entry(block, ENTRY_BYTES))
     })?;
     Ok(ShardReply::Garbage {
         blocks: page.entries,

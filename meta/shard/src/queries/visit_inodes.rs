@@ -6,30 +6,34 @@ use eggs_proto::{InodeId, InodeKind, ShardId};
 use super::page::ReplyPage;
 use crate::keys;
 use crate::result::{OpError, OpReply};
-use crate::state::{KeyRange, StateReader, visit};
+use crate::state::{KeyRange, StateReader, visit_range};
 
 /// The largest size of an inode number, in bytes.
 const ENTRY_BYTES: usize = 10;
 
 /// The smallest inode number of a kind.
-const fn first(kind: InodeKind) -> InodeId {
+const fn first_inode(kind: InodeKind) -> InodeId {
     InodeId::new(kind, ShardId(0), 0)
 }
 
-pub(crate) fn directories(read: StateReader<'_>, after: Option<InodeId>, limit: u32) -> OpReply {
+pub(crate) fn list_directories(
+    read: StateReader<'_>,
+    after: Option<InodeId>,
+    limit: u32,
+) -> OpReply {
     let mut page = ReplyPage::new(limit);
     let root = InodeId::ROOT;
     let from = match after {
         None if read.shard == root.shard() => {
             // Root has the smallest number, and exists before its first write.
-            let _ = page.add(root, ENTRY_BYTES);
+            let _ = page.add_entry(root, ENTRY_BYTES);
             keys::after(&keys::inode(root))
         }
-        None => keys::inode(first(InodeKind::Directory)).to_vec(),
+        None => keys::inode(first_inode(InodeKind::Directory)).to_vec(),
         Some(last) => keys::after(&keys::inode(last)),
     };
-    let end = keys::inode(first(InodeKind::File)).to_vec();
-    fill(read, page, from, Some(end))
+    let end = keys::inode(first_inode(InodeKind::File)).to_vec();
+    fill_page(read, page, from, Some(end))
 }
 
 /// Lists the directories that have snapshots. It seeks from one to the next in their table.
@@ -44,20 +48,20 @@ pub(crate) fn with_snapshots(
         && let Some(changed) = read.changed_directories(since)?
     {
         let mut rest = changed.into_iter().filter(|dir| Some(*dir) > after);
-        let _full = rest.try_for_each(|dir| page.add(dir, ENTRY_BYTES));
+        let _full = rest.try_for_each(|dir| page.add_entry(dir, ENTRY_BYTES));
         let (inodes, more) = (page.entries, page.more);
         return Ok(ShardReply::Inodes { inodes, more });
     }
     loop {
         let from = after.take().map_or(0, |last| last.get().saturating_add(1));
-        let range = KeyRange::from(keys::SNAPSHOTS, from.to_be_bytes().to_vec());
-        visit(read.store, &range, |key, _| {
+        let range = KeyRange::starting_at(keys::SNAPSHOTS, from.to_be_bytes().to_vec());
+        visit_range(read.store, &range, |key, _| {
             after = Some(keys::parse_inode(
                 key.get(..size_of::<u64>()).unwrap_or(key),
             )?);
             Ok::<_, OpError>(std::ops::ControlFlow::Break(()))
         })?;
-        if after.is_none_or(|dir| page.add(dir, ENTRY_BYTES).is_break()) {
+        if after.is_none_or(|dir| page.add_entry(dir, ENTRY_BYTES).is_break()) {
             return Ok(ShardReply::Inodes {
                 inodes: page.entries,
                 more: page.more,
@@ -66,16 +70,16 @@ pub(crate) fn with_snapshots(
     }
 }
 
-pub(crate) fn files(read: StateReader<'_>, after: Option<InodeId>, limit: u32) -> OpReply {
-    let begin = keys::inode(first(InodeKind::File)).to_vec();
+pub(crate) fn list_files(read: StateReader<'_>, after: Option<InodeId>, limit: u32) -> OpReply {
+    let begin = keys::inode(first_inode(InodeKind::File)).to_vec();
     let from = match after {
         None => begin,
         Some(last) => keys::after(&keys::inode(last)).max(begin),
     };
-    fill(read, ReplyPage::new(limit), from, None)
+    fill_page(read, ReplyPage::new(limit), from, None)
 }
 
-fn fill(
+fn fill_page(
     read: StateReader<'_>,
     mut page: ReplyPage<InodeId>,
     from: Vec<u8>,
@@ -83,10 +87,10 @@ fn fill(
 ) -> OpReply {
     let range = KeyRange {
         until,
-        ..KeyRange::from(keys::INODES, from)
+        ..KeyRange::starting_at(keys::INODES, from)
     };
-    visit(read.store, &range, |key, _| {
-        Ok::<_, OpError>(page.add(keys::parse_inode(key)?, ENTRY_BYTES))
+    visit_range(read.store, &range, |key, _| {
+        Ok::<_, OpError>(page.add_entry(keys::parse_inode(key)?, ENTRY_BYTES))
     })?;
     Ok(ShardReply::Inodes {
         inodes: page.entries,

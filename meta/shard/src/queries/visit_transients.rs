@@ -8,7 +8,7 @@ use super::page::ReplyPage;
 use crate::keys;
 use crate::records::{FileLifecycle, InodeRecord};
 use crate::result::{OpError, OpReply};
-use crate::state::{KeyRange, StateReader, visit};
+use crate::state::{KeyRange, StateReader, visit_range};
 
 /// Approximate size of an entry without its note, in bytes.
 const ENTRY_BYTES: usize = 40;
@@ -24,13 +24,13 @@ pub(crate) fn answer(
         Some((deadline, file)) => keys::after(&keys::transient(deadline, file)),
     };
     let mut page = ReplyPage::new(limit);
-    let range = KeyRange::from(keys::TRANSIENTS, from);
-    visit(read.store, &range, |key, _| {
+    let range = KeyRange::starting_at(keys::TRANSIENTS, from);
+    visit_range(read.store, &range, |key, _| {
         let (_, file) = keys::parse_transient(key)?;
-        let info = describe(read, file)?;
+        let info = describe_transient(read, file)?;
         let name = info.draft.as_ref().map(|place| place.name.as_bytes().len());
         let bytes = ENTRY_BYTES + info.note.len() + name.unwrap_or(0);
-        Ok::<_, OpError>(page.add(info, bytes))
+        Ok::<_, OpError>(page.add_entry(info, bytes))
     })?;
     Ok(ShardReply::Transients {
         transients: page.entries,
@@ -39,7 +39,7 @@ pub(crate) fn answer(
     })
 }
 
-fn describe(read: StateReader<'_>, id: InodeId) -> Result<TransientInfo, Fault> {
+fn describe_transient(read: StateReader<'_>, id: InodeId) -> Result<TransientInfo, Fault> {
     let damaged = || Fault::Damaged(format!("the deadline of {id} has no transient file"));
     let Some(InodeRecord::File(file)) = read.inode(id)? else {
         return Err(damaged());

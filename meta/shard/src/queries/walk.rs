@@ -6,7 +6,7 @@
 use eggs_proto::shard::{Dentry, ShardReply};
 use eggs_proto::{InodeId, InvalidArgument, Name, WALK_NAMES_MAX};
 
-use super::lookup::find;
+use super::lookup::find_dentry;
 use crate::result::{OpError, OpReply};
 use crate::state::StateReader;
 
@@ -17,7 +17,7 @@ pub(crate) fn answer(read: StateReader<'_>, dir: InodeId, names: &[Name]) -> OpR
     let mut dentries: Vec<Dentry> = Vec::with_capacity(names.len());
     let mut at = dir;
     for name in names {
-        let dentry = match find(read, at, name) {
+        let dentry = match find_dentry(read, at, name) {
             Ok(dentry) => dentry,
             Err(OpError::Refused(refusal)) if !dentries.is_empty() => {
                 return Ok(ShardReply::Walked {

@@ -7,19 +7,19 @@ use crate::result::{OpReply, OpResult};
 use crate::state::StateReader;
 
 /// One extended attribute.
-pub(crate) fn one(read: StateReader<'_>, inode: InodeId, name: &XattrName) -> OpReply {
-    check(read, inode)?;
+pub(crate) fn get_xattr(read: StateReader<'_>, inode: InodeId, name: &XattrName) -> OpReply {
+    check_exists(read, inode)?;
     let value = read.xattr(inode, name)?.ok_or(Refusal::NoAttribute)?;
     Ok(ShardReply::Xattr(value.0))
 }
 
 /// All extended attributes.
-pub(crate) fn all(read: StateReader<'_>, inode: InodeId) -> OpReply {
-    check(read, inode)?;
+pub(crate) fn list_xattrs(read: StateReader<'_>, inode: InodeId) -> OpReply {
+    check_exists(read, inode)?;
     Ok(ShardReply::Xattrs(read.xattrs(inode)?))
 }
 
-fn check(read: StateReader<'_>, inode: InodeId) -> OpResult<()> {
+fn check_exists(read: StateReader<'_>, inode: InodeId) -> OpResult<()> {
     read.check_shard(inode)?;
     read.inode(inode)?.ok_or(Refusal::NotFound)?;
     Ok(())

@@ -29,7 +29,7 @@ pub struct CacheOwner {
 }
 
 impl CachedAttributes {
-    pub(crate) fn of(file: &FileRecord) -> Self {
+    pub(crate) fn from_file(file: &FileRecord) -> Self {
         Self {
             size_and_links: file.size_and_links(),
             attributes: file.attributes,
@@ -37,8 +37,8 @@ impl CachedAttributes {
     }
 
     /// The same as [`super::InodeRecord::attributes`].
-    pub(crate) fn attributes(&self, inode: InodeId) -> Attributes {
-        self.attributes.shown(inode, self.size_and_links)
+    pub(crate) fn to_attributes(&self, inode: InodeId) -> Attributes {
+        self.attributes.to_stat(inode, self.size_and_links)
     }
 }
 
@@ -74,7 +74,7 @@ impl CachedForm {
         }
     }
 
-    pub(super) fn read(&self, named: Time) -> CachedAttributes {
+    pub(super) fn to_attributes(&self, named: Time) -> CachedAttributes {
         let created = FileTime(FileTime::from(named).0.wrapping_add(self.since_named));
         CachedAttributes {
             size_and_links: SizeAndLinks {
@@ -83,7 +83,9 @@ impl CachedForm {
                 links: self.links,
                 version: self.version,
             },
-            attributes: self.times.read(self.mode, self.uid, self.gid, created),
+            attributes: self
+                .times
+                .to_attributes(self.mode, self.uid, self.gid, created),
         }
     }
 }
@@ -106,7 +108,7 @@ impl TimesForm {
         }
     }
 
-    fn read(self, mode: u32, uid: u32, gid: u32, created: FileTime) -> CommonAttributes {
+    fn to_attributes(self, mode: u32, uid: u32, gid: u32, created: FileTime) -> CommonAttributes {
         let at = |since: i64| FileTime(created.0.wrapping_add(since));
         CommonAttributes {
             mode,
@@ -144,6 +146,7 @@ impl From<CommonAttributes> for CommonForm {
 
 impl From<CommonForm> for CommonAttributes {
     fn from(form: CommonForm) -> Self {
-        form.times.read(form.mode, form.uid, form.gid, form.created)
+        form.times
+            .to_attributes(form.mode, form.uid, form.gid, form.created)
     }
 }

@@ -27,14 +27,14 @@ pub struct LocalHolder {
 
 impl LocalHolder {
     /// Returns true if a dentry or owned snapshot of the directory refers to the file.
-    pub(crate) const fn stands(&self) -> bool {
+    pub(crate) const fn is_referenced(&self) -> bool {
         self.current > 0 || self.old > 0
     }
 }
 
 impl FileHolders {
     /// The names of the file in a directory of this shard.
-    pub(crate) fn of(&self, dir: InodeId) -> LocalHolder {
+    pub(crate) fn in_directory(&self, dir: InodeId) -> LocalHolder {
         let known = self.local.iter().find(|holder| holder.dir == dir);
         known.copied().unwrap_or(LocalHolder {
             dir,
@@ -44,9 +44,9 @@ impl FileHolders {
     }
 
     /// Sets the names of the file in a directory of this shard.
-    pub(crate) fn set(&mut self, holder: LocalHolder) {
+    pub(crate) fn set_holder(&mut self, holder: LocalHolder) {
         self.local.retain(|known| known.dir != holder.dir);
-        if holder.stands() {
+        if holder.is_referenced() {
             let at = self.local.partition_point(|known| known.dir < holder.dir);
             self.local.insert(at, holder);
         }

@@ -244,7 +244,7 @@ impl From<DentryForm> for DentryRecord {
             target,
             created,
             lock,
-            cached: cached.map(|cached| cached.read(created)),
+            cached: cached.map(|cached| cached.to_attributes(created)),
         }
     }
 }
@@ -396,7 +396,11 @@ impl CommonAttributes {
     }
 
     /// Changes the given attributes and sets ctime.
-    pub(crate) fn change(&mut self, change: &AttributeChange, now: Time) -> Result<(), Refusal> {
+    pub(crate) fn apply_change(
+        &mut self,
+        change: &AttributeChange,
+        now: Time,
+    ) -> Result<(), Refusal> {
         let AttributeChange {
             mode,
             uid,
@@ -422,7 +426,7 @@ impl CommonAttributes {
     }
 
     /// The reply to `stat` for an inode with these attributes.
-    fn shown(&self, inode: InodeId, size_and_links: SizeAndLinks) -> Attributes {
+    fn to_stat(&self, inode: InodeId, size_and_links: SizeAndLinks) -> Attributes {
         let SizeAndLinks {
             size,
             physical_bytes,
@@ -482,7 +486,7 @@ impl InodeRecord {
     /// The reply to `stat`.
     pub(crate) fn attributes(&self, inode: InodeId) -> Attributes {
         match self {
-            Self::File(file) => file.shown(inode),
+            Self::File(file) => file.to_stat(inode),
             Self::Directory(directory) => {
                 let size_and_links = SizeAndLinks {
                     size: directory.entries,
@@ -490,7 +494,7 @@ impl InodeRecord {
                     links: 1,
                     version: None,
                 };
-                directory.attributes.shown(inode, size_and_links)
+                directory.attributes.to_stat(inode, size_and_links)
             }
         }
     }
@@ -568,8 +572,8 @@ impl FileRecord {
     }
 
     /// The reply to `stat`.
-    pub(crate) fn shown(&self, id: InodeId) -> Attributes {
-        self.attributes.shown(id, self.size_and_links())
+    pub(crate) fn to_stat(&self, id: InodeId) -> Attributes {
+        self.attributes.to_stat(id, self.size_and_links())
     }
 
     /// Turns the file into a transient one that no client may change.
@@ -622,7 +626,7 @@ impl DirectoryRecord {
     }
 
     /// Refuses new entries unless the directory is part of the tree.
-    pub(crate) fn accepts_entries(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_attached(&self) -> Result<(), Refusal> {
         match self.status {
             DirectoryStatus::Attached => Ok(()),
             DirectoryStatus::Detaching(_) => Err(Refusal::Locked),
@@ -651,7 +655,7 @@ impl DentryRecord {
     }
 
     /// What readers see. A reserved name is free for them. A locked name is refused.
-    pub(crate) const fn unlocked(&self) -> Result<Option<InodeId>, Refusal> {
+    pub(crate) const fn visible_inode(&self) -> Result<Option<InodeId>, Refusal> {
         match (self.target, self.lock) {
             (DentryTarget::Inode(inode) | DentryTarget::Reference(inode, _), None) => {
                 Ok(Some(inode))

@@ -24,7 +24,7 @@ impl ForwardIndex {
     }
 
     /// The forwards of an extent of a file that has these numbers.
-    pub(super) fn of(
+    pub(super) fn for_extent(
         &self,
         names: &BTreeSet<InodeId>,
         extent: &ExtentFingerprint,
@@ -43,7 +43,7 @@ impl ForwardIndex {
         accept: impl Fn(&ExtentForward) -> bool,
     ) -> Vec<(StorageClass, &ExtentFingerprint)> {
         let mut found: Vec<(StorageClass, &ExtentFingerprint)> = Vec::new();
-        let mut forwards = self.of(&names, first);
+        let mut forwards = self.for_extent(&names, first);
         for next in 0..FOLLOWED_MAX {
             for forward in forwards.into_iter().filter(|forward| accept(forward)) {
                 if let ForwardTarget::Blocks { class, extent, .. } = &forward.to
@@ -57,7 +57,7 @@ impl ForwardIndex {
             let Some((_, extent)) = found.get(next) else {
                 break;
             };
-            forwards = self.of(&names, extent);
+            forwards = self.for_extent(&names, extent);
         }
         found
     }

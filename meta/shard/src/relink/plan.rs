@@ -13,7 +13,7 @@ use eggs_proto::{
 };
 
 use super::forward_index::FOLLOWED_MAX;
-use super::pool::{BlockPool, FoundBlock, count};
+use super::pool::{BlockPool, FoundBlock, count_found};
 use super::survey::{BlockOwner, ExtentUser, IncompleteExtent};
 use super::{ForwardIndex, KnownDisks, RecordedChecksums, ShardSurvey};
 
@@ -50,8 +50,8 @@ pub enum RelinkStep {
 }
 
 impl ShardSurvey {
-    /// Makes the plan. `checksums` has the answers to [`Self::questions`].
-    pub fn plan(
+    /// Makes the plan. `checksums` has the answers to [`Self::blocks_to_checksum`].
+    pub fn plan_relink(
         &self,
         disks: &KnownDisks,
         forwards: &ForwardIndex,
@@ -59,7 +59,7 @@ impl ShardSurvey {
     ) -> RelinkPlan {
         let mut all = BlockPool::default();
         for (facts, owner) in self.free_blocks(checksums) {
-            all.add(facts, owner);
+            all.add_block(facts, owner);
         }
         let mut planner = RelinkPlanner {
             disks,
@@ -69,9 +69,9 @@ impl ShardSurvey {
             plan: RelinkPlan::default(),
         };
         for extent in self.incomplete.values() {
-            planner.plan_extent(extent, &present(extent, checksums));
+            planner.plan_extent(extent, &present_blocks(extent, checksums));
         }
-        let (mut plan, wanted) = (planner.plan, self.wanted(forwards));
+        let (mut plan, wanted) = (planner.plan, self.wanted_blocks(forwards));
         plan.relinks = self.relinks;
         let sizes: BTreeSet<u64> = wanted.keys().map(|(size, _)| *size).collect();
         for (&(service, block), &(size, owner)) in &self.listed {
@@ -95,7 +95,10 @@ impl ShardSurvey {
 }
 
 /// The blocks of an extent that are where the extent says.
-fn present(extent: &IncompleteExtent, checksums: &RecordedChecksums) -> Vec<Option<FoundBlock>> {
+fn present_blocks(
+    extent: &IncompleteExtent,
+    checksums: &RecordedChecksums,
+) -> Vec<Option<FoundBlock>> {
     let blocks = extent.blocks.iter().zip(&extent.is_present);
     let found = blocks.map(|(old, is_listed)| {
         let ExtentBlock { block, service, .. } = *old;
@@ -130,7 +133,7 @@ struct WantedRange<'a> {
 impl RelinkPlanner<'_> {
     fn plan_extent(&mut self, extent: &IncompleteExtent, present: &[Option<FoundBlock>]) {
         let own = &extent.fingerprint;
-        let moved = self.unclaimed.locate(own, present, self.disks);
+        let moved = self.unclaimed.locate_blocks(own, present, self.disks);
         let mut users: Vec<&ExtentUser> = extent.users.iter().collect();
         if !is_readable(own, &moved) {
             // A new encoding also goes to all sharers that use no more of it.
@@ -139,7 +142,7 @@ impl RelinkPlanner<'_> {
                 .iter()
                 .find(|user| self.adopt_conversion(extent, user));
             let covered = converted.map_or(0, |user| user.extent.size);
-            users.retain(|user| user.extent.size > covered && !self.copy(own, present, user));
+            users.retain(|user| user.extent.size > covered && !self.plan_copy(own, present, user));
             self.plan
                 .incomplete
                 .extend(users.iter().map(|user| user.file));
@@ -149,7 +152,7 @@ impl RelinkPlanner<'_> {
             && let ExtentBody::Blocks { class, .. } = user.extent.body
             && blocks != extent.blocks
         {
-            self.adopt(extent, user, class, own, &moved, blocks);
+            self.adopt_blocks(extent, user, class, own, &moved, blocks);
         }
     }
 
@@ -163,16 +166,16 @@ impl RelinkPlanner<'_> {
         };
         let forwards = self.forwards;
         for (class, new) in forwards.successors(user.names.clone(), &old.fingerprint, is_whole) {
-            let found = self.unclaimed.locate(new, &[], self.disks);
-            if count(&found) >= new.layout.scheme.blocks_min() {
-                self.adopt(old, user, class, new, &found, blocks_of(new, &found));
+            let found = self.unclaimed.locate_blocks(new, &[], self.disks);
+            if count_found(&found) >= new.layout.scheme.blocks_min() {
+                self.adopt_blocks(old, user, class, new, &found, blocks_of(new, &found));
                 return true;
             }
         }
         false
     }
 
-    fn adopt(
+    fn adopt_blocks(
         &mut self,
         old: &IncompleteExtent,
         user: &ExtentUser,
@@ -181,7 +184,7 @@ impl RelinkPlanner<'_> {
         found: &[Option<FoundBlock>],
         blocks: Vec<ExtentBlock>,
     ) {
-        self.unclaimed.claim(new, found);
+        self.unclaimed.claim_blocks(new, found);
         let holders = found
             .iter()
             .flatten()
@@ -194,7 +197,7 @@ impl RelinkPlanner<'_> {
             let disk = self.disks.get(&found.service);
             disk.is_some_and(|disk| disk.class == StorageClass::Hdd)
         };
-        let has_aged = count(found) > 0 && found.iter().flatten().all(is_on_hdd);
+        let has_aged = count_found(found) > 0 && found.iter().flatten().all(is_on_hdd);
         self.plan.steps.push(RelinkStep::Adopt(RelinkExtent {
             file: user.file,
             offset: user.extent.offset,
@@ -225,7 +228,7 @@ impl RelinkPlanner<'_> {
                 .get(&old.service)
                 .is_some_and(|disk| !disk.is_listed);
             let (service, state) = match found {
-                Some(found) => return stored(*found, old.checksum),
+                Some(found) => return stored_block(*found, old.checksum),
                 None if old.state == BlockState::Missing || is_silent => return *old,
                 None if !taken.contains(&old.service) => (old.service, BlockState::Damaged),
                 None => match left.next() {
@@ -243,7 +246,7 @@ impl RelinkPlanner<'_> {
     }
 
     /// Returns false unless all bytes of the extent can be read somewhere.
-    fn copy(
+    fn plan_copy(
         &mut self,
         extent: &ExtentFingerprint,
         present: &[Option<FoundBlock>],
@@ -256,7 +259,7 @@ impl RelinkPlanner<'_> {
             end: user.extent.size,
         };
         let mut budget = FOLLOWED_MAX;
-        let pieces = self.pieces(&range, present, &mut Vec::new(), &mut budget);
+        let pieces = self.find_pieces(&range, present, &mut Vec::new(), &mut budget);
         let step = pieces.map(|pieces| RelinkStep::Copy {
             file: user.file,
             extent: user.extent.clone(),
@@ -267,7 +270,7 @@ impl RelinkPlanner<'_> {
 
     /// Finds a range in its extent, or else behind forwards. `path` has the extents that have led
     /// here: a conversion back to an earlier scheme makes a cycle.
-    fn pieces(
+    fn find_pieces(
         &self,
         range: &WantedRange<'_>,
         present: &[Option<FoundBlock>],
@@ -278,7 +281,7 @@ impl RelinkPlanner<'_> {
             return None;
         }
         *budget = budget.checked_sub(1)?;
-        let found = self.all.locate(range.extent, present, self.disks);
+        let found = self.all.locate_blocks(range.extent, present, self.disks);
         if is_readable(range.extent, &found) {
             let body = ExtentBody::Blocks {
                 class: StorageClass::Hdd, // readers ignore it
@@ -288,11 +291,12 @@ impl RelinkPlanner<'_> {
             let (start, size) = (range.start, range.end - range.start);
             return Some(vec![ContentPiece { body, start, size }]);
         }
-        let forwards = self.forwards.of(&range.names, range.extent);
+        let forwards = self.forwards.for_extent(&range.names, range.extent);
         let (mut pieces, mut at) = (Vec::new(), range.start);
         path.push(range.extent.clone());
         while at < range.end {
-            let follow = |forward: &&ExtentForward| self.follow(forward, range, at, path, budget);
+            let follow =
+                |forward: &&ExtentForward| self.follow_forward(forward, range, at, path, budget);
             let Some(more) = forwards.iter().find_map(follow) else {
                 break;
             };
@@ -304,7 +308,7 @@ impl RelinkPlanner<'_> {
     }
 
     /// The bytes of a range from `at` on, as far as one forward covers them.
-    fn follow(
+    fn follow_forward(
         &self,
         forward: &ExtentForward,
         range: &WantedRange<'_>,
@@ -330,7 +334,7 @@ impl RelinkPlanner<'_> {
                     start,
                     end: start.checked_add(size)?,
                 };
-                return self.pieces(&next, &[], path, budget);
+                return self.find_pieces(&next, &[], path, budget);
             }
         };
         Some(vec![ContentPiece { body, start, size }])
@@ -338,10 +342,10 @@ impl RelinkPlanner<'_> {
 }
 
 fn is_readable(extent: &ExtentFingerprint, found: &[Option<FoundBlock>]) -> bool {
-    count(found) >= usize::from(extent.layout.scheme.data)
+    count_found(found) >= usize::from(extent.layout.scheme.data)
 }
 
-const fn stored(found: FoundBlock, checksum: Checksum) -> ExtentBlock {
+const fn stored_block(found: FoundBlock, checksum: Checksum) -> ExtentBlock {
     ExtentBlock {
         block: found.block,
         service: found.service,
@@ -353,7 +357,7 @@ const fn stored(found: FoundBlock, checksum: Checksum) -> ExtentBlock {
 /// The found blocks, and missing ones in the other positions.
 fn blocks_of(extent: &ExtentFingerprint, found: &[Option<FoundBlock>]) -> Vec<ExtentBlock> {
     let block = |(checksum, found): (&Checksum, &Option<FoundBlock>)| match found {
-        Some(found) => stored(*found, *checksum),
+        Some(found) => stored_block(*found, *checksum),
         None => ExtentBlock {
             block: BlockId(0),
             service: BlockServiceId(0),

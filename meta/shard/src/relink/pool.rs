@@ -24,7 +24,7 @@ pub(super) struct FoundBlock {
 pub(super) struct BlockPool(BTreeMap<BlockContent, BTreeMap<BlockServiceId, BTreeSet<FoundBlock>>>);
 
 impl BlockPool {
-    pub(super) fn add(&mut self, facts: BlockFacts, owner: BlockOwner) {
+    pub(super) fn add_block(&mut self, facts: BlockFacts, owner: BlockOwner) {
         let BlockFacts { service, block, .. } = facts;
         let disks = self.0.entry((facts.size, facts.checksum)).or_default();
         let found = FoundBlock {
@@ -37,7 +37,7 @@ impl BlockPool {
 
     /// Chooses as many blocks of an extent as possible, on distinct disks, and in distinct failure
     /// domains if that costs none. It prefers the `present` ones, which may be an empty list.
-    pub(super) fn locate(
+    pub(super) fn locate_blocks(
         &self,
         extent: &ExtentFingerprint,
         present: &[Option<FoundBlock>],
@@ -54,9 +54,9 @@ impl BlockPool {
         });
         let choices: Vec<Vec<FoundBlock>> = choices.collect();
         let domain = |service| disks.get(&service).map_or(0, |disk| disk.domain.0.into());
-        let apart = assign(&choices, &domain);
-        let any = assign(&choices, &|service| service.0);
-        if count(&apart) == count(&any) {
+        let apart = assign_positions(&choices, &domain);
+        let any = assign_positions(&choices, &|service| service.0);
+        if count_found(&apart) == count_found(&any) {
             apart
         } else {
             any
@@ -64,7 +64,11 @@ impl BlockPool {
     }
 
     /// Removes blocks that an extent has adopted.
-    pub(super) fn claim(&mut self, extent: &ExtentFingerprint, blocks: &[Option<FoundBlock>]) {
+    pub(super) fn claim_blocks(
+        &mut self,
+        extent: &ExtentFingerprint,
+        blocks: &[Option<FoundBlock>],
+    ) {
         for (checksum, found) in extent.checksums.iter().zip(blocks) {
             if let Some(found) = found
                 && let Some(disks) = self.0.get_mut(&(extent.layout.block_bytes(), *checksum))
@@ -77,13 +81,13 @@ impl BlockPool {
 }
 
 /// The number of blocks that were found.
-pub(super) fn count(blocks: &[Option<FoundBlock>]) -> usize {
+pub(super) fn count_found(blocks: &[Option<FoundBlock>]) -> usize {
     blocks.iter().flatten().count()
 }
 
 /// Gives as many positions as possible one of their choices, each in another place: a [maximum
 /// matching](https://en.wikipedia.org/wiki/Maximum_cardinality_matching), by augmenting paths.
-fn assign(
+fn assign_positions(
     choices: &[Vec<FoundBlock>],
     place: &dyn Fn(BlockServiceId) -> u64,
 ) -> Vec<Option<FoundBlock>> {

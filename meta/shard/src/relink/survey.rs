@@ -93,7 +93,7 @@ impl ShardSurvey {
             }
             (keys::GARBAGE, _) => {
                 let GarbageRecord { facts, .. } = from_bytes(value)?;
-                self.name((facts.service, facts.block), BlockOwner::Garbage);
+                self.record_owner((facts.service, facts.block), BlockOwner::Garbage);
             }
             _names_no_block => {}
         }
@@ -132,7 +132,8 @@ impl ShardSurvey {
             None => BlockOwner::File,
         };
         let is_present = blocks.iter().map(|block| {
-            self.name((block.service, block.block), owner) && block.state == BlockState::Stored
+            self.record_owner((block.service, block.block), owner)
+                && block.state == BlockState::Stored
         });
         let is_present: Vec<bool> = is_present.collect();
         let (BlockOwner::File, Some(first), true) =
@@ -142,7 +143,7 @@ impl ShardSurvey {
         };
         let incomplete = self.incomplete.entry(first.block);
         let incomplete = incomplete.or_insert_with(|| IncompleteExtent {
-            fingerprint: ExtentFingerprint::of(*layout, blocks),
+            fingerprint: ExtentFingerprint::of_blocks(*layout, blocks),
             blocks: blocks.clone(),
             is_present,
             users: Vec::new(),
@@ -156,7 +157,7 @@ impl ShardSurvey {
     }
 
     /// Notes the owner of a block. Returns false if no disk has listed the block.
-    fn name(&mut self, place: BlockPlace, owner: BlockOwner) -> bool {
+    fn record_owner(&mut self, place: BlockPlace, owner: BlockOwner) -> bool {
         let listed = self.listed.get_mut(&place);
         listed
             .map(|(_, known)| *known = owner.max(*known))
@@ -164,7 +165,7 @@ impl ShardSurvey {
     }
 
     /// How many blocks of each content the files lack, in any encoding.
-    pub(super) fn wanted(&self, forwards: &ForwardIndex) -> BTreeMap<BlockContent, usize> {
+    pub(super) fn wanted_blocks(&self, forwards: &ForwardIndex) -> BTreeMap<BlockContent, usize> {
         let mut wanted = BTreeMap::new();
         let mut want = |extent: &ExtentFingerprint, checksum: &Checksum| {
             let content = (extent.layout.block_bytes(), *checksum);
@@ -191,9 +192,9 @@ impl ShardSurvey {
 
     /// The blocks whose checksums a plan needs: those that may be lacking blocks by their size, and
     /// the lacking blocks themselves. A writer may have stored those after their disk was listed.
-    pub fn questions(&self, forwards: &ForwardIndex) -> BTreeSet<BlockPlace> {
+    pub fn blocks_to_checksum(&self, forwards: &ForwardIndex) -> BTreeSet<BlockPlace> {
         let sizes: BTreeSet<u64> = self
-            .wanted(forwards)
+            .wanted_blocks(forwards)
             .keys()
             .map(|(size, _)| *size)
             .collect();
@@ -221,7 +222,7 @@ impl ShardSurvey {
     /// Blocks with one checksum, of which there are more than the files lack. A client can write a
     /// block with a checksum of its choice, so the caller compares their bytes. If they differ, it
     /// must withhold them from the plan.
-    pub fn rivals(
+    pub fn rival_blocks(
         &self,
         forwards: &ForwardIndex,
         checksums: &RecordedChecksums,
@@ -233,7 +234,7 @@ impl ShardSurvey {
                 .or_default()
                 .push(facts);
         }
-        let wanted = self.wanted(forwards);
+        let wanted = self.wanted_blocks(forwards);
         found.retain(|content, blocks| wanted.get(content).is_some_and(|n| blocks.len() > *n));
         found.into_values().collect()
     }

@@ -49,7 +49,7 @@ fn blocks(body: &ExtentBody) -> (ExtentFingerprint, &[ExtentBlock]) {
     let ExtentBody::Blocks { layout, blocks, .. } = body else {
         panic!("{body:?}");
     };
-    (ExtentFingerprint::of(*layout, blocks), blocks)
+    (ExtentFingerprint::of_blocks(*layout, blocks), blocks)
 }
 
 fn seen(extent: &Extent) -> Vec<BlockId> {
@@ -230,7 +230,7 @@ impl RestoreBench {
             survey.add_row(table.0, key, value).unwrap();
         }
         survey.end_rows();
-        let asked = survey.questions(&self.forwards).into_iter();
+        let asked = survey.blocks_to_checksum(&self.forwards).into_iter();
         let asked = asked.chain(survey.marked_as_damaged());
         let known = asked.filter_map(|place| Some((place, self.disks.get(&place)?.1)));
         let checksums = known.collect();
@@ -247,7 +247,7 @@ impl RestoreBench {
             (info.service, disk)
         });
         let (survey, checksums) = self.survey();
-        survey.plan(&disks.collect(), &self.forwards, &checksums)
+        survey.plan_relink(&disks.collect(), &self.forwards, &checksums)
     }
 
     /// Returns the number of copies, and the incomplete files.
@@ -457,7 +457,7 @@ fn more_blocks_with_a_checksum_than_files_lack_are_rivals() {
     let later = test.bench.store.clone();
     let rivals = |test: &RestoreBench| {
         let (survey, checksums) = test.survey();
-        let rivals = survey.rivals(&test.forwards, &checksums);
+        let rivals = survey.rival_blocks(&test.forwards, &checksums);
         rivals.iter().map(Vec::len).collect::<Vec<_>>()
     };
     test.restore(backup.clone());

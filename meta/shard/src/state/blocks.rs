@@ -28,7 +28,7 @@ impl StateReader<'_> {
     }
 
     /// The number of relinked extents so far.
-    pub(crate) fn relinks(self) -> Result<u64, Fault> {
+    pub(crate) fn relink_count(self) -> Result<u64, Fault> {
         let known: Option<StoredNumber> = self.get(keys::COUNTERS, keys::RELINKS)?;
         Ok(known.map_or(0, |number| number.0))
     }
@@ -37,7 +37,7 @@ impl StateReader<'_> {
 impl ShardState<'_> {
     /// Counts a relinked extent.
     pub(crate) fn count_relink(&mut self) -> Result<(), Fault> {
-        let count = StoredNumber(self.read().relinks()?.wrapping_add(1));
+        let count = StoredNumber(self.read().relink_count()?.wrapping_add(1));
         self.put(keys::COUNTERS, keys::RELINKS, &count);
         Ok(())
     }
@@ -55,7 +55,11 @@ impl ShardState<'_> {
     }
 
     /// Adds a block to the garbage. Clients may write it until `write_expiry`.
-    pub(crate) fn discard(&mut self, facts: BlockFacts, write_expiry: Time) -> Result<(), Fault> {
+    pub(crate) fn discard_block(
+        &mut self,
+        facts: BlockFacts,
+        write_expiry: Time,
+    ) -> Result<(), Fault> {
         if self.read().garbage(facts.block)?.is_none() {
             self.counters.garbage_blocks = self.counters.garbage_blocks.wrapping_add(1);
             if let Some(recount) = &mut self.recount {
@@ -85,7 +89,7 @@ impl ShardState<'_> {
                     if forgotten || dropped {
                         continue;
                     }
-                    self.discard(block_facts(layout, block), record.write_expiry)?;
+                    self.discard_block(block_facts(layout, block), record.write_expiry)?;
                 }
             }
         }

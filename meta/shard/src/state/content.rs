@@ -12,7 +12,7 @@ use eggs_proto::{
     TAIL_BYTES_MAX, Time,
 };
 
-use super::{KeyRange, ShardState, StateReader, visit};
+use super::{KeyRange, ShardState, StateReader, visit_range};
 use crate::keys;
 use crate::records::{ExtentRecord, FileContent, FileRecord, WHOLE_BYTES_MAX};
 use crate::result::OpResult;
@@ -43,10 +43,10 @@ impl StateReader<'_> {
         let prefix = keys::inode(file);
         let range = KeyRange {
             direction: ScanDirection::Backward,
-            ..KeyRange::prefix(keys::EXTENTS, &prefix, prefix.to_vec())
+            ..KeyRange::with_prefix(keys::EXTENTS, &prefix, prefix.to_vec())
         };
         let mut found = Vec::new();
-        visit(self.store, &range, |_, value| {
+        visit_range(self.store, &range, |_, value| {
             let record: ExtentRecord = from_bytes(value)?;
             if !wanted(&record.extent) {
                 return Ok::<_, Fault>(ControlFlow::Break(()));
@@ -165,7 +165,7 @@ impl ShardState<'_> {
                 freed = freed.saturating_add(record.extent.physical_bytes());
                 // Blocks are erased some time after this, so that reads in progress can finish.
                 record.write_expiry = record.write_expiry.max(self.date);
-                self.give_up_extent(id, &record)?;
+                self.release_extent(id, &record)?;
             } else if record.extent.end() > end {
                 record.extent.size = end - record.extent.offset;
                 if let ExtentBody::Inline(bytes) = &mut record.extent.body {

@@ -111,7 +111,7 @@ impl OpenDirectory {
     /// Opens a directory that accepts entries.
     pub(crate) fn open_attached(state: &ShardState<'_>, id: InodeId) -> OpResult<Self> {
         let dir = Self::open(state, id)?;
-        dir.record.accepts_entries()?;
+        dir.record.check_attached()?;
         Ok(dir)
     }
 
@@ -130,7 +130,7 @@ impl OpenDirectory {
     pub(crate) fn close_untouched(self, state: &mut ShardState<'_>) -> OpResult<()> {
         state.recount_names(&self.changes)?;
         state.apply_name_counts(self.id, &self.name_counts)?;
-        self.index.write(state);
+        self.index.write_rows(state);
         let record = InodeRecord::Directory(self.record);
         Ok(state.put_over(self.id, Some(&self.stored), &record)?)
     }
@@ -151,12 +151,12 @@ impl OpenDirectory {
         name: &Name,
     ) -> OpResult<(DentryRecord, InodeId)> {
         let dentry = self.get(state, name)?.ok_or(Refusal::NotFound)?;
-        let inode = dentry.unlocked()?.ok_or(Refusal::NotFound)?;
+        let inode = dentry.visible_inode()?.ok_or(Refusal::NotFound)?;
         Ok((dentry, inode))
     }
 
     /// Sets or removes a dentry.
-    pub(crate) fn set(
+    pub(crate) fn set_dentry(
         &mut self,
         state: &mut ShardState<'_>,
         name: &Name,
@@ -168,20 +168,20 @@ impl OpenDirectory {
             known.as_ref().map(CountedEntry::from),
             dentry.as_ref().map(CountedEntry::from),
         );
-        self.note(state, DirectoryPart::Dentries, &key, old, new);
+        self.notify_recount(state, DirectoryPart::Dentries, &key, old, new);
         let rows = [&known, &dentry].map(|side| side.as_ref().map_or(&[][..], dentry_rows));
-        self.index.replace(self.id, name, rows);
+        self.index.replace_rows(self.id, name, rows);
         if let Some(known) = known {
             match known.target {
                 DentryTarget::Inode(inode) | DentryTarget::Reference(inode, _) => {
                     if known.cached.is_some() && dentry.is_none() {
                         self.uncached.insert(inode);
                     }
-                    lower(&mut self.record.entries)?;
+                    decrement_count(&mut self.record.entries)?;
                     self.name_counts.entry(inode).or_default().current -= 1;
                 }
-                DentryTarget::Placeholder => lower(&mut self.record.placeholders)?,
-                DentryTarget::Writer(_) => lower(&mut self.record.reserved)?,
+                DentryTarget::Placeholder => decrement_count(&mut self.record.placeholders)?,
+                DentryTarget::Writer(_) => decrement_count(&mut self.record.reserved)?,
             }
         }
         match dentry {
@@ -202,7 +202,7 @@ impl OpenDirectory {
     }
 
     /// Notes a change of a name, if a recount of the directory is running.
-    fn note(
+    fn notify_recount(
         &mut self,
         state: &ShardState<'_>,
         part: DirectoryPart,
@@ -210,7 +210,7 @@ impl OpenDirectory {
         old: Option<CountedEntry>,
         new: Option<CountedEntry>,
     ) {
-        if !state.recounts(self.id) {
+        if !state.is_recounting(self.id) {
             return;
         }
         for (counted, weight) in [(old, CountChange::Less), (new, CountChange::More)] {
@@ -225,7 +225,7 @@ impl OpenDirectory {
     }
 
     /// Makes a name refer to an inode. The dentry caches the attributes of a file of this shard.
-    pub(crate) fn enter(
+    pub(crate) fn enter_inode(
         &mut self,
         state: &mut ShardState<'_>,
         name: &Name,
@@ -249,15 +249,15 @@ impl OpenDirectory {
         target: DentryTarget,
     ) -> OpResult<()> {
         match target {
-            DentryTarget::Inode(inode) => self.enter(state, name, inode),
+            DentryTarget::Inode(inode) => self.enter_inode(state, name, inode),
             DentryTarget::Reference(..) | DentryTarget::Placeholder | DentryTarget::Writer(_) => {
                 let dentry = DentryRecord {
                     target,
-                    created: state.follow_name(self.id, name)?,
+                    created: state.next_name_time(self.id, name)?,
                     lock: None,
                     cached: None,
                 };
-                self.set(state, name, Some(dentry))
+                self.set_dentry(state, name, Some(dentry))
             }
         }
     }
@@ -272,11 +272,11 @@ impl OpenDirectory {
     ) -> OpResult<()> {
         let dentry = DentryRecord {
             target: DentryTarget::Inode(inode),
-            created: state.follow_name(self.id, name)?,
+            created: state.next_name_time(self.id, name)?,
             lock: None,
             cached,
         };
-        self.set(state, name, Some(dentry))
+        self.set_dentry(state, name, Some(dentry))
     }
 
     /// The position of a name's dentry, for an inode whose attributes it caches.
@@ -319,10 +319,10 @@ impl OpenDirectory {
         let Some(known) = self.get(state, name)? else {
             return Ok(None);
         };
-        match (known.unlocked()?, known.target) {
+        match (known.visible_inode()?, known.target) {
             (Some(inode), _) => Ok(Some(NameOccupant::Inode(inode))),
             (None, DentryTarget::Writer(file)) => {
-                let writes = state.read().reserves(file, self.id, name)?;
+                let writes = state.read().reserved_until(file, self.id, name)?;
                 let alive = writes.is_some_and(|deadline| state.steady < deadline);
                 Ok(alive.then_some(NameOccupant::Writer))
             }
@@ -348,7 +348,7 @@ impl OpenDirectory {
             target: DentryTarget::Placeholder,
             ..known
         };
-        self.set(state, name, known.lock.map(|_| left))
+        self.set_dentry(state, name, known.lock.map(|_| left))
     }
 
     /// Turns a dentry into a snapshot.
@@ -364,13 +364,13 @@ impl OpenDirectory {
         let Some(old) = self.get(state, name)? else {
             return Ok(());
         };
-        let removed = state.follow_name(self.id, name)?;
-        self.set(state, name, None)?;
+        let removed = state.next_name_time(self.id, name)?;
+        self.set_dentry(state, name, None)?;
         let Some(inode) = old.inode() else {
             return Ok(());
         };
         let ownership = match ownership {
-            SnapshotOwnership::Owned if state.gives_up_name(inode, &old)? => {
+            SnapshotOwnership::Owned if state.try_drop_name(inode, &old)? => {
                 SnapshotOwnership::Elsewhere
             }
             SnapshotOwnership::Owned | SnapshotOwnership::Elsewhere => ownership,
@@ -409,12 +409,12 @@ impl OpenDirectory {
             known.as_ref().map(CountedEntry::from),
             snapshot.as_ref().map(CountedEntry::from),
         );
-        self.note(state, DirectoryPart::Snapshots, &bytes, old, new);
+        self.notify_recount(state, DirectoryPart::Snapshots, &bytes, old, new);
         let rows = [&known, &snapshot].map(|side| snapshot_row(key, side.as_ref()?));
         let rows = rows.each_ref().map(Option::as_slice);
-        self.index.replace(self.id, &key.name, rows);
+        self.index.replace_rows(self.id, &key.name, rows);
         if let Some(old) = known {
-            lower(&mut self.record.snapshots)?;
+            decrement_count(&mut self.record.snapshots)?;
             self.name_counts.entry(old.inode).or_default().old -= i64::from(old.owned);
         }
         match snapshot {
@@ -429,7 +429,7 @@ impl OpenDirectory {
     }
 }
 
-fn lower(count: &mut u64) -> Result<(), Fault> {
+fn decrement_count(count: &mut u64) -> Result<(), Fault> {
     *count = count
         .checked_sub(1)
         .ok_or_else(|| Fault::Damaged("a directory holds more than it counts".into()))?;

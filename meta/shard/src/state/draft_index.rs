@@ -30,7 +30,7 @@ impl Stored for DraftList {
 }
 
 /// The inodes that must list a file, each with the entry.
-pub(crate) fn listings(id: InodeId, file: &FileRecord) -> Vec<(InodeId, ListedDraft)> {
+pub(crate) fn draft_listings(id: InodeId, file: &FileRecord) -> Vec<(InodeId, ListedDraft)> {
     let (Some(terms), Some(_)) = (file.draft(), file.cookie()) else {
         return Vec::new();
     };
@@ -62,7 +62,7 @@ impl ShardState<'_> {
         new: Option<&InodeRecord>,
     ) -> Result<(), Fault> {
         let of = |record: Option<&InodeRecord>| match record {
-            Some(InodeRecord::File(file)) => listings(id, file),
+            Some(InodeRecord::File(file)) => draft_listings(id, file),
             Some(InodeRecord::Directory(_)) | None => Vec::new(),
         };
         let (old, new) = (of(old), of(new));

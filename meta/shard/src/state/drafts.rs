@@ -12,7 +12,7 @@ use eggs_proto::{
 
 use super::{
     ArrivingContent, NameOccupant, OldContent, OpenDirectory, Replacement, ShardState, StateReader,
-    shorten,
+    shorten_note,
 };
 use crate::records::{
     CacheOwner, CachedAttributes, DirectoryStatus, FileLifecycle, FileRecord, InodeRecord,
@@ -40,7 +40,7 @@ impl StateReader<'_> {
             return Err(Refusal::NotDirectory.into());
         }
         match terms.replaces {
-            None => self.directory(terms.place.dir)?.accepts_entries()?,
+            None => self.directory(terms.place.dir)?.check_attached()?,
             Some(file) => drop(self.linked_file(file)?),
         }
         for subject in terms.replaces.into_iter().chain([terms.place.dir]) {
@@ -119,7 +119,11 @@ impl ShardState<'_> {
     }
 
     /// Why a draft cannot be shown, if so. The error is a reason that passes.
-    pub(crate) fn obstacle(&self, id: InodeId, terms: &DraftTerms) -> OpResult<Option<Refusal>> {
+    pub(crate) fn draft_obstacle(
+        &self,
+        id: InodeId,
+        terms: &DraftTerms,
+    ) -> OpResult<Option<Refusal>> {
         let Some(replaced) = terms.replaces else {
             let EntryName { dir, name } = &terms.place;
             let dir = OpenDirectory::open_attached(self, *dir)?;
@@ -182,12 +186,12 @@ impl ShardState<'_> {
         dir.replace_existing(self, name, Replace::Files)?; // at most a reservation
         file.lifecycle = FileLifecycle::NAMED;
         file.cache_owner = Some(dir.cache_owner(name));
-        let cached = CachedAttributes::of(&file);
+        let cached = CachedAttributes::from_file(&file);
         self.put_file(id, file)?;
         dir.enter_with_cached(self, name, id, Some(cached))?;
         dir.close(self)?;
         Ok(CommittedFile {
-            attributes: cached.attributes(id),
+            attributes: cached.to_attributes(id),
             away: None,
         })
     }
@@ -198,9 +202,9 @@ impl ShardState<'_> {
         mut file: FileRecord,
         place: &EntryName,
     ) -> OpResult<CommittedFile> {
-        let attributes = file.shown(id);
+        let attributes = file.to_stat(id);
         if file.size() == 0 || !self.read().keeps_versions(place.dir)? {
-            file.expire(self.steady, shorten(place.name.to_string()));
+            file.expire(self.steady, shorten_note(place.name.to_string()));
             self.put_file(id, file)?;
             return Ok(CommittedFile {
                 attributes,
@@ -223,7 +227,7 @@ impl ShardState<'_> {
         successor: Option<InodeId>,
     ) -> OpResult<Option<InodeId>> {
         if place.dir.shard() != self.shard {
-            file.lifecycle = self.abandoned(place);
+            file.lifecycle = self.abandoned_lifecycle(place);
             self.put_file(id, file)?;
             return Ok(Some(id));
         }
@@ -232,7 +236,7 @@ impl ShardState<'_> {
         file.lifecycle = FileLifecycle::NAMED;
         file.cache_owner = Some(owner);
         self.put_file(id, file)?;
-        let now = self.follow_name(place.dir, &place.name)?;
+        let now = self.next_name_time(place.dir, &place.name)?;
         let mut key = SnapshotKey {
             hash,
             name: place.name.clone(),
@@ -242,9 +246,9 @@ impl ShardState<'_> {
             && successor.is_some()
             && dentry.inode() == successor
         {
-            dentry.unlocked()?;
+            dentry.visible_inode()?;
             std::mem::swap(&mut key.created, &mut dentry.created);
-            dir.set(self, &place.name, Some(dentry))?;
+            dir.set_dentry(self, &place.name, Some(dentry))?;
         }
         let snapshot = self.old_version(id, now);
         dir.set_snapshot(self, &key, Some(snapshot))?;
@@ -252,11 +256,11 @@ impl ShardState<'_> {
         Ok(None)
     }
 
-    fn abandoned(&self, place: &EntryName) -> FileLifecycle {
+    fn abandoned_lifecycle(&self, place: &EntryName) -> FileLifecycle {
         FileLifecycle::Transient(TransientState {
             deadline: self.steady.plus_ms(DRAFT_MS),
             cookie: None,
-            note: shorten(place.name.to_string()),
+            note: shorten_note(place.name.to_string()),
             pending_extents: 0,
             reserves: None,
             draft: Some(Box::new(DraftTerms {
@@ -291,7 +295,7 @@ impl ShardState<'_> {
             return Ok(());
         };
         if let (Some(terms), None) = (file.draft(), file.cookie()) {
-            let note = shorten(terms.place.name.to_string());
+            let note = shorten_note(terms.place.name.to_string());
             file.expire(self.steady.plus_ms(TRANSIENT_MS), note);
             self.put_file(id, file)?;
         }

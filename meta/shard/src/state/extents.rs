@@ -32,7 +32,7 @@ impl StateReader<'_> {
             until: Some(keys::after(&keys::extent(file, offset))),
             direction: ScanDirection::Backward,
         };
-        range.read(self.store, count, |_, value| from_bytes(value))
+        range.read_rows(self.store, count, |_, value| from_bytes(value))
     }
 
     /// All extents of a file, the last one first. Refuses more than one change may move.
@@ -50,7 +50,7 @@ impl StateReader<'_> {
             return Ok(true);
         }
         let range = KeyRange::under(keys::EXTENTS, &keys::inode(id));
-        let rows = range.read(self.store, COMMIT_EXTENTS_MAX + 1, |_, _| Ok(()))?;
+        let rows = range.read_rows(self.store, COMMIT_EXTENTS_MAX + 1, |_, _| Ok(()))?;
         Ok(rows.len() <= COMMIT_EXTENTS_MAX)
     }
 }
@@ -81,7 +81,7 @@ impl ShardState<'_> {
         old: Option<&ExtentRecord>,
         record: &ExtentRecord,
     ) -> Result<(), Fault> {
-        self.index(file, old, Some(record))?;
+        self.update_index(file, old, Some(record))?;
         self.recount_extent(file, old, Some(record));
         self.list_sharer(file, old, Some(record));
         self.put(
@@ -95,7 +95,7 @@ impl ShardState<'_> {
     /// Removes an extent.
     pub(crate) fn remove_extent(&mut self, file: InodeId, offset: u64) -> Result<(), Fault> {
         let old = self.read().extent(file, offset)?;
-        self.index(file, old.as_ref(), None)?;
+        self.update_index(file, old.as_ref(), None)?;
         self.recount_extent(file, old.as_ref(), None);
         self.list_sharer(file, old.as_ref(), None);
         self.store
@@ -113,7 +113,7 @@ impl ShardState<'_> {
         let mut records = self.read().all_extents(from)?;
         let mut blocks: BTreeMap<BlockServiceId, i64> = BTreeMap::new();
         for record in &mut records {
-            for service in services(&record.extent) {
+            for service in block_services(&record.extent) {
                 *blocks.entry(service).or_default() += 1;
             }
             self.recount_extent(from, Some(record), None);
@@ -137,7 +137,7 @@ impl ShardState<'_> {
         Ok(records)
     }
 
-    fn index(
+    fn update_index(
         &mut self,
         file: InodeId,
         old: Option<&ExtentRecord>,
@@ -145,7 +145,10 @@ impl ShardState<'_> {
     ) -> Result<(), Fault> {
         let mut difference: BTreeMap<BlockServiceId, i64> = BTreeMap::new();
         for (record, weight) in [(old, -1), (new, 1)] {
-            for service in record.iter().flat_map(|record| services(&record.extent)) {
+            for service in record
+                .iter()
+                .flat_map(|record| block_services(&record.extent))
+            {
                 *difference.entry(service).or_default() += weight;
             }
         }
@@ -184,7 +187,7 @@ impl ShardState<'_> {
 
 /// The block service of each block of an extent; [`BlockServiceId::NOWHERE`] for missing blocks.
 /// A damaged block counts for both.
-pub(crate) fn services(extent: &Extent) -> impl Iterator<Item = BlockServiceId> {
+pub(crate) fn block_services(extent: &Extent) -> impl Iterator<Item = BlockServiceId> {
     let blocks = match &extent.body {
         ExtentBody::Blocks { blocks, .. } => blocks.as_slice(),
         ExtentBody::Inline(_) | ExtentBody::Hole => &[],
@@ -192,6 +195,6 @@ pub(crate) fn services(extent: &Extent) -> impl Iterator<Item = BlockServiceId> 
     let damaged = blocks
         .iter()
         .filter(|block| block.state == BlockState::Damaged);
-    let placed = blocks.iter().map(ExtentBlock::whereabouts);
+    let placed = blocks.iter().map(ExtentBlock::location);
     placed.chain(damaged.map(ExtentBlock::repair_list))
 }

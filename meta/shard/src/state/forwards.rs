@@ -54,10 +54,10 @@ impl ShardState<'_> {
             let forward = ExtentForward {
                 files: files.clone(),
                 cause,
-                from: ExtentFingerprint::of(*layout, blocks),
+                from: ExtentFingerprint::of_blocks(*layout, blocks),
                 start: start - old.offset,
                 size: end - start,
-                to: target(extent, start - extent.offset, end - start),
+                to: forward_target(extent, start - extent.offset, end - start),
             };
             // Block numbers only grow, so a late confirmation never covers a newer forward.
             let key = keys::forward(self.fresh_block());
@@ -73,7 +73,7 @@ impl ShardState<'_> {
             ..KeyRange::all(keys::FORWARDS)
         };
         let limit = LIST_ENTRIES_MAX as usize;
-        let stored = range.read(self.store, limit, |key, _| Ok(key.to_vec()))?;
+        let stored = range.read_rows(self.store, limit, |key, _| Ok(key.to_vec()))?;
         for key in stored {
             self.store.delete(keys::FORWARDS, &key);
         }
@@ -81,7 +81,7 @@ impl ShardState<'_> {
     }
 }
 
-fn target(extent: &Extent, start: u64, size: u64) -> ForwardTarget {
+fn forward_target(extent: &Extent, start: u64, size: u64) -> ForwardTarget {
     match &extent.body {
         ExtentBody::Inline(bytes) => {
             let range = bytes.iter().skip(start as usize).take(size as usize);
@@ -94,7 +94,7 @@ fn target(extent: &Extent, start: u64, size: u64) -> ForwardTarget {
             blocks,
         } => ForwardTarget::Blocks {
             class: *class,
-            extent: ExtentFingerprint::of(*layout, blocks),
+            extent: ExtentFingerprint::of_blocks(*layout, blocks),
             start,
         },
     }

@@ -14,7 +14,7 @@ impl StateReader<'_> {
     /// An inode of this shard, if it exists.
     pub(crate) fn inode(self, id: InodeId) -> Result<Option<InodeRecord>, Fault> {
         let stored = self.get(keys::INODES, &keys::inode(id))?;
-        Ok(stored.or_else(|| self.untouched(id)))
+        Ok(stored.or_else(|| self.untouched_root(id)))
     }
 
     /// Many inodes of this shard, in the order of `ids`.
@@ -23,13 +23,13 @@ impl StateReader<'_> {
         let found = self.store.get_many(keys::INODES, &keys)?;
         let decode = |(id, bytes): (&InodeId, Option<Vec<u8>>)| match bytes {
             Some(bytes) => from_bytes(&bytes).map(Some),
-            None => Ok(self.untouched(*id)),
+            None => Ok(self.untouched_root(*id)),
         };
         ids.iter().zip(found).map(decode).collect()
     }
 
     /// The root directory, which exists before its first write.
-    fn untouched(self, id: InodeId) -> Option<InodeRecord> {
+    fn untouched_root(self, id: InodeId) -> Option<InodeRecord> {
         let root = id == InodeId::ROOT && self.shard == id.shard();
         root.then(|| InodeRecord::Directory(DirectoryRecord::untouched_root()))
     }
@@ -106,7 +106,7 @@ impl ShardState<'_> {
             let there = self.read().inode(id);
             assert!(matches!(&there, Ok(there) if there.as_ref() == old), "{id}");
         }
-        self.account(id, old, Some(record));
+        self.account_inode(id, old, Some(record));
         let record = with_stored_holders(old, record);
         self.put(keys::INODES, &keys::inode(id), &*record);
     }
@@ -128,7 +128,7 @@ impl ShardState<'_> {
     /// Removes an inode and its extended attributes.
     pub(crate) fn remove_inode(&mut self, id: InodeId) -> Result<(), Fault> {
         let old = self.read().inode(id)?;
-        self.account(id, old.as_ref(), None);
+        self.account_inode(id, old.as_ref(), None);
         self.list_draft(id, old.as_ref(), None)?;
         self.remove_xattrs(id)?;
         if id.is_directory() && self.read().loan(id)?.is_some() {
@@ -139,12 +139,12 @@ impl ShardState<'_> {
     }
 
     /// Adds one to the number of owners of a file. Ignores directories and inodes of other shards.
-    pub(crate) fn own(&mut self, id: InodeId) -> OpResult<()> {
+    pub(crate) fn add_owner(&mut self, id: InodeId) -> OpResult<()> {
         self.change_owners(id, |owners| owners.saturating_add(1))
     }
 
     /// Subtracts one from the number of owners of a file.
-    pub(crate) fn disown(&mut self, id: InodeId) -> OpResult<()> {
+    pub(crate) fn remove_owner(&mut self, id: InodeId) -> OpResult<()> {
         self.change_owners(id, |owners| owners.saturating_sub(1))
     }
 
@@ -162,19 +162,19 @@ impl ShardState<'_> {
         Ok(self.put_file(id, file)?)
     }
 
-    fn account(&mut self, id: InodeId, old: Option<&InodeRecord>, new: Option<&InodeRecord>) {
+    fn account_inode(&mut self, id: InodeId, old: Option<&InodeRecord>, new: Option<&InodeRecord>) {
         if let Some(old) = old
             && !planted(Bug::UsageCountedTwice)
         {
-            subtract(&mut self.counters, old);
+            uncount_inode(&mut self.counters, old);
         }
         if let Some(new) = new {
-            add(&mut self.counters, new);
+            count_inode(&mut self.counters, new);
         }
         if let Some(recount) = &mut self.recount {
             recount.inode_changed(id, old, new);
         }
-        let (before, after) = (old.and_then(deadline), new.and_then(deadline));
+        let (before, after) = (old.and_then(deadline_of), new.and_then(deadline_of));
         if before != after {
             if let Some(before) = before {
                 let key = keys::transient(before, id);
@@ -188,7 +188,7 @@ impl ShardState<'_> {
     }
 }
 
-fn deadline(record: &InodeRecord) -> Option<eggs_proto::Time> {
+fn deadline_of(record: &InodeRecord) -> Option<eggs_proto::Time> {
     match record {
         InodeRecord::File(file) => file.deadline(),
         InodeRecord::Directory(_) => None,
@@ -197,7 +197,7 @@ fn deadline(record: &InodeRecord) -> Option<eggs_proto::Time> {
 
 /// Adds an inode to the counters. Files count with their bytes, linked or not. Symlink targets
 /// count as metadata.
-pub(crate) fn add(counters: &mut ShardCounters, record: &InodeRecord) {
+pub(crate) fn count_inode(counters: &mut ShardCounters, record: &InodeRecord) {
     match record {
         InodeRecord::Directory(_) => counters.directories = counters.directories.wrapping_add(1),
         InodeRecord::File(file) => {
@@ -217,8 +217,8 @@ pub(crate) fn add(counters: &mut ShardCounters, record: &InodeRecord) {
     }
 }
 
-/// The opposite of [`add`].
-pub(crate) fn subtract(counters: &mut ShardCounters, record: &InodeRecord) {
+/// The opposite of [`count_inode`].
+pub(crate) fn uncount_inode(counters: &mut ShardCounters, record: &InodeRecord) {
     match record {
         InodeRecord::Directory(_) => counters.directories = counters.directories.wrapping_sub(1),
         InodeRecord::File(file) => {

@@ -22,7 +22,7 @@ use eggs_proto::audit::ForeignName;
 use eggs_proto::shard::ReferenceReport;
 use eggs_proto::{FileTime, InodeId, LINKS_MAX, ReferenceId, Refusal, Time};
 
-use super::{ShardState, StateReader, shorten};
+use super::{ShardState, StateReader, shorten_note};
 use crate::keys;
 use crate::records::{
     DentryRecord, DentryTarget, FileLifecycle, FileRecord, InodeRecord, ReferenceRecord,
@@ -120,7 +120,7 @@ impl ShardState<'_> {
             _ if planted(Bug::FirstReferenceTakesFile) => file.expire(self.steady, String::new()),
             References {
                 owners: 0, away: 0, ..
-            } => file.expire(self.steady, shorten(note.into())),
+            } => file.expire(self.steady, shorten_note(note.into())),
             References {
                 owners: 1, away: 0, ..
             } => file.lifecycle = FileLifecycle::NAMED,
@@ -141,7 +141,7 @@ impl ShardState<'_> {
 
     /// Removes one of several names of a file and returns true, if the removed name does not hold
     /// the file.
-    pub(crate) fn gives_up_name(&mut self, id: InodeId, dentry: &DentryRecord) -> OpResult<bool> {
+    pub(crate) fn try_drop_name(&mut self, id: InodeId, dentry: &DentryRecord) -> OpResult<bool> {
         if let DentryTarget::Reference(file, reference) = dentry.target {
             self.mark_reference(file, reference, NameChange::Removed);
             return Ok(false);

@@ -44,11 +44,11 @@ pub(crate) use blocks::block_facts;
 pub(crate) use cached::FormerCacheOwner;
 pub(crate) use content::ArrivingContent;
 pub(crate) use directory::{NameOccupant, OpenDirectory, SnapshotOwnership};
-pub(crate) use draft_index::{DraftList, listings};
-pub(crate) use extents::services;
+pub(crate) use draft_index::{DraftList, draft_listings};
+pub(crate) use extents::block_services;
 pub(crate) use forwards::ForwardRecord;
 pub(crate) use holders::{has_reports, totals_of_file};
-pub(crate) use inodes::add;
+pub(crate) use inodes::count_inode;
 #[cfg(doc)]
 pub(crate) use journal::JournalHead;
 pub(crate) use links::References;
@@ -57,9 +57,9 @@ pub(crate) use name_index::{dentry_rows, snapshot_row};
 pub(crate) use recount::RunningRecount;
 #[cfg(test)]
 pub(crate) use recount::{RecountPosition, ShardRecount};
-pub(crate) use scan::{KeyRange, visit};
-pub(crate) use transient::{OpenTransient, shorten};
-pub(crate) use trees::{NameCounts, TreeChild, TreeDirty, TreeRecord, bytes_of, one};
+pub(crate) use scan::{KeyRange, visit_range};
+pub(crate) use transient::{OpenTransient, shorten_note};
+pub(crate) use trees::{NameCounts, TreeChild, TreeDirty, TreeRecord, bytes_of, unit_sums};
 pub(crate) use version_list::{DiscardPlan, DiscardTarget};
 pub(crate) use versions::{OldContent, Replacement};
 
@@ -146,7 +146,7 @@ impl<'a> ShardState<'a> {
     /// Ends an accepted change and writes the counters.
     pub(crate) fn finish(mut self) {
         self.counters.now = self.log_time;
-        self.pollute();
+        self.inject_divergence();
         let bytes = to_bytes(&self.counters);
         self.store.put(keys::COUNTERS, keys::USAGE, &bytes);
         if self.recount == self.recount_before {
@@ -159,7 +159,7 @@ impl<'a> ShardState<'a> {
     }
 
     /// Makes the state depend on the clock or on chance, if a test has planted such a bug.
-    fn pollute(&mut self) {
+    fn inject_divergence(&mut self) {
         for bug in [Bug::HiddenCounter, Bug::ClockRead, Bug::HashOrder] {
             if planted(bug) {
                 self.counters.next_inode = self.counters.next_inode.wrapping_add(impurity());

@@ -39,7 +39,7 @@ pub(super) struct NameIndexChanges(BTreeMap<Vec<u8>, i32>);
 
 impl NameIndexChanges {
     /// Notes that a name has the rows `new` instead of `old`.
-    pub(super) fn replace(&mut self, dir: InodeId, name: &Name, [old, new]: [&[NameRow]; 2]) {
+    pub(super) fn replace_rows(&mut self, dir: InodeId, name: &Name, [old, new]: [&[NameRow]; 2]) {
         for (rows, kept, weight) in [(old, new, -1), (new, old, 1)] {
             for row in rows.iter().filter(|row| !kept.contains(row)) {
                 *self.0.entry(keys::name_row(dir, name, *row)).or_default() += weight;
@@ -48,7 +48,7 @@ impl NameIndexChanges {
     }
 
     /// Writes the differences.
-    pub(super) fn write(self, state: &mut ShardState<'_>) {
+    pub(super) fn write_rows(self, state: &mut ShardState<'_>) {
         for (key, weight) in self.0 {
             match weight {
                 ..0 => state.store.delete(keys::NAMES, &key),

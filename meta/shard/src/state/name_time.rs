@@ -13,7 +13,7 @@ use eggs_machine::{Fault, ScanDirection, from_bytes};
 use eggs_proto::shard::SnapshotKey;
 use eggs_proto::{InodeId, Name, Time};
 
-use super::{KeyRange, ShardState, StateReader, visit};
+use super::{KeyRange, ShardState, StateReader, visit_range};
 use crate::keys;
 use crate::records::SnapshotRecord;
 
@@ -22,7 +22,7 @@ const DRAFTS_MAX: usize = 256;
 
 impl ShardState<'_> {
     /// Returns the time for a change of a name. Call it before the name is changed.
-    pub(crate) fn follow_name(&mut self, dir: InodeId, name: &Name) -> Result<Time, Fault> {
+    pub(crate) fn next_name_time(&mut self, dir: InodeId, name: &Name) -> Result<Time, Fault> {
         // No stored time is later than log time.
         if self.now >= self.log_time || planted(Bug::VersionOlderThanReplaced) {
             return Ok(self.name_time);
@@ -87,7 +87,7 @@ impl StateReader<'_> {
             direction,
         };
         let mut versions = Vec::new();
-        visit(self.store, &range, |key, value| {
+        visit_range(self.store, &range, |key, value| {
             let (key, record) = (keys::parse_snapshot(key)?.1, from_bytes(value)?);
             let flow = if is_last(&key, &record) {
                 ControlFlow::Break(())

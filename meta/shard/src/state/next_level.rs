@@ -14,7 +14,7 @@ const MARKED_DECISIONS: Feature = Feature {
 };
 
 /// Marks an accepted decision of the leader, if the level of the cluster permits it.
-pub(crate) fn mark(level: FeatureLevel, decision: LeaderDecision) -> LeaderDecision {
+pub(crate) fn mark_decision(level: FeatureLevel, decision: LeaderDecision) -> LeaderDecision {
     match decision {
         refused @ LeaderDecision::Refused(_) => refused,
         decision if level.permits(&MARKED_DECISIONS) => LeaderDecision::Marked(Box::new(decision)),
@@ -23,7 +23,10 @@ pub(crate) fn mark(level: FeatureLevel, decision: LeaderDecision) -> LeaderDecis
 }
 
 /// Returns the decision itself. Writes a row if it was marked.
-pub(crate) fn unmark(state: &mut ShardState<'_>, decision: LeaderDecision) -> LeaderDecision {
+pub(crate) fn unmark_decision(
+    state: &mut ShardState<'_>,
+    decision: LeaderDecision,
+) -> LeaderDecision {
     match decision {
         LeaderDecision::Marked(decision) => {
             state.put(keys::NEXT_LEVEL, b"marked", &StoredNumber(state.now.0));

@@ -14,7 +14,7 @@ use crate::result::{OpError, OpResult};
 impl StateReader<'_> {
     /// When the reservation of a name by a transient file ends; `None` if there is none. A draft
     /// keeps the name also after its deadline.
-    pub(crate) fn reserves(
+    pub(crate) fn reserved_until(
         self,
         file: InodeId,
         dir: InodeId,

@@ -14,7 +14,7 @@ pub(crate) struct KeyRange {
 
 impl KeyRange {
     /// All keys from `from` on that begin with `prefix`, in order.
-    pub(crate) fn prefix(table: Table, prefix: &[u8], from: Vec<u8>) -> Self {
+    pub(crate) fn with_prefix(table: Table, prefix: &[u8], from: Vec<u8>) -> Self {
         Self {
             table,
             from,
@@ -25,16 +25,16 @@ impl KeyRange {
 
     /// All keys that begin with `prefix`.
     pub(crate) fn under(table: Table, prefix: &[u8]) -> Self {
-        Self::prefix(table, prefix, prefix.to_vec())
+        Self::with_prefix(table, prefix, prefix.to_vec())
     }
 
     /// All keys of a table.
     pub(crate) fn all(table: Table) -> Self {
-        Self::from(table, Vec::new())
+        Self::starting_at(table, Vec::new())
     }
 
     /// Parses the key and value of the first `limit` rows.
-    pub(crate) fn read<T>(
+    pub(crate) fn read_rows<T>(
         &self,
         store: &dyn StoreRead,
         limit: usize,
@@ -42,7 +42,7 @@ impl KeyRange {
     ) -> Result<Vec<T>, Fault> {
         let mut rows = Vec::new();
         if limit > 0 {
-            visit(store, self, |key, value| {
+            visit_range(store, self, |key, value| {
                 rows.push(parse(key, value)?);
                 Ok::<_, Fault>(match rows.len() < limit {
                     true => ControlFlow::Continue(()),
@@ -54,7 +54,7 @@ impl KeyRange {
     }
 
     /// All keys from `from` on.
-    pub(crate) fn from(table: Table, from: Vec<u8>) -> Self {
+    pub(crate) fn starting_at(table: Table, from: Vec<u8>) -> Self {
         Self {
             table,
             from,
@@ -65,7 +65,7 @@ impl KeyRange {
 }
 
 /// Passes each entry of a range to the visitor, until it breaks or fails.
-pub(crate) fn visit<E: From<Fault>>(
+pub(crate) fn visit_range<E: From<Fault>>(
     store: &dyn StoreRead,
     range: &KeyRange,
     mut visitor: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, E>,

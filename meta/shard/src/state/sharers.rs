@@ -22,7 +22,7 @@ impl StateReader<'_> {
         count: usize,
     ) -> Result<Vec<(InodeId, u64)>, Fault> {
         let range = KeyRange::under(keys::SHARERS, &group.0.to_be_bytes());
-        range.read(self.store, count, |key, _| {
+        range.read_rows(self.store, count, |key, _| {
             let (_, file, offset) = keys::parse_sharer(key)?;
             Ok((file, offset))
         })
@@ -50,7 +50,7 @@ impl ShardState<'_> {
     }
 
     /// Removes an extent. Its blocks become garbage unless another extent shares them.
-    pub(crate) fn give_up_extent(
+    pub(crate) fn release_extent(
         &mut self,
         file: InodeId,
         record: &ExtentRecord,

@@ -86,7 +86,7 @@ impl OpenTransient {
     }
 
     /// Appends an extent that passed [`Self::check_end`].
-    pub(crate) fn append(
+    pub(crate) fn append_extent(
         &mut self,
         state: &mut ShardState<'_>,
         extent: Extent,
@@ -127,11 +127,11 @@ impl OpenTransient {
     /// Writes the file back with its deadline extended.
     pub(crate) fn close(mut self, state: &mut ShardState<'_>) -> OpResult<()> {
         self.transient.deadline = state.steady.plus_ms(TRANSIENT_MS);
-        self.close_as_it_is(state)
+        self.close_unextended(state)
     }
 
     /// Writes the file back with its old deadline.
-    pub(crate) fn close_as_it_is(self, state: &mut ShardState<'_>) -> OpResult<()> {
+    pub(crate) fn close_unextended(self, state: &mut ShardState<'_>) -> OpResult<()> {
         let file = FileRecord {
             attributes: self.attributes,
             content: self.extents(),
@@ -158,7 +158,7 @@ impl OpenTransient {
             lineage: None,
             holders: crate::records::FileHolders::default(),
         };
-        let cached = CachedAttributes::of(&file);
+        let cached = CachedAttributes::from_file(&file);
         state.put_over(self.id, self.stored.as_ref(), &InodeRecord::File(file))?;
         Ok(cached)
     }
@@ -168,7 +168,7 @@ impl OpenTransient {
 const NOTE_BYTES_MAX: usize = 255;
 
 /// Cuts a note between two characters.
-pub(crate) fn shorten(mut note: String) -> String {
+pub(crate) fn shorten_note(mut note: String) -> String {
     let end = (0..=NOTE_BYTES_MAX.min(note.len()))
         .rev()
         .find(|at| note.is_char_boundary(*at))

@@ -93,7 +93,7 @@ impl TreeRecord {
 impl TreeChild {
     /// Returns true if a name or owned snapshot refers to the child. Otherwise only a running
     /// recount needs the record.
-    pub(crate) const fn stands(&self) -> bool {
+    pub(crate) const fn is_referenced(&self) -> bool {
         self.current > 0 || self.old > 0
     }
 
@@ -109,21 +109,21 @@ impl TreeChild {
     }
 
     /// The child's part of the directory's total. A file counts once for each name and snapshot.
-    pub(crate) fn adds(&self, child: InodeId) -> TreeTotals {
-        if !self.stands() {
+    pub(crate) fn totals_for(&self, child: InodeId) -> TreeTotals {
+        if !self.is_referenced() {
             return TreeTotals::default();
         }
         if child.is_directory() {
             return self.totals;
         }
         TreeTotals {
-            current: multiplied(self.totals.current, self.current),
-            old: multiplied(self.totals.current, self.old),
+            current: multiply_sums(self.totals.current, self.current),
+            old: multiply_sums(self.totals.current, self.old),
         }
     }
 }
 
-fn multiplied(sums: TreeSums, count: u32) -> TreeSums {
+fn multiply_sums(sums: TreeSums, count: u32) -> TreeSums {
     let TreeSums {
         files,
         directories,
@@ -151,7 +151,7 @@ pub(crate) fn bytes_of(record: &InodeRecord) -> TreeSums {
 }
 
 /// A count of one, for the kind of the inode.
-pub(crate) fn one(inode: InodeId) -> TreeSums {
+pub(crate) fn unit_sums(inode: InodeId) -> TreeSums {
     let directories = u64::from(inode.is_directory());
     TreeSums {
         files: 1 - directories,
@@ -209,14 +209,14 @@ impl ShardState<'_> {
             .iter()
             .filter(|(_, counts)| **counts != NameCounts::default())
         {
-            let mut each = one(*inode);
+            let mut each = unit_sums(*inode);
             if self.read().is_child(*inode) {
                 self.apply_child_counts(&mut tree, dir, *inode, *change)?;
             } else {
                 each = each.plus(self.count_in_holder(dir, *inode, *change)?);
             }
-            tree.direct.current = times(tree.direct.current, each, change.current);
-            tree.direct.old = times(tree.direct.old, each, change.old);
+            tree.direct.current = add_multiple(tree.direct.current, each, change.current);
+            tree.direct.old = add_multiple(tree.direct.old, each, change.old);
         }
         self.put_tree(dir, before, tree)
     }
@@ -231,20 +231,20 @@ impl ShardState<'_> {
         let known = self.read().tree_child(dir, child)?;
         let mut record = known.unwrap_or_default();
         let before = record;
-        record.current = added(record.current, change.current);
-        record.old = added(record.old, change.old);
+        record.current = adjust_count(record.current, change.current);
+        record.old = adjust_count(record.old, change.old);
         let key = keys::tree_child(dir, child);
-        if record.stands() || self.recount_needs(dir, &record) {
+        if record.is_referenced() || self.recount_needs(dir, &record) {
             self.put(keys::TREE_CHILDREN, &key, &record);
         } else {
             self.store.delete(keys::TREE_CHILDREN, &key);
         }
-        if !record.stands() {
+        if !record.is_referenced() {
             self.store.delete(keys::TREE_WANTED, &key);
-        } else if !before.stands() {
+        } else if !before.is_referenced() {
             self.want_file(dir, child);
         }
-        let (before, after) = (before.adds(child), record.adds(child));
+        let (before, after) = (before.totals_for(child), record.totals_for(child));
         tree.children = tree.children.minus(before).plus(after);
         self.recount_child(dir, child, before, after);
         Ok(())
@@ -297,7 +297,7 @@ impl ShardState<'_> {
     pub(crate) fn take_report(&mut self, report: &TreeReport) -> Result<bool, Fault> {
         let TreeReport { parent, child, .. } = *report;
         let known = self.read().tree_child(parent, child)?;
-        let Some(mut record) = known.filter(TreeChild::stands) else {
+        let Some(mut record) = known.filter(TreeChild::is_referenced) else {
             return Ok(false);
         };
         let key = keys::tree_child(parent, child);
@@ -309,11 +309,11 @@ impl ShardState<'_> {
         let adds_before = if planted(Bug::TotalsReportedTwice) {
             TreeTotals::default()
         } else {
-            record.adds(child)
+            record.totals_for(child)
         };
         record.version = report.version;
         record.totals = report.totals;
-        let adds = record.adds(child);
+        let adds = record.totals_for(child);
         tree.children = tree.children.minus(adds_before).plus(adds);
         self.recount_child(parent, child, adds_before, adds);
         self.put(keys::TREE_CHILDREN, &key, &record);
@@ -331,7 +331,7 @@ impl ShardState<'_> {
     /// asks for its size again.
     pub(crate) fn forget_report(&mut self, dir: InodeId, child: InodeId) -> Result<(), Fault> {
         let known = self.read().tree_child(dir, child)?;
-        let Some(mut record) = known.filter(TreeChild::stands) else {
+        let Some(mut record) = known.filter(TreeChild::is_referenced) else {
             return Ok(()); // the child has left the directory
         };
         record.version = Time(0);
@@ -343,14 +343,14 @@ impl ShardState<'_> {
 }
 
 /// Changes a number of names. A wrong number never refuses a change; an audit finds it.
-pub(super) fn added(count: u32, change: i64) -> u32 {
+pub(super) fn adjust_count(count: u32, change: i64) -> u32 {
     let sum = i64::from(count).saturating_add(change);
     sum.clamp(0, i64::from(u32::MAX)) as u32
 }
 
 /// Adds `each` to the sums `count` times.
-pub(super) fn times(sums: TreeSums, each: TreeSums, count: i64) -> TreeSums {
-    let all = multiplied(each, added(0, count.saturating_abs()));
+pub(super) fn add_multiple(sums: TreeSums, each: TreeSums, count: i64) -> TreeSums {
+    let all = multiply_sums(each, adjust_count(0, count.saturating_abs()));
     if count < 0 {
         sums.minus(all)
     } else {

@@ -59,7 +59,7 @@ impl StateReader<'_> {
     /// Finds the entry that a request names, and the version that takes its place.
     pub(crate) fn plan_discard(self, request: &DiscardVersion) -> OpResult<DiscardPlan> {
         let current = match self.dentry(request.dir, &request.name)? {
-            Some(dentry) => dentry.unlocked()?,
+            Some(dentry) => dentry.visible_inode()?,
             None => None,
         };
         let mut search = VersionSearch {
@@ -85,12 +85,12 @@ impl StateReader<'_> {
 impl VersionSearch<'_> {
     /// Returns the current file as the target, and the newest listed snapshot.
     fn below_current(&mut self) -> OpResult<(DiscardTarget, Option<SnapshotRow>)> {
-        let first = self.find(|_, record| is_discardable(record))?;
+        let first = self.find_next(|_, record| is_discardable(record))?;
         let search_end = first
             .as_ref()
             .map_or(Time(0), |(key, _)| key.created.plus_ms(1));
         let next = match first {
-            Some((key, record)) if !is_listed(&key, &record) => self.find(is_listed)?,
+            Some((key, record)) if !is_listed(&key, &record) => self.find_next(is_listed)?,
             first => first,
         };
         Ok((DiscardTarget::Current { search_end }, next))
@@ -101,13 +101,13 @@ impl VersionSearch<'_> {
         &mut self,
         inode: InodeId,
     ) -> OpResult<(DiscardTarget, Option<SnapshotRow>)> {
-        let first = self.find(|key, record| is_listed(key, record) || is_of(record, inode))?;
+        let first = self.find_next(|key, record| is_listed(key, record) || is_of(record, inode))?;
         let (key, record) = first.ok_or(Refusal::NoSnapshot)?;
         if !is_of(&record, inode) {
             return Ok((self.find_snapshot(inode)?, None));
         }
         let next = if is_listed(&key, &record) {
-            self.find(is_listed)?
+            self.find_next(is_listed)?
         } else {
             None
         };
@@ -115,12 +115,12 @@ impl VersionSearch<'_> {
     }
 
     fn find_snapshot(&mut self, inode: InodeId) -> OpResult<DiscardTarget> {
-        let found = self.find(|_, record| is_of(record, inode))?;
+        let found = self.find_next(|_, record| is_of(record, inode))?;
         Ok(DiscardTarget::Old(found.ok_or(Refusal::NoSnapshot)?))
     }
 
     /// Returns the next snapshot that `is_wanted` accepts. It must accept only discardable ones.
-    fn find(
+    fn find_next(
         &mut self,
         is_wanted: impl Fn(&SnapshotKey, &SnapshotRecord) -> bool,
     ) -> OpResult<Option<SnapshotRow>> {

@@ -9,7 +9,7 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::CommittedFile;
 use eggs_proto::{InodeId, InodeKind, Refusal, TRANSIENT_MS, Time};
 
-use super::{ArrivingContent, ShardState, StateReader, shorten};
+use super::{ArrivingContent, ShardState, StateReader, shorten_note};
 use crate::records::{ExtentRecord, FileHolders, FileLineage, FileRecord, InodeRecord};
 use crate::result::OpResult;
 
@@ -93,7 +93,7 @@ impl ShardState<'_> {
         self.remove_inode(content.from)?;
         after.content = content.content;
         after.lineage = Some(lineage);
-        let attributes = after.shown(id);
+        let attributes = after.to_stat(id);
         self.put_file(id, after)?;
         let mut old = FileRecord {
             attributes: before.attributes,
@@ -111,7 +111,7 @@ impl ShardState<'_> {
             self.copy_xattrs(id, old_id)?;
             self.keep_version(old_id, old, place, Some(id))?
         } else {
-            let note = shorten(place.name.to_string());
+            let note = shorten_note(place.name.to_string());
             old.expire(self.steady.plus_ms(TRANSIENT_MS), note);
             self.put_fresh_inode(old_id, &InodeRecord::File(old));
             None

@@ -18,7 +18,7 @@ impl StateReader<'_> {
     /// All extended attributes of an inode, sorted by name. Their number is limited.
     pub(crate) fn xattrs(self, id: InodeId) -> Result<Vec<Xattr>, Fault> {
         let range = KeyRange::under(keys::XATTRS, &keys::inode(id));
-        range.read(self.store, usize::MAX, |key, value| {
+        range.read_rows(self.store, usize::MAX, |key, value| {
             let (_, name) = keys::parse_xattr(key)?;
             let XattrRecord(value) = from_bytes(value)?;
             Ok(Xattr { name, value })

@@ -84,7 +84,7 @@ impl Bench {
             0,
         );
         let (class, scheme) = (request.extent.class, request.extent.layout.scheme);
-        let open = NewExtent::grant(class, scheme, Vec::new());
+        let open = NewExtent::for_grant(class, scheme, Vec::new());
         let real = std::mem::replace(&mut request.extent, open);
         let Ok(ShardReply::Placed(mut placed)) = self.change(request) else {
             panic!("there is space");

@@ -25,7 +25,10 @@ use eggs_proto::{
 use crate::invariants::check;
 use crate::keys;
 use crate::records::{FileRecord, InodeRecord};
-use crate::{PrepareContext, QueryContext, ShardCommand, ShardMachine, finish, prepare, query};
+use crate::{
+    PrepareContext, QueryContext, ShardCommand, ShardMachine, answer_query, prepare_command,
+    sign_reply,
+};
 pub(crate) use content::{commit, place, replace, terms};
 
 pub(crate) const ROOT: InodeId = InodeId::ROOT;
@@ -147,13 +150,13 @@ impl Bench {
         let context = PrepareContext {
             map: &self.map,
             keys: &key_of,
-            most_free: eggs_proto::MostFree::of(&self.map),
+            most_free: eggs_proto::MostFree::from_map(&self.map),
             shares: &crate::placement::share::Shares::ALL_FULL,
             entropy: self.entropy(),
             origin,
             now: self.now,
         };
-        prepare(self.machine.shard, &self.store, &context, change.into()).expect("no fault")
+        prepare_command(self.machine.shard, &self.store, &context, change.into()).expect("no fault")
     }
 
     /// Applies a command under a request id.
@@ -183,7 +186,7 @@ impl Bench {
         }
         let mut answer: Answer = decode(&applied.replies[0]).expect("a reply");
         if let Ok(reply) = &mut answer {
-            finish(reply, &key_of);
+            sign_reply(reply, &key_of);
         }
         answer
     }
@@ -209,7 +212,7 @@ impl Bench {
     pub(crate) fn repair(&mut self, repair: &ShardRepair) {
         let mut reply = self.serve(ShardChange::Repair(repair.clone()));
         while reply == Ok(ShardReply::Progress(JobProgress { finished: false })) {
-            let next = repair.next().expect("a count goes on");
+            let next = repair.continuation().expect("a count goes on");
             reply = self.serve(ShardChange::Repair(next));
         }
         assert!(reply.is_ok(), "{reply:?}");
@@ -221,7 +224,7 @@ impl Bench {
             origin,
             now: self.now,
         };
-        query(self.machine.shard, &self.store, &context, asked).expect("no fault")
+        answer_query(self.machine.shard, &self.store, &context, asked).expect("no fault")
     }
 
     pub(crate) fn query(&self, asked: &ShardQuery) -> Answer {

@@ -1,7 +1,7 @@
 //! Work that keeps the totals of directory trees up to date. The leader of the shard does it.
 //!
 //! The leader works in rounds. [`ReportSchedule`] decides when. In each [`ReportRound`], the leader
-//! reads [`pending`], sends each report to the shard of the parent directory, and settles the
+//! reads [`pending_work`], sends each report to the shard of the parent directory, and settles the
 //! accepted reports here (`SettleTrees`).
 //!
 //! A directory stays dirty until its report is settled, so a lost report is sent again. The version
@@ -56,12 +56,16 @@ impl TreeWork {
 }
 
 /// Returns pending work, at most `limit` items of each kind.
-pub fn pending(shard: ShardId, store: &dyn StoreRead, limit: usize) -> Result<TreeWork, Fault> {
+pub fn pending_work(
+    shard: ShardId,
+    store: &dyn StoreRead,
+    limit: usize,
+) -> Result<TreeWork, Fault> {
     let read = StateReader::new(shard, store);
     let mut work = TreeWork::default();
     // One row beyond the limit shows that another round is needed.
     let beyond = limit.saturating_add(1);
-    let mut dirty = KeyRange::all(keys::TREE_DIRTY).read(store, beyond, |key, value| {
+    let mut dirty = KeyRange::all(keys::TREE_DIRTY).read_rows(store, beyond, |key, value| {
         let TreeDirty(since) = from_bytes(value)?;
         Ok((keys::parse_inode(key)?, since))
     })?;
@@ -92,21 +96,22 @@ pub fn pending(shard: ShardId, store: &dyn StoreRead, limit: usize) -> Result<Tr
             Some(InodeRecord::File(_)) | None => work.gone.push((child, version)),
         }
     }
-    work.wanted = KeyRange::all(keys::TREE_WANTED).read(store, beyond, |key, value| {
+    work.wanted = KeyRange::all(keys::TREE_WANTED).read_rows(store, beyond, |key, value| {
         let (dir, file) = keys::parse_tree_child(key)?;
         let TreeDirty(version) = from_bytes(value)?;
         Ok(FileWatch { dir, file, version })
     })?;
-    work.references = KeyRange::all(keys::REFERENCES_DIRTY).read(store, beyond, |key, value| {
-        let (file, reference) = keys::parse_reference(key)?;
-        let ReferenceRecord { named, since } = from_bytes(value)?;
-        Ok(ReferenceReport {
-            file,
-            reference,
-            named,
-            version: since,
-        })
-    })?;
+    work.references =
+        KeyRange::all(keys::REFERENCES_DIRTY).read_rows(store, beyond, |key, value| {
+            let (file, reference) = keys::parse_reference(key)?;
+            let ReferenceRecord { named, since } = from_bytes(value)?;
+            Ok(ReferenceReport {
+                file,
+                reference,
+                named,
+                version: since,
+            })
+        })?;
     work.more |= work.wanted.len() > limit || work.references.len() > limit;
     work.wanted.truncate(limit);
     work.references.truncate(limit);

@@ -41,7 +41,7 @@ impl ReferenceRound {
     }
 
     /// Notes whether the last change was accepted.
-    pub(super) fn changed(&mut self, accepted: bool) {
+    pub(super) fn record_answer(&mut self, accepted: bool) {
         self.incomplete |= !accepted;
         let sent = std::mem::take(&mut self.sent);
         if accepted && !self.settling {
@@ -50,7 +50,7 @@ impl ReferenceRound {
     }
 
     /// The next change, or `None` at the end.
-    pub(super) fn next(&mut self) -> Option<(ShardId, ShardChange)> {
+    pub(super) fn next_change(&mut self) -> Option<(ShardId, ShardChange)> {
         if let Some((target, reports)) = self.unsent.pop_front() {
             self.sent.clone_from(&reports);
             return Some((target, ReportReferences { reports }.into()));

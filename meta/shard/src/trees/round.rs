@@ -89,8 +89,8 @@ impl ReportRound {
         Self {
             shard,
             references: ReferenceRound::new(shard, work.references),
-            unwatched: by_shard(work.wanted, |wanted| wanted.file.shard()),
-            unsent: by_shard(work.reports, |report| report.parent.shard()),
+            unwatched: group_by_shard(work.wanted, |wanted| wanted.file.shard()),
+            unsent: group_by_shard(work.reports, |report| report.parent.shard()),
             sent: None,
             open,
             unsettled: SettleTrees {
@@ -103,10 +103,10 @@ impl ReportRound {
     }
 
     /// Decides what to do after an event.
-    pub fn next(&mut self, event: RoundEvent) -> RoundAction {
+    pub fn next_action(&mut self, event: RoundEvent) -> RoundAction {
         if let (RoundEvent::Changed(reply), Some(sent)) = (event, self.sent.take()) {
             match sent {
-                RoundRequest::References => self.references.changed(reply.is_some()),
+                RoundRequest::References => self.references.record_answer(reply.is_some()),
                 RoundRequest::Watch(wanted) => self.take_watched(&wanted, reply),
                 RoundRequest::Report(reports) => self.take_answers(&reports, reply),
                 RoundRequest::Settle => self.incomplete |= reply.is_none(),
@@ -122,7 +122,7 @@ impl ReportRound {
     }
 
     fn next_request(&mut self) -> Option<(RoundRequest, ShardId, ShardChange)> {
-        if let Some((target, change)) = self.references.next() {
+        if let Some((target, change)) = self.references.next_change() {
             return Some((RoundRequest::References, target, change));
         }
         if let Some((target, wanted)) = self.unwatched.pop_front() {
@@ -136,13 +136,13 @@ impl ReportRound {
             return Some((request, target, ReportTrees { reports }.into()));
         }
         let mut settle = SettleTrees {
-            watched: take_some(&mut self.unsettled.watched),
-            left: take_some(&mut self.unsettled.left),
+            watched: take_batch(&mut self.unsettled.watched),
+            left: take_batch(&mut self.unsettled.left),
             reported: Vec::new(),
         };
         // A settled file drops no more watchers.
         if self.unsettled.left.is_empty() {
-            settle.reported = take_some(&mut self.unsettled.reported);
+            settle.reported = take_batch(&mut self.unsettled.reported);
         }
         let needed = settle != SettleTrees::default();
         needed.then(|| (RoundRequest::Settle, self.shard, settle.into()))
@@ -177,11 +177,11 @@ impl ReportRound {
                     version: report.version,
                 });
             }
-            self.answered(report.child, report.version);
+            self.mark_answered(report.child, report.version);
         }
     }
 
-    fn answered(&mut self, child: InodeId, version: Time) {
+    fn mark_answered(&mut self, child: InodeId, version: Time) {
         self.progress = true;
         match self.open.get_mut(&child) {
             Some(open) if *open > 1 => *open -= 1,
@@ -204,7 +204,10 @@ impl ReportRound {
 }
 
 /// Groups items into requests of at most [`ROUND_MAX`], each for one shard.
-fn by_shard<T: Clone>(items: Vec<T>, shard: impl Fn(&T) -> ShardId) -> VecDeque<(ShardId, Vec<T>)> {
+fn group_by_shard<T: Clone>(
+    items: Vec<T>,
+    shard: impl Fn(&T) -> ShardId,
+) -> VecDeque<(ShardId, Vec<T>)> {
     let mut groups: BTreeMap<ShardId, Vec<T>> = BTreeMap::new();
     for item in items {
         groups.entry(shard(&item)).or_default().push(item);
@@ -217,7 +220,7 @@ fn by_shard<T: Clone>(items: Vec<T>, shard: impl Fn(&T) -> ShardId) -> VecDeque<
 }
 
 /// Takes as many items as fit into one request.
-fn take_some<T>(items: &mut Vec<T>) -> Vec<T> {
+fn take_batch<T>(items: &mut Vec<T>) -> Vec<T> {
     items.drain(..items.len().min(ROUND_MAX)).collect()
 }
 
@@ -254,8 +257,8 @@ mod tests {
         let mut round = ReportRound::new(dir.shard(), work);
         let files = vec![(dir, FILE)];
         let watch = RoundAction::Change(FILE.shard(), WatchFiles { files }.into());
-        assert_eq!(round.next(RoundEvent::Begun), watch);
-        let last = round.next(RoundEvent::Changed(None));
+        assert_eq!(round.next_action(RoundEvent::Begun), watch);
+        let last = round.next_action(RoundEvent::Changed(None));
         assert_eq!(last, RoundAction::End(RoundResult::NoProgress));
     }
 
@@ -276,16 +279,16 @@ mod tests {
                 ..TreeWork::default()
             };
             let mut round = ReportRound::new(FILE.shard(), work);
-            round.next(RoundEvent::Begun);
-            round.next(answer(false));
+            round.next_action(RoundEvent::Begun);
+            round.next_action(answer(false));
             let settle = SettleTrees {
                 reported,
                 left: vec![left],
                 watched: Vec::new(),
             };
             let settle = RoundAction::Change(FILE.shard(), settle.into());
-            assert_eq!(round.next(second), settle);
-            let last = round.next(RoundEvent::Changed(Some(ShardReply::Done)));
+            assert_eq!(round.next_action(second), settle);
+            let last = round.next_action(RoundEvent::Changed(Some(ShardReply::Done)));
             assert_eq!(last, RoundAction::End(result));
         }
     }

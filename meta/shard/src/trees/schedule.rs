@@ -40,14 +40,14 @@ struct RetryTime {
 
 impl ReportSchedule {
     /// The longest time to wait for the next change of a shard.
-    pub fn wait(&self, now: Duration) -> Duration {
+    pub fn max_wait(&self, now: Duration) -> Duration {
         let next = self.retries.values().map(|retry| retry.at).min();
         next.map_or(LEADERSHIP, |at| at.saturating_sub(now).min(LEADERSHIP))
     }
 
     /// The shards that need a round now. `changed` are those with accepted changes since the last
     /// call, and `led` those that this process leads.
-    pub fn due(
+    pub fn due_shards(
         &mut self,
         mut changed: BTreeSet<ShardId>,
         led: BTreeSet<ShardId>,
@@ -63,7 +63,7 @@ impl ReportSchedule {
     }
 
     /// Notes the result of a round.
-    pub fn ended(&mut self, shard: ShardId, result: RoundResult, now: Duration) {
+    pub fn end_round(&mut self, shard: ShardId, result: RoundResult, now: Duration) {
         let pause = match (result, self.retries.get(&shard)) {
             (RoundResult::Done, _) => {
                 self.retries.remove(&shard);
@@ -89,11 +89,17 @@ mod tests {
     fn shards_report_after_changes_and_after_elections() {
         let mut schedule = ReportSchedule::default();
         let now = Duration::ZERO;
-        let due = schedule.due(shards(&[2, 9]), shards(&[1, 2]), now);
+        let due = schedule.due_shards(shards(&[2, 9]), shards(&[1, 2]), now);
         assert_eq!(due, shards(&[1, 2]), "9 is led elsewhere");
-        assert_eq!(schedule.due(shards(&[]), shards(&[1, 2]), now), shards(&[]));
-        assert_eq!(schedule.due(shards(&[]), shards(&[2]), now), shards(&[]));
-        let again = schedule.due(shards(&[]), shards(&[1, 2]), now);
+        assert_eq!(
+            schedule.due_shards(shards(&[]), shards(&[1, 2]), now),
+            shards(&[])
+        );
+        assert_eq!(
+            schedule.due_shards(shards(&[]), shards(&[2]), now),
+            shards(&[])
+        );
+        let again = schedule.due_shards(shards(&[]), shards(&[1, 2]), now);
         assert_eq!(again, shards(&[1]), "it was led elsewhere meanwhile");
     }
 
@@ -101,19 +107,19 @@ mod tests {
     fn rounds_without_progress_pause_longer_each_time() {
         let mut schedule = ReportSchedule::default();
         let (shard, led) = (ShardId(1), shards(&[1]));
-        schedule.due(shards(&[]), led.clone(), Duration::ZERO);
+        schedule.due_shards(shards(&[]), led.clone(), Duration::ZERO);
         let mut now = Duration::ZERO;
         for seconds in [1, 2, 4, 5, 5] {
-            schedule.ended(shard, RoundResult::NoProgress, now);
-            assert_eq!(schedule.wait(now).as_secs(), seconds, "at most 5 s");
+            schedule.end_round(shard, RoundResult::NoProgress, now);
+            assert_eq!(schedule.max_wait(now).as_secs(), seconds, "at most 5 s");
         }
-        let early = schedule.due(shards(&[]), led.clone(), now + Duration::from_secs(15));
+        let early = schedule.due_shards(shards(&[]), led.clone(), now + Duration::from_secs(15));
         assert_eq!(early, shards(&[]));
         now += Duration::from_secs(16);
-        assert_eq!(schedule.due(shards(&[]), led.clone(), now), led);
-        schedule.ended(shard, RoundResult::Progress, now);
-        assert_eq!(schedule.wait(now), GATHER);
-        schedule.ended(shard, RoundResult::Done, now);
-        assert_eq!(schedule.wait(now), LEADERSHIP);
+        assert_eq!(schedule.due_shards(shards(&[]), led.clone(), now), led);
+        schedule.end_round(shard, RoundResult::Progress, now);
+        assert_eq!(schedule.max_wait(now), GATHER);
+        schedule.end_round(shard, RoundResult::Done, now);
+        assert_eq!(schedule.max_wait(now), LEADERSHIP);
     }
 }

@@ -12,7 +12,7 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
      img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// Refuses methods that write outside of the console, and adds the headers.
-pub(super) async fn harden(request: Request, next: Next) -> Response {
+pub(super) async fn harden_request(request: Request, next: Next) -> Response {
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
     let mut response = if reads || request.uri().path().starts_with(eggs_console::PREFIX) {
         next.run(request).await

@@ -36,16 +36,16 @@ eggs_obs::metric_table! {
 
 impl RegistryMetrics {
     /// Sets all gauges.
-    pub(crate) fn show(&self, seen: &AppliedState) {
+    pub(crate) fn update_gauges(&self, seen: &AppliedState) {
         let map = &seen.shared.view.map;
-        self.epoch.set(signed(map.epoch.0));
+        self.epoch.set(to_gauge(map.epoch.0));
         self.age.set(seen.age.as_secs_f64());
         self.backup_age
             .set(seen.shared.view.backup_age_ms as f64 / 1000.0);
         self.is_leader.set(i64::from(seen.is_leader));
-        self.show_health(seen);
-        self.show_data(&seen.shared.view.data.status);
-        self.show_groups(seen);
+        self.update_health(seen);
+        self.update_data(&seen.shared.view.data.status);
+        self.update_groups(seen);
         let up = seen
             .shared
             .view
@@ -57,47 +57,47 @@ impl RegistryMetrics {
         for (state, count) in by_state {
             self.nodes
                 .get_or_create(&[("state", state)])
-                .set(signed(count as u64));
+                .set(to_gauge(count as u64));
         }
-        self.show_totals(&ClusterTotals::of(map));
+        self.update_totals(&ClusterTotals::from_map(map));
         let services = seen.shared.view.services.iter();
         let slow = services.filter(|condition| condition.latency.found_slow);
-        self.slow.set(signed(slow.count() as u64));
+        self.slow.set(to_gauge(slow.count() as u64));
     }
 
-    fn show_data(&self, data: &eggs_proto::damage::DataStatus) {
+    fn update_data(&self, data: &eggs_proto::damage::DataStatus) {
         for (state, count) in [
             ("unreadable", data.unreadable),
             ("endangered", data.endangered),
             ("old_unreadable", data.old_unreadable),
         ] {
             let gauge = self.damaged.get_or_create(&[("state", state)]);
-            gauge.set(signed(count));
+            gauge.set(to_gauge(count));
         }
         let scrubbed = data.scrubbed.map_or(0, |time| time.0 / 1000);
-        self.scrubbed.set(signed(scrubbed));
+        self.scrubbed.set(to_gauge(scrubbed));
     }
 
-    fn show_health(&self, seen: &AppliedState) {
+    fn update_health(&self, seen: &AppliedState) {
         let health = seen.health();
         for severity in [Severity::Ok, Severity::Degraded, Severity::Down] {
             let those = health.findings.iter().filter(|f| f.severity == severity);
             let label = [("severity", severity_name(severity))];
             self.findings
                 .get_or_create(&label)
-                .set(signed(those.count() as u64));
+                .set(to_gauge(those.count() as u64));
         }
-        self.severity.set(number(health.severity));
+        self.severity.set(severity_number(health.severity));
         for code in HEALTH_CODES {
             let findings = health.findings.iter().filter(|f| f.code == code);
             let worst = findings.map(|f| f.severity).max();
             self.codes
                 .get_or_create(&[("code", code)])
-                .set(number(worst.unwrap_or(Severity::Ok)));
+                .set(severity_number(worst.unwrap_or(Severity::Ok)));
         }
     }
 
-    fn show_groups(&self, seen: &AppliedState) {
+    fn update_groups(&self, seen: &AppliedState) {
         let mut counts: BTreeMap<GroupCondition, u64> = [
             GroupCondition::Healthy,
             GroupCondition::AtRisk,
@@ -109,27 +109,27 @@ impl RegistryMetrics {
         .into();
         for info in &seen.shared.view.map.groups {
             *counts
-                .entry(GroupCondition::of(&seen.shared.view, info))
+                .entry(GroupCondition::classify(&seen.shared.view, info))
                 .or_default() += 1;
         }
         for (condition, count) in counts {
             let label = [("state", group_state_name(condition))];
-            self.groups.get_or_create(&label).set(signed(count));
+            self.groups.get_or_create(&label).set(to_gauge(count));
         }
     }
 
-    fn show_totals(&self, totals: &ClusterTotals) {
+    fn update_totals(&self, totals: &ClusterTotals) {
         self.services.clear();
         for (state, count) in &totals.states {
             let label = [("state", show_state(*state))];
             self.services
                 .get_or_create(&label)
-                .set(signed(*count as u64));
+                .set(to_gauge(*count as u64));
         }
         for (class, of_class) in &totals.classes {
             let label = [("class", class_label(*class))];
             let set = |family: &eggs_obs::GaugeBy, value| {
-                family.get_or_create(&label).set(signed(value));
+                family.get_or_create(&label).set(to_gauge(value));
             };
             set(&self.capacity, of_class.capacity_bytes);
             set(&self.writable, of_class.writable_capacity_bytes);
@@ -140,7 +140,7 @@ impl RegistryMetrics {
     }
 }
 
-const fn number(severity: Severity) -> i64 {
+const fn severity_number(severity: Severity) -> i64 {
     match severity {
         Severity::Ok => 0,
         Severity::Degraded => 1,
@@ -155,6 +155,6 @@ const fn class_label(class: StorageClass) -> &'static str {
     }
 }
 
-fn signed(value: u64) -> i64 {
+fn to_gauge(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }

@@ -48,17 +48,17 @@ pub(crate) async fn serve_http(
             .merge(console.guard_status(status))
             .route_layer(middleware::from_fn(hardening::require_tls)),
     };
-    server.run(router(web, pages), stop).await;
+    server.run(build_router(web, pages), stop).await;
 }
 
 /// The routes that describe the cluster.
 fn status_routes(web: Arc<HttpContext>) -> Router {
     Router::new()
-        .route("/api/v1/status", get(status))
-        .route("/api/v1/map", get(map))
-        .route("/api/v1/targets", get(targets))
-        .route("/metrics", get(show_metrics))
-        .route("/health/cluster", get(cluster))
+        .route("/api/v1/status", get(get_status))
+        .route("/api/v1/map", get(get_map))
+        .route("/api/v1/targets", get(get_targets))
+        .route("/metrics", get(get_metrics))
+        .route("/health/cluster", get(probe_cluster))
         .merge(dashboard::status_routes())
         .route_layer(middleware::from_fn(leave_raft_thread))
         .with_state(web)
@@ -68,47 +68,49 @@ fn status_routes(web: Arc<HttpContext>) -> Router {
 async fn leave_raft_thread(request: axum::extract::Request, next: middleware::Next) -> Response {
     let runtime = tokio::runtime::Handle::current();
     let answered = tokio::task::spawn_blocking(move || runtime.block_on(next.run(request)));
-    answered.await.unwrap_or_else(|error| unreadable(&error))
+    answered
+        .await
+        .unwrap_or_else(|error| fault_response(&error))
 }
 
 /// Adds the health probes, which need neither TLS nor a token.
-fn router(web: Arc<HttpContext>, pages: Router) -> Router {
+fn build_router(web: Arc<HttpContext>, pages: Router) -> Router {
     Router::new()
-        .route("/health/live", get(live))
-        .route("/health/ready", get(ready))
+        .route("/health/live", get(probe_live))
+        .route("/health/ready", get(probe_ready))
         .with_state(web)
         .merge(pages)
         .fallback(async || (StatusCode::NOT_FOUND, "not found\n"))
-        .layer(middleware::from_fn(hardening::harden))
+        .layer(middleware::from_fn(hardening::harden_request))
 }
 
-async fn status(State(web): State<Arc<HttpContext>>) -> Response {
-    json(&web, StatusCode::OK, |seen| {
+async fn get_status(State(web): State<Arc<HttpContext>>) -> Response {
+    json_response(&web, StatusCode::OK, |seen| {
         let cached = &seen.shared.status_page;
         if let Some(page) = cached.get() {
             return Ok(page.clone());
         }
-        let page = serde_json::to_vec(&seen.status())?;
+        let page = serde_json::to_vec(&seen.status_json())?;
         Ok(cached.get_or_init(|| page.into()).clone())
     })
 }
 
-async fn map(State(web): State<Arc<HttpContext>>) -> Response {
-    json(&web, StatusCode::OK, |seen| {
+async fn get_map(State(web): State<Arc<HttpContext>>) -> Response {
+    json_response(&web, StatusCode::OK, |seen| {
         serde_json::to_vec(&MapReport::new(&seen.shared.view.map))
     })
 }
 
-async fn targets(State(web): State<Arc<HttpContext>>) -> Response {
-    json(&web, StatusCode::OK, |seen| {
+async fn get_targets(State(web): State<Arc<HttpContext>>) -> Response {
+    json_response(&web, StatusCode::OK, |seen| {
         serde_json::to_vec(&ScrapeTarget::all(&seen.cluster_name, &seen.shared.view))
     })
 }
 
 /// Returns 503 if an operation does not work; 200 otherwise, even with reduced redundancy.
-async fn cluster(State(web): State<Arc<HttpContext>>) -> Response {
+async fn probe_cluster(State(web): State<Arc<HttpContext>>) -> Response {
     let mut status = StatusCode::OK;
-    let response = json(&web, StatusCode::OK, |seen| {
+    let response = json_response(&web, StatusCode::OK, |seen| {
         let health = seen.health_json();
         if health.severity == Severity::Down {
             status = StatusCode::SERVICE_UNAVAILABLE;
@@ -118,37 +120,37 @@ async fn cluster(State(web): State<Arc<HttpContext>>) -> Response {
     (status, response).into_response()
 }
 
-async fn show_metrics(State(web): State<Arc<HttpContext>>) -> Response {
+async fn get_metrics(State(web): State<Arc<HttpContext>>) -> Response {
     match web.encode_metrics() {
         Ok(text) => answer_scrape(text),
-        Err(fault) => unreadable(&fault),
+        Err(fault) => fault_response(&fault),
     }
 }
 
-async fn live(State(web): State<Arc<HttpContext>>) -> Response {
-    answer_probe(web.live())
+async fn probe_live(State(web): State<Arc<HttpContext>>) -> Response {
+    answer_probe(web.check_live())
 }
 
-async fn ready(State(web): State<Arc<HttpContext>>) -> Response {
-    answer_probe(web.ready())
+async fn probe_ready(State(web): State<Arc<HttpContext>>) -> Response {
+    answer_probe(web.check_ready())
 }
 
-fn json<T: IntoResponse>(
+fn json_response<T: IntoResponse>(
     web: &HttpContext,
     status: StatusCode,
     write: impl FnOnce(&AppliedState) -> serde_json::Result<T>,
 ) -> Response {
-    let seen = match web.look() {
+    let seen = match web.read_state() {
         Ok(seen) => seen,
-        Err(fault) => return unreadable(&fault),
+        Err(fault) => return fault_response(&fault),
     };
     match write(&seen) {
         Ok(body) => (status, [(header::CONTENT_TYPE, "application/json")], body).into_response(),
-        Err(error) => unreadable(&error),
+        Err(error) => fault_response(&error),
     }
 }
 
-fn unreadable(error: &dyn std::fmt::Display) -> Response {
+fn fault_response(error: &dyn std::fmt::Display) -> Response {
     tracing::error!(%error, "the registry's state cannot be shown");
     (
         StatusCode::INTERNAL_SERVER_ERROR,

@@ -46,7 +46,7 @@ impl HttpContext {
     }
 
     /// Reads the state that this replica has applied. It blocks.
-    pub(super) fn look(&self) -> Result<AppliedState, Fault> {
+    pub(super) fn read_state(&self) -> Result<AppliedState, Fault> {
         let group = &self.replica.group;
         let shared = self.replica.shared_view()?;
         Ok(AppliedState {
@@ -57,28 +57,28 @@ impl HttpContext {
             age: self
                 .replica
                 .state_age
-                .note(shared.view.map.time, Instant::now()),
+                .update_age(shared.view.map.time, Instant::now()),
             shared,
         })
     }
 
     /// Reads the applied state, and lets `read` add what only it needs.
-    pub(super) fn look_further<T>(
+    pub(super) fn read_state_with<T>(
         &self,
         read: impl FnOnce(&dyn StoreRead, &AppliedState) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        let seen = self.look()?;
+        let seen = self.read_state()?;
         self.replica.group.read_local(|store| read(store, &seen))
     }
 
     /// Returns the reason if the process should be restarted.
-    pub(super) fn live(&self) -> Result<(), String> {
-        self.health.live()
+    pub(super) fn check_live(&self) -> Result<(), String> {
+        self.health.check_live()
     }
 
     /// Returns the reason if this replica knows no leader.
-    pub(super) fn ready(&self) -> Result<(), String> {
-        self.live()?;
+    pub(super) fn check_ready(&self) -> Result<(), String> {
+        self.check_live()?;
         match self.replica.group.leader() {
             Some(_) => Ok(()),
             None => Err("the registry has no leader".into()),
@@ -87,9 +87,9 @@ impl HttpContext {
 
     /// The metrics as OpenMetrics text, with current gauges.
     pub(super) fn encode_metrics(&self) -> Result<String, Fault> {
-        let seen = self.look()?;
+        let seen = self.read_state()?;
         let table = self.table.lock();
-        table.show(&seen);
+        table.update_gauges(&seen);
         Ok(self.metrics.encode())
     }
 }

@@ -12,7 +12,7 @@ use eggs_proto::registry::{
 };
 use eggs_proto::settings::SettingChange;
 use eggs_proto::{CallError, CallResult};
-use eggs_registry_state::{RegistryCommand, certificates, client_identities};
+use eggs_registry_state::{RegistryCommand, client_identities, read_certificates};
 
 use crate::operation::{AuditEntry, Caller, Operation, RequestContext, SERVERS};
 
@@ -20,7 +20,9 @@ impl Operation for GetSettings {
     const CALLER: Caller<Self> = Caller::Role(SERVERS);
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        let settings = cx.read(|store| cx.replica.read_settings(store)).await?;
+        let settings = cx
+            .read_state(|store| cx.replica.read_settings(store))
+            .await?;
         Ok((*settings).clone())
     }
 }
@@ -114,7 +116,7 @@ impl Operation for ListIdentities {
     const CALLER: Caller<Self> = Caller::Role(SERVERS);
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        cx.read(client_identities).await
+        cx.read_state(client_identities).await
     }
 }
 
@@ -156,9 +158,14 @@ impl Operation for GetRateAllowance {
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
         let name = &cx.peer.identity.as_ref().ok_or(CallError::Forbidden)?.name;
-        let settings = cx.read(|store| cx.replica.read_settings(store)).await?;
+        let settings = cx
+            .read_state(|store| cx.replica.read_settings(store))
+            .await?;
         let limits = settings.limits_of(name);
-        Ok(cx.replica.shares.share(name, limits, self, Instant::now()))
+        Ok(cx
+            .replica
+            .shares
+            .grant_allowance(name, limits, self, Instant::now()))
     }
 }
 
@@ -166,7 +173,7 @@ impl Operation for ListCertificates {
     const CALLER: Caller<Self> = Caller::Authority;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        cx.read(certificates).await
+        cx.read_state(read_certificates).await
     }
 }
 

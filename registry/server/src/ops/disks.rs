@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use eggs_host::not_read;
+use eggs_host::read_error;
 use eggs_proto::ProcessRole::{Blocks, Gc, Shard};
 use eggs_proto::location::{REVIEWS_MAX, ReviewProgress};
 use eggs_proto::registry::{
@@ -10,7 +10,7 @@ use eggs_proto::registry::{
     SetServiceState,
 };
 use eggs_proto::{CallResult, NAMED_ENTRIES_MAX, PAGE_DISKS_MAX};
-use eggs_registry_state::{SERVICES_PER_NODE_MAX, reviews, service_keys};
+use eggs_registry_state::{SERVICES_PER_NODE_MAX, read_reviews, service_keys};
 
 use crate::operation::{AuditEntry, Caller, Operation, RequestContext, SERVERS, check_length};
 use crate::view_cache::SharedView;
@@ -20,7 +20,8 @@ impl Operation for GetKeys {
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
         check_length(&self.services, NAMED_ENTRIES_MAX)?;
-        cx.read(|store| service_keys(store, self.services)).await
+        cx.read_state(|store| service_keys(store, self.services))
+            .await
     }
 }
 
@@ -42,8 +43,8 @@ impl Operation for ListDisks {
     const CALLER: Caller<Self> = Caller::Unrestricted;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        let ready = cx.replica.group.ready_to_read(cx.deadline).await;
-        ready.map_err(not_read)?;
+        let ready = cx.replica.group.wait_readable(cx.deadline).await;
+        ready.map_err(read_error)?;
         let page = cx.replica.answer_from_view(move |SharedView { view, .. }| {
             view.disks_after(self.after).take(PAGE_DISKS_MAX).collect()
         });
@@ -55,7 +56,7 @@ impl Operation for ListReviews {
     const CALLER: Caller<Self> = Caller::Unrestricted;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        let all = cx.read(reviews).await?;
+        let all = cx.read_state(read_reviews).await?;
         Ok(all.into_iter().take(REVIEWS_MAX).collect())
     }
 }
@@ -74,7 +75,7 @@ impl Operation for ReportLatencies {
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
         check_length(&self.disks, SERVICES_PER_NODE_MAX)?;
         cx.replica.accept_reporter(self.node, &[])?;
-        cx.replica.paces.put(self.node, self.disks);
+        cx.replica.paces.store_report(self.node, self.disks);
         Ok(())
     }
 }
@@ -84,7 +85,7 @@ impl Operation for ReportDamage {
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
         cx.replica.accept_reporter(self.0, &[])?;
-        cx.replica.damage.put(self.0, Instant::now());
+        cx.replica.damage.record_report(self.0, Instant::now());
         Ok(())
     }
 }
@@ -94,6 +95,6 @@ impl Operation for ListDamageReporters {
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
         cx.replica.require_leader()?;
-        Ok(cx.replica.damage.recent(Instant::now()))
+        Ok(cx.replica.damage.recent_reporters(Instant::now()))
     }
 }

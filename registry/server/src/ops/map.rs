@@ -1,7 +1,7 @@
 //! Requests for the cluster map, which any replica answers (ADR 88).
 
 use bytes::Bytes;
-use eggs_host::not_read;
+use eggs_host::read_error;
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::registry::{GetMap, RegistryReply};
 use eggs_proto::{AccessRight, CallError, CallResult, MapPart, NAMED_ENTRIES_MAX, Quota};
@@ -9,7 +9,7 @@ use eggs_registry_state::{fill_epoch, map_changes, map_version, named_entries};
 
 use crate::map_replies::MapVersion;
 use crate::operation::{Caller, EncodedReply, Operation, RequestContext, check_length};
-use crate::replica::{Replica, unreadable};
+use crate::replica::{Replica, unreadable_state};
 
 /// A restricted client sees only the quotas of its own directories.
 impl Operation<EncodedReply> for GetMap {
@@ -20,16 +20,16 @@ impl Operation<EncodedReply> for GetMap {
         let Self { known, known_fills } = self;
         let (replica, identity) = (cx.replica, cx.peer.identity.clone());
         let is_shown = move |quota: &Quota| {
-            (identity.as_ref()).is_none_or(|it| it.grants(quota.dir, AccessRight::Read))
+            (identity.as_ref()).is_none_or(|it| it.has_right(quota.dir, AccessRight::Read))
         };
         let group = &replica.group;
-        let point = group.ready_to_read_anywhere(cx.deadline).await;
-        let changes = group.read_at(point.map_err(not_read)?, |store| match known {
+        let point = group.wait_readable_anywhere(cx.deadline).await;
+        let changes = group.read_at(point.map_err(read_error)?, |store| match known {
             Some(known) => encoded_changes(replica, store, (known, known_fills), &is_shown),
             None => Ok(None),
         });
         let changes = changes.ok_or_else(being_replaced)?;
-        if let Some(reply) = changes.map_err(unreadable)? {
+        if let Some(reply) = changes.map_err(unreadable_state)? {
             return Ok(EncodedReply(reply));
         }
         let whole = replica.answer_from_view(move |shared| {
@@ -70,7 +70,7 @@ fn encoded_changes(
     (changes.quotas.iter_mut()).for_each(|all| all.retain(is_shown));
     let reply = encode_reply(RegistryReply::MapChanges(changes));
     if is_for_all {
-        replica.map_replies.put((known, current), reply.clone());
+        replica.map_replies.insert((known, current), reply.clone());
     }
     Ok(Some(reply))
 }
@@ -80,8 +80,8 @@ impl Operation for MapPart {
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
         let replica = cx.replica;
-        let point = replica.group.ready_to_read_anywhere(cx.deadline).await;
-        let point = point.map_err(not_read)?;
+        let point = replica.group.wait_readable_anywhere(cx.deadline).await;
+        let point = point.map_err(read_error)?;
         match self {
             Self::After { node, service } => {
                 let page =
@@ -93,7 +93,7 @@ impl Operation for MapPart {
                 check_length(&services, NAMED_ENTRIES_MAX)?;
                 let read =
                     (replica.group).read_at(point, |it| named_entries(it, &nodes, &services));
-                read.ok_or_else(being_replaced)?.map_err(unreadable)
+                read.ok_or_else(being_replaced)?.map_err(unreadable_state)
             }
         }
     }

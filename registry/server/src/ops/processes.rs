@@ -86,10 +86,10 @@ impl Operation for Heartbeat {
         check_length(&self.leads, GROUPS_MAX)?;
         check_length(&self.services, SERVICES_PER_NODE_MAX)?;
         cx.replica.accept_reporter(self.node, &self.services)?;
-        cx.replica.beats.put(self);
+        cx.replica.beats.store_heartbeat(self);
         let deadline = cx.deadline.min(Instant::now() + CONFIRM_TIMEOUT);
         let cx = RequestContext { deadline, ..*cx };
-        let epochs = cx.read(|store| Ok((map_version(store)?.0, fill_epoch(store)?)));
+        let epochs = cx.read_state(|store| Ok((map_version(store)?.0, fill_epoch(store)?)));
         let confirmed = epochs.await.ok().zip(eggs_rpc::clock::agreed_date());
         Ok(confirmed.map(|((epoch, fill_epoch), date)| HeartbeatAck {
             epoch,
@@ -104,7 +104,7 @@ impl Operation for LocationClaim {
     const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        if cx.read(|store| is_granted(store, &self)).await? {
+        if cx.read_state(|store| is_granted(store, &self)).await? {
             return Ok(ClaimVerdicts::granted(&self));
         }
         let (node, address) = (self.node, self.address.clone());
@@ -167,7 +167,7 @@ impl Operation for RetireNode {
 
 /// Refuses a process whose name only another registry can have bound.
 async fn require_bound(cx: &RequestContext<'_>, node: NodeId) -> CallResult<()> {
-    if cx.read(|store| is_bound(store, node)).await? {
+    if cx.read_state(|store| is_bound(store, node)).await? {
         return Ok(());
     }
     tracing::warn!(

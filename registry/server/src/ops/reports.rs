@@ -14,8 +14,8 @@ use eggs_proto::registry::{
 use eggs_proto::replicas::TROUBLES_MAX;
 use eggs_proto::{CallError, CallResult, InvalidArgument, Refusal};
 use eggs_registry_state::{
-    GROUPS_MAX, RegistryCommand, is_described, is_news, members, replica_report, schemes_need_note,
-    space_of,
+    GROUPS_MAX, RegistryCommand, is_described, is_news, read_members, replica_report,
+    schemes_need_note, space_of,
 };
 
 use crate::operation::{
@@ -28,10 +28,10 @@ impl Operation for ReportMembers {
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
         check_length(&self.groups, GROUPS_MAX)?;
-        let compared = cx.read(|store| {
+        let compared = cx.read_state(|store| {
             let (mut news, mut newer) = (Vec::new(), Vec::new());
             for reported in self.groups {
-                match members(store, reported.group)? {
+                match read_members(store, reported.group)? {
                     Some(known) if known.version == reported.version => {}
                     Some(known) if known.version > reported.version => newer.push(known),
                     Some(_) | None => news.push(reported),
@@ -55,7 +55,9 @@ impl Operation for ReportReplicas {
         let report = &self.report;
         check_length(&report.troubles, TROUBLES_MAX)?;
         check_length(&report.equal, TROUBLES_MAX)?;
-        let known = cx.read(|store| replica_report(store, self.node)).await?;
+        let known = cx
+            .read_state(|store| replica_report(store, self.node))
+            .await?;
         let has_no_news = known.troubles == report.troubles && known.equal == report.equal;
         if has_no_news && known.position == report.position.or(known.position) {
             return Ok(());
@@ -68,7 +70,9 @@ impl Operation for GetStorePosition {
     const CALLER: Caller<Self> = Caller::Itself(METADATA_SERVERS, |it| it.node);
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        let known = cx.read(|store| replica_report(store, self.node)).await?;
+        let known = cx
+            .read_state(|store| replica_report(store, self.node))
+            .await?;
         Ok(known.position)
     }
 }
@@ -78,7 +82,7 @@ impl Operation for ReportSpace {
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
         let Self { node, report } = self;
-        let known = cx.read(|store| space_of(store, node)).await?;
+        let known = cx.read_state(|store| space_of(store, node)).await?;
         if known.is_none() && report.level == SpaceLevel::Ample {
             return Ok(());
         }
@@ -95,7 +99,7 @@ impl Operation for ReportSchemes {
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
         check_length(&self.in_use, SCHEMES_MAX)?;
-        let has_news = cx.read(|store| schemes_need_note(store, &self.in_use));
+        let has_news = cx.read_state(|store| schemes_need_note(store, &self.in_use));
         if !has_news.await? {
             return Ok(());
         }
@@ -123,7 +127,9 @@ impl Operation for ReportActivity {
         if !cx.replica.read_local(|store| is_described(store, node))? {
             return Err(Refusal::NotFound.into());
         }
-        cx.replica.activity.put(node, report, Instant::now());
+        cx.replica
+            .activity
+            .store_report(node, report, Instant::now());
         Ok(())
     }
 }
@@ -134,7 +140,7 @@ impl Operation for ReportWork {
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
         cx.replica.require_leader()?;
         let Self { node, progress } = self;
-        cx.replica.work.put(node, progress, Instant::now());
+        cx.replica.work.store_report(node, progress, Instant::now());
         ListWork.serve(cx).await
     }
 }
@@ -143,7 +149,7 @@ impl Operation for DataNews {
     const CALLER: Caller<Self> = Caller::Role(&[Shard, Gc]);
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
-        if !cx.read(|store| is_news(store, &self)).await? {
+        if !cx.read_state(|store| is_news(store, &self)).await? {
             return Ok(());
         }
         cx.propose(self).await
@@ -154,7 +160,7 @@ impl Operation for GetClock {
     const CALLER: Caller<Self> = Caller::Unrestricted;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        let skewed = cx.replica.clocks.skewed(Instant::now());
+        let skewed = cx.replica.clocks.skewed_nodes(Instant::now());
         let sample = sample_clock(cx.replica)?;
         Ok(ClockReading { sample, skewed })
     }
@@ -164,7 +170,9 @@ impl Operation for ReportClock {
     const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        cx.replica.clocks.note(self.node, self.skew, Instant::now());
+        cx.replica
+            .clocks
+            .record_skew(self.node, self.skew, Instant::now());
         let (sample, skewed) = (sample_clock(cx.replica)?, Vec::new());
         Ok(ClockReading { sample, skewed })
     }

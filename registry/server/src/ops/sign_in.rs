@@ -52,7 +52,7 @@ impl Operation for VerifyToken {
     const IS_FORWARDED: bool = false;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        let grant = cx.read(|store| dashboard_grant(store, self.0, eggs_rpc::clock::date()));
+        let grant = cx.read_state(|store| dashboard_grant(store, self.0, eggs_rpc::clock::date()));
         Ok(grant.await?.ok_or(Refusal::NotFound)?)
     }
 }
@@ -90,7 +90,7 @@ impl Operation for ListMetricsTokens {
     const IS_FORWARDED: bool = false;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        cx.read(metrics_tokens).await
+        cx.read_state(metrics_tokens).await
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use eggs_host::not_read;
+use eggs_host::read_error;
 use eggs_proto::CallResult;
 use eggs_proto::recovery::LastKnown;
 use eggs_proto::registry::{
@@ -10,7 +10,7 @@ use eggs_proto::registry::{
     ListWork,
 };
 use eggs_registry_state::{
-    ClusterView, data_status, health, lost_processes, observed_time, registry_without_quorum,
+    ClusterView, check_health, data_status, lost_processes, observed_time, registry_without_quorum,
     upgrade_status,
 };
 
@@ -27,7 +27,7 @@ impl Operation for GetLastKnown {
         let map = cx.replica.read_local(ClusterView::read)?.map.first_page();
         let mut heard = cx.node.heard_peers();
         heard.push(node);
-        let survey = cx.replica.group.survey().await;
+        let survey = cx.replica.group.survey_log().await;
         let mut findings = Vec::new();
         if let Some(survey) = survey.filter(|survey| !survey.has_quorum(|v| heard.contains(v))) {
             let mut silent = survey.voters.concat();
@@ -36,8 +36,8 @@ impl Operation for GetLastKnown {
             silent.dedup();
             findings.push(registry_without_quorum(&silent));
         }
-        ProcessManager::of_environment().adapt(&mut findings, &map);
-        let health = HealthReport::of(findings);
+        ProcessManager::of_environment().adapt_remedies(&mut findings, &map);
+        let health = HealthReport::from_findings(findings);
         Ok(LastKnown { node, map, health })
     }
 }
@@ -46,11 +46,11 @@ impl Operation for GetHealth {
     const CALLER: Caller<Self> = Caller::Unrestricted;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        let ready = cx.replica.group.ready_to_read(cx.deadline).await;
-        ready.map_err(not_read)?;
+        let ready = cx.replica.group.wait_readable(cx.deadline).await;
+        ready.map_err(read_error)?;
         let report = cx.replica.answer_from_view(|SharedView { view, .. }| {
-            let mut health = health(view);
-            ProcessManager::of_environment().adapt(&mut health.findings, &view.map);
+            let mut health = check_health(view);
+            ProcessManager::of_environment().adapt_remedies(&mut health.findings, &view.map);
             health
         });
         report.await
@@ -61,7 +61,7 @@ impl Operation for GetDataStatus {
     const CALLER: Caller<Self> = Caller::Unrestricted;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        cx.read(data_status).await
+        cx.read_state(data_status).await
     }
 }
 
@@ -69,7 +69,8 @@ impl Operation for ListWork {
     const CALLER: Caller<Self> = Caller::Unrestricted;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        let read = cx.read(|store| Ok((cx.replica.read_settings(store)?, observed_time(store)?)));
+        let read =
+            cx.read_state(|store| Ok((cx.replica.read_settings(store)?, observed_time(store)?)));
         let (settings, time) = read.await?;
         Ok(cx.replica.work.status(&settings, time, Instant::now()))
     }
@@ -79,7 +80,7 @@ impl Operation for GetUpgradeStatus {
     const CALLER: Caller<Self> = Caller::Unrestricted;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        cx.read(upgrade_status).await
+        cx.read_state(upgrade_status).await
     }
 }
 
@@ -87,6 +88,6 @@ impl Operation for ListLostProcesses {
     const CALLER: Caller<Self> = Caller::Unrestricted;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        cx.read(lost_processes).await
+        cx.read_state(lost_processes).await
     }
 }

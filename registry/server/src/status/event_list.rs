@@ -54,7 +54,7 @@ impl EventPage {
             let (kind, detail) = (event.kind, visible_detail(event, role));
             format!("{kind:?} {id} {name} {} {detail}", event.text)
         };
-        let is_wanted = |event: &ClusterEvent| query.matches(|| words(event));
+        let is_wanted = |event: &ClusterEvent| query.matches_filter(|| words(event));
         let mut found = latest_events(store, query.before.map(EventNumber), count + 1, is_wanted)?;
         let has_more = found.len() > count;
         found.truncate(count);

@@ -14,7 +14,7 @@ use eggs_proto::activity::{DiskDevice, Traffic};
 use eggs_proto::registry::Severity;
 use eggs_proto::{BlockServiceId, BlockServiceInfo, NodeId, NodeInfo, ProcessRole, ServiceState};
 use eggs_registry_state::{
-    ClusterActivity, ClusterView, FillLevel, HostRecord, ServiceCondition, devices, hosts,
+    ClusterActivity, ClusterView, FillLevel, HostRecord, ServiceCondition, read_devices, read_hosts,
 };
 use serde::Serialize;
 
@@ -34,8 +34,8 @@ pub(crate) struct HostInventory {
 impl HostInventory {
     pub(crate) fn read(store: &dyn StoreRead) -> Result<Self, Fault> {
         Ok(Self {
-            hosts: hosts(store)?,
-            devices: devices(store)?,
+            hosts: read_hosts(store)?,
+            devices: read_devices(store)?,
             activity: ClusterActivity::read(store)?,
         })
     }
@@ -140,7 +140,7 @@ fn is_troubled(disk: &BlockServiceInfo) -> bool {
         ServiceState::Decommissioned => false,
         ServiceState::NoRead | ServiceState::NoWrite | ServiceState::Stale => true,
         ServiceState::Active => {
-            let fill = FillLevel::of(disk.capacity_bytes, disk.available_bytes);
+            let fill = FillLevel::from_space(disk.capacity_bytes, disk.available_bytes);
             disk.capacity_bytes > 0 && matches!(fill, FillLevel::Full)
         }
     }
@@ -160,7 +160,7 @@ impl HostEntry<'_> {
         }
     }
 
-    fn link(&self) -> HostLink {
+    fn to_host_link(&self) -> HostLink {
         HostLink {
             id: self.id.clone(),
             name: self.name.clone(),
@@ -248,7 +248,11 @@ impl<'a> HostFleet<'a> {
     pub(super) fn host_links(&self) -> BTreeMap<NodeId, HostLink> {
         let mut links = BTreeMap::new();
         for host in &self.hosts {
-            links.extend(host.processes.iter().map(|info| (info.node, host.link())));
+            links.extend(
+                host.processes
+                    .iter()
+                    .map(|info| (info.node, host.to_host_link())),
+            );
         }
         links
     }
@@ -268,8 +272,8 @@ impl<'a> HostFleet<'a> {
             words
         };
         let found = self.hosts.iter();
-        let found = found.filter(|host| query.matches(|| words(host)));
-        query.cut(found.collect(), |host| self.show_host(host))
+        let found = found.filter(|host| query.matches_filter(|| words(host)));
+        query.select_page(found.collect(), |host| self.show_host(host))
     }
 
     /// `/api/v1/hosts/ID`; `None` if there is no such host.
@@ -279,7 +283,7 @@ impl<'a> HostFleet<'a> {
             let described = self.inventory.hosts.get(&info.node);
             let mut process = NodeJson::new(self.view, info, 0);
             process.started_ms = described.map_or(info.started, |known| known.since).0;
-            let rates = self.rates(&[*info]);
+            let rates = self.sum_rates(&[*info]);
             ProcessJson { process, rates }
         };
         Some(HostDetailJson {
@@ -297,7 +301,7 @@ impl<'a> HostFleet<'a> {
             }
             let words = |disk| format!("{} {}{}", host.name, host.id, self.disk_words(disk));
             let disks = host.disks.iter();
-            let disks = disks.filter(|(disk, _)| query.matches(|| words(*disk)));
+            let disks = disks.filter(|(disk, _)| query.matches_filter(|| words(*disk)));
             found.extend(disks.map(|disk| (rank, host, *disk)));
         }
         found.sort_by_cached_key(|(rank, _, (disk, _))| {
@@ -306,13 +310,13 @@ impl<'a> HostFleet<'a> {
             let is_given_up = disk.state == ServiceState::Decommissioned;
             (!is_troubled(disk), is_given_up, *rank, disk.node, place)
         });
-        query.cut(found, |(_, host, (disk, condition))| {
+        query.select_page(found, |(_, host, (disk, condition))| {
             let seen_ago_ms = self.view.map.time.ms_since(disk.last_seen);
             let device = self.inventory.devices.get(&disk.service);
             DiskJson {
                 service: ServiceJson::new(disk, condition, seen_ago_ms),
                 device: device.cloned().unwrap_or_default(),
-                host: host.link(),
+                host: host.to_host_link(),
             }
         })
     }
@@ -329,7 +333,7 @@ impl<'a> HostFleet<'a> {
         words
     }
 
-    fn rates(&self, processes: &[&NodeInfo]) -> Option<RatesJson> {
+    fn sum_rates(&self, processes: &[&NodeInfo]) -> Option<RatesJson> {
         let (activity, mut sum) = (self.inventory.activity.as_ref()?, Traffic::default());
         for info in processes {
             sum.add(activity.of_process(info.node));
@@ -348,7 +352,7 @@ impl<'a> HostFleet<'a> {
         let domain_names = domains.iter().take(NAMES_MAX).map(ToString::to_string);
         let processes = host.processes.iter().take(NAMES_MAX);
         HostJson {
-            link: host.link(),
+            link: host.to_host_link(),
             state: severity_name(host.severity()),
             process_names: processes.map(|info| info.node.to_string()).collect(),
             domain_names: domain_names.collect(),
@@ -360,7 +364,7 @@ impl<'a> HostFleet<'a> {
             disks_troubled: disks.iter().filter(|disk| is_troubled(disk)).count(),
             capacity_bytes: sum(|disk| disk.capacity_bytes),
             available_bytes: sum(|disk| disk.available_bytes),
-            rates: self.rates(&host.processes),
+            rates: self.sum_rates(&host.processes),
         }
     }
 }

@@ -36,7 +36,7 @@ pub(crate) struct ListPage<T> {
 
 impl ListQuery {
     /// Returns true if the text contains all words of the filter. Makes the text only if needed.
-    pub(super) fn matches(&self, text: impl FnOnce() -> String) -> bool {
+    pub(super) fn matches_filter(&self, text: impl FnOnce() -> String) -> bool {
         let mut words = self.filter.split_whitespace().take(WORDS_MAX).peekable();
         if words.peek().is_none() {
             return true;
@@ -46,7 +46,7 @@ impl ListQuery {
     }
 
     /// Shows the rows of the page that was asked for, or of the last page if the list has shrunk.
-    pub(super) fn cut<T, U>(&self, all: Vec<T>, show: impl FnMut(T) -> U) -> ListPage<U> {
+    pub(super) fn select_page<T, U>(&self, all: Vec<T>, show: impl FnMut(T) -> U) -> ListPage<U> {
         let total = all.len();
         let page = self.page.min(total.saturating_sub(1) / PAGE_ROWS);
         let rows = all.into_iter().skip(page * PAGE_ROWS).take(PAGE_ROWS);
@@ -90,9 +90,9 @@ mod tests {
             page: usize::MAX,
             ..ListQuery::default()
         };
-        assert!(query.matches(|| "hdd zl2A9 Stale".into()));
-        assert!(!query.matches(|| "hdd zl2A9 active".into()));
-        let last = query.cut((0..=PAGE_ROWS).collect(), |row| row);
+        assert!(query.matches_filter(|| "hdd zl2A9 Stale".into()));
+        assert!(!query.matches_filter(|| "hdd zl2A9 active".into()));
+        let last = query.select_page((0..=PAGE_ROWS).collect(), |row| row);
         assert_eq!((last.page, last.rows), (1, vec![PAGE_ROWS]));
     }
 

@@ -104,7 +104,7 @@ struct ClassJson {
 impl AppliedState {
     /// The cluster's health, with findings about this replica itself.
     pub(crate) fn health(&self) -> HealthReport {
-        let mut findings = eggs_registry_state::health(&self.shared.view).findings;
+        let mut findings = eggs_registry_state::check_health(&self.shared.view).findings;
         // A leader commits every second, unless it has lost its majority.
         if self.leader.is_none() || (self.is_leader && self.age > OLD) {
             findings.push(HealthFinding {
@@ -130,8 +130,8 @@ impl AppliedState {
                 remedy: format!("tail DIR/log/{}.log", self.node),
             });
         }
-        ProcessManager::of_environment().adapt(&mut findings, &self.shared.view.map);
-        HealthReport::of(findings)
+        ProcessManager::of_environment().adapt_remedies(&mut findings, &self.shared.view.map);
+        HealthReport::from_findings(findings)
     }
 
     /// The health findings as JSON.
@@ -163,12 +163,12 @@ impl AppliedState {
     }
 
     /// The whole cluster in one document, for scripts.
-    pub(crate) fn status(&self) -> StatusJson {
+    pub(crate) fn status_json(&self) -> StatusJson {
         let show_node = |info| NodeJson::new(&self.shared.view, info, self.age_ms());
         StatusJson {
             served: self.served_by(),
             health: self.health_json(),
-            totals: TotalsJson::new(&ClusterTotals::of(&self.shared.view.map)),
+            totals: TotalsJson::new(&ClusterTotals::from_map(&self.shared.view.map)),
             groups: GroupJson::all(&self.shared.view),
             domains: DomainJson::all(&self.shared.view, self.age_ms()),
             nodes: self.shared.view.map.nodes.iter().map(show_node).collect(),

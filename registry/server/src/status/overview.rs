@@ -92,7 +92,7 @@ impl OverviewJson {
         Ok(Self {
             served: seen.served_by(),
             health: seen.health_json(),
-            totals: TotalsJson::new(&ClusterTotals::of(&seen.shared.view.map)),
+            totals: TotalsJson::new(&ClusterTotals::from_map(&seen.shared.view.map)),
             host_states: fleet.count_hosts(),
             hosts: fleet.first_hosts(ROWS),
             groups: seen.shared.view.map.groups.len(),
@@ -109,7 +109,7 @@ fn count_served(view: &ClusterView) -> usize {
     let stalled = troubles.filter(|(_, kind)| *kind == TroubleKind::Stalled);
     let stalled: Vec<GroupId> = stalled.map(|((group, _), _)| group).collect();
     let is_served = |(number, info): &(u16, &GroupInfo)| {
-        GroupCondition::of(view, info) <= GroupCondition::AtRisk
+        GroupCondition::classify(view, info) <= GroupCondition::AtRisk
             && !stalled.contains(&GroupId(*number))
     };
     (0..).zip(&view.map.groups).filter(is_served).count()
@@ -157,11 +157,11 @@ impl HostFleet<'_> {
             format!("{} {} {identity}", name.address, name.program)
         };
         let all = self.inventory.activity.iter().flat_map(|sum| &sum.clients);
-        let found = all.filter(|(name, _)| query.matches(|| words(name)));
+        let found = all.filter(|(name, _)| query.matches_filter(|| words(name)));
         let show = |(name, traffic): &(ClientName, Traffic)| ClientJson {
             name: name.clone(),
             rates: RatesJson::new(*traffic),
         };
-        query.cut(found.collect(), show)
+        query.select_page(found.collect(), show)
     }
 }

@@ -33,7 +33,7 @@ impl GroupJson {
             .zip(&view.map.groups)
             .map(|(number, info)| Self {
                 group: GroupId(number).to_string(),
-                state: group_state_name(GroupCondition::of(view, info)),
+                state: group_state_name(GroupCondition::classify(view, info)),
                 leader: info.leader.map(|leader| leader.to_string()),
                 replicas: info.replicas.iter().map(replica).collect(),
             })
@@ -96,7 +96,7 @@ impl ServiceJson {
             reads: condition.latency.reads,
             writes: condition.latency.writes,
             io_errors: condition.io_errors,
-            fill: FillLevel::of(info.capacity_bytes, info.available_bytes),
+            fill: FillLevel::from_space(info.capacity_bytes, info.available_bytes),
             seen_ago_ms,
         }
     }

@@ -15,7 +15,7 @@ use crate::support::{CALL, PATIENCE, Replicas};
 /// A registry that has a leader and a date.
 pub async fn start_registry() -> Replicas {
     let replicas = Replicas::start(1).await;
-    replicas.client().refresh(PATIENCE).await.unwrap();
+    replicas.client().refresh_map(PATIENCE).await.unwrap();
     replicas
         .status_when(0, "a date", |_| clock::agreed_date().is_some())
         .await;
@@ -28,7 +28,7 @@ async fn block_server_gets_no_keys_and_cannot_change_other_servers() {
     let thief = replicas.client_as(named("blocks99"));
     let mut allowed = Vec::new();
     for request in forbidden() {
-        if thief.registry(request.clone(), CALL).await != Err(GroupError::Forbidden) {
+        if thief.call_registry(request.clone(), CALL).await != Err(GroupError::Forbidden) {
             allowed.push(request.kind());
         }
     }
@@ -38,7 +38,7 @@ async fn block_server_gets_no_keys_and_cannot_change_other_servers() {
     for name in ["blocks99", "gc0", "cdc0", "shard0", "client"] {
         let peer = replicas.client_as(named(name));
         assert_eq!(
-            peer.keys(&[eggs_proto::BlockServiceId(1)], CALL)
+            peer.fetch_keys(&[eggs_proto::BlockServiceId(1)], CALL)
                 .await
                 .is_ok(),
             name == "shard0",
@@ -75,9 +75,9 @@ async fn an_expired_process_renews_its_certificate_but_a_forgotten_copy_does_not
             .claims()
             .has_expired(clock::date())
     );
-    process.refresh(CALL).await.unwrap();
+    process.refresh_map(CALL).await.unwrap();
     assert_eq!(copy.check_in().await, Err(Refusal::Expired.into()));
-    let refused = copy.registry(GetSettings, CALL / 10).await;
+    let refused = copy.call_registry(GetSettings, CALL / 10).await;
     assert!(refused.is_err());
     replicas.stop().await;
 }

@@ -35,7 +35,7 @@ async fn add_host(client: &ClusterClient, host: u32) {
         service,
         ..registration(host, StorageClass::Hdd)
     });
-    let program = client.registry(
+    let program = client.call_registry(
         ReportProgram {
             node,
             program: program_version(),
@@ -44,7 +44,7 @@ async fn add_host(client: &ClusterClient, host: u32) {
     );
     program.await.unwrap();
     let address = format!("10.20.0.{host}:7003");
-    let registered = client.registry(
+    let registered = client.call_registry(
         RegisterNode {
             node,
             address,
@@ -58,7 +58,7 @@ async fn add_host(client: &ClusterClient, host: u32) {
         service,
         ..report(host % 10, StorageClass::Hdd)
     });
-    let beat = client.heartbeat(
+    let beat = client.send_heartbeat(
         Heartbeat {
             node,
             leads: vec![],
@@ -81,7 +81,7 @@ async fn add_host(client: &ClusterClient, host: u32) {
             disks: bays().map(|(bay, id)| (id, device(bay))).collect(),
         },
     };
-    client.registry(describe, PATIENCE).await.unwrap();
+    client.call_registry(describe, PATIENCE).await.unwrap();
 }
 
 /// Reports that one client reads a mebibyte a second from a host.
@@ -104,7 +104,7 @@ async fn report_load(client: &ClusterClient, host: u32) {
     };
     let node = NodeId::new(ProcessRole::Blocks, host);
     let request = ReportActivity { node, report };
-    client.registry(request, PATIENCE).await.unwrap();
+    client.call_registry(request, PATIENCE).await.unwrap();
 }
 
 async fn get(address: SocketAddr, path: &str) -> Value {
@@ -152,7 +152,7 @@ async fn a_thousand_disks_make_small_answers_that_survive_a_restart() {
         page["rows"][0].is_object()
     })
     .await;
-    let by_hand = client.registry(
+    let by_hand = client.call_registry(
         SetServiceState {
             service: disk(42, 7),
             state: ServiceState::NoWrite,
@@ -240,16 +240,16 @@ async fn map_changes_are_small_and_fill_levels_are_sent_on_request() {
     let changed = disk(7, 3);
     let ask = async |known, known_fills| {
         let request = GetMap { known, known_fills };
-        client.registry(request, PATIENCE).await.unwrap()
+        client.call_registry(request, PATIENCE).await.unwrap()
     };
     let state = ServiceState::NoWrite;
-    client.refresh(PATIENCE).await.unwrap();
+    client.refresh_map(PATIENCE).await.unwrap();
     let set = SetServiceState {
         service: changed,
         state,
     };
-    client.registry(set, PATIENCE).await.unwrap();
-    client.refresh(PATIENCE).await.unwrap();
+    client.call_registry(set, PATIENCE).await.unwrap();
+    client.refresh_map(PATIENCE).await.unwrap();
     assert_eq!(client.map().service(changed).unwrap().state, state);
     assert_eq!(client.map().services.len(), 1020);
 
@@ -264,7 +264,7 @@ async fn map_changes_are_small_and_fill_levels_are_sent_on_request() {
         filled.available_bytes = filled.capacity_bytes / 100 * percent;
         let node = NodeId::new(ProcessRole::Blocks, 7);
         client
-            .heartbeat(
+            .send_heartbeat(
                 Heartbeat {
                     node,
                     leads: vec![],

@@ -53,7 +53,7 @@ async fn bind(client: &ClusterClient, replicas: &Replicas, id: u32) {
     let label: serde_json::Value = serde_json::from_slice(&label).unwrap();
     let incarnation = label["incarnation"].as_u64().unwrap();
     let bound = client
-        .registry(claim_name(shuckle(id), incarnation), PATIENCE)
+        .call_registry(claim_name(shuckle(id), incarnation), PATIENCE)
         .await;
     assert_eq!(bound, Ok(()));
 }
@@ -112,7 +112,7 @@ async fn a_replica_whose_directory_is_gone_is_refused_and_replaced() {
     replicas.stop_one(0).await;
     until("two of three go on", async || {
         matches!(
-            client.registry(claim_name(shuckle(9), 1), CALL).await,
+            client.call_registry(claim_name(shuckle(9), 1), CALL).await,
             Ok(())
         )
     })
@@ -158,7 +158,9 @@ async fn each_replica_in_turn_loses_its_directory_and_is_filled_under_a_new_name
         members.push(heir);
         members.sort();
         members_become(&client, &members).await;
-        let claim = client.registry(claim_name(shuckle(id), 1), PATIENCE).await;
+        let claim = client
+            .call_registry(claim_name(shuckle(id), 1), PATIENCE)
+            .await;
         assert_eq!(
             claim,
             Err(Refusal::Exists.into()),
@@ -178,7 +180,9 @@ async fn each_replica_in_turn_loses_its_directory_and_is_filled_under_a_new_name
         replicas.start_with(fills_empty(&replicas, id)).await;
     }
     members_become(&client, &members).await;
-    let claim = client.registry(claim_name(shuckle(1), 2), PATIENCE).await;
+    let claim = client
+        .call_registry(claim_name(shuckle(1), 2), PATIENCE)
+        .await;
     assert_eq!(claim, Err(Refusal::Exists.into()));
     replicas.stop().await;
 }
@@ -223,18 +227,18 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
     let client = replicas.client();
     let shard = NodeId::new(ProcessRole::Shard, 0);
     client
-        .registry(claim_name(shard, 7), PATIENCE)
+        .call_registry(claim_name(shard, 7), PATIENCE)
         .await
         .unwrap();
     assert_eq!(
         client
-            .registry(ConfirmName(claim_name(shard, 7)), PATIENCE)
+            .call_registry(ConfirmName(claim_name(shard, 7)), PATIENCE)
             .await,
         Ok(())
     );
     assert_eq!(
         client
-            .registry(ConfirmName(claim_name(shard, 8)), PATIENCE)
+            .call_registry(ConfirmName(claim_name(shard, 8)), PATIENCE)
             .await,
         Err(Refusal::Exists.into())
     );
@@ -250,13 +254,13 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
     replicas.start_one(0).await;
     assert_eq!(
         client
-            .registry(ConfirmName(claim_name(shard, 7)), PATIENCE)
+            .call_registry(ConfirmName(claim_name(shard, 7)), PATIENCE)
             .await,
         Err(Refusal::NotFound.into())
     );
     let address = "127.0.0.1:9".to_owned();
     let _refused_or_not = client
-        .registry(
+        .call_registry(
             ReportProgram {
                 node: shard,
                 program: eggs_cluster::program_version(),
@@ -264,7 +268,7 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
             CALL,
         )
         .await;
-    let registered = client.registry(
+    let registered = client.call_registry(
         RegisterNode {
             node: shard,
             address: address.clone(),
@@ -281,12 +285,12 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
     replicas.start_with(anew).await;
     assert_eq!(
         client
-            .registry(ConfirmName(claim_name(shard, 7)), PATIENCE)
+            .call_registry(ConfirmName(claim_name(shard, 7)), PATIENCE)
             .await,
         Ok(())
     );
     client
-        .registry(
+        .call_registry(
             ReportProgram {
                 node: shard,
                 program: eggs_cluster::program_version(),
@@ -295,7 +299,7 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
         )
         .await
         .unwrap();
-    let registered = client.registry(
+    let registered = client.call_registry(
         RegisterNode {
             node: shard,
             address,

@@ -54,7 +54,7 @@ async fn issue(replicas: &Replicas, renewal: RenewalRule) -> ClientIdentity {
         identity: identity(renewal),
     };
     let server = replicas.client();
-    server.registry(request, CALL).await.unwrap()
+    server.call_registry(request, CALL).await.unwrap()
 }
 
 /// One request of each kind that restricted clients may not send.
@@ -65,7 +65,7 @@ pub fn forbidden() -> Vec<RegistryRequest> {
 /// The same requests. Those that name a process name this one.
 pub fn requests_about(node: NodeId) -> Vec<RegistryRequest> {
     let (member, condition) = blocks(1);
-    let token = TokenHash::of("code");
+    let token = TokenHash::of_token("code");
     let limits = QuotaLimits {
         bytes_max: None,
         files_max: None,
@@ -270,7 +270,7 @@ async fn restricted_client_reads_the_map_and_cannot_make_changes() {
             counts_old: false,
         });
         let set = SetQuota { dir, limits };
-        server.registry(set, CALL).await.unwrap();
+        server.call_registry(set, CALL).await.unwrap();
     }
     let issued = issue(&replicas, RenewalRule::ByOperator).await;
     let thief = replicas.client_as(credentials(&issued));
@@ -282,7 +282,7 @@ async fn restricted_client_reads_the_map_and_cannot_make_changes() {
     let missing: Vec<&str> = all.filter(|kind| !kinds.contains(kind)).collect();
     assert_eq!(missing, ["GetMap", "GetMapPart", "GetRateAllowance"]);
     for request in forbidden() {
-        let answer = thief.registry(request.clone(), CALL).await;
+        let answer = thief.call_registry(request.clone(), CALL).await;
         let denied = matches!(&answer, Err(GroupError::Refused(Refusal::Denied(_))));
         assert!(denied, "{request:?}: {answer:?}");
     }
@@ -317,7 +317,7 @@ async fn client_renews_its_credential_until_revoked() {
     let revoke = RevokeIdentity {
         name: "team-a".into(),
     };
-    replicas.client().registry(revoke, CALL).await.unwrap();
+    replicas.client().call_registry(revoke, CALL).await.unwrap();
     for known in [&old, &new] {
         let client = replicas.client_as(credentials(known));
         let began = Instant::now();
@@ -341,7 +341,7 @@ async fn pages_tell_a_restricted_client_no_more_than_others() {
             counts_old: false,
         }),
     };
-    server.registry(set, CALL).await.unwrap();
+    server.call_registry(set, CALL).await.unwrap();
     let issued = issue(&replicas, RenewalRule::ByOperator).await;
     let epoch = server.fetch_map(CALL).await.unwrap().epoch;
 

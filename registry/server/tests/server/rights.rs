@@ -103,11 +103,12 @@ async fn each_request_is_forbidden_to_all_but_its_senders() {
         ("gc", "gc1", "gc1", "gc2"),
     ] {
         let client = replicas.client_as(named(credential));
-        let permits = async |request: RegistryRequest| match client.registry(request, CALL).await {
-            Ok(_) | Err(GroupError::Refused(_)) => true,
-            Err(GroupError::Forbidden) => false,
-            Err(error) => panic!("{role}: {error}"),
-        };
+        let permits =
+            async |request: RegistryRequest| match client.call_registry(request, CALL).await {
+                Ok(_) | Err(GroupError::Refused(_)) => true,
+                Err(GroupError::Forbidden) => false,
+                Err(error) => panic!("{role}: {error}"),
+            };
         for ((kind, own), (_, other)) in all_requests(own).into_iter().zip(all_requests(other)) {
             let senders = found.entry(kind).or_default();
             match (permits(own).await, permits(other).await) {

@@ -47,12 +47,12 @@ fn client_of(replicas: &Replicas, role: DashboardRole) -> ClusterClient {
 }
 
 async fn ask<R: TypedRequest>(client: &ClusterClient, request: R) -> Result<R::Reply, GroupError> {
-    client.registry(request, PATIENCE).await
+    client.call_registry(request, PATIENCE).await
 }
 
 async fn issue_code(client: &ClusterClient, expected: DashboardRole) -> String {
     let code = format!("code{}", next_number());
-    let reply = ask(client, IssueSignInCode(TokenHash::of(&code))).await;
+    let reply = ask(client, IssueSignInCode(TokenHash::of_token(&code))).await;
     let grant = reply.unwrap();
     assert_eq!(grant.kind, TokenKind::Code(expected));
     code
@@ -62,7 +62,7 @@ async fn issue_code(client: &ClusterClient, expected: DashboardRole) -> String {
 pub async fn start_session(replicas: &Replicas, role: DashboardRole) -> String {
     let code = issue_code(&client_of(replicas, role), role).await;
     let cookie = format!("session-of-{code}");
-    let (code, session) = (TokenHash::of(&code), TokenHash::of(&cookie));
+    let (code, session) = (TokenHash::of_token(&code), TokenHash::of_token(&cookie));
     let request = CodeExchange { code, session };
     ask(&replicas.client(), request).await.unwrap();
     cookie
@@ -132,7 +132,7 @@ async fn a_visitor_gets_no_status(replicas: &Replicas) {
 }
 
 async fn a_follower_lends_no_role(replicas: &Replicas, id: u32) {
-    let code = TokenHash::of(&format!("direct{id}"));
+    let code = TokenHash::of_token(&format!("direct{id}"));
     let body = encode(&IssueSignInCode(code).into_call(None)).into();
     let (rpc, address) = (client_of(replicas, User).rpc().clone(), replicas.peers[&id]);
     let reply = rpc.call(address, MessageKind::Registry, PATIENCE, body, Bytes::new());
@@ -168,7 +168,7 @@ async fn a_link_works_once_and_sign_out_ends_the_session(replicas: &Replicas, id
 async fn a_token_reads_status_until_it_is_revoked(replicas: &Replicas) {
     let issue = IssueMetricsToken {
         name: "prometheus".into(),
-        token: TokenHash::of("token"),
+        token: TokenHash::of_token("token"),
     };
     assert!(
         ask(&client_of(replicas, User), issue.clone())

@@ -46,7 +46,7 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
             for node in &nodes {
                 let us = if node.index() == SLOW { slow_us } else { 5_000 };
                 let told = client
-                    .registry(
+                    .call_registry(
                         ReportLatencies {
                             node: *node,
                             disks: vec![pace(node.index(), us)],
@@ -67,11 +67,15 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
     let before = until(ServiceState::Active, 900_000).await;
     let after = until(ServiceState::NoWrite, 900_000).await;
     assert!(after > before);
-    let disks = client.disks(CALL).await.unwrap();
+    let disks = client.fetch_disks(CALL).await.unwrap();
     let known = disks.iter().find(|disk| disk.pace.service == slow).unwrap();
     assert_eq!(known.reason, Some(StateReason::Slow));
     assert_eq!(known.pace, pace(SLOW, 900_000));
-    let findings = client.registry(GetHealth, CALL).await.unwrap().findings;
+    let findings = client
+        .call_registry(GetHealth, CALL)
+        .await
+        .unwrap()
+        .findings;
     let finding = findings.iter().find(|f| f.code == "BLOCK_SERVICE_SLOW");
     assert!(finding.unwrap().what.contains("fd5"), "{finding:?}");
     let status = replicas

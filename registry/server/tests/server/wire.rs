@@ -26,7 +26,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     let (member, condition) = blocks(3);
     let hdd = disk(3, StorageClass::Hdd);
     let beat = || {
-        client.heartbeat(
+        client.send_heartbeat(
             Heartbeat {
                 node: member.node,
                 leads: vec![],
@@ -52,7 +52,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     assert_eq!(unknown, (Refusal::NotFound), "register first");
     let services = member.services.clone();
     client
-        .registry(
+        .call_registry(
             ReportProgram {
                 node: member.node,
                 program: eggs_cluster::program_version(),
@@ -62,7 +62,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
         .await
         .unwrap();
     client
-        .registry(
+        .call_registry(
             RegisterNode {
                 node: member.node,
                 address: member.address.clone(),
@@ -84,7 +84,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     assert_eq!((now, capacity), (ServiceState::Active, 8_000_000_000_000));
     assert_eq!(
         client
-            .registry(
+            .call_registry(
                 GetMap {
                     known: Some(epoch),
                     known_fills: None
@@ -98,7 +98,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     );
 
     wait_for(ServiceState::Stale).await;
-    let HealthReport { severity, findings } = client.registry(GetHealth, CALL).await.unwrap();
+    let HealthReport { severity, findings } = client.call_registry(GetHealth, CALL).await.unwrap();
     assert_eq!(severity, Severity::Down);
     assert!(
         findings
@@ -123,11 +123,11 @@ async fn clients_see_the_map_and_never_a_key() {
     };
     let client = replicas.client_as(test_cluster::named("client"));
     assert_eq!(
-        refusal(client.registry(register.clone(), CALL).await),
+        refusal(client.call_registry(register.clone(), CALL).await),
         Refusal::Forbidden
     );
     server
-        .registry(
+        .call_registry(
             ReportProgram {
                 node: member.node,
                 program: eggs_cluster::program_version(),
@@ -136,9 +136,9 @@ async fn clients_see_the_map_and_never_a_key() {
         )
         .await
         .unwrap();
-    server.registry(register.clone(), CALL).await.unwrap();
-    server.registry(register, CALL).await.unwrap();
-    let beat = client.heartbeat(
+    server.call_registry(register.clone(), CALL).await.unwrap();
+    server.call_registry(register, CALL).await.unwrap();
+    let beat = client.send_heartbeat(
         Heartbeat {
             node: member.node,
             leads: vec![],
@@ -149,11 +149,14 @@ async fn clients_see_the_map_and_never_a_key() {
     assert_eq!(refusal(beat.await), Refusal::Forbidden);
     let map = client.fetch_map(CALL).await.unwrap();
     let disks: Vec<_> = map.services.iter().map(|info| info.service).collect();
-    assert_eq!(refusal(client.keys(&disks, CALL).await), Refusal::Forbidden);
-    assert_eq!(server.keys(&disks, CALL).await.unwrap().len(), 2);
+    assert_eq!(
+        refusal(client.fetch_keys(&disks, CALL).await),
+        Refusal::Forbidden
+    );
+    assert_eq!(server.fetch_keys(&disks, CALL).await.unwrap().len(), 2);
 
     let hdd = disk(1, StorageClass::Hdd);
-    let by_client = client.registry(
+    let by_client = client.call_registry(
         SetServiceState {
             service: hdd,
             state: ServiceState::NoWrite,
@@ -162,7 +165,7 @@ async fn clients_see_the_map_and_never_a_key() {
     );
     assert_eq!(refusal(by_client.await), Refusal::Forbidden);
     server
-        .registry(
+        .call_registry(
             SetServiceState {
                 service: hdd,
                 state: ServiceState::NoWrite,
@@ -173,7 +176,7 @@ async fn clients_see_the_map_and_never_a_key() {
         .unwrap();
     let map = client.fetch_map(CALL).await.unwrap();
     assert_eq!(map.service(hdd).unwrap().state, ServiceState::NoWrite);
-    let nonsense = server.registry(
+    let nonsense = server.call_registry(
         SetServiceState {
             service: hdd,
             state: ServiceState::Stale,
@@ -197,7 +200,7 @@ async fn the_registry_registers_itself_and_remembers() {
     let client = replicas.client();
     let (member, _) = blocks(1);
     client
-        .registry(
+        .call_registry(
             ReportProgram {
                 node: member.node,
                 program: eggs_cluster::program_version(),
@@ -207,7 +210,7 @@ async fn the_registry_registers_itself_and_remembers() {
         .await
         .unwrap();
     client
-        .registry(
+        .call_registry(
             RegisterNode {
                 node: member.node,
                 address: member.address,

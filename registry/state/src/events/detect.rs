@@ -46,7 +46,7 @@ pub fn detect_events(
     }
     events.extend(finding_events(findings, &mut unseen));
     let departed = unseen.0.into_values();
-    events.extend(departed.map(|(subject, noted)| departure(subject, noted)));
+    events.extend(departed.map(|(subject, noted)| departure_event(subject, noted)));
     events.truncate(NEW_EVENTS_MAX);
     Ok(events)
 }
@@ -99,14 +99,14 @@ fn disk_changes(
             node,
             former_node,
             state,
-            why: reason.map_or("", explain),
+            why: reason.map_or("", explain_reason),
         };
         changes.entry(change).or_default().push((info.service, now));
     }
     changes
 }
 
-const fn explain(reason: StateReason) -> &'static str {
+const fn explain_reason(reason: StateReason) -> &'static str {
     match reason {
         StateReason::ByHand => " (by hand)",
         StateReason::Silent => " (silent)",
@@ -185,7 +185,7 @@ fn finding_events(findings: &[HealthFinding], unseen: &mut UnseenConditions) -> 
 }
 
 /// The event of a subject that is gone.
-fn departure(subject: EventSubject, noted: NotedCondition) -> NewEvent {
+fn departure_event(subject: EventSubject, noted: NotedCondition) -> NewEvent {
     let (kind, name) = match subject {
         EventSubject::Process(node) => (EventKind::Process, node.to_string()),
         EventSubject::Disk(service) => (EventKind::Disk, format!("disk {service}")),

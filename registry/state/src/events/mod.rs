@@ -185,7 +185,7 @@ pub fn latest_events(
 }
 
 /// Appends an event, and removes the oldest one from a full log.
-pub(crate) fn append(tx: &mut Transaction<'_>, mut event: ClusterEvent) -> Result<(), Fault> {
+pub(crate) fn append_event(tx: &mut Transaction<'_>, mut event: ClusterEvent) -> Result<(), Fault> {
     let last = latest_events(tx.store, None, 1, |_| true)?;
     let number = last.first().map_or(0, |(last, _)| last.0) + 1;
     for text in [&mut event.text, &mut event.detail] {

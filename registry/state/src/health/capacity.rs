@@ -14,7 +14,7 @@ use crate::{ClassTotals, ClusterTotals, ClusterView, FillLevel, SchemeNeeds};
 const LIST_POLICIES: &str = "eggscli policy list";
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
-    let (totals, demands) = (&ClusterTotals::of(&view.map), &view.demands);
+    let (totals, demands) = (&ClusterTotals::from_map(&view.map), &view.demands);
     if totals.classes.is_empty() {
         findings.push(HealthFinding {
             code: "NO_BLOCK_SERVICES".into(),
@@ -133,7 +133,7 @@ fn check_space(
 ) {
     let healthy = totals.domains_writable;
     // Disks that are silent have no space to offer, but they are not full.
-    let level = FillLevel::of(totals.writable_capacity_bytes, totals.available_bytes);
+    let level = FillLevel::from_space(totals.writable_capacity_bytes, totals.available_bytes);
     if healthy >= least && totals.domains_with_space < least {
         findings.push(HealthFinding {
             code: "CLUSTER_FULL".into(),

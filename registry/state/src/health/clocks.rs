@@ -5,7 +5,7 @@ use eggs_proto::CLOCK_SKEW_MS_MAX;
 use eggs_proto::clock::ClockSkew;
 use eggs_proto::registry::{HealthFinding, Severity};
 
-use super::words::{count, list};
+use super::words::{show_count, show_list};
 use crate::ClusterView;
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -18,11 +18,11 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         findings.extend(future_dates(view));
         return;
     }
-    let processes = count(named.len(), "process has", "processes have");
+    let processes = show_count(named.len(), "process has", "processes have");
     findings.push(HealthFinding {
         code: "CLOCK_SKEW".into(),
         severity: Severity::Degraded,
-        what: format!("{processes} a wrong clock: {}", list(&named)),
+        what: format!("{processes} a wrong clock: {}", show_list(&named)),
         affects: "such a process uses the date of the cluster; mounts on its host \
                   give files wrong dates"
             .into(),
@@ -33,7 +33,8 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
 /// The finding ends by itself if the step was the error, and the clocks return.
 fn future_dates(view: &ClusterView) -> Option<HealthFinding> {
     let (before, now) = (view.data.stepped_back_from, view.map.time);
-    let step = ClockSkew::of(before, now).filter(|_| before.ms_since(now) > CLOCK_SKEW_MS_MAX)?;
+    let step =
+        ClockSkew::between(before, now).filter(|_| before.ms_since(now) > CLOCK_SKEW_MS_MAX)?;
     Some(HealthFinding {
         code: "DATES_IN_FUTURE".into(),
         severity: Severity::Degraded,

@@ -4,14 +4,14 @@ use eggs_proto::location::DiskReview;
 use eggs_proto::registry::{HealthFinding, Severity};
 use eggs_proto::{ProcessRole, SHARD_COUNT};
 
-use super::words::{count, list};
+use super::words::{show_count, show_list};
 use crate::ClusterView;
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
-    findings.extend(copies(view));
-    findings.extend(missing(view));
-    findings.extend(reviewed(view, |review| review.is_moved).map(|disks| {
-        HealthFinding {
+    findings.extend(copies_finding(view));
+    findings.extend(missing_finding(view));
+    findings.extend(
+        describe_reviews(view, |review| review.is_moved).map(|disks| HealthFinding {
             code: "DISK_MOVED".into(),
             severity: Severity::Degraded,
             what: format!("disks have moved to another failure domain: {disks}"),
@@ -19,10 +19,10 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
                       blocks again"
                 .into(),
             remedy: "eggscli gc damaged".into(),
-        }
-    }));
+        }),
+    );
     findings.extend(
-        reviewed(view, |review| review.is_behind).map(|disks| HealthFinding {
+        describe_reviews(view, |review| review.is_behind).map(|disks| HealthFinding {
             code: "DISK_ROLLED_BACK".into(),
             severity: Severity::Degraded,
             what: format!("disks have lost blocks, or were rolled back or cloned: {disks}"),
@@ -32,7 +32,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     );
 }
 
-fn copies(view: &ClusterView) -> Option<HealthFinding> {
+fn copies_finding(view: &ClusterView) -> Option<HealthFinding> {
     let copies = view.contenders.iter();
     let copies = copies.filter_map(|copy| Some((copy, copy.original.as_ref()?)));
     let remedy = match copies.clone().next()?.0.claimant.node.role() {
@@ -55,7 +55,7 @@ fn copies(view: &ClusterView) -> Option<HealthFinding> {
         severity: Severity::Degraded,
         what: format!(
             "the registry refuses these clones: {}",
-            list(&described.collect::<Vec<_>>())
+            show_list(&described.collect::<Vec<_>>())
         ),
         affects: "a clone takes over if it starts while its original is down; stop \
                   the clone and erase it"
@@ -65,7 +65,7 @@ fn copies(view: &ClusterView) -> Option<HealthFinding> {
 }
 
 /// Disks that are silent although their process runs.
-fn missing(view: &ClusterView) -> Option<HealthFinding> {
+fn missing_finding(view: &ClusterView) -> Option<HealthFinding> {
     let disks = view.map.services.iter().zip(&view.services);
     let missing = disks
         .filter(|(info, state)| state.stale && !state.is_decommissioned() && view.is_up(info.node))
@@ -78,8 +78,8 @@ fn missing(view: &ClusterView) -> Option<HealthFinding> {
         severity: Severity::Degraded,
         what: format!(
             "{} unmounted, emptied, replaced or hung: {}",
-            count(names.len(), "disk is", "disks are"),
-            list(&names)
+            show_count(names.len(), "disk is", "disks are"),
+            show_list(&names)
         ),
         affects: "files with blocks on these disks need degraded reads and have \
                   reduced redundancy"
@@ -89,7 +89,7 @@ fn missing(view: &ClusterView) -> Option<HealthFinding> {
 }
 
 /// `2 disks (a, b); 40 % of the shards are reviewed`.
-fn reviewed(view: &ClusterView, is_meant: fn(&DiskReview) -> bool) -> Option<String> {
+fn describe_reviews(view: &ClusterView, is_meant: fn(&DiskReview) -> bool) -> Option<String> {
     let reviews = view.reviews.iter().filter(|review| is_meant(review));
     let disks: Vec<_> = reviews.clone().map(|review| review.service).collect();
     let left: usize = reviews.map(|review| review.shards_left.len()).sum();
@@ -97,7 +97,7 @@ fn reviewed(view: &ClusterView, is_meant: fn(&DiskReview) -> bool) -> Option<Str
     let percent = (all.saturating_sub(left) * 100).checked_div(all)?;
     Some(format!(
         "{} ({}); {percent} % of the shards are reviewed",
-        count(disks.len(), "disk", "disks"),
-        list(&disks)
+        show_count(disks.len(), "disk", "disks"),
+        show_list(&disks)
     ))
 }

@@ -5,7 +5,7 @@ use eggs_proto::registry::{HealthFinding, Severity};
 use eggs_proto::work::WorkKind;
 use eggs_proto::{PLACEMENT_SLACK_BYTES, SHARD_COUNT};
 
-use super::words::{count, list};
+use super::words::{show_count, show_list};
 use crate::{ClusterView, DataView};
 
 const LIST_FILES: &str = "eggscli gc damaged";
@@ -13,15 +13,15 @@ const LIST_FILES: &str = "eggscli gc damaged";
 /// Runs after the checks of capacity, which explain most refused writes better.
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let data = &view.data;
-    findings.extend(unreadable(data));
-    findings.extend(endangered(data));
-    findings.extend(unreachable(view));
+    findings.extend(unreadable_finding(data));
+    findings.extend(endangered_finding(data));
+    findings.extend(unreachable_finding(view));
     findings.extend(scrub_behind(data));
     let is_explained = findings.iter().any(|found| {
         let explains = ["CLUSTER_FULL", "FAILURE_DOMAINS_BELOW_SCHEME"];
         found.severity == Severity::Down && explains.contains(&found.code.as_str())
     });
-    findings.extend(data.refused.filter(|_| !is_explained).map(refused));
+    findings.extend(data.refused.filter(|_| !is_explained).map(refused_finding));
 }
 
 /// The remedy of a finding that background work ends, unless an operator has paused that work.
@@ -41,10 +41,10 @@ fn files_have(data: &DataView, number: u64) -> String {
     } else {
         ""
     };
-    format!("{least}{}", count(number, "file has", "files have"))
+    format!("{least}{}", show_count(number, "file has", "files have"))
 }
 
-fn unreadable(data: &DataView) -> Option<HealthFinding> {
+fn unreadable_finding(data: &DataView) -> Option<HealthFinding> {
     let number = Some(data.status.unreadable).filter(|number| *number > 0)?;
     Some(HealthFinding {
         code: "FILES_UNREADABLE".into(),
@@ -60,7 +60,7 @@ fn unreadable(data: &DataView) -> Option<HealthFinding> {
     })
 }
 
-fn endangered(data: &DataView) -> Option<HealthFinding> {
+fn endangered_finding(data: &DataView) -> Option<HealthFinding> {
     let what = match (data.status.endangered, data.uncounted_shards) {
         (0, 0) if data.has_degraded_write => "a file was just written with missing blocks".into(),
         (0, 0) => return None,
@@ -101,7 +101,7 @@ fn scrub_behind(data: &DataView) -> Option<HealthFinding> {
 }
 
 /// Heartbeats do not prove that a server can be reached: its address may be wrong, or blocked.
-fn unreachable(view: &ClusterView) -> Option<HealthFinding> {
+fn unreachable_finding(view: &ClusterView) -> Option<HealthFinding> {
     let mut nodes = view.data.unreachable.clone();
     nodes.retain(|node| view.is_up(*node));
     let first = view.map.node(*nodes.first()?)?;
@@ -110,8 +110,8 @@ fn unreachable(view: &ClusterView) -> Option<HealthFinding> {
         severity: Severity::Degraded,
         what: format!(
             "{} heartbeats, but the collector gets no response: {}",
-            count(nodes.len(), "process sends", "processes send"),
-            list(&nodes)
+            show_count(nodes.len(), "process sends", "processes send"),
+            show_list(&nodes)
         ),
         affects: format!(
             "clients may not reach its blocks; check that {} is its address, and \
@@ -122,7 +122,7 @@ fn unreachable(view: &ClusterView) -> Option<HealthFinding> {
     })
 }
 
-fn refused(cause: RefusedWrite) -> HealthFinding {
+fn refused_finding(cause: RefusedWrite) -> HealthFinding {
     let (severity, what, affects) = match cause {
         RefusedWrite::NoRoom {
             scheme,

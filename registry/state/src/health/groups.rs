@@ -3,7 +3,7 @@
 use eggs_proto::registry::{HealthFinding, Severity};
 use eggs_proto::{GroupId, GroupInfo, NodeId, ProcessRole};
 
-use super::words::{NAMED_MAX, count, list};
+use super::words::{NAMED_MAX, show_count, show_list};
 use crate::ClusterView;
 
 /// A smaller group has no replica to spare by design, so losing none is not a finding.
@@ -30,7 +30,7 @@ pub enum GroupCondition {
 
 impl GroupCondition {
     /// Judges one group of the cluster map.
-    pub fn of(view: &ClusterView, info: &GroupInfo) -> Self {
+    pub fn classify(view: &ClusterView, info: &GroupInfo) -> Self {
         let up = info.replicas.iter().filter(|node| view.is_up(**node));
         let (up, majority) = (up.count(), info.replicas.len() / 2 + 1);
         if info.replicas.is_empty() {
@@ -53,7 +53,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         .map
         .groups
         .iter()
-        .map(|info| GroupCondition::of(view, info))
+        .map(|info| GroupCondition::classify(view, info))
         .collect();
     for trouble in [Missing, NoQuorum, NoLeader, AtRisk] {
         let mut groups = Vec::new();
@@ -68,7 +68,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         if !groups.is_empty() {
             absent.sort_unstable();
             absent.dedup();
-            findings.extend(describe(trouble, &groups, &absent));
+            findings.extend(group_finding(trouble, &groups, &absent));
         }
     }
 }
@@ -76,7 +76,10 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
 /// The finding of a process of the registry that hears too few of the others. The registry cannot
 /// put that into its own state.
 pub fn registry_without_quorum(silent: &[NodeId]) -> HealthFinding {
-    let what = format!("the quorum of the registry is lost; down: {}", list(silent));
+    let what = format!(
+        "the quorum of the registry is lost; down: {}",
+        show_list(silent)
+    );
     let affects = "no client can start; shards that had replicas on the same hosts do \
                    not answer";
     let remedy = start_command(silent, &[GroupId::REGISTRY]) + IF_LOST;
@@ -89,13 +92,13 @@ pub fn registry_without_quorum(silent: &[NodeId]) -> HealthFinding {
     }
 }
 
-fn describe(
+fn group_finding(
     trouble: GroupCondition,
     groups: &[GroupId],
     absent: &[NodeId],
 ) -> Option<HealthFinding> {
-    let (names, silent) = (named(groups), list(absent));
-    let number = count(groups.len(), "group", "groups");
+    let (names, silent) = (name_groups(groups), show_list(absent));
+    let number = show_count(groups.len(), "group", "groups");
     let mut start = start_command(absent, groups);
     if trouble == GroupCondition::NoQuorum {
         start.push_str(IF_LOST);
@@ -143,24 +146,24 @@ fn describe(
 }
 
 /// Names ranges of groups if they are few, else the first groups.
-pub(super) fn named(groups: &[GroupId]) -> String {
-    let runs = runs(groups);
+pub(super) fn name_groups(groups: &[GroupId]) -> String {
+    let runs = merge_ranges(groups);
     if runs.len() <= NAMED_MAX {
-        list(&runs)
+        show_list(&runs)
     } else {
-        list(groups)
+        show_list(groups)
     }
 }
 
 /// Merges neighbours into ranges: `shard-000 to shard-255, cdc`.
-fn runs(groups: &[GroupId]) -> Vec<String> {
+fn merge_ranges(groups: &[GroupId]) -> Vec<String> {
     let neighbours =
         |a: &GroupId, b: &GroupId| a.0.checked_add(1) == Some(b.0) && b.shard().is_some();
     groups
         .chunk_by(neighbours)
         .map(|run| match run {
             [first, _, .., last] => format!("{first} to {last}"),
-            few => list(few),
+            few => show_list(few),
         })
         .collect()
 }
@@ -209,7 +212,7 @@ mod tests {
     fn adjacent_groups_print_as_ranges() {
         let text = |ids: &[u16]| {
             let groups: Vec<GroupId> = ids.iter().copied().map(GroupId).collect();
-            runs(&groups).join(", ")
+            merge_ranges(&groups).join(", ")
         };
         let all: Vec<u16> = (0..258).collect();
         assert_eq!(text(&all), "shard-000 to shard-255, cdc, registry");

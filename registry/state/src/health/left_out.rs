@@ -2,7 +2,7 @@
 
 use eggs_proto::registry::{HealthFinding, Severity};
 
-use super::words::{count, list};
+use super::words::{show_count, show_list};
 use crate::ClusterView;
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -10,12 +10,12 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         return;
     };
     let lost: Vec<_> = view.left_out.iter().map(|lost| lost.node).collect();
-    let number = count(lost.len(), "lost process", "lost processes");
+    let number = show_count(lost.len(), "lost process", "lost processes");
     let (old, role) = (first.node, first.node.role().prefix());
     findings.push(HealthFinding {
         code: "GROUP_REPLICAS_LOST".into(),
         severity: Severity::Degraded,
-        what: format!("a recovery has left out {number}: {}", list(&lost)),
+        what: format!("a recovery has left out {number}: {}", show_list(&lost)),
         affects: "everything works, but the metadata has fewer copies, perhaps only one".into(),
         remedy: format!(
             "eggscli meta status --cluster-secret-file FILE  # start a new {role}N with --join, \

@@ -74,7 +74,7 @@ pub const HEALTH_CODES: [&str; 40] = [
 ];
 
 /// Checks the whole cluster.
-pub fn health(view: &ClusterView) -> HealthReport {
+pub fn check_health(view: &ClusterView) -> HealthReport {
     let mut findings = Vec::new();
     groups::check(view, &mut findings);
     processes::check(view, &mut findings);
@@ -88,5 +88,5 @@ pub fn health(view: &ClusterView) -> HealthReport {
     clocks::check(view, &mut findings);
     data::check(view, &mut findings);
     backup::check(view, &mut findings);
-    HealthReport::of(findings)
+    HealthReport::from_findings(findings)
 }

@@ -3,7 +3,7 @@
 use eggs_proto::registry::{HealthFinding, Severity};
 use eggs_proto::{NodeId, ProcessRole};
 
-use super::words::{count, list};
+use super::words::{show_count, show_list};
 use crate::ClusterView;
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -25,8 +25,8 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             severity: Severity::Degraded,
             what: format!(
                 "{} not sending heartbeats: {}",
-                count(replicas.len(), "process is", "processes are"),
-                list(&replicas)
+                show_count(replicas.len(), "process is", "processes are"),
+                show_list(&replicas)
             ),
             affects: "the replicas on such a process are offline; each group works while \
                       it has a quorum"
@@ -42,7 +42,10 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         let (first, what) = match collectors.first() {
             Some(first) => (
                 *first,
-                format!("no collector is sending heartbeats: {}", list(&collectors)),
+                format!(
+                    "no collector is sending heartbeats: {}",
+                    show_list(&collectors)
+                ),
             ),
             None => (
                 NodeId::new(ProcessRole::Gc, 0),

@@ -2,14 +2,14 @@
 
 use eggs_proto::registry::{HealthFinding, Severity};
 
-use super::words::{count, list};
+use super::words::{show_count, show_list};
 use crate::ClusterView;
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     if view.lost.is_empty() {
         return;
     }
-    let number = count(view.lost.len(), "process", "processes");
+    let number = show_count(view.lost.len(), "process", "processes");
     let pairs: Vec<String> = view
         .lost
         .iter()
@@ -20,7 +20,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         severity: Severity::Degraded,
         what: format!(
             "the metadata of {number} was lost and is copied from its peers: {}",
-            list(&pairs)
+            show_list(&pairs)
         ),
         affects: "everything works; until the rebuild ends, the affected groups \
                   tolerate one failure less"

@@ -7,8 +7,8 @@ use eggs_proto::replicas::{ReplicaTrouble, TroubleKind};
 use eggs_proto::{GroupId, NodeId};
 
 use super::GroupCondition;
-use super::groups::{blocked_operations, named};
-use super::words::{count, list};
+use super::groups::{blocked_operations, name_groups};
+use super::words::{show_count, show_list};
 use crate::ClusterView;
 
 /// The worst current trouble of each replica that has one.
@@ -33,7 +33,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     }
     for (kind, (groups, nodes)) in by_kind {
         let (groups, nodes) = (Vec::from_iter(groups), Vec::from_iter(nodes));
-        findings.extend(describe(kind, &groups, &nodes));
+        findings.extend(trouble_finding(kind, &groups, &nodes));
     }
 }
 
@@ -47,7 +47,7 @@ fn is_current(view: &ClusterView, reporter: NodeId, trouble: &ReplicaTrouble) ->
         // The changes stay lost while their only copy is switched off.
         TroubleKind::Forked => true,
         TroubleKind::Stalled => {
-            let condition = GroupCondition::of(view, info);
+            let condition = GroupCondition::classify(view, info);
             info.leader == Some(reporter) && condition <= GroupCondition::AtRisk
         }
         // No comparison would end the finding for the only survivor of a group.
@@ -58,11 +58,15 @@ fn is_current(view: &ClusterView, reporter: NodeId, trouble: &ReplicaTrouble) ->
     }
 }
 
-fn describe(kind: TroubleKind, groups: &[GroupId], nodes: &[NodeId]) -> Option<HealthFinding> {
+fn trouble_finding(
+    kind: TroubleKind,
+    groups: &[GroupId],
+    nodes: &[NodeId],
+) -> Option<HealthFinding> {
     let (group, node) = (groups.first()?, nodes.first()?.place());
-    let processes = list(nodes);
-    let number = count(groups.len(), "group", "groups");
-    let names = named(groups);
+    let processes = show_list(nodes);
+    let number = show_count(groups.len(), "group", "groups");
+    let names = name_groups(groups);
     let status = format!("eggscli meta status {group} --cluster-secret-file FILE");
     let log = format!("tail DIR/log/{node}.log");
     Some(match kind {

@@ -5,18 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use eggs_proto::registry::{HealthFinding, Severity};
 use eggs_proto::{BlockServiceInfo, FailureDomainId, NodeId, ServiceState, StorageClass};
 
-use super::words::{count, list};
+use super::words::{show_count, show_list};
 use crate::schemes::parity_min;
 use crate::{ClusterView, FillLevel, ServiceCondition};
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
-    stale(view, findings);
-    unreadable(view, findings);
-    fenced(view, findings);
-    unhonoured(view, findings);
-    slow(view, findings);
-    slow_in_use(view, findings);
-    nearly_full(view, findings);
+    check_stale(view, findings);
+    check_unreadable(view, findings);
+    check_fenced(view, findings);
+    check_fence_guard(view, findings);
+    check_slow(view, findings);
+    check_slow_in_use(view, findings);
+    check_nearly_full(view, findings);
 }
 
 /// The disks whose condition matches.
@@ -34,14 +34,14 @@ fn disks_where(
 }
 
 /// `4 disks in 2 failure domains: fd1, fd2`.
-fn disks(services: &[&BlockServiceInfo]) -> String {
+fn describe_disks(services: &[&BlockServiceInfo]) -> String {
     let domains: BTreeSet<FailureDomainId> = services.iter().map(|info| info.domain).collect();
     let domains: Vec<FailureDomainId> = domains.into_iter().collect();
     format!(
         "{} in {}: {}",
-        count(services.len(), "disk", "disks"),
-        count(domains.len(), "failure domain", "failure domains"),
-        list(&domains)
+        show_count(services.len(), "disk", "disks"),
+        show_count(domains.len(), "failure domain", "failure domains"),
+        show_list(&domains)
     )
 }
 
@@ -63,7 +63,7 @@ pub(super) fn domains_of(view: &ClusterView, class: StorageClass) -> usize {
     domains.len()
 }
 
-fn stale(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
+fn check_stale(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     // The silent disks of a running process are `DISK_MISSING`.
     let services = disks_where(view, |info, condition| {
         condition.stale && !view.is_up(info.node)
@@ -74,7 +74,7 @@ fn stale(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     findings.push(HealthFinding {
         code: "BLOCK_SERVICE_STALE".into(),
         severity: Severity::Degraded,
-        what: format!("no heartbeats arrive for {}", disks(&services)),
+        what: format!("no heartbeats arrive for {}", describe_disks(&services)),
         affects: "files with blocks on these disks need degraded reads and have \
                   reduced redundancy"
             .into(),
@@ -83,7 +83,7 @@ fn stale(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
 }
 
 /// Files lose more blocks than they have parity when too many failure domains are silent.
-fn unreadable(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
+fn check_unreadable(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let silent = disks_where(view, |info, condition| condition.stale && info.blocks > 0);
     let mut domains: BTreeMap<StorageClass, BTreeSet<FailureDomainId>> = BTreeMap::new();
     for info in &silent {
@@ -103,8 +103,8 @@ fn unreadable(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         severity: Severity::Down,
         what: format!(
             "files survive the loss of {}, but no heartbeats arrive for {}",
-            count(spared, "failure domain", "failure domains"),
-            disks(&lost)
+            show_count(spared, "failure domain", "failure domains"),
+            describe_disks(&lost)
         ),
         affects: "parts of files cannot be read until enough of these disks are back".into(),
         remedy: match lost.iter().find(|info| !view.is_up(info.node)) {
@@ -114,7 +114,7 @@ fn unreadable(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     });
 }
 
-fn fenced(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
+fn check_fenced(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let services = disks_where(view, |_, condition| condition.fenced);
     let Some(node) = first_node(&services) else {
         return;
@@ -122,7 +122,10 @@ fn fenced(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     findings.push(HealthFinding {
         code: "BLOCK_SERVICE_FENCED".into(),
         severity: Severity::Degraded,
-        what: format!("I/O errors have stopped new writes to {}", disks(&services)),
+        what: format!(
+            "I/O errors have stopped new writes to {}",
+            describe_disks(&services)
+        ),
         affects: "clients still read these disks; the collector rebuilds unreadable \
                   blocks on other disks"
             .into(),
@@ -130,7 +133,7 @@ fn fenced(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     });
 }
 
-fn unhonoured(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
+fn check_fence_guard(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let services = disks_where(view, |_, condition| {
         condition.fence_reported && !condition.fenced
     });
@@ -143,7 +146,7 @@ fn unhonoured(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         what: format!(
             "too many failure domains report I/O errors to fence them all, so \
              writes continue to {}",
-            disks(&services)
+            describe_disks(&services)
         ),
         affects: "writes to these disks fail and are retried elsewhere; look for a \
                   common cause"
@@ -152,7 +155,7 @@ fn unhonoured(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     });
 }
 
-fn slow(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
+fn check_slow(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let services = disks_where(view, |_, condition| condition.latency.set_aside);
     if services.is_empty() {
         return;
@@ -162,7 +165,7 @@ fn slow(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         severity: Severity::Degraded,
         what: format!(
             "high latency has stopped new writes to {}",
-            disks(&services)
+            describe_disks(&services)
         ),
         affects: "clients still read these disks; writes resume once their latency \
                   stays normal"
@@ -171,7 +174,7 @@ fn slow(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     });
 }
 
-fn slow_in_use(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
+fn check_slow_in_use(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let services = disks_where(view, |_, condition| {
         condition.latency.found_slow && !condition.latency.set_aside && condition.manual.is_none()
     });
@@ -184,7 +187,7 @@ fn slow_in_use(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         what: format!(
             "too few failure domains are left to avoid slow disks, so writes \
              continue to {}",
-            disks(&services)
+            describe_disks(&services)
         ),
         affects: "writes to these disks are slow; the registry excludes them when \
                   other disks return"
@@ -193,11 +196,11 @@ fn slow_in_use(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     });
 }
 
-fn nearly_full(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
+fn check_nearly_full(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let services = disks_where(view, |info, _| {
         info.state != ServiceState::Stale
             && info.capacity_bytes > 0
-            && FillLevel::of(info.capacity_bytes, info.available_bytes) != FillLevel::Roomy
+            && FillLevel::from_space(info.capacity_bytes, info.available_bytes) != FillLevel::Roomy
     });
     if services.is_empty() {
         return;
@@ -205,7 +208,10 @@ fn nearly_full(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     findings.push(HealthFinding {
         code: "DISK_NEARLY_FULL".into(),
         severity: Severity::Degraded,
-        what: format!("less than 5 % of the space is free on {}", disks(&services)),
+        what: format!(
+            "less than 5 % of the space is free on {}",
+            describe_disks(&services)
+        ),
         affects: "shards place new blocks on other disks; reading and deleting work".into(),
         remedy: "eggscli disk list".into(),
     });

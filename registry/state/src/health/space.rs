@@ -3,7 +3,7 @@
 use eggs_proto::registry::{HealthFinding, Severity, SpaceLevel};
 use eggs_proto::{GroupInfo, NodeId, ProcessRole};
 
-use super::words::{count, list};
+use super::words::{show_count, show_list};
 use crate::ClusterView;
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -15,7 +15,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         .map
         .groups
         .iter()
-        .filter(|group| refuses(group, &short));
+        .filter(|group| lacks_space(group, &short));
     let refusing = refusing.count();
     let (severity, affects) = if refusing == 0 {
         (
@@ -28,7 +28,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             format!(
                 "creating, writing and renaming fail with ENOSPC in {}; reading, \
                  deleting and collecting work",
-                count(refusing, "group", "groups")
+                show_count(refusing, "group", "groups")
             ),
         )
     };
@@ -42,8 +42,8 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         what: format!(
             "{} little space for metadata: {} ({} MiB are left on the disk of \
              {first}{used_up})",
-            count(short.len(), "process has", "processes have"),
-            list(&short),
+            show_count(short.len(), "process has", "processes have"),
+            show_list(&short),
             least.available_bytes >> 20,
         ),
         affects,
@@ -68,7 +68,7 @@ fn can_move_replica(view: &ClusterView, from: NodeId, short: &[NodeId]) -> bool 
 }
 
 /// Returns true if the replicas with space are no majority.
-fn refuses(group: &GroupInfo, short: &[NodeId]) -> bool {
+fn lacks_space(group: &GroupInfo, short: &[NodeId]) -> bool {
     let replicas = group.replicas.len();
     let with_space = group.replicas.iter().filter(|node| !short.contains(node));
     replicas > 0 && with_space.count() <= replicas / 2

@@ -6,7 +6,7 @@ use std::fmt::Display;
 pub(super) const NAMED_MAX: usize = 6;
 
 /// `a, b and 3 more`.
-pub(super) fn list<T: Display>(things: &[T]) -> String {
+pub(super) fn show_list<T: Display>(things: &[T]) -> String {
     let named: Vec<String> = things.iter().take(NAMED_MAX).map(T::to_string).collect();
     match things.len().saturating_sub(NAMED_MAX) {
         0 => named.join(", "),
@@ -15,7 +15,7 @@ pub(super) fn list<T: Display>(things: &[T]) -> String {
 }
 
 /// `1 disk`, `2 disks`.
-pub(super) fn count(number: usize, singular: &str, plural: &str) -> String {
+pub(super) fn show_count(number: usize, singular: &str, plural: &str) -> String {
     format!("{number} {}", if number == 1 { singular } else { plural })
 }
 
@@ -25,10 +25,10 @@ mod tests {
 
     #[test]
     fn long_lists_are_cut() {
-        assert_eq!(list(&[1]), "1");
-        assert_eq!(list(&[1, 2, 3, 4, 5, 6]), "1, 2, 3, 4, 5, 6");
+        assert_eq!(show_list(&[1]), "1");
+        assert_eq!(show_list(&[1, 2, 3, 4, 5, 6]), "1, 2, 3, 4, 5, 6");
         assert_eq!(
-            list(&[1, 2, 3, 4, 5, 6, 7, 8]),
+            show_list(&[1, 2, 3, 4, 5, 6, 7, 8]),
             "1, 2, 3, 4, 5, 6 and 2 more"
         );
     }

@@ -75,7 +75,7 @@ fn revoke_name(tx: &mut Transaction<'_>, name: String, now: Time) -> Result<(), 
     if name.len() > NAME_BYTES_MAX || !CertificateHolder::is_revocable(&name) {
         return Err(Refusal::Invalid(InvalidArgument::Range).into());
     }
-    let mut revoked = revocations(tx.store)?;
+    let mut revoked = read_revocations(tx.store)?;
     // Any of the clocks may have been wrong, so the latest of all times counts.
     let seen = known_certificate(tx.store, &name)?.map(|known| known.serial.enrolled);
     let earlier = revoked.get(&name).copied();
@@ -122,16 +122,16 @@ pub fn known_certificate(
 }
 
 /// The revoked processes and client secrets.
-pub fn revocations(store: &dyn StoreRead) -> Result<Revocations, Fault> {
+pub fn read_revocations(store: &dyn StoreRead) -> Result<Revocations, Fault> {
     let RevocationsRecord(all) = tables::get(store, REVOCATIONS, ())?.unwrap_or_default();
     Ok(all)
 }
 
 /// All known certificates and revocations.
-pub fn certificates(store: &dyn StoreRead) -> Result<CertificateList, Fault> {
+pub fn read_certificates(store: &dyn StoreRead) -> Result<CertificateList, Fault> {
     let known = tables::list::<Checksum, CertificateRecord>(store, CERTIFICATES)?;
     Ok(CertificateList {
         known: known.into_iter().map(|(_, record)| record.0).collect(),
-        revoked: revocations(store)?,
+        revoked: read_revocations(store)?,
     })
 }

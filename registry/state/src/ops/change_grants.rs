@@ -61,7 +61,7 @@ pub(crate) fn change_grants(
             kind,
             holder,
             enrolled,
-        } => match super::revocations(tx.store)?.get(&holder) {
+        } => match super::read_revocations(tx.store)?.get(&holder) {
             Some(before) if enrolled < *before => Err(Refusal::Forbidden.into()),
             Some(_) | None => issue_token(tx, token, kind, holder),
         },
@@ -94,7 +94,7 @@ pub(crate) fn change_grants(
 /// Returns false if the token has expired, or if clocks were far ahead when it was issued.
 fn is_valid(grant: &DashboardGrant, now: Time) -> bool {
     let is_current = |end| now < end && grant.issued <= now.plus_ms(STEP_BACK_MS_MAX);
-    grant.expires().is_none_or(is_current)
+    grant.expires_at().is_none_or(is_current)
 }
 
 fn issue_token(

@@ -18,8 +18,8 @@ impl ApplyRequest for SettingChange {
         {
             known_identity(tx.store, identity)?.ok_or(Refusal::NotFound)?;
         }
-        let mut settings = settings(tx.store)?;
-        settings.apply(self, tx.now, tx.cluster.observed_ms)?;
+        let mut settings = read_settings(tx.store)?;
+        settings.apply_change(self, tx.now, tx.cluster.observed_ms)?;
         tables::put(tx.store, SETTINGS, (), &SettingsRecord { settings });
         tx.advance_epoch(MapEntry::Rules);
         Ok(())
@@ -27,7 +27,7 @@ impl ApplyRequest for SettingChange {
 }
 
 /// All settings of the cluster.
-pub fn settings(store: &dyn StoreRead) -> Result<ClusterSettings, Fault> {
+pub fn read_settings(store: &dyn StoreRead) -> Result<ClusterSettings, Fault> {
     let known: Option<SettingsRecord> = tables::get(store, SETTINGS, ())?;
     Ok(known.unwrap_or_default().settings)
 }

@@ -75,7 +75,7 @@ impl Stored for ContendersRecord {
 }
 
 /// The contenders that have claimed a name lately.
-pub(crate) fn contenders(
+pub(crate) fn read_contenders(
     store: &dyn StoreRead,
     cluster: &ClusterRecord,
 ) -> Result<Vec<NameContender>, Fault> {
@@ -111,7 +111,7 @@ impl ApplyRequest for LocationClaim {
                 return Err(Refusal::Exists.into()); // the id belongs to another disk
             }
         }
-        let before = contenders(tx.store, &tx.cluster)?;
+        let before = read_contenders(tx.store, &tx.cluster)?;
         let mut contest = NameContest {
             claim: &self,
             contenders: before.clone(),
@@ -155,14 +155,14 @@ impl NameContest<'_> {
         if may_live {
             let address = process.address;
             let holder = NameHolder { node, address };
-            return Ok(self.contend(&tx.cluster, name, holder, process.seen_ms));
+            return Ok(self.contend_for_name(&tx.cluster, name, holder, process.seen_ms));
         }
         let record = ProcessLocationRecord {
             location: claim.location,
             granted_ms: tx.cluster.observed_ms,
         };
         tables::put(tx.store, PROCESS_LOCATIONS, node, &record);
-        Ok(self.grant(name))
+        Ok(self.grant_name(name))
     }
 
     fn claim_disk(
@@ -189,7 +189,7 @@ impl NameContest<'_> {
                     node: known.node,
                     address: process.map(|process| process.address).unwrap_or_default(),
                 };
-                return Ok(self.contend(&tx.cluster, name, holder, registered.seen_ms));
+                return Ok(self.contend_for_name(&tx.cluster, name, holder, registered.seen_ms));
             }
             if ![disk.mark.confirmed, disk.mark.next].contains(&known.mark) {
                 begin_review(tx, service, ReviewCause::Behind)?;
@@ -202,7 +202,7 @@ impl NameContest<'_> {
             mark: disk.mark.next,
         };
         tables::put(tx.store, DISK_LOCATIONS, service, &record);
-        Ok(self.grant(name))
+        Ok(self.grant_name(name))
     }
 
     fn position(&self, name: ClaimedName) -> Option<usize> {
@@ -210,7 +210,7 @@ impl NameContest<'_> {
         all.position(|one| one.claimant.node == self.claim.node && (one.disk, one.location) == name)
     }
 
-    fn grant(&mut self, name: ClaimedName) -> LocationVerdict {
+    fn grant_name(&mut self, name: ClaimedName) -> LocationVerdict {
         if let Some(at) = self.position(name) {
             self.contenders.remove(at);
         }
@@ -218,7 +218,7 @@ impl NameContest<'_> {
     }
 
     /// Lets the claimant wait until the registry hears from the holder, last heard at `heard_ms`.
-    fn contend(
+    fn contend_for_name(
         &mut self,
         cluster: &ClusterRecord,
         name: ClaimedName,

@@ -43,7 +43,7 @@ impl ApplyRequest for DescribeNode {
                     text: format!("{node} has restarted"),
                     detail: String::new(),
                 };
-                events::append(tx, event)?;
+                events::append_event(tx, event)?;
             }
             None => {}
         }

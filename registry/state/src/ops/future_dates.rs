@@ -8,7 +8,7 @@ use crate::map_log::MapEntry;
 use crate::record::SettingsRecord;
 use crate::tables::{self, DATA, SCHEMES, SETTINGS};
 use crate::transaction::Transaction;
-use crate::{schemes, settings};
+use crate::{read_settings, schemes};
 
 /// The first leader of a new registry uses its own clock until a majority has answered. No file
 /// gets that date, so a step within this observed time does not count.
@@ -37,7 +37,7 @@ pub(super) fn repair_dates(tx: &mut Transaction<'_>, record: &mut DataRecord) ->
         scheme.last_used = now.min(scheme.last_used);
         tables::put(tx.store, SCHEMES, used, &scheme);
     }
-    let mut settings = settings(tx.store)?;
+    let mut settings = read_settings(tx.store)?;
     if settings.last_backup > Some(now) {
         settings.last_backup = Some(now);
         tables::put(tx.store, SETTINGS, (), &SettingsRecord { settings });

@@ -79,11 +79,12 @@ pub(super) fn restore_identity(
     }
     let (key, valid_from) = (key_of(&issued.identity.name), issued.valid_from);
     // An earlier credential may expire later than the newest, so the record stays for good.
-    let mut record = known(tx.store, &issued.identity.name)?.unwrap_or(ClientIdentityRecord {
-        issued,
-        expires_max: Time(u64::MAX),
-        expires_steady: Time(u64::MAX),
-    });
+    let mut record =
+        find_record(tx.store, &issued.identity.name)?.unwrap_or(ClientIdentityRecord {
+            issued,
+            expires_max: Time(u64::MAX),
+            expires_steady: Time(u64::MAX),
+        });
     record.issued.valid_from = record.issued.valid_from.max(valid_from);
     tables::put(tx.store, CLIENT_IDENTITIES, key, &record);
     tx.advance_epoch(MapEntry::Rules);
@@ -91,7 +92,7 @@ pub(super) fn restore_identity(
 }
 
 /// The record of an identity.
-pub(crate) fn known(
+pub(crate) fn find_record(
     store: &dyn StoreRead,
     name: &str,
 ) -> Result<Option<ClientIdentityRecord>, Fault> {

@@ -46,14 +46,14 @@ impl ApplyRequest for NameSuccessor {
         }
         if identity.incarnation == self.incarnation {
             return match chain.last {
-                Some(record) if record.incarnation == self.incarnation => named(tx, &chain),
+                Some(record) if record.incarnation == self.incarnation => succession_of(tx, &chain),
                 Some(_) | None => Err(Refusal::Exists.into()), // the directory is not self
             };
         }
         if self.was.is_some_and(|was| was != identity.incarnation) {
             return Err(Refusal::Exists.into());
         }
-        if let Some(wait) = wait_for(tx, &chain, self)? {
+        if let Some(wait) = reason_to_wait(tx, &chain, self)? {
             return Ok(Succession::Waits(wait));
         }
         let node = current.successor().ok_or(Refusal::Exists)?;
@@ -70,7 +70,7 @@ impl ApplyRequest for NameSuccessor {
         tables::put(tx.store, IDENTITIES, node, &identity);
         let nodes = chain.nodes.into_iter().chain([node]).collect();
         let last = Some(successor);
-        named(tx, &IdentityChain { nodes, last })
+        succession_of(tx, &IdentityChain { nodes, last })
     }
 }
 
@@ -90,7 +90,7 @@ fn identity_chain(tx: &Transaction<'_>, node: NodeId) -> Result<IdentityChain, F
 
 /// The present identity, and the earlier ones that have not retired. It replaces these in their
 /// groups.
-fn named(tx: &Transaction<'_>, chain: &IdentityChain) -> Result<Succession, CommandError> {
+fn succession_of(tx: &Transaction<'_>, chain: &IdentityChain) -> Result<Succession, CommandError> {
     let (node, before) = chain.nodes.split_last().ok_or(Refusal::NotFound)?;
     let mut places = Vec::new();
     for place in before {
@@ -105,7 +105,7 @@ fn named(tx: &Transaction<'_>, chain: &IdentityChain) -> Result<Succession, Comm
     })
 }
 
-fn wait_for(
+fn reason_to_wait(
     tx: &Transaction<'_>,
     chain: &IdentityChain,
     lost: NameSuccessor,

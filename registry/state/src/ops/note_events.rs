@@ -25,7 +25,7 @@ pub(crate) fn note_events(
             }
         }
         if is_new {
-            events::append(tx, event)?;
+            events::append_event(tx, event)?;
         }
     }
     Ok(())

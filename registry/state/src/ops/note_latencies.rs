@@ -24,7 +24,7 @@ pub(crate) fn note_latencies(
         .iter()
         .map(|(id, record)| {
             let condition = &record.condition;
-            let state = condition.effective();
+            let state = condition.effective_state();
             (*id, (condition.latency, condition.fenced, state))
         })
         .collect();
@@ -33,22 +33,22 @@ pub(crate) fn note_latencies(
         for reported in &from.disks {
             let record = records.get_mut(&reported.service);
             if let Some(record) = record.filter(|record| record.node == from.node) {
-                record.condition.latency.note(reported, observed_ms);
+                record.condition.latency.store_report(reported, observed_ms);
                 heard.insert(reported.service);
             }
         }
     }
-    let peers = PeerLatencies::of(&records, rules, observed_ms);
+    let peers = PeerLatencies::from_services(&records, rules, observed_ms);
     for service in &heard {
         if let Some(record) = records.get_mut(service) {
-            let verdict = peers.verdict(record);
+            let verdict = peers.verdict_for(record);
             record
                 .condition
                 .latency
-                .conclude(verdict, rules, observed_ms);
+                .apply_verdict(verdict, rules, observed_ms);
         }
     }
-    redundancy_guard::limit_disks_out_of_use(&mut records, &schemes::demands(tx.store)?);
+    redundancy_guard::limit_disks_out_of_use(&mut records, &schemes::read_demands(tx.store)?);
     for (id, record) in &records {
         let condition = &record.condition;
         let Some((latency, fenced, state)) = before.get(id) else {
@@ -60,7 +60,7 @@ pub(crate) fn note_latencies(
         if condition.fenced != *fenced {
             services::put(tx.store, *id, record);
         }
-        if condition.effective() != *state {
+        if condition.effective_state() != *state {
             tx.advance_epoch(MapEntry::Service(*id));
         }
     }

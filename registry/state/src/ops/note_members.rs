@@ -19,7 +19,7 @@ pub(crate) fn note_members(
     if groups.len() > GROUPS_MAX {
         return Err(Refusal::Invalid(InvalidArgument::List).into());
     }
-    groups.iter().try_for_each(check)?;
+    groups.iter().try_for_each(check_members)?;
     for reported in groups {
         let known: Option<MembersRecord> = tables::get(tx.store, MEMBERS, reported.group)?;
         if known.is_some_and(|known| known.version >= reported.version) {
@@ -44,7 +44,7 @@ pub(crate) fn note_members(
     Ok(())
 }
 
-fn check(reported: &GroupMembers) -> Result<(), Refusal> {
+fn check_members(reported: &GroupMembers) -> Result<(), Refusal> {
     let role = role_of(reported.group)?;
     if reported.voters.len() > REPLICAS_MAX {
         return Err(Refusal::Invalid(InvalidArgument::List));

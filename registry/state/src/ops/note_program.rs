@@ -28,7 +28,7 @@ impl ApplyRequest for ReportProgram {
         let LevelRecord { level, version } = match tables::get(tx.store, LEVEL, ())? {
             Some(known) => known,
             // A new cluster has no older formats, and nothing to return to.
-            None if tx.cluster.nodes == 0 => begin_with(tx, &program),
+            None if tx.cluster.nodes == 0 => set_initial_level(tx, &program),
             None => LevelRecord::default(),
         };
         if !program.levels.contains(level) {
@@ -40,7 +40,7 @@ impl ApplyRequest for ReportProgram {
 }
 
 /// Sets the level of a new cluster.
-fn begin_with(tx: &mut Transaction<'_>, first: &ProgramVersion) -> LevelRecord {
+fn set_initial_level(tx: &mut Transaction<'_>, first: &ProgramVersion) -> LevelRecord {
     let record = LevelRecord {
         level: first.levels.newest,
         version: first.version.clone(),

@@ -33,7 +33,7 @@ impl Stored for RecoveryRecord {
     const WHAT: &'static str = "registry_recovery";
 }
 
-fn record(store: &dyn StoreRead) -> Result<RecoveryRecord, Fault> {
+fn read_record(store: &dyn StoreRead) -> Result<RecoveryRecord, Fault> {
     Ok(tables::get(store, RECOVERY, ())?.unwrap_or_default())
 }
 
@@ -41,7 +41,7 @@ fn record(store: &dyn StoreRead) -> Result<RecoveryRecord, Fault> {
 /// repeat has no effect.
 impl ApplyRequest for RecoveryPlan {
     fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
-        let mut record = record(tx.store)?;
+        let mut record = read_record(tx.store)?;
         if self.founding <= record.founding {
             return Ok(());
         }
@@ -84,7 +84,7 @@ impl ApplyRequest for RecoveryPlan {
 
 /// Forgets the missing replicas of a process that was replaced.
 pub(super) fn forget_lost(store: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
-    let mut record = record(store)?;
+    let mut record = read_record(store)?;
     if record.left_out.remove(&node).is_some() {
         tables::put(store, RECOVERY, (), &record);
     }
@@ -93,7 +93,7 @@ pub(super) fn forget_lost(store: &mut dyn Store, node: NodeId) -> Result<(), Fau
 
 /// The processes that a recovery has left out and that are not replaced yet.
 pub fn lost_processes(store: &dyn StoreRead) -> Result<Vec<LostProcess>, Fault> {
-    let left_out = record(store)?.left_out.into_iter();
+    let left_out = read_record(store)?.left_out.into_iter();
     let lost = |(node, groups): (_, BTreeSet<_>)| LostProcess {
         node,
         groups: groups.into_iter().collect(),

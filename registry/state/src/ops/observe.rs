@@ -42,8 +42,11 @@ type LatestHeartbeats<'a> = BTreeMap<NodeId, &'a Heartbeat>;
 
 /// Stores the heartbeats, marks silent disks stale, and fences disks with errors. Ignores unknown
 /// disks; never refuses.
-pub(crate) fn observe(tx: &mut Transaction<'_>, heard: &Observation) -> Result<(), Fault> {
-    advance(tx, heard);
+pub(crate) fn observe_heartbeats(
+    tx: &mut Transaction<'_>,
+    heard: &Observation,
+) -> Result<(), Fault> {
+    advance_time(tx, heard);
     let beats: LatestHeartbeats<'_> = heard.beats.iter().map(|beat| (beat.node, beat)).collect();
     for beat in beats.values() {
         note_process(tx, beat)?;
@@ -57,7 +60,7 @@ pub(crate) fn observe(tx: &mut Transaction<'_>, heard: &Observation) -> Result<(
 
 /// Advances observed time. A new leader has received no heartbeats yet, so every silence restarts
 /// with its term.
-fn advance(tx: &mut Transaction<'_>, heard: &Observation) {
+fn advance_time(tx: &mut Transaction<'_>, heard: &Observation) {
     let cluster = &mut tx.cluster;
     if (cluster.term, cluster.stale_ms) != (heard.term, heard.stale_ms) {
         cluster.states_valid_ms = 0;
@@ -152,7 +155,7 @@ fn decide_states(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Resu
         .collect();
     let before: BTreeMap<BlockServiceId, ServiceState> = records
         .iter()
-        .map(|(id, record)| (*id, record.condition.effective()))
+        .map(|(id, record)| (*id, record.condition.effective_state()))
         .collect();
     let mut touched = BTreeSet::new();
     let mut silent_ms_max = 0;
@@ -171,13 +174,13 @@ fn decide_states(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Resu
     }
     touched.extend(redundancy_guard::limit_disks_out_of_use(
         &mut records,
-        &schemes::demands(tx.store)?,
+        &schemes::read_demands(tx.store)?,
     ));
     for id in touched {
         let Some(record) = records.get(&id) else {
             continue;
         };
-        if before.get(&id) != Some(&record.condition.effective()) {
+        if before.get(&id) != Some(&record.condition.effective_state()) {
             tx.advance_epoch(MapEntry::Service(id));
         }
         services::put(tx.store, id, record);
@@ -208,7 +211,7 @@ fn note_report(
         capacity_bytes: record.capacity_bytes,
         available_bytes: record.available_bytes,
     };
-    if change.matters() {
+    if change.is_significant() {
         record.published_bytes = record.available_bytes;
         record.published_capacity_bytes = record.capacity_bytes;
         tx.advance_fill_epoch(report.service);
@@ -216,5 +219,5 @@ fn note_report(
     if change.changes_level() {
         tx.advance_epoch(MapEntry::Service(report.service));
     }
-    change.matters()
+    change.is_significant()
 }

@@ -26,7 +26,7 @@ const DISKS_ADDED_MAX: usize = 4 * SERVICES_PER_NODE_MAX;
 /// none of it.
 impl ApplyRequest for RegisterNode {
     fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
-        check(&self)?;
+        check_registration(&self)?;
         check_program(tx, self.node)?;
         let mut new_disks = 0;
         for disk in &self.services {
@@ -44,7 +44,7 @@ impl ApplyRequest for RegisterNode {
 }
 
 /// Checks that need no state.
-fn check(new: &RegisterNode) -> Result<(), Refusal> {
+fn check_registration(new: &RegisterNode) -> Result<(), Refusal> {
     let range = Refusal::Invalid(InvalidArgument::Range);
     if new.groups.len() > GROUPS_MAX || new.services.len() > SERVICES_PER_NODE_MAX {
         return Err(Refusal::Invalid(InvalidArgument::List));
@@ -174,7 +174,7 @@ fn register_service(
         None => {
             tx.cluster.services += 1;
             tx.advance_epoch(MapEntry::Service(new.service));
-            fresh_service(tx, node, &new)
+            add_service(tx, node, &new)
         }
     };
     let key = KeyRecord(new.key.clone());
@@ -200,14 +200,14 @@ fn move_service(
     };
     record.condition.stale = false;
     let moved = (known.node, known.domain, known.class) != (node, new.domain, new.class);
-    if moved || known.condition.effective() != record.condition.effective() {
+    if moved || known.condition.effective_state() != record.condition.effective_state() {
         tx.advance_epoch(MapEntry::Service(new.service));
     }
     record
 }
 
 /// Adds a new disk. Clients place no block on it until its first report says that it has space.
-fn fresh_service(tx: &Transaction<'_>, node: NodeId, new: &ServiceRegistration) -> ServiceRecord {
+fn add_service(tx: &Transaction<'_>, node: NodeId, new: &ServiceRegistration) -> ServiceRecord {
     ServiceRecord {
         node,
         domain: new.domain,

@@ -3,7 +3,7 @@
 use eggs_proto::registry::{IssueIdentity, RenewIdentity};
 use eggs_proto::{ClientIdentity, Refusal};
 
-use super::issue_identity::known;
+use super::issue_identity::find_record;
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// Issues the credential, unless the old one was revoked. A revoked client may still be connected
@@ -11,7 +11,7 @@ use crate::transaction::{ApplyRequest, CommandError, Transaction};
 impl ApplyRequest for RenewIdentity {
     fn apply(self, tx: &mut Transaction<'_>) -> Result<ClientIdentity, CommandError> {
         let Self { identity } = self;
-        let known = known(tx.store, &identity.name)?;
+        let known = find_record(tx.store, &identity.name)?;
         if known.is_some_and(|known| identity.serial < known.issued.valid_from) {
             return Err(Refusal::NotFound.into());
         }

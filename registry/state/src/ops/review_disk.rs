@@ -27,7 +27,7 @@ pub(super) enum ReviewCause {
 }
 
 /// All reviews, in order of their disks.
-pub fn reviews(store: &dyn StoreRead) -> Result<Vec<DiskReview>, Fault> {
+pub fn read_reviews(store: &dyn StoreRead) -> Result<Vec<DiskReview>, Fault> {
     let all = tables::list::<BlockServiceId, ReviewRecord>(store, REVIEWS)?;
     Ok(all.into_iter().map(|(_, record)| record.0).collect())
 }

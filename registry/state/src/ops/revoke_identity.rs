@@ -3,7 +3,7 @@
 use eggs_proto::Refusal;
 use eggs_proto::registry::RevokeIdentity;
 
-use super::issue_identity::{key_of, known};
+use super::issue_identity::{find_record, key_of};
 use crate::map_log::MapEntry;
 use crate::tables::{self, CLIENT_IDENTITIES};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
@@ -12,7 +12,7 @@ use crate::transaction::{ApplyRequest, CommandError, Transaction};
 /// within a second or two.
 impl ApplyRequest for RevokeIdentity {
     fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
-        let mut record = known(tx.store, &self.name)?.ok_or(Refusal::NotFound)?;
+        let mut record = find_record(tx.store, &self.name)?.ok_or(Refusal::NotFound)?;
         record.issued.valid_from = record.issued.identity.serial.saturating_add(1);
         tables::put(tx.store, CLIENT_IDENTITIES, key_of(&self.name), &record);
         tx.advance_epoch(MapEntry::Rules);

@@ -22,13 +22,13 @@ impl ApplyRequest for SetServiceState {
         let Some(mut record) = services::get(tx.store, service)? else {
             return Err(Refusal::NotFound.into());
         };
-        let before = record.condition.effective();
+        let before = record.condition.effective_state();
         record.condition.manual = manual;
         if manual.is_none() {
             record.condition.latency.pardon(tx.cluster.observed_ms);
             services::put_latency(tx.store, service, &record.condition.latency);
         }
-        if record.condition.effective() != before {
+        if record.condition.effective_state() != before {
             tx.advance_epoch(MapEntry::Service(service));
         }
         services::put(tx.store, service, &record);

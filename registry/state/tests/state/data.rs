@@ -8,7 +8,7 @@ use eggs_proto::{
     ExtentPolicy, ExtentRow, InodeId, InodeKind, InvalidArgument, Policy, Refusal, Scheme,
     ServiceState, ShardId, StorageClass,
 };
-use eggs_registry_state::{RegistryCommand, health, is_news, observed_time, settings};
+use eggs_registry_state::{RegistryCommand, check_health, is_news, observed_time, read_settings};
 
 use crate::support::{Registry, blocks, hdd, shard_node};
 
@@ -89,7 +89,7 @@ fn giving_up_a_silent_disk_does_not_end_the_alarm_before_its_files_are_counted()
     let give_up = RegistryCommand::from(SetServiceState { service, state });
     registry.command(&give_up).unwrap();
     let safe = ShardDamage {
-        lost_disks: LostDisks::of(&registry.view().map),
+        lost_disks: LostDisks::from_map(&registry.view().map),
         ..ShardDamage::default()
     };
     for shard in ShardId::all() {
@@ -172,7 +172,7 @@ fn the_remedy_does_not_set_a_root_policy_that_fits_already() {
         }];
         DataNews::RootPolicies(vec![Policy::Extent(ExtentPolicy { rows })])
     };
-    let remedy = |registry: &Registry| health(&registry.view()).findings[0].remedy.clone();
+    let remedy = |registry: &Registry| check_health(&registry.view()).findings[0].remedy.clone();
     let wide = Scheme::new(14, 4).unwrap();
     uses(&mut registry, wide);
     note(&mut registry, root(wide));
@@ -216,7 +216,7 @@ fn a_jump_of_the_date_does_not_change_a_pause() {
     for (clock, left_ms) in [(1 << 40, 4000), (1, 3000)] {
         registry.clock = clock;
         registry.seconds(1, &beats);
-        let until = settings(&registry.store).unwrap().work[&kind].paused_until;
+        let until = read_settings(&registry.store).unwrap().work[&kind].paused_until;
         let now = observed_time(&registry.store).unwrap();
         assert_eq!(until.ms_since(now), left_ms);
     }
@@ -258,7 +258,7 @@ fn the_remedy_resumes_a_paused_repair() {
     let pause = RegistryCommand::from(SettingChange::Pause { kind, ms });
     registry.clock += 60_000; // the date is far ahead of the observed time
     registry.command(&pause).unwrap();
-    let remedy = &health(&registry.view()).findings[0].remedy;
+    let remedy = &check_health(&registry.view()).findings[0].remedy;
     assert!(remedy.starts_with("eggscli gc resume repair"), "{remedy}");
 }
 

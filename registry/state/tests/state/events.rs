@@ -7,7 +7,7 @@ use eggs_proto::registry::{DescribeNode, Heartbeat, SetServiceState, Severity};
 use eggs_proto::{Refusal, ServiceState};
 use eggs_registry_state::{
     ClusterActivity, ClusterEvent, EVENTS_MAX, EventKind, EventNumber, NewEvent, RegistryCommand,
-    detect_events, devices, health, latest_events,
+    check_health, detect_events, latest_events, read_devices,
 };
 use expect_test::expect;
 
@@ -15,7 +15,7 @@ use crate::support::{Registry, blocks, blocks_registration, hdd};
 
 fn detect(registry: &Registry) -> Vec<NewEvent> {
     let view = registry.view();
-    detect_events(&registry.store, &view, &health(&view).findings).unwrap()
+    detect_events(&registry.store, &view, &check_health(&view).findings).unwrap()
 }
 
 fn last_number(registry: &Registry) -> u64 {
@@ -138,7 +138,10 @@ fn a_restart_is_logged_and_a_disk_that_is_left_out_keeps_its_serial() {
     registry.command(&without_disks).unwrap();
     let last = latest_events(&registry.store, None, 1, |_| true).unwrap();
     assert_eq!(last[0].1.event.text, "blocks0 has restarted");
-    assert_eq!(devices(&registry.store).unwrap()[&hdd(0)].serial, "ZL2");
+    assert_eq!(
+        read_devices(&registry.store).unwrap()[&hdd(0)].serial,
+        "ZL2"
+    );
 }
 
 #[test]
@@ -165,7 +168,7 @@ fn the_load_is_summed_per_minute_and_a_client_of_two_servers_counts_once() {
         }
     };
     let (fast, slow) = (report(10_000, 98, 100), report(20_000, 4, 50_000));
-    let sum = ClusterActivity::sum([(blocks(0), &fast), (blocks(1), &slow)]);
+    let sum = ClusterActivity::sum_reports([(blocks(0), &fast), (blocks(1), &slow)]);
     assert_eq!((sum.traffic.read_bytes, sum.clients_total), (900, 1));
     assert_eq!(sum.clients, [(client.clone(), sum.traffic)]);
     assert_eq!(sum.of_process(blocks(1)).read_bytes, 300);

@@ -63,7 +63,7 @@ fn everything() -> Registry {
     registry.command(&events).unwrap();
     let code = RegistryCommand::ChangeGrants(GrantChange::Issue {
         enrolled: eggs_proto::Time(0),
-        token: TokenHash::of("code"),
+        token: TokenHash::of_token("code"),
         kind: TokenKind::Code(DashboardRole::Operator),
         holder: "operator".into(),
     });

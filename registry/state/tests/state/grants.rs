@@ -20,7 +20,7 @@ fn change(registry: &mut Registry, change: GrantChange) -> RegistryOutcome {
 /// The holder is the part of the token before its dash.
 fn issue(registry: &mut Registry, token: &str, kind: TokenKind) -> RegistryOutcome {
     let holder = token.split('-').next().unwrap().to_owned();
-    let token = TokenHash::of(token);
+    let token = TokenHash::of_token(token);
     change(
         registry,
         GrantChange::Issue {
@@ -33,7 +33,7 @@ fn issue(registry: &mut Registry, token: &str, kind: TokenKind) -> RegistryOutco
 }
 
 fn sign_in(registry: &mut Registry, tokens: [&str; 2]) -> RegistryOutcome {
-    let [code, session] = tokens.map(TokenHash::of);
+    let [code, session] = tokens.map(TokenHash::of_token);
     change(
         registry,
         GrantChange::SignIn(CodeExchange { code, session }),
@@ -41,7 +41,11 @@ fn sign_in(registry: &mut Registry, tokens: [&str; 2]) -> RegistryOutcome {
 }
 
 fn kind_of(registry: &Registry, token: &str) -> Option<TokenKind> {
-    let grant = dashboard_grant(&registry.store, TokenHash::of(token), Time(registry.clock));
+    let grant = dashboard_grant(
+        &registry.store,
+        TokenHash::of_token(token),
+        Time(registry.clock),
+    );
     grant.unwrap().map(|grant| grant.kind)
 }
 
@@ -110,7 +114,7 @@ fn metrics_tokens_are_bounded_and_end_only_by_revocation() {
         issue(registry, &name, metrics(&name)).unwrap();
     }
     assert!(issue(registry, "new", metrics("new")).is_err());
-    change(registry, GrantChange::SignOut(TokenHash::of("0"))).unwrap();
+    change(registry, GrantChange::SignOut(TokenHash::of_token("0"))).unwrap();
     let revoke = GrantChange::RevokeMetricsToken("0".into());
     change(registry, revoke.clone()).unwrap();
     assert_eq!(change(registry, revoke), NOT_FOUND);

@@ -2,7 +2,7 @@
 
 use eggs_proto::registry::{Heartbeat, Severity};
 use eggs_proto::{GroupId, NodeId, ProcessRole};
-use eggs_registry_state::health;
+use eggs_registry_state::check_health;
 
 use crate::support::{self, GIB, Registry, blocks, shard_node};
 
@@ -12,7 +12,7 @@ fn without(beats: &[Heartbeat], gone: &[NodeId]) -> Vec<Heartbeat> {
 }
 
 fn severity(registry: &Registry) -> Severity {
-    health(&registry.view()).severity
+    check_health(&registry.view()).severity
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn dead_disks_raise_findings() {
     let gone: Vec<NodeId> = (0..2).map(blocks).collect();
     registry.seconds(9, &without(&beats, &gone));
     assert_eq!(registry.codes(), ["BLOCK_SERVICE_STALE"]);
-    let finding = health(&registry.view()).findings.remove(0);
+    let finding = check_health(&registry.view()).findings.remove(0);
     assert!(
         finding
             .what
@@ -180,7 +180,7 @@ fn every_finding_has_a_description_and_a_remedy() {
         9,
         &without(&beats, &[shard_node(0), shard_node(1), blocks(3)]),
     );
-    let health = health(&registry.view());
+    let health = check_health(&registry.view());
     assert!(health.findings.len() >= 3);
     assert!(
         health

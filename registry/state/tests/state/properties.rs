@@ -11,7 +11,7 @@ use eggs_proto::{
 };
 use eggs_registry_state::{
     ClusterTotals, ClusterView, FillLevel, Observation, RegistryCommand, RegistryMachine,
-    SlowRules, health,
+    SlowRules, check_health,
 };
 use proptest::prelude::*;
 
@@ -141,7 +141,7 @@ fn what_matters(map: &ClusterMap) -> ClusterMap {
     for service in &mut map.services {
         service.last_seen = Time(0);
         service.available_bytes =
-            FillLevel::of(service.capacity_bytes, service.available_bytes) as u64;
+            FillLevel::from_space(service.capacity_bytes, service.available_bytes) as u64;
         service.capacity_bytes = 0;
         service.used_bytes = 0;
         service.blocks = 0;
@@ -176,7 +176,7 @@ proptest! {
             let after = ClusterView::read(&store).unwrap();
             for ((_, wants_fills), map) in peers.iter_mut().filter(|((pace, _), _)| step % pace == 0) {
                 let known_fills = wants_fills.then_some(map.fill_epoch);
-                map.apply(eggs_registry_state::map_changes(&store, map.epoch, known_fills).unwrap().unwrap());
+                map.apply_changes(eggs_registry_state::map_changes(&store, map.epoch, known_fills).unwrap().unwrap());
                 prop_assert_eq!(what_matters(map), what_matters(&after.map));
                 for (known, real) in map.services.iter().zip(&after.map.services).filter(|_| *wants_fills) {
                     let error = known.available_bytes.abs_diff(real.available_bytes);
@@ -196,9 +196,9 @@ proptest! {
                 let again = ClusterView::read(&again).unwrap();
                 prop_assert_eq!(again.map.epoch, after.map.epoch);
             }
-            let health = health(&after);
+            let health = check_health(&after);
             prop_assert!(health.findings.iter().all(|finding| finding.severity <= health.severity));
-            prop_assert!(ClusterTotals::of(&after.map).available_bytes() <= ClusterTotals::of(&after.map).capacity_bytes());
+            prop_assert!(ClusterTotals::from_map(&after.map).available_bytes() <= ClusterTotals::from_map(&after.map).capacity_bytes());
             before = after;
         }
         for (now, body) in &commands {

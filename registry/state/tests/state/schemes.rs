@@ -5,7 +5,7 @@ use eggs_proto::registry::{
 };
 use eggs_proto::{InvalidArgument, ProcessRole, Refusal, Scheme, ServiceState, StorageClass};
 use eggs_registry_state::{
-    RegistryCommand, SCHEME_AGAIN_MS, SCHEME_KEPT_MS, SchemeNeeds, health, schemes_need_note,
+    RegistryCommand, SCHEME_AGAIN_MS, SCHEME_KEPT_MS, SchemeNeeds, check_health, schemes_need_note,
 };
 
 use crate::support::{Registry, blocks, hdd, shard_node};
@@ -75,7 +75,7 @@ fn the_scheme_that_cannot_be_written_is_named_before_the_widest() {
     });
     registry.seconds(9, &beats);
     let reported = |registry: &Registry| {
-        let found = health(&registry.view()).findings.into_iter();
+        let found = check_health(&registry.view()).findings.into_iter();
         let about = |code: &String| code == "FAILURE_DOMAINS_BELOW_SCHEME";
         let mut found = found.filter(|finding| about(&finding.code));
         found.next().map(|finding| (finding.severity, finding.what))
@@ -194,7 +194,7 @@ fn a_policy_that_fits_is_proposed() {
             registry.register(crate::support::blocks_registration(domain));
         }
         registry.observe(0, beats);
-        let findings = health(&registry.view()).findings.into_iter();
+        let findings = check_health(&registry.view()).findings.into_iter();
         let mut remedies = findings
             .filter(|finding| finding.code == "FAILURE_DOMAINS_BELOW_SCHEME")
             .map(|finding| finding.remedy);

@@ -6,7 +6,7 @@ use eggs_proto::registry::{
     DiskPace, Heartbeat, Latency, ReportLatencies, SetServiceState, StateReason,
 };
 use eggs_proto::{BlockServiceId, FailureDomainId, ServiceState, StorageClass};
-use eggs_registry_state::{RegistryCommand, SlowRules, health};
+use eggs_registry_state::{RegistryCommand, SlowRules, check_health};
 use proptest::prelude::*;
 
 use crate::support::{Registry, blocks, blocks_beat, blocks_registration, hdd};
@@ -304,7 +304,7 @@ fn guarded(registry: &Registry) {
         assert!(with >= DOMAINS_NEEDED, "{with} domains left");
     }
     assert!(
-        !health(&view)
+        !check_health(&view)
             .findings
             .iter()
             .any(|finding| finding.what.is_empty())

@@ -5,7 +5,7 @@ use eggs_proto::registry::{
     ClaimName, Heartbeat, NameSuccessor, RegistryReply, RetireNode, Succession, SuccessionWait,
 };
 use eggs_proto::{GroupId, NodeId, ProcessRole, Refusal};
-use eggs_registry_state::{RegistryCommand, SUCCESSION_PAUSE_MS, health};
+use eggs_registry_state::{RegistryCommand, SUCCESSION_PAUSE_MS, check_health};
 
 use crate::support::{Registry, replica_beat, replica_registration, shard_node};
 
@@ -93,7 +93,7 @@ fn a_damaged_directory_gets_a_new_name_at_once_and_never_acts_again() {
     registry.command(&claim).unwrap();
     let lost = registry.view().lost;
     assert_eq!(lost, [(shard_node(0), next(0))]);
-    let found = health(&registry.view()).findings;
+    let found = check_health(&registry.view()).findings;
     assert!(found.iter().any(|f| f.code == "REPLICA_REBUILDING"));
     reported(&mut registry, 6, &[shard_node(1), shard_node(2), next(0)]);
     let retire = RegistryCommand::from(RetireNode {

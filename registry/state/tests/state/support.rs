@@ -187,7 +187,7 @@ impl Registry {
 
     /// The codes of all findings, each of which has a remedy that is one command.
     pub fn codes(&self) -> Vec<String> {
-        let health = eggs_registry_state::health(&self.view());
+        let health = eggs_registry_state::check_health(&self.view());
         for finding in &health.findings {
             assert_command(&finding.remedy);
         }

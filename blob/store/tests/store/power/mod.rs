@@ -30,13 +30,13 @@ impl Acknowledged {
     fn check(&self, disk: &Disk) {
         for (block, facts) in &self.written {
             let found = disk
-                .check(*block)
+                .check_block(*block)
                 .unwrap_or_else(|error| panic!("block {block} was lost: {error}"));
             assert_eq!((found.size, found.checksum), (facts.size, facts.checksum));
         }
-        for (block, _) in disk.list(None, 4096).unwrap().blocks {
+        for (block, _) in disk.list_blocks(None, 4096).unwrap().blocks {
             assert!(!self.erased.contains(&block), "block {block} came back");
-            let whole = disk.check(block);
+            let whole = disk.check_block(block);
             // The others were not acknowledged, and a pack may have a part of such a block.
             let may_be_torn = disk.label().layout == DiskLayout::FilesAndPacks;
             assert!(

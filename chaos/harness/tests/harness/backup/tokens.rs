@@ -62,7 +62,7 @@ async fn one(
         atime: None,
     };
     let mut writer = client.create(dirs[number % dirs.len()], attributes, "tokens");
-    let made = writer.link(&token, Replace::Never, AttributeChange::default());
+    let made = writer.publish_as(&token, Replace::Never, AttributeChange::default());
     made.await.context("make a token")?;
     let entry = |at: usize| EntryName {
         dir: dirs[at % dirs.len()],

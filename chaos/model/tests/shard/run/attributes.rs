@@ -9,7 +9,7 @@ use eggs_proto::shard::{
     ShardReply,
 };
 use eggs_proto::{AttributeChange, InodeId, Policy, PolicyKind, XattrMode, XattrName};
-use eggs_shard::trees::pending;
+use eggs_shard::trees::pending_work;
 
 /// Levels of directories that totals can go up at most.
 const ROUNDS_MAX: usize = 300;
@@ -67,7 +67,7 @@ impl Run {
     /// One round of the server that takes totals to the parents. What is forgotten is reported
     /// again.
     pub(super) fn report(&mut self, forgotten: bool) -> Outcome {
-        let work = pending(SHARD, &self.cluster.store, 1000).unwrap();
+        let work = pending_work(SHARD, &self.cluster.store, 1000).unwrap();
         assert_eq!(work.wanted, [], "all files are here");
         let reports = work.reports.clone();
         let ShardReply::TreesTaken(taken) = self.cluster.change(ReportTrees { reports })? else {
@@ -89,7 +89,10 @@ impl Run {
     /// Lets all totals reach the root, and compares them.
     pub fn settle_totals(&mut self) {
         for _ in 0..ROUNDS_MAX {
-            if pending(SHARD, &self.cluster.store, 1).unwrap().is_empty() {
+            if pending_work(SHARD, &self.cluster.store, 1)
+                .unwrap()
+                .is_empty()
+            {
                 return compare_totals(&self.cluster, &self.model, &self.shared);
             }
             assert_eq!(self.report(false), Ok(()));

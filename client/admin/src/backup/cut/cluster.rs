@@ -22,14 +22,14 @@ pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const PAUSE: Duration = Duration::from_millis(10);
 
 impl CutRequests for Client {
-    async fn hold(&self, ms: u32) {
+    async fn pause_transactions(&self, ms: u32) {
         if let Ok(Some((leader, _))) = find_leader(self, GroupId::CDC).await {
             // The count shows whether the request worked.
-            let _ = self.meta(leader, &MetaRequest::Hold { ms }).await;
+            let _ = self.call_meta(leader, &MetaRequest::Hold { ms }).await;
         }
     }
 
-    async fn count(&self) -> AdminResult<TransactionCount> {
+    async fn count_transactions(&self) -> AdminResult<TransactionCount> {
         let status = self.cdc_status().await.context("ask the coordinator")?;
         Ok(TransactionCount {
             running: status.running.len(),
@@ -56,7 +56,7 @@ impl CutRequests for Client {
 
     async fn unpin(&self, pin: u64) {
         let (map, request) = (self.map(), MetaRequest::Unpin { pin });
-        join_all(metadata_servers(&map).map(|server| self.meta(server.node, &request))).await;
+        join_all(metadata_servers(&map).map(|server| self.call_meta(server.node, &request))).await;
     }
 
     async fn pause(&self) {
@@ -93,7 +93,7 @@ impl ConsistentCut {
         };
         let mut cause = String::new();
         for _ in 0..ATTEMPTS {
-            cause = match client.meta(node, &request).await {
+            cause = match client.call_meta(node, &request).await {
                 Ok(Ok(MetaReply::Piece(piece))) => return Ok(piece),
                 Ok(
                     Ok(_) | Err(CallError::Malformed | CallError::Refused(Refusal::Unsupported)),

@@ -52,9 +52,9 @@ struct TransactionCount {
 trait CutRequests {
     /// Asks the coordinator to start no transaction for a while. The count shows whether it
     /// complies.
-    async fn hold(&self, ms: u32);
+    async fn pause_transactions(&self, ms: u32);
     /// Returns the counts of the coordinator.
-    async fn count(&self) -> AdminResult<TransactionCount>;
+    async fn count_transactions(&self) -> AdminResult<TransactionCount>;
     /// Pins the current state of each group. Groups without a certain leader are missing.
     async fn pin_all(&self, pin: u64) -> AdminResult<PinnedGroups>;
     /// Releases the pinned groups.
@@ -68,8 +68,8 @@ impl ConsistentCut {
         let begin = Instant::now();
         let mut why = String::new();
         while begin.elapsed() < CUT_TIMEOUT {
-            let taken = Self::attempt(cluster, pin).await;
-            cluster.hold(0).await;
+            let taken = Self::try_cut(cluster, pin).await;
+            cluster.pause_transactions(0).await;
             match taken? {
                 Ok(cut) => return Ok(cut),
                 Err(reason) => why = reason,
@@ -83,11 +83,11 @@ impl ConsistentCut {
     }
 
     /// The inner error is the reason for another attempt.
-    async fn attempt(cluster: &impl CutRequests, pin: u64) -> AdminResult<Result<Self, String>> {
+    async fn try_cut(cluster: &impl CutRequests, pin: u64) -> AdminResult<Result<Self, String>> {
         let begin = Instant::now();
         let calm = loop {
-            cluster.hold(HOLD_MS).await;
-            let count = cluster.count().await?;
+            cluster.pause_transactions(HOLD_MS).await;
+            let count = cluster.count_transactions().await?;
             if count.running == 0 {
                 break count;
             }
@@ -97,7 +97,7 @@ impl ConsistentCut {
             cluster.pause().await;
         };
         let groups = cluster.pin_all(pin).await?;
-        if cluster.count().await? != calm {
+        if cluster.count_transactions().await? != calm {
             return Ok(Err("a transaction ran while groups were pinned".into()));
         }
         let missing = (0..GROUPS)

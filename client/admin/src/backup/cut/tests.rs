@@ -99,7 +99,7 @@ impl Fake {
 
 impl CutRequests for Fake {
     /// Requests may get lost, or hold only for a short time.
-    async fn hold(&self, ms: u32) {
+    async fn pause_transactions(&self, ms: u32) {
         let mut world = self.0.borrow_mut();
         world.pass(10);
         match world.draw(8) {
@@ -109,7 +109,7 @@ impl CutRequests for Fake {
         }
     }
 
-    async fn count(&self) -> AdminResult<TransactionCount> {
+    async fn count_transactions(&self) -> AdminResult<TransactionCount> {
         let mut world = self.0.borrow_mut();
         world.pass(10);
         let count = TransactionCount {

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::directory::{CacheDirectory, CacheError, failed};
+use super::directory::{CacheDirectory, CacheError, io_error};
 use super::format::{ChunkName, FILE_NAME, SLOT_BYTES, SLOT_PAGES, slots_in};
 use super::index::SlotIndex;
 use super::key::ContentKey;
@@ -103,15 +103,15 @@ impl ReadCache {
             return Err(CacheError::Size { bytes });
         }
         let slots = slots_in(bytes);
-        let CacheDirectory { file, lock } = CacheDirectory::take(dir)?;
+        let CacheDirectory { file, lock } = CacheDirectory::lock(dir)?;
         let path = dir.join(FILE_NAME);
-        let store = SlotStore::open(file, slots).map_err(failed("prepare", &path))?;
+        let store = SlotStore::open(file, slots).map_err(io_error("prepare", &path))?;
         let mut index = SlotIndex::new(slots);
         store
-            .labels(|slot, label| {
-                index.set(slot, Some((label.name, label.present)));
+            .scan_labels(|slot, label| {
+                index.set_slot(slot, Some((label.name, label.present)));
             })
-            .map_err(failed("read", &path))?;
+            .map_err(io_error("read", &path))?;
         let shared = Arc::new(CacheState {
             index: Mutex::new(index),
             store,
@@ -125,7 +125,7 @@ impl ReadCache {
         std::thread::Builder::new()
             .name("read-cache".to_owned())
             .spawn(move || filler.run_filler(&filled))
-            .map_err(failed("start a thread for", &path))?;
+            .map_err(io_error("start a thread for", &path))?;
         Ok(Self {
             shared,
             fills,
@@ -151,7 +151,7 @@ impl ReadCache {
 
     /// Returns counters since the cache was opened.
     pub fn statistics(&self) -> CacheStatistics {
-        let used = self.shared.index.lock().used() as u64;
+        let used = self.shared.index.lock().used_slots() as u64;
         CacheStatistics {
             used_bytes: used * SLOT_BYTES as u64,
             ..*self.shared.counters.lock()
@@ -161,7 +161,7 @@ impl ReadCache {
     /// Waits until the cache has written everything read so far, at most for `limit`.
     ///
     /// Programs call this before they exit.
-    pub async fn settle(&self, limit: Duration) {
+    pub async fn wait_for_writes(&self, limit: Duration) {
         let settled = async {
             while self.shared.waiting.load(Ordering::Acquire) > 0 {
                 tokio::time::sleep(Duration::from_millis(2)).await;
@@ -191,13 +191,13 @@ impl ReadCache {
         let first = range.start / PAGE_BYTES as u64;
         let found = self
             .shared
-            .find(key, first..range.end.div_ceil(PAGE_BYTES as u64))?;
+            .find_chunks(key, first..range.end.div_ceil(PAGE_BYTES as u64))?;
         let (shared, reads) = (self.shared.clone(), self.reads.clone());
         let read = async move {
             let permit = reads.acquire_owned().await.ok()?;
             let read = tokio::task::spawn_blocking(move || {
                 let _until_read = permit;
-                shared.read(&found)
+                shared.read_chunks(&found)
             });
             read.await.ok()
         };
@@ -208,12 +208,12 @@ impl ReadCache {
                 bytes.map(|bytes| bytes.slice(skip..skip + len))
             }
             Ok(Some(Err(error))) => {
-                self.shared.pause(&error);
+                self.shared.pause_after(&error);
                 None
             }
             Ok(None) => None, // the runtime is shutting down
             Err(_) => {
-                self.shared.pause(&io::ErrorKind::TimedOut.into());
+                self.shared.pause_after(&io::ErrorKind::TimedOut.into());
                 None
             }
         }
@@ -250,26 +250,26 @@ impl ReadCache {
 
 impl CacheState {
     /// Returns the slots of these pages, if the cache has all of them.
-    fn find(&self, key: ContentKey, pages: Range<u64>) -> Option<Vec<CachedChunk>> {
+    fn find_chunks(&self, key: ContentKey, pages: Range<u64>) -> Option<Vec<CachedChunk>> {
         let mut index = self.index.lock();
-        chunks(key, pages)
+        chunks_of(key, pages)
             .map(|(name, pages)| {
-                let slot = index.find(&name, pages.bits())?;
+                let slot = index.find_slot(&name, pages.bit_mask())?;
                 Some(CachedChunk { slot, name, pages })
             })
             .collect()
     }
 
     /// Reads and verifies the pages. Returns `None` if any of them is damaged.
-    fn read(&self, found: &[CachedChunk]) -> io::Result<Option<Bytes>> {
+    fn read_chunks(&self, found: &[CachedChunk]) -> io::Result<Option<Bytes>> {
         let pages: usize = found.iter().map(|found| found.pages.count).sum();
         let mut bytes = vec![0; pages * PAGE_BYTES];
         let mut rest = &mut bytes[..];
         for CachedChunk { slot, name, pages } in found {
             let (out, others) = rest.split_at_mut(pages.count * PAGE_BYTES);
             rest = others;
-            if !self.store.read(*slot, name, *pages, out)? {
-                self.index.lock().forget(*slot, name);
+            if !self.store.read_pages(*slot, name, *pages, out)? {
+                self.index.lock().clear_slot(*slot, name);
                 self.counters.lock().damaged += 1;
                 return Ok(None);
             }
@@ -284,16 +284,16 @@ impl CacheState {
             if self.is_paused() {
                 self.counters.lock().dropped_bytes += len as u64;
             } else {
-                match self.fill(&fill) {
+                match self.write_fill(&fill) {
                     Ok(()) => self.counters.lock().filled_bytes += len as u64,
-                    Err(error) => self.pause(&error),
+                    Err(error) => self.pause_after(&error),
                 }
             }
             self.waiting.fetch_sub(len, Ordering::AcqRel);
         }
     }
 
-    fn fill(&self, fill: &CacheFill) -> io::Result<()> {
+    fn write_fill(&self, fill: &CacheFill) -> io::Result<()> {
         let mut whole = fill.bytes.clone();
         if whole.len() % PAGE_BYTES != 0 {
             let mut padded = Vec::from(whole);
@@ -301,24 +301,26 @@ impl CacheState {
             whole = padded.into();
         }
         let end = fill.first_page + (whole.len() / PAGE_BYTES) as u64;
-        for (name, pages) in chunks(fill.key, fill.first_page..end) {
+        for (name, pages) in chunks_of(fill.key, fill.first_page..end) {
             let bytes = whole.split_to(pages.count * PAGE_BYTES);
-            let Some(placed) = self.index.lock().place(&name) else {
+            let Some(placed) = self.index.lock().assign_slot(&name) else {
                 return Ok(());
             };
             self.counters.lock().evicted += u64::from(placed.evicted);
-            if placed.present & pages.bits() == pages.bits() {
+            if placed.present & pages.bit_mask() == pages.bit_mask() {
                 continue;
             }
-            let written = self
-                .store
-                .write(placed.slot, &name, placed.present, pages.first, &bytes);
+            let written =
+                self.store
+                    .write_pages(placed.slot, &name, placed.present, pages.first, &bytes);
             match written {
                 Ok(present) => {
-                    self.index.lock().set(placed.slot, Some((name, present)));
+                    self.index
+                        .lock()
+                        .set_slot(placed.slot, Some((name, present)));
                 }
                 Err(error) => {
-                    self.index.lock().forget(placed.slot, &name);
+                    self.index.lock().clear_slot(placed.slot, &name);
                     return Err(error);
                 }
             }
@@ -332,7 +334,7 @@ impl CacheState {
     }
 
     /// Stops using the cache for a while after a failure.
-    fn pause(&self, error: &io::Error) {
+    fn pause_after(&self, error: &io::Error) {
         self.counters.lock().failures += 1;
         let now = Instant::now();
         let mut until = self.paused_until.lock();
@@ -344,7 +346,7 @@ impl CacheState {
 }
 
 /// Returns the chunks that contain these pages, and which of their pages.
-fn chunks(key: ContentKey, pages: Range<u64>) -> impl Iterator<Item = (ChunkName, ChunkPages)> {
+fn chunks_of(key: ContentKey, pages: Range<u64>) -> impl Iterator<Item = (ChunkName, ChunkPages)> {
     let per_chunk = SLOT_PAGES as u64;
     let numbers = pages.start / per_chunk..pages.end.div_ceil(per_chunk);
     numbers.map(move |number| {

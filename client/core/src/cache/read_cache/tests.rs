@@ -21,7 +21,7 @@ fn content(key: ContentKey, range: Range<u64>) -> Bytes {
 
 async fn put(cache: &ReadCache, key: ContentKey, size: u64, range: Range<u64>) {
     cache.put(key, size, range.start, &content(key, range));
-    cache.settle(LONG).await;
+    cache.wait_for_writes(LONG).await;
 }
 
 /// Opens the cache as soon as its previous user has released the lock.
@@ -197,7 +197,7 @@ async fn write_queue_is_bounded() {
         assert!(cache.shared.waiting.load(Ordering::Acquire) <= WAITING_BYTES_MAX);
     }
     assert!(cache.statistics().dropped_bytes > 0);
-    cache.settle(LONG).await;
+    cache.wait_for_writes(LONG).await;
     assert_eq!(cache.shared.waiting.load(Ordering::Acquire), 0);
 }
 

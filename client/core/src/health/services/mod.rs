@@ -7,7 +7,7 @@
 //! slowly. So the client bans writes to it for a while after each failure, and twice as long if it
 //! fails again soon.
 //!
-//! **Invariant:** only [`ServiceHealth::trust`] ends a suspicion. In each pause, exactly one caller
+//! **Invariant:** only [`ServiceHealth::mark_healthy`] ends a suspicion. In each pause, exactly one caller
 //! receives the task to probe the service.
 //!
 //! **Invariant:** only a recent failure excludes a service completely. An old one must not cost
@@ -94,8 +94,8 @@ struct ServiceRecord {
 pub(crate) struct ServiceHealth(Mutex<HashMap<BlockServiceId, ServiceRecord>>);
 
 impl ServiceHealth {
-    pub(crate) fn record(&self, service: BlockServiceId, fault: ServiceFault) {
-        self.record_at(service, fault, Instant::now());
+    pub(crate) fn record_fault(&self, service: BlockServiceId, fault: ServiceFault) {
+        self.record_fault_at(service, fault, Instant::now());
     }
 
     pub(crate) fn status(&self, service: BlockServiceId) -> ServiceStatus {
@@ -103,8 +103,8 @@ impl ServiceHealth {
     }
 
     /// Ends a suspicion, because the service answered in time.
-    pub(crate) fn trust(&self, service: BlockServiceId) {
-        self.trust_at(service, Instant::now());
+    pub(crate) fn mark_healthy(&self, service: BlockServiceId) {
+        self.mark_healthy_at(service, Instant::now());
     }
 
     /// Returns the services that new blocks should avoid.
@@ -112,23 +112,23 @@ impl ServiceHealth {
         self.avoided_at(Instant::now())
     }
 
-    fn record_at(&self, service: BlockServiceId, fault: ServiceFault, now: Instant) {
+    fn record_fault_at(&self, service: BlockServiceId, fault: ServiceFault, now: Instant) {
         let mut all = self.0.lock();
         if all.len() >= REMEMBERED_MAX {
-            all.retain(|_, record| record.matters(now));
+            all.retain(|_, record| record.is_relevant(now));
         }
         if all.len() >= REMEMBERED_MAX && !all.contains_key(&service) {
             return;
         }
         let record = all.entry(service).or_default();
         match fault {
-            ServiceFault::Failed => record.suspect(now).failed = Some(now),
+            ServiceFault::Failed => record.mark_suspect(now).failed = Some(now),
             ServiceFault::Slow => {
-                record.suspect(now);
+                record.mark_suspect(now);
             }
             ServiceFault::WriteRefused => record.ban_writes(fault, now),
             ServiceFault::WriteSlow => {
-                record.suspect(now);
+                record.mark_suspect(now);
                 record.ban_writes(fault, now);
             }
         }
@@ -137,18 +137,18 @@ impl ServiceHealth {
     fn status_at(&self, service: BlockServiceId, now: Instant) -> ServiceStatus {
         let mut all = self.0.lock();
         let suspicion = all.get_mut(&service).and_then(|k| k.suspicion.as_mut());
-        match suspicion.map(|suspicion| suspicion.probe_is_due(now)) {
+        match suspicion.map(|suspicion| suspicion.is_probe_due(now)) {
             None => ServiceStatus::Trusted,
             Some(true) => ServiceStatus::ProbeDue,
             Some(false) => ServiceStatus::Suspected,
         }
     }
 
-    fn trust_at(&self, service: BlockServiceId, now: Instant) {
+    fn mark_healthy_at(&self, service: BlockServiceId, now: Instant) {
         let mut all = self.0.lock();
         if let Some(record) = all.get_mut(&service) {
             record.suspicion = None;
-            if !record.matters(now) {
+            if !record.is_relevant(now) {
                 all.remove(&service);
             }
         }
@@ -163,7 +163,7 @@ impl ServiceHealth {
                 avoided.slow.push(*service);
             }
             if let Some(suspicion) = &mut record.suspicion {
-                if suspicion.probe_is_due(now) {
+                if suspicion.is_probe_due(now) {
                     avoided.probes_due.push(*service);
                 }
             }
@@ -177,7 +177,7 @@ impl ServiceHealth {
 
 impl ServiceRecord {
     /// Keeps the pause of an existing suspicion, because many requests fail at the same time.
-    fn suspect(&mut self, now: Instant) -> &mut ServiceSuspicion {
+    fn mark_suspect(&mut self, now: Instant) -> &mut ServiceSuspicion {
         self.suspicion.get_or_insert(ServiceSuspicion {
             failed: None,
             probe_at: now + PAUSE_MIN,
@@ -220,7 +220,7 @@ impl ServiceRecord {
     }
 
     /// Returns true if the record still influences reads or writes.
-    fn matters(&self, now: Instant) -> bool {
+    fn is_relevant(&self, now: Instant) -> bool {
         let suspected = self.suspicion.is_some_and(|it| it.probe_at + UNUSED > now);
         suspected
             || self
@@ -230,7 +230,7 @@ impl ServiceRecord {
 }
 
 impl ServiceSuspicion {
-    fn probe_is_due(&mut self, now: Instant) -> bool {
+    fn is_probe_due(&mut self, now: Instant) -> bool {
         if now < self.probe_at {
             return false;
         }

@@ -16,8 +16,8 @@ fn probes(health: &ServiceHealth, began: Instant) -> Vec<u32> {
                 ServiceStatus::ProbeDue => {
                     probes.push(tenth);
                     // The service is still slow, and all waiting requests report that.
-                    health.record_at(SERVICE, ServiceFault::Slow, now);
-                    health.record_at(SERVICE, ServiceFault::Failed, now);
+                    health.record_fault_at(SERVICE, ServiceFault::Slow, now);
+                    health.record_fault_at(SERVICE, ServiceFault::Failed, now);
                 }
             }
         }
@@ -38,7 +38,7 @@ fn one_read_probes_with_backoff_while_others_avoid_the_service() {
     let health = ServiceHealth::default();
     let began = Instant::now();
     assert_eq!(health.status_at(SERVICE, began), ServiceStatus::Trusted);
-    health.record_at(SERVICE, ServiceFault::Slow, began);
+    health.record_fault_at(SERVICE, ServiceFault::Slow, began);
     let probes = probes(&health, began);
     assert_eq!(probes[..7], [10, 30, 70, 150, 310, 610, 910]);
     assert_eq!(probes.len(), 5 + 18);
@@ -48,12 +48,12 @@ fn one_read_probes_with_backoff_while_others_avoid_the_service() {
 fn answer_ends_suspicion_and_resets_the_backoff() {
     let health = ServiceHealth::default();
     let began = Instant::now();
-    health.record_at(SERVICE, ServiceFault::Failed, began);
+    health.record_fault_at(SERVICE, ServiceFault::Failed, began);
     probes(&health, began);
-    health.trust(SERVICE);
+    health.mark_healthy(SERVICE);
     let later = began + 700 * SECOND;
     assert_eq!(health.status_at(SERVICE, later), ServiceStatus::Trusted);
-    health.record_at(SERVICE, ServiceFault::Slow, later);
+    health.record_fault_at(SERVICE, ServiceFault::Slow, later);
     let due = later + PAUSE_MIN;
     assert_eq!(health.status_at(SERVICE, due), ServiceStatus::ProbeDue);
 }
@@ -62,7 +62,7 @@ fn answer_ends_suspicion_and_resets_the_backoff() {
 fn suspicion_does_not_expire_with_time() {
     let health = ServiceHealth::default();
     let began = Instant::now();
-    health.record_at(SERVICE, ServiceFault::Slow, began);
+    health.record_fault_at(SERVICE, ServiceFault::Slow, began);
     let later = began + 3600 * SECOND;
     assert_eq!(slow(&health, later), [SERVICE]);
     assert_eq!(
@@ -78,7 +78,7 @@ fn suspicion_does_not_expire_with_time() {
 fn writes_avoid_and_probe_services_that_reads_suspect() {
     let health = ServiceHealth::default();
     let began = Instant::now();
-    health.record_at(SERVICE, ServiceFault::Slow, began);
+    health.record_fault_at(SERVICE, ServiceFault::Slow, began);
     assert_eq!(slow(&health, began), [SERVICE]);
     assert_eq!(failed(&health, began), []);
     let mut due = Vec::new();
@@ -88,7 +88,7 @@ fn writes_avoid_and_probe_services_that_reads_suspect() {
         due.extend(avoided.probes_due.iter().map(|_| tenth));
     }
     assert_eq!(due, [10, 30, 70, 150, 310]);
-    health.trust_at(SERVICE, began + 32 * SECOND);
+    health.mark_healthy_at(SERVICE, began + 32 * SECOND);
     assert_eq!(
         health.avoided_at(began + 33 * SECOND),
         AvoidedServices::default()
@@ -99,7 +99,7 @@ fn writes_avoid_and_probe_services_that_reads_suspect() {
 fn unreachable_service_gets_no_blocks_until_the_failure_ages() {
     let health = ServiceHealth::default();
     let began = Instant::now();
-    health.record_at(SERVICE, ServiceFault::Failed, began);
+    health.record_fault_at(SERVICE, ServiceFault::Failed, began);
     assert_eq!(failed(&health, began), [SERVICE]);
     let later = began + FAILED_MIN;
     assert_eq!(
@@ -107,9 +107,9 @@ fn unreachable_service_gets_no_blocks_until_the_failure_ages() {
         (vec![], vec![SERVICE])
     );
     // A failed probe is a recent failure.
-    health.record_at(SERVICE, ServiceFault::Failed, later);
+    health.record_fault_at(SERVICE, ServiceFault::Failed, later);
     assert_eq!(failed(&health, later + FAILED_MIN - SECOND), [SERVICE]);
-    health.trust_at(SERVICE, later + SECOND);
+    health.mark_healthy_at(SERVICE, later + SECOND);
     assert_eq!(
         health.avoided_at(later + SECOND),
         AvoidedServices::default()
@@ -120,13 +120,13 @@ fn unreachable_service_gets_no_blocks_until_the_failure_ages() {
 fn service_stays_failed_between_failing_probes() {
     let health = ServiceHealth::default();
     let began = Instant::now();
-    health.record_at(SERVICE, ServiceFault::Failed, began);
+    health.record_fault_at(SERVICE, ServiceFault::Failed, began);
     for second in 0..600 {
         let now = began + SECOND * second;
         let avoided = health.avoided_at(now);
         assert_eq!(avoided.failed, [SERVICE], "after {second} s");
         if !avoided.probes_due.is_empty() {
-            health.record_at(SERVICE, ServiceFault::Failed, now + SECOND);
+            health.record_fault_at(SERVICE, ServiceFault::Failed, now + SECOND);
         }
     }
 }
@@ -135,7 +135,7 @@ fn service_stays_failed_between_failing_probes() {
 fn write_ban_does_not_prevent_reads() {
     let health = ServiceHealth::default();
     let began = Instant::now();
-    health.record_at(SERVICE, ServiceFault::WriteRefused, began);
+    health.record_fault_at(SERVICE, ServiceFault::WriteRefused, began);
     assert_eq!(health.status_at(SERVICE, began), ServiceStatus::Trusted);
     assert_eq!(failed(&health, began + BAN_MIN - SECOND), [SERVICE]);
     assert_eq!(
@@ -148,9 +148,9 @@ fn write_ban_does_not_prevent_reads() {
 fn answering_probes_does_not_make_up_for_slow_writes() {
     let health = ServiceHealth::default();
     let began = Instant::now();
-    health.record_at(SERVICE, ServiceFault::WriteSlow, began);
+    health.record_fault_at(SERVICE, ServiceFault::WriteSlow, began);
     assert_eq!(health.status_at(SERVICE, began), ServiceStatus::Suspected);
-    health.trust_at(SERVICE, began + SECOND);
+    health.mark_healthy_at(SERVICE, began + SECOND);
     assert_eq!(
         health.status_at(SERVICE, began + SECOND),
         ServiceStatus::Trusted
@@ -167,7 +167,7 @@ fn a_service_that_fails_again_soon_is_banned_for_longer() {
     for _ in 0..7 {
         let began = now;
         for _ in 0..14 {
-            health.record_at(SERVICE, ServiceFault::WriteRefused, now);
+            health.record_fault_at(SERVICE, ServiceFault::WriteRefused, now);
         }
         while failed(&health, now) == [SERVICE] {
             now += SECOND;
@@ -176,7 +176,7 @@ fn a_service_that_fails_again_soon_is_banned_for_longer() {
     }
     assert_eq!(lengths, [10, 20, 40, 80, 160, 300, 300]);
     now += BAN_MAX;
-    health.record_at(SERVICE, ServiceFault::WriteRefused, now);
+    health.record_fault_at(SERVICE, ServiceFault::WriteRefused, now);
     assert_eq!(failed(&health, now + BAN_MIN), [], "long ago");
 }
 
@@ -184,9 +184,9 @@ fn a_service_that_fails_again_soon_is_banned_for_longer() {
 fn a_refusal_weighs_more_than_slowness() {
     let health = ServiceHealth::default();
     let began = Instant::now();
-    health.record_at(SERVICE, ServiceFault::WriteSlow, began);
-    health.record_at(SERVICE, ServiceFault::WriteRefused, began);
-    health.record_at(SERVICE, ServiceFault::WriteSlow, began);
+    health.record_fault_at(SERVICE, ServiceFault::WriteSlow, began);
+    health.record_fault_at(SERVICE, ServiceFault::WriteRefused, began);
+    health.record_fault_at(SERVICE, ServiceFault::WriteSlow, began);
     assert_eq!(
         (failed(&health, began), slow(&health, began)),
         (vec![SERVICE], vec![])
@@ -198,11 +198,11 @@ fn memory_is_bounded_and_old_suspicions_make_room() {
     let health = ServiceHealth::default();
     let began = Instant::now();
     for n in 0..2 * REMEMBERED_MAX as u64 {
-        health.record_at(BlockServiceId(n), ServiceFault::Slow, began);
+        health.record_fault_at(BlockServiceId(n), ServiceFault::Slow, began);
     }
     assert_eq!(health.0.lock().len(), REMEMBERED_MAX);
     let later = began + PAUSE_MIN + UNUSED;
-    health.record_at(BlockServiceId(u64::MAX), ServiceFault::Failed, later);
+    health.record_fault_at(BlockServiceId(u64::MAX), ServiceFault::Failed, later);
     assert_eq!(failed(&health, later), [BlockServiceId(u64::MAX)]);
     assert_eq!(health.0.lock().len(), 1);
 }

@@ -189,7 +189,7 @@ impl FileCopier<'_> {
             }
         }
         let change = AttributeChange::default();
-        writer.link(name, Replace::Files, change).await?;
+        writer.publish_as(name, Replace::Files, change).await?;
         Ok(size)
     }
 }

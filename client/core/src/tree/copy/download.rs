@@ -25,7 +25,7 @@ impl FileCopier<'_> {
         path: &Path,
         local: &Path,
     ) -> PathResult<u64> {
-        self.download_with(source, path, local, LocalCopy::following)
+        self.download_with(source, path, local, LocalCopy::open_following)
             .await
     }
 
@@ -68,16 +68,16 @@ pub(super) enum LocalCopy {
 
 impl LocalCopy {
     /// Writes to a device, to a pipe, or to the target of a symlink. Another file is replaced.
-    fn following(target: &Path, source: &Attributes) -> io::Result<Self> {
+    fn open_following(target: &Path, source: &Attributes) -> io::Result<Self> {
         if is_written_in_place(target) {
             // A regular file in `/dev/fd` is one that a shell writes to, perhaps with content.
             return File::options().append(true).open(target).map(Self::InPlace);
         }
-        Self::replacing(target.canonicalize().as_deref().unwrap_or(target), source)
+        Self::open_replacing(target.canonicalize().as_deref().unwrap_or(target), source)
     }
 
     /// Replaces the entry with this name once the copy is complete. A symlink is not followed.
-    pub(super) fn replacing(target: &Path, source: &Attributes) -> io::Result<Self> {
+    pub(super) fn open_replacing(target: &Path, source: &Attributes) -> io::Result<Self> {
         PartialFile::open(target, source).map(|file| Self::Hidden(file, target.to_owned()))
     }
 
@@ -115,7 +115,7 @@ mod tests {
     use crate::tree::copy::partial_file::tests::SOURCE;
 
     fn copy(target: &Path) {
-        let mut copy = LocalCopy::following(target, &SOURCE).unwrap();
+        let mut copy = LocalCopy::open_following(target, &SOURCE).unwrap();
         copy.write(b"new").unwrap();
         copy.finish().unwrap();
     }
@@ -149,12 +149,12 @@ mod tests {
         copy(Path::new(&format!("/dev/fd/{}", appended.as_raw_fd())));
         assert_eq!(std::fs::read(&file).unwrap(), b"newnew");
 
-        let mut exact = LocalCopy::replacing(&link, &SOURCE).unwrap();
+        let mut exact = LocalCopy::open_replacing(&link, &SOURCE).unwrap();
         exact.write(b"exact").unwrap();
         exact.finish().unwrap();
         assert!(!link.is_symlink());
 
-        let begun = LocalCopy::replacing(&file, &SOURCE).unwrap();
+        let begun = LocalCopy::open_replacing(&file, &SOURCE).unwrap();
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 4);
         drop(begun);
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 3);

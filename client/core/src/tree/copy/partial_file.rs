@@ -89,7 +89,7 @@ impl PartialFile {
         };
         let found = new.file.metadata()?.len();
         new.written = new
-            .checkpoint()
+            .read_checkpoint()
             .filter(|bytes| *bytes <= found.min(source.size))
             .unwrap_or(0);
         new.is_kept = new.written > 0;
@@ -110,7 +110,7 @@ impl PartialFile {
         format!("{} {} ", self.source.version, self.source.created.0)
     }
 
-    fn checkpoint(&self) -> Option<u64> {
+    fn read_checkpoint(&self) -> Option<u64> {
         let mut text = [0; 128];
         let len = fgetxattr(&self.file, CHECKPOINT, &mut text).ok()?;
         std::str::from_utf8(&text[..len])

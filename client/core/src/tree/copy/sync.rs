@@ -63,8 +63,13 @@ impl FileCopier<'_> {
     ) -> PathResult<CopyCounts> {
         let mut sync = TreeSync::new(self, async |file: &ClusterEntry, dir: &LocalEntry| {
             let local = dir.path().join(file.name());
-            self.download_with(file.attributes, file.path(), &local, LocalCopy::replacing)
-                .await
+            self.download_with(
+                file.attributes,
+                file.path(),
+                &local,
+                LocalCopy::open_replacing,
+            )
+            .await
         });
         let source = ClusterEntry::new(self, path, source);
         if !local.is_dir() {

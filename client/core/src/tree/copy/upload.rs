@@ -95,7 +95,7 @@ impl FileCopier<'_> {
             .write_upload(&source, target, &mut writer, parts.as_ref())
             .await;
         match (&written, parts) {
-            (Ok(_), Some(parts)) => parts.remove().await,
+            (Ok(_), Some(parts)) => parts.remove_all().await,
             (Ok(_), None) => {}
             // The first error matters. The transient file expires by itself.
             (Err(_), _) => drop(writer.scrap().await),
@@ -120,12 +120,16 @@ impl FileCopier<'_> {
         };
         self.write_bytes(source, writer, u64::MAX).await?;
         let change = AttributeChange::default();
-        let mut result = writer.link(&target.name, Replace::Files, change).await;
+        let mut result = writer
+            .publish_as(&target.name, Replace::Files, change)
+            .await;
         if let (Err(ClientError::Refused(Refusal::QuotaExceeded)), Some(parts)) = (&result, parts) {
             // The parts count as well, below a quota that this client cannot see.
-            parts.remove().await;
+            parts.remove_all().await;
             tokio::time::sleep(QUOTA_DELAY).await;
-            result = writer.link(&target.name, Replace::Files, change).await;
+            result = writer
+                .publish_as(&target.name, Replace::Files, change)
+                .await;
         }
         Ok(UploadedFile {
             inode: result?.inode,
@@ -143,22 +147,22 @@ impl FileCopier<'_> {
     ) -> Result<u64, PathCause> {
         let (mut stored, mut resumed_bytes) = (Vec::new(), 0);
         for number in 0..parts.count {
-            if let Some(part) = parts.find(number).await {
+            if let Some(part) = parts.find_part(number).await {
                 (&*source.stream).seek(SeekFrom::Start((number + 1) * parts.bytes))?;
                 (self.on_progress)(parts.bytes);
                 resumed_bytes += parts.bytes;
                 stored.push(part);
                 continue;
             }
-            let mut part = parts.create(number);
+            let mut part = parts.create_part(number);
             self.write_bytes(source, &mut part, parts.bytes).await?;
             if part.len() < parts.bytes {
                 return Err(io::Error::other("the file was truncated during the upload").into());
             }
-            stored.push(parts.keep(number, part).await?);
+            stored.push(parts.publish_part(number, part).await?);
         }
         for part in stored {
-            let reader = parts.reader(part);
+            let reader = parts.open_part(part);
             writer.append_from(&reader, 0..parts.bytes).await?;
         }
         Ok(resumed_bytes)

@@ -92,19 +92,19 @@ impl<'a> UploadParts<'a> {
             bytes,
             count,
         };
-        let has_begun = parts.find(0).await.is_some(); // then the quota counts parts already
+        let has_begun = parts.find_part(0).await.is_some(); // then the quota counts parts already
         (has_begun || client.check_quota(dir, both).await.is_ok()).then_some(parts)
     }
 
-    fn name(&self, number: u64) -> Name {
+    fn part_name(&self, number: u64) -> Name {
         Name::new(format!("{}.{number}", self.prefix)).expect("the name is short and plain")
     }
 
     /// Returns a part that an earlier run has stored.
-    pub(super) async fn find(&self, number: u64) -> Option<InodeId> {
+    pub(super) async fn find_part(&self, number: u64) -> Option<InodeId> {
         let part = self
             .client
-            .lookup(self.dir, &self.name(number))
+            .lookup(self.dir, &self.part_name(number))
             .await
             .ok()?
             .inode;
@@ -116,35 +116,41 @@ impl<'a> UploadParts<'a> {
     }
 
     /// Reads a part as it was stored.
-    pub(super) fn reader(&self, part: InodeId) -> Arc<FileReader> {
+    pub(super) fn open_part(&self, part: InodeId) -> Arc<FileReader> {
         let content = ContentStamp {
             version: part,
             size: self.bytes,
         };
-        self.client.reader(part, None, content)
+        self.client.reader_for(part, None, content)
     }
 
     /// Begins a part.
-    pub(super) fn create(&self, number: u64) -> FileWriter {
-        let note = self.name(number).to_string();
+    pub(super) fn create_part(&self, number: u64) -> FileWriter {
+        let note = self.part_name(number).to_string();
         self.client.create(self.dir, own_attributes(0o600), &note)
     }
 
     /// Gives a complete part its name.
-    pub(super) async fn keep(
+    pub(super) async fn publish_part(
         &self,
         number: u64,
         mut writer: FileWriter,
     ) -> Result<InodeId, ClientError> {
         writer.set_xattr(self.source.clone()).await?;
-        let (name, change) = (self.name(number), AttributeChange::default());
-        Ok(writer.link(&name, Replace::Files, change).await?.inode)
+        let (name, change) = (self.part_name(number), AttributeChange::default());
+        Ok(writer
+            .publish_as(&name, Replace::Files, change)
+            .await?
+            .inode)
     }
 
     /// Removes all parts, also those of a larger source. What stays does no harm.
-    pub(super) async fn remove(&self) {
+    pub(super) async fn remove_all(&self) {
         for number in 0..PARTS_MAX {
-            let removed = self.client.unlink(self.dir, &self.name(number), None).await;
+            let removed = self
+                .client
+                .unlink(self.dir, &self.part_name(number), None)
+                .await;
             if removed.is_err_and(|error| number >= self.count || !error.is_not_found()) {
                 return;
             }

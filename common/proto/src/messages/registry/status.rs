@@ -76,7 +76,7 @@ pub struct HealthReport {
 
 impl HealthReport {
     /// Sorts the findings, worst first.
-    pub fn of(mut findings: Vec<HealthFinding>) -> Self {
+    pub fn from_findings(mut findings: Vec<HealthFinding>) -> Self {
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         let severity = findings
             .first()

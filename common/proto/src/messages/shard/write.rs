@@ -119,7 +119,7 @@ pub struct NewExtent {
 
 impl NewExtent {
     /// An extent whose content is not known yet. The certificates of its blocks permit any content.
-    pub fn grant(class: StorageClass, scheme: Scheme, exclude: Vec<BlockServiceId>) -> Self {
+    pub fn for_grant(class: StorageClass, scheme: Scheme, exclude: Vec<BlockServiceId>) -> Self {
         Self {
             size: 1,
             class,
@@ -268,7 +268,7 @@ pub enum LastContent {
 
 /// An extent that a client has written into granted blocks (ADR 86).
 ///
-/// A grant is a transient file whose only extent is [`NewExtent::grant`]. The request moves that
+/// A grant is a transient file whose only extent is [`NewExtent::for_grant`]. The request moves that
 /// extent into its own file, and removes the grant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantedExtent {

@@ -41,7 +41,7 @@ impl Members {
         self.voters != self.target
     }
 
-    pub(crate) fn of(stored: &StoredMembership) -> Self {
+    pub(crate) fn from_stored(stored: &StoredMembership) -> Self {
         let nodes = |ids: &mut dyn Iterator<Item = u64>| ids.filter_map(NodeId::from_u64).collect();
         let voters: BTreeSet<NodeId> = nodes(&mut stored.voter_ids());
         let target = stored.membership().get_joint_config().last();
@@ -144,7 +144,7 @@ impl ChangeContext {
     }
 
     /// Index of the last entry that all reachable voters have.
-    pub(crate) fn everywhere(&self) -> Option<u64> {
+    pub(crate) fn replicated_index(&self) -> Option<u64> {
         let others = self.members.voters.iter().filter(|n| **n != self.node);
         let there = others.filter(|node| self.is_fresh(**node));
         let matched = there.map(|node| self.progress.get(node)?.matched);
@@ -152,7 +152,7 @@ impl ChangeContext {
     }
 
     /// Decides on a step.
-    pub(crate) fn decide(&self, change: MemberStep) -> Result<ChangeStep, ChangeError> {
+    pub(crate) fn decide_step(&self, change: MemberStep) -> Result<ChangeStep, ChangeError> {
         let members = &self.members;
         if members.is_joint() && !matches!(change, MemberStep::Settle) {
             return Err(ChangeError::Busy);
@@ -171,22 +171,26 @@ impl ChangeContext {
                     Ok(ChangeStep::Learn(node))
                 }
             }
-            MemberStep::Promote { add, remove } => self.promote(add, remove),
+            MemberStep::Promote { add, remove } => self.plan_promotion(add, remove),
             MemberStep::Remove(node) if members.learners.contains(&node) => {
                 Ok(ChangeStep::Forget(node))
             }
             MemberStep::Remove(node) if !members.voters.contains(&node) => Ok(ChangeStep::Done),
-            MemberStep::Remove(node) => self.vote(node, members.voters.clone(), Some(node)),
+            MemberStep::Remove(node) => self.plan_voters(node, members.voters.clone(), Some(node)),
         }
     }
 
-    fn promote(&self, add: NodeId, remove: Option<NodeId>) -> Result<ChangeStep, ChangeError> {
+    fn plan_promotion(
+        &self,
+        add: NodeId,
+        remove: Option<NodeId>,
+    ) -> Result<ChangeStep, ChangeError> {
         let members = &self.members;
         let leaves = remove.filter(|node| *node != add && members.voters.contains(node));
         if members.voters.contains(&add) {
             return match leaves {
                 None => Ok(ChangeStep::Done),
-                Some(_) => self.vote(add, members.voters.clone(), leaves),
+                Some(_) => self.plan_voters(add, members.voters.clone(), leaves),
             };
         }
         if !members.learners.contains(&add) {
@@ -197,10 +201,10 @@ impl ChangeContext {
         }
         let mut target = members.voters.clone();
         target.insert(add);
-        self.vote(add, target, leaves)
+        self.plan_voters(add, target, leaves)
     }
 
-    fn vote(
+    fn plan_voters(
         &self,
         subject: NodeId,
         mut target: BTreeSet<NodeId>,
@@ -242,7 +246,7 @@ pub(crate) fn may_follow(old: &[BTreeSet<u64>], new: &[BTreeSet<u64>]) -> bool {
 /// The preferred leader of a group. It depends on the place numbers of the voters. If a replacement
 /// has a matching place number, only its groups change their leader. A process keeps its place when
 /// it gets a new name.
-pub(crate) fn preferred(group: u16, voters: &BTreeSet<NodeId>) -> Option<NodeId> {
+pub(crate) fn preferred_leader(group: u16, voters: &BTreeSet<NodeId>) -> Option<NodeId> {
     let count = voters.len();
     let mut places: Vec<Option<NodeId>> = vec![None; count];
     let mut rest = Vec::new();

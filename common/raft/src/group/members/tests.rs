@@ -44,19 +44,23 @@ fn replace(add: u32, remove: u32) -> MemberStep {
 fn a_replacement_goes_step_by_step_and_may_be_repeated() {
     let before = change_context(&[0, 1, 2], &[]);
     let learn = MemberStep::AddLearner(node(3));
-    assert_eq!(before.decide(learn), Ok(ChangeStep::Learn(node(3))));
-    let stranger = before.decide(replace(3, 2));
+    assert_eq!(before.decide_step(learn), Ok(ChangeStep::Learn(node(3))));
+    let stranger = before.decide_step(replace(3, 2));
     assert_eq!(stranger, Err(ChangeError::NotMember(node(3))));
     let learning = change_context(&[0, 1, 2], &[3]);
-    assert_eq!(learning.decide(learn), Ok(ChangeStep::Done));
-    let voted = learning.decide(replace(3, 2));
+    assert_eq!(learning.decide_step(learn), Ok(ChangeStep::Done));
+    let voted = learning.decide_step(replace(3, 2));
     assert_eq!(voted, Ok(ChangeStep::Vote(nodes(&[0, 1, 3]))));
     let after = change_context(&[0, 1, 3], &[]);
     for change in [learn, replace(3, 2), MemberStep::Settle] {
-        assert_eq!(after.decide(change), Ok(ChangeStep::Done), "{change:?}");
+        assert_eq!(
+            after.decide_step(change),
+            Ok(ChangeStep::Done),
+            "{change:?}"
+        );
     }
     let half = change_context(&[0, 1, 2, 3], &[]);
-    let rest = half.decide(replace(3, 2));
+    let rest = half.decide_step(replace(3, 2));
     assert_eq!(rest, Ok(ChangeStep::Vote(nodes(&[0, 1, 3]))));
 }
 
@@ -66,15 +70,15 @@ fn learner_is_promoted_only_when_up_to_date() {
     let behind = Err(ChangeError::Behind { node: node(3) });
     let entry = learning.progress.get_mut(&node(3)).unwrap();
     entry.matched = Some(100 - LAG_MAX - 1);
-    assert_eq!(learning.decide(replace(3, 2)), behind);
+    assert_eq!(learning.decide_step(replace(3, 2)), behind);
     let entry = learning.progress.get_mut(&node(3)).unwrap();
     *entry = Progress {
         matched: Some(100),
         heard: Some(FRESH),
     };
-    assert_eq!(learning.decide(replace(3, 2)), behind);
+    assert_eq!(learning.decide_step(replace(3, 2)), behind);
     learning.progress.remove(&node(3));
-    assert_eq!(learning.decide(replace(3, 2)), behind);
+    assert_eq!(learning.decide_step(replace(3, 2)), behind);
 }
 
 #[test]
@@ -86,9 +90,9 @@ fn one_change_at_a_time_and_an_interrupted_one_is_finished() {
         MemberStep::Remove(node(1)),
         replace(3, 2),
     ] {
-        assert_eq!(joint.decide(change), Err(ChangeError::Busy));
+        assert_eq!(joint.decide_step(change), Err(ChangeError::Busy));
     }
-    let settled = joint.decide(MemberStep::Settle);
+    let settled = joint.decide_step(MemberStep::Settle);
     assert_eq!(settled, Ok(ChangeStep::Vote(nodes(&[0, 1, 3]))));
 }
 
@@ -96,17 +100,17 @@ fn one_change_at_a_time_and_an_interrupted_one_is_finished() {
 fn change_without_a_live_majority_is_refused() {
     let mut dead = change_context(&[0, 1, 2], &[]);
     dead.progress.remove(&node(1));
-    let removed = dead.decide(MemberStep::Remove(node(2)));
+    let removed = dead.decide_step(MemberStep::Remove(node(2)));
     assert_eq!(removed, Err(ChangeError::NoMajority(node(2))));
     assert_eq!(
-        dead.decide(MemberStep::Remove(node(1))),
+        dead.decide_step(MemberStep::Remove(node(1))),
         Ok(ChangeStep::Vote(nodes(&[0, 2])))
     );
     let alone = change_context(&[0], &[]);
-    let last = alone.decide(MemberStep::Remove(node(0)));
+    let last = alone.decide_step(MemberStep::Remove(node(0)));
     assert_eq!(last, Err(ChangeError::NoMajority(node(0))));
     let full = change_context(&[0, 1, 2], &[10, 11, 12, 13]);
-    let learn = full.decide(MemberStep::AddLearner(node(14)));
+    let learn = full.decide_step(MemberStep::AddLearner(node(14)));
     assert_eq!(learn, Err(ChangeError::TooMany));
 }
 
@@ -114,14 +118,14 @@ fn change_without_a_live_majority_is_refused() {
 fn a_leader_that_leaves_hands_over_first() {
     let mut leaving = change_context(&[0, 1, 2], &[3]);
     leaving.progress.remove(&node(1)); // dead
-    let step = leaving.decide(replace(3, 0));
+    let step = leaving.decide_step(replace(3, 0));
     assert_eq!(
         step,
         Ok(ChangeStep::HandOver(node(2))),
         "an heir who may vote"
     );
     leaving.progress.remove(&node(2));
-    let step = leaving.decide(replace(3, 0));
+    let step = leaving.decide_step(replace(3, 0));
     assert_eq!(step, Err(ChangeError::NoMajority(node(3))));
 }
 
@@ -166,12 +170,12 @@ fn replacement_keeps_the_other_preferred_leaders() {
     let leads = |voters: &[u32]| -> Vec<u32> {
         let voters = nodes(voters);
         (0..6)
-            .map(|group| preferred(group, &voters).unwrap().index())
+            .map(|group| preferred_leader(group, &voters).unwrap().index())
             .collect()
     };
     assert_eq!(leads(&[0, 1, 2]), [0, 1, 2, 0, 1, 2]);
     assert_eq!(leads(&[1, 2, 3]), [3, 1, 2, 3, 1, 2]);
     assert_eq!(leads(&[0, 2, 3]), [0, 3, 2, 0, 3, 2]);
     assert_eq!(leads(&[7]), [7; 6]);
-    assert_eq!(preferred(1, &BTreeSet::new()), None);
+    assert_eq!(preferred_leader(1, &BTreeSet::new()), None);
 }

@@ -42,7 +42,7 @@ impl LingerPolicy {
     }
 
     /// Records whether enough commands arrived.
-    pub(super) fn note(&mut self, came: bool) {
+    pub(super) fn record_outcome(&mut self, came: bool) {
         if !came {
             self.pause = PAUSE_ENTRIES;
         }
@@ -68,7 +68,7 @@ mod tests {
             let wanted = linger.batch_to_wait_for(commands, waiting, LONG);
             if let Some(wanted) = wanted {
                 assert!(wanted <= clients, "more than there are");
-                linger.note(true);
+                linger.record_outcome(true);
                 waiting = wanted;
             }
             commands = waiting.max(1);
@@ -102,7 +102,7 @@ mod tests {
         for _ in 0..10 * (PAUSE_ENTRIES + 1) {
             if linger.batch_to_wait_for(32, 0, LONG).is_some() {
                 waits += 1;
-                linger.note(false);
+                linger.record_outcome(false);
             }
         }
         assert_eq!(waits, 10);

@@ -57,7 +57,7 @@ impl Proposer {
             reply,
         })?;
         if is_idle {
-            tokio::spawn(Arc::clone(self).run());
+            tokio::spawn(Arc::clone(self).run_batches());
         }
         let answer = match tokio::time::timeout_at(deadline, replied).await {
             Ok(Ok(answer)) => answer,
@@ -69,19 +69,19 @@ impl Proposer {
     }
 
     /// Proposes batches until the queue is empty.
-    async fn run(self: Arc<Self>) {
+    async fn run_batches(self: Arc<Self>) {
         let mut linger = LingerPolicy::default();
         while let Some(batch) = self.queue.next_batch() {
             let (commands, began) = (batch.len(), Instant::now());
-            self.write(batch).await;
-            let waiting = self.queue.waiting();
+            self.write_batch(batch).await;
+            let waiting = self.queue.waiting_count();
             if let Some(wanted) = linger.batch_to_wait_for(commands, waiting, began.elapsed()) {
-                linger.note(self.queue.wait_for(wanted, linger::LINGER_MAX).await);
+                linger.record_outcome(self.queue.wait_for(wanted, linger::LINGER_MAX).await);
             }
         }
     }
 
-    async fn write(&self, mut batch: Vec<QueuedCommand>) {
+    async fn write_batch(&self, mut batch: Vec<QueuedCommand>) {
         loop {
             let commands = batch.iter().map(|w| w.command.clone()).collect();
             let entry = postcard::to_stdvec(&Entry { commands }).expect("entries always encode");
@@ -99,7 +99,7 @@ impl Proposer {
                     // An error means that the group has stopped. The next attempt reports it.
                     let _ = self.raft.trigger().heartbeat().await;
                     tokio::time::sleep(RETRY_DELAY).await;
-                    batch = keep_alive(batch);
+                    batch = drop_expired(batch);
                     if batch.is_empty() {
                         return;
                     }
@@ -125,17 +125,17 @@ fn not_leader(forward: &ForwardToLeader<TypeConfig>) -> ProposeError {
 
 fn answer_all(batch: Vec<QueuedCommand>, replies: Vec<Vec<u8>>) {
     for (waiting, reply) in batch.into_iter().zip(replies) {
-        waiting.answer(Ok(reply));
+        waiting.send_reply(Ok(reply));
     }
 }
 
 fn fail_all(batch: Vec<QueuedCommand>, error: &ProposeError) {
     for waiting in batch {
-        waiting.answer(Err(error.clone()));
+        waiting.send_reply(Err(error.clone()));
     }
 }
 
-fn keep_alive(batch: Vec<QueuedCommand>) -> Vec<QueuedCommand> {
+fn drop_expired(batch: Vec<QueuedCommand>) -> Vec<QueuedCommand> {
     let now = Instant::now();
     let (alive, late): (Vec<_>, Vec<_>) = batch.into_iter().partition(|w| w.deadline > now);
     fail_all(late, &ProposeError::Deadline);

@@ -33,7 +33,7 @@ impl QueuedCommand {
         self.command.body.len() + COMMAND_OVERHEAD
     }
 
-    pub(super) fn answer(self, answer: ProposeResult) {
+    pub(super) fn send_reply(self, answer: ProposeResult) {
         let _ = self.reply.send(answer); // the client may have given up
     }
 }
@@ -87,7 +87,7 @@ impl CommandQueue {
     }
 
     /// Number of waiting commands.
-    pub(super) fn waiting(&self) -> usize {
+    pub(super) fn waiting_count(&self) -> usize {
         self.state.lock().waiting.len()
     }
 
@@ -107,7 +107,7 @@ impl CommandQueue {
             };
             state.bytes -= size;
             if next.deadline <= now {
-                next.answer(Err(ProposeError::Deadline));
+                next.send_reply(Err(ProposeError::Deadline));
                 continue;
             }
             bytes += size;
@@ -126,7 +126,7 @@ impl CommandQueue {
         self.state.lock().wanted = wanted;
         let arrived = async {
             // The signal may be left over from an earlier call.
-            while self.waiting() < wanted {
+            while self.waiting_count() < wanted {
                 self.arrived.notified().await;
             }
         };

@@ -37,7 +37,7 @@ pub(crate) struct DigestStore {
 
 impl DigestStore {
     /// The digest for a system entry, if it is finished.
-    pub(crate) fn of(&self, group: GroupId, id: u64) -> Option<StateDigest> {
+    pub(crate) fn find_digest(&self, group: GroupId, id: u64) -> Option<StateDigest> {
         let made = self.made.lock();
         let made = made.get(&group)?;
         (made.id == id).then(|| made.digest.clone())
@@ -55,13 +55,13 @@ impl DigestStore {
     }
 
     /// Duration of the group's last digest.
-    pub(crate) fn took(&self, group: GroupId) -> Duration {
+    pub(crate) fn last_duration(&self, group: GroupId) -> Duration {
         let made = self.made.lock();
         made.get(&group).map_or(Duration::ZERO, |made| made.took)
     }
 
     /// Begins a digest of the state as of `index`.
-    pub(crate) fn begin(
+    pub(crate) fn begin_digest(
         self: &Arc<Self>,
         state: &Arc<StateDb>,
         group: GroupId,
@@ -78,10 +78,10 @@ impl DigestStore {
         let (this, state) = (Arc::clone(self), Arc::clone(state));
         let (held, holds) = mpsc::sync_channel(1);
         let work = move || {
-            let view = GroupView::moment(&state, group);
+            let view = GroupView::capture(&state, group);
             let _ = held.send(()); // the snapshot exists, so the group continues
             let began = Instant::now();
-            match view.digest(&range) {
+            match view.digest_range(&range) {
                 Ok((tables, next)) => {
                     let index = applied.index();
                     let digest = StateDigest { index, tables };

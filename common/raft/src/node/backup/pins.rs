@@ -49,7 +49,7 @@ struct PinnedState {
 
 impl PinnedStates {
     /// Pins the current state of these groups.
-    pub(crate) async fn pin(
+    pub(crate) async fn pin_groups(
         self: &Arc<Self>,
         state: &Arc<StateDb>,
         pin: u64,
@@ -69,10 +69,10 @@ impl PinnedStates {
         let keep = move || {
             let views = groups
                 .into_iter()
-                .map(|group| (group, GroupView::moment(&state, group)));
+                .map(|group| (group, GroupView::capture(&state, group)));
             let views: BTreeMap<_, _> = views.collect();
-            let _ = held.send(describe(&views)); // the client may have given up
-            serve(&views, &asked);
+            let _ = held.send(describe_views(&views)); // the client may have given up
+            serve_pieces(&views, &asked);
             // A newer pin may have the same name.
             let mut pins = this.kept.lock();
             if pins.get(&pin).is_some_and(|known| known.serial == serial) {
@@ -86,12 +86,12 @@ impl PinnedStates {
         match holds.await {
             Ok(Ok(pinned)) => Ok(pinned),
             Ok(Err(fault)) => Err(CallError::Unavailable(fault.to_string())),
-            Err(_) => Err(gone()),
+            Err(_) => Err(released_error()),
         }
     }
 
     /// Reads a piece of a pinned state.
-    pub(crate) async fn piece(
+    pub(crate) async fn read_piece(
         &self,
         pin: u64,
         group: GroupId,
@@ -99,7 +99,7 @@ impl PinnedStates {
         known: Option<PieceId>,
     ) -> CallResult<StatePiece> {
         let asks = self.kept.lock().get(&pin).map(|pin| pin.asks.clone());
-        let asks = asks.ok_or_else(gone)?;
+        let asks = asks.ok_or_else(released_error)?;
         let (answer, answered) = oneshot::channel();
         let ask = PieceRequest {
             group,
@@ -110,10 +110,10 @@ impl PinnedStates {
         match asks.try_send(ask) {
             Ok(()) => {}
             Err(TrySendError::Full(_)) => return Err(CallError::Overloaded),
-            Err(TrySendError::Disconnected(_)) => return Err(gone()),
+            Err(TrySendError::Disconnected(_)) => return Err(released_error()),
         }
         drop(asks);
-        answered.await.unwrap_or_else(|_| Err(gone()))
+        answered.await.unwrap_or_else(|_| Err(released_error()))
     }
 
     /// Releases a pin.
@@ -122,11 +122,11 @@ impl PinnedStates {
     }
 }
 
-fn gone() -> CallError {
+fn released_error() -> CallError {
     CallError::Unavailable("the pinned state was released".into())
 }
 
-fn describe(views: &BTreeMap<GroupId, GroupView<'_>>) -> Result<Vec<PinnedGroup>, Fault> {
+fn describe_views(views: &BTreeMap<GroupId, GroupView<'_>>) -> Result<Vec<PinnedGroup>, Fault> {
     let mut pinned = Vec::with_capacity(views.len());
     for (group, view) in views {
         let last = view.applied_if_complete()?.and_then(|applied| applied.last);
@@ -140,14 +140,14 @@ fn describe(views: &BTreeMap<GroupId, GroupView<'_>>) -> Result<Vec<PinnedGroup>
     Ok(pinned)
 }
 
-fn serve(views: &BTreeMap<GroupId, GroupView<'_>>, asked: &Receiver<PieceRequest>) {
+fn serve_pieces(views: &BTreeMap<GroupId, GroupView<'_>>, asked: &Receiver<PieceRequest>) {
     while let Ok(ask) = asked.recv_timeout(IDLE) {
         let Some(view) = views.get(&ask.group) else {
             let _ = ask.answer.send(Err(CallError::NotHosted)); // the client may have given up
             continue;
         };
-        let piece = view.piece(ask.after.as_ref()).map(|(bytes, next)| {
-            let id = PieceId::of(&bytes);
+        let piece = view.read_piece(ask.after.as_ref()).map(|(bytes, next)| {
+            let id = PieceId::of_bytes(&bytes);
             let bytes = (Some(id) != ask.known).then_some(bytes);
             StatePiece { id, bytes, next }
         });

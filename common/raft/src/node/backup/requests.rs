@@ -15,16 +15,16 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Node {
     /// Pins the state of all groups that this node leads.
-    pub(crate) async fn pin(&self, pin: u64, deadline: Instant) -> CallResult<MetaReply> {
+    pub(crate) async fn pin_groups(&self, pin: u64, deadline: Instant) -> CallResult<MetaReply> {
         let deadline = deadline.min(Instant::now() + CONFIRM_TIMEOUT);
         let led = self.groups().filter(Group::is_leader);
         let ready = led.map(|group| async move {
-            let ready = group.ready_to_read(deadline).await;
+            let ready = group.wait_readable(deadline).await;
             ready.is_ok().then(|| group.id())
         });
         let ready = futures::future::join_all(ready).await;
         let groups = ready.into_iter().flatten().collect();
-        let pinned = self.shared.pins.pin(&self.shared.state, pin, groups);
+        let pinned = self.shared.pins.pin_groups(&self.shared.state, pin, groups);
         pinned.await.map(MetaReply::Pinned)
     }
 
@@ -47,12 +47,14 @@ impl Node {
             .await?;
         // Health shows the result, too. The next periodic comparison acts on it.
         let node = std::sync::Arc::clone(&self.shared);
-        tokio::spawn(async move { crate::node::scrub::collect(&node, &group, id, None).await });
+        tokio::spawn(
+            async move { crate::node::scrub::collect_digests(&node, &group, id, None).await },
+        );
         Ok(MetaReply::Done)
     }
 
     /// Executes one step of a restore.
-    pub(crate) async fn restore(
+    pub(crate) async fn run_restore_step(
         &self,
         group: GroupId,
         restore: u64,
@@ -61,7 +63,12 @@ impl Node {
     ) -> CallResult<MetaReply> {
         let group = self.group(group).ok_or(CallError::NotHosted)?;
         let entry = match step {
-            RestoreStep::Look => return group.look(deadline).await.map(MetaReply::Restoring),
+            RestoreStep::Look => {
+                return group
+                    .read_restore_state(deadline)
+                    .await
+                    .map(MetaReply::Restoring);
+            }
             RestoreStep::Begin => SystemEntry::RestoreBegin { restore },
             RestoreStep::Part { sequence, chunk } => SystemEntry::RestorePart {
                 restore,
@@ -84,7 +91,7 @@ impl Node {
 }
 
 impl Group {
-    async fn look(&self, deadline: Instant) -> CallResult<RestoreState> {
+    async fn read_restore_state(&self, deadline: Instant) -> CallResult<RestoreState> {
         match self.confirm_leadership(deadline).await {
             Ok(()) => {}
             Err(ReadError::NotLeader { leader }) => return Err(CallError::NotLeader { leader }),
@@ -93,7 +100,7 @@ impl Group {
                 return Err(CallError::Unavailable(error.to_string()));
             }
         }
-        let view = GroupView::moment(&self.replica.state, self.replica.group);
+        let view = GroupView::capture(&self.replica.state, self.replica.group);
         restore_state(&view, self.replica.machine.as_ref())
             .map_err(|fault| CallError::Unavailable(fault.to_string()))
     }

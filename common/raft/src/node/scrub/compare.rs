@@ -43,7 +43,7 @@ struct LastComparison {
 
 /// Runs until the node is dropped. It skips groups that were equal and have no new entries, so that
 /// they stay quiesced.
-pub(crate) async fn run(node: Weak<NodeInner>) {
+pub(crate) async fn compare_groups(node: Weak<NodeInner>) {
     let mut compared: BTreeMap<GroupId, LastComparison> = BTreeMap::new();
     let mut pause = PAUSE;
     loop {
@@ -53,21 +53,21 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
         };
         let every = Duration::from_millis(node.limits.check_ms);
         pause = PAUSE.min(every.max(POLL));
-        let Some(group) = next(&node, &mut compared, every) else {
+        let Some(group) = next_group(&node, &mut compared, every) else {
             continue;
         };
-        if let Err(cause) = compare(&node, &group).await {
+        if let Err(cause) = compare_replicas(&node, &group).await {
             tracing::debug!(group = %group.id(), cause, "the replicas were not compared");
         }
-        pause = pause.max(node.digests.took(group.id()) * SHARE);
-        let applied = LogPositions::of(&group).applied;
+        pause = pause.max(node.digests.last_duration(group.id()) * SHARE);
+        let applied = LogPositions::of_group(&group).applied;
         let at = Instant::now();
         compared.insert(group.id(), LastComparison { at, applied });
     }
 }
 
 /// The group whose last comparison is the oldest, among those that are not known to be equal.
-fn next(
+fn next_group(
     node: &NodeInner,
     compared: &mut BTreeMap<GroupId, LastComparison>,
     every: Duration,
@@ -75,7 +75,7 @@ fn next(
     let now = Instant::now();
     let led = node.groups.iter().filter(|group| group.is_leader());
     let due = led.filter_map(|group| {
-        let applied = LogPositions::of(group).applied;
+        let applied = LogPositions::of_group(group).applied;
         let last = compared.entry(group.id()).or_insert(LastComparison {
             at: now,
             applied: 0,
@@ -88,7 +88,7 @@ fn next(
         .map(|(_, group)| group.clone())
 }
 
-async fn compare(node: &Arc<NodeInner>, group: &Group) -> Result<(), &'static str> {
+async fn compare_replicas(node: &Arc<NodeInner>, group: &Group) -> Result<(), &'static str> {
     if group.members().voters.len() < 2 {
         return Ok(()); // a single replica has no counterpart
     }
@@ -103,7 +103,7 @@ async fn compare(node: &Arc<NodeInner>, group: &Group) -> Result<(), &'static st
     proposed
         .await
         .map_err(|_| "the log entry was not accepted")?;
-    let verdict = collect(node, group, id, after).await;
+    let verdict = collect_digests(node, group, id, after).await;
     match verdict.ok_or("another comparison has begun")? {
         ReplicaVerdict::Unknown => return Err("a replica gave no digest"),
         ReplicaVerdict::Same => tracing::debug!(group = %group.id(), "the replicas are equal"),
@@ -124,7 +124,7 @@ async fn compare(node: &Arc<NodeInner>, group: &Group) -> Result<(), &'static st
                     let link = node.peer_links.read_link(voter);
                     // A replica that misses this message gets it after the next comparison.
                     let _ = link
-                        .ask(group.id(), request.encode(), PROPOSE_TIMEOUT)
+                        .call_peer(group.id(), request.encode(), PROPOSE_TIMEOUT)
                         .await;
                 }
             }
@@ -135,14 +135,14 @@ async fn compare(node: &Arc<NodeInner>, group: &Group) -> Result<(), &'static st
 
 /// Collects the digests for a system entry that this leader has applied, and records the verdict.
 /// `None` if a newer comparison has replaced this one.
-pub(crate) async fn collect(
+pub(crate) async fn collect_digests(
     node: &NodeInner,
     group: &Group,
     id: u64,
     after: Option<StateKey>,
 ) -> Option<ReplicaVerdict> {
     let (voters, group) = (group.members().voters, group.id());
-    node.comparisons.begin(group, id, after);
+    node.comparisons.begin_range(group, id, after);
     let is_wanted = || node.comparisons.is_newest(group, id) && !node.is_stopping();
     // A large state takes long everywhere. So the time limit follows the leader's own digest.
     let began = Instant::now();
@@ -157,7 +157,7 @@ pub(crate) async fn collect(
     let answers = futures::future::join_all(answers).await;
     let answers: Vec<_> = voters.iter().copied().zip(answers).collect();
     let next = node.digests.next_range(group, id);
-    is_wanted().then(|| node.comparisons.end(group, &answers, next))
+    is_wanted().then(|| node.comparisons.finish_range(group, &answers, next))
 }
 
 /// Asks a replica for its digest while that is awaited.
@@ -169,13 +169,13 @@ async fn digest_of(
     is_awaited: &(dyn Fn() -> bool + Sync),
 ) -> DigestAnswer {
     if voter == node.node {
-        let made = node.digests.of(group, id);
+        let made = node.digests.find_digest(group, id);
         return made.map_or(DigestAnswer::TimedOut, DigestAnswer::Made);
     }
     while is_awaited() {
         let request = PeerRequest::Digest { id }.encode();
         let link = node.peer_links.read_link(voter);
-        match link.ask(group, request, PROPOSE_TIMEOUT).await {
+        match link.call_peer(group, request, PROPOSE_TIMEOUT).await {
             Ok(PeerResponse::Digest(Some(digest))) => return DigestAnswer::Made(digest),
             Ok(PeerResponse::Digest(None)) => tokio::time::sleep(POLL).await,
             // Do not wait for an unreachable replica; compare the others now.
@@ -193,7 +193,7 @@ pub(crate) fn check_own_digest(
     id: u64,
     right: &StateDigest,
 ) {
-    let own = digests.of(group, id);
+    let own = digests.find_digest(group, id);
     let Some(own) = own.filter(|own| own.index == right.index && own != right) else {
         return;
     };
@@ -209,7 +209,7 @@ pub(crate) fn check_own_digest(
         .chain(missing)
         .map(|table| table.table)
         .collect();
-    fatal.report(format!(
+    fatal.report_fault(format!(
         "the replica of {group} {DIFFERS}, as of entry {}, in the tables {tables:?}",
         own.index
     ));

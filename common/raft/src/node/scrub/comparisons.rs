@@ -85,7 +85,7 @@ pub(crate) struct Comparisons(Mutex<BTreeMap<GroupId, GroupFindings>>);
 
 impl Comparisons {
     /// A comparison of the rows after `after` begins, and replaces any earlier one.
-    pub(crate) fn begin(&self, group: GroupId, id: u64, after: Option<StateKey>) {
+    pub(crate) fn begin_range(&self, group: GroupId, id: u64, after: Option<StateKey>) {
         let mut groups = self.0.lock();
         let findings = groups.entry(group).or_default();
         (findings.newest, findings.is_open, findings.after) = (id, true, after);
@@ -112,13 +112,13 @@ impl Comparisons {
 
     /// Drops the findings about a group that has another leader. They would be outdated when this
     /// node leads again, and the registry keeps the differences.
-    pub(crate) fn forget(&self, group: GroupId) {
+    pub(crate) fn forget_group(&self, group: GroupId) {
         self.0.lock().remove(&group);
     }
 
     /// Judges the answers of all voters, and records the result. `next` is the last row of the
     /// range, unless the state ends within it.
-    pub(crate) fn end(
+    pub(crate) fn finish_range(
         &self,
         group: GroupId,
         answers: &[(NodeId, DigestAnswer)],
@@ -220,7 +220,7 @@ mod tests {
             })
         };
         let compare = |digests: &[u64], next| {
-            comparisons.end(group, &answers(digests), next);
+            comparisons.finish_range(group, &answers(digests), next);
             (
                 comparisons.next_range(group),
                 comparisons.troubles(group).len(),
@@ -238,7 +238,7 @@ mod tests {
     fn a_digest_that_times_out_ends_no_finding_and_becomes_one() {
         let (comparisons, group) = (Comparisons::default(), GroupId(1));
         let compare = |digests: &[u64]| {
-            comparisons.end(group, &answers(digests), None);
+            comparisons.finish_range(group, &answers(digests), None);
             (comparisons.is_open(group), comparisons.troubles(group))
         };
         let differs = (node(0), TroubleKind::Differs);
@@ -252,7 +252,7 @@ mod tests {
         assert!(!comparisons.is_equal(group));
         assert_eq!(compare(&[7, 7, 7]), (false, vec![]));
         assert!(comparisons.is_equal(group));
-        comparisons.forget(group);
+        comparisons.forget_group(group);
         assert!(!comparisons.is_equal(group));
     }
 }

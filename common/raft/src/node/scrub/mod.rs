@@ -9,7 +9,7 @@ mod comparisons;
 #[cfg(not(feature = "sim"))]
 pub(crate) mod reread;
 
-pub(crate) use compare::{check_own_digest, collect, run};
+pub(crate) use compare::{check_own_digest, collect_digests, compare_groups};
 pub(crate) use comparisons::Comparisons;
 
 /// Part of the error message when a replica differs from the majority.

@@ -28,10 +28,10 @@ enum ReadStop {
 }
 
 /// Starts a thread that reads all files periodically until the node is dropped.
-pub(crate) fn begin(node: &Arc<NodeInner>) {
+pub(crate) fn spawn_reader(node: &Arc<NodeInner>) {
     let (weak, dir) = (Arc::downgrade(node), node.dir.join("state"));
     let every = Duration::from_millis(node.limits.check_ms);
-    let work = move || while sleep(&weak, every) && read_twice(&weak, &dir) {};
+    let work = move || while sleep_while_alive(&weak, every) && read_twice(&weak, &dir) {};
     let spawned = std::thread::Builder::new()
         .name("reread".into())
         .spawn(work);
@@ -41,7 +41,7 @@ pub(crate) fn begin(node: &Arc<NodeInner>) {
 }
 
 /// Sleeps. Returns false if the node was dropped.
-fn sleep(node: &Weak<NodeInner>, time: Duration) -> bool {
+fn sleep_while_alive(node: &Weak<NodeInner>, time: Duration) -> bool {
     let end = Instant::now() + time;
     loop {
         if node.upgrade().is_none_or(|node| node.is_stopping()) {
@@ -83,7 +83,7 @@ fn read_twice(node: &Weak<NodeInner>, dir: &Path) -> bool {
                 };
                 if can_be_rebuilt(&node) {
                     node.fatal
-                        .report(format!("a scrub of the state files failed: {error}"));
+                        .report_fault(format!("a scrub of the state files failed: {error}"));
                     return false;
                 }
                 tracing::error!(
@@ -134,7 +134,7 @@ fn read_table(node: &Weak<NodeInner>, db: &DB, name: &str) -> Result<(), ReadSto
         bytes += key.len() + value.len();
         if bytes >= PIECE_BYTES {
             let pause = began.elapsed() * SHARE;
-            if !sleep(node, pause) {
+            if !sleep_while_alive(node, pause) {
                 return Err(ReadStop::Gone);
             }
             (bytes, began) = (0, Instant::now());

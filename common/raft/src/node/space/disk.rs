@@ -16,7 +16,7 @@ fn reserve_path(dir: &Path) -> PathBuf {
 }
 
 /// Reads the free space of the disk that holds a directory.
-pub(super) fn look(dir: &Path) -> io::Result<DiskSpace> {
+pub(super) fn measure_space(dir: &Path) -> io::Result<DiskSpace> {
     let found = statvfs(dir)?;
     let reserved = match fs::metadata(reserve_path(dir)) {
         Ok(file) => file.len(),
@@ -31,7 +31,7 @@ pub(super) fn look(dir: &Path) -> io::Result<DiskSpace> {
 }
 
 /// Creates or deletes the reserve file. There is no reserve on file systems without `fallocate`.
-pub(super) fn settle(dir: &Path, decided: ReserveAction) -> io::Result<()> {
+pub(super) fn adjust_reserve(dir: &Path, decided: ReserveAction) -> io::Result<()> {
     let path = reserve_path(dir);
     match decided {
         ReserveAction::Keep => Ok(()),
@@ -50,9 +50,9 @@ pub(super) fn settle(dir: &Path, decided: ReserveAction) -> io::Result<()> {
 /// Deletes the reserve file if the stores might not open without its space. Call it before they
 /// open.
 pub(crate) fn make_room(dir: &Path, reserve_bytes: u64) -> io::Result<()> {
-    let disk = look(dir)?;
-    let thresholds = SpaceThresholds::of(disk.capacity_bytes, reserve_bytes);
-    settle(dir, thresholds.reserve(&disk_at_start(disk)))
+    let disk = measure_space(dir)?;
+    let thresholds = SpaceThresholds::for_capacity(disk.capacity_bytes, reserve_bytes);
+    adjust_reserve(dir, thresholds.reserve_action(&disk_at_start(disk)))
 }
 
 /// Opening the stores replays logs into new files, so a start needs more free space.
@@ -71,14 +71,14 @@ mod tests {
     fn reserve_file_takes_and_frees_space() {
         let dir = tempfile::tempdir().unwrap();
         const BYTES: u64 = 8 << 20;
-        assert_eq!(look(dir.path()).unwrap().reserved_bytes, 0);
-        settle(dir.path(), ReserveAction::Make(BYTES)).unwrap();
-        let with = look(dir.path()).unwrap();
+        assert_eq!(measure_space(dir.path()).unwrap().reserved_bytes, 0);
+        adjust_reserve(dir.path(), ReserveAction::Make(BYTES)).unwrap();
+        let with = measure_space(dir.path()).unwrap();
         assert_eq!(with.reserved_bytes, BYTES);
         let file = fs::metadata(reserve_path(dir.path())).unwrap();
         use std::os::unix::fs::MetadataExt;
         assert!(file.blocks() * 512 >= BYTES, "it holds nothing");
-        settle(dir.path(), ReserveAction::GiveBack).unwrap();
-        assert_eq!(look(dir.path()).unwrap().reserved_bytes, 0);
+        adjust_reserve(dir.path(), ReserveAction::GiveBack).unwrap();
+        assert_eq!(measure_space(dir.path()).unwrap().reserved_bytes, 0);
     }
 }

@@ -18,4 +18,4 @@ mod watch;
 
 pub(crate) use disk::make_room;
 pub(crate) use peer_space::PeerSpace;
-pub(crate) use watch::run;
+pub(crate) use watch::watch_space;

@@ -40,7 +40,7 @@ impl PeerSpace {
     }
 
     /// The space of this process's own disk.
-    pub(crate) fn own(&self) -> SpaceReport {
+    pub(crate) fn own_report(&self) -> SpaceReport {
         self.known.lock().own
     }
 
@@ -48,7 +48,7 @@ impl PeerSpace {
         self.known.lock().own = report;
     }
 
-    pub(crate) fn heard(&self, peer: NodeId, level: SpaceLevel, at: Instant) {
+    pub(crate) fn record_peer(&self, peer: NodeId, level: SpaceLevel, at: Instant) {
         self.known
             .lock()
             .peers
@@ -57,29 +57,29 @@ impl PeerSpace {
 
     /// True if the process is known to have ample space, or has never answered.
     pub(crate) fn is_ample(&self, node: NodeId, now: Instant) -> bool {
-        self.level(&self.known.lock(), node, now) == SpaceLevel::Ample
+        self.peer_level(&self.known.lock(), node, now) == SpaceLevel::Ample
     }
 
     /// True if all known processes have ample space, so that every group has it, too.
     pub(crate) fn is_ample_everywhere(&self, now: Instant) -> bool {
         let known = self.known.lock();
         let mut nodes = known.peers.keys().chain([&self.node]);
-        nodes.all(|node| self.level(&known, *node, now) == SpaceLevel::Ample)
+        nodes.all(|node| self.peer_level(&known, *node, now) == SpaceLevel::Ample)
     }
 
     /// The space level of a group with these voters.
-    pub(crate) fn of_group<'a>(
+    pub(crate) fn group_level<'a>(
         &self,
         voters: impl Iterator<Item = &'a NodeId>,
         now: Instant,
     ) -> SpaceLevel {
         let known = self.known.lock();
-        space_level::of_group(voters.map(|voter| self.level(&known, *voter, now)))
+        space_level::majority_level(voters.map(|voter| self.peer_level(&known, *voter, now)))
     }
 
     /// A peer that has never answered does not block its groups. A peer that has stopped answering
     /// does not count towards a majority with space.
-    fn level(&self, known: &KnownSpace, node: NodeId, now: Instant) -> SpaceLevel {
+    fn peer_level(&self, known: &KnownSpace, node: NodeId, now: Instant) -> SpaceLevel {
         if node == self.node {
             return known.own.level;
         }
@@ -103,7 +103,7 @@ mod tests {
         let voters = [one, two, three];
         let peer_space = PeerSpace::new(one);
         let of_group = |now| {
-            let level = peer_space.of_group(voters.iter(), now);
+            let level = peer_space.group_level(voters.iter(), now);
             assert!(!peer_space.is_ample_everywhere(now) || level == SpaceLevel::Ample);
             level
         };
@@ -115,9 +115,9 @@ mod tests {
         peer_space.set_own(low);
         let start = Instant::now();
         assert_eq!(of_group(start), SpaceLevel::Ample);
-        peer_space.heard(two, SpaceLevel::Ample, start);
-        peer_space.heard(three, SpaceLevel::Ample, start);
-        peer_space.heard(two, SpaceLevel::Ample, start + SILENT);
+        peer_space.record_peer(two, SpaceLevel::Ample, start);
+        peer_space.record_peer(three, SpaceLevel::Ample, start);
+        peer_space.record_peer(two, SpaceLevel::Ample, start + SILENT);
         assert!(!peer_space.is_ample(one, start) && peer_space.is_ample(three, start));
         assert!(!peer_space.is_ample_everywhere(start));
         assert_eq!(of_group(start + SILENT), SpaceLevel::Ample);

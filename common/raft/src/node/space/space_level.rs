@@ -22,7 +22,7 @@ pub(crate) struct DiskSpace {
 
 impl DiskSpace {
     /// Available bytes, including the reserve.
-    pub(crate) fn room(&self) -> u64 {
+    pub(crate) fn room_bytes(&self) -> u64 {
         self.available_bytes.saturating_add(self.reserved_bytes)
     }
 }
@@ -51,7 +51,7 @@ pub(crate) struct SpaceThresholds {
 }
 
 impl SpaceThresholds {
-    pub(crate) fn of(capacity_bytes: u64, reserve_bytes: u64) -> Self {
+    pub(crate) fn for_capacity(capacity_bytes: u64, reserve_bytes: u64) -> Self {
         let share = capacity_bytes / RESERVE_SHARE;
         Self {
             reserve: reserve_bytes.min(share),
@@ -64,13 +64,13 @@ impl SpaceThresholds {
 
     /// The level of a disk whose level was `before`. To return to ample, a disk needs a little more
     /// space than when it became low (hysteresis).
-    pub(crate) fn level(&self, before: SpaceLevel, disk: &DiskSpace) -> SpaceLevel {
+    pub(crate) fn next_level(&self, before: SpaceLevel, disk: &DiskSpace) -> SpaceLevel {
         let low = self.reserve.saturating_add(self.low);
         let line = match before {
             SpaceLevel::Ample => low,
             SpaceLevel::Low | SpaceLevel::Critical => low.saturating_add(self.low / 4),
         };
-        let room = disk.room();
+        let room = disk.room_bytes();
         if room < self.critical {
             SpaceLevel::Critical
         } else if room < line {
@@ -81,7 +81,7 @@ impl SpaceThresholds {
     }
 
     /// What to do with the reserve. It is created only if the disk stays ample.
-    pub(crate) fn reserve(&self, disk: &DiskSpace) -> ReserveAction {
+    pub(crate) fn reserve_action(&self, disk: &DiskSpace) -> ReserveAction {
         let low = self.reserve.saturating_add(self.low);
         if disk.reserved_bytes > 0 {
             let needed = disk.available_bytes < self.critical;
@@ -100,7 +100,7 @@ impl SpaceThresholds {
 }
 
 /// The level of the best majority of the voters.
-pub(crate) fn of_group(voters: impl Iterator<Item = SpaceLevel>) -> SpaceLevel {
+pub(crate) fn majority_level(voters: impl Iterator<Item = SpaceLevel>) -> SpaceLevel {
     let mut levels: Vec<_> = voters.collect();
     levels.sort_unstable();
     levels.get(levels.len() / 2).copied().unwrap_or_default()
@@ -124,7 +124,7 @@ mod tests {
 
     /// 200 MiB of 10,000 are low.
     fn thresholds() -> SpaceThresholds {
-        SpaceThresholds::of(10_000 * MIB, 50 * MIB)
+        SpaceThresholds::for_capacity(10_000 * MIB, 50 * MIB)
     }
 
     #[test]
@@ -144,7 +144,7 @@ mod tests {
             (250, 50),
             (200, 50),
         ] {
-            level = thresholds().level(level, &disk(available, reserved));
+            level = thresholds().next_level(level, &disk(available, reserved));
             seen.push(level);
         }
         assert_eq!(
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn reserve_is_freed_last_and_recreated_only_with_ample_space() {
-        let what = |available, reserved| thresholds().reserve(&disk(available, reserved));
+        let what = |available, reserved| thresholds().reserve_action(&disk(available, reserved));
         assert_eq!(what(300, 50), ReserveAction::Keep);
         assert_eq!(what(16, 50), ReserveAction::Keep);
         assert_eq!(what(15, 50), ReserveAction::GiveBack);
@@ -167,8 +167,8 @@ mod tests {
         for available in 0..400 {
             if what(available, 0) == ReserveAction::Make(50 * MIB) {
                 let after = disk(available - 50, 50);
-                assert_eq!(thresholds().level(Ample, &after), Ample);
-                assert_eq!(thresholds().reserve(&after), ReserveAction::Keep);
+                assert_eq!(thresholds().next_level(Ample, &after), Ample);
+                assert_eq!(thresholds().reserve_action(&after), ReserveAction::Keep);
             }
             if what(available, 50) == ReserveAction::GiveBack {
                 assert_eq!(what(available + 50, 0), ReserveAction::Keep);
@@ -179,19 +179,19 @@ mod tests {
     #[test]
     fn a_small_disk_is_not_all_reserve() {
         for capacity in [0, 1, 64, 256, 1024] {
-            let thresholds = SpaceThresholds::of(capacity * MIB, 64 * MIB);
+            let thresholds = SpaceThresholds::for_capacity(capacity * MIB, 64 * MIB);
             let empty = DiskSpace {
                 available_bytes: capacity * MIB,
                 capacity_bytes: capacity * MIB,
                 reserved_bytes: 0,
             };
-            assert_eq!(thresholds.level(Low, &empty), Ample, "{capacity}");
+            assert_eq!(thresholds.next_level(Low, &empty), Ample, "{capacity}");
         }
     }
 
     #[test]
     fn group_level_is_that_of_its_majority() {
-        let of = |levels: &[SpaceLevel]| of_group(levels.iter().copied());
+        let of = |levels: &[SpaceLevel]| majority_level(levels.iter().copied());
         assert_eq!(of(&[]), Ample);
         assert_eq!(of(&[Low]), Low);
         assert_eq!(of(&[Low, Ample]), Low);

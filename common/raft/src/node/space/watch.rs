@@ -21,7 +21,7 @@ const COMPACT_EVERY: Duration = Duration::from_secs(30);
 const TRANSFERS_PER_ROUND: usize = 32;
 
 /// Runs until the node is dropped.
-pub(crate) async fn run(node: Weak<NodeInner>) {
+pub(crate) async fn watch_space(node: Weak<NodeInner>) {
     let mut rounds = tokio::time::interval(ROUND);
     rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut compacted: Option<Instant> = None;
@@ -30,8 +30,8 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
         let Some(node) = node.upgrade() else {
             return;
         };
-        look(&node).await;
-        let level = node.space.own().level;
+        check_space(&node).await;
+        let level = node.space.own_report().level;
         if level == SpaceLevel::Ample {
             continue;
         }
@@ -45,27 +45,32 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
 }
 
 /// Reads the own disk's space and adjusts the reserve.
-async fn look(node: &Arc<NodeInner>) {
+async fn check_space(node: &Arc<NodeInner>) {
     let (dir, reserve) = (node.dir.clone(), node.limits.reserve_bytes);
     let looked = spawn_blocking(move || {
-        let disk = disk::look(&dir)?;
-        let thresholds = SpaceThresholds::of(disk.capacity_bytes, reserve);
-        let decided = thresholds.reserve(&disk);
-        disk::settle(&dir, decided)?;
+        let disk = disk::measure_space(&dir)?;
+        let thresholds = SpaceThresholds::for_capacity(disk.capacity_bytes, reserve);
+        let decided = thresholds.reserve_action(&disk);
+        disk::adjust_reserve(&dir, decided)?;
         Ok::<_, std::io::Error>((disk, thresholds, decided))
     });
     match looked.await {
-        Ok(Ok((disk, thresholds, decided))) => note(node, &disk, &thresholds, decided),
+        Ok(Ok((disk, thresholds, decided))) => record_level(node, &disk, &thresholds, decided),
         // If the disk cannot be read, writes to it fail as well. The stores report that.
         Ok(Err(error)) => tracing::debug!(%error, "cannot read the free disk space"),
         Err(error) => tracing::debug!(%error, "the check of the disk space failed"),
     }
 }
 
-fn note(node: &NodeInner, disk: &DiskSpace, thresholds: &SpaceThresholds, decided: ReserveAction) {
-    let before = node.space.own().level;
-    let level = thresholds.level(before, disk);
-    let (available_bytes, capacity_bytes) = (disk.room(), disk.capacity_bytes);
+fn record_level(
+    node: &NodeInner,
+    disk: &DiskSpace,
+    thresholds: &SpaceThresholds,
+    decided: ReserveAction,
+) {
+    let before = node.space.own_report().level;
+    let level = thresholds.next_level(before, disk);
+    let (available_bytes, capacity_bytes) = (disk.room_bytes(), disk.capacity_bytes);
     node.space.set_own(SpaceReport {
         level,
         available_bytes,

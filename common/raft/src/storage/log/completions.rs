@@ -25,14 +25,14 @@ pub(crate) struct CompletionQueue {
 
 impl CompletionQueue {
     /// Queues the result of a batch.
-    pub(super) fn add(&self, done: Vec<Completion>, outcome: WriteResult) {
+    pub(super) fn add_result(&self, done: Vec<Completion>, outcome: WriteResult) {
         let mut waiting = self.waiting.lock();
         waiting.push((done, outcome));
         self.more.notify_one();
     }
 
     /// Reports all queued results. The lock keeps their order.
-    pub(super) fn deliver(&self) {
+    pub(super) fn deliver_results(&self) {
         let mut waiting = self.waiting.lock();
         for (done, outcome) in waiting.drain(..) {
             for one in done {
@@ -45,7 +45,7 @@ impl CompletionQueue {
     pub(super) async fn run(self: Arc<Self>) {
         loop {
             self.more.notified().await;
-            self.deliver();
+            self.deliver_results();
         }
     }
 }

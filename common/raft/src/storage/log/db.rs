@@ -50,7 +50,7 @@ impl LogDb {
         fatal: &FaultReporter,
     ) -> Result<Arc<Self>, StartError> {
         let (path, mark_path) = (dir.join("log"), dir.join("log.mark"));
-        let promised = promised(&path, &mark_path)?;
+        let promised = load_mark(&path, &mark_path)?;
         let db = rocks::open(
             StoreKind::Log,
             &path,
@@ -58,7 +58,7 @@ impl LogDb {
             limits,
             memory,
         )?;
-        let recovered = recover::recover(&db, promised)?;
+        let recovered = recover::recover_store(&db, promised)?;
         #[cfg(feature = "sim")]
         crate::sim::check_promises(dir, &recovered.groups)?;
         let db = Arc::new(db);
@@ -96,7 +96,7 @@ impl LogDb {
     }
 
     /// The log of one group.
-    pub(crate) fn group(self: &Arc<Self>, group: GroupId) -> GroupLog {
+    pub(crate) fn group_log(self: &Arc<Self>, group: GroupId) -> GroupLog {
         let recovered = self.recovered.get(&group).cloned().unwrap_or_default();
         GroupLog::new(Arc::clone(self), group, recovered)
     }
@@ -136,7 +136,7 @@ impl LogDb {
         let thread = self.writer.lock().take();
         if let Some(thread) = thread {
             let _ = thread.join(); // the thread reports its own errors
-            self.completions.deliver();
+            self.completions.deliver_results();
         }
         self.mark_thread.stop();
     }
@@ -173,8 +173,9 @@ fn spawn(
 }
 
 /// Reads the durable mark, or creates it for a new store.
-fn promised(path: &Path, mark_path: &Path) -> Result<DurableMark, StartError> {
-    let found = mark::read(mark_path).map_err(|source| io_error("read the log mark", source))?;
+fn load_mark(path: &Path, mark_path: &Path) -> Result<DurableMark, StartError> {
+    let found =
+        mark::read_mark(mark_path).map_err(|source| io_error("read the log mark", source))?;
     match found {
         MarkFound::Good(mark) => Ok(mark),
         MarkFound::Damaged => Err(StartError::LostDisk("the log mark is damaged".into())),
@@ -183,7 +184,8 @@ fn promised(path: &Path, mark_path: &Path) -> Result<DurableMark, StartError> {
             Err(StartError::LostDisk("the log mark is missing".into()))
         }
         MarkFound::Missing => {
-            mark::create(mark_path).map_err(|source| io_error("create the log mark", source))?;
+            mark::create_mark(mark_path)
+                .map_err(|source| io_error("create the log mark", source))?;
             Ok(DurableMark::default())
         }
     }

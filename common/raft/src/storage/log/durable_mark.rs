@@ -45,22 +45,22 @@ pub(crate) enum MarkFound {
     Damaged,
 }
 
-pub(crate) fn read(path: &Path) -> io::Result<MarkFound> {
+pub(crate) fn read_mark(path: &Path) -> io::Result<MarkFound> {
     let Some(file) = MarkFile::open(path)? else {
         return Ok(MarkFound::Missing);
     };
-    let newest = slots(&file).into_iter().flatten();
+    let newest = read_slots(&file).into_iter().flatten();
     Ok(newest
         .max_by_key(|mark| mark.number)
         .map_or(MarkFound::Damaged, MarkFound::Good))
 }
 
-fn slots(file: &MarkFile) -> [Option<DurableMark>; 2] {
+fn read_slots(file: &MarkFile) -> [Option<DurableMark>; 2] {
     [0, SLOT_BYTES].map(|offset| decode(&file.read_at(offset)?))
 }
 
 /// Creates the file for an empty log.
-pub(crate) fn create(path: &Path) -> io::Result<()> {
+pub(crate) fn create_mark(path: &Path) -> io::Result<()> {
     let file = MarkFile::create(path)?;
     file.write_at(&encode(DurableMark::default()), 0)?;
     file.sync_created(path.parent())
@@ -128,7 +128,7 @@ impl MarkThread {
     }
 
     /// Call this when a batch is synced.
-    pub(crate) fn raise(&self, mark: DurableMark) {
+    pub(crate) fn raise_mark(&self, mark: DurableMark) {
         let (wanted, changed) = &*self.wanted;
         wanted.lock().mark = mark;
         changed.notify_one();
@@ -157,7 +157,7 @@ fn spawn(
         .name("raft-mark".into())
         .spawn(move || {
             if let Err(cause) = keep(&mut writer, &shared) {
-                fatal.report(format!("sync of the log mark failed: {cause}"));
+                fatal.report_fault(format!("sync of the log mark failed: {cause}"));
             }
         })?;
     Ok(Some(thread))
@@ -177,8 +177,8 @@ fn spawn(
                 let wanted = shared.0.lock();
                 (wanted.mark, wanted.stop)
             };
-            if let Err(cause) = writer.write(mark) {
-                return fatal.report(format!("sync of the log mark failed: {cause}"));
+            if let Err(cause) = writer.write_mark(mark) {
+                return fatal.report_fault(format!("sync of the log mark failed: {cause}"));
             }
             if stop {
                 return;
@@ -197,7 +197,7 @@ struct MarkWriter {
 
 impl MarkWriter {
     fn new(file: MarkFile, written: DurableMark) -> Self {
-        let [first, second] = slots(&file).map(|slot| slot.map(|mark| mark.number));
+        let [first, second] = read_slots(&file).map(|slot| slot.map(|mark| mark.number));
         Self {
             file,
             written,
@@ -205,7 +205,7 @@ impl MarkWriter {
         }
     }
 
-    fn write(&mut self, mark: DurableMark) -> io::Result<()> {
+    fn write_mark(&mut self, mark: DurableMark) -> io::Result<()> {
         if mark != self.written {
             self.file.write_at(&encode(mark), self.offset)?;
             self.file.sync()?;
@@ -224,7 +224,7 @@ fn keep(writer: &mut MarkWriter, shared: &(Mutex<MarkRequest>, Condvar)) -> io::
         changed.wait_while(&mut guard, |w| w.mark == writer.written && !w.stop);
         let (mark, stop) = (guard.mark, guard.stop);
         drop(guard);
-        writer.write(mark)?;
+        writer.write_mark(mark)?;
         if stop {
             return Ok(());
         }
@@ -244,21 +244,21 @@ mod tests {
     fn a_torn_slot_leaves_the_other() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("mark");
-        assert_eq!(read(&path).unwrap(), MarkFound::Missing);
-        create(&path).unwrap();
+        assert_eq!(read_mark(&path).unwrap(), MarkFound::Missing);
+        create_mark(&path).unwrap();
         let mark_thread =
             MarkThread::start(&path, DurableMark::default(), FaultReporter::new()).unwrap();
         let mark = DurableMark { number: 7, hash: 8 };
-        mark_thread.raise(mark);
+        mark_thread.raise_mark(mark);
         mark_thread.stop();
-        assert_eq!(read(&path).unwrap(), MarkFound::Good(mark));
+        assert_eq!(read_mark(&path).unwrap(), MarkFound::Good(mark));
         let file = OpenOptions::new().write(true).open(&path).unwrap();
         file.write_all_at(&[1], SLOT_BYTES + 9).unwrap();
         assert_eq!(
-            read(&path).unwrap(),
+            read_mark(&path).unwrap(),
             MarkFound::Good(DurableMark::default())
         );
         file.write_all_at(&[1], 9).unwrap();
-        assert_eq!(read(&path).unwrap(), MarkFound::Damaged);
+        assert_eq!(read_mark(&path).unwrap(), MarkFound::Damaged);
     }
 }

@@ -77,7 +77,7 @@ impl GroupLog {
     }
 
     /// What this log has at the indexes of a claim.
-    pub(crate) fn prove(&self, claim: HistoryClaim) -> io::Result<HistoryProof> {
+    pub(crate) fn prove_claim(&self, claim: HistoryClaim) -> io::Result<HistoryProof> {
         let committed = claim.committed.map(|id| self.prove_entry(id.index()));
         Ok(HistoryProof {
             claim,
@@ -89,19 +89,22 @@ impl GroupLog {
     /// The proof of the leader with this vote. `None` if it no longer leads: its successor may have
     /// changed this log.
     pub(crate) fn prove_as_leader(&self, vote: Vote, claim: HistoryClaim) -> Option<HistoryProof> {
-        let proof = self.prove(claim).ok()?;
+        let proof = self.prove_claim(claim).ok()?;
         let own = self.tail.lock().vote?;
         (own.leader_id == vote.leader_id && !self.is_forked()).then_some(proof)
     }
 
     fn prove_entry(&self, index: u64) -> io::Result<EntryProof> {
-        let traced = || self.marks.terms.lock().at(index);
+        let traced = || self.marks.terms.lock().term_at(index);
         let held = |term: u64, hash| {
             let known = traced().filter(|(known, _)| *known == term);
             let origin = known.and_then(|(_, origin)| origin);
             EntryProof::Held { term, hash, origin }
         };
-        if let Some(entry) = self.read(index, index.saturating_add(1), 0)?.first() {
+        if let Some(entry) = self
+            .read_entries(index, index.saturating_add(1), 0)?
+            .first()
+        {
             let hash = Some(xxh64(&codec::encode_entry(entry), 0));
             return Ok(held(entry.log_id.leader_id.term, hash));
         }

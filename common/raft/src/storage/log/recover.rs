@@ -44,7 +44,7 @@ pub(crate) struct RecoveredStore {
 }
 
 /// Reads and verifies every record.
-pub(crate) fn recover(db: &DB, promised: DurableMark) -> Result<RecoveredStore, StartError> {
+pub(crate) fn recover_store(db: &DB, promised: DurableMark) -> Result<RecoveredStore, StartError> {
     let began = Instant::now();
     let mut recovered = read_facts(db)?;
     check_mark(recovered.mark, promised)?;
@@ -55,11 +55,11 @@ pub(crate) fn recover(db: &DB, promised: DurableMark) -> Result<RecoveredStore, 
             log.terms.purge(purged);
         }
     }
-    let entries = family(db, keys::ENTRIES)?;
-    for item in db.iterator_cf_opt(entries, once_through(), IteratorMode::Start) {
+    let entries = column_family(db, keys::ENTRIES)?;
+    for item in db.iterator_cf_opt(entries, sequential_options(), IteratorMode::Start) {
         let (key, value) = item.map_err(store_error)?;
         let (group, index) = keys::parse_entry_key(&key)
-            .ok_or_else(|| damage(GroupId(0), 0, "a key of the wrong length"))?;
+            .ok_or_else(|| damage_error(GroupId(0), 0, "a key of the wrong length"))?;
         let log = recovered.groups.entry(group).or_default();
         check_record(group, index, &value, log)?;
     }
@@ -69,7 +69,7 @@ pub(crate) fn recover(db: &DB, promised: DurableMark) -> Result<RecoveredStore, 
 }
 
 /// Options for one sequential pass: read ahead, and do not fill the cache.
-fn once_through() -> ReadOptions {
+fn sequential_options() -> ReadOptions {
     const AHEAD: usize = 1 << 20;
     let mut options = ReadOptions::default();
     options.fill_cache(false);
@@ -106,17 +106,21 @@ fn check_record(
     let expected = log.last.map_or(index, |last| last.index() + 1);
     if index != expected {
         let cause = format!("expected entry {expected}, found {index}");
-        return Err(damage(group, index, &cause));
+        return Err(damage_error(group, index, &cause));
     }
     let (hash, record) =
-        keys::split_hash(value).ok_or_else(|| damage(group, index, "too short"))?;
+        keys::split_hash(value).ok_or_else(|| damage_error(group, index, "too short"))?;
     let before = log.hash.unwrap_or_else(|| keys::first_hash(group));
     if keys::next_hash(before, record) != hash && !planted(Bug::WrongHashAccepted) {
-        return Err(damage(group, index, "its running hash does not match"));
+        return Err(damage_error(
+            group,
+            index,
+            "its running hash does not match",
+        ));
     }
-    let entry = codec::decode_entry(record).map_err(|_| newer(group))?; // its hash is right
+    let entry = codec::decode_entry(record).map_err(|_| newer_format_error(group))?; // its hash is right
     if entry.log_id.index() != index {
-        return Err(damage(group, index, "it contains another index"));
+        return Err(damage_error(group, index, "it contains another index"));
     }
     if log.last.is_none() {
         log.first = index;
@@ -134,13 +138,13 @@ fn read_facts(db: &DB) -> Result<RecoveredStore, StartError> {
         groups: BTreeMap::new(),
         past: RecordedPast::default(),
     };
-    for item in db.iterator_cf(family(db, keys::FACTS)?, IteratorMode::Start) {
+    for item in db.iterator_cf(column_family(db, keys::FACTS)?, IteratorMode::Start) {
         let (key, value) = item.map_err(store_error)?;
         if key.as_ref() == keys::BATCH_KEY {
             recovered.mark = read_mark(&value)?;
             continue;
         }
-        let unreadable = |_| damage(GroupId(0), 0, "a position of a store does not decode");
+        let unreadable = |_| damage_error(GroupId(0), 0, "a position of a store does not decode");
         if key.as_ref() == keys::RUNS_KEY {
             recovered.past.runs = eggs_proto::decode(&value).map_err(unreadable)?;
             continue;
@@ -157,7 +161,7 @@ fn read_facts(db: &DB) -> Result<RecoveredStore, StartError> {
         };
         let group = GroupId(u16::from_be_bytes([high, low]));
         let log = recovered.groups.entry(group).or_default();
-        let bad = |cause: codec::Undecodable| damage(group, 0, &cause.to_string());
+        let bad = |cause: codec::Undecodable| damage_error(group, 0, &cause.to_string());
         match tag {
             keys::VOTE => log.vote = Some(codec::decode_vote(&value).map_err(bad)?),
             keys::COMMITTED => log.committed = Some(codec::decode_log_id(&value).map_err(bad)?),
@@ -166,7 +170,7 @@ fn read_facts(db: &DB) -> Result<RecoveredStore, StartError> {
             keys::TERMS => log.terms = eggs_proto::decode(&value).unwrap_or_default(),
             keys::PURGED => {
                 let (hash, id) = keys::split_hash(&value)
-                    .ok_or_else(|| damage(group, 0, "the purge fact is too short"))?;
+                    .ok_or_else(|| damage_error(group, 0, "the purge fact is too short"))?;
                 let purged = codec::decode_log_id(id).map_err(bad)?;
                 log.first = purged.index() + 1;
                 log.purged = Some(purged);
@@ -174,20 +178,23 @@ fn read_facts(db: &DB) -> Result<RecoveredStore, StartError> {
                 log.last = Some(purged);
                 log.hash = Some(hash);
             }
-            _ => return Err(newer(group)),
+            _ => return Err(newer_format_error(group)),
         }
     }
     Ok(recovered)
 }
 
 fn read_mark(value: &[u8]) -> Result<DurableMark, StartError> {
-    let bad = || damage(GroupId(0), 0, "the batch number is not 16 bytes");
+    let bad = || damage_error(GroupId(0), 0, "the batch number is not 16 bytes");
     let (number, rest) = keys::split_hash(value).ok_or_else(bad)?;
     let (hash, _) = keys::split_hash(rest).ok_or_else(bad)?;
     Ok(DurableMark { number, hash })
 }
 
-fn family<'a>(db: &'a DB, name: &str) -> Result<&'a crate::storage::kv::ColumnFamily, StartError> {
+fn column_family<'a>(
+    db: &'a DB,
+    name: &str,
+) -> Result<&'a crate::storage::kv::ColumnFamily, StartError> {
     db.cf_handle(name).ok_or_else(|| StartError::Store {
         store: "log",
         cause: format!("no column family {name}"),
@@ -195,16 +202,16 @@ fn family<'a>(db: &'a DB, name: &str) -> Result<&'a crate::storage::kv::ColumnFa
 }
 
 fn store_error(cause: crate::storage::kv::Error) -> StartError {
-    StartError::of_store("log", cause)
+    StartError::from_store("log", cause)
 }
 
-fn newer(group: GroupId) -> StartError {
+fn newer_format_error(group: GroupId) -> StartError {
     StartError::Newer {
         what: format!("the log of {group}"),
     }
 }
 
-fn damage(group: GroupId, index: u64, cause: &str) -> StartError {
+fn damage_error(group: GroupId, index: u64, cause: &str) -> StartError {
     StartError::DamagedLog {
         group,
         index,

@@ -63,17 +63,17 @@ impl GroupLog {
     }
 
     /// Approximate size of the records since the last purge, in bytes.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub(crate) fn bytes_since_purge(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Counts [`Self::bytes`] from zero, as a purge does.
-    pub(crate) fn restart_bytes(&self) {
+    /// Counts [`Self::bytes_since_purge`] from zero, as a purge does.
+    pub(crate) fn reset_bytes(&self) {
         self.bytes.store(0, Ordering::Relaxed);
     }
 
     /// Approximate size of all records, in bytes.
-    pub(crate) fn size(&self) -> u64 {
+    pub(crate) fn total_bytes(&self) -> u64 {
         self.size.load(Ordering::Relaxed)
     }
 
@@ -83,7 +83,7 @@ impl GroupLog {
             .ok_or_else(|| io::Error::other("the log is closed"))
     }
 
-    async fn submit(&self, change: LogChange, done: Completion) -> io::Result<()> {
+    async fn submit_change(&self, change: LogChange, done: Completion) -> io::Result<()> {
         let job = WriteJob {
             group: self.group,
             change,
@@ -95,14 +95,15 @@ impl GroupLog {
 
     async fn submit_and_wait(&self, change: LogChange) -> io::Result<()> {
         let (sender, receiver) = oneshot::channel();
-        self.submit(change, Completion::Waiting(sender)).await?;
+        self.submit_change(change, Completion::Waiting(sender))
+            .await?;
         receiver
             .await
             .map_err(|_| io::Error::other("the log writer has stopped"))?
     }
 
     /// Encodes entries, makes them readable, and returns their records and total size.
-    fn take_in(
+    fn stage_entries(
         &self,
         entries: impl Iterator<Item = LogEntry>,
     ) -> io::Result<(Vec<LogRecord>, usize)> {
@@ -150,7 +151,7 @@ impl GroupLog {
                 return Ok(recent.hash);
             }
         }
-        let entries = self.entries()?;
+        let entries = self.entries_family()?;
         let value = self
             .db
             .db
@@ -163,13 +164,18 @@ impl GroupLog {
             .ok_or_else(|| io::Error::other(format!("{}: entry {index} is gone", self.group)))
     }
 
-    fn entries(&self) -> io::Result<&crate::storage::kv::ColumnFamily> {
+    fn entries_family(&self) -> io::Result<&crate::storage::kv::ColumnFamily> {
         let handle = self.db.db.cf_handle(keys::ENTRIES);
         handle.ok_or_else(|| io::Error::other("no column family for entries"))
     }
 
     /// The entries of `start..end`, up to `bytes_max` bytes, but at least one if it exists.
-    pub(super) fn read(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
+    pub(super) fn read_entries(
+        &self,
+        start: u64,
+        end: u64,
+        bytes_max: usize,
+    ) -> io::Result<Vec<LogEntry>> {
         let (start, end, recent) = self.read_recent(start, end);
         let mut found = Vec::new();
         let mut bytes = 0;
@@ -179,7 +185,11 @@ impl GroupLog {
             let from = keys::entry_key(self.group, start);
             let mode = IteratorMode::From(&from, Direction::Forward);
             let mut expected = start;
-            for item in self.db.db.iterator_cf_opt(self.entries()?, options, mode) {
+            for item in self
+                .db
+                .db
+                .iterator_cf_opt(self.entries_family()?, options, mode)
+            {
                 let (_, value) = item.map_err(io::Error::other)?;
                 let entry = decode(&value)?;
                 if entry.log_id.index() != expected {
@@ -235,7 +245,7 @@ fn decode(value: &[u8]) -> io::Result<LogEntry> {
     codec::decode_entry(record).map_err(io::Error::other)
 }
 
-fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
+fn index_bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let start = match range.start_bound() {
         Bound::Included(start) => *start,
         Bound::Excluded(start) => start.saturating_add(1),
@@ -254,8 +264,8 @@ impl RaftLogReader<TypeConfig> for GroupLog {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let (start, end) = bounds(&range);
-        self.read(start, end, usize::MAX)
+        let (start, end) = index_bounds(&range);
+        self.read_entries(start, end, usize::MAX)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
@@ -267,7 +277,7 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         start: u64,
         end: u64,
     ) -> Result<Vec<LogEntry>, io::Error> {
-        self.read(start, end, REPLICATE_BYTES_MAX)
+        self.read_entries(start, end, REPLICATE_BYTES_MAX)
     }
 }
 
@@ -302,7 +312,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
         I: IntoIterator<Item = LogEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let (records, bytes) = self.take_in(entries.into_iter())?;
+        let (records, bytes) = self.stage_entries(entries.into_iter())?;
         let Some(last) = records.last().map(|record| record.index) else {
             callback.io_completed(Ok(()));
             return Ok(());
@@ -320,7 +330,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
             last,
             _bytes: permit,
         };
-        self.submit(LogChange::Append(records), done).await
+        self.submit_change(LogChange::Append(records), done).await
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
@@ -334,14 +344,14 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
         };
         {
             let mut ends = self.tail.lock();
-            ends.cut(from);
+            ends.truncate_from(from);
             self.marks.terms.lock().truncate(from);
             ends.last = last_log_id;
             ends.first = ends.first.min(from);
             ends.hash = hash;
         }
         self.submit_and_wait(LogChange::Truncate { from }).await?;
-        self.tail.lock().written_only_before(from);
+        self.tail.lock().mark_unwritten_from(from);
         Ok(())
     }
 
@@ -367,7 +377,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
             }
         };
         // They come first, so that no crash leaves a purge with older terms.
-        self.submit(terms, Completion::Ignored).await?;
+        self.submit_change(terms, Completion::Ignored).await?;
         {
             let mut ends = self.tail.lock();
             ends.drop_upto(index);
@@ -379,14 +389,14 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
                 ends.hash = hash;
             }
         }
-        self.restart_bytes();
+        self.reset_bytes();
         // The entries count as equally large.
         let end = last.map_or(0, |id| id.index() + 1);
         let before = end.saturating_sub(purged.map_or(0, |id| id.index() + 1));
-        let size = self.size() / before.max(1) * end.saturating_sub(index + 1);
+        let size = self.total_bytes() / before.max(1) * end.saturating_sub(index + 1);
         self.size.store(size, Ordering::Relaxed);
         let value = keys::with_hash(hash, &codec::encode_log_id(&log_id));
-        self.submit(LogChange::Purge { upto: index, value }, Completion::Ignored)
+        self.submit_change(LogChange::Purge { upto: index, value }, Completion::Ignored)
             .await
     }
 }

@@ -73,7 +73,7 @@ impl LogTail {
     pub(crate) fn set_written(&self, index: u64) {
         let mut ends = self.lock();
         ends.unwritten = ends.unwritten.max(index + 1);
-        ends.shrink();
+        ends.evict_written();
     }
 }
 
@@ -94,7 +94,7 @@ impl LogEnds {
     }
 
     /// Drops entries from `index` on. The caller sets the new end.
-    pub(crate) fn cut(&mut self, index: u64) {
+    pub(crate) fn truncate_from(&mut self, index: u64) {
         while let Some(last) = self.recent.back()
             && last.entry.log_id.index() >= index
         {
@@ -114,11 +114,11 @@ impl LogEnds {
     }
 
     /// The writer has truncated the log: entries from `index` on are unwritten again.
-    pub(crate) fn written_only_before(&mut self, index: u64) {
+    pub(crate) fn mark_unwritten_from(&mut self, index: u64) {
         self.unwritten = self.unwritten.min(index);
     }
 
-    fn shrink(&mut self) {
+    fn evict_written(&mut self) {
         while let Some(first) = self.recent.front()
             && first.entry.log_id.index() < self.unwritten
             && (self.recent.len() > RECENT_ENTRIES_MAX || self.recent_bytes > RECENT_BYTES_MAX)
@@ -154,8 +154,8 @@ mod tests {
         assert_eq!(tail.lock().recent_from(), Some(10));
         tail.set_written(99);
         assert_eq!(tail.lock().recent_from(), Some(36));
-        tail.lock().cut(50);
-        tail.lock().written_only_before(50);
+        tail.lock().truncate_from(50);
+        tail.lock().mark_unwritten_from(50);
         push(&tail, 50..200);
         tail.set_written(50);
         assert_eq!(tail.lock().recent_from(), Some(51));

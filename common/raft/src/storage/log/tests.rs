@@ -42,12 +42,12 @@ fn entry(term: u64, index: u64) -> LogEntry {
 
 async fn append(log: &Arc<LogDb>, group: GroupId, term: u64, range: std::ops::Range<u64>) {
     let entries = range.map(|index| entry(term, index));
-    log.group(group).blocking_append(entries).await.unwrap();
+    log.group_log(group).blocking_append(entries).await.unwrap();
 }
 
 /// Appends entries one by one.
 async fn fill(log: &Arc<LogDb>, count: u64) -> GroupLog {
-    let mut group = log.group(GROUP);
+    let mut group = log.group_log(GROUP);
     for index in 0..count {
         group.blocking_append([entry(1, index)]).await.unwrap();
     }
@@ -55,7 +55,7 @@ async fn fill(log: &Arc<LogDb>, count: u64) -> GroupLog {
 }
 
 async fn last(log: &Arc<LogDb>, group: GroupId) -> Option<u64> {
-    let state = log.group(group).get_log_state().await.unwrap();
+    let state = log.group_log(group).get_log_state().await.unwrap();
     state.last_log_id.map(|id| id.index())
 }
 
@@ -86,7 +86,7 @@ fn copy(from: &Path, to: &Path) {
 /// A copy of the directory, as `kill -9` would leave it.
 fn crash_image(dir: &Path, marked: u64) -> tempfile::TempDir {
     let end = std::time::Instant::now() + std::time::Duration::from_secs(10);
-    while !matches!(super::durable_mark::read(&dir.join("log.mark")).unwrap(),
+    while !matches!(super::durable_mark::read_mark(&dir.join("log.mark")).unwrap(),
         super::durable_mark::MarkFound::Good(mark) if mark.number >= marked)
     {
         assert!(std::time::Instant::now() < end, "the mark does not follow");
@@ -104,25 +104,25 @@ async fn log_survives_reopening() {
     append(&log, GROUP, 1, 0..10).await;
     append(&log, OTHER, 2, 0..3).await;
     let vote = Vote::new_committed(4, 9);
-    log.group(OTHER).save_vote(&vote).await.unwrap();
+    log.group_log(OTHER).save_vote(&vote).await.unwrap();
     let image = crash_image(dir.path(), 3);
     let again = open(image.path());
     assert_eq!(last(&again, GROUP).await, Some(9));
     assert_eq!(last(&again, OTHER).await, Some(2));
-    let mut group = again.group(OTHER);
+    let mut group = again.group_log(OTHER);
     assert_eq!(group.read_vote().await.unwrap(), Some(vote));
     assert_eq!(
         group.try_get_log_entries(1..).await.unwrap(),
         [entry(2, 1), entry(2, 2)]
     );
-    assert!(again.group(GroupId(99)).is_pristine());
+    assert!(again.group_log(GroupId(99)).is_pristine());
 }
 
 #[tokio::test]
 async fn purge_and_truncation_survive_reopening() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
-    let mut group = log.group(GROUP);
+    let mut group = log.group_log(GROUP);
     group
         .blocking_append((0..200).map(|i| entry(1, i)))
         .await
@@ -137,7 +137,7 @@ async fn purge_and_truncation_survive_reopening() {
     group.blocking_append([entry(3, 10)]).await.unwrap();
     let image = crash_image(dir.path(), 4);
     let again = open(image.path());
-    let mut group = again.group(GROUP);
+    let mut group = again.group_log(GROUP);
     let state = group.get_log_state().await.unwrap();
     assert_eq!(state.last_purged_log_id, Some(to));
     assert_eq!(state.last_log_id, Some(LogId::new_term_index(3, 10)));
@@ -148,7 +148,7 @@ async fn purge_and_truncation_survive_reopening() {
 async fn a_purge_beyond_the_end_starts_a_new_chain() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
-    let mut group = log.group(GROUP);
+    let mut group = log.group_log(GROUP);
     group
         .blocking_append((0..5).map(|i| entry(1, i)))
         .await
@@ -177,7 +177,7 @@ async fn a_torn_tail_beyond_the_mark_is_cut_off() {
     file.set_len(used - 10).unwrap();
     let again = open(image.path());
     assert_eq!(last(&again, GROUP).await, Some(10));
-    let mut group = again.group(GROUP);
+    let mut group = again.group_log(GROUP);
     group.blocking_append([entry(1, 11)]).await.unwrap();
     let state = group.get_log_state().await.unwrap();
     assert_eq!(state.last_log_id, Some(LogId::new_term_index(1, 11)));

@@ -52,7 +52,7 @@ impl LogWriter {
                 }
             }
             crowded = gathered.len() > 1;
-            self.do_jobs(&mut gathered);
+            self.run_batch(&mut gathered);
         }
     }
 
@@ -62,21 +62,21 @@ impl LogWriter {
         let mut gathered = Vec::with_capacity(BATCH_JOBS_MAX);
         while jobs.recv_many(&mut gathered, BATCH_JOBS_MAX).await > 0 {
             tokio::time::sleep(std::time::Duration::from_millis(2)).await;
-            self.do_jobs(&mut gathered);
+            self.run_batch(&mut gathered);
         }
     }
 
-    fn do_jobs(&mut self, gathered: &mut Vec<WriteJob>) {
+    fn run_batch(&mut self, gathered: &mut Vec<WriteJob>) {
         if self.outcome.is_ok() {
-            self.outcome = self.write(gathered);
+            self.outcome = self.write_jobs(gathered);
             if let Err(cause) = &self.outcome {
                 // The content of the disk is unknown now, so no write is retried.
                 self.fatal
-                    .report(format!("write to the log failed: {cause}"));
+                    .report_fault(format!("write to the log failed: {cause}"));
             }
         }
         let done = gathered.drain(..).map(|job| job.done).collect();
-        self.completions.add(done, self.outcome.clone());
+        self.completions.add_result(done, self.outcome.clone());
         #[cfg(all(feature = "bugs", not(feature = "sim")))]
         self.sync_too_late();
     }
@@ -91,7 +91,7 @@ impl LogWriter {
         }
     }
 
-    fn write(&mut self, jobs: &[WriteJob]) -> Result<(), String> {
+    fn write_jobs(&mut self, jobs: &[WriteJob]) -> Result<(), String> {
         let entries = self.db.cf_handle(keys::ENTRIES).ok_or("no entries")?;
         let facts = self.db.cf_handle(keys::FACTS).ok_or("no facts")?;
         let mut batch = WriteBatch::default();
@@ -149,7 +149,7 @@ impl LogWriter {
         crate::sim::record_promises(&self.dir, jobs);
         self.last = mark;
         if synced && !early {
-            self.mark_thread.raise(mark);
+            self.mark_thread.raise_mark(mark);
             self.witness.end_batch(mark.number);
         }
         Ok(())

@@ -27,7 +27,7 @@ impl StoreRead for ApplyView<'_> {
         }
         let value = self.base.get(table, key)?;
         let mut recent = self.slot.lock();
-        recent.rows.offer(table, key, value.as_deref());
+        recent.rows.offer_row(table, key, value.as_deref());
         Ok(value)
     }
 

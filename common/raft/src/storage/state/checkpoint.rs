@@ -43,7 +43,7 @@ pub(crate) struct RowChunk {
 }
 
 impl RowChunk {
-    pub(crate) fn push(&mut self, table: u8, key: &[u8], value: &[u8]) {
+    pub(crate) fn push_row(&mut self, table: u8, key: &[u8], value: &[u8]) {
         self.bytes.push(table);
         for part in [key, value] {
             let length = u32::try_from(part.len()).unwrap_or(u32::MAX); // RocksDB has the same limit
@@ -64,7 +64,7 @@ impl RowChunk {
         self.bytes.is_empty()
     }
 
-    pub(crate) fn take(&mut self) -> Bytes {
+    pub(crate) fn take_bytes(&mut self) -> Bytes {
         Bytes::from(std::mem::take(&mut self.bytes))
     }
 }
@@ -83,7 +83,7 @@ impl ChunkWriter {
         })
     }
 
-    pub(crate) fn push(&mut self, chunk: &[u8]) -> io::Result<()> {
+    pub(crate) fn write_chunk(&mut self, chunk: &[u8]) -> io::Result<()> {
         let length = u32::try_from(chunk.len()).map_err(io::Error::other)?;
         if length == 0 {
             return Ok(()); // an empty chunk would mark the end
@@ -118,7 +118,7 @@ impl ChunkReader {
     }
 
     /// The next chunk; `None` at the end. A truncated file is an error.
-    pub(crate) fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
+    pub(crate) fn next_chunk(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut length = [0; 4];
         self.file.read_exact(&mut length)?;
         let length = u32::from_le_bytes(length);
@@ -148,14 +148,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("staged");
         let mut chunk = RowChunk::default();
-        chunk.push(3, b"key", b"value");
-        chunk.push(4, b"", b"");
-        let bytes = chunk.take();
+        chunk.push_row(3, b"key", b"value");
+        chunk.push_row(4, b"", b"");
+        let bytes = chunk.take_bytes();
         let mut writer = ChunkWriter::create(path.clone()).unwrap();
-        writer.push(&bytes).unwrap();
+        writer.write_chunk(&bytes).unwrap();
         let staged = writer.finish().unwrap();
         let mut reader = ChunkReader::open(&staged.path).unwrap();
-        let read = reader.next().unwrap().unwrap();
+        let read = reader.next_chunk().unwrap().unwrap();
         let mut seen = Vec::new();
         assert!(for_each(&read, |t, k, v| seen.push((
             t,
@@ -164,14 +164,14 @@ mod tests {
         ))));
         let expected = vec![(3, b"key".to_vec(), b"value".to_vec()), (4, vec![], vec![])];
         assert_eq!(seen, expected);
-        assert!(reader.next().unwrap().is_none());
+        assert!(reader.next_chunk().unwrap().is_none());
         assert!(!for_each(&read[..read.len() - 1], |_, _, _| ()));
 
         let mut file = std::fs::read(&path).unwrap();
         file[14] ^= 1;
         std::fs::write(&path, &file).unwrap();
-        assert!(ChunkReader::open(&path).unwrap().next().is_err());
+        assert!(ChunkReader::open(&path).unwrap().next_chunk().is_err());
         std::fs::write(&path, &file[..10]).unwrap();
-        assert!(ChunkReader::open(&path).unwrap().next().is_err());
+        assert!(ChunkReader::open(&path).unwrap().next_chunk().is_err());
     }
 }

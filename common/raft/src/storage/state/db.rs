@@ -118,14 +118,14 @@ impl StateDb {
         })
     }
 
-    pub(super) fn raft(&self) -> Result<&ColumnFamily, Fault> {
+    pub(super) fn raft_family(&self) -> Result<&ColumnFamily, Fault> {
         let family = self.db.cf_handle(RAFT);
         family.ok_or_else(|| Fault::Store("no column family raft".into()))
     }
 
     /// The last applied entry and membership of a group.
-    pub(crate) fn applied(&self, group: GroupId) -> Result<AppliedState, Fault> {
-        GroupView::newest(self, group).applied()
+    pub(crate) fn applied_state(&self, group: GroupId) -> Result<AppliedState, Fault> {
+        GroupView::newest(self, group).applied_state()
     }
 
     /// The in-memory data of a group.
@@ -148,7 +148,10 @@ impl StateDb {
     ) -> Result<Option<(GroupView<'a>, u64)>, Fault> {
         let (view, changes) = {
             let recent = slot.lock();
-            (GroupView::at(self, group, &recent), recent.changes)
+            (
+                GroupView::capture_locked(self, group, &recent),
+                recent.changes,
+            )
         };
         let Some(last) = view.applied_if_complete()?.and_then(|applied| applied.last) else {
             return Ok(None);
@@ -168,18 +171,18 @@ impl StateDb {
             slots.values().cloned().collect()
         };
         let done = slots.iter().map(|slot| slot.lock().counts);
-        done.fold(RowCounts::default(), RowCounts::and)
+        done.fold(RowCounts::default(), RowCounts::plus)
     }
 
     /// Adds the changes of one entry. Readers see them at once. Returns after a write to the store
     /// if the write buffer is full.
-    pub(super) fn append(
+    pub(super) fn append_changes(
         &self,
         group: GroupId,
         changes: Changes,
         applied: LogId,
     ) -> Result<(), Fault> {
-        if self.slot(group).add(changes, applied) {
+        if self.slot(group).add_changes(changes, applied) {
             self.write_pending(group)
         } else {
             Ok(())
@@ -199,7 +202,7 @@ impl StateDb {
         let mut batch = WriteBatch::default();
         self.put_changes(&mut batch, group, &pending.changes)?;
         self.put_applied(&mut batch, group, applied)?;
-        self.write(batch)?;
+        self.write_batch(batch)?;
         recent.pending = Arc::new(WriteBuffer::default());
         Ok(())
     }
@@ -220,7 +223,7 @@ impl StateDb {
     ) -> Result<AppliedState, Fault> {
         let get = |key: &[u8]| {
             self.db
-                .get_cf_opt(self.raft()?, group_key(group, key), options)
+                .get_cf_opt(self.raft_family()?, group_key(group, key), options)
                 .map_err(store_fault)
         };
         let damaged = |cause: codec::Undecodable| Fault::Damaged(cause.to_string());
@@ -249,7 +252,7 @@ impl StateDb {
         last: &LogId,
     ) -> Result<(), Fault> {
         let value = codec::encode_log_id(last);
-        batch.put_cf(self.raft()?, group_key(group, APPLIED), value);
+        batch.put_cf(self.raft_family()?, group_key(group, APPLIED), value);
         Ok(())
     }
 
@@ -261,7 +264,7 @@ impl StateDb {
         members: &StoredMembership,
     ) -> Result<(), Fault> {
         let value = codec::encode_membership(members);
-        batch.put_cf(self.raft()?, group_key(group, MEMBERS), value);
+        batch.put_cf(self.raft_family()?, group_key(group, MEMBERS), value);
         Ok(())
     }
 
@@ -272,7 +275,7 @@ impl StateDb {
         group: GroupId,
         changes: &Changes,
     ) -> Result<(), Fault> {
-        for (table, from, until) in changes.spans() {
+        for (table, from, until) in changes.dropped_spans() {
             let end = match until {
                 Some(until) => group_key(group, until),
                 None => group_end(group)?.to_vec(),
@@ -291,7 +294,7 @@ impl StateDb {
     }
 
     /// Changes one row without a log entry. For tests.
-    pub(crate) fn alter(
+    pub(crate) fn alter_row(
         &self,
         group: GroupId,
         table: Table,
@@ -310,13 +313,13 @@ impl StateDb {
     pub(crate) fn write_around(&self, group: GroupId, batch: WriteBatch) -> Result<(), Fault> {
         let slot = self.slot(group);
         let mut recent = slot.lock();
-        let written = self.write(batch);
-        recent.forget();
+        let written = self.write_batch(batch);
+        recent.invalidate();
         written
     }
 
     /// Writes a batch atomically. It is durable only after a flush.
-    pub(super) fn write(&self, batch: WriteBatch) -> Result<(), Fault> {
+    pub(super) fn write_batch(&self, batch: WriteBatch) -> Result<(), Fault> {
         let mut options = WriteOptions::default();
         options.disable_wal(true);
         self.db.write_opt(batch, &options).map_err(store_fault)
@@ -330,7 +333,7 @@ impl StateDb {
         if !planted(Bug::FlushedWithoutPending) {
             self.write_all_pending()?;
         }
-        let mut families = vec![self.raft()?];
+        let mut families = vec![self.raft_family()?];
         for table in self.tables() {
             families.push(self.family(table)?);
         }

@@ -15,15 +15,15 @@ impl StateDb {
     pub(super) fn delete_group(&self, group: GroupId, applied: &LogId) -> Result<(), Fault> {
         self.write_pending(group)?;
         let mut batch = WriteBatch::default();
-        self.clear(&mut batch, group)?;
-        batch.delete_cf(self.raft()?, group_key(group, APPLIED));
+        self.clear_group(&mut batch, group)?;
+        batch.delete_cf(self.raft_family()?, group_key(group, APPLIED));
         let applied = codec::encode_log_id(applied);
-        batch.put_cf(self.raft()?, group_key(group, RECLAIMED), applied);
+        batch.put_cf(self.raft_family()?, group_key(group, RECLAIMED), applied);
         self.write_around(group, batch)
     }
 
     /// Frees the space of a group's deleted rows; blocks.
-    pub(crate) fn compact(&self, group: GroupId) {
+    pub(crate) fn compact_group(&self, group: GroupId) {
         let Ok(end) = group_end(group) else {
             return; // the highest group number is reserved
         };
@@ -63,7 +63,7 @@ mod tests {
         let view = GroupView::newest(state, group);
         let mut count = 0;
         for spec in TABLES {
-            view.each(spec.table, &mut |_, _| {
+            view.for_each_row(spec.table, &mut |_, _| {
                 count += 1;
                 true
             })
@@ -81,7 +81,7 @@ mod tests {
     }
 
     fn is_hollow(state: &StateDb) -> bool {
-        state.applied(GROUP).unwrap().reclaimed
+        state.applied_state(GROUP).unwrap().reclaimed
     }
 
     #[test]
@@ -89,11 +89,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let state = open_state(dir.path());
         for group in NEIGHBOURS.into_iter().chain([GROUP]) {
-            state.append(group, entry(1), log_id(4)).unwrap();
+            state.append_changes(group, entry(1), log_id(4)).unwrap();
             state.flush_blocking().unwrap();
-            state.append(group, entry(2), log_id(5)).unwrap(); // pending
+            state.append_changes(group, entry(2), log_id(5)).unwrap(); // pending
         }
-        let (all, before) = (count(&state, GROUP), GroupView::moment(&state, GROUP));
+        let (all, before) = (count(&state, GROUP), GroupView::capture(&state, GROUP));
         assert!(before.applied_if_complete().unwrap().is_some());
         state.write_pending(GROUP).unwrap();
         let slot = state.slot(GROUP);
@@ -103,7 +103,7 @@ mod tests {
         assert_eq!(read().unwrap(), None);
         assert_eq!((count(&state, GROUP), is_hollow(&state)), (0, true));
         assert!(
-            GroupView::moment(&state, GROUP)
+            GroupView::capture(&state, GROUP)
                 .applied_if_complete()
                 .unwrap()
                 .is_none()
@@ -112,12 +112,12 @@ mod tests {
         assert!(before.get(TABLES[0].table, b"").unwrap().is_some());
         drop(before);
         state.flush_blocking().unwrap();
-        state.compact(GROUP);
+        state.compact_group(GROUP);
         assert_eq!(entries_in_files(&state), 2 * 2 * TABLES.len() as u64);
         drop(state);
         let state = open_state(dir.path());
         assert_eq!((count(&state, GROUP), is_hollow(&state)), (0, true));
-        assert_eq!(state.applied(GROUP).unwrap().last, Some(log_id(5)));
+        assert_eq!(state.applied_state(GROUP).unwrap().last, Some(log_id(5)));
         for neighbour in NEIGHBOURS {
             assert_eq!(count(&state, neighbour), all);
         }
@@ -126,23 +126,23 @@ mod tests {
         assert!(
             state
                 .db
-                .get_cf(state.raft().unwrap(), key)
+                .get_cf(state.raft_family().unwrap(), key)
                 .unwrap()
                 .is_none()
         );
         let mut chunk = RowChunk::default();
-        chunk.push(TABLES[0].table.0, b"new", b"2");
+        chunk.push_row(TABLES[0].table.0, b"new", b"2");
         let mut writer = ChunkWriter::create(state.staging.join("7")).unwrap();
-        writer.push(&chunk.take()).unwrap();
+        writer.write_chunk(&chunk.take_bytes()).unwrap();
         let applied = AppliedState {
             last: Some(log_id(9)),
             ..AppliedState::default()
         };
         state
-            .install(GROUP, &writer.finish().unwrap(), &applied)
+            .install_checkpoint(GROUP, &writer.finish().unwrap(), &applied)
             .unwrap();
         assert_eq!((count(&state, GROUP), is_hollow(&state)), (1, false));
-        let whole = GroupView::moment(&state, GROUP)
+        let whole = GroupView::capture(&state, GROUP)
             .applied_if_complete()
             .unwrap();
         assert_eq!(whole.unwrap().last, Some(log_id(9)));

@@ -1,7 +1,7 @@
 //! In-memory data of a group: the write buffer and cached rows.
 //!
 //! **Invariant:** each change of a group's rows holds the group's lock. This covers entries
-//! ([`GroupSlot::add`]), writes of the buffer ([`super::StateDb::write_pending`]), and system
+//! ([`GroupSlot::add_changes`]), writes of the buffer ([`super::StateDb::write_pending`]), and system
 //! entries and checkpoints ([`super::StateDb::write_around`]).
 
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub(super) struct RowCounts {
 
 impl RowCounts {
     /// The sum of both.
-    pub(super) const fn and(self, other: Self) -> Self {
+    pub(super) const fn plus(self, other: Self) -> Self {
         Self {
             changed: self.changed.saturating_add(other.changed),
             read: self.read.saturating_add(other.read),
@@ -65,7 +65,7 @@ impl GroupCache {
     }
 
     /// Call it when a change does not come from an entry's commands.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn invalidate(&mut self) {
         self.rows.forget();
         self.changes += 1;
         self.applied_index = None;
@@ -87,12 +87,12 @@ impl GroupSlot {
     }
 
     /// Adds the changes of one entry. Returns true if the write buffer is full.
-    pub(super) fn add(&self, changes: Changes, applied: LogId) -> bool {
+    pub(super) fn add_changes(&self, changes: Changes, applied: LogId) -> bool {
         let mut recent = self.lock();
         recent.rows.update(&changes);
         recent.changes += 1;
         recent.counts.changed += changes.rows() as u64;
         recent.applied_index = Some(applied.index());
-        Arc::make_mut(&mut recent.pending).add(changes, applied)
+        Arc::make_mut(&mut recent.pending).add_changes(changes, applied)
     }
 }

@@ -30,18 +30,18 @@ struct InstallNote {
 
 impl StateDb {
     /// Installs a staged checkpoint; blocks until it is durable.
-    pub(crate) fn install(
+    pub(crate) fn install_checkpoint(
         &self,
         group: GroupId,
         staged: &StagedFile,
         applied: &AppliedState,
     ) -> Result<(), Fault> {
-        self.note(group, staged, applied)?;
-        self.replace(group, staged, applied)
+        self.record_install(group, staged, applied)?;
+        self.replace_rows(group, staged, applied)
     }
 
     /// Step 2: records durably that the rows of the group are being replaced.
-    pub(crate) fn note(
+    pub(crate) fn record_install(
         &self,
         group: GroupId,
         staged: &StagedFile,
@@ -58,14 +58,14 @@ impl StateDb {
         };
         let note = postcard::to_stdvec(&note).expect("a note always encodes");
         let mut batch = WriteBatch::default();
-        batch.put_cf(self.raft()?, group_key(group, INSTALLING), note);
-        self.write(batch)?;
+        batch.put_cf(self.raft_family()?, group_key(group, INSTALLING), note);
+        self.write_batch(batch)?;
         self.flush_blocking()
     }
 
     /// Completes the installations that a crash has interrupted, and removes all staged files.
     pub(crate) fn finish_installs(&self) -> Result<(), Fault> {
-        for (group, note) in self.notes()? {
+        for (group, note) in self.pending_installs()? {
             let note: InstallNote = postcard::from_bytes(&note)
                 .map_err(|cause| Fault::Damaged(format!("install note of {group}: {cause}")))?;
             let bad = |cause: codec::Undecodable| Fault::Damaged(cause.to_string());
@@ -78,7 +78,7 @@ impl StateDb {
                 path: self.staging.join(&note.file),
             };
             tracing::info!(%group, "continues to install a checkpoint after a crash");
-            self.replace(group, &staged, &applied)?;
+            self.replace_rows(group, &staged, &applied)?;
         }
         for entry in fs::read_dir(&self.staging).map_err(io_fault)? {
             fs::remove_file(entry.map_err(io_fault)?.path()).map_err(io_fault)?;
@@ -86,10 +86,10 @@ impl StateDb {
         Ok(())
     }
 
-    fn notes(&self) -> Result<Vec<(GroupId, Vec<u8>)>, Fault> {
+    fn pending_installs(&self) -> Result<Vec<(GroupId, Vec<u8>)>, Fault> {
         let mut notes = Vec::new();
         let mode = IteratorMode::From(&[], Direction::Forward);
-        for item in self.db.iterator_cf(self.raft()?, mode) {
+        for item in self.db.iterator_cf(self.raft_family()?, mode) {
             let (key, value) = item.map_err(store_fault)?;
             if let Some((group, tag)) = key.split_first_chunk::<2>()
                 && tag == INSTALLING
@@ -100,17 +100,17 @@ impl StateDb {
         Ok(notes)
     }
 
-    fn replace(
+    fn replace_rows(
         &self,
         group: GroupId,
         staged: &StagedFile,
         applied: &AppliedState,
     ) -> Result<(), Fault> {
         let mut batch = WriteBatch::default();
-        self.clear(&mut batch, group)?;
+        self.clear_group(&mut batch, group)?;
         self.write_around(group, batch)?;
         let mut reader = ChunkReader::open(&staged.path).map_err(io_fault)?;
-        while let Some(chunk) = reader.next().map_err(io_fault)? {
+        while let Some(chunk) = reader.next_chunk().map_err(io_fault)? {
             let mut batch = WriteBatch::default();
             let mut unknown = false;
             let whole = for_each(&chunk, |table, key, value| {
@@ -133,7 +133,7 @@ impl StateDb {
         }
         self.put_members(&mut batch, group, &applied.members)?;
         for tag in [INSTALLING, RECLAIMED] {
-            batch.delete_cf(self.raft()?, group_key(group, tag));
+            batch.delete_cf(self.raft_family()?, group_key(group, tag));
         }
         self.write_around(group, batch)?;
         self.flush_blocking()?;
@@ -141,7 +141,7 @@ impl StateDb {
     }
 
     /// Adds the deletion of all rows of a group to a batch.
-    pub(super) fn clear(&self, batch: &mut WriteBatch, group: GroupId) -> Result<(), Fault> {
+    pub(super) fn clear_group(&self, batch: &mut WriteBatch, group: GroupId) -> Result<(), Fault> {
         for table in self.tables() {
             let family = self.family(table)?;
             batch.delete_range_cf(family, group.0.to_be_bytes(), group_end(group)?);
@@ -150,11 +150,15 @@ impl StateDb {
     }
 
     /// Writes the current state of a group to a file of chunks; blocks.
-    pub(crate) fn stage(&self, group: GroupId, path: PathBuf) -> Result<StagedFile, Fault> {
+    pub(crate) fn stage_checkpoint(
+        &self,
+        group: GroupId,
+        path: PathBuf,
+    ) -> Result<StagedFile, Fault> {
         let mut file = ChunkWriter::create(path).map_err(io_fault)?;
         let mut written = Ok(());
-        self.stream(&GroupView::moment(self, group), &mut |chunk| {
-            written = file.push(&chunk);
+        self.stream_checkpoint(&GroupView::capture(self, group), &mut |chunk| {
+            written = file.write_chunk(&chunk);
             written.is_ok()
         })?;
         written.and_then(|()| file.finish()).map_err(io_fault)
@@ -162,7 +166,7 @@ impl StateDb {
 
     /// Passes a snapshot of a group to `send`, chunk by chunk; blocks. `send` returns false to
     /// stop.
-    pub(crate) fn stream(
+    pub(crate) fn stream_checkpoint(
         &self,
         view: &GroupView<'_>,
         send: &mut dyn FnMut(bytes::Bytes) -> bool,
@@ -170,10 +174,10 @@ impl StateDb {
         let mut chunk = RowChunk::default();
         let mut going = true;
         for table in self.tables() {
-            view.each(table, &mut |key, value| {
-                chunk.push(table.0, key, value);
+            view.for_each_row(table, &mut |key, value| {
+                chunk.push_row(table.0, key, value);
                 if chunk.is_full() {
-                    going = send(chunk.take());
+                    going = send(chunk.take_bytes());
                 }
                 going
             })?;
@@ -182,7 +186,7 @@ impl StateDb {
             }
         }
         if !chunk.is_empty() {
-            send(chunk.take());
+            send(chunk.take_bytes());
         }
         Ok(())
     }

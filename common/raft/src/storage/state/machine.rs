@@ -16,7 +16,7 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use super::apply_view::ApplyView;
 use super::db::AppliedState;
 use super::group_cache::GroupSlot;
-use super::restore::{RestoreRecord, recorded};
+use super::restore::{RestoreRecord, read_record};
 use super::{Checkpoint, GroupView, StateDb};
 use crate::fatal::FaultReporter;
 use crate::group::members::may_follow;
@@ -68,11 +68,11 @@ impl RestoreStatus {
     }
 
     /// Number of restores since the process started.
-    pub(crate) fn begun(&self) -> u64 {
+    pub(crate) fn begun_count(&self) -> u64 {
         self.begun.load(Ordering::SeqCst)
     }
 
-    fn note(&self, under_way: bool) {
+    fn set_under_way(&self, under_way: bool) {
         if !self.under_way.swap(under_way, Ordering::SeqCst) && under_way {
             self.begun.fetch_add(1, Ordering::SeqCst);
         }
@@ -86,7 +86,7 @@ impl GroupMachine {
         machine: Arc<dyn StateMachine>,
         context: ReplicaContext,
     ) -> Result<Self, Fault> {
-        let applied = state.applied(group)?;
+        let applied = state.applied_state(group)?;
         let opened = Self {
             group,
             slot: state.slot(group),
@@ -103,8 +103,8 @@ impl GroupMachine {
     /// Reads from the state if the group is being restored.
     fn note_restoring(&self) -> Result<(), Fault> {
         let view = GroupView::newest(&self.state, self.group);
-        let under_way = recorded(&view)?.is_some_and(RestoreRecord::is_under_way);
-        self.context.restoring.note(under_way);
+        let under_way = read_record(&view)?.is_some_and(RestoreRecord::is_under_way);
+        self.context.restoring.set_under_way(under_way);
         Ok(())
     }
 
@@ -118,21 +118,21 @@ impl GroupMachine {
         self.applied.last.map(|id| id.index())
     }
 
-    fn meta(&self) -> SnapshotMeta {
+    fn checkpoint_meta(&self) -> SnapshotMeta {
         SnapshotMeta {
             last_log_id: self.applied.last,
             last_membership: self.applied.members.clone(),
         }
     }
 
-    fn apply_one(&mut self, entry: &LogEntry) -> Result<Replies, Fault> {
+    fn apply_entry(&mut self, entry: &LogEntry) -> Result<Replies, Fault> {
         if self.context.reclaimed.is_set() && !planted(Bug::ReclaimedTakesEntries) {
             let what = "an entry for a deleted state";
             return Err(Fault::Entry(what.into()));
         }
         let mut replies = Replies::default();
         match &entry.payload {
-            EntryPayload::Blank => self.keep(Changes::default(), entry.log_id)?,
+            EntryPayload::Blank => self.store_changes(Changes::default(), entry.log_id)?,
             EntryPayload::Normal(proposal) => {
                 // The log has checksums, so the entry is as its leader wrote it.
                 let newer = |_| Fault::Newer("an entry of the log".into());
@@ -143,7 +143,7 @@ impl GroupMachine {
                     None => {
                         let commands = postcard::from_bytes(&proposal.0).map_err(newer)?;
                         let applied = self.apply_commands(&commands)?;
-                        self.keep(applied.changes, entry.log_id)?;
+                        self.store_changes(applied.changes, entry.log_id)?;
                         applied.replies
                     }
                 };
@@ -155,8 +155,8 @@ impl GroupMachine {
     }
 
     /// Stores the changes of an entry's commands.
-    fn keep(&self, changes: Changes, applied: LogId) -> Result<(), Fault> {
-        self.state.append(self.group, changes, applied)
+    fn store_changes(&self, changes: Changes, applied: LogId) -> Result<(), Fault> {
+        self.state.append_changes(self.group, changes, applied)
     }
 
     fn set_members(&mut self, applied: LogId, members: &Membership) -> Result<(), Fault> {
@@ -168,13 +168,13 @@ impl GroupMachine {
         let members = StoredMembership::new(Some(applied), members.clone());
         let mut batch = WriteBatch::default();
         self.state.put_members(&mut batch, self.group, &members)?;
-        self.write(batch, applied)?;
+        self.write_batch(batch, applied)?;
         self.applied.members = members;
         Ok(())
     }
 
     /// Writes changes that do not come from commands.
-    fn write(&self, mut batch: WriteBatch, applied: LogId) -> Result<(), Fault> {
+    fn write_batch(&self, mut batch: WriteBatch, applied: LogId) -> Result<(), Fault> {
         self.state.write_pending(self.group)?;
         self.state.put_applied(&mut batch, self.group, &applied)?;
         self.state.write_around(self.group, batch)
@@ -210,17 +210,17 @@ impl GroupMachine {
             }
             SystemEntry::Digest { id, range } => {
                 let digests = &self.context.digests;
-                digests.begin(&self.state, self.group, applied, *id, range.clone());
+                digests.begin_digest(&self.state, self.group, applied, *id, range.clone());
                 Vec::new()
             }
             SystemEntry::RestoreBegin { .. }
             | SystemEntry::RestorePart { .. }
             | SystemEntry::RestoreEnd { .. } => {
-                let state = self.restore(&mut batch, system)?;
+                let state = self.apply_restore(&mut batch, system)?;
                 postcard::to_stdvec(&state).expect("states always encode")
             }
         };
-        self.write(batch, applied)?;
+        self.write_batch(batch, applied)?;
         self.note_restoring()?;
         Ok(reply)
     }
@@ -233,14 +233,14 @@ impl GroupMachine {
             return false;
         }
         let done = self.state.delete_group(self.group, &last);
-        done.map_err(|fault| self.fault(&fault)).is_ok()
+        done.map_err(|fault| self.report_fault(&fault)).is_ok()
     }
 
     /// Ends the process, because a replica that cannot apply entries is useless.
-    fn fault(&self, fault: &Fault) -> io::Error {
+    fn report_fault(&self, fault: &Fault) -> io::Error {
         self.context
             .fatal
-            .report(format!("{}: {fault}", self.group));
+            .report_fault(format!("{}: {fault}", self.group));
         io::Error::other(fault.to_string())
     }
 }
@@ -259,7 +259,9 @@ impl RaftStateMachine<TypeConfig> for GroupMachine {
     {
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
-            let replies = self.apply_one(&entry).map_err(|fault| self.fault(&fault))?;
+            let replies = self
+                .apply_entry(&entry)
+                .map_err(|fault| self.report_fault(&fault))?;
             if let Some(responder) = responder {
                 responder.send(replies);
             }
@@ -270,7 +272,7 @@ impl RaftStateMachine<TypeConfig> for GroupMachine {
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
         CheckpointBuilder {
             state: Arc::clone(&self.state),
-            meta: self.meta(),
+            meta: self.checkpoint_meta(),
             fatal: self.context.fatal.clone(),
         }
     }
@@ -287,11 +289,12 @@ impl RaftStateMachine<TypeConfig> for GroupMachine {
         };
         let (state, group, new) = (Arc::clone(&self.state), self.group, applied.clone());
         let installed = spawn_blocking(move || match snapshot {
-            Checkpoint::Staged(staged) => state.install(group, &staged, &new),
+            Checkpoint::Staged(staged) => state.install_checkpoint(group, &staged, &new),
             Checkpoint::Live(source) if Arc::ptr_eq(&source, &state) => Ok(()), // this state
             Checkpoint::Live(source) => {
-                let staged = source.stage(group, state.staging.join(group.0.to_string()))?;
-                state.install(group, &staged, &new)
+                let staged =
+                    source.stage_checkpoint(group, state.staging.join(group.0.to_string()))?;
+                state.install_checkpoint(group, &staged, &new)
             }
         })
         .await;
@@ -299,16 +302,17 @@ impl RaftStateMachine<TypeConfig> for GroupMachine {
             Ok(Ok(())) => {
                 self.applied = applied;
                 self.context.reclaimed.set(false);
-                self.note_restoring().map_err(|fault| self.fault(&fault))
+                self.note_restoring()
+                    .map_err(|fault| self.report_fault(&fault))
             }
-            Ok(Err(fault)) => Err(self.fault(&fault)),
-            Err(cause) => Err(self.fault(&Fault::Store(cause.to_string()))),
+            Ok(Err(fault)) => Err(self.report_fault(&fault)),
+            Err(cause) => Err(self.report_fault(&Fault::Store(cause.to_string()))),
         }
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
         Ok(self.applied.last.is_some().then(|| Snapshot {
-            meta: self.meta(),
+            meta: self.checkpoint_meta(),
             snapshot: Checkpoint::Live(Arc::clone(&self.state)),
         }))
     }
@@ -326,7 +330,8 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         if let Err(fault) = self.state.flush().await {
-            self.fatal.report(format!("flush of the state: {fault}"));
+            self.fatal
+                .report_fault(format!("flush of the state: {fault}"));
             return Err(io::Error::other(fault.to_string()));
         }
         Ok(Snapshot {

@@ -25,7 +25,7 @@ fn is_border(table: u8, key: &[u8]) -> bool {
 impl GroupView<'_> {
     /// The piece after the row `after`, and the key to continue with. The last piece is empty and
     /// has no such key.
-    pub(crate) fn piece(
+    pub(crate) fn read_piece(
         &self,
         after: Option<&StateKey>,
     ) -> Result<(Bytes, Option<StateKey>), Fault> {
@@ -33,7 +33,7 @@ impl GroupView<'_> {
         let mut last = Vec::new();
         for table in self.tables() {
             self.scan_after(table, after, &mut |key, value| {
-                chunk.push(table.0, key, value);
+                chunk.push_row(table.0, key, value);
                 last.clear();
                 last.extend_from_slice(key);
                 let is_full =
@@ -50,21 +50,21 @@ impl GroupView<'_> {
                     table: table.0,
                     key: last,
                 };
-                return Ok((chunk.take(), Some(next)));
+                return Ok((chunk.take_bytes(), Some(next)));
             }
         }
-        Ok((chunk.take(), None))
+        Ok((chunk.take_bytes(), None))
     }
 
     /// The digests of the tables within a range, and the key to continue after, if it is full.
-    pub(crate) fn digest(
+    pub(crate) fn digest_range(
         &self,
         range: &DigestRange,
     ) -> Result<(Vec<TableDigest>, Option<StateKey>), Fault> {
         let (mut digester, mut bytes, mut next) = (Digester::default(), 0, None);
         for table in self.tables() {
             self.scan_after(table, range.after.as_ref(), &mut |key, value| {
-                digester.add(table.0, key, value);
+                digester.add_row(table.0, key, value);
                 bytes += (key.len() + value.len()) as u64;
                 if bytes < range.bytes_max {
                     return ControlFlow::Continue(());

@@ -52,7 +52,7 @@ impl RestoreRecord {
 }
 
 /// Reads the progress record.
-pub(crate) fn recorded(view: &GroupView<'_>) -> Result<Option<RestoreRecord>, Fault> {
+pub(crate) fn read_record(view: &GroupView<'_>) -> Result<Option<RestoreRecord>, Fault> {
     let bytes = view.get(RECORD.0, RECORD.1)?;
     bytes.map(|bytes| from_bytes(&bytes)).transpose()
 }
@@ -62,7 +62,7 @@ pub(crate) fn restore_state(
     view: &GroupView<'_>,
     machine: &dyn StateMachine,
 ) -> Result<RestoreState, Fault> {
-    match recorded(view)? {
+    match read_record(view)? {
         Some(record) => Ok(record.state()),
         None if machine.is_empty(view)? => Ok(RestoreState::Empty),
         None => Ok(RestoreState::InUse),
@@ -71,7 +71,7 @@ pub(crate) fn restore_state(
 
 impl GroupMachine {
     /// Executes a system entry and adds its changes to the batch.
-    pub(super) fn restore(
+    pub(super) fn apply_restore(
         &self,
         batch: &mut WriteBatch,
         system: &SystemEntry,
@@ -82,7 +82,7 @@ impl GroupMachine {
         let may_begin = matches!(known, RestoreState::Empty | RestoreState::Under { .. });
         let record = match *system {
             SystemEntry::RestoreBegin { restore } if may_begin => {
-                self.state.clear(batch, self.group)?;
+                self.state.clear_group(batch, self.group)?;
                 RestoreRecord::Under { restore, next: 0 }
             }
             SystemEntry::RestorePart {
@@ -92,7 +92,7 @@ impl GroupMachine {
                 ref chunk,
             } if expects(restore, sequence) => {
                 let mut rows = WriteBatch::default();
-                if !self.fill(&mut rows, now, chunk)? {
+                if !self.put_chunk(&mut rows, now, chunk)? {
                     return Ok(RestoreState::Unreadable);
                 }
                 *batch = rows;
@@ -125,7 +125,7 @@ impl GroupMachine {
     }
 
     /// Adds the rows of a part. Returns false if this program does not know their format.
-    fn fill(&self, batch: &mut WriteBatch, now: Time, chunk: &[u8]) -> Result<bool, Fault> {
+    fn put_chunk(&self, batch: &mut WriteBatch, now: Time, chunk: &[u8]) -> Result<bool, Fault> {
         let mut outcome = Ok(true);
         let whole = for_each_row(chunk, |table, key, value| {
             let table = Table(table);
@@ -140,7 +140,7 @@ impl GroupMachine {
                         outcome = Err(fault);
                     }
                 };
-                if self.machine.restored(now, row, &mut put).is_err() {
+                if self.machine.restore_row(now, row, &mut put).is_err() {
                     outcome = Ok(false); // another version of the program wrote this value
                 }
             }

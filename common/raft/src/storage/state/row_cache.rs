@@ -53,7 +53,7 @@ impl Default for RowCache {
 impl RowCache {
     /// Applies the changes of an entry.
     pub(super) fn update(&mut self, changes: &Changes) {
-        if changes.spans().next().is_some() {
+        if changes.dropped_spans().next().is_some() {
             self.forget();
         }
         if self.kept.is_empty() {
@@ -90,12 +90,12 @@ impl RowCache {
     }
 
     /// Offers a row that was read from the store. It is cached if it was read before.
-    pub(super) fn offer(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) {
+    pub(super) fn offer_row(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) {
         if table == REPLIES || value.is_some_and(|value| value.len() > VALUE_BYTES_MAX) {
             return;
         }
         if self.is_read_once(table, key) {
-            self.keep(Row::new(table, key), value);
+            self.keep_row(Row::new(table, key), value);
         }
     }
 
@@ -106,7 +106,7 @@ impl RowCache {
         std::mem::replace(&mut self.read_once[place], mark) == mark
     }
 
-    fn keep(&mut self, row: Row, value: Option<&[u8]>) {
+    fn keep_row(&mut self, row: Row, value: Option<&[u8]>) {
         if self.kept.len() >= ROWS_MAX {
             // Evict the rows that were not read since the last pass.
             self.kept.retain(|_, kept| std::mem::take(&mut kept.used));
@@ -144,7 +144,7 @@ mod tests {
             return (kept, true);
         }
         let value = store.get(TABLE, key).unwrap();
-        rows.offer(TABLE, key, value.as_deref());
+        rows.offer_row(TABLE, key, value.as_deref());
         (value, false)
     }
 
@@ -229,12 +229,12 @@ mod tests {
         let mut rows = RowCache::default();
         let large = vec![9; VALUE_BYTES_MAX + 1];
         for _ in 0..3 {
-            rows.offer(REPLIES, b"key", Some(b"reply"));
-            rows.offer(TABLE, b"key", Some(&large));
+            rows.offer_row(REPLIES, b"key", Some(b"reply"));
+            rows.offer_row(TABLE, b"key", Some(&large));
         }
         assert!(rows.kept.is_empty());
         for _ in 0..2 {
-            rows.offer(TABLE, b"key", Some(b"small"));
+            rows.offer_row(TABLE, b"key", Some(b"small"));
         }
         assert_eq!(rows.kept.len(), 1);
     }

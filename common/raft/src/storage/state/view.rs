@@ -41,13 +41,13 @@ impl<'a> GroupView<'a> {
     }
 
     /// A snapshot of the current state.
-    pub(crate) fn moment(state: &'a StateDb, group: GroupId) -> Self {
-        Self::at(state, group, &state.slot(group).lock())
+    pub(crate) fn capture(state: &'a StateDb, group: GroupId) -> Self {
+        Self::capture_locked(state, group, &state.slot(group).lock())
     }
 
     /// A snapshot of the current state. The caller holds the group's lock, so no rows move from
     /// the buffer to the store meanwhile.
-    pub(super) fn at(state: &'a StateDb, group: GroupId, recent: &GroupCache) -> Self {
+    pub(super) fn capture_locked(state: &'a StateDb, group: GroupId, recent: &GroupCache) -> Self {
         let snapshot = state.db.snapshot();
         let mut options = ReadOptions::default();
         options.set_snapshot(&snapshot);
@@ -174,7 +174,7 @@ pub(crate) fn store_fault(cause: crate::storage::kv::Error) -> Fault {
 
 impl GroupView<'_> {
     /// Passes all rows of a table to `visit` until it returns false.
-    pub(crate) fn each(
+    pub(crate) fn for_each_row(
         &self,
         table: Table,
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
@@ -198,18 +198,18 @@ impl GroupView<'_> {
     /// replaced by a checkpoint.
     pub(crate) fn applied_if_complete(&self) -> Result<Option<super::db::AppliedState>, Fault> {
         let note = group_key(self.group, INSTALLING);
-        let being_replaced = self
-            .state
-            .db
-            .get_cf_opt(self.state.raft()?, note, self.options());
+        let being_replaced =
+            self.state
+                .db
+                .get_cf_opt(self.state.raft_family()?, note, self.options());
         match being_replaced.map_err(store_fault)? {
             Some(_) => Ok(None),
-            None => Ok(Some(self.applied()?).filter(|applied| !applied.reclaimed)),
+            None => Ok(Some(self.applied_state()?).filter(|applied| !applied.reclaimed)),
         }
     }
 
     /// The last applied entry and membership.
-    pub(crate) fn applied(&self) -> Result<super::db::AppliedState, Fault> {
+    pub(crate) fn applied_state(&self) -> Result<super::db::AppliedState, Fault> {
         let mut applied = self.state.applied_in(self.group, self.options())?;
         applied.last = self.pending.applied.or(applied.last);
         Ok(applied)

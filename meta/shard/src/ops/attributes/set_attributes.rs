@@ -15,7 +15,7 @@ impl Operation for SetAttributes {
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<Attributes> {
         state.read().check_shard(self.inode)?;
         let mut record = state.read().inode(self.inode)?.ok_or(Refusal::NotFound)?;
-        record.common_mut().change(&self.change, state.now)?;
+        record.common_mut().apply_change(&self.change, state.now)?;
         state.put_inode(self.inode, &record)?;
         Ok(record.attributes(self.inode))
     }

@@ -3,7 +3,7 @@
 use eggs_proto::Refusal;
 use eggs_proto::shard::BeginCollect;
 
-use super::collect_snapshot::find;
+use super::collect_snapshot::find_version;
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::SnapshotRecord;
 use crate::result::OpResult;
@@ -16,7 +16,7 @@ impl Operation for BeginCollect {
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
         let mut dir = OpenDirectory::open(state, self.dir)?;
-        let snapshot = find(state, dir.id, &self.key, self.inode)?;
+        let snapshot = find_version(state, dir.id, &self.key, self.inode)?;
         if !snapshot.owned {
             return Err(Refusal::NoSnapshot.into());
         }

@@ -10,7 +10,7 @@ use eggs_proto::{InodeId, Refusal};
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::{FileLifecycle, SnapshotRecord};
 use crate::result::OpResult;
-use crate::state::{OpenDirectory, References, ShardState, shorten};
+use crate::state::{OpenDirectory, References, ShardState, shorten_note};
 
 impl Operation for CollectSnapshot {
     type Decision = ();
@@ -19,7 +19,7 @@ impl Operation for CollectSnapshot {
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
         let mut dir = OpenDirectory::open(state, self.dir)?;
-        let snapshot = find(state, dir.id, &self.key, self.inode)?;
+        let snapshot = find_version(state, dir.id, &self.key, self.inode)?;
         if snapshot.owned || planted(Bug::CollectIgnoresOwnership) {
             let here = self.inode.shard() == state.shard;
             match (self.inode.is_directory(), here) {
@@ -28,7 +28,7 @@ impl Operation for CollectSnapshot {
                 }
                 // The collector knows whether a directory of another shard is removed.
                 (true, true | false) => {}
-                (false, true) => release(state, &self.key, self.inode)?,
+                (false, true) => release_file(state, &self.key, self.inode)?,
                 (false, false) if snapshot.collecting => {}
                 (false, false) => return Err(Refusal::NoSnapshot.into()),
             }
@@ -40,7 +40,7 @@ impl Operation for CollectSnapshot {
 }
 
 /// The snapshot of this name and inode.
-pub(crate) fn find(
+pub(crate) fn find_version(
     state: &ShardState<'_>,
     dir: InodeId,
     key: &SnapshotKey,
@@ -56,7 +56,7 @@ pub(crate) fn find(
 ///
 /// A rename across directories has two owners after it has set the target and before it removes the
 /// source. The collection then has to wait, because removing the source only subtracts one owner.
-fn release(state: &mut ShardState<'_>, key: &SnapshotKey, inode: InodeId) -> OpResult<()> {
+fn release_file(state: &mut ShardState<'_>, key: &SnapshotKey, inode: InodeId) -> OpResult<()> {
     let mut file = state.read().file(inode)?;
     match file.lifecycle {
         FileLifecycle::CrossLinked {
@@ -72,7 +72,9 @@ fn release(state: &mut ShardState<'_>, key: &SnapshotKey, inode: InodeId) -> OpR
             return state.leave_references(inode, file, left, &key.name.to_string());
         }
         FileLifecycle::Linked { owners, .. } if owners > 1 => return Err(Refusal::Locked.into()),
-        FileLifecycle::Linked { .. } => file.expire(state.steady, shorten(key.name.to_string())),
+        FileLifecycle::Linked { .. } => {
+            file.expire(state.steady, shorten_note(key.name.to_string()))
+        }
         FileLifecycle::Transient(_) => return Ok(()), // already marked for destruction
     }
     Ok(state.put_file(inode, file)?)

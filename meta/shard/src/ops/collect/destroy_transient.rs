@@ -61,7 +61,7 @@ fn end_draft(
     terms: &DraftTerms,
 ) -> OpResult<JobProgress> {
     let fate = match terms.at_deadline {
-        DraftFate::Show if state.obstacle(id, terms)?.is_none() => DraftFate::Show,
+        DraftFate::Show if state.draft_obstacle(id, terms)?.is_none() => DraftFate::Show,
         DraftFate::Show | DraftFate::SetAside => DraftFate::SetAside,
     };
     let ended = state.end_draft(id, file, terms, fate)?;
@@ -77,7 +77,7 @@ fn destroy_tail(state: &mut ShardState<'_>, id: InodeId, file: &mut FileRecord) 
     let mut left_on_disks = file.physical_bytes();
     let mut left_pending = 0;
     for record in &tail {
-        state.give_up_extent(id, record)?;
+        state.release_extent(id, record)?;
         left = record.extent.offset;
         left_on_disks = left_on_disks.saturating_sub(record.extent.physical_bytes());
         left_pending += u32::from(!record.extent.is_certified());

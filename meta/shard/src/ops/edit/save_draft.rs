@@ -4,7 +4,9 @@ use eggs_proto::Attributes;
 use eggs_proto::shard::SaveDraft;
 
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::ops::write::last_content::{LastProofs, complete, growth, take, verify_last};
+use crate::ops::write::last_content::{
+    LastProofs, complete_content, growth_of, take_content, verify_last,
+};
 use crate::prepare::PrepareContext;
 use crate::records::{CommonAttributes, FileHolders, FileLifecycle, FileRecord, InodeRecord};
 use crate::result::OpResult;
@@ -16,7 +18,7 @@ impl Operation for SaveDraft {
     const GROWTH: Growth = Growth::Grows;
 
     fn growth(&self) -> Growth {
-        growth(&self.content.last)
+        growth_of(&self.content.last)
     }
 
     fn prepare(&self, read: StateReader<'_>, context: &PrepareContext<'_>) -> OpResult<LastProofs> {
@@ -28,11 +30,11 @@ impl Operation for SaveDraft {
         let mut open = OpenTransient::open(state, id, self.cookie)?;
         state.read().check_terms(id, &self.terms)?;
         let content = if self.content.file == id {
-            complete(state, &mut open, self.content.last, proved)?
+            complete_content(state, &mut open, self.content.last, proved)?
         } else {
-            let new = take(state, self.content, proved)?;
+            let new = take_content(state, self.content, proved)?;
             for record in state.read().all_extents(id)? {
-                state.give_up_extent(id, &record)?;
+                state.release_extent(id, &record)?;
             }
             open.transient.pending_extents = 0;
             state.move_extents(new.from, id, 0)?;
@@ -48,9 +50,9 @@ impl Operation for SaveDraft {
             lineage: None,
         };
         state.renew_draft(id, &mut file, self.terms.clone())?;
-        let attributes = file.shown(id);
+        let attributes = file.to_stat(id);
         state.put_over(id, open.stored.as_ref(), &InodeRecord::File(file))?;
-        match state.obstacle(id, &self.terms)? {
+        match state.draft_obstacle(id, &self.terms)? {
             Some(refusal) => Err(refusal.into()),
             None => Ok(attributes),
         }

@@ -74,7 +74,7 @@ fn check_loan(state: &ShardState<'_>, batch: &LoanBatch) -> OpResult<()> {
             Some(_) | None => Err(Refusal::Expired.into()),
         };
     }
-    read.directory(dir)?.accepts_entries()?;
+    read.directory(dir)?.check_attached()?;
     let drafts = read.drafts(dir)?.into_iter().map(|draft| draft.owner);
     let mut users = drafts.chain(read.borrower(dir, state.steady)?);
     if users.any(|client| client != batch.holder) {

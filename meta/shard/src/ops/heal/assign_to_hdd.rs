@@ -8,7 +8,7 @@ use eggs_proto::{ExtentBody, Refusal, StorageClass};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::placement::relocation::BlockRelocation;
-use crate::placement::too_few;
+use crate::placement::too_few_domains;
 use crate::prepare::PrepareContext;
 use crate::records::FileLifecycle;
 use crate::result::OpResult;
@@ -33,9 +33,9 @@ impl Operation for AssignToHdd {
             indexes: &(0..).take(blocks.len()).collect::<Vec<u8>>(),
             exclude: Vec::new(),
         };
-        let places = all.choose(context, &[]).iter().flatten().count();
+        let places = all.choose_together(context, &[]).iter().flatten().count();
         if places < blocks.len() {
-            return Err(too_few(places, blocks.len()).into());
+            return Err(too_few_domains(places, blocks.len()).into());
         }
         Ok(())
     }
@@ -78,7 +78,7 @@ mod tests {
         let file = bench.create_big_file("a");
         let (assign, mut expected) = (AssignToHdd { file, offset: 0 }, bench.extents(file));
         hard_disks(&mut bench, 5);
-        assert_eq!(bench.serve(assign.clone()), Err(too_few(5, 6)));
+        assert_eq!(bench.serve(assign.clone()), Err(too_few_domains(5, 6)));
         assert_eq!(bench.extents(file), expected);
 
         hard_disks(&mut bench, 6);

@@ -18,9 +18,9 @@ use eggs_proto::{
 
 use crate::HealingServices;
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::ops::write::add_extent::{name_block, place};
+use crate::ops::write::add_extent::{name_block, place_block};
 use crate::placement::relocation::{BlockRelocation, blocks_at};
-use crate::placement::too_few;
+use crate::placement::too_few_domains;
 use crate::prepare::{PrepareContext, check_exclude, services_of};
 use crate::records::{CommonAttributes, ExtentRecord, TransientState};
 use crate::result::OpResult;
@@ -63,7 +63,7 @@ impl Operation for BeginHeal {
             blocks_at(&blocks, &target.indexes).all(|block| block.service != *service)
         });
         Ok(HealingServices {
-            cookie: context.cookie(),
+            cookie: context.new_cookie(),
             services: places.choose_apart(context, &sticky),
         })
     }
@@ -74,12 +74,12 @@ impl Operation for BeginHeal {
         HealingServices { cookie, services }: HealingServices,
     ) -> OpResult<StartedFile> {
         let target = &self.target;
-        let (class, layout, blocks) = open(state, target)?.1;
+        let (class, layout, blocks) = open_extent(state, target)?.1;
         check_services(&blocks, target, &services)?;
         let chosen: Vec<(u8, BlockServiceId)> = (target.indexes.iter().zip(&services))
             .filter_map(|(index, service)| Some((*index, (*service)?)))
             .collect();
-        let parity = chosen.len().checked_sub(1).ok_or(too_few(0, 1))?;
+        let parity = chosen.len().checked_sub(1).ok_or(too_few_domains(0, 1))?;
         let copies = ExtentLayout {
             scheme: Scheme::new(1, u8::try_from(parity).unwrap_or(u8::MAX))
                 .ok_or(InvalidArgument::List)?,
@@ -90,10 +90,10 @@ impl Operation for BeginHeal {
         for (index, service) in chosen {
             let checksum = block_at(&blocks, index)?.checksum;
             let block = name_block(state, Some(service), checksum);
-            placed.push(place(index, &layout, &block, expiry));
+            placed.push(place_block(index, &layout, &block, expiry));
             named.push(block);
         }
-        let mut scratch = begin(state, target, cookie)?;
+        let mut scratch = create_scratch(state, target, cookie)?;
         let body = ExtentBody::Blocks {
             class,
             layout: copies,
@@ -104,7 +104,7 @@ impl Operation for BeginHeal {
             size: layout.block_bytes(),
             body,
         };
-        scratch.append(state, extent, expiry)?;
+        scratch.append_extent(state, extent, expiry)?;
         let file = scratch.id;
         scratch.close(state)?;
         Ok(StartedFile {
@@ -119,7 +119,7 @@ type BlocksBody = (StorageClass, ExtentLayout, Vec<ExtentBlock>);
 
 /// The extent to repair. Refuses files that are neither linked nor drafts, and extents that have
 /// changed.
-pub(super) fn open(
+pub(super) fn open_extent(
     state: &ShardState<'_>,
     target: &HealTarget,
 ) -> OpResult<(ExtentRecord, BlocksBody)> {
@@ -174,7 +174,7 @@ fn check_services(
     Ok(())
 }
 
-fn begin(
+fn create_scratch(
     state: &mut ShardState<'_>,
     target: &HealTarget,
     cookie: Cookie,
@@ -241,7 +241,7 @@ mod tests {
         let mut bench = Bench::new();
         let file = bench.create_big_file("a");
         let before = bench.extents(file);
-        let services: Vec<_> = crate::state::services(&before[0]).collect();
+        let services: Vec<_> = crate::state::block_services(&before[0]).collect();
         let change = begin_change(&bench, file, &[4, 1]);
         let new = placed(bench.serve(change));
         assert_eq!((new[0].index, new[1].index), (4, 1));
@@ -262,7 +262,7 @@ mod tests {
         for spare in 1..4 {
             let mut bench = Bench::new();
             let file = bench.create_big_file("a");
-            let services: Vec<_> = crate::state::services(&bench.extents(file)[0]).collect();
+            let services: Vec<_> = crate::state::block_services(&bench.extents(file)[0]).collect();
             // There are so few domains that nearly all of them hold a block.
             let mut kept = 0;
             bench.map.services.retain(|info| {
@@ -308,7 +308,7 @@ mod tests {
     fn repair_accepts_fewer_targets_but_refuses_zero() {
         let mut bench = Bench::new();
         let file = bench.create_big_file("a");
-        let services: Vec<_> = crate::state::services(&bench.extents(file)[0]).collect();
+        let services: Vec<_> = crate::state::block_services(&bench.extents(file)[0]).collect();
         let held = |domain: u32| services.contains(&BlockServiceId(u64::from(domain) + 1));
         let spare = (0..16).find(|domain| !held(*domain)).unwrap();
         let class = StorageClass::Hdd;
@@ -325,14 +325,14 @@ mod tests {
         assert_eq!(new[0].facts.service, BlockServiceId(u64::from(spare) + 1));
         bench.map.services.retain(|info| info.domain.0 != spare);
         let refused = bench.serve(begin_change(&bench, file, &[2]));
-        assert_eq!(refused, Err(too_few(0, 1)));
+        assert_eq!(refused, Err(too_few_domains(0, 1)));
     }
 
     #[test]
     fn repair_falls_back_to_the_disk_of_the_damaged_block() {
         let mut bench = Bench::new();
         let file = bench.create_big_file("a");
-        let services: Vec<_> = crate::state::services(&bench.extents(file)[0]).collect();
+        let services: Vec<_> = crate::state::block_services(&bench.extents(file)[0]).collect();
         bench
             .map
             .services

@@ -20,7 +20,7 @@ impl Operation for DiscardUnnamed {
         if self.blocks.len() > LIST_ENTRIES_MAX as usize {
             return Err(InvalidArgument::List.into());
         }
-        if self.relinks != state.read().relinks()? {
+        if self.relinks != state.read().relink_count()? {
             return Err(Refusal::Changed.into());
         }
         for facts in self.blocks {
@@ -28,7 +28,7 @@ impl Operation for DiscardUnnamed {
             if state.read().garbage(facts.block)?.is_none() {
                 // A certificate of the forgotten state may still be valid.
                 let expiry = state.date.plus_ms(CERTIFICATE_MS);
-                state.discard(facts, expiry)?;
+                state.discard_block(facts, expiry)?;
             }
         }
         Ok(())

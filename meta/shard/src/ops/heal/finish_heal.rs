@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use eggs_proto::shard::{FinishHeal, HealTarget};
 use eggs_proto::{BlockState, ExtentBlock, ExtentBody, InodeId, InvalidArgument, Refusal};
 
-use super::begin_heal::{block_at, open};
+use super::begin_heal::{block_at, open_extent};
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::ops::write::certify_extent::{check, verify};
+use crate::ops::write::certify_extent::{check_proofs, verify_proofs};
 use crate::prepare::PrepareContext;
 use crate::records::ExtentRecord;
 use crate::result::OpResult;
@@ -25,14 +25,14 @@ impl Operation for FinishHeal {
         read: StateReader<'_>,
         context: &PrepareContext<'_>,
     ) -> OpResult<Vec<CheckedProof>> {
-        verify(read, context, self.scratch, 0, &self.proofs)
+        verify_proofs(read, context, self.scratch, 0, &self.proofs)
     }
 
     fn apply(self, state: &mut ShardState<'_>, proofs: Vec<CheckedProof>) -> OpResult<()> {
         let target = &self.target;
         let mut scratch = OpenTransient::open(state, self.scratch, self.cookie)?;
-        let (mut record, (class, layout, mut blocks)) = open(state, target)?;
-        let made = made(state, scratch.id, target)?;
+        let (mut record, (class, layout, mut blocks)) = open_extent(state, target)?;
+        let made = rebuilt_extent(state, scratch.id, target)?;
         let ExtentBody::Blocks {
             layout: copies,
             blocks: new,
@@ -41,7 +41,7 @@ impl Operation for FinishHeal {
         else {
             return Err(Refusal::NotCertified.into());
         };
-        check(copies, new, &proofs)?;
+        check_proofs(copies, new, &proofs)?;
         if copies.block_bytes() != layout.block_bytes() {
             return Err(InvalidArgument::Range.into());
         }
@@ -54,12 +54,12 @@ impl Operation for FinishHeal {
             match proof.verdict {
                 ProofVerdict::Genuine => {}
                 ProofVerdict::Absent | ProofVerdict::Forged | ProofVerdict::NoKey => {
-                    state.discard(block_facts(copies, new), made.write_expiry)?;
+                    state.discard_block(block_facts(copies, new), made.write_expiry)?;
                     continue;
                 }
             }
             if old.state != BlockState::Missing {
-                state.discard(block_facts(&layout, &old), record.write_expiry)?;
+                state.discard_block(block_facts(&layout, &old), record.write_expiry)?;
             }
             blocks[usize::from(*index)] = ExtentBlock {
                 state: BlockState::Stored,
@@ -87,7 +87,11 @@ impl Operation for FinishHeal {
 }
 
 /// The only extent of the transient file. It has one block per repaired position, and shares none.
-fn made(state: &ShardState<'_>, scratch: InodeId, target: &HealTarget) -> OpResult<ExtentRecord> {
+fn rebuilt_extent(
+    state: &ShardState<'_>,
+    scratch: InodeId,
+    target: &HealTarget,
+) -> OpResult<ExtentRecord> {
     let mut extents = state.read().extents_until(scratch, u64::MAX, 2)?;
     match (extents.pop(), extents.pop()) {
         (Some(record), None)

@@ -33,7 +33,7 @@ impl Operation for RelinkExtent {
             ExtentBody::Blocks { layout, blocks, .. }
                 if blocks.iter().map(|block| &block.block).eq(&self.seen) =>
             {
-                ExtentFingerprint::of(*layout, blocks)
+                ExtentFingerprint::of_blocks(*layout, blocks)
             }
             ExtentBody::Blocks { .. } | ExtentBody::Inline(_) | ExtentBody::Hole => {
                 return Err(Refusal::Changed.into());
@@ -51,17 +51,17 @@ impl Operation for RelinkExtent {
                 mut blocks,
                 holders,
             } => {
-                check(&layout, &blocks, old.extent.size)?;
+                check_blocks(&layout, &blocks, old.extent.size)?;
                 if holders.len() > blocks.len() {
                     return Err(InvalidArgument::List.into());
                 }
                 for holder in holders {
-                    destroy(state, holder)?;
+                    destroy_transient(state, holder)?;
                 }
                 for block in &mut blocks {
-                    adopt(state, block)?;
+                    adopt_block(state, block)?;
                 }
-                let has_moved = ExtentFingerprint::of(layout, &blocks) == before;
+                let has_moved = ExtentFingerprint::of_blocks(layout, &blocks) == before;
                 let mut new = old.clone();
                 new.extent.body = ExtentBody::Blocks {
                     class,
@@ -79,18 +79,22 @@ impl Operation for RelinkExtent {
 }
 
 /// Refuses blocks that cannot be an extent of this size.
-fn check(layout: &ExtentLayout, blocks: &[ExtentBlock], size: u64) -> Result<(), InvalidArgument> {
+fn check_blocks(
+    layout: &ExtentLayout,
+    blocks: &[ExtentBlock],
+    size: u64,
+) -> Result<(), InvalidArgument> {
     let placed = blocks.iter().filter(|b| b.state != BlockState::Missing);
     let services: BTreeSet<_> = placed.clone().map(|block| block.service).collect();
     let numbers: BTreeSet<_> = placed.clone().map(|block| block.block).collect();
-    let is_valid = layout.holds(size)
+    let is_valid = layout.can_hold(size)
         && blocks.len() == layout.scheme.blocks()
         && [services.len(), numbers.len()] == [placed.count(); 2]
         && blocks.iter().all(|b| b.state != BlockState::Pending);
     is_valid.then_some(()).ok_or(InvalidArgument::List)
 }
 
-fn adopt(state: &mut ShardState<'_>, block: &mut ExtentBlock) -> OpResult<()> {
+fn adopt_block(state: &mut ShardState<'_>, block: &mut ExtentBlock) -> OpResult<()> {
     if block.state == BlockState::Missing {
         *block = name_block(state, None, block.checksum);
         return Ok(());
@@ -103,7 +107,7 @@ fn adopt(state: &mut ShardState<'_>, block: &mut ExtentBlock) -> OpResult<()> {
 }
 
 /// Destroys a transient file before its deadline. An earlier relink may have done that.
-fn destroy(state: &mut ShardState<'_>, id: InodeId) -> OpResult<()> {
+fn destroy_transient(state: &mut ShardState<'_>, id: InodeId) -> OpResult<()> {
     let mut transient = match state.read().file(id).map(|file| file.lifecycle) {
         Err(OpError::Refused(Refusal::NotFound)) => return Ok(()),
         Err(error) => return Err(error),
@@ -112,7 +116,7 @@ fn destroy(state: &mut ShardState<'_>, id: InodeId) -> OpResult<()> {
     };
     state.free_reserved(id, &mut transient)?;
     for record in state.read().all_extents(id)? {
-        state.give_up_extent(id, &record)?;
+        state.release_extent(id, &record)?;
     }
     Ok(state.remove_inode(id)?)
 }

@@ -31,7 +31,7 @@ impl Operation for AddName {
             Some(over) => {
                 let known = dir.get(state, &self.name)?.ok_or(Refusal::Changed)?;
                 let reserved = known.target == DentryTarget::Writer(over);
-                if self.name == self.source || !(reserved || known.unlocked()? == Some(over)) {
+                if self.name == self.source || !(reserved || known.visible_inode()? == Some(over)) {
                     return Err(Refusal::Changed.into());
                 }
                 Replace::Files

@@ -8,7 +8,7 @@ use eggs_proto::{Refusal, Time};
 
 use super::undelete::restore_snapshot;
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::ops::collect::collect_snapshot::find;
+use crate::ops::collect::collect_snapshot::find_version;
 use crate::records::SnapshotRecord;
 use crate::result::OpResult;
 use crate::state::{DiscardPlan, DiscardTarget, OpenDirectory, ShardState, SnapshotOwnership};
@@ -21,7 +21,7 @@ impl Operation for DiscardVersion {
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
         let mut dir = OpenDirectory::open(state, self.dir)?;
         let DiscardPlan { target, successor } = state.read().plan_discard(&self)?;
-        state.follow_name(self.dir, &self.name)?;
+        state.next_name_time(self.dir, &self.name)?;
         let mut changes_name = false;
         match target {
             DiscardTarget::Current { search_end } => {
@@ -29,14 +29,14 @@ impl Operation for DiscardVersion {
                 changes_name = true;
             }
             DiscardTarget::Old((key, record)) => {
-                let left = (!record.kind.is_marker()).then(|| discarded(record, state));
+                let left = (!record.kind.is_marker()).then(|| as_discarded(record, state));
                 dir.set_snapshot(state, &key, left)?;
             }
         }
         if let Some((key, record)) = successor
             && dir.occupant(state, &self.name)?.is_none()
         {
-            dir.record.accepts_entries()?;
+            dir.record.check_attached()?;
             restore_snapshot(state, &mut dir, &key, record, &self.name)?;
             changes_name = true;
         }
@@ -64,12 +64,12 @@ fn discard_current(
     };
     let record = SnapshotRecord {
         search_end: Some(search_end),
-        ..discarded(find(state, dir.id, &key, request.inode)?, state)
+        ..as_discarded(find_version(state, dir.id, &key, request.inode)?, state)
     };
     dir.set_snapshot(state, &key, Some(record))
 }
 
-const fn discarded(record: SnapshotRecord, state: &ShardState<'_>) -> SnapshotRecord {
+const fn as_discarded(record: SnapshotRecord, state: &ShardState<'_>) -> SnapshotRecord {
     SnapshotRecord {
         kind: SnapshotKind::Discarded,
         removed_steady: state.steady,

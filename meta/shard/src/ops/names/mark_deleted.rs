@@ -30,7 +30,7 @@ impl Operation for MarkDeleted {
         if self.expected.is_some() && self.expected != current {
             return Err(Refusal::Changed.into());
         }
-        let created = state.follow_name(self.dir, &self.name)?;
+        let created = state.next_name_time(self.dir, &self.name)?;
         let unlinks = current.is_some_and(|inode| inode.kind() == InodeKind::File);
         if unlinks {
             dir.move_to_snapshot(state, &self.name, SnapshotOwnership::Owned)?;

@@ -45,7 +45,7 @@ impl Operation for CreateSymlink {
             lineage: None,
             holders: crate::records::FileHolders::default(),
         };
-        let cached = CachedAttributes::of(&record);
+        let cached = CachedAttributes::from_file(&record);
         let inode = state.fresh_inode(InodeKind::Symlink);
         state.put_fresh_inode(inode, &InodeRecord::File(record));
         dir.replace_existing(state, &self.name, Replace::Never)?;

@@ -16,7 +16,7 @@ use eggs_proto::shard::{NewDentry, SnapshotKey, UndeleteFile};
 use eggs_proto::{InodeId, Name, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::ops::collect::collect_snapshot::find;
+use crate::ops::collect::collect_snapshot::find_version;
 use crate::records::SnapshotRecord;
 use crate::result::OpResult;
 use crate::state::{OpenDirectory, ShardState};
@@ -62,7 +62,7 @@ pub(crate) fn check_restorable(
     key: &SnapshotKey,
     inode: InodeId,
 ) -> OpResult<SnapshotRecord> {
-    let snapshot = find(state, dir, key, inode)?;
+    let snapshot = find_version(state, dir, key, inode)?;
     if snapshot.owned && !snapshot.collecting {
         Ok(snapshot)
     } else {

@@ -10,7 +10,7 @@ use crate::records::{DirectoryStatus, FileLifecycle, InodeRecord};
 use crate::result::{OpReply, OpResult};
 use crate::state::{OpenDirectory, ShardState};
 
-pub(super) fn apply(
+pub(super) fn adopt_inode(
     state: &mut ShardState<'_>,
     dir: InodeId,
     name: &Name,
@@ -18,7 +18,7 @@ pub(super) fn apply(
 ) -> OpReply {
     let mut dir = OpenDirectory::open_attached(state, dir)?;
     if let Some(known) = dir.get(state, name)? {
-        return match known.unlocked()? {
+        return match known.visible_inode()? {
             Some(same) if same == inode => Ok(ShardReply::Linked(NewDentry {
                 inode,
                 created: known.created,
@@ -27,8 +27,8 @@ pub(super) fn apply(
         };
     }
     check_nameless(state, inode)?;
-    state.own(inode)?;
-    dir.enter(state, name, inode)?;
+    state.add_owner(inode)?;
+    dir.enter_inode(state, name, inode)?;
     dir.close(state)?;
     Ok(ShardReply::Linked(NewDentry {
         inode,

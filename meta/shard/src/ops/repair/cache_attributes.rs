@@ -17,6 +17,6 @@ pub(super) fn apply(state: &mut ShardState<'_>, dir: InodeId, name: &Name) -> Op
         }
         None => None,
     };
-    dir.set(state, name, Some(DentryRecord { cached, ..dentry }))?;
+    dir.set_dentry(state, name, Some(DentryRecord { cached, ..dentry }))?;
     dir.close_untouched(state)
 }

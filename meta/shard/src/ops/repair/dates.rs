@@ -24,7 +24,7 @@ fn future_dates(state: &ShardState<'_>) -> FutureDates {
 }
 
 /// Sets the future dates of an inode to the present. Succeeds if the inode is gone.
-pub(super) fn of_inode(state: &mut ShardState<'_>, inode: InodeId) -> OpResult<()> {
+pub(super) fn clamp_inode(state: &mut ShardState<'_>, inode: InodeId) -> OpResult<()> {
     let Some(mut record) = state.read().inode(inode)? else {
         return Ok(());
     };
@@ -44,11 +44,11 @@ pub(super) fn of_inode(state: &mut ShardState<'_>, inode: InodeId) -> OpResult<(
 }
 
 /// Moves the oldest future times of a name, so that all other future times stay later.
-pub(super) fn of_name(state: &mut ShardState<'_>, dir: InodeId, name: &Name) -> OpReply {
+pub(super) fn clamp_name(state: &mut ShardState<'_>, dir: InodeId, name: &Name) -> OpReply {
     let mut open = OpenDirectory::open(state, dir)?;
     let dentry = open.get(state, name)?;
     if let Some(dentry) = &dentry {
-        dentry.unlocked()?; // a transaction may name one of the versions
+        dentry.visible_inode()?; // a transaction may name one of the versions
     }
     let first_future = future_dates(state).limit().plus_ms(1);
     let mut versions = state.read().last_versions(dir, name, first_future)?;
@@ -82,7 +82,7 @@ pub(super) fn of_name(state: &mut ShardState<'_>, dir: InodeId, name: &Name) -> 
     }
     if let Some(dentry) = dentry {
         let created = moved(dentry.created);
-        open.set(state, name, Some(DentryRecord { created, ..dentry }))?;
+        open.set_dentry(state, name, Some(DentryRecord { created, ..dentry }))?;
     }
     open.close_untouched(state)?;
     Ok(ShardReply::Progress(JobProgress { finished }))

@@ -28,7 +28,7 @@ pub(super) fn apply(
             let Some(known) = known.filter(|known| known.created == *created) else {
                 return Ok(());
             };
-            if known.unlocked()? != Some(inode) {
+            if known.visible_inode()? != Some(inode) {
                 return Err(Refusal::Changed.into());
             }
             dir.move_to_snapshot(state, &name.name, ownership)?;
@@ -49,7 +49,7 @@ pub(super) fn apply(
             dir.close_untouched(state)?;
         }
     }
-    match state.disown(inode) {
+    match state.remove_owner(inode) {
         Err(OpError::Refused(Refusal::NotFound)) => Ok(()),
         other => other,
     }

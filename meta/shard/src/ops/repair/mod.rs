@@ -30,23 +30,23 @@ impl Operation for ShardRepair {
             return Err(Refusal::WrongShard.into());
         }
         match self {
-            ShardRepair::Directory { dir } => return recount::directory(state, dir),
-            ShardRepair::File { file } => return recount::file(state, file),
+            ShardRepair::Directory { dir } => return recount::count_directory(state, dir),
+            ShardRepair::File { file } => return recount::count_file(state, file),
             ShardRepair::ServiceIndex { service, file } => {
-                return recount::service(state, file, service);
+                return recount::count_service(state, file, service);
             }
-            ShardRepair::Recount { from, .. } => return recount::shard(state, from),
+            ShardRepair::Recount { from, .. } => return recount::count_shard(state, from),
             ShardRepair::GoOn { inode } => return recount::continue_recount(state, Some(inode)),
             ShardRepair::Adopt { dir, name, inode } => {
-                return adopt::apply(state, dir, &name, inode);
+                return adopt::adopt_inode(state, dir, &name, inode);
             }
             ShardRepair::Parent { dir, known, parent } => {
-                parent::set(state, dir, parent::ParentChange { known, parent })?;
+                parent::set_parent(state, dir, parent::ParentChange { known, parent })?;
             }
             ShardRepair::DeadlineIndex { deadline, file } => {
                 state.rewrite_deadline(deadline, file)?;
             }
-            ShardRepair::Owners { file, owners } => owners::set(state, file, &owners)?,
+            ShardRepair::Owners { file, owners } => owners::set_owners(state, file, &owners)?,
             ShardRepair::ForgetReport { dir, child } => {
                 state.read().directory(dir)?;
                 state.forget_report(dir, child)?;
@@ -58,10 +58,10 @@ impl Operation for ShardRepair {
                 file,
                 known,
                 foreign,
-            } => references::set(state, file, known, &foreign)?,
+            } => references::set_references(state, file, known, &foreign)?,
             ShardRepair::Carry { dir, name } => cache_attributes::apply(state, dir, &name)?,
-            ShardRepair::InodeDates { inode } => dates::of_inode(state, inode)?,
-            ShardRepair::NameDates { dir, name } => return dates::of_name(state, dir, &name),
+            ShardRepair::InodeDates { inode } => dates::clamp_inode(state, inode)?,
+            ShardRepair::NameDates { dir, name } => return dates::clamp_name(state, dir, &name),
             ShardRepair::NameIndex { key, .. } => {
                 if key.len() > SORT_BOUND_BYTES_MAX {
                     return Err(InvalidArgument::List.into());

@@ -8,7 +8,11 @@ use crate::records::FileLifecycle;
 use crate::result::OpResult;
 use crate::state::ShardState;
 
-pub(super) fn set(state: &mut ShardState<'_>, id: InodeId, owners: &[OwnerKey]) -> OpResult<()> {
+pub(super) fn set_owners(
+    state: &mut ShardState<'_>,
+    id: InodeId,
+    owners: &[OwnerKey],
+) -> OpResult<()> {
     let mut file = state.read().file(id)?;
     let count = match u32::try_from(owners.len()) {
         Ok(count) if count <= LIST_ENTRIES_MAX => count,
@@ -20,7 +24,7 @@ pub(super) fn set(state: &mut ShardState<'_>, id: InodeId, owners: &[OwnerKey]) 
     let current = |owner: &&OwnerKey| matches!(owner, OwnerKey::Current { .. });
     let names = owners.iter().filter(current).count() as u32; // at most `count`
     for owner in owners {
-        if !owns(state, owner, id)? {
+        if !is_owner(state, owner, id)? {
             return Err(Refusal::Changed.into());
         }
     }
@@ -37,18 +41,18 @@ pub(super) fn set(state: &mut ShardState<'_>, id: InodeId, owners: &[OwnerKey]) 
     state.change_holders(id, |holders| {
         holders.local.clear();
         for owner in owners {
-            let mut holder = holders.of(owner.dir());
+            let mut holder = holders.in_directory(owner.dir());
             match owner {
                 OwnerKey::Current { .. } => holder.current += 1,
                 OwnerKey::Snapshot { .. } => holder.old += 1,
             }
-            holders.set(holder);
+            holders.set_holder(holder);
         }
     })?;
     Ok(())
 }
 
-fn owns(state: &ShardState<'_>, owner: &OwnerKey, inode: InodeId) -> OpResult<bool> {
+fn is_owner(state: &ShardState<'_>, owner: &OwnerKey, inode: InodeId) -> OpResult<bool> {
     let read = state.read();
     Ok(match owner {
         OwnerKey::Current { name, created } => read

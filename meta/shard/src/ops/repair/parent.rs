@@ -11,7 +11,11 @@ pub(super) struct ParentChange {
     pub(super) parent: InodeId,
 }
 
-pub(super) fn set(state: &mut ShardState<'_>, dir: InodeId, parents: ParentChange) -> OpResult<()> {
+pub(super) fn set_parent(
+    state: &mut ShardState<'_>,
+    dir: InodeId,
+    parents: ParentChange,
+) -> OpResult<()> {
     let mut record = state.read().directory(dir)?;
     if dir == InodeId::ROOT || !parents.parent.is_directory() {
         return Err(InvalidArgument::Kind.into());

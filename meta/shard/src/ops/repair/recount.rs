@@ -15,28 +15,28 @@ use crate::state::ShardState;
 /// requests.
 const RECORDS_MAX: usize = if cfg!(test) { 6 } else { 4096 };
 
-pub(super) fn shard(state: &mut ShardState<'_>, from: RecountFrom) -> OpReply {
+pub(super) fn count_shard(state: &mut ShardState<'_>, from: RecountFrom) -> OpReply {
     match from {
         RecountFrom::Beginning => state.begin_recount()?,
         RecountFrom::Here => return continue_recount(state, None),
     }
-    count(state)
+    count_batch(state)
 }
 
-pub(super) fn directory(state: &mut ShardState<'_>, dir: InodeId) -> OpReply {
+pub(super) fn count_directory(state: &mut ShardState<'_>, dir: InodeId) -> OpReply {
     state.read().directory(dir)?;
     state.begin_recount_of_directory(dir);
-    count(state)
+    count_batch(state)
 }
 
-pub(super) fn file(state: &mut ShardState<'_>, file: InodeId) -> OpReply {
+pub(super) fn count_file(state: &mut ShardState<'_>, file: InodeId) -> OpReply {
     state.read().file(file)?;
     state.begin_recount_of_file(file, None);
-    count(state)
+    count_batch(state)
 }
 
 /// Recounts the index entry of a service. The file need not exist.
-pub(super) fn service(
+pub(super) fn count_service(
     state: &mut ShardState<'_>,
     file: InodeId,
     service: BlockServiceId,
@@ -45,17 +45,17 @@ pub(super) fn service(
         return Err(Refusal::IsDirectory.into());
     }
     state.begin_recount_of_file(file, Some(service));
-    count(state)
+    count_batch(state)
 }
 
 pub(super) fn continue_recount(state: &mut ShardState<'_>, inode: Option<InodeId>) -> OpReply {
-    if state.counts_other_than(inode) {
+    if state.is_recounting_other(inode) {
         return Err(Refusal::Changed.into());
     }
-    count(state)
+    count_batch(state)
 }
 
-fn count(state: &mut ShardState<'_>) -> OpReply {
+fn count_batch(state: &mut ShardState<'_>) -> OpReply {
     let finished = state.continue_recount(RECORDS_MAX)?;
     Ok(ShardReply::Progress(JobProgress { finished }))
 }

@@ -10,7 +10,7 @@ use crate::records::{FileLifecycle, ReferenceRecord};
 use crate::result::OpResult;
 use crate::state::{KeyRange, References, ShardState};
 
-pub(super) fn set(
+pub(super) fn set_references(
     state: &mut ShardState<'_>,
     id: InodeId,
     known: u32,
@@ -32,7 +32,7 @@ pub(super) fn set(
     let away = u32::try_from(foreign.len()).ok();
     let away = away.filter(|away| is_sorted && *away <= LINKS_MAX);
     let away = away.ok_or(InvalidArgument::List)?;
-    for (reference, record) in stored(state, id)? {
+    for (reference, record) in stored_references(state, id)? {
         names = names.saturating_sub(u32::from(record.named));
         state.remove_reference(id, reference);
     }
@@ -57,12 +57,12 @@ pub(super) fn set(
 }
 
 /// All references to a file. There are at most [`LINKS_MAX`].
-fn stored(
+fn stored_references(
     state: &ShardState<'_>,
     id: InodeId,
 ) -> Result<Vec<(ReferenceId, ReferenceRecord)>, Fault> {
     let range = KeyRange::under(keys::REFERENCES, &keys::inode(id));
-    range.read(state.read().store, usize::MAX, |key, value| {
+    range.read_rows(state.read().store, usize::MAX, |key, value| {
         Ok((keys::parse_reference(key)?.1, from_bytes(value)?))
     })
 }

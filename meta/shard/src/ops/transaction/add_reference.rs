@@ -71,7 +71,7 @@ impl Operation for AddReference {
             return Err(Refusal::TooManyLinks.into());
         }
         state.put_reference(self.file, target);
-        state.uncache(self.file, &mut file)?;
+        state.uncache_attributes(self.file, &mut file)?;
         file.lifecycle = FileLifecycle::CrossLinked {
             owners: known.owners,
             away: known.away + 1,

@@ -32,7 +32,7 @@ impl Operation for LinkDirectory {
                 parent.replace_existing(state, &self.name, Replace::Never)?;
             }
         }
-        parent.enter(state, &self.name, self.dir)?;
+        parent.enter_inode(state, &self.name, self.dir)?;
         parent.close(state)?;
         Ok(NewDentry {
             inode: self.dir,

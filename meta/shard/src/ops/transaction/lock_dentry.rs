@@ -42,13 +42,13 @@ impl Operation for LockDentry {
             }
             LockPurpose::SetAside => {
                 if inode.is_none() {
-                    dir.record.accepts_entries()?;
+                    dir.record.check_attached()?;
                 }
                 LockedFor::Target
             }
             LockPurpose::Target { replace, kind } => {
                 if inode.is_none() {
-                    dir.record.accepts_entries()?;
+                    dir.record.check_attached()?;
                 }
                 match (reserved, replace, kind) {
                     (true, Replace::Never, _) => return Err(Refusal::Exists.into()),
@@ -80,7 +80,7 @@ impl Operation for LockDentry {
             }),
             cached: known.and_then(|dentry| dentry.cached),
         };
-        dir.set(state, &self.name, Some(locked))?;
+        dir.set_dentry(state, &self.name, Some(locked))?;
         dir.close_untouched(state)?;
         let inode = locked.inode_or_writer();
         Ok(LockedDentry { inode })

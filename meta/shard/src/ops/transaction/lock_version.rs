@@ -33,11 +33,11 @@ impl Operation for LockVersion {
                     let inode = known.inode();
                     return Ok(LockedDentry { inode });
                 }
-                known.unlocked()?;
+                known.visible_inode()?;
                 return Err(Refusal::Exists.into());
             }
         }
-        dir.record.accepts_entries()?;
+        dir.record.check_attached()?;
         check_restorable(state, self.dir, &self.key, self.inode)?;
         let locked = DentryRecord {
             target: DentryTarget::Placeholder,
@@ -48,7 +48,7 @@ impl Operation for LockVersion {
             }),
             cached: None,
         };
-        dir.set(state, &self.name, Some(locked))?;
+        dir.set_dentry(state, &self.name, Some(locked))?;
         dir.close_untouched(state)?;
         Ok(LockedDentry { inode: None })
     }

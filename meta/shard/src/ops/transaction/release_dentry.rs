@@ -42,36 +42,36 @@ impl Operation for ReleaseDentry {
                     ..dentry
                 };
                 let stays = dentry.target != DentryTarget::Placeholder;
-                dir.set(state, &self.name, stays.then_some(unlocked))?;
+                dir.set_dentry(state, &self.name, stays.then_some(unlocked))?;
                 dir.close_untouched(state)?;
             }
             ReleaseAction::Set { inode } => {
-                remove(
+                remove_name(
                     state,
                     &mut dir,
                     &self.name,
                     ownership_when_set(lock.purpose),
                 )?;
-                state.own(inode)?;
-                dir.enter(state, &self.name, inode)?;
+                state.add_owner(inode)?;
+                dir.enter_inode(state, &self.name, inode)?;
                 dir.close(state)?;
             }
             ReleaseAction::RemoveMoved => {
-                remove(state, &mut dir, &self.name, SnapshotOwnership::Elsewhere)?;
+                remove_name(state, &mut dir, &self.name, SnapshotOwnership::Elsewhere)?;
                 dir.close(state)?;
             }
             ReleaseAction::RemoveDeleted => {
                 // A file is only removed here by a rename that has linked it under its new name.
                 let target = linked_target(state, dentry.target, self.transaction);
                 if target != dentry.target {
-                    dir.set(state, &self.name, Some(DentryRecord { target, ..dentry }))?;
+                    dir.set_dentry(state, &self.name, Some(DentryRecord { target, ..dentry }))?;
                 }
-                remove(state, &mut dir, &self.name, SnapshotOwnership::Owned)?;
+                remove_name(state, &mut dir, &self.name, SnapshotOwnership::Owned)?;
                 dir.close(state)?;
             }
             ReleaseAction::SetLink { file } => {
                 let reference = ReferenceId::of_target(self.transaction);
-                remove(state, &mut dir, &self.name, SnapshotOwnership::Owned)?;
+                remove_name(state, &mut dir, &self.name, SnapshotOwnership::Owned)?;
                 let target = state.take_reference(file, reference)?;
                 dir.enter_target(state, &self.name, target)?;
                 dir.close(state)?;
@@ -85,8 +85,8 @@ impl Operation for ReleaseDentry {
                     ..dentry
                 };
                 let stays = dentry.target != DentryTarget::Placeholder;
-                dir.set(state, &self.name, stays.then_some(unlocked))?;
-                let now = state.follow_name(self.dir, &self.name)?;
+                dir.set_dentry(state, &self.name, stays.then_some(unlocked))?;
+                let now = state.next_name_time(self.dir, &self.name)?;
                 let key = SnapshotKey {
                     hash: self.name.hash_in(self.dir),
                     name: self.name,
@@ -103,7 +103,7 @@ impl Operation for ReleaseDentry {
                     ..dentry
                 };
                 let stays = dentry.target != DentryTarget::Placeholder;
-                dir.set(state, &self.name, stays.then_some(linked))?;
+                dir.set_dentry(state, &self.name, stays.then_some(linked))?;
                 dir.close_untouched(state)?;
             }
         }
@@ -133,7 +133,7 @@ fn ownership_when_set(purpose: LockedFor) -> SnapshotOwnership {
     }
 }
 
-fn remove(
+fn remove_name(
     state: &mut ShardState<'_>,
     dir: &mut OpenDirectory,
     name: &Name,
@@ -142,7 +142,7 @@ fn remove(
     let inode = dir.get(state, name)?.and_then(|dentry| dentry.inode());
     dir.move_to_snapshot(state, name, ownership)?;
     match (ownership, inode) {
-        (SnapshotOwnership::Elsewhere, Some(inode)) => state.disown(inode),
+        (SnapshotOwnership::Elsewhere, Some(inode)) => state.remove_owner(inode),
         (SnapshotOwnership::Elsewhere, None) | (SnapshotOwnership::Owned, _) => Ok(()),
     }
 }

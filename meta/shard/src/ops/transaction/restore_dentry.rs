@@ -33,7 +33,7 @@ impl Operation for RestoreDentry {
         if snapshot.is_some_and(|snapshot| snapshot.inode == self.inode) {
             dir.set_snapshot(state, &self.key, None)?;
         }
-        dir.enter(state, &self.name, self.inode)?;
+        dir.enter_inode(state, &self.name, self.inode)?;
         dir.close(state)?;
         Ok(())
     }

@@ -15,10 +15,10 @@ impl Operation for SettleAbandoned {
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
         match self.step {
-            AbandonedStep::Check => check(state, &self),
+            AbandonedStep::Check => check_place(state, &self),
             AbandonedStep::Adopt => state.adopt_abandoned(self.file, &self.place),
             AbandonedStep::Expire => {
-                check(state, &self)?;
+                check_place(state, &self)?;
                 state.expire_abandoned(self.file)
             }
         }
@@ -26,7 +26,7 @@ impl Operation for SettleAbandoned {
 }
 
 /// Any client may name any file here. So only the place in the draft's own terms counts.
-fn check(state: &ShardState<'_>, request: &SettleAbandoned) -> OpResult<()> {
+fn check_place(state: &ShardState<'_>, request: &SettleAbandoned) -> OpResult<()> {
     let file = state.read().file(request.file)?;
     let terms = file.draft().ok_or(Refusal::NotTransient)?;
     if file.cookie().is_some() || terms.place != request.place {

@@ -24,7 +24,7 @@ impl Operation for SettleDirectory {
             other => other?,
         };
         let before = record.clone();
-        settle(&mut record, self.outcome, self.transaction)?;
+        settle_status(&mut record, self.outcome, self.transaction)?;
         if record != before {
             record.attributes.ctime = FileTime::from(state.now);
             state.put_directory(self.dir, record)?;
@@ -36,7 +36,7 @@ impl Operation for SettleDirectory {
     }
 }
 
-fn settle(
+fn settle_status(
     record: &mut DirectoryRecord,
     outcome: DirectoryOutcome,
     transaction: TransactionId,

@@ -12,10 +12,10 @@ use eggs_proto::{
     ExtentBody, ExtentLayout, ExtentProblem, InvalidArgument, MacTag,
 };
 
-use super::certify_extent::{certify, verify};
+use super::certify_extent::{certify_extent, verify_proofs};
 use crate::ChosenServices;
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::prepare::{PrepareContext, choose, services_of};
+use crate::prepare::{PrepareContext, choose_services, services_of};
 use crate::result::OpResult;
 use crate::state::{OpenTransient, ShardState, StateReader, block_facts};
 
@@ -30,11 +30,13 @@ impl Operation for AddExtent {
         context: &PrepareContext<'_>,
     ) -> OpResult<ChosenServices> {
         let certified = match &self.certify {
-            Some((offset, proofs)) => Some(verify(read, context, self.file, *offset, proofs)?),
+            Some((offset, proofs)) => {
+                Some(verify_proofs(read, context, self.file, *offset, proofs)?)
+            }
             None => None,
         };
         let sticky = services_of(read, self.file, self.offset)?;
-        let (class, services) = choose(context, &self.extent, &sticky)?;
+        let (class, services) = choose_services(context, &self.extent, &sticky)?;
         Ok(ChosenServices {
             class,
             services,
@@ -48,21 +50,21 @@ impl Operation for AddExtent {
         placement: ChosenServices,
     ) -> OpResult<Vec<PlacedBlock>> {
         let mut file = OpenTransient::open(state, self.file, self.cookie)?;
-        check(&self.extent, &placement)?;
+        check_placement(&self.extent, &placement)?;
         file.check_end(self.offset, self.extent.size)?;
         match (&self.certify, &placement.certified) {
-            (Some((offset, _)), Some(proved)) => certify(state, &mut file, *offset, proved)?,
+            (Some((offset, _)), Some(proved)) => certify_extent(state, &mut file, *offset, proved)?,
             (None, None) => {}
             (Some(_), None) | (None, Some(_)) => return Err(InvalidArgument::Encoding.into()),
         }
-        let placed = append(state, &mut file, &self.extent, &placement)?;
+        let placed = append_extent(state, &mut file, &self.extent, &placement)?;
         file.close(state)?;
         Ok(placed)
     }
 }
 
-/// Appends an extent to a file. The caller has run [`check`] and knows that the file has room.
-pub(crate) fn append(
+/// Appends an extent to a file. The caller has run [`check_placement`] and knows that the file has room.
+pub(crate) fn append_extent(
     state: &mut ShardState<'_>,
     file: &mut OpenTransient,
     new: &NewExtent,
@@ -76,7 +78,7 @@ pub(crate) fn append(
     let placed = (0u8..)
         .zip(&blocks)
         .filter(|(_, block)| block.state == BlockState::Pending)
-        .map(|(index, block)| place(index, &new.layout, block, expiry))
+        .map(|(index, block)| place_block(index, &new.layout, block, expiry))
         .collect();
     let body = ExtentBody::Blocks {
         class: placement.class,
@@ -88,14 +90,14 @@ pub(crate) fn append(
         size: new.size,
         body,
     };
-    file.append(state, extent, expiry)?;
+    file.append_extent(state, extent, expiry)?;
     Ok(placed)
 }
 
 /// Checks that the request and the leader's choice match.
-pub(crate) fn check(extent: &NewExtent, placement: &ChosenServices) -> OpResult<()> {
+pub(crate) fn check_placement(extent: &NewExtent, placement: &ChosenServices) -> OpResult<()> {
     let scheme = extent.layout.scheme;
-    if !extent.layout.fits(extent.size) || extent.checksums.len() != scheme.blocks() {
+    if !extent.layout.fits_size(extent.size) || extent.checksums.len() != scheme.blocks() {
         return Err(ExtentProblem::Sizes.into());
     }
     if extent.exclude.len() > EXCLUDE_MAX {
@@ -130,7 +132,7 @@ pub(crate) fn name_block(
 }
 
 /// The permission to write a block, before it is signed.
-pub(crate) fn place(
+pub(crate) fn place_block(
     index: u8,
     layout: &ExtentLayout,
     block: &ExtentBlock,

@@ -23,7 +23,7 @@ impl Operation for AddHole {
             size: self.size,
             body: ExtentBody::Hole,
         };
-        file.append(state, extent, Time(0))?;
+        file.append_extent(state, extent, Time(0))?;
         file.close(state)?;
         Ok(())
     }

@@ -22,7 +22,7 @@ impl Operation for AddInline {
             size,
             body: ExtentBody::Inline(self.content),
         };
-        file.append(state, extent, Time(0))?;
+        file.append_extent(state, extent, Time(0))?;
         file.close(state)?;
         Ok(())
     }

@@ -29,12 +29,12 @@ impl Operation for CertifyExtent {
         read: StateReader<'_>,
         context: &PrepareContext<'_>,
     ) -> OpResult<Vec<CheckedProof>> {
-        verify(read, context, self.file, self.offset, &self.proofs)
+        verify_proofs(read, context, self.file, self.offset, &self.proofs)
     }
 
     fn apply(self, state: &mut ShardState<'_>, proofs: Vec<CheckedProof>) -> OpResult<()> {
         let mut file = OpenTransient::open(state, self.file, self.cookie)?;
-        certify(state, &mut file, self.offset, &proofs)?;
+        certify_extent(state, &mut file, self.offset, &proofs)?;
         file.close(state)?;
         Ok(())
     }
@@ -42,7 +42,7 @@ impl Operation for CertifyExtent {
 
 /// The leader's part: checks the proofs for all blocks of an extent. Returns no proofs if the
 /// leader does not know the extent.
-pub(crate) fn verify(
+pub(crate) fn verify_proofs(
     read: StateReader<'_>,
     context: &PrepareContext<'_>,
     file: InodeId,
@@ -93,7 +93,7 @@ pub(crate) fn verify_blocks(
 }
 
 /// Certifies one extent of an open file. A repeat with the same proofs succeeds.
-pub(crate) fn certify(
+pub(crate) fn certify_extent(
     state: &mut ShardState<'_>,
     file: &mut OpenTransient,
     offset: u64,
@@ -107,7 +107,7 @@ pub(crate) fn certify(
     let ExtentBody::Blocks { layout, blocks, .. } = &mut record.extent.body else {
         return Err(ExtentProblem::State.into());
     };
-    check(layout, blocks, proofs)?;
+    check_proofs(layout, blocks, proofs)?;
     if was_certified {
         return Ok(());
     }
@@ -118,7 +118,7 @@ pub(crate) fn certify(
                 BlockState::Pending,
                 ProofVerdict::Absent | ProofVerdict::Forged | ProofVerdict::NoKey,
             ) => {
-                state.discard(block_facts(layout, block), record.write_expiry)?;
+                state.discard_block(block_facts(layout, block), record.write_expiry)?;
                 block.state = BlockState::Missing;
             }
             (BlockState::Stored | BlockState::Missing | BlockState::Damaged, _) => {}
@@ -132,7 +132,7 @@ pub(crate) fn certify(
     Ok(state.put_extent(file.id, &record)?)
 }
 
-pub(crate) fn check(
+pub(crate) fn check_proofs(
     layout: &ExtentLayout,
     blocks: &[ExtentBlock],
     proofs: &[CheckedProof],

@@ -23,13 +23,13 @@ impl Operation for CreateFile {
         let inode = state.fresh_inode(InodeKind::File);
         let record = FileRecord {
             attributes,
-            content: keep(state, inode, self.content)?,
+            content: store_content(state, inode, self.content)?,
             lifecycle: FileLifecycle::NAMED,
             cache_owner: Some(dir.cache_owner(&self.name)),
             lineage: None,
             holders: crate::records::FileHolders::default(),
         };
-        let cached = CachedAttributes::of(&record);
+        let cached = CachedAttributes::from_file(&record);
         state.put_fresh_inode(inode, &InodeRecord::File(record));
         dir.replace_existing(state, &self.name, self.replace)?;
         dir.enter_with_cached(state, &self.name, inode, Some(cached))?;
@@ -42,7 +42,11 @@ impl Operation for CreateFile {
 }
 
 /// Stores small content in the inode record, and larger content as an extent.
-fn keep(state: &mut ShardState<'_>, file: InodeId, content: Vec<u8>) -> OpResult<FileContent> {
+fn store_content(
+    state: &mut ShardState<'_>,
+    file: InodeId,
+    content: Vec<u8>,
+) -> OpResult<FileContent> {
     if content.len() <= WHOLE_BYTES_MAX {
         return Ok(FileContent::Whole(content));
     }

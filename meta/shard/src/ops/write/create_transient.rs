@@ -7,7 +7,7 @@ use crate::operation::{Growth, Operation, PeerRole};
 use crate::prepare::PrepareContext;
 use crate::records::{CommonAttributes, TransientState};
 use crate::result::OpResult;
-use crate::state::{OpenTransient, ShardState, StateReader, shorten};
+use crate::state::{OpenTransient, ShardState, StateReader, shorten_note};
 
 impl Operation for CreateTransient {
     type Decision = Cookie;
@@ -15,11 +15,11 @@ impl Operation for CreateTransient {
     const GROWTH: Growth = Growth::Grows;
 
     fn prepare(&self, _: StateReader<'_>, context: &PrepareContext<'_>) -> OpResult<Cookie> {
-        Ok(context.cookie())
+        Ok(context.new_cookie())
     }
 
     fn apply(self, state: &mut ShardState<'_>, cookie: Cookie) -> OpResult<NewTransient> {
-        let open = begin(state, self, cookie)?;
+        let open = new_transient(state, self, cookie)?;
         let file = open.id;
         open.close(state)?;
         Ok(NewTransient { file, cookie })
@@ -27,13 +27,13 @@ impl Operation for CreateTransient {
 }
 
 /// A new empty file, before it is written to the state.
-pub(crate) fn begin(
+pub(crate) fn new_transient(
     state: &mut ShardState<'_>,
     request: CreateTransient,
     cookie: Cookie,
 ) -> OpResult<OpenTransient> {
     if request.dir.shard() == state.shard {
-        state.read().directory(request.dir)?.accepts_entries()?;
+        state.read().directory(request.dir)?.check_attached()?;
     } else if !request.dir.is_directory() {
         return Err(Refusal::NotDirectory.into());
     }
@@ -46,7 +46,7 @@ pub(crate) fn begin(
         transient: TransientState {
             deadline: state.steady.plus_ms(TRANSIENT_MS),
             cookie: Some(cookie),
-            note: shorten(request.note),
+            note: shorten_note(request.note),
             pending_extents: 0,
             reserves: None,
             draft: None,
@@ -59,7 +59,7 @@ mod tests {
     use eggs_proto::shard::{CreateTransient, ShardQuery, ShardReply};
     use eggs_proto::{InvalidArgument, NewAttributes, Refusal, ShardId};
 
-    use super::shorten;
+    use super::shorten_note;
     use crate::testing::{Answer, Bench, NEW, ROOT, directory_id};
 
     fn create(bench: &mut Bench, dir: eggs_proto::InodeId, mode: u32) -> Answer {
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn a_note_is_cut_between_characters() {
-        assert_eq!(shorten("é".repeat(200)), "é".repeat(127));
-        assert_eq!(shorten("short".into()), "short");
+        assert_eq!(shorten_note("é".repeat(200)), "é".repeat(127));
+        assert_eq!(shorten_note("short".into()), "short");
     }
 }

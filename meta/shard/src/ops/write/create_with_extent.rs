@@ -2,10 +2,10 @@
 
 use eggs_proto::shard::{CreateTransient, CreateWithExtent, StartedFile};
 
-use super::add_extent::{append, check};
-use super::create_transient::begin;
+use super::add_extent::{append_extent, check_placement};
+use super::create_transient::new_transient;
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::prepare::{PrepareContext, choose};
+use crate::prepare::{PrepareContext, choose_services};
 use crate::result::OpResult;
 use crate::state::{ShardState, StateReader};
 use crate::{ChosenServices, FirstServices};
@@ -16,9 +16,9 @@ impl Operation for CreateWithExtent {
     const GROWTH: Growth = Growth::Grows;
 
     fn prepare(&self, _: StateReader<'_>, context: &PrepareContext<'_>) -> OpResult<FirstServices> {
-        let (class, services) = choose(context, &self.extent, &[])?;
+        let (class, services) = choose_services(context, &self.extent, &[])?;
         Ok(FirstServices {
-            cookie: context.cookie(),
+            cookie: context.new_cookie(),
             class,
             services,
         })
@@ -40,10 +40,10 @@ impl Operation for CreateWithExtent {
             attributes: self.attributes,
             note: self.note,
         };
-        let mut open = begin(state, request, cookie)?;
-        check(&self.extent, &placement)?;
+        let mut open = new_transient(state, request, cookie)?;
+        check_placement(&self.extent, &placement)?;
         open.check_end(0, self.extent.size)?;
-        let blocks = append(state, &mut open, &self.extent, &placement)?;
+        let blocks = append_extent(state, &mut open, &self.extent, &placement)?;
         let file = open.id;
         open.close(state)?;
         Ok(StartedFile {

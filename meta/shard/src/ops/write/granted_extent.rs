@@ -5,14 +5,14 @@
 use eggs_proto::shard::GrantedExtent;
 use eggs_proto::{Checksum, Extent, ExtentBody, ExtentProblem, GRANTED_BLOCK_BYTES_MAX};
 
-use super::certify_extent::{certify, verify_blocks};
+use super::certify_extent::{certify_extent, verify_blocks};
 use crate::CheckedProof;
 use crate::prepare::PrepareContext;
 use crate::result::OpResult;
 use crate::state::{OpenTransient, ShardState, StateReader};
 
-/// The leader's part: checks the proofs. Returns none if [`take`] refuses the request anyway.
-pub(super) fn verify(
+/// The leader's part: checks the proofs. Returns none if [`adopt_granted`] refuses the request anyway.
+pub(super) fn verify_granted(
     read: StateReader<'_>,
     context: &PrepareContext<'_>,
     granted: &GrantedExtent,
@@ -25,7 +25,7 @@ pub(super) fn verify(
 }
 
 /// Makes the extent the only one of an empty file, and removes the grant.
-pub(super) fn take(
+pub(super) fn adopt_granted(
     state: &mut ShardState<'_>,
     file: &mut OpenTransient,
     granted: &GrantedExtent,
@@ -42,7 +42,7 @@ pub(super) fn take(
     let mtime = file.attributes.mtime;
     file.append_record(state, &record)?;
     file.attributes.mtime = mtime;
-    certify(state, file, 0, proofs)
+    certify_extent(state, file, 0, proofs)
 }
 
 /// Returns the extent of a grant with the shape and the checksums of its content.
@@ -55,7 +55,7 @@ fn with_content(mut extent: Extent, granted: &GrantedExtent) -> Result<Extent, E
         return Err(ExtentProblem::State);
     }
     if granted.layout.scheme != layout.scheme
-        || !granted.layout.fits(granted.size)
+        || !granted.layout.fits_size(granted.size)
         || granted.layout.block_bytes() > GRANTED_BLOCK_BYTES_MAX
         || granted.checksums.len() != blocks.len()
     {

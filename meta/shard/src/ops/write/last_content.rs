@@ -6,7 +6,7 @@ use eggs_proto::{
 };
 
 use super::add_inline::check_size;
-use super::certify_extent::{certify, verify};
+use super::certify_extent::{certify_extent, verify_proofs};
 use super::granted_extent;
 use crate::CheckedProof;
 use crate::operation::Growth;
@@ -19,7 +19,7 @@ use crate::state::{ArrivingContent, OpenTransient, ShardState, StateReader};
 pub(crate) type LastProofs = Option<Vec<Vec<CheckedProof>>>;
 
 /// Proofs complete blocks that are written already.
-pub(crate) const fn growth(last: &LastContent) -> Growth {
+pub(crate) const fn growth_of(last: &LastContent) -> Growth {
     match last {
         LastContent::Inline(_) => Growth::Grows,
         LastContent::Proofs(_) | LastContent::Granted(_) => Growth::Finishes,
@@ -36,7 +36,9 @@ pub(crate) fn verify_last(
     let extents = match last {
         LastContent::Inline(_) => return Ok(None),
         LastContent::Granted(granted) => {
-            return Ok(Some(vec![granted_extent::verify(read, context, granted)?]));
+            return Ok(Some(vec![granted_extent::verify_granted(
+                read, context, granted,
+            )?]));
         }
         LastContent::Proofs(extents) => extents,
     };
@@ -45,18 +47,18 @@ pub(crate) fn verify_last(
     }
     let each = extents
         .iter()
-        .map(|extent| verify(read, context, file, extent.offset, &extent.proofs));
+        .map(|extent| verify_proofs(read, context, file, extent.offset, &extent.proofs));
     Ok(Some(each.collect::<OpResult<_>>()?))
 }
 
 /// Returns the whole content of the file. Refuses it unless all extents are certified.
-pub(crate) fn complete(
+pub(crate) fn complete_content(
     state: &mut ShardState<'_>,
     file: &mut OpenTransient,
     last: LastContent,
     proved: LastProofs,
 ) -> OpResult<FileContent> {
-    let content = add(state, file, last, &proved.unwrap_or_default())?;
+    let content = add_last(state, file, last, &proved.unwrap_or_default())?;
     // Each extent was appended at the end, so the extents are contiguous.
     if file.transient.pending_extents > 0 {
         return Err(Refusal::NotCertified.into());
@@ -65,13 +67,13 @@ pub(crate) fn complete(
 }
 
 /// Completes content that is about to move into another file. The caller removes its inode.
-pub(crate) fn take(
+pub(crate) fn take_content(
     state: &mut ShardState<'_>,
     new: NewContent,
     proved: LastProofs,
 ) -> OpResult<ArrivingContent> {
     let mut file = OpenTransient::open(state, new.file, new.cookie)?;
-    let content = complete(state, &mut file, new.last, proved)?;
+    let content = complete_content(state, &mut file, new.last, proved)?;
     state.free_reserved(file.id, &mut file.transient)?;
     Ok(ArrivingContent {
         from: file.id,
@@ -80,7 +82,7 @@ pub(crate) fn take(
 }
 
 /// Adds the last content: an inline extent, a granted one, or proofs.
-fn add(
+fn add_last(
     state: &mut ShardState<'_>,
     file: &mut OpenTransient,
     content: LastContent,
@@ -95,7 +97,7 @@ fn add(
                 return Err(InvalidArgument::Encoding.into());
             }
             for (extent, proofs) in extents.iter().zip(proved) {
-                certify(state, file, extent.offset, proofs)?;
+                certify_extent(state, file, extent.offset, proofs)?;
             }
             Ok(file.extents())
         }
@@ -106,7 +108,7 @@ fn add(
             let [proofs] = proved else {
                 return Err(InvalidArgument::Encoding.into());
             };
-            granted_extent::take(state, file, &granted, proofs)?;
+            granted_extent::adopt_granted(state, file, &granted, proofs)?;
             Ok(file.extents())
         }
         LastContent::Inline(bytes) if bytes.len() <= WHOLE_BYTES_MAX => {
@@ -120,7 +122,7 @@ fn add(
                 body: ExtentBody::Inline(bytes),
             };
             let mtime = file.attributes.mtime;
-            file.append(state, extent, Time(0))?;
+            file.append_extent(state, extent, Time(0))?;
             file.attributes.mtime = mtime;
             Ok(file.extents())
         }

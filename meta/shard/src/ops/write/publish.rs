@@ -5,7 +5,7 @@
 use eggs_proto::shard::{NewDentry, Publish, PublishTarget, Replace};
 use eggs_proto::{ContentStamp, InodeId, Name, Refusal};
 
-use super::last_content::{LastProofs, complete, growth, verify_last};
+use super::last_content::{LastProofs, complete_content, growth_of, verify_last};
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::prepare::PrepareContext;
 use crate::records::{CommonAttributes, FileContent};
@@ -18,7 +18,7 @@ impl Operation for Publish {
     const GROWTH: Growth = Growth::Grows;
 
     fn growth(&self) -> Growth {
-        growth(&self.content)
+        growth_of(&self.content)
     }
 
     fn prepare(&self, read: StateReader<'_>, context: &PrepareContext<'_>) -> OpResult<LastProofs> {
@@ -27,13 +27,13 @@ impl Operation for Publish {
 
     fn apply(self, state: &mut ShardState<'_>, proved: LastProofs) -> OpResult<NewDentry> {
         let mut file = OpenTransient::open(state, self.file, self.cookie)?;
-        let content = complete(state, &mut file, self.content, proved)?;
+        let content = complete_content(state, &mut file, self.content, proved)?;
         file.attributes = CommonAttributes::published(&self.attributes, self.ctime, state.now)?;
         state.free_reserved(file.id, &mut file.transient)?;
         match self.target {
             PublishTarget::Name { dir, name, replace } => {
                 let dir = OpenDirectory::open_attached(state, dir)?;
-                enter(state, file, content, dir, &name, replace)
+                enter_name(state, file, content, dir, &name, replace)
             }
             PublishTarget::Version {
                 dir,
@@ -43,14 +43,14 @@ impl Operation for Publish {
             } => {
                 let dir = OpenDirectory::open_attached(state, dir)?;
                 check_version(state, &dir, &name, of, expected)?;
-                enter(state, file, content, dir, &name, Replace::Files)
+                enter_name(state, file, content, dir, &name, Replace::Files)
             }
         }
     }
 }
 
 /// Links the file under its own name.
-fn enter(
+fn enter_name(
     state: &mut ShardState<'_>,
     file: OpenTransient,
     content: FileContent,

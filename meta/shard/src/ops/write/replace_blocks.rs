@@ -11,11 +11,11 @@ use eggs_proto::{
     InvalidArgument, Refusal,
 };
 
-use super::add_extent::{name_block, place};
+use super::add_extent::{name_block, place_block};
 use crate::ReplacementServices;
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::placement::relocation::{BlockRelocation, blocks_at};
-use crate::placement::too_few;
+use crate::placement::too_few_domains;
 use crate::prepare::{PrepareContext, check_exclude, services_of};
 use crate::records::ExtentRecord;
 use crate::result::OpResult;
@@ -55,7 +55,7 @@ impl Operation for ReplaceBlocks {
         };
         Ok(ReplacementServices {
             seen: blocks.iter().map(|block| block.block).collect(),
-            services: places.choose(context, &services_of(read, self.file, self.offset)?),
+            services: places.choose_together(context, &services_of(read, self.file, self.offset)?),
         })
     }
 
@@ -74,23 +74,23 @@ impl Operation for ReplaceBlocks {
         let ExtentBody::Blocks { layout, blocks, .. } = &mut record.extent.body else {
             return Err(ExtentProblem::State.into());
         };
-        check(blocks, &self.indexes, &replacement)?;
+        check_indexes(blocks, &self.indexes, &replacement)?;
         let expiry = state.date.plus_ms(CERTIFICATE_MS);
         let mut placed = Vec::new();
         for (index, service) in self.indexes.iter().zip(&replacement.services) {
             let Some(block) = blocks.get_mut(usize::from(*index)) else {
                 continue; // checked above
             };
-            state.discard(block_facts(layout, block), write_expiry)?;
+            state.discard_block(block_facts(layout, block), write_expiry)?;
             *block = name_block(state, *service, block.checksum);
             if block.state == BlockState::Pending {
-                placed.push(place(*index, layout, block, expiry));
+                placed.push(place_block(*index, layout, block, expiry));
             }
         }
         let present = blocks.iter().filter(|b| b.state != BlockState::Missing);
         let present = present.count();
         if present < layout.scheme.blocks_min() {
-            return Err(too_few(present, layout.scheme.blocks_min()).into());
+            return Err(too_few_domains(present, layout.scheme.blocks_min()).into());
         }
         if was_pending && record.extent.is_certified() {
             let pending = &mut file.transient.pending_extents;
@@ -108,7 +108,7 @@ impl Operation for ReplaceBlocks {
     }
 }
 
-fn check(
+fn check_indexes(
     blocks: &[ExtentBlock],
     indexes: &[u8],
     ReplacementServices { seen, services }: &ReplacementServices,

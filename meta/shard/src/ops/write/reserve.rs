@@ -6,7 +6,7 @@
 use eggs_proto::shard::{CreateTransient, ReserveFiles};
 use eggs_proto::{Cookie, InodeId, InvalidArgument, NewAttributes, RESERVE_FILES_MAX};
 
-use super::create_transient::begin;
+use super::create_transient::new_transient;
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::prepare::PrepareContext;
 use crate::result::OpResult;
@@ -29,7 +29,7 @@ impl Operation for ReserveFiles {
     const GROWTH: Growth = Growth::Grows;
 
     fn prepare(&self, _: StateReader<'_>, context: &PrepareContext<'_>) -> OpResult<Cookie> {
-        Ok(context.cookie())
+        Ok(context.new_cookie())
     }
 
     fn apply(self, state: &mut ShardState<'_>, first: Cookie) -> OpResult<Vec<(InodeId, Cookie)>> {
@@ -46,7 +46,7 @@ impl Operation for ReserveFiles {
                 attributes: ATTRIBUTES,
                 note: NOTE.to_owned(),
             };
-            let open = begin(state, request, cookie)?;
+            let open = new_transient(state, request, cookie)?;
             reserved.push((open.id, cookie));
             open.close(state)?;
         }

@@ -38,7 +38,7 @@ impl Operation for ReserveName {
             lock: None,
             cached: None,
         };
-        dir.set(state, &wanted.name, Some(dentry))?;
+        dir.set_dentry(state, &wanted.name, Some(dentry))?;
         dir.close_untouched(state)?;
         file.transient.reserves = Some(wanted);
         file.close(state)?;

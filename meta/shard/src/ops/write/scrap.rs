@@ -16,7 +16,7 @@ impl Operation for ScrapTransient {
         if state.steady < file.transient.deadline {
             file.transient.deadline = state.steady;
             state.free_reserved(file.id, &mut file.transient)?;
-            file.close_as_it_is(state)?;
+            file.close_unextended(state)?;
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use crate::keys;
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::ExtentRecord;
 use crate::result::OpResult;
-use crate::state::{KeyRange, OpenTransient, ShardState, StateReader, visit};
+use crate::state::{KeyRange, OpenTransient, ShardState, StateReader, visit_range};
 
 impl Operation for ShareExtents {
     type Decision = ();
@@ -30,7 +30,7 @@ impl Operation for ShareExtents {
             return Err(Refusal::Changed.into());
         }
         let mut end = self.start;
-        for record in extents(state.read(), &self)? {
+        for record in requested_extents(state.read(), &self)? {
             let extent = &record.extent;
             let may_end = extent.end() <= self.end || may_be_cut(extent, self.end);
             if extent.offset != end || !may_end || is_crowded(state.read(), &record)? {
@@ -57,12 +57,12 @@ impl Operation for ShareExtents {
 }
 
 /// The extents that begin within the requested range.
-fn extents(read: StateReader<'_>, request: &ShareExtents) -> OpResult<Vec<ExtentRecord>> {
+fn requested_extents(read: StateReader<'_>, request: &ShareExtents) -> OpResult<Vec<ExtentRecord>> {
     let prefix = keys::inode(request.from);
     let from = keys::extent(request.from, request.start).to_vec();
-    let range = KeyRange::prefix(keys::EXTENTS, &prefix, from);
+    let range = KeyRange::with_prefix(keys::EXTENTS, &prefix, from);
     let mut found = Vec::new();
-    visit(read.store, &range, |_, value| {
+    visit_range(read.store, &range, |_, value| {
         let record: ExtentRecord = from_bytes(value)?;
         if found.len() == SHARE_EXTENTS_MAX || record.extent.offset >= request.end {
             return Ok::<_, Fault>(ControlFlow::Break(()));

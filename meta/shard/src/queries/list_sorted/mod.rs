@@ -15,7 +15,7 @@ use super::page::ReplyPage;
 use crate::keys::{self, NameRow, NameSection};
 use crate::records::{DentryRecord, InodeRecord, XattrRecord};
 use crate::result::{OpReply, OpResult};
-use crate::state::{KeyRange, StateReader, visit};
+use crate::state::{KeyRange, StateReader, visit_range};
 
 /// Approximate size of an entry without its name and extended attribute, in bytes.
 const ENTRY_BYTES: usize = 100;
@@ -66,7 +66,7 @@ fn fill_page(read: StateReader<'_>, listing: &SortedListing) -> OpResult<ReplyPa
     let mut from = first_bound(listing);
     loop {
         // One more name than fits shows whether the listing continues.
-        let wanted = (page.room() + 1).min(BATCH_NAMES_MAX);
+        let wanted = (page.entries_left() + 1).min(BATCH_NAMES_MAX);
         let names = next_names(read, listing, &from, wanted)?;
         let next = names.get(wanted - 1).map(IndexedName::next_bound);
         let (mut entries, locked) = look_up(read, listing.dir, names)?;
@@ -74,7 +74,7 @@ fn fill_page(read: StateReader<'_>, listing: &SortedListing) -> OpResult<ReplyPa
         for entry in entries {
             let value_bytes = entry.xattr.as_ref().map_or(0, Vec::len);
             let bytes = ENTRY_BYTES + entry.name.as_bytes().len() + value_bytes;
-            if page.add(entry, bytes).is_break() {
+            if page.add_entry(entry, bytes).is_break() {
                 return Ok(page);
             }
         }
@@ -137,9 +137,9 @@ fn scan_section(
     let mut names: Vec<IndexedName> = Vec::with_capacity(wanted);
     let mut start = Some(position(from));
     while let Some(from) = start.take() {
-        let range = KeyRange::prefix(keys::NAMES, &position(&listing.prefix), from);
+        let range = KeyRange::with_prefix(keys::NAMES, &position(&listing.prefix), from);
         let mut repeats = 0;
-        visit::<Fault>(read.store, &range, |key, _| {
+        visit_range::<Fault>(read.store, &range, |key, _| {
             let Some((_, name, row)) = keys::parse_name_row(key) else {
                 return Ok(ControlFlow::Continue(())); // an audit reports the row
             };
@@ -174,7 +174,7 @@ fn look_up(
     let mut entries = Vec::with_capacity(names.len());
     for (IndexedName { name, row }, value) in names.into_iter().zip(values) {
         let record: Option<DentryRecord> = value.as_deref().map(from_bytes).transpose()?;
-        let inode = match record.as_ref().map(DentryRecord::unlocked).transpose() {
+        let inode = match record.as_ref().map(DentryRecord::visible_inode).transpose() {
             Ok(inode) => inode.flatten(),
             Err(refusal) => return Ok((entries, Some(refusal))),
         };
@@ -182,7 +182,7 @@ fn look_up(
         let dentry = inode.zip(record).map(|(inode, record)| Dentry {
             inode,
             created: record.created,
-            attributes: record.cached.map(|cached| cached.attributes(inode)),
+            attributes: record.cached.map(|cached| cached.to_attributes(inode)),
         });
         if dentry.is_some() || matches!(row, NameRow::Old(_)) {
             entries.push(SortedEntry {

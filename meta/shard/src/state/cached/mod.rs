@@ -6,7 +6,7 @@ use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::{InodeId, Name};
 
-use super::{KeyRange, ShardState, StateReader, visit};
+use super::{KeyRange, ShardState, StateReader, visit_range};
 use crate::keys;
 use crate::records::{
     CacheOwner, CachedAttributes, DentryRecord, FileLifecycle, FileRecord, InodeRecord,
@@ -41,14 +41,14 @@ impl ShardState<'_> {
         if let FileLifecycle::CrossLinked { .. } = file.lifecycle {
             return Ok(None);
         }
-        let (cached, former) = (CachedAttributes::of(file), file.cache_owner);
+        let (cached, former) = (CachedAttributes::from_file(file), file.cache_owner);
         if former != Some(cache_owner) {
             let mut file = file.clone();
             file.cache_owner = Some(cache_owner);
             if let (Some(former), FormerCacheOwner::MayExist) = (former, there)
                 && !planted(Bug::CarriedTwice)
             {
-                self.rewrite(former, id, None)?;
+                self.rewrite_cached(former, id, None)?;
             }
             self.put_over(id, stored.as_ref(), &InodeRecord::File(file))?;
         }
@@ -56,9 +56,13 @@ impl ShardState<'_> {
     }
 
     /// Stops caching the attributes of a file. The caller is about to write the record.
-    pub(crate) fn uncache(&mut self, id: InodeId, file: &mut FileRecord) -> Result<(), Fault> {
+    pub(crate) fn uncache_attributes(
+        &mut self,
+        id: InodeId,
+        file: &mut FileRecord,
+    ) -> Result<(), Fault> {
         match file.cache_owner.take() {
-            Some(former) => self.rewrite(former, id, None),
+            Some(former) => self.rewrite_cached(former, id, None),
             None => Ok(()),
         }
     }
@@ -79,15 +83,15 @@ impl ShardState<'_> {
         else {
             return Ok(());
         };
-        let now = CachedAttributes::of(new);
-        if CachedAttributes::of(old) == now || planted(Bug::CarrierNotUpdated) {
+        let now = CachedAttributes::from_file(new);
+        if CachedAttributes::from_file(old) == now || planted(Bug::CarrierNotUpdated) {
             return Ok(());
         }
-        self.rewrite(cache_owner, id, Some(now))
+        self.rewrite_cached(cache_owner, id, Some(now))
     }
 
     /// Replaces the attributes in a dentry, if it still exists. The scan covers one name hash.
-    fn rewrite(
+    fn rewrite_cached(
         &mut self,
         cache_owner: CacheOwner,
         id: InodeId,
@@ -98,7 +102,7 @@ impl ShardState<'_> {
             &keys::dentry_position(cache_owner.dir, cache_owner.hash),
         );
         let mut found = None;
-        visit(self.read().store, &range, |key, value| {
+        visit_range(self.read().store, &range, |key, value| {
             let record: DentryRecord = from_bytes(value)?;
             if record.inode() != Some(id) || record.cached.is_none() {
                 return Ok::<_, Fault>(ControlFlow::Continue(()));
@@ -122,7 +126,7 @@ impl StateReader<'_> {
             &keys::dentry_position(owner.dir, owner.hash),
         );
         let mut found = None;
-        visit(self.store, &range, |key, value| {
+        visit_range(self.store, &range, |key, value| {
             let record: DentryRecord = from_bytes(value)?;
             if record.inode() != Some(id) {
                 return Ok::<_, Fault>(ControlFlow::Continue(()));

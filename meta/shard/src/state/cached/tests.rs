@@ -219,7 +219,7 @@ fn update_picks_the_right_dentry_among_colliding_names() {
     set_attributes(&mut bench, b);
     let stat = bench.stat(b).unwrap();
     let cached = dentry(&bench, ROOT, "b").cached.unwrap();
-    assert_eq!(cached.attributes(b), stat);
+    assert_eq!(cached.to_attributes(b), stat);
     for (key, bytes) in neighbours {
         assert_eq!(bench.store.get(keys::DENTRIES, &key).unwrap(), Some(bytes));
     }

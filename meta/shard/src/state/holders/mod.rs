@@ -15,7 +15,7 @@ use eggs_machine::Fault;
 use eggs_proto::tree::{FileWatch, TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{InodeId, InodeKind, Time};
 
-use super::trees::{added, times};
+use super::trees::{add_multiple, adjust_count};
 use super::{NameCounts, ShardState, TreeDirty, bytes_of};
 use crate::keys;
 use crate::records::{FileHolders, FileRecord, InodeRecord, LocalHolder};
@@ -51,11 +51,11 @@ pub(crate) fn totals_of_file(record: &InodeRecord) -> TreeTotals {
 
 impl LocalHolder {
     /// What the directory counts for a file with these bytes.
-    pub(super) fn adds(&self, bytes: TreeSums) -> TreeTotals {
+    pub(super) fn totals_for(&self, bytes: TreeSums) -> TreeTotals {
         let none = TreeSums::default();
         TreeTotals {
-            current: times(none, bytes, self.current.into()),
-            old: times(none, bytes, self.old.into()),
+            current: add_multiple(none, bytes, self.current.into()),
+            old: add_multiple(none, bytes, self.old.into()),
         }
     }
 }
@@ -78,9 +78,9 @@ impl ShardState<'_> {
         for holder in &holders.local {
             let before = self.read().tree(holder.dir)?;
             let mut tree = before;
-            tree.direct = tree.direct.plus(holder.adds(growth));
+            tree.direct = tree.direct.plus(holder.totals_for(growth));
             self.put_tree(holder.dir, before, tree)?;
-            self.recount_growth(holder.dir, id, holder.adds(growth));
+            self.recount_growth(holder.dir, id, holder.totals_for(growth));
         }
         if !holders.watchers.is_empty() {
             self.mark_tree(id);
@@ -115,14 +115,14 @@ impl ShardState<'_> {
     ) -> Result<TreeSums, Fault> {
         let mut stands = false;
         let bytes = self.change_holders(file, |holders| {
-            let mut holder = holders.of(dir);
-            holder.current = added(holder.current, change.current);
-            holder.old = added(holder.old, change.old);
-            stands = holder.stands();
-            holders.set(holder);
+            let mut holder = holders.in_directory(dir);
+            holder.current = adjust_count(holder.current, change.current);
+            holder.old = adjust_count(holder.old, change.old);
+            stands = holder.is_referenced();
+            holders.set_holder(holder);
         })?;
         // A recount that was given up leaves its records behind.
-        if !stands && !self.recounts(dir) && self.read().tree_child(dir, file)?.is_some() {
+        if !stands && !self.is_recounting(dir) && self.read().tree_child(dir, file)?.is_some() {
             let key = keys::tree_child(dir, file);
             self.store.delete(keys::TREE_CHILDREN, &key);
         }

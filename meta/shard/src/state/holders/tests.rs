@@ -10,7 +10,7 @@ use eggs_proto::{InodeId, InodeKind, ShardId, Time};
 
 use crate::invariants::check;
 use crate::testing::{Bench, ROOT, directory_id, name};
-use crate::trees::{TreeWork, pending};
+use crate::trees::{TreeWork, pending_work};
 
 const SHARD: ShardId = ShardId(0);
 
@@ -34,7 +34,7 @@ fn totals(bench: &Bench) -> TreeTotals {
 }
 
 fn work(bench: &Bench) -> TreeWork {
-    pending(SHARD, &bench.store, 100).unwrap()
+    pending_work(SHARD, &bench.store, 100).unwrap()
 }
 
 fn watch(bench: &mut Bench, dir: InodeId, file: InodeId) -> TreeReport {
@@ -123,9 +123,9 @@ fn a_restored_shard_reports_and_watches_again() {
     let rows = bench.store.iter();
     for (table, key, value) in rows.filter(|(table, ..)| *table != crate::keys::TREE_WANTED) {
         let mut put = |table, key: &[u8], value: &[u8]| restored.put(table, key, value);
-        crate::restore::take(now, RestoredRow { table, key, value }, &mut put).unwrap();
+        crate::restore::restore_row(now, RestoredRow { table, key, value }, &mut put).unwrap();
     }
-    let work = pending(SHARD, &restored, 100).unwrap();
+    let work = pending_work(SHARD, &restored, 100).unwrap();
     assert_eq!((work.reports[0].child, work.reports[0].version), (own, now));
     assert_eq!(
         (work.wanted[0].file, work.wanted[0].version),

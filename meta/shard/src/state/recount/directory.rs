@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use super::RunningRecount;
 use crate::keys;
 use crate::records::{DentryRecord, DentryTarget, InodeRecord, LocalHolder, SnapshotRecord};
-use crate::state::trees::{added, times};
-use crate::state::{KeyRange, NameCounts, ShardState, TreeChild, TreeRecord, bytes_of, one};
+use crate::state::trees::{add_multiple, adjust_count};
+use crate::state::{KeyRange, NameCounts, ShardState, TreeChild, TreeRecord, bytes_of, unit_sums};
 
 /// A running recount of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,12 +125,12 @@ impl DirectoryRecount {
         self.dir
     }
 
-    fn covers(&self, part: DirectoryPart, key: &[u8]) -> bool {
+    fn has_counted(&self, part: DirectoryPart, key: &[u8]) -> bool {
         part < self.part || (part == self.part && *key <= *self.after)
     }
 
     /// The keys that are still to be counted in this part.
-    fn range(&self) -> KeyRange {
+    fn remaining_range(&self) -> KeyRange {
         let prefix = keys::inode(self.dir);
         let table: Table = match self.part {
             DirectoryPart::Dentries => keys::DENTRIES,
@@ -142,11 +142,11 @@ impl DirectoryRecount {
         } else {
             keys::after(&self.after)
         };
-        KeyRange::prefix(table, &prefix, from)
+        KeyRange::with_prefix(table, &prefix, from)
     }
 
     /// The corrected record of a child, or `None` if no name refers to it.
-    fn settled(&self, known: &TreeChild) -> Option<TreeChild> {
+    fn corrected_child(&self, known: &TreeChild) -> Option<TreeChild> {
         let names = known.names_counted_since(self.began);
         let settled = TreeChild {
             current: names.current,
@@ -154,7 +154,7 @@ impl DirectoryRecount {
             counted: None,
             ..*known
         };
-        settled.stands().then_some(settled)
+        settled.is_referenced().then_some(settled)
     }
 }
 
@@ -176,7 +176,7 @@ impl ShardState<'_> {
     }
 
     /// Returns true if a recount of this directory is running. It then needs to know each change.
-    pub(crate) fn recounts(&self, dir: InodeId) -> bool {
+    pub(crate) fn is_recounting(&self, dir: InodeId) -> bool {
         match &self.recount {
             Some(RunningRecount::Directory(recount)) => recount.dir == dir,
             Some(RunningRecount::Shard(_) | RunningRecount::File(_)) | None => false,
@@ -192,7 +192,7 @@ impl ShardState<'_> {
         let mut recount = self.recount.take();
         if let Some(RunningRecount::Directory(recount)) = &mut recount {
             for change in changes {
-                if recount.covers(change.part, &change.key) {
+                if recount.has_counted(change.part, &change.key) {
                     self.count_name(recount, change.counted, change.weight)?;
                 }
             }
@@ -211,7 +211,7 @@ impl ShardState<'_> {
     ) {
         if let Some(RunningRecount::Directory(recount)) = &mut self.recount
             && recount.dir == dir
-            && recount.covers(DirectoryPart::Children, &keys::tree_child(dir, child))
+            && recount.has_counted(DirectoryPart::Children, &keys::tree_child(dir, child))
         {
             recount.children = recount.children.minus(before).plus(after);
         }
@@ -226,7 +226,7 @@ impl ShardState<'_> {
     ) {
         if let Some(RunningRecount::Directory(recount)) = &mut self.recount
             && recount.dir == dir
-            && recount.covers(DirectoryPart::Children, &keys::tree_child(dir, file))
+            && recount.has_counted(DirectoryPart::Children, &keys::tree_child(dir, file))
         {
             recount.direct = recount.direct.plus(growth);
         }
@@ -255,12 +255,14 @@ impl ShardState<'_> {
         let mut left = records;
         loop {
             let copy = |key: &[u8], value: &[u8]| Ok((key.to_vec(), value.to_vec()));
-            let found = recount.range().read(self.store, left, copy)?;
+            let found = recount
+                .remaining_range()
+                .read_rows(self.store, left, copy)?;
             left -= found.len();
             for (key, value) in found {
                 match recount.part {
                     DirectoryPart::Dentries => {
-                        let counted = self.counted(&key, &from_bytes(&value)?)?;
+                        let counted = self.classify_dentry(&key, &from_bytes(&value)?)?;
                         self.count_name(recount, counted, CountChange::More)?;
                         if counted == CountedEntry::Nothing {
                             self.drop_placeholder(&key);
@@ -291,10 +293,10 @@ impl ShardState<'_> {
     }
 
     /// Classifies a dentry. A reservation without a matching transient file is not counted.
-    fn counted(&self, key: &[u8], dentry: &DentryRecord) -> Result<CountedEntry, Fault> {
+    fn classify_dentry(&self, key: &[u8], dentry: &DentryRecord) -> Result<CountedEntry, Fault> {
         if let (DentryTarget::Writer(file), None) = (dentry.target, dentry.lock) {
             let (dir, _, name) = keys::parse_dentry(key)?;
-            if self.read().reserves(file, dir, &name)?.is_none() {
+            if self.read().reserved_until(file, dir, &name)?.is_none() {
                 return Ok(CountedEntry::Nothing);
             }
         }
@@ -333,9 +335,9 @@ impl ShardState<'_> {
                 (inode, NameCounts { current, old })
             }
         };
-        let mut each = one(inode);
+        let mut each = unit_sums(inode);
         let key = keys::tree_child(recount.dir, inode);
-        if !recount.covers(DirectoryPart::Children, &key) {
+        if !recount.has_counted(DirectoryPart::Children, &key) {
             self.count_child(recount, inode, held)?;
         } else if !self.read().is_child(inode)
             && let Some(record) = self.read().inode(inode)?
@@ -343,8 +345,8 @@ impl ShardState<'_> {
             each = each.plus(bytes_of(&record));
         }
         let direct = &mut recount.direct;
-        direct.current = times(direct.current, each, held.current);
-        direct.old = times(direct.old, each, held.old);
+        direct.current = add_multiple(direct.current, each, held.current);
+        direct.old = add_multiple(direct.old, each, held.old);
         Ok(())
     }
 
@@ -359,8 +361,8 @@ impl ShardState<'_> {
         let known = self.read().tree_child(recount.dir, child)?;
         let mut record = known.unwrap_or_default();
         let mut names = record.names_counted_since(recount.began);
-        names.current = added(names.current, held.current);
-        names.old = added(names.old, held.old);
+        names.current = adjust_count(names.current, held.current);
+        names.old = adjust_count(names.old, held.old);
         record.counted = Some(names);
         self.put(keys::TREE_CHILDREN, &key, &record);
         Ok(())
@@ -377,17 +379,17 @@ impl ShardState<'_> {
             let CountedNames { current, old, .. } = known.names_counted_since(recount.began);
             let dir = recount.dir;
             let holder = LocalHolder { dir, current, old };
-            let bytes = self.change_holders(child, |holders| holders.set(holder))?;
-            recount.direct = recount.direct.plus(holder.adds(bytes));
+            let bytes = self.change_holders(child, |holders| holders.set_holder(holder))?;
+            recount.direct = recount.direct.plus(holder.totals_for(bytes));
             self.store.delete(keys::TREE_CHILDREN, key);
             return Ok(());
         }
-        let Some(settled) = recount.settled(known) else {
+        let Some(settled) = recount.corrected_child(known) else {
             self.store.delete(keys::TREE_CHILDREN, key);
             self.store.delete(keys::TREE_WANTED, key);
             return Ok(());
         };
-        recount.children = recount.children.plus(settled.adds(child));
+        recount.children = recount.children.plus(settled.totals_for(child));
         self.put(keys::TREE_CHILDREN, key, &settled);
         self.want_file(recount.dir, child);
         Ok(())

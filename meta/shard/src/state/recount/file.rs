@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{CountChange, RunningRecount};
 use crate::keys;
 use crate::records::{ExtentRecord, FileContent, FileLifecycle, InodeRecord};
-use crate::state::{KeyRange, ShardState, services, visit};
+use crate::state::{KeyRange, ShardState, block_services, visit_range};
 
 /// A running recount of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,14 +30,14 @@ impl FileRecount {
         self.file
     }
 
-    fn count(&mut self, record: &ExtentRecord, weight: CountChange) {
+    fn count_extent(&mut self, record: &ExtentRecord, weight: CountChange) {
         let extent = &record.extent;
         let sum = |sum: u64, part: u64| match weight {
             CountChange::More => sum.wrapping_add(part),
             CountChange::Less => sum.wrapping_sub(part),
         };
         self.physical_bytes = sum(self.physical_bytes, extent.physical_bytes());
-        let on_service = services(extent).filter(|on| Some(*on) == self.service);
+        let on_service = block_services(extent).filter(|on| Some(*on) == self.service);
         self.blocks = sum(self.blocks, on_service.count() as u64);
         if !extent.is_certified() {
             let sign = i32::from(weight == CountChange::More) * 2 - 1;
@@ -76,7 +76,7 @@ impl ShardState<'_> {
                     .after
                     .is_some_and(|last| record.extent.offset <= last)
             {
-                recount.count(record, weight);
+                recount.count_extent(record, weight);
             }
         }
     }
@@ -92,15 +92,15 @@ impl ShardState<'_> {
             Some(last) => keys::after(&keys::extent(recount.file, last)),
         };
         let (mut left, mut more) = (records, false);
-        let range = KeyRange::prefix(keys::EXTENTS, &prefix, from);
-        visit(self.store, &range, |key, value| {
+        let range = KeyRange::with_prefix(keys::EXTENTS, &prefix, from);
+        visit_range(self.store, &range, |key, value| {
             if left == 0 {
                 more = true;
                 return Ok::<_, Fault>(ControlFlow::Break(()));
             }
             left -= 1;
             let (_, offset) = keys::parse_extent(key)?;
-            recount.count(&from_bytes(value)?, CountChange::More);
+            recount.count_extent(&from_bytes(value)?, CountChange::More);
             recount.after = Some(offset);
             Ok(ControlFlow::Continue(()))
         })?;
@@ -113,7 +113,9 @@ impl ShardState<'_> {
     /// Counts the references of other shards. There are at most `LINKS_MAX`.
     fn count_references(&self, file: InodeId) -> Result<u32, Fault> {
         let range = KeyRange::under(keys::REFERENCES, &keys::inode(file));
-        Ok(range.read(self.store, usize::MAX, |_, _| Ok(()))?.len() as u32)
+        Ok(range
+            .read_rows(self.store, usize::MAX, |_, _| Ok(()))?
+            .len() as u32)
     }
 
     fn finish_file(&mut self, recount: &FileRecount) -> Result<(), Fault> {

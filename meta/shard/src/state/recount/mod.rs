@@ -72,7 +72,7 @@ impl RunningRecount {
 
 impl ShardState<'_> {
     /// Returns true if the running recount is for another inode. `None` stands for the whole shard.
-    pub(crate) fn counts_other_than(&self, inode: Option<InodeId>) -> bool {
+    pub(crate) fn is_recounting_other(&self, inode: Option<InodeId>) -> bool {
         self.recount
             .as_ref()
             .is_some_and(|recount| recount.inode() != inode)

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::{CountChange, RunningRecount};
 use crate::keys;
 use crate::records::{InodeRecord, ShardCounters};
-use crate::state::inodes::{add, subtract};
-use crate::state::{KeyRange, ShardState, visit};
+use crate::state::inodes::{count_inode, uncount_inode};
+use crate::state::{KeyRange, ShardState, visit_range};
 
 /// A running recount of a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,10 +41,10 @@ impl ShardRecount {
         };
         if counted {
             if let Some(old) = old {
-                subtract(&mut self.sums, old);
+                uncount_inode(&mut self.sums, old);
             }
             if let Some(new) = new {
-                add(&mut self.sums, new);
+                count_inode(&mut self.sums, new);
             }
         }
     }
@@ -72,7 +72,7 @@ impl ShardState<'_> {
             && self.shard == InodeId::ROOT.shard()
         {
             recount.place = RecountPosition::Inode(InodeId::ROOT.get());
-            add(&mut recount.sums, &root);
+            count_inode(&mut recount.sums, &root);
         }
         self.recount = Some(RunningRecount::Shard(recount));
         Ok(())
@@ -109,10 +109,10 @@ impl ShardState<'_> {
     ) -> Result<(), Fault> {
         let from = keys::after(&last.to_be_bytes());
         let (mut left, mut place) = (records, RecountPosition::Garbage(None));
-        let range = KeyRange::from(keys::INODES, from);
-        visit(self.store, &range, |key, value| {
+        let range = KeyRange::starting_at(keys::INODES, from);
+        visit_range(self.store, &range, |key, value| {
             let id = keys::parse_inode(key)?;
-            add(&mut recount.sums, &from_bytes(value)?);
+            count_inode(&mut recount.sums, &from_bytes(value)?);
             left = left.saturating_sub(1);
             if left > 0 {
                 return Ok::<_, Fault>(ControlFlow::Continue(()));
@@ -131,8 +131,8 @@ impl ShardState<'_> {
         records: usize,
     ) -> Result<bool, Fault> {
         let from = last.map_or_else(Vec::new, |last| keys::after(&keys::garbage(last)));
-        let range = KeyRange::from(keys::GARBAGE, from);
-        let blocks = range.read(self.store, records.max(1), |key, _| {
+        let range = KeyRange::starting_at(keys::GARBAGE, from);
+        let blocks = range.read_rows(self.store, records.max(1), |key, _| {
             keys::parse_garbage(key)
         })?;
         let counted = blocks.len();

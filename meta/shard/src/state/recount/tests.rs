@@ -271,7 +271,7 @@ fn a_directory_in_use_is_counted_exactly() {
         crowd.bench.stay_broken(); // they fail until the recount ends
         while crowd.bench.serve(ShardChange::Repair(repair.clone())) == UNFINISHED {
             pieces += 1;
-            repair = repair.next().unwrap();
+            repair = repair.continuation().unwrap();
             for _ in 0..crowd.random.below(6) {
                 crowd.act();
             }
@@ -314,7 +314,7 @@ fn a_file_in_use_is_counted_exactly() {
     let mut repair = ShardRepair::File { file: file.file };
     let mut next = 0;
     while bench.serve(ShardChange::Repair(repair.clone())) == UNFINISHED {
-        repair = repair.next().unwrap();
+        repair = repair.continuation().unwrap();
         // One extent that the recount has passed, and one that it has not.
         for at in [next, 39 - next] {
             let offset = at as u64 * crate::testing::EXTENT_SIZE;
@@ -343,7 +343,7 @@ fn only_one_recount_runs_at_a_time() {
     assert_eq!(send(ShardRepair::Recount { shard, from }), changed);
     let from = RecountFrom::Beginning;
     assert_eq!(send(ShardRepair::Recount { shard, from }), UNFINISHED);
-    assert_eq!(send(directory.next().unwrap()), changed);
+    assert_eq!(send(directory.continuation().unwrap()), changed);
     bench.repair(&directory);
     let nothing = bench.serve(ShardChange::Repair(ShardRepair::GoOn { inode: file }));
     assert_eq!(

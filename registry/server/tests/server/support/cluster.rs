@@ -1,6 +1,6 @@
 //! The other processes of a cluster, as the registry sees them.
 
-use eggs_cluster::{ClusterClient, Condition, Member, announce};
+use eggs_cluster::{ClusterClient, Condition, Member, announce_process};
 use eggs_proto::registry::{ClaimName, ServiceRegistration, ServiceReport};
 use eggs_proto::{
     BlockServiceId, FailureDomainId, GroupId, NodeId, ProcessRole, ServiceKey, StorageClass,
@@ -111,7 +111,7 @@ pub async fn bind(registry: &ClusterClient, node: NodeId) {
     match node.role() {
         ProcessRole::Shard | ProcessRole::Cdc => {
             registry
-                .registry(
+                .call_registry(
                     ClaimName {
                         node,
                         incarnation: 1,
@@ -135,7 +135,7 @@ pub fn announce_all(
         let (registry, stop) = (registry.clone(), stop.clone());
         tokio::spawn(async move {
             bind(&registry, member.node).await;
-            announce(registry, member, move || condition.clone(), stop).await;
+            announce_process(registry, member, move || condition.clone(), stop).await;
         });
     }
 }

@@ -47,7 +47,7 @@ mod tests {
     fn rounds(load: &mut LoadMonitor, (changed, read): (u64, u64), count: u32) -> Vec<bool> {
         let mut done = load.before;
         let round = |_| {
-            done = done.and(RowCounts { changed, read });
+            done = done.plus(RowCounts { changed, read });
             load.is_idle(done)
         };
         (0..count).map(round).collect()

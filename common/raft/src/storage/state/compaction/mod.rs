@@ -36,7 +36,7 @@ pub(crate) struct CompactionPolicy {
 
 impl CompactionPolicy {
     /// Adjusts the triggers to the load. Call it once per round.
-    pub(crate) fn adjust(&mut self, state: &Arc<StateDb>) {
+    pub(crate) fn adjust_triggers(&mut self, state: &Arc<StateDb>) {
         let idle = self.load.is_idle(state.row_counts());
         if self.changing.as_ref().is_some_and(|it| !it.is_finished()) {
             return;

@@ -16,7 +16,9 @@ fn flush(state: &StateDb, times: u64) {
         for table in TABLES.map(|spec| spec.table).into_iter().chain([REPLIES]) {
             changes.set(table, &n.to_be_bytes(), Some(b"row"));
         }
-        state.append(GroupId(7), changes, log_id(n)).unwrap();
+        state
+            .append_changes(GroupId(7), changes, log_id(n))
+            .unwrap();
         state.flush_blocking().unwrap();
     }
 }
@@ -92,15 +94,15 @@ async fn idle_node_compacts_and_then_restores_its_triggers() {
     flush(&state, FILES_WHEN_BUSY - 1);
     let mut compaction = CompactionPolicy::default();
     for _ in 1..IDLE_ROUNDS {
-        compaction.adjust(&state);
+        compaction.adjust_triggers(&state);
     }
     assert!(compaction.changing.is_none(), "not calm yet");
-    compaction.adjust(&state);
+    compaction.adjust_triggers(&state);
     compaction.changing.take().unwrap().await.unwrap();
     assert!(state.compacted_early.lock().contains(&table));
     let late = TABLES.map(|spec| TriggerChange::Late(spec.table));
     eventually("merged", || state.trigger_changes(true) == late);
-    compaction.adjust(&state);
+    compaction.adjust_triggers(&state);
     compaction.changing.take().unwrap().await.unwrap();
     assert!(state.compacted_early.lock().is_empty());
 }
@@ -121,12 +123,12 @@ async fn heavy_reads_delay_compaction() {
     };
     for _ in 0..2 * IDLE_ROUNDS {
         read(BUSY_READ);
-        compaction.adjust(&state);
+        compaction.adjust_triggers(&state);
     }
     assert!(compaction.changing.is_none(), "somebody waits");
     for _ in 0..IDLE_ROUNDS {
         read(BUSY_READ - 1);
-        compaction.adjust(&state);
+        compaction.adjust_triggers(&state);
     }
     compaction.changing.take().unwrap().await.unwrap();
 }
@@ -140,9 +142,11 @@ fn load_is_counted_in_rows() {
         changes.set(TABLES[0].table, &[key], Some(b"row"));
     }
     state
-        .append(GroupId(7), changes.clone(), log_id(1))
+        .append_changes(GroupId(7), changes.clone(), log_id(1))
         .unwrap();
-    state.append(GroupId(9), changes, log_id(1)).unwrap();
+    state
+        .append_changes(GroupId(9), changes, log_id(1))
+        .unwrap();
     let (changed, read) = (60, 0);
     assert_eq!(state.row_counts(), RowCounts { changed, read });
     let keys: Vec<Vec<u8>> = (0..30u8).map(|key| vec![key]).collect();

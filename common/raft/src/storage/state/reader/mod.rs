@@ -55,7 +55,7 @@ impl<'a> GroupReader<'a> {
         index: u64,
     ) -> Option<Self> {
         let reader = Self::new(state, group, slot);
-        let recent = reader.begin();
+        let recent = reader.begin_read();
         let has_applied = recent
             .applied_index
             .is_some_and(|applied_index| applied_index >= index);
@@ -64,11 +64,12 @@ impl<'a> GroupReader<'a> {
     }
 
     /// The cached value of a row; `None` if the store must be read.
-    fn known(&self, table: Table, key: &[u8]) -> Option<Option<Vec<u8>>> {
+    fn cached_value(&self, table: Table, key: &[u8]) -> Option<Option<Vec<u8>>> {
         match self.snapshot.get() {
             None => {
                 let mut lock = self.lock.borrow_mut();
-                lock.get_or_insert_with(|| self.begin()).get(table, key)
+                lock.get_or_insert_with(|| self.begin_read())
+                    .get(table, key)
             }
             Some(snapshot) => {
                 let mut recent = self.slot.lock();
@@ -81,7 +82,7 @@ impl<'a> GroupReader<'a> {
         }
     }
 
-    fn begin(&self) -> MutexGuard<'a, GroupCache> {
+    fn begin_read(&self) -> MutexGuard<'a, GroupCache> {
         let mut recent = self.slot.lock();
         recent.counts.read += 1;
         recent
@@ -89,9 +90,9 @@ impl<'a> GroupReader<'a> {
 
     fn snapshot(&self) -> &ReaderSnapshot<'a> {
         self.snapshot.get_or_init(|| {
-            let recent = self.lock.take().unwrap_or_else(|| self.begin());
+            let recent = self.lock.take().unwrap_or_else(|| self.begin_read());
             ReaderSnapshot {
-                view: GroupView::at(self.state, self.group, &recent),
+                view: GroupView::capture_locked(self.state, self.group, &recent),
                 changes: recent.changes,
             }
         })
@@ -100,14 +101,14 @@ impl<'a> GroupReader<'a> {
 
 impl StoreRead for GroupReader<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        if let Some(known) = self.known(table, key) {
+        if let Some(known) = self.cached_value(table, key) {
             return Ok(known);
         }
         let snapshot = self.snapshot();
         let value = snapshot.view.get(table, key)?;
         let mut recent = self.slot.lock();
         if recent.changes == snapshot.changes {
-            recent.rows.offer(table, key, value.as_deref());
+            recent.rows.offer_row(table, key, value.as_deref());
         }
         Ok(value)
     }

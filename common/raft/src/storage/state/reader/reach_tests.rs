@@ -37,7 +37,7 @@ fn obey(state: &StateDb, entry: u64) {
 fn install(state: &StateDb, entry: u64, is_done: bool) {
     state.write_pending(GROUP).unwrap();
     let (mut batch, note) = (WriteBatch::default(), group_key(GROUP, INSTALLING));
-    let raft = state.raft().unwrap();
+    let raft = state.raft_family().unwrap();
     if is_done {
         state.put_changes(&mut batch, GROUP, &row(entry)).unwrap();
         state
@@ -81,7 +81,9 @@ fn read_at_index_never_sees_older_state() {
                 }
                 _ => {
                     entry += 1;
-                    state.append(GROUP, row(entry), log_id(entry)).unwrap();
+                    state
+                        .append_changes(GROUP, row(entry), log_id(entry))
+                        .unwrap();
                     assert_eq!(slot.applied_index(), Some(entry));
                 }
             }
@@ -113,7 +115,7 @@ fn applied_index_never_decreases() {
     let state = open_state(dir.path());
     let slot = &state.slot(GROUP);
     let done = &AtomicBool::new(false);
-    state.append(GROUP, row(1), log_id(1)).unwrap();
+    state.append_changes(GROUP, row(1), log_id(1)).unwrap();
     thread::scope(|scope| {
         for _ in 0..3 {
             let state = &state;
@@ -130,7 +132,9 @@ fn applied_index_never_decreases() {
         for entry in 2..20_000 {
             match entry % 5 {
                 0 => obey(&state, entry),
-                _ => state.append(GROUP, row(entry), log_id(entry)).unwrap(),
+                _ => state
+                    .append_changes(GROUP, row(entry), log_id(entry))
+                    .unwrap(),
             }
         }
         done.store(true, Ordering::Relaxed);

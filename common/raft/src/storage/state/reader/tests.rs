@@ -46,7 +46,7 @@ fn change(state: &StateDb, dice: &mut StdRng, changes: Changes, entry: u64) {
         state.put_changes(&mut batch, GROUP, &changes).unwrap();
         state.write_around(GROUP, batch).unwrap();
     } else {
-        state.append(GROUP, changes, log_id(entry)).unwrap();
+        state.append_changes(GROUP, changes, log_id(entry)).unwrap();
     }
     if dice.random_bool(0.1) {
         state.write_pending(GROUP).unwrap();
@@ -116,7 +116,7 @@ fn readers_never_see_a_partial_entry() {
         }
         changes
     };
-    state.append(GROUP, all(0), log_id(1)).unwrap();
+    state.append_changes(GROUP, all(0), log_id(1)).unwrap();
     let read = |dice: &mut StdRng| {
         let reader = GroupReader::new(&state, GROUP, &slot);
         let mut seen = Vec::new();

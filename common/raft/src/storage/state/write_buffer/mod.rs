@@ -35,13 +35,13 @@ pub(super) struct WriteBuffer {
 
 impl WriteBuffer {
     /// Adds the changes of one entry. Returns true if the buffer must be written.
-    pub(super) fn add(&mut self, changes: Changes, applied: LogId) -> bool {
+    pub(super) fn add_changes(&mut self, changes: Changes, applied: LogId) -> bool {
         let sizes = changes
             .iter()
             .map(|(_, key, value)| key.len() + value.map_or(0, <[u8]>::len));
         let size: usize = sizes.sum();
         // Each read would have to check a deleted range.
-        let drops = changes.spans().next().is_some();
+        let drops = changes.dropped_spans().next().is_some();
         self.bytes += size;
         self.entries += 1;
         self.changes.merge(changes);

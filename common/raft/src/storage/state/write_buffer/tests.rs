@@ -73,25 +73,27 @@ fn readers_see_buffered_writes() {
         for entry in 1..200 {
             let changes = drawn(dice);
             model.commit(&changes);
-            state.append(GROUP, changes, index(entry)).unwrap();
-            state.append(GroupId(8), drawn(dice), index(1)).unwrap();
+            state.append_changes(GROUP, changes, index(entry)).unwrap();
+            state
+                .append_changes(GroupId(8), drawn(dice), index(1))
+                .unwrap();
             match dice.random_range(0..10) {
                 0 => state.write_pending(GROUP).unwrap(),
-                1 => held.push((GroupView::moment(&state, GROUP), model.clone(), entry)),
+                1 => held.push((GroupView::capture(&state, GROUP), model.clone(), entry)),
                 2 if dice.random_bool(0.2) => state.flush_blocking().unwrap(),
                 _ => {}
             }
             for view in [
                 GroupView::newest(&state, GROUP),
-                GroupView::moment(&state, GROUP),
+                GroupView::capture(&state, GROUP),
             ] {
                 assert_same(&view, &model);
-                assert_eq!(view.applied().unwrap().last, Some(index(entry)));
+                assert_eq!(view.applied_state().unwrap().last, Some(index(entry)));
             }
         }
         for (view, model, entry) in &held {
             assert_same(view, model);
-            assert_eq!(view.applied().unwrap().last, Some(index(*entry)));
+            assert_eq!(view.applied_state().unwrap().last, Some(index(*entry)));
         }
     }
 }
@@ -111,11 +113,15 @@ fn a_crash_leaves_the_state_after_a_whole_entry() {
                 let changes = drawn(dice);
                 model.commit(&changes);
                 after.insert(Some(entry), model.clone());
-                state.append(GROUP, changes, index(entry)).unwrap();
+                state.append_changes(GROUP, changes, index(entry)).unwrap();
             }
         }
         let state = open_state(dir.path());
-        let last = state.applied(GROUP).unwrap().last.map(|last| last.index());
+        let last = state
+            .applied_state(GROUP)
+            .unwrap()
+            .last
+            .map(|last| last.index());
         assert!(last.unwrap_or(0) + ENTRIES_MAX as u64 > entries);
         assert_same(&GroupView::newest(&state, GROUP), &after[&last]);
     }
@@ -129,17 +135,17 @@ fn flush_keeps_all_rows_and_the_buffer_is_bounded() {
         let state = open_state(dir.path());
         let mut changes = Changes::default();
         changes.set(table, b"small", Some(b"1"));
-        state.append(GROUP, changes, index(1)).unwrap();
+        state.append_changes(GROUP, changes, index(1)).unwrap();
         state.flush_blocking().unwrap();
         let mut changes = Changes::default();
         changes.set(table, b"large", Some(&[7; BYTES_MAX]));
-        state.append(GroupId(8), changes, index(1)).unwrap();
+        state.append_changes(GroupId(8), changes, index(1)).unwrap();
     }
     let state = open_state(dir.path());
     for (group, key) in [(GROUP, &b"small"[..]), (GroupId(8), b"large")] {
         let view = GroupView::newest(&state, group);
         assert!(view.get(table, key).unwrap().is_some(), "{group}");
-        assert_eq!(view.applied().unwrap().last, Some(index(1)));
+        assert_eq!(view.applied_state().unwrap().last, Some(index(1)));
     }
 }
 
@@ -150,7 +156,7 @@ fn checkpoint_replaces_buffered_writes() {
     let table = TABLES[0].table;
     let mut changes = Changes::default();
     changes.set(table, b"old", Some(b"1"));
-    state.append(GROUP, changes, index(1)).unwrap();
+    state.append_changes(GROUP, changes, index(1)).unwrap();
     let kept = |key: &[u8]| {
         let slot = state.slot(GROUP);
         let read = || {
@@ -162,18 +168,18 @@ fn checkpoint_replaces_buffered_writes() {
     };
     assert_eq!((kept(b"old"), kept(b"new")), (Some(b"1".to_vec()), None));
     let mut chunk = RowChunk::default();
-    chunk.push(table.0, b"new", b"2");
+    chunk.push_row(table.0, b"new", b"2");
     let mut writer = ChunkWriter::create(state.staging.join("7")).unwrap();
-    writer.push(&chunk.take()).unwrap();
+    writer.write_chunk(&chunk.take_bytes()).unwrap();
     let staged = writer.finish().unwrap();
     let applied = AppliedState {
         last: Some(index(9)),
         ..AppliedState::default()
     };
-    state.install(GROUP, &staged, &applied).unwrap();
+    state.install_checkpoint(GROUP, &staged, &applied).unwrap();
     let view = GroupView::newest(&state, GROUP);
     let wanted = [(b"new".to_vec(), b"2".to_vec())];
     assert_eq!(rows(&view, table, ScanDirection::Forward), wanted);
-    assert_eq!(view.applied().unwrap().last, Some(index(9)));
+    assert_eq!(view.applied_state().unwrap().last, Some(index(9)));
     assert_eq!((kept(b"old"), kept(b"new")), (None, Some(b"2".to_vec())));
 }

@@ -11,7 +11,7 @@ use eggs_proto::{
 };
 
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::ops::write::last_content::{LastProofs, growth, take, verify_last};
+use crate::ops::write::last_content::{LastProofs, growth_of, take_content, verify_last};
 use crate::prepare::PrepareContext;
 use crate::records::{FileRecord, InodeRecord};
 use crate::result::OpResult;
@@ -29,7 +29,7 @@ impl Operation for CommitContent {
         match &self.change {
             ContentChange::Append(_) => Self::GROWTH,
             ContentChange::Extend { content, .. } | ContentChange::Replace { content, .. } => {
-                growth(&content.last)
+                growth_of(&content.last)
             }
         }
     }
@@ -45,7 +45,7 @@ impl Operation for CommitContent {
 
     fn apply(self, state: &mut ShardState<'_>, proved: LastProofs) -> OpResult<CommittedFile> {
         let id = self.file;
-        let (before, mut after) = open(state, &self)?;
+        let (before, mut after) = open_file(state, &self)?;
         after.content = match self.change {
             ContentChange::Append(bytes) => state.append_inline(id, &before, &bytes)?,
             ContentChange::Extend {
@@ -54,7 +54,7 @@ impl Operation for CommitContent {
                 content,
             } => {
                 check_base(id, &before, base)?;
-                let tail = take(state, content, proved)?;
+                let tail = take_content(state, content, proved)?;
                 check_tail(&before, start, tail.size())?;
                 state.replace_tail(id, &before, start, tail)?
             }
@@ -69,14 +69,14 @@ impl Operation for CommitContent {
                     return Err(Refusal::NotDirectory.into());
                 }
                 let replacement = Replacement {
-                    content: take(state, content, proved)?,
+                    content: take_content(state, content, proved)?,
                     place: &place,
                     old: old_content(&before, keep, state.steady),
                 };
                 return state.replace_content(id, &before, after, replacement);
             }
         };
-        let attributes = after.shown(id);
+        let attributes = after.to_stat(id);
         state.put_over(
             id,
             Some(&InodeRecord::File(before)),
@@ -90,7 +90,10 @@ impl Operation for CommitContent {
 }
 
 /// The file as it is, and with the times of this change.
-fn open(state: &mut ShardState<'_>, commit: &CommitContent) -> OpResult<(FileRecord, FileRecord)> {
+fn open_file(
+    state: &mut ShardState<'_>,
+    commit: &CommitContent,
+) -> OpResult<(FileRecord, FileRecord)> {
     let id = commit.file;
     let (before, mut after) = match commit.draft {
         None => {

@@ -20,7 +20,7 @@ impl Operation for EndDraft {
         }
         let fate = match self.fate {
             DraftFate::SetAside => DraftFate::SetAside,
-            DraftFate::Show => match state.obstacle(self.file, &terms)? {
+            DraftFate::Show => match state.draft_obstacle(self.file, &terms)? {
                 None => DraftFate::Show,
                 Some(Refusal::NotFound) => DraftFate::SetAside,
                 Some(refusal) => return Err(refusal.into()),

@@ -34,7 +34,7 @@ impl Operation for ConvertExtent {
         let mut scratch = OpenTransient::open(state, self.scratch, self.cookie)?;
         let mut new = new_encoding(state.read(), scratch.id)?;
         let old = old_encoding(state.read(), &self, new.extent.size)?;
-        let sharers = sharers(state.read(), &self, old)?;
+        let sharers = find_sharers(state.read(), &self, old)?;
         state.free_reserved(scratch.id, &mut scratch.transient)?;
         state.remove_extent(scratch.id, 0)?;
         state.remove_inode(scratch.id)?;
@@ -46,7 +46,7 @@ impl Operation for ConvertExtent {
             let old = &sharer.record.extent;
             (new.extent.offset, new.extent.size) = (old.offset, old.size);
             state.forward_extent(sharer.id, old, std::slice::from_ref(&new.extent))?;
-            state.give_up_extent(sharer.id, &sharer.record)?;
+            state.release_extent(sharer.id, &sharer.record)?;
             state.put_fresh_extent(sharer.id, &new)?;
         }
         for sharer in &sharers {
@@ -99,7 +99,7 @@ fn old_encoding(
 }
 
 /// All extents with the old blocks. One that uses more of their bytes keeps them.
-fn sharers(
+fn find_sharers(
     read: StateReader<'_>,
     request: &ConvertExtent,
     old: ExtentRecord,
