@@ -139,7 +139,7 @@ class TwoHosts:
         os.close(descriptor.number)
         self.note_acknowledgement(descriptor)
 
-    def add_name(self, call, host, source, to, may_replace):
+    def hard_link(self, call, host, source, to, may_replace):
         """Returns true if `to` has become a new name of the file."""
         error, _ = outcome(call, self.roots[host] / source, self.roots[host] / to)
         is_taken = to in self.files and not may_replace
@@ -151,12 +151,12 @@ class TwoHosts:
 
     @step(host=HOSTS, source=NAMES, to=NAMES, flags=[0, calls.NOREPLACE])
     def rename(self, host, source, to, flags):
-        if self.add_name(lambda *paths: calls.rename(*paths, flags), host, source, to, not flags):
+        if self.hard_link(lambda *paths: calls.rename(*paths, flags), host, source, to, not flags):
             del self.files[source]
 
     @step(host=HOSTS, source=NAMES, to=NAMES)
     def link(self, host, source, to):
-        self.add_name(os.link, host, source, to, may_replace=False)
+        self.hard_link(os.link, host, source, to, may_replace=False)
 
     @step(host=HOSTS, name=NAMES)
     def unlink(self, host, name):

@@ -1,6 +1,6 @@
 //! Moves files from flash to HDD at the age that the policy of their directory gives (ADR 61).
 //!
-//! **Invariant:** a round may stop anywhere. Blocks move with the steps of healing, so an extent
+//! **Invariant:** a round may stop anywhere. Blocks move with the steps of repair, so an extent
 //! keeps its redundancy. The next round finds the rest by the classes of their disks.
 
 use std::collections::BTreeMap;
@@ -12,11 +12,11 @@ use eggs_proto::shard::{AssignToHdd, ChangeCounts, Usage};
 use eggs_proto::{Extent, InodeId, InodeKind, Refusal, ShardId, StorageClass, Time};
 
 use crate::control::WorkControl;
-use crate::healer::ScrubCluster;
 use crate::planning::{AgeingStep, SettledShard, blocks_of};
 use crate::position_file::PositionFile;
+use crate::repairer::ScrubCluster;
 use crate::shard_reader::{InodeList, extent_at, is_outdated, read_extents, read_usages};
-use crate::stats::HealStats;
+use crate::stats::RepairStats;
 
 /// Directories or files per query.
 const PAGE: u32 = 1024;
@@ -34,9 +34,9 @@ pub(crate) type AgeingMemory = BTreeMap<ShardId, (SettledShard, Option<Time>)>;
 /// One walk through the directories of this collector's shards.
 pub(crate) struct AgeingRound<'a, H> {
     client: &'a Client,
-    healer: &'a H,
+    repairer: &'a H,
     work: &'a WorkControl,
-    stats: HealStats,
+    stats: RepairStats,
     /// Bytes of extents that could not move.
     stuck: u64,
     /// Time spent on moving blocks, and on waiting.
@@ -48,12 +48,12 @@ pub(crate) struct AgeingRound<'a, H> {
 }
 
 impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
-    pub(crate) fn new(client: &'a Client, healer: &'a H, work: &'a WorkControl) -> Self {
+    pub(crate) fn new(client: &'a Client, repairer: &'a H, work: &'a WorkControl) -> Self {
         Self {
             client,
-            healer,
+            repairer,
             work,
-            stats: HealStats::default(),
+            stats: RepairStats::default(),
             stuck: 0,
             moving: Duration::ZERO,
             next_due: None,
@@ -68,11 +68,11 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
         position: &PositionFile,
         memory: &mut AgeingMemory,
     ) -> Duration {
-        let (began, healer) = (Instant::now(), self.healer);
-        let now = healer
+        let (began, repairer) = (Instant::now(), self.repairer);
+        let now = repairer
             .current_map()
             .await
-            .unwrap_or_else(|_| healer.map())
+            .unwrap_or_else(|_| repairer.map())
             .time;
         let first = position.load();
         let (usages, counts) = self.read_usages().await;
@@ -81,7 +81,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
             self.moving += POLICY_DELAY;
             tokio::time::sleep(POLICY_DELAY).await;
         }
-        let map = healer.map();
+        let map = repairer.map();
         let flash = map
             .services
             .iter()
@@ -89,7 +89,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
         let flash_disks = flash.count();
         for shard in ShardId::all()
             .skip(first)
-            .filter(|shard| healer.is_mine(*shard))
+            .filter(|shard| repairer.is_mine(*shard))
         {
             let Some(usage) = usages.get(&shard).filter(|usage| usage.directories > 0) else {
                 continue;
@@ -119,7 +119,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                 old.max(self.stuck)
             }
         });
-        let HealStats { blocks, bytes, .. } = self.stats;
+        let RepairStats { blocks, bytes, .. } = self.stats;
         if blocks > 0 {
             tracing::info!(blocks, bytes, "moved old files to HDD");
         }
@@ -133,7 +133,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     /// The counters of the shards that answer, and the sum of their counts of changes.
     async fn read_usages(&mut self) -> (BTreeMap<ShardId, Usage>, ChangeCounts) {
         let (mut usages, mut counts) = (BTreeMap::new(), ChangeCounts::default());
-        for (shard, answer) in read_usages(self.healer).await {
+        for (shard, answer) in read_usages(self.repairer).await {
             let noted = answer.map(|usage: Usage| {
                 counts = counts.plus(usage.counts);
                 usages.insert(shard, usage);
@@ -157,7 +157,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     async fn visit_shard(&mut self, shard: ShardId, now: Time) -> Result<(), ClientError> {
         let mut pages = InodeList::Directories.pages(shard, PAGE);
         while pages.has_more {
-            for dir in pages.read_next(self.healer).await? {
+            for dir in pages.read_next(self.repairer).await? {
                 let result = self.visit_directory(dir, now).await;
                 self.record_result(dir, result);
             }
@@ -202,7 +202,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     async fn move_file(&mut self, file: InodeId) -> Result<(), ClientError> {
         let mut next = Some(0);
         while let Some(offset) = next {
-            let (page, rest) = read_extents(self.healer, file, offset).await?;
+            let (page, rest) = read_extents(self.repairer, file, offset).await?;
             next = rest;
             for extent in page {
                 let (began, size, failures) = (Instant::now(), extent.size, self.stats.failures);
@@ -224,7 +224,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     async fn move_extent(&mut self, file: InodeId, mut extent: Extent) -> Result<(), ClientError> {
         let offset = extent.offset;
         for _ in 0..=blocks_of(&extent).len() {
-            let step = AgeingStep::for_extent(&self.healer.map(), &extent);
+            let step = AgeingStep::for_extent(&self.repairer.map(), &extent);
             self.is_unsettled |= step != AgeingStep::Done;
             match step {
                 AgeingStep::Done => return Ok(()),
@@ -239,7 +239,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                 }
                 AgeingStep::Move(indexes) => {
                     let moved = self.client.move_blocks(file, &extent, &indexes, &[]).await;
-                    if moved.is_err() && is_outdated(self.healer, file, &extent).await {
+                    if moved.is_err() && is_outdated(self.repairer, file, &extent).await {
                         return Err(Refusal::Changed.into());
                     }
                     let moved = moved?;
@@ -248,7 +248,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                     self.work.throttle_transfer(2 * moved.bytes).await; // read and written
                 }
             }
-            extent = extent_at(self.healer, file, offset)
+            extent = extent_at(self.repairer, file, offset)
                 .await?
                 .ok_or(Refusal::Changed)?;
         }

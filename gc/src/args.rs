@@ -27,13 +27,13 @@ pub struct Args {
     pub interval_ms: u64,
     /// Milliseconds between searches for lost blocks
     #[arg(long, default_value_t = 15_000, value_parser = clap::value_parser!(u64).range(100..=3_600_000))]
-    pub heal_interval_ms: u64,
+    pub repair_interval_ms: u64,
     /// Seconds without a heartbeat after which the blocks of a disk are rebuilt on other disks
     #[arg(long, default_value_t = 600)]
-    pub heal_after_s: u64,
+    pub repair_after_s: u64,
     /// Limit for the network traffic of rebuilding blocks, in MB per second; 0 for no limit
     #[arg(long, default_value_t = 600)]
-    pub heal_mb_per_s: u64,
+    pub repair_mb_per_s: u64,
     /// Limit for rebalancing disks and moving old files to HDD, in MB per second; 0 disables both
     #[arg(long, default_value_t = 50)]
     pub balance_mb_per_s: u64,

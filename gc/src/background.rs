@@ -1,4 +1,4 @@
-//! The background loops besides collection: they heal, balance and scrub.
+//! The background loops besides collection: they repair, balance and scrub.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -14,11 +14,11 @@ use crate::ageing::{AgeingMemory, AgeingRound};
 use crate::balance;
 use crate::census::Wakeups;
 use crate::control::WorkControl;
-use crate::heal;
-use crate::healer::{RemoteHealCluster, ScrubCluster as _};
 use crate::metrics::{GcMetrics, timestamp};
 use crate::planning::{RecentAttempts, ServerProbes};
 use crate::position_file::PositionFile;
+use crate::repair;
+use crate::repairer::{RemoteRepairCluster, ScrubCluster as _};
 use crate::reported;
 use crate::scrub::{ScrubPosition, bytes_from, scrub_batch};
 use crate::stats::ScrubStats;
@@ -34,26 +34,26 @@ const BALANCE_ROUND_MAX: Duration = Duration::from_secs(3600);
 const AGEING_REST_FACTOR: u32 = 9;
 const AGEING_REST_MAX: Duration = Duration::from_secs(86_400);
 
-pub(crate) async fn heal_loop(
+pub(crate) async fn repair_loop(
     client: &Client,
     args: &Args,
     work: &WorkControl,
     metrics: &GcMetrics,
     wakeups: &Wakeups,
 ) {
-    let healer = RemoteHealCluster::new(client, args.node(), work);
-    let patience = Duration::from_secs(args.heal_after_s);
-    let interval = Duration::from_millis(args.heal_interval_ms);
-    let (mut memory, mut complained) = (heal::HealMemory::default(), false);
+    let repairer = RemoteRepairCluster::new(client, args.node(), work);
+    let timeout = Duration::from_secs(args.repair_after_s);
+    let interval = Duration::from_millis(args.repair_interval_ms);
+    let (mut memory, mut complained) = (repair::RepairMemory::default(), false);
     loop {
         let began = Instant::now();
-        let stats = heal::run_pass(&healer, patience, &mut memory).await;
+        let stats = repair::run_pass(&repairer, timeout, &mut memory).await;
         metrics.record_repair(&stats);
         if stats.blocks > 0 {
             let took_ms = began.elapsed().as_millis() as u64;
             let (blocks, bytes, waiting) = (stats.blocks, stats.bytes, stats.waiting);
             let files = stats.files;
-            tracing::info!(files, blocks, bytes, waiting, took_ms, "healed");
+            tracing::info!(files, blocks, bytes, waiting, took_ms, "repaired");
         }
         // Log only the first failure in a row.
         if let (Some(failure), false) = (&stats.failure, complained) {
@@ -73,14 +73,14 @@ pub(crate) async fn heal_loop(
     }
 }
 
-pub(crate) async fn heal_reported_loop(
+pub(crate) async fn repair_reported_loop(
     client: &Client,
     args: &Args,
     work: &WorkControl,
     metrics: &GcMetrics,
     wakeups: &Wakeups,
 ) {
-    let healer = RemoteHealCluster::new(client, args.node(), work);
+    let repairer = RemoteRepairCluster::new(client, args.node(), work);
     let interval = Duration::from_millis(args.report_interval_ms);
     let (began, mut attempts) = (Instant::now(), RecentAttempts::default());
     loop {
@@ -88,13 +88,13 @@ pub(crate) async fn heal_reported_loop(
         match client.call_registry(ListDamageReporters).await {
             Ok(servers) => {
                 let stats =
-                    reported::run_round(&healer, &servers, &mut attempts, began.elapsed()).await;
+                    reported::run_round(&repairer, &servers, &mut attempts, began.elapsed()).await;
                 metrics.record_reported(&stats);
                 if stats.damaged > 0 {
                     wakeups.census.notify_one();
-                    let (damaged, healed) = (stats.damaged, stats.healed.blocks);
-                    let failure = stats.healed.failure.as_deref().unwrap_or("none");
-                    tracing::info!(damaged, healed, failure, "verified reported damage");
+                    let (damaged, repaired) = (stats.damaged, stats.repaired.blocks);
+                    let failure = stats.repaired.failure.as_deref().unwrap_or("none");
+                    tracing::info!(damaged, repaired, failure, "verified reported damage");
                 }
             }
             Err(error) => tracing::debug!(%error, "the servers with damage are unknown"),
@@ -106,12 +106,12 @@ pub(crate) async fn heal_reported_loop(
 
 /// Asks a few block servers in turn, and tells the registry of those that give no answers.
 pub(crate) async fn probe_loop(client: &Client, args: &Args, work: &WorkControl) {
-    let healer = &RemoteHealCluster::new(client, args.node(), work);
+    let repairer = &RemoteRepairCluster::new(client, args.node(), work);
     let (began, mut probes) = (Instant::now(), ServerProbes::default());
     loop {
         let asked = began.elapsed();
         let chosen = probes.choose_servers(&reported::one_service_per_process(&client.map()));
-        let ask = async |(node, service)| match healer.list_damaged(service).await {
+        let ask = async |(node, service)| match repairer.list_damaged(service).await {
             Err(ClientError::Unreachable { .. } | ClientError::Deadline { .. }) => Some(node),
             Ok(_) | Err(_) => None,
         };
@@ -147,13 +147,13 @@ pub(crate) async fn ageing_loop(client: &Client, args: &Args, work: &WorkControl
     if args.balance_mb_per_s == 0 {
         return;
     }
-    let healer = RemoteHealCluster::new(client, args.node(), work);
+    let repairer = RemoteRepairCluster::new(client, args.node(), work);
     let mut memory = AgeingMemory::default();
     loop {
         wait_to_move(args, work).await;
         let file = PositionFile::new(&args.dir, "ageing");
         let searched =
-            Box::pin(AgeingRound::new(client, &healer, work).move_due_files(&file, &mut memory))
+            Box::pin(AgeingRound::new(client, &repairer, work).move_due_files(&file, &mut memory))
                 .await;
         tokio::time::sleep((searched * AGEING_REST_FACTOR).min(AGEING_REST_MAX)).await;
     }
@@ -163,11 +163,11 @@ pub(crate) async fn balance_loop(client: &Client, args: &Args, work: &WorkContro
     if args.balance_mb_per_s == 0 {
         return;
     }
-    let healer = RemoteHealCluster::new(client, args.node(), work);
+    let repairer = RemoteRepairCluster::new(client, args.node(), work);
     loop {
         work.left.set(0);
         wait_to_move(args, work).await;
-        let round = Box::pin(balance::run_round(client, &healer, work));
+        let round = Box::pin(balance::run_round(client, &repairer, work));
         if let Ok(Err(error)) = tokio::time::timeout(BALANCE_ROUND_MAX, round).await {
             tracing::warn!(%error, "rebalancing failed; the next round continues it");
         }
@@ -187,12 +187,12 @@ pub(crate) async fn scrub_loop(
     if period_ms.is_none() {
         return;
     }
-    let healer = RemoteHealCluster::new(client, args.node(), work);
+    let repairer = RemoteRepairCluster::new(client, args.node(), work);
     let file = PositionFile::new(&args.dir, "scrub");
     let mut position: ScrubPosition = file.load();
     metrics.scrub_finished.set(position.finished);
     let (mut began, mut rated) = (Instant::now(), None::<Instant>);
-    work.left.set(bytes_from(&healer, position).await);
+    work.left.set(bytes_from(&repairer, position).await);
     loop {
         let count = |stats: ScrubStats| {
             metrics.record_scrub(&stats);
@@ -203,17 +203,17 @@ pub(crate) async fn scrub_loop(
         if args.scrub_mb_per_s.is_none() && rated.is_none_or(|at| at.elapsed() >= RATE_SCRUB_EVERY)
         {
             rated = Some(Instant::now());
-            let all = bytes_from(&healer, ScrubPosition::default()).await;
+            let all = bytes_from(&repairer, ScrubPosition::default()).await;
             work.default_rate
                 .set(Some(crate::scrub::rate_for(all, every)));
         }
         let first = position.shard;
-        if let Err(error) = scrub_batch(&healer, &mut position, work, &count).await {
+        if let Err(error) = scrub_batch(&repairer, &mut position, work, &count).await {
             tracing::debug!(%error, "a part of the scrub failed; trying again");
             tokio::time::sleep(RETRY_PAUSE).await;
         }
         let ended = ShardId::all().take(position.shard).skip(first);
-        let ended: Vec<_> = ended.filter(|shard| healer.is_mine(*shard)).collect();
+        let ended: Vec<_> = ended.filter(|shard| repairer.is_mine(*shard)).collect();
         if !ended.is_empty() {
             report_scrub(client, DataNews::Scrubbed(ended)).await;
         }
@@ -228,7 +228,7 @@ pub(crate) async fn scrub_loop(
             let rest = every.saturating_sub(began.elapsed());
             tokio::time::sleep(rest.max(RETRY_PAUSE)).await;
             began = Instant::now();
-            work.left.set(bytes_from(&healer, position).await);
+            work.left.set(bytes_from(&repairer, position).await);
         } else {
             file.save(position);
         }

@@ -1,4 +1,4 @@
-//! Moves blocks from full disks to emptier ones, with the steps of healing.
+//! Moves blocks from full disks to emptier ones, with the steps of repair.
 //!
 //! A moved block frees its space only when it is collected, some minutes later. So a round moves no
 //! more than its plan says, and the next round waits for that.
@@ -10,8 +10,8 @@ use eggs_proto::{BlockServiceId, Extent, InodeId, Refusal, SHARD_COUNT, ShardId,
 use futures::{StreamExt as _, stream};
 
 use crate::control::WorkControl;
-use crate::healer::ScrubCluster;
 use crate::planning::{BalancePlan, blocks_of};
+use crate::repairer::ScrubCluster;
 use crate::shard_reader::{InodeList, is_outdated, read_extents};
 
 /// Disks that give blocks away at the same time.
@@ -22,12 +22,12 @@ const PAGE: u32 = 256;
 /// Moves this collector's share of the blocks that disks have above the average.
 pub(crate) async fn run_round(
     client: &Client,
-    healer: &impl ScrubCluster,
+    repairer: &impl ScrubCluster,
     work: &WorkControl,
 ) -> Result<(), ClientError> {
-    let map = healer.current_map().await?;
+    let map = repairer.current_map().await?;
     let shards: Vec<_> = ShardId::all()
-        .filter(|shard| healer.is_mine(*shard))
+        .filter(|shard| repairer.is_mine(*shard))
         .collect();
     let plans =
         [StorageClass::Flash, StorageClass::Hdd].map(|class| BalancePlan::for_class(&map, class));
@@ -35,7 +35,7 @@ pub(crate) async fn run_round(
     for plan in &plans {
         disks.extend(plan.excess.iter().map(|(&source, excess)| FullDisk {
             client,
-            healer,
+            repairer,
             work,
             plan,
             source,
@@ -51,7 +51,7 @@ pub(crate) async fn run_round(
 
 struct FullDisk<'a, H> {
     client: &'a Client,
-    healer: &'a H,
+    repairer: &'a H,
     work: &'a WorkControl,
     plan: &'a BalancePlan,
     source: BlockServiceId,
@@ -64,7 +64,7 @@ impl<H: ScrubCluster> FullDisk<'_, H> {
         for shard in shards {
             let mut pages = InodeList::FilesOn(self.source).pages(*shard, PAGE);
             while pages.has_more && self.left.get() > 0 {
-                for file in pages.read_next(self.healer).await? {
+                for file in pages.read_next(self.repairer).await? {
                     self.move_file(file).await?;
                 }
             }
@@ -75,7 +75,7 @@ impl<H: ScrubCluster> FullDisk<'_, H> {
     async fn move_file(&self, file: InodeId) -> Result<(), ClientError> {
         let mut next = Some(0);
         while let Some(offset) = next.filter(|_| self.left.get() > 0) {
-            let (page, rest) = read_extents(self.healer, file, offset).await?;
+            let (page, rest) = read_extents(self.repairer, file, offset).await?;
             for extent in page.iter().take_while(|_| self.left.get() > 0) {
                 self.move_block(file, extent).await?;
             }
@@ -87,7 +87,7 @@ impl<H: ScrubCluster> FullDisk<'_, H> {
     async fn move_block(&self, file: InodeId, extent: &Extent) -> Result<(), ClientError> {
         let Some(index) =
             self.plan
-                .movable_block(&self.healer.map(), blocks_of(extent), self.source)
+                .movable_block(&self.repairer.map(), blocks_of(extent), self.source)
         else {
             return Ok(());
         };
@@ -103,7 +103,7 @@ impl<H: ScrubCluster> FullDisk<'_, H> {
                 )
                 | ClientError::Damaged { .. },
             ) => 0,
-            Err(_) if is_outdated(self.healer, file, extent).await => 0,
+            Err(_) if is_outdated(self.repairer, file, extent).await => 0,
             Err(error) => return Err(error),
         };
         let before = self.left.replace(self.left.get().saturating_sub(bytes));

@@ -34,7 +34,7 @@ pub(crate) struct Wakeups {
 
 pub(crate) async fn census_loop(client: &Client, args: &Args, wakeups: &Wakeups) {
     let client = client.with_timeout(TIMEOUT);
-    let interval = Duration::from_millis(args.heal_interval_ms);
+    let interval = Duration::from_millis(args.repair_interval_ms);
     let mut before = None;
     loop {
         let (map, states) = (client.map(), disk_states(&client));

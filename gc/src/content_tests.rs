@@ -11,12 +11,12 @@ use eggs_proto::shard::{
 use eggs_proto::{BlockServiceId, DRAFT_MS, InodeId, SHARD_COUNT, ServiceState};
 
 use crate::drafts::DraftWatch;
-use crate::heal::{self, heal_blocks};
 use crate::pass::{self, PassMemory};
 use crate::planning::RecentAttempts;
+use crate::repair::{self, repair_blocks};
 use crate::reported;
 use crate::shard_reader::extent_at;
-use crate::stats::{HealStats, ScrubStats};
+use crate::stats::{RepairStats, ScrubStats};
 use crate::testing::{NEW, ROOT, TestCluster, name};
 
 fn run<T>(future: impl Future<Output = T>) -> T {
@@ -100,8 +100,8 @@ fn a_pass_ends_drafts_as_their_terms_say() {
     let stats = run(pass::run_pass(&cluster, &mut memory)).stats;
     assert_eq!((stats.drafts, stats.files, stats.failure), (3, 0, None));
     assert_eq!(cluster.lookup(ROOT, "new"), Some(shown));
-    assert_eq!(cluster.only_snapshot(ROOT).inode, local);
-    assert_eq!(cluster.only_snapshot(dir).inode, foreign);
+    assert_eq!(cluster.only_version(ROOT).inode, local);
+    assert_eq!(cluster.only_version(dir).inode, foreign);
     assert_eq!(cluster.lookup(dir, "f"), Some(file));
     assert_eq!((cluster.usage().transients, cluster.violations()), (0, 0));
 }
@@ -163,13 +163,13 @@ fn the_loop_sets_aside_an_old_version_that_the_client_has_left() {
     let (dir, file) = moved_file(&cluster);
     let away = replace(&cluster, file, at(dir, "f")).away;
     assert!(watch(&cluster, &mut drafts, 0..30).is_some());
-    assert_eq!(Some(cluster.only_snapshot(dir).inode), away);
+    assert_eq!(Some(cluster.only_version(dir).inode), away);
     assert_eq!(cluster.violations(), 0);
 }
 
-fn heal(cluster: &TestCluster) -> HealStats {
-    let patience = Duration::from_secs(600);
-    run(heal::run_pass(cluster, patience, &mut Default::default()))
+fn repair(cluster: &TestCluster) -> RepairStats {
+    let timeout = Duration::from_secs(600);
+    run(repair::run_pass(cluster, timeout, &mut Default::default()))
 }
 
 fn is_on(cluster: &TestCluster, file: InodeId, service: BlockServiceId) -> bool {
@@ -178,14 +178,14 @@ fn is_on(cluster: &TestCluster, file: InodeId, service: BlockServiceId) -> bool 
 }
 
 #[test]
-fn blocks_of_a_draft_are_healed_and_drained() {
+fn blocks_of_a_draft_are_repaired_and_drained() {
     let cluster = TestCluster::new();
     let NewTransient { file, .. } = save(&cluster, terms(at(ROOT, "f"), None, DraftFate::Show));
     let blocks = cluster.blocks(file);
     cluster.lose(blocks[0].service);
-    assert_eq!(heal(&cluster).blocks, 1);
+    assert_eq!(repair(&cluster).blocks, 1);
     cluster.set_state(blocks[1].service, ServiceState::Decommissioned);
-    assert_eq!(heal(&cluster).blocks, 1);
+    assert_eq!(repair(&cluster).blocks, 1);
     assert!(!is_on(&cluster, file, blocks[0].service));
     assert!(!is_on(&cluster, file, blocks[1].service));
     assert_eq!(cluster.violations(), 0);
@@ -193,7 +193,7 @@ fn blocks_of_a_draft_are_healed_and_drained() {
 
 /// The file gets new content before each request of the pass in turn.
 #[test]
-fn healing_follows_blocks_into_an_old_version() {
+fn repair_follows_blocks_into_an_old_version() {
     let lose_a_block = || {
         let cluster = TestCluster::new();
         let file = cluster.write(ROOT, "f");
@@ -202,7 +202,7 @@ fn healing_follows_blocks_into_an_old_version() {
         (cluster, file, lost)
     };
     let (cluster, ..) = lose_a_block();
-    heal(&cluster);
+    repair(&cluster);
     let requests = cluster.queries.get() + cluster.changes.get();
     // The other requests go to the 255 other shards.
     for before in (requests - 266..requests - 252).chain(requests - 6..requests) {
@@ -210,10 +210,10 @@ fn healing_follows_blocks_into_an_old_version() {
         let deed = move |cluster: &TestCluster| _ = replace(cluster, file, at(ROOT, "f"));
         cluster.meanwhile.replace(vec![(before, Box::new(deed))]);
         for _ in 0..2 {
-            let stats = heal(&cluster);
+            let stats = repair(&cluster);
             assert_eq!((stats.failure, stats.beyond), (None, 0), "{before}");
         }
-        assert!(!is_on(&cluster, cluster.only_snapshot(ROOT).inode, lost));
+        assert!(!is_on(&cluster, cluster.only_version(ROOT).inode, lost));
     }
 }
 
@@ -234,9 +234,9 @@ fn erased_blocks_of_replaced_content_are_no_damage() {
     let file = cluster.write(ROOT, "f");
     let extent = run(extent_at(&cluster, file, 0)).unwrap().unwrap();
     replace_and_erase(&cluster, file, 0);
-    let mut stats = HealStats::default();
-    run(heal_blocks(&cluster, file, &extent, &[0], &mut stats));
-    assert_eq!(stats, HealStats::default());
+    let mut stats = RepairStats::default();
+    run(repair_blocks(&cluster, file, &extent, &[0], &mut stats));
+    assert_eq!(stats, RepairStats::default());
 
     let block = cluster.blocks(file)[0];
     cluster.reported.borrow_mut().push(DamagedBlock {

@@ -116,7 +116,7 @@ impl WorkControls {
     pub(crate) fn new(args: &Args) -> Self {
         Self(WorkKind::ALL.map(|kind| {
             WorkControl::new(match kind {
-                WorkKind::Repair => args.heal_mb_per_s,
+                WorkKind::Repair => args.repair_mb_per_s,
                 WorkKind::Balance => args.balance_mb_per_s,
                 WorkKind::Scrub => args.scrub_mb_per_s.unwrap_or(SCRUB_MB_PER_S_MIN),
                 WorkKind::Collect => 0,

@@ -2,7 +2,7 @@
 //!
 //! The registry keeps the requests. For each one, a collector counts the outdated bytes in its
 //! parts, converts them, and counts again. A part is finished when a count finds nothing in it. So
-//! a file that was changed, healed or moved during the walk gets another turn.
+//! a file that was changed, repaired or moved during the walk gets another turn.
 //!
 //! **Invariant:** a round may stop anywhere. The extents themselves say what is left, and the saved
 //! position only shortens the search.
@@ -23,9 +23,9 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::Args;
 use crate::control::WorkControl;
-use crate::healer::RemoteHealCluster;
 use crate::planning::{blocks_of, conversion_backoff, conversion_obstacle, conversion_parts};
 use crate::position_file::PositionFile;
+use crate::repairer::RemoteRepairCluster;
 use crate::shard_reader::is_outdated;
 
 /// Time between two questions for the requests.
@@ -113,7 +113,7 @@ async fn poll_requests(client: &Client, requests: &watch::Sender<ConversionReque
 /// One attempt to finish this collector's parts of a request.
 struct ConversionRound<'a> {
     client: &'a Client,
-    healer: RemoteHealCluster<'a>,
+    repairer: RemoteRepairCluster<'a>,
     work: &'a WorkControl,
     scope: ConversionScope,
     request: &'a ConversionRequest,
@@ -138,7 +138,7 @@ impl<'a> ConversionRound<'a> {
     ) -> Self {
         Self {
             client,
-            healer: RemoteHealCluster::new(client, args.node(), work),
+            repairer: RemoteRepairCluster::new(client, args.node(), work),
             work,
             scope,
             request,
@@ -264,7 +264,7 @@ impl<'a> ConversionRound<'a> {
             Err(ClientError::Refused(Refusal::Changed | Refusal::NotFound)) => {
                 self.postpone_extent(file, extent.size);
             }
-            Err(_) if is_outdated(&self.healer, file, extent).await => {
+            Err(_) if is_outdated(&self.repairer, file, extent).await => {
                 self.postpone_extent(file, extent.size);
             }
             Err(error) => self.record_failure(file, error),
@@ -279,7 +279,7 @@ impl<'a> ConversionRound<'a> {
     ) -> Result<(), ClientError> {
         let (dir, file) = (owner.dir, owner.attributes.inode);
         // The extent may have followed a file that shares it.
-        if is_outdated(&self.healer, file, &outdated.extent).await {
+        if is_outdated(&self.repairer, file, &outdated.extent).await {
             return Err(Refusal::Changed.into());
         }
         let size = outdated.extent.size;

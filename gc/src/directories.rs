@@ -1,4 +1,4 @@
-//! A cache of directories during one pass, to find the effective snapshot policies and locks.
+//! A cache of directories during one pass, to find the effective retention policies and locks.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use eggs_client::ClientError;
 use eggs_proto::retention::RetentionLocks;
 use eggs_proto::shard::{DirectoryInfo, ShardQuery, ShardReply};
-use eggs_proto::{DEPTH_MAX, InodeId, PolicySet, Refusal, SnapshotPolicy};
+use eggs_proto::{DEPTH_MAX, InodeId, PolicySet, Refusal, RetentionPolicy};
 
 use crate::cluster::Cluster;
 use crate::shard_reader::unexpected_reply;
@@ -18,7 +18,7 @@ const KNOWN_MAX: usize = 100_000;
 #[derive(Clone, Copy, Debug)]
 struct Inheritance {
     parent: InodeId,
-    own: Option<SnapshotPolicy>,
+    own: Option<RetentionPolicy>,
 }
 
 /// Cache of directories during one pass.
@@ -49,7 +49,7 @@ impl DirectoryCache {
             Ok(ShardReply::Directory(info)) => {
                 let mut known = self.known.borrow_mut();
                 if known.len() < KNOWN_MAX {
-                    let own = SnapshotPolicy::find_in(&info.policies);
+                    let own = RetentionPolicy::find_in(&info.policies);
                     let parent = info.parent;
                     known.insert(dir, Inheritance { parent, own });
                 }
@@ -61,19 +61,19 @@ impl DirectoryCache {
         }
     }
 
-    /// The effective snapshot policy of a directory. A missing ancestor is an error, because its
-    /// policy might protect the snapshots. Nothing is collected then.
-    pub async fn snapshot_policy(
+    /// The effective retention policy of a directory. A missing ancestor is an error, because its
+    /// policy might protect the old versions. Nothing is collected then.
+    pub async fn retention_policy(
         &self,
         cluster: &impl Cluster,
         dir: InodeId,
-    ) -> Result<SnapshotPolicy, ClientError> {
+    ) -> Result<RetentionPolicy, ClientError> {
         let mut at = dir;
         for _ in 0..DEPTH_MAX {
             let Inheritance { parent, own } = self.inheritance(cluster, at).await?;
             match own {
                 Some(policy) => return Ok(policy),
-                None if parent == at => return Ok(PolicySet::default().snapshot),
+                None if parent == at => return Ok(PolicySet::default().retention),
                 None => at = parent,
             }
         }
@@ -112,7 +112,7 @@ impl DirectoryCache {
             .ok_or(Refusal::NotFound)?;
         Ok(Inheritance {
             parent: info.parent,
-            own: SnapshotPolicy::find_in(&info.policies),
+            own: RetentionPolicy::find_in(&info.policies),
         })
     }
 }

@@ -70,7 +70,7 @@ pub(crate) async fn renew_loop(client: &Client, cluster: &RemoteCluster, args: &
         let map = client.map();
         let is_gone = |info: &&BlockServiceInfo| match info.state {
             ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => false,
-            ServiceState::Stale => map.time.ms_since(info.last_seen) / 1000 >= args.heal_after_s,
+            ServiceState::Stale => map.time.ms_since(info.last_seen) / 1000 >= args.repair_after_s,
             ServiceState::Decommissioned => true,
         };
         let gone = map.services.iter().filter(is_gone);

@@ -1,16 +1,16 @@
-//! `eggsgc`: the garbage collector. It also heals and scrubs blocks.
+//! `eggsgc`: the garbage collector. It also repairs and scrubs blocks.
 //!
 //! Each pass over all shards has three steps:
 //!
 //! 1. Destroy transient files after their deadline. Their blocks become garbage. A draft is shown
 //!    or set aside instead, usually by a faster loop ([`drafts`]).
-//! 2. Collect snapshots that the policy of their directory no longer protects. Their files become
-//!    expired transient files, and their directories are removed.
+//! 2. Collect old versions that the policy of their directory no longer protects. Their files
+//!    become expired transient files, and their directories are removed.
 //! 3. Erase garbage at the block services, and pass the proofs to the shard.
 //!
-//! Background loops heal blocks that are missing or on lost disks ([`heal`]), heal damage that
-//! clients reported ([`reported`]), and verify every block from time to time ([`scrub`]). Others
-//! even out the disks ([`balance`]) and move old files to HDD ([`ageing`]).
+//! Background loops repair blocks that are missing or on lost disks ([`repair`]), repair damage
+//! that clients reported ([`reported`]), and verify every block from time to time ([`scrub`]).
+//! Others even out the disks ([`balance`]) and move old files to HDD ([`ageing`]).
 //! On request, one stores old files as their policies say ([`convert`]).
 //! One more counts the damaged files for the health report ([`census`]).
 //! Operators pause and throttle the others ([`control`]).
@@ -39,36 +39,36 @@ mod directories;
 mod drafts;
 mod forwards;
 mod garbage;
-mod heal;
-mod heal_limits;
-mod healer;
 mod metrics;
 mod pass;
 pub mod planning;
 mod position_file;
+mod repair;
+mod repair_limits;
+mod repairer;
 mod reported;
 mod review;
 mod run;
 mod scrub;
 mod shard_reader;
 mod shard_visit;
-mod snapshots;
 mod stats;
 mod transients;
+mod versions;
 
 pub use args::Args;
 pub use cluster::{Cluster, Erasure};
-pub use heal::{HealMemory, run_pass as heal_pass};
-pub use healer::HealCluster;
 pub use pass::{PassMemory, PassResult, run_pass as pass};
+pub use repair::{RepairMemory, run_pass as repair_pass};
+pub use repairer::RepairCluster;
 pub use run::main;
 pub use shard_reader::ShardReader;
-pub use stats::{HealStats, PassStats};
+pub use stats::{PassStats, RepairStats};
 
 #[cfg(test)]
 mod content_tests;
 #[cfg(test)]
-mod healing_tests;
+mod repair_tests;
 #[cfg(test)]
 mod review_tests;
 #[cfg(test)]

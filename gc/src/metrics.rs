@@ -3,7 +3,7 @@
 use eggs_obs::metric_table;
 use eggs_proto::work::{WorkKind, WorkProgress};
 
-use crate::stats::{HealStats, PassStats, ScrubStats};
+use crate::stats::{PassStats, RepairStats, ScrubStats};
 
 metric_table! {
     /// The metrics of `eggsgc`.
@@ -13,7 +13,7 @@ metric_table! {
         pub(crate) last_pass: Gauge = "eggs_gc_last_pass_timestamp_seconds",
             "When a pass last reached all shards, seconds since 1970";
         files: Counter = "eggs_gc_collected_files_total", "Transient files destroyed";
-        snapshots: Counter = "eggs_gc_collected_snapshots_total", "Snapshots collected";
+        versions: Counter = "eggs_gc_collected_versions_total", "Versions collected";
         directories: Counter = "eggs_gc_collected_directories_total", "Removed directories collected";
         blocks: Counter = "eggs_gc_erased_blocks_total", "Blocks erased";
         bytes: Counter = "eggs_gc_erased_bytes_total", "Bytes of erased blocks";
@@ -22,12 +22,12 @@ metric_table! {
             "Blocks that the last pass could not erase";
         waiting: Gauge = "eggs_gc_waiting_directories",
             "Removed directories that still contain old versions";
-        healed_blocks: Counter = "eggs_gc_healed_blocks_total", "Blocks rebuilt";
-        healed_bytes: Counter = "eggs_gc_healed_bytes_total", "Bytes of blocks rebuilt";
-        heal_failures: Counter = "eggs_gc_heal_failures_total", "Attempts to heal that failed";
-        files_to_heal: Gauge = "eggs_gc_files_to_heal",
+        repaired_blocks: Counter = "eggs_gc_repaired_blocks_total", "Blocks rebuilt";
+        repaired_bytes: Counter = "eggs_gc_repaired_bytes_total", "Bytes of blocks rebuilt";
+        repair_failures: Counter = "eggs_gc_repair_failures_total", "Attempts to repair that failed";
+        files_to_repair: Gauge = "eggs_gc_files_to_repair",
             "Files with missing blocks or blocks on lost disks, before the last pass of this process";
-        unhealed: Gauge = "eggs_gc_unhealed_blocks",
+        unrepaired: Gauge = "eggs_gc_unrepaired_blocks",
             "Lost blocks that wait for free space, or for unreachable disks";
         beyond: Gauge = "eggs_gc_extents_beyond_repair",
             "Extents with too few blocks left to rebuild them";
@@ -56,39 +56,39 @@ impl GcMetrics {
             .set(to_gauge(progress.seconds_left.unwrap_or(0)));
     }
 
-    /// Adds the statistics of a healing pass.
-    pub fn record_repair(&self, stats: &HealStats) {
-        self.count_healed(stats);
-        self.files_to_heal.set(to_gauge(stats.files));
-        self.unhealed.set(to_gauge(stats.waiting));
+    /// Adds the statistics of a repair pass.
+    pub fn record_repair(&self, stats: &RepairStats) {
+        self.count_repaired(stats);
+        self.files_to_repair.set(to_gauge(stats.files));
+        self.unrepaired.set(to_gauge(stats.waiting));
         self.beyond.set(to_gauge(stats.beyond));
     }
 
-    pub(crate) fn count_healed(&self, stats: &HealStats) {
-        self.healed_blocks.inc_by(stats.blocks);
-        self.healed_bytes.inc_by(stats.bytes);
-        self.heal_failures.inc_by(stats.failures);
+    pub(crate) fn count_repaired(&self, stats: &RepairStats) {
+        self.repaired_blocks.inc_by(stats.blocks);
+        self.repaired_bytes.inc_by(stats.bytes);
+        self.repair_failures.inc_by(stats.failures);
     }
 
     /// Adds the statistics of a part of a scrub.
     pub fn record_scrub(&self, stats: &ScrubStats) {
         self.scrubbed_bytes.inc_by(stats.bytes);
         self.damaged.inc_by(stats.damaged);
-        self.count_healed(&stats.healed);
+        self.count_repaired(&stats.repaired);
     }
 
-    /// Adds the statistics of healing reported damage.
+    /// Adds the statistics of repair reported damage.
     pub fn record_reported(&self, stats: &ScrubStats) {
         self.reported.inc_by(stats.damaged);
         self.damaged.inc_by(stats.damaged);
-        self.count_healed(&stats.healed);
+        self.count_repaired(&stats.repaired);
     }
 
     /// Adds the statistics of a collection pass.
     pub fn record_pass(&self, stats: &PassStats) {
         self.passes.inc();
         self.files.inc_by(stats.files);
-        self.snapshots.inc_by(stats.snapshots);
+        self.versions.inc_by(stats.versions);
         self.directories.inc_by(stats.directories);
         self.blocks.inc_by(stats.blocks);
         self.bytes.inc_by(stats.bytes);

@@ -61,7 +61,7 @@ pub async fn run_pass(cluster: &impl Cluster, memory: &mut PassMemory) -> PassRe
     }
     let locks = cluster.retention_locks().await;
     let inheritance = InheritanceVersion {
-        rules: (counts.snapshot_policies).wrapping_add(Checksum::of_block(&encode(&locks)).0),
+        rules: (counts.retention_policies).wrapping_add(Checksum::of_block(&encode(&locks)).0),
         moves: counts.moves,
     };
     let shared = PassContext {

@@ -1,7 +1,7 @@
-//! Heals damage that clients reported and block services confirmed.
+//! Repairs damage that clients reported and block services confirmed.
 //!
-//! **Invariant:** a report is only a hint. The collector heals a block only if it belongs to a
-//! linked file or a draft on the reporting service, and if a further check finds it damaged.
+//! **Invariant:** a report is only a hint. The collector repairs a block only if it belongs to a
+//! published file or a draft on the reporting service, and if a further check finds it damaged.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,21 +13,21 @@ use eggs_proto::{
 };
 use futures::{StreamExt, stream};
 
-use crate::heal::heal_blocks;
-use crate::healer::{BlockCondition, ScrubCluster};
 use crate::planning::{RecentAttempts, ReportedExtent};
+use crate::repair::repair_blocks;
+use crate::repairer::{BlockCondition, ScrubCluster};
 use crate::shard_reader::{extent_at, is_outdated};
 use crate::stats::ScrubStats;
 
 /// Processes that are asked at the same time.
 const ASKED_AT_ONCE: usize = 32;
-/// Extents that are healed at the same time. Each one is in memory.
+/// Extents that are repaired at the same time. Each one is in memory.
 const PARALLEL: usize = 4;
 
-/// Asks the block servers that have reported damage for their lists, and heals what is due. `now`
+/// Asks the block servers that have reported damage for their lists, and repairs what is due. `now`
 /// is measured from any fixed moment.
 pub(crate) async fn run_round(
-    healer: &impl ScrubCluster,
+    repairer: &impl ScrubCluster,
     servers: &[NodeId],
     attempts: &mut RecentAttempts,
     now: Duration,
@@ -36,22 +36,22 @@ pub(crate) async fn run_round(
     if servers.is_empty() {
         return stats;
     }
-    let services = one_service_per_process(&healer.map());
+    let services = one_service_per_process(&repairer.map());
     let mut answers = stream::iter(servers.iter().filter_map(|node| services.get(node)))
-        .map(|service| healer.list_damaged(*service))
+        .map(|service| repairer.list_damaged(*service))
         .buffer_unordered(ASKED_AT_ONCE);
     let mut reported = Vec::<DamagedBlock>::new();
     while let Some(answer) = answers.next().await {
         reported.extend(answer.unwrap_or_default()); // the next round asks again
     }
-    reported.retain(|block| healer.is_mine(block.file.shard()));
+    reported.retain(|block| repairer.is_mine(block.file.shard()));
     let due = attempts.select_due(&reported, now);
-    let mut healing = stream::iter(&due)
-        .map(|extent| heal_reported(healer, extent))
+    let mut repair = stream::iter(&due)
+        .map(|extent| repair_reported(repairer, extent))
         .buffer_unordered(PARALLEL);
-    while let Some(part) = healing.next().await {
+    while let Some(part) = repair.next().await {
         stats.damaged += part.damaged;
-        stats.healed += part.healed;
+        stats.repaired += part.repaired;
     }
     stats
 }
@@ -72,25 +72,25 @@ pub(crate) fn one_service_per_process(map: &ClusterMap) -> BTreeMap<NodeId, Bloc
     chosen
 }
 
-async fn heal_reported(healer: &impl ScrubCluster, reported: &ReportedExtent) -> ScrubStats {
+async fn repair_reported(repairer: &impl ScrubCluster, reported: &ReportedExtent) -> ScrubStats {
     let is_reported = |block: &ExtentBlock| {
         let same = |told: &DamagedBlock| (told.service, told.block) == (block.service, block.block);
         reported.blocks.iter().any(same)
     };
-    heal_damaged(healer, reported.file, reported.offset, is_reported).await
+    repair_damaged(repairer, reported.file, reported.offset, is_reported).await
 }
 
 /// Checks the suspected blocks of an extent as it is now. Marks the damaged ones in the metadata,
-/// and heals them. If that fails, the next pass of repair finds the marks.
-pub(crate) async fn heal_damaged(
-    healer: &impl ScrubCluster,
+/// and repairs them. If that fails, the next pass of repair finds the marks.
+pub(crate) async fn repair_damaged(
+    repairer: &impl ScrubCluster,
     file: InodeId,
     offset: u64,
     is_suspect: impl Fn(&ExtentBlock) -> bool,
 ) -> ScrubStats {
     let mut stats = ScrubStats::default();
-    let found = extent_at(healer, file, offset).await;
-    let Ok(Some(extent)) = found.map_err(|error| stats.healed.record_failure(error)) else {
+    let found = extent_at(repairer, file, offset).await;
+    let Ok(Some(extent)) = found.map_err(|error| stats.repaired.record_failure(error)) else {
         return stats;
     };
     let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
@@ -101,18 +101,18 @@ pub(crate) async fn heal_damaged(
         .map(|block| (*block, BlockCondition::Unknown))
         .collect();
     let bytes = layout.block_bytes();
-    check_blocks(healer, &mut checked, bytes, &is_suspect).await;
+    check_blocks(repairer, &mut checked, bytes, &is_suspect).await;
     let is_damaged = |(_, found): &(ExtentBlock, BlockCondition)| *found == BlockCondition::Damaged;
-    if !checked.iter().any(is_damaged) || is_outdated(healer, file, &extent).await {
+    if !checked.iter().any(is_damaged) || is_outdated(repairer, file, &extent).await {
         return stats;
     }
     // The other blocks decide whether the file can still be read.
-    let map = healer.map();
+    let map = repairer.map();
     let serves = |block: &ExtentBlock| {
         map.service(block.service)
             .is_some_and(|info| info.state.takes_reads())
     };
-    check_blocks(healer, &mut checked, bytes, &|block| {
+    check_blocks(repairer, &mut checked, bytes, &|block| {
         !is_suspect(block) && serves(block)
     })
     .await;
@@ -122,33 +122,33 @@ pub(crate) async fn heal_damaged(
     if let Some(marks) = marks_for(file, offset, &checked) {
         tracing::warn!(%file, offset, blocks = ?damaged, "blocks are damaged; rebuilding them");
         let marked = async {
-            healer.mark_blocks(marks).await?;
+            repairer.mark_blocks(marks).await?;
             for (block, _) in checked.iter().filter(|one| is_damaged(one)) {
-                healer.report_if_absent(block).await?;
+                repairer.report_if_absent(block).await?;
             }
             Ok::<(), ClientError>(())
         };
         match marked.await {
             // The file is being written, or has changed.
             Ok(()) | Err(ClientError::Refused(Refusal::Changed | Refusal::NotFound)) => {}
-            Err(error) => stats.healed.record_failure(error),
+            Err(error) => stats.repaired.record_failure(error),
         }
     }
-    if healer.may_heal() {
-        heal_blocks(healer, file, &extent, &damaged, &mut stats.healed).await;
+    if repairer.may_repair() {
+        repair_blocks(repairer, file, &extent, &damaged, &mut stats.repaired).await;
     }
     stats
 }
 
 async fn check_blocks(
-    healer: &impl ScrubCluster,
+    repairer: &impl ScrubCluster,
     blocks: &mut [(ExtentBlock, BlockCondition)],
     bytes: u64,
     is_wanted: &impl Fn(&ExtentBlock) -> bool,
 ) {
     for (block, found) in blocks {
         if block.state.was_stored() && is_wanted(block) {
-            *found = healer.check_block(block, bytes).await;
+            *found = repairer.check_block(block, bytes).await;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Reviews the extents on disks that changed their failure domain, or came back in an older state.
 //!
 //! The registry lists these disks, each with the shards that are left. The review reads only the
-//! files on the disk, and no content unless it has to heal a block.
+//! files on the disk, and no content unless it has to repair a block.
 //!
 //! **Invariant:** a shard counts as reviewed only after a look at each of its files found nothing
 //! to do. A repair alone does not count.
@@ -19,13 +19,13 @@ use futures::{StreamExt as _, stream};
 
 use crate::Args;
 use crate::control::WorkControl;
-use crate::heal::heal_blocks;
-use crate::healer::{BlockCondition, RemoteHealCluster, ScrubCluster};
 use crate::metrics::GcMetrics;
 use crate::planning::{blocks_of, crowded_block};
-use crate::reported::heal_damaged;
+use crate::repair::repair_blocks;
+use crate::repairer::{BlockCondition, RemoteRepairCluster, ScrubCluster};
+use crate::reported::repair_damaged;
 use crate::shard_reader::{InodeList, read_extents};
-use crate::stats::HealStats;
+use crate::stats::RepairStats;
 
 /// Time between questions to the registry. It exceeds the age of a shard's map, so after one such
 /// pause no shard places blocks by the old failure domains.
@@ -48,10 +48,10 @@ pub(crate) async fn review_loop(
     work: &WorkControl,
     metrics: &GcMetrics,
 ) {
-    let healer = RemoteHealCluster::new(client, args.node(), work);
+    let repairer = RemoteRepairCluster::new(client, args.node(), work);
     let mut known = BTreeMap::new();
     loop {
-        if let Err(error) = run_round(client, &healer, &mut known, metrics).await {
+        if let Err(error) = run_round(client, &repairer, &mut known, metrics).await {
             tracing::debug!(%error, "a review of disks was incomplete; trying again");
         }
         tokio::time::sleep(PAUSE).await;
@@ -60,7 +60,7 @@ pub(crate) async fn review_loop(
 
 async fn run_round(
     client: &Client,
-    healer: &impl ScrubCluster,
+    repairer: &impl ScrubCluster,
     known: &mut BTreeMap<(BlockServiceId, Epoch), UnfinishedFiles>,
     metrics: &GcMetrics,
 ) -> Result<(), ClientError> {
@@ -68,7 +68,7 @@ async fn run_round(
     let key = |review: &DiskReview| (review.service, review.began);
     known.retain(|old, _| reviews.iter().any(|review| key(review) == *old));
     if !reviews.is_empty() {
-        healer.current_map().await?;
+        repairer.current_map().await?;
     }
     for review in &reviews {
         let (service, began) = key(review);
@@ -79,19 +79,19 @@ async fn run_round(
             continue;
         };
         let mut mine = review.shards_left.clone();
-        mine.retain(|shard| healer.is_mine(*shard));
+        mine.retain(|shard| repairer.is_mine(*shard));
         for some in mine.chunks(SHARDS_PER_REPORT) {
-            let (mut shards, mut stats) = (Vec::new(), HealStats::default());
+            let (mut shards, mut stats) = (Vec::new(), RepairStats::default());
             for shard in some {
-                match review_shard(healer, review, *shard, unfinished, &mut stats).await {
+                match review_shard(repairer, review, *shard, unfinished, &mut stats).await {
                     Ok(is_done) => shards.extend(is_done.then_some(*shard)),
                     Err(error) => stats.record_failure(error),
                 }
             }
-            metrics.count_healed(&stats);
+            metrics.count_repaired(&stats);
             if stats.blocks > 0 {
                 let (blocks, bytes) = (stats.blocks, stats.bytes);
-                tracing::info!(%service, blocks, bytes, "healed blocks of a disk under review");
+                tracing::info!(%service, blocks, bytes, "repaired blocks of a disk under review");
             }
             if !shards.is_empty() {
                 let progress = ReviewProgress {
@@ -106,24 +106,24 @@ async fn run_round(
     Ok(())
 }
 
-/// Heals what the review finds in a shard. Returns true if nothing is left to do there.
+/// Repairs what the review finds in a shard. Returns true if nothing is left to do there.
 pub(crate) async fn review_shard(
-    healer: &impl ScrubCluster,
+    repairer: &impl ScrubCluster,
     review: &DiskReview,
     shard: ShardId,
     unfinished: &mut UnfinishedFiles,
-    stats: &mut HealStats,
+    stats: &mut RepairStats,
 ) -> Result<bool, ClientError> {
     let known = unfinished.remove(&shard);
     let room = UNFINISHED_MAX.saturating_sub(unfinished.values().map(Vec::len).sum());
     let mut left = Vec::new();
     if let Some(known) = known {
-        left = review_files(healer, review, known, stats).await;
+        left = review_files(repairer, review, known, stats).await;
     } else {
         let mut pages = InodeList::FilesOn(review.service).pages(shard, PAGE);
         while pages.has_more {
-            let page = pages.read_next(healer).await?;
-            left.extend(review_files(healer, review, page, stats).await);
+            let page = pages.read_next(repairer).await?;
+            left.extend(review_files(repairer, review, page, stats).await);
             left.truncate(room + 1);
         }
     }
@@ -136,23 +136,23 @@ pub(crate) async fn review_shard(
 
 /// Returns the files that need another look.
 async fn review_files(
-    healer: &impl ScrubCluster,
+    repairer: &impl ScrubCluster,
     review: &DiskReview,
     files: Vec<InodeId>,
-    stats: &mut HealStats,
+    stats: &mut RepairStats,
 ) -> Vec<InodeId> {
     let reviewed = stream::iter(files).map(|file| async move {
-        let mut stats = HealStats::default();
-        let mut found = review_file(healer, review, file, &mut stats).await;
+        let mut stats = RepairStats::default();
+        let mut found = review_file(repairer, review, file, &mut stats).await;
         if stats.blocks > 0 {
-            found = review_file(healer, review, file, &mut stats).await;
+            found = review_file(repairer, review, file, &mut stats).await;
         }
         (file, found, stats)
     });
     let mut reviewed = reviewed.buffer_unordered(FILES_PARALLEL);
     let mut left = Vec::new();
-    while let Some((file, found, healed)) = reviewed.next().await {
-        *stats += healed;
+    while let Some((file, found, repaired)) = reviewed.next().await {
+        *stats += repaired;
         if !found
             .map_err(|error| stats.record_failure(error))
             .unwrap_or(false)
@@ -163,37 +163,38 @@ async fn review_files(
     left
 }
 
-/// Returns true if the file was in order. A file that is still being written cannot be healed yet.
+/// Returns true if the file was in order. A file that is still being written cannot be repaired
+/// yet.
 async fn review_file(
-    healer: &impl ScrubCluster,
+    repairer: &impl ScrubCluster,
     review: &DiskReview,
     file: InodeId,
-    stats: &mut HealStats,
+    stats: &mut RepairStats,
 ) -> Result<bool, ClientError> {
     let (mut next, mut is_in_order) = (Some(0), true);
     while let Some(offset) = next {
-        let (page, rest) = read_extents(healer, file, offset).await?;
+        let (page, rest) = read_extents(repairer, file, offset).await?;
         next = rest;
         if review.is_behind {
-            is_in_order &= heal_absent(healer, review.service, file, &page, stats).await;
+            is_in_order &= repair_absent(repairer, review.service, file, &page, stats).await;
         }
         for extent in page.iter().filter(|_| review.is_moved) {
-            if let Some(index) = crowded_block(&healer.map(), extent, review.service) {
+            if let Some(index) = crowded_block(&repairer.map(), extent, review.service) {
                 is_in_order = false;
-                heal_blocks(healer, file, extent, &[index], stats).await;
+                repair_blocks(repairer, file, extent, &[index], stats).await;
             }
         }
     }
     Ok(is_in_order)
 }
 
-/// Heals the blocks of some extents that a disk lacks. Returns true if it has all.
-async fn heal_absent(
-    healer: &impl ScrubCluster,
+/// Repairs the blocks of some extents that a disk lacks. Returns true if it has all.
+async fn repair_absent(
+    repairer: &impl ScrubCluster,
     service: BlockServiceId,
     file: InodeId,
     page: &[Extent],
-    stats: &mut HealStats,
+    stats: &mut RepairStats,
 ) -> bool {
     let is_there =
         |block: &ExtentBlock| block.service == service && block.state == BlockState::Stored;
@@ -209,13 +210,15 @@ async fn heal_absent(
         return true;
     }
     let ids = expected.iter().map(|(_, block, _)| block.block).collect();
-    let positions = healer.locate_blocks(service, ids).await;
+    let positions = repairer.locate_blocks(service, ids).await;
     let mut has_all = positions.len() == expected.len();
     for ((offset, block, bytes), position) in expected.into_iter().zip(positions) {
         // Some file systems tell no positions, so only a check proves the absence.
-        if position == 0 && healer.check_block(block, bytes).await != BlockCondition::Intact {
+        if position == 0 && repairer.check_block(block, bytes).await != BlockCondition::Intact {
             has_all = false;
-            *stats += heal_damaged(healer, file, offset, is_there).await.healed;
+            *stats += repair_damaged(repairer, file, offset, is_there)
+                .await
+                .repaired;
         }
     }
     has_all

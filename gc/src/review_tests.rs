@@ -7,10 +7,10 @@ use eggs_proto::shard::NewTransient;
 use eggs_proto::{BlockServiceId, Epoch, InodeId, ServiceState, ShardId};
 
 use crate::review::{UnfinishedFiles, review_shard};
-use crate::stats::HealStats;
+use crate::stats::RepairStats;
 use crate::testing::{ROOT, TestCluster};
 
-/// Reviews the shard of the root. Returns whether it is done, and the number of healed blocks.
+/// Reviews the shard of the root. Returns whether it is done, and the number of repaired blocks.
 fn review(
     cluster: &TestCluster,
     service: BlockServiceId,
@@ -23,7 +23,7 @@ fn review(
         is_behind: true,
         shards_left: Vec::new(),
     };
-    let mut stats = HealStats::default();
+    let mut stats = RepairStats::default();
     let work = review_shard(cluster, &review, ShardId(0), unfinished, &mut stats);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let is_done = runtime.enable_time().build().unwrap().block_on(work);

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Args;
 use crate::background::{
-    ageing_loop, balance_loop, heal_loop, heal_reported_loop, probe_loop, scrub_loop,
+    ageing_loop, balance_loop, probe_loop, repair_loop, repair_reported_loop, scrub_loop,
 };
 use crate::census::{Wakeups, census_loop};
 use crate::cluster::RemoteCluster;
@@ -69,7 +69,7 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     registry.keep_credentials();
     let announcing = announce_process(registry, member, Condition::default, stop.clone());
     let config = ClientConfig::new(args.registry.clone(), credentials, &program);
-    let pace = PassSchedule {
+    let cadence = PassSchedule {
         interval: Duration::from_millis(args.interval_ms),
     };
     let work = async |config| {
@@ -82,13 +82,14 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
         let wakeups = Wakeups::default();
         tokio::join!(
             all.report_loop(&client, node, &table),
-            collect.run_pausable(async || collect_loop(&remote, pace, collect, &table).await),
+            collect.run_pausable(async || collect_loop(&remote, cadence, collect, &table).await),
             draft_loop(&remote),
             Box::pin(renew_loop(&client, &remote, &args)),
             convert.run_pausable(async || convert_loop(&client, &args, convert).await),
-            repair.run_pausable(async || heal_loop(&client, &args, repair, &table, &wakeups).await),
+            repair
+                .run_pausable(async || repair_loop(&client, &args, repair, &table, &wakeups).await),
             // Damage is marked and counted also while repair is paused.
-            heal_reported_loop(&client, &args, repair, &table, &wakeups),
+            repair_reported_loop(&client, &args, repair, &table, &wakeups),
             Box::pin(probe_loop(&client, &args, repair)),
             Box::pin(census_loop(&client, &args, &wakeups)),
             repair
@@ -153,7 +154,7 @@ async fn connect(config: ClientConfig) -> anyhow::Result<Client> {
 
 async fn collect_loop(
     cluster: &RemoteCluster,
-    pace: PassSchedule,
+    cadence: PassSchedule,
     work: &WorkControl,
     metrics: &GcMetrics,
 ) {
@@ -176,7 +177,7 @@ async fn collect_loop(
             tracing::info!(
                 files = stats.files,
                 drafts = stats.drafts,
-                snapshots = stats.snapshots,
+                versions = stats.versions,
                 directories = stats.directories,
                 blocks = stats.blocks,
                 bytes = stats.bytes,
@@ -195,6 +196,6 @@ async fn collect_loop(
             );
         }
         complained = stats.failures > 0;
-        tokio::time::sleep(pace.pause_after(&facts)).await;
+        tokio::time::sleep(cadence.pause_after(&facts)).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The scrub: block services verify every block of every file, and the collector heals damaged
+//! The scrub: block services verify every block of every file, and the collector repairs damaged
 //! ones. It has a limited rate, and continues after a restart.
 //!
 //! The collector takes a batch of blocks from the metadata, so it also notices those that a disk
@@ -19,8 +19,8 @@ use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
 use crate::control::{SCRUB_MB_PER_S_MIN, WorkControl};
-use crate::healer::{BlockCondition, ScrubCluster};
-use crate::reported::heal_damaged;
+use crate::repairer::{BlockCondition, ScrubCluster};
+use crate::reported::repair_damaged;
 use crate::shard_reader::{InodeList, read_extents, read_usage};
 use crate::stats::ScrubStats;
 
@@ -71,13 +71,13 @@ impl ScrubPosition {
 }
 
 /// Estimates the bytes that this collector has to verify from a position on.
-pub(crate) async fn bytes_from(healer: &impl ScrubCluster, position: ScrubPosition) -> u64 {
+pub(crate) async fn bytes_from(repairer: &impl ScrubCluster, position: ScrubPosition) -> u64 {
     let mut bytes = 0;
     for shard in ShardId::all()
         .skip(position.shard)
-        .filter(|shard| healer.is_mine(*shard))
+        .filter(|shard| repairer.is_mine(*shard))
     {
-        match read_usage(healer, shard).await {
+        match read_usage(repairer, shard).await {
             Ok(usage) => bytes += usage.physical_bytes,
             Err(_) => break,
         }
@@ -88,13 +88,13 @@ pub(crate) async fn bytes_from(healer: &impl ScrubCluster, position: ScrubPositi
 /// Scrubs a batch of files and advances the position. Passes statistics on after each block.
 /// If a shard does not answer, the batch ends there.
 pub(crate) async fn scrub_batch(
-    healer: &impl ScrubCluster,
+    repairer: &impl ScrubCluster,
     position: &mut ScrubPosition,
     work: &WorkControl,
     count: &dyn Fn(ScrubStats),
 ) -> Result<(), ClientError> {
     let mut batch = ScrubBatch {
-        healer,
+        repairer,
         work,
         count,
         disks: BTreeMap::new(),
@@ -119,7 +119,7 @@ struct ListedBlock {
 }
 
 struct ScrubBatch<'a, H> {
-    healer: &'a H,
+    repairer: &'a H,
     work: &'a WorkControl,
     count: &'a dyn Fn(ScrubStats),
     disks: BTreeMap<BlockServiceId, Vec<ListedBlock>>,
@@ -136,12 +136,12 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
         mut position: ScrubPosition,
     ) -> Result<ScrubPosition, ClientError> {
         let shard = u8::try_from(position.shard).ok().map(ShardId);
-        let Some(shard) = shard.filter(|shard| self.healer.is_mine(*shard)) else {
+        let Some(shard) = shard.filter(|shard| self.repairer.is_mine(*shard)) else {
             return Ok(position.next_shard());
         };
         let mut pages = InodeList::Files.pages(shard, PAGE);
         pages.after = position.after.and_then(|raw| InodeId::try_from(raw).ok());
-        for file in pages.read_next(self.healer).await? {
+        for file in pages.read_next(self.repairer).await? {
             if self.items >= BATCH_ITEMS {
                 return Ok(position);
             }
@@ -165,7 +165,7 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
                 self.sweep_disks().await;
                 swept = self.items;
             }
-            let (page, rest) = read_extents(self.healer, file, offset).await?;
+            let (page, rest) = read_extents(self.repairer, file, offset).await?;
             next = rest;
             page.iter().for_each(|extent| self.add_extent(file, extent));
         }
@@ -202,7 +202,7 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
     }
 
     fn is_readable(&self, disk: BlockServiceId) -> bool {
-        self.healer
+        self.repairer
             .map()
             .service(disk)
             .is_some_and(|info| info.state.takes_reads())
@@ -216,7 +216,7 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
             let ids = some.iter().map(|listed| listed.block.block).collect();
             for (listed, position) in some
                 .iter_mut()
-                .zip(self.healer.locate_blocks(disk, ids).await)
+                .zip(self.repairer.locate_blocks(disk, ids).await)
             {
                 listed.on_disk = position;
             }
@@ -237,14 +237,14 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
             bytes,
             ..ScrubStats::default()
         };
-        match self.healer.check_block(&listed.block, bytes).await {
+        match self.repairer.check_block(&listed.block, bytes).await {
             BlockCondition::Unknown => return,
             BlockCondition::Damaged if self.suspects.borrow_mut().insert(listed.extent) => {
-                let found = heal_damaged(self.healer, file, offset, |block| {
+                let found = repair_damaged(self.repairer, file, offset, |block| {
                     self.is_readable(block.service)
                 })
                 .await;
-                (stats.damaged, stats.healed) = (found.damaged, found.healed);
+                (stats.damaged, stats.repaired) = (found.damaged, found.repaired);
             }
             BlockCondition::Intact | BlockCondition::Damaged => {}
         }

@@ -48,7 +48,7 @@ pub(crate) enum InodeList {
     Files,
     FilesOn(BlockServiceId),
     Directories,
-    SnapshotDirectories { since: Option<u64> },
+    VersionDirectories { since: Option<u64> },
 }
 
 /// A cursor in an [`InodeList`].
@@ -86,7 +86,7 @@ impl InodePages {
                 limit,
             },
             InodeList::Directories => ShardQuery::VisitDirectories { after, limit },
-            InodeList::SnapshotDirectories { since } => ShardQuery::VisitSnapshotDirectories {
+            InodeList::VersionDirectories { since } => ShardQuery::VisitVersionDirectories {
                 after,
                 limit,
                 since,

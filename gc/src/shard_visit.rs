@@ -9,8 +9,8 @@ use crate::directories::DirectoryCache;
 use crate::garbage::SilentServices;
 use crate::planning::{ExpiryFacts, InheritanceVersion, ShardMemory};
 use crate::shard_reader::read_usage;
-use crate::snapshots::ExpirySearch;
 use crate::stats::PassStats;
+use crate::versions::ExpirySearch;
 use crate::{garbage, transients};
 
 /// Returns the steady time that the shard has logged, which determines ages. It stands still on an
@@ -41,7 +41,8 @@ pub(crate) struct PassContext<'a, C> {
     pub inheritance: InheritanceVersion,
 }
 
-/// Visits one shard. The order matters: snapshots leave transient files, and these leave garbage.
+/// Visits one shard. The order matters: old versions leave transient files, and these leave
+/// garbage.
 pub(crate) async fn visit_shard<C: Cluster>(
     shared: &PassContext<'_, C>,
     shard: ShardId,
@@ -52,7 +53,7 @@ pub(crate) async fn visit_shard<C: Cluster>(
     let wanted = memory.wanted_scope(usage);
     let facts = ExpiryFacts {
         now: usage.now,
-        snapshots: usage.counts.snapshots,
+        versions: usage.counts.versions,
         inheritance: shared.inheritance,
         has_news: shared.cluster_changed || memory.unfinished,
     };
@@ -72,7 +73,7 @@ pub(crate) async fn visit_shard<C: Cluster>(
         } else {
             memory.expiries = Default::default();
         }
-        if wanted.transients || stats.snapshots > 0 {
+        if wanted.transients || stats.versions > 0 {
             transients::destroy_expired(cluster, shard, memory, &mut stats).await?;
         }
         if wanted.garbage || stats.files > 0 {

@@ -10,8 +10,8 @@ pub struct PassStats {
     pub files: u64,
     /// Number of drafts that were shown or set aside.
     pub drafts: u64,
-    /// Number of collected snapshots.
-    pub snapshots: u64,
+    /// Number of collected old versions.
+    pub versions: u64,
     /// Number of removed directories.
     pub directories: u64,
     /// Number of erased blocks.
@@ -31,7 +31,7 @@ pub struct PassStats {
 impl PassStats {
     /// Returns true if the pass collected anything.
     pub const fn is_productive(&self) -> bool {
-        self.files + self.drafts + self.snapshots + self.directories + self.blocks > 0
+        self.files + self.drafts + self.versions + self.directories + self.blocks > 0
     }
 
     /// Counts a failure.
@@ -45,7 +45,7 @@ impl AddAssign for PassStats {
     fn add_assign(&mut self, other: Self) {
         self.files += other.files;
         self.drafts += other.drafts;
-        self.snapshots += other.snapshots;
+        self.versions += other.versions;
         self.directories += other.directories;
         self.blocks += other.blocks;
         self.bytes += other.bytes;
@@ -59,14 +59,14 @@ impl AddAssign for PassStats {
 /// Intervals until the next attempt if all blocks wait for space or for other blocks.
 const REST_INTERVALS: u32 = 8;
 
-/// Statistics of healing.
+/// Statistics of repair.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct HealStats {
+pub struct RepairStats {
     /// Files that had missing blocks, or blocks on lost disks, before the pass.
     pub files: u64,
-    /// Number of healed blocks.
+    /// Number of repaired blocks.
     pub blocks: u64,
-    /// Bytes of healed blocks.
+    /// Bytes of repaired blocks.
     pub bytes: u64,
     /// Blocks that wait for space, or for unreachable blocks of their extent.
     pub waiting: u64,
@@ -80,7 +80,7 @@ pub struct HealStats {
     pub failure: Option<String>,
 }
 
-impl HealStats {
+impl RepairStats {
     pub(crate) fn record_failure(&mut self, failure: impl ToString) {
         self.failures += 1;
         self.failure.get_or_insert_with(|| failure.to_string());
@@ -98,7 +98,7 @@ impl HealStats {
     }
 }
 
-impl AddAssign for HealStats {
+impl AddAssign for RepairStats {
     fn add_assign(&mut self, other: Self) {
         self.files += other.files;
         self.blocks += other.blocks;
@@ -120,6 +120,6 @@ pub(crate) struct ScrubStats {
     pub bytes: u64,
     /// Number of damaged blocks.
     pub damaged: u64,
-    /// Statistics of their healing.
-    pub healed: HealStats,
+    /// Statistics of their repair.
+    pub repaired: RepairStats,
 }

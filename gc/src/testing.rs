@@ -5,33 +5,33 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use eggs_client::{ClientError, ExtentHealing, HealAction, HealEvent, Healed};
+use eggs_client::{ClientError, ExtentRepair, RepairAction, RepairEvent, Repaired};
 use eggs_machine::{Command, CommandHeader, Entry, MemoryStore, apply_entry};
 use eggs_proto::block::{BlockRefusal, DamagedBlock};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::forward::ExtentForward;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    AbandonedStep, AddExtent, CertifyExtent, CreateDirectory, CreateFile, CreateTransient,
-    DetachDirectory, DirectoryOutcome, GarbageBlock, LastContent, LinkDirectory, LockDentry,
-    LockPurpose, LockVersion, NewDentry, NewExtent, NewTransient, PlacedBlock, Publish,
+    AbandonedStep, AddExtent, AttachDirectory, CertifyExtent, CreateDirectory, CreateFile,
+    CreateTransient, DetachDirectory, DirectoryOutcome, GarbageBlock, LastContent, LockDentry,
+    LockPurpose, LockVersion, NewDentry, NewExtent, NewTransient, OldVersion, PlacedBlock, Publish,
     PublishTarget, ReleaseAction, ReleaseDentry, Replace, RestoreDentry, ReviveDirectory,
-    SetPolicy, SettleAbandoned, SettleDirectory, ShardChange, ShardQuery, ShardReply, Snapshot,
-    UndeleteFile, UnlinkFile, Usage,
+    SetPolicy, SettleAbandoned, SettleDirectory, ShardChange, ShardQuery, ShardReply, UndeleteFile,
+    UnlinkFile, Usage,
 };
 use eggs_proto::{
     BlockServiceId, BlockServiceInfo, Checksum, ClusterMap, Cookie, Extent, ExtentBlock,
     ExtentLayout, FailureDomainId, InodeId, InodeKind, MacTag, Name, NewAttributes, NodeId,
-    NodeInfo, Policy, ProcessRole, Refusal, RequestId, Scheme, ServiceKey, ServiceState, ShardId,
-    SnapshotPolicy, Statement, StorageClass, Time, TransactionId, decode, encode,
+    NodeInfo, Policy, ProcessRole, Refusal, RequestId, RetentionPolicy, Scheme, ServiceKey,
+    ServiceState, ShardId, Statement, StorageClass, Time, TransactionId, decode, encode,
 };
 use eggs_shard::{
     PrepareContext, QueryContext, ShardMachine, answer_query, prepare_command, sign_reply,
 };
 
 use crate::cluster::{Cluster, Erasure};
-use crate::healer::{BlockCondition, HealCluster, ScrubCluster};
-use crate::planning::{RepairShare, is_shard_of};
+use crate::planning::{ShardAssignment, is_shard_of};
+use crate::repairer::{BlockCondition, RepairCluster, ScrubCluster};
 use crate::shard_reader::ShardReader;
 
 pub const ROOT: InodeId = InodeId::ROOT;
@@ -67,8 +67,8 @@ pub struct TestCluster {
     pub reported: RefCell<Vec<DamagedBlock>>,
     /// Damaged blocks.
     pub rotten: RefCell<BTreeSet<eggs_proto::BlockId>>,
-    /// Healed extents in order: their files, and where the lost blocks were.
-    pub healed: RefCell<Vec<(InodeId, Vec<BlockServiceId>)>>,
+    /// Repaired extents in order: their files, and where the lost blocks were.
+    pub repaired: RefCell<Vec<(InodeId, Vec<BlockServiceId>)>>,
     /// Checked blocks in order.
     pub checked: RefCell<Vec<ExtentBlock>>,
     /// The collector that acts.
@@ -125,7 +125,7 @@ impl TestCluster {
             map: RefCell::new(map()),
             reported: RefCell::default(),
             rotten: RefCell::default(),
-            healed: RefCell::default(),
+            repaired: RefCell::default(),
             checked: RefCell::default(),
             node: Cell::new(NodeId::new(ProcessRole::Gc, 0)),
             meanwhile: RefCell::default(),
@@ -188,7 +188,7 @@ impl TestCluster {
             map: &map,
             keys: &key_of,
             most_free: eggs_proto::MostFree::from_map(&map),
-            shares: &eggs_shard::Shares::ALL_FULL,
+            weights: &eggs_shard::DiskWeights::ALL_FULL,
             entropy,
             origin,
             now: self.now.get(),
@@ -267,7 +267,7 @@ impl TestCluster {
     }
 
     pub fn keep(&self, dir: InodeId, keep_ms: Option<u64>, keep_versions: Option<u32>) {
-        let policy = Policy::Snapshot(SnapshotPolicy {
+        let policy = Policy::Retention(RetentionPolicy {
             keep_ms,
             keep_versions,
             versioned: false,
@@ -284,7 +284,7 @@ impl TestCluster {
             content: b"inline".to_vec(),
         };
         match self.must(dir.shard(), change) {
-            ShardReply::Linked(NewDentry { inode, .. }) => inode,
+            ShardReply::Published(NewDentry { inode, .. }) => inode,
             other => panic!("{other:?}"),
         }
     }
@@ -340,7 +340,7 @@ impl TestCluster {
         NewTransient { file, cookie }
     }
 
-    /// A linked file of three blocks.
+    /// A published file of three blocks.
     pub fn write(&self, dir: InodeId, text: &str) -> InodeId {
         let NewTransient { file, cookie } = self.store(dir);
         let link = ShardChange::Publish(Publish {
@@ -375,24 +375,24 @@ impl TestCluster {
 
 /// Undeletes.
 impl TestCluster {
-    pub fn only_snapshot(&self, dir: InodeId) -> Snapshot {
+    pub fn only_version(&self, dir: InodeId) -> OldVersion {
         let (after, limit) = (None, 10);
-        let query = ShardQuery::Snapshots { dir, after, limit };
+        let query = ShardQuery::Versions { dir, after, limit };
         match self.read(dir.shard(), &query) {
-            Ok(ShardReply::Snapshots { mut snapshots, .. }) => {
-                snapshots.retain(|snapshot| snapshot.owned);
-                assert_eq!(snapshots.len(), 1);
-                snapshots.remove(0)
+            Ok(ShardReply::Versions { mut versions, .. }) => {
+                versions.retain(|version| version.owned);
+                assert_eq!(versions.len(), 1);
+                versions.remove(0)
             }
             other => panic!("{other:?}"),
         }
     }
 
-    pub fn undelete(&self, dir: InodeId, snapshot: &Snapshot) -> Result<(), Refusal> {
+    pub fn undelete(&self, dir: InodeId, version: &OldVersion) -> Result<(), Refusal> {
         let change = ShardChange::Undelete(UndeleteFile {
             dir,
-            key: snapshot.key.clone(),
-            inode: snapshot.inode,
+            key: version.key.clone(),
+            inode: version.inode,
             name: name("back"),
             replace: Replace::Never,
         });
@@ -400,9 +400,9 @@ impl TestCluster {
     }
 
     /// One step of the CDC that brings a directory back.
-    pub fn undelete_step(&self, parent: InodeId, snapshot: &Snapshot, step: usize) -> bool {
-        let (dir, transaction) = (snapshot.inode, TransactionId(u64::MAX));
-        let (key, name) = (snapshot.key.clone(), name("back"));
+    pub fn undelete_step(&self, parent: InodeId, version: &OldVersion, step: usize) -> bool {
+        let (dir, transaction) = (version.inode, TransactionId(u64::MAX));
+        let (key, name) = (version.key.clone(), name("back"));
         let (shard, change) = match step {
             0 => (
                 dir.shard(),
@@ -475,7 +475,7 @@ impl TestCluster {
             transaction,
         };
         self.must(dir.shard(), create);
-        let link = LinkDirectory {
+        let link = AttachDirectory {
             parent,
             name: name(text),
             dir,
@@ -589,8 +589,8 @@ impl TestCluster {
     }
 }
 
-/// No blocks are stored here, so healing one only signs the proof.
-impl HealCluster for TestCluster {
+/// No blocks are stored here, so repair one only signs the proof.
+impl RepairCluster for TestCluster {
     fn map(&self) -> Arc<ClusterMap> {
         Arc::new(self.map.borrow().clone())
     }
@@ -599,8 +599,8 @@ impl HealCluster for TestCluster {
         Ok(self.map())
     }
 
-    fn repair_share(&self) -> RepairShare {
-        RepairShare::for_collector(&self.map.borrow(), self.node.get())
+    fn shard_assignment(&self) -> ShardAssignment {
+        ShardAssignment::for_collector(&self.map.borrow(), self.node.get())
     }
 
     async fn repair_extent(
@@ -608,29 +608,31 @@ impl HealCluster for TestCluster {
         file: InodeId,
         extent: &Extent,
         indexes: &[u8],
-    ) -> Result<Healed, ClientError> {
+    ) -> Result<Repaired, ClientError> {
         let blocks = crate::planning::blocks_of(extent);
         let lost = indexes.iter().map(|at| blocks[usize::from(*at)].service);
-        self.healed.borrow_mut().push((file, lost.collect()));
+        self.repaired.borrow_mut().push((file, lost.collect()));
         self.be_interrupted();
         let bad = |block: &ExtentBlock| self.rotten.borrow().contains(&block.block);
         if blocks.iter().all(bad) {
             let offset = extent.offset;
             return Err(ClientError::Damaged { file, offset });
         }
-        let mut healing = ExtentHealing::new(file, extent, indexes, Vec::new()).unwrap();
-        let mut event = HealEvent::Begun;
+        let mut repair = ExtentRepair::new(file, extent, indexes, Vec::new()).unwrap();
+        let mut event = RepairEvent::Begun;
         let proof = |place: &PlacedBlock| {
             let key = key_of(place.facts.service).unwrap();
             Some(key.sign(Statement::Written, &place.facts))
         };
         loop {
-            event = match healing.next_action(event) {
-                HealAction::Change(change) => {
-                    HealEvent::Changed(self.change(file.shard(), change).await?)
+            event = match repair.next_action(event) {
+                RepairAction::Change(change) => {
+                    RepairEvent::Changed(self.change(file.shard(), change).await?)
                 }
-                HealAction::Write(placed) => HealEvent::Written(placed.iter().map(proof).collect()),
-                HealAction::End(healed) => return Ok(healed),
+                RepairAction::Write(placed) => {
+                    RepairEvent::Written(placed.iter().map(proof).collect())
+                }
+                RepairAction::End(repaired) => return Ok(repaired),
                 other => panic!("{other:?}"),
             };
         }

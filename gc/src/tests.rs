@@ -54,7 +54,7 @@ fn expired_transient_file_is_destroyed_with_its_blocks() {
     assert_eq!(cluster.usage(), empty());
 }
 
-/// Ages count in logged time, so a leader's fast clock makes no snapshot due.
+/// Ages count in logged time, so a leader's fast clock makes no old version due.
 #[test]
 fn fast_clock_causes_no_early_collection() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
@@ -62,9 +62,9 @@ fn fast_clock_causes_no_early_collection() {
     cluster.create(ROOT, "a");
     cluster.unlink(ROOT, "a");
     cluster.ahead_ms.set(3_600_000);
-    assert_eq!(collect(&cluster, &mut memory).snapshots, 0);
+    assert_eq!(collect(&cluster, &mut memory).versions, 0);
     cluster.wait_ms(60_000);
-    assert_eq!(collect(&cluster, &mut memory).snapshots, 1);
+    assert_eq!(collect(&cluster, &mut memory).versions, 1);
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn removed_tree_is_collected_after_its_retention() {
     cluster.wait_ms(5_000);
     let did = collect(&cluster, &mut memory);
     assert_eq!((did.files, did.directories, did.blocks), (3, 2, 6));
-    assert_eq!((did.snapshots, did.failures), (5, 0), "{did:?}");
+    assert_eq!((did.versions, did.failures), (5, 0), "{did:?}");
     assert_eq!(cluster.usage(), empty());
 }
 
@@ -106,7 +106,7 @@ fn policies_are_inherited_and_overridden() {
         }
     }
     let did = collect(&cluster, &mut memory);
-    assert_eq!((did.snapshots, did.files), (3 + 2, 3 + 2));
+    assert_eq!((did.versions, did.files), (3 + 2, 3 + 2));
     assert_eq!(cluster.usage().files, 1 + 2);
 }
 
@@ -129,7 +129,7 @@ fn foreign_file_is_first_marked_on_its_own_shard() {
     let file = cluster.write(ROOT, "file");
     let transaction = cluster.begin_move(ROOT, far, "file", file);
     cluster.unlink(far, "file");
-    // The move has not ended on the file's shard, so the snapshot has to wait.
+    // The move has not ended on the file's shard, so the old version has to wait.
     let did = collect(&cluster, &mut memory);
     assert_eq!((did.files, did.failures), (0, 0), "{did:?}");
     cluster.end_move(ROOT, "file", transaction);
@@ -216,7 +216,7 @@ fn a_pass_asks_only_directories_that_have_changed_or_are_due() {
     collect(&cluster, &mut memory);
     let mut count_queries = || {
         let before = cluster.queries.get();
-        let collected = pass(&cluster, &mut memory).stats.snapshots;
+        let collected = pass(&cluster, &mut memory).stats.versions;
         (cluster.queries.get() - before - 256, collected)
     };
     cluster.create(dirs[3], "kept");
@@ -256,11 +256,11 @@ fn many_files_are_collected_in_few_passes() {
         cluster.unlink(ROOT, &name);
     }
     let did = pass(&cluster, &mut memory).stats;
-    assert_eq!((did.files, did.snapshots), (1500, 1500));
+    assert_eq!((did.files, did.versions), (1500, 1500));
 }
 
-/// The start of an undelete test: the directory and the removed entry's snapshot.
-type Removed = (eggs_proto::InodeId, eggs_proto::shard::Snapshot);
+/// The start of an undelete test: the directory and the removed entry's old version.
+type Removed = (eggs_proto::InodeId, eggs_proto::shard::OldVersion);
 
 /// An undelete between any two requests of the collector either succeeds for good, or is refused
 /// for good.
@@ -269,11 +269,11 @@ fn comes_back_or_goes(begin: impl Fn(&TestCluster) -> Removed) {
     for number in 0..1000 {
         let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
         cluster.keep(ROOT, Some(5_000), None);
-        let (dir, snapshot) = begin(&cluster);
+        let (dir, version) = begin(&cluster);
         collect(&cluster, &mut memory); // learns when it becomes due
         cluster.wait_ms(6_000);
         let back = std::rc::Rc::new(std::cell::Cell::new(None));
-        let (told, wanted) = (back.clone(), snapshot.clone());
+        let (told, wanted) = (back.clone(), version.clone());
         let first = cluster.queries.get() + cluster.changes.get() + number;
         let deed = move |cluster: &TestCluster| {
             told.set(Some(cluster.undelete(dir, &wanted).is_ok()));
@@ -288,7 +288,7 @@ fn comes_back_or_goes(begin: impl Fn(&TestCluster) -> Removed) {
         collect(&cluster, &mut memory);
         kept[usize::from(back)] += 1;
         let found = cluster.lookup(dir, "back");
-        assert_eq!(found, back.then_some(snapshot.inode), "request {number}");
+        assert_eq!(found, back.then_some(version.inode), "request {number}");
         assert_eq!(cluster.usage().files, u64::from(back), "request {number}");
         let erased = cluster.erased.borrow().len();
         assert_eq!(erased, if back { 0 } else { 3 }, "request {number}");
@@ -302,7 +302,7 @@ fn undeleted_file_is_not_collected() {
     comes_back_or_goes(|cluster| {
         cluster.write(ROOT, "f");
         cluster.unlink(ROOT, "f");
-        (ROOT, cluster.only_snapshot(ROOT))
+        (ROOT, cluster.only_version(ROOT))
     });
 }
 
@@ -314,7 +314,7 @@ fn undeleted_foreign_file_is_not_collected() {
         let transaction = cluster.begin_move(ROOT, dir, "f", file);
         cluster.end_move(ROOT, "f", transaction);
         cluster.unlink(dir, "f");
-        (dir, cluster.only_snapshot(dir))
+        (dir, cluster.only_version(dir))
     });
 }
 
@@ -327,14 +327,14 @@ fn undeleted_directory_is_not_collected() {
         cluster.keep(ROOT, Some(5_000), None);
         let dir = cluster.mkdir(ROOT, "d", 9);
         cluster.rmdir(ROOT, "d", dir);
-        let snapshot = cluster.only_snapshot(ROOT);
+        let version = cluster.only_version(ROOT);
         collect(&cluster, &mut memory); // learns when it becomes due
         cluster.wait_ms(6_000);
         let at = cluster.queries.get() + cluster.changes.get() + first;
         // The steps of the coordinator, one after another, as long as none is refused.
         let going = std::rc::Rc::new(std::cell::Cell::new(true));
         for step in 0..4 {
-            let (going, wanted) = (going.clone(), snapshot.clone());
+            let (going, wanted) = (going.clone(), version.clone());
             let deed = move |cluster: &TestCluster| {
                 if going.get() {
                     going.set(cluster.undelete_step(ROOT, &wanted, step));

@@ -51,7 +51,7 @@ pub(crate) async fn destroy_expired(
         for result in results {
             match result {
                 Ok(()) => stats.files += 1,
-                // The file was linked or saved as a draft, or its deadline was extended.
+                // The file was published or saved as a draft, or its deadline was extended.
                 Err(ClientError::Refused(
                     Refusal::Changed | Refusal::NotTransient | Refusal::NeedsCoordinator,
                 )) => {}

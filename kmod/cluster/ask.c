@@ -13,7 +13,7 @@
 #include "cluster/cluster.h"
 
 #define ATTEMPT_MS 5000 /* for the answer of one replica */
-#define PATIENCE_MS 30000 /* for the answer of any */
+#define TIMEOUT_MS 30000 /* for the answer of any */
 #define HEAD_BYTES_MAX (48 + EGGS_NAME_BYTES_MAX)
 
 /* What one question has in mind while it goes from replica to replica. */
@@ -32,7 +32,7 @@ static void begin(struct quest *quest, struct eggs_cluster *cluster, u32 group)
 {
 	*quest = (struct quest){ .cluster = cluster,
 				 .group = group,
-				 .until = jiffies + msecs_to_jiffies(PATIENCE_MS),
+				 .until = jiffies + msecs_to_jiffies(TIMEOUT_MS),
 				 .aborted = READ_ONCE(cluster->aborted),
 				 .node = READ_ONCE(cluster->leaders[group]) };
 }

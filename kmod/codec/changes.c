@@ -77,10 +77,10 @@ void eggs_put_unlink(struct eggs_writer *w, const struct eggs_name *name)
 	EGGS_PUT(w, shard_change, unlink, NAME(name));
 }
 
-void eggs_put_add_name(struct eggs_writer *w, const struct eggs_name *from,
+void eggs_put_hard_link(struct eggs_writer *w, const struct eggs_name *from,
 		       const struct eggs_name *to, u64 file)
 {
-	EGGS_PUT(w, shard_change, add_name, .dir = from->dir, .source = { from->name, from->len },
+	EGGS_PUT(w, shard_change, hard_link, .dir = from->dir, .source = { from->name, from->len },
 		 .name = { to->name, to->len }, .file = file);
 }
 
@@ -296,9 +296,9 @@ void eggs_put_keep_alive(struct eggs_writer *w, const struct eggs_transient *tra
 	EGGS_PUT(w, shard_change, keep_alive, TRANSIENT(transient));
 }
 
-void eggs_put_scrap(struct eggs_writer *w, const struct eggs_transient *transient)
+void eggs_put_abort(struct eggs_writer *w, const struct eggs_transient *transient)
 {
-	EGGS_PUT(w, shard_change, scrap, TRANSIENT(transient));
+	EGGS_PUT(w, shard_change, abort, TRANSIENT(transient));
 }
 
 void eggs_put_directory(struct eggs_writer *w, u64 dir)
@@ -321,7 +321,7 @@ int eggs_get_done_reply(struct eggs_reader *r)
 	return EGGS_GET(r, shard_reply, done, &reply) ? 0 : -EPROTO;
 }
 
-int eggs_get_linked_reply(struct eggs_reader *r, enum eggs_inode_kind kind, u64 *inode)
+int eggs_get_published_reply(struct eggs_reader *r, enum eggs_inode_kind kind, u64 *inode)
 {
 	struct wire_shard_reply reply;
 

@@ -182,7 +182,7 @@ void eggs_put_create_file(struct eggs_writer *w, const struct eggs_name *name,
 void eggs_put_symlink(struct eggs_writer *w, const struct eggs_name *name, const void *target,
 		      u32 len, const struct eggs_new_attributes *attributes);
 void eggs_put_unlink(struct eggs_writer *w, const struct eggs_name *name);
-void eggs_put_add_name(struct eggs_writer *w, const struct eggs_name *from,
+void eggs_put_hard_link(struct eggs_writer *w, const struct eggs_name *from,
 		       const struct eggs_name *to, u64 file);
 /* Within a directory. */
 void eggs_put_rename(struct eggs_writer *w, const struct eggs_name *from,
@@ -208,7 +208,7 @@ void eggs_put_certify(struct eggs_writer *w, const struct eggs_transient *transi
 		      const struct eggs_proofs *proofs);
 void eggs_put_publish(struct eggs_writer *w, const struct eggs_publication *publication);
 void eggs_put_keep_alive(struct eggs_writer *w, const struct eggs_transient *transient);
-void eggs_put_scrap(struct eggs_writer *w, const struct eggs_transient *transient);
+void eggs_put_abort(struct eggs_writer *w, const struct eggs_transient *transient);
 void eggs_put_commit(struct eggs_writer *w, const struct eggs_commit *commit);
 void eggs_put_save_draft(struct eggs_writer *w, const struct eggs_new_content *content,
 			 const struct eggs_new_attributes *attributes,
@@ -233,7 +233,7 @@ void eggs_put_directory(struct eggs_writer *w, u64 dir);
 void eggs_put_write(struct eggs_writer *w, const struct eggs_placed *placed);
 
 int eggs_get_done_reply(struct eggs_reader *r);
-int eggs_get_linked_reply(struct eggs_reader *r, enum eggs_inode_kind kind, u64 *inode);
+int eggs_get_published_reply(struct eggs_reader *r, enum eggs_inode_kind kind, u64 *inode);
 int eggs_get_reserved_reply(struct eggs_reader *r, struct eggs_transient *transient);
 /* The number of blocks; eggs_get_placed reads one each. */
 int eggs_get_placed_reply(struct eggs_reader *r, u32 *count);

@@ -127,7 +127,7 @@ static void changes_of_names(void)
 	ASK("CdcOperation.Rename", eggs_put_move(&w, &entry, &entry, EGGS_REPLACE_NEVER));
 	ASK("CdcOperation.Link", eggs_put_link(&w, FILE_INODE, &entry, &entry));
 	ASK("ShardChange.Symlink", eggs_put_symlink(&w, &entry, "\1", 1, &new_attributes));
-	ASK("ShardChange.AddName", eggs_put_add_name(&w, &entry, &entry, FILE_INODE));
+	ASK("ShardChange.HardLink", eggs_put_hard_link(&w, &entry, &entry, FILE_INODE));
 	ASK("ShardChange.Rename", eggs_put_rename(&w, &entry, &entry, EGGS_REPLACE_FILES));
 	ASK("ShardChange.SetAttributes", eggs_put_set_attributes(&w, FILE_INODE, &change));
 	ASK("ShardChange.SetXattr",
@@ -189,7 +189,7 @@ static void changes_of_content(void)
 	ASK("ShardChange.ReplaceBlocks", eggs_put_replace_block(&w, &transient, 1, 2, &exclude));
 	ASK("ShardChange.CertifyExtent", eggs_put_certify(&w, &transient, 1, &proofs));
 	ASK("ShardChange.KeepAlive", eggs_put_keep_alive(&w, &transient));
-	ASK("ShardChange.Scrap", eggs_put_scrap(&w, &transient));
+	ASK("ShardChange.Abort", eggs_put_abort(&w, &transient));
 	ASK("ShardChange.Reserve", eggs_put_reserve(&w, DIR, 2));
 	ASK("ShardChange.ReserveName", eggs_put_reserve_name(&w, &transient, &entry));
 	ASK("ShardChange.Publish", eggs_put_publish(&w, &publication));
@@ -356,7 +356,7 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 	case 11:
 		return eggs_get_done_reply(&r);
 	case 12:
-		return eggs_get_linked_reply(&r, EGGS_FILE, &inode);
+		return eggs_get_published_reply(&r, EGGS_FILE, &inode);
 	case 13:
 		return eggs_get_reserved_reply(&r, &reserved);
 	case 14:
@@ -387,7 +387,7 @@ static const char *const answers[] = {
 	"BlockReply.Pages",
 	"ShardReply.Recall",
 	"ShardReply.Done",
-	"ShardReply.Linked",
+	"ShardReply.Published",
 	"ShardReply.Reserved",
 	"ShardReply.Placed",
 	"ShardReply.Directory",

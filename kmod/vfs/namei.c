@@ -231,7 +231,7 @@ static int make_symlink(struct inode *dir, struct dentry *dentry, const char *ta
 	eggs_put_symlink(&change->w, &name, target, len, new);
 	err = eggs_change_shard(&eggsfs_of(dir->i_sb)->cluster, dir->i_ino, change);
 	if (!err)
-		err = eggs_get_linked_reply(&change->r, EGGS_SYMLINK, &number);
+		err = eggs_get_published_reply(&change->r, EGGS_SYMLINK, &number);
 	eggs_change_end(change);
 	return err ? err : enter(dir, dentry, number, size, new);
 }
@@ -256,7 +256,7 @@ int eggsfs_create(struct inode *dir, struct dentry *dentry, umode_t mode)
 	eggs_put_create_file(&change->w, &name, EGGS_REPLACE_NEVER, &new);
 	err = eggs_change_shard(&eggsfs_of(dir->i_sb)->cluster, dir->i_ino, change);
 	if (!err)
-		err = eggs_get_linked_reply(&change->r, EGGS_FILE, &number);
+		err = eggs_get_published_reply(&change->r, EGGS_FILE, &number);
 	eggs_change_end(change);
 	return err ? err : enter(dir, dentry, number, 0, &new);
 }
@@ -325,10 +325,10 @@ static int link_in(struct eggs_cluster *cluster, u64 file, const struct eggs_nam
 
 	if (!change)
 		return -ENOMEM;
-	eggs_put_add_name(&change->w, from, to, file);
+	eggs_put_hard_link(&change->w, from, to, file);
 	err = eggs_change_shard(cluster, from->dir, change);
 	if (!err)
-		err = eggs_get_linked_reply(&change->r, eggs_inode_kind(file), &number);
+		err = eggs_get_published_reply(&change->r, eggs_inode_kind(file), &number);
 	eggs_change_end(change);
 	return err;
 }

@@ -23,7 +23,7 @@ static u64 page_end(u64 bytes)
 	return DIV_ROUND_UP_ULL(bytes, PAGE_SIZE);
 }
 
-static void scrap(struct eggsfs *fs, const struct eggs_transient *transient);
+static void abort(struct eggsfs *fs, const struct eggs_transient *transient);
 
 int eggsfs_content_begin(struct eggsfs_content *content, struct eggsfs *fs, u64 dir, u64 home)
 {
@@ -61,7 +61,7 @@ int eggsfs_content_reserve(struct eggsfs_content *content)
 	eggs_note_writer(&content->fs->cluster, &transient);
 	kept = eggsfs_private_version(content->fs->sb, &transient, 0);
 	if (IS_ERR(kept)) {
-		scrap(content->fs, &transient);
+		abort(content->fs, &transient);
 		return PTR_ERR(kept);
 	}
 	content->transient = transient;
@@ -97,46 +97,46 @@ void eggsfs_content_end(struct eggsfs_content *content)
 	kfree(content->pages);
 	content->pages = NULL;
 	if (content->kept)
-		scrap(content->fs, &content->transient);
+		abort(content->fs, &content->transient);
 	iput(content->kept);
 	iput(content->base);
 }
 
-struct scrap {
+struct abort {
 	struct work_struct work;
 	struct eggsfs *fs;
 	struct eggs_transient transient;
 };
 
-void eggsfs_scrap_now(struct eggsfs *fs, const struct eggs_transient *transient)
+void eggsfs_abort_now(struct eggsfs *fs, const struct eggs_transient *transient)
 {
 	struct eggs_change *change = eggs_change_new(0);
 
 	if (!change)
 		return;
-	eggs_put_scrap(&change->w, transient);
+	eggs_put_abort(&change->w, transient);
 	eggs_change_done(&fs->cluster, transient->file, change);
 }
 
-static void scrap_later(struct work_struct *work)
+static void abort_later(struct work_struct *work)
 {
-	struct scrap *scrap = container_of(work, struct scrap, work);
+	struct abort *abort = container_of(work, struct abort, work);
 
-	eggsfs_scrap_now(scrap->fs, &scrap->transient);
-	kfree(scrap);
+	eggsfs_abort_now(abort->fs, &abort->transient);
+	kfree(abort);
 }
 
 /* If this fails, the file expires by itself. */
-static void scrap(struct eggsfs *fs, const struct eggs_transient *transient)
+static void abort(struct eggsfs *fs, const struct eggs_transient *transient)
 {
-	struct scrap *scrap = kmalloc(sizeof(*scrap), GFP_KERNEL);
+	struct abort *abort = kmalloc(sizeof(*abort), GFP_KERNEL);
 
-	if (!scrap)
+	if (!abort)
 		return;
-	INIT_WORK(&scrap->work, scrap_later);
-	scrap->fs = fs;
-	scrap->transient = *transient;
-	queue_work(fs->later, &scrap->work);
+	INIT_WORK(&abort->work, abort_later);
+	abort->fs = fs;
+	abort->transient = *transient;
+	queue_work(fs->later, &abort->work);
 }
 
 static int put_page_at(struct eggsfs_content *content, u64 index, struct page *page)

@@ -55,7 +55,7 @@ int eggsfs_content_continue(struct eggsfs_content *content, struct inode *versio
 /* Lets go what is in memory, and the transient file. */
 void eggsfs_content_end(struct eggsfs_content *content);
 /* Tells the servers that a file will never be published. */
-void eggsfs_scrap_now(struct eggsfs *fs, const struct eggs_transient *transient);
+void eggsfs_abort_now(struct eggsfs *fs, const struct eggs_transient *transient);
 
 ssize_t eggsfs_content_write(struct eggsfs_content *content, u64 pos, struct iov_iter *from);
 ssize_t eggsfs_content_read(struct eggsfs_content *content, u64 pos, struct iov_iter *to);

@@ -581,7 +581,7 @@ static void leave_name(struct eggsfs_draft *draft)
 	if (!draft->is_exclusive || draft->content.stored ||
 	    eggsfs_content_rewrite(&draft->content, draft->content.home))
 		return;
-	eggsfs_scrap_now(draft->fs, &old);
+	eggsfs_abort_now(draft->fs, &old);
 	draft->is_exclusive = false;
 }
 

@@ -105,7 +105,7 @@ static int publish(struct eggsfs_draft *draft, enum eggs_replace replace)
 		eggs_put_publish(&change->w, &publication);
 		err = eggsfs_change_to_the_end(cluster_of(draft), draft->dir->i_ino, change);
 		if (!err)
-			err = eggs_get_linked_reply(&change->r, EGGS_FILE, &file.file);
+			err = eggs_get_published_reply(&change->r, EGGS_FILE, &file.file);
 		eggs_change_end(change);
 	} else if (!err) {
 		err = -ENOMEM;

@@ -18,7 +18,7 @@
  * For all blocks of an extent, besides a quarter of a second for each MiB that is sent. If nearly
  * all are late, it is not for their services, but for the way to them.
  */
-#define PATIENCE_MS 30000
+#define TIMEOUT_MS 30000
 /* Once enough blocks are stored, the others get as much time again, and at least this. */
 #define LEAD_MS 2000
 #define TRIES_MAX 6
@@ -253,9 +253,9 @@ static void exclude(struct store *store, u64 service)
 		list->services[list->count++] = service;
 }
 
-static unsigned int patience_ms(const struct store *store)
+static unsigned int timeout_ms(const struct store *store)
 {
-	return PATIENCE_MS + block_pages(&store->extent) * store->blocks / 256 * 250;
+	return TIMEOUT_MS + block_pages(&store->extent) * store->blocks / 256 * 250;
 }
 
 static void send(struct store *store, const struct eggs_map *map, struct shipment *shipment)
@@ -277,7 +277,7 @@ static void send(struct store *store, const struct eggs_map *map, struct shipmen
 	message.process = node->node;
 	message.payload = shipment->payload;
 	call = eggs_call_start(&store->cluster->transport, &node->address, &message,
-			       patience_ms(store));
+			       timeout_ms(store));
 	if (!IS_ERR(call))
 		shipment->call = call;
 }
@@ -355,7 +355,7 @@ static int retry(struct store *store, u8 index, int why)
 static int await_all(struct store *store, int *results)
 {
 	unsigned long began = jiffies;
-	unsigned long end = began + msecs_to_jiffies(patience_ms(store));
+	unsigned long end = began + msecs_to_jiffies(timeout_ms(store));
 	bool is_ahead = false;
 	unsigned int i, pending;
 

@@ -58,7 +58,7 @@ groups:
           advice: Follow [Cloned, moved, reset and missing disks](copies.md).
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsdiskmixup
       - alert: EggsfsRepairStalled
-        expr: sum by (cluster) (eggs_gc_unhealed_blocks) > 0 and sum by (cluster) (increase(eggs_gc_healed_blocks_total[1h])) == 0
+        expr: sum by (cluster) (eggs_gc_unrepaired_blocks) > 0 and sum by (cluster) (increase(eggs_gc_repaired_blocks_total[1h])) == 0
         for: 1h
         labels: {severity: critical}
         annotations:
@@ -341,7 +341,7 @@ groups:
           cause: NTP does not run on its host, or on most hosts of the registry.
           effect: The server uses the date of the cluster. Mounts on its host give files wrong dates.
           command: eggscli clock status
-          advice: It names the processes. [Correct their clocks](clocks.md). If all agree, type `eggscli clock repair`.
+          advice: It names the processes. [Correct their clocks](clocks.md). If all agree, type `eggscli clock fix`.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsclockskew
       - alert: EggsfsClockWrong
         expr: abs(eggs_process_clock_seconds - timestamp(eggs_process_clock_seconds)) > 10

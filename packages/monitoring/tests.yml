@@ -46,8 +46,8 @@ tests:
   - name: EggsfsRepairStalled
     interval: 1m
     input_series:
-      - {series: 'eggs_gc_unhealed_blocks{cluster="a"}', values: '0x4 7x299 0x9'}
-      - {series: 'eggs_gc_healed_blocks_total{cluster="a"}', values: '0+1x99 100x209'}
+      - {series: 'eggs_gc_unrepaired_blocks{cluster="a"}', values: '0x4 7x299 0x9'}
+      - {series: 'eggs_gc_repaired_blocks_total{cluster="a"}', values: '0+1x99 100x209'}
     promql_expr_test:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 330m

@@ -9,13 +9,13 @@ import subprocess
 import time
 
 SHIM = pathlib.Path(__file__).resolve().parents[2] / 'chaos/harness/shim/faults.c'
-PATIENCE_S = 300
+TIMEOUT_S = 300
 REGISTRY_PORT, HTTP_PORT, MOUNT_HTTP_PORT = 10001, 7080, 7085
 REGISTRIES, SHARDS, CDCS = ([f'{role}{number}' for number in range(3)] for role in ('shuckle', 'shard', 'cdc'))
 BLOCKS = [f'blocks{number}' for number in range(6)]
 SERVERS = [*REGISTRIES, *SHARDS, *CDCS, *BLOCKS, 'gc0']
 # The collector's times are shortened like those of the rules.
-OPTIONS = {'shuckle': '', 'shard': '', 'cdc': '', 'blocks': '', 'gc': '--heal-after-s=20 --heal-interval-ms=5000 --scrub-every-h=0.005'}
+OPTIONS = {'shuckle': '', 'shard': '', 'cdc': '', 'blocks': '', 'gc': '--repair-after-s=20 --repair-interval-ms=5000 --scrub-every-h=0.005'}
 # eggsrun starts this script instead of a server. The first argument is --id=N.
 WRAPPER = """#!/bin/sh
 id=${{1#--id=}}
@@ -33,7 +33,7 @@ def run(*command):
 def wait_for(what, condition, lasting_s=0):
     """Waits until the condition has been true for some time without a break."""
     began = false_at = time.monotonic()
-    while false_at < began + PATIENCE_S:
+    while false_at < began + TIMEOUT_S:
         holds = False
         with contextlib.suppress(OSError):
             holds = condition()
@@ -42,7 +42,7 @@ def wait_for(what, condition, lasting_s=0):
         elif time.monotonic() >= false_at + lasting_s:
             return
         time.sleep(0.5)
-    raise AssertionError(f'not within {PATIENCE_S} s: {what}')
+    raise AssertionError(f'not within {TIMEOUT_S} s: {what}')
 
 
 def first_group(role):

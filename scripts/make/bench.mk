@@ -43,10 +43,10 @@ KILLS ?= 100
 bench-failover: $(MEASURED) ## the time without a leader after kill -9, hand-over, idle load and restart
 	$(BENCH) failover --kills $(KILLS)
 
-bench-doors: WHEEL = --release
-bench-doors: $(MEASURED) python-install ## library, mount, Python and S3 beside SeaweedFS (ARGS="listing [KEYS]" for that part alone); needs root and micromamba
+bench-interfaces: WHEEL = --release
+bench-interfaces: $(MEASURED) python-install ## library, mount, Python and S3 beside SeaweedFS (ARGS="listing [KEYS]" for that part alone); needs root and micromamba
 	@test -x $(CARGO_TARGET_DIR)/seaweedfs/bin/weed || micromamba create -q -y -p $(CARGO_TARGET_DIR)/seaweedfs -c conda-forge seaweedfs=4.18
-	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh client/python/benchmarks/doors.sh $(PYTHON) $(CARGO_TARGET_DIR)/seaweedfs/bin/weed $(ARGS)
+	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh client/python/benchmarks/interfaces.sh $(PYTHON) $(CARGO_TARGET_DIR)/seaweedfs/bin/weed $(ARGS)
 
 sim-repair: deps ## simulates how long repair takes with 100 to 10,000 disks
 	cargo build $(QUICK) --example repair

@@ -20,8 +20,8 @@ python-large-test: $(if $(EGGSFS_PROGRAMS),,build) ## the same with torch and Ra
 	@client/python/make.sh install-large $(WHEEL)
 	$(call pytest,$(CARGO_TARGET_DIR)/python-large-tests/bin/python)
 
-doors-test: tools python-install ## checks one history through library, mount, object_store, Python and S3
-	EGGS_PYTHON=$(PYTHON) $(BIN)/eggstests run --workload doors --nemesis none,kill,hunt --time $(CHAOS_SECONDS) $(ARGS)
+interfaces-test: tools python-install ## checks one history through library, mount, object_store, Python and S3
+	EGGS_PYTHON=$(PYTHON) $(BIN)/eggstests run --workload interfaces --nemesis none,kill,hunt --time $(CHAOS_SECONDS) $(ARGS)
 
 S3_TOOLS := $(CARGO_TARGET_DIR)/s3-tools
 CAN_TEST_S3 := $(and $(IS_ROOT),$(shell command -v micromamba))

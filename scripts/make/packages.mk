@@ -31,4 +31,4 @@ image: deb ## makes an OCI image of the same programs, without a daemon
 	packages/image.sh $(DEB) $(CARGO_TARGET_DIR)/image
 
 crates: ## packs the client library and the crates below it for a Rust registry
-	cargo package --locked $(addprefix -p eggs-,proto machine trace rpc cluster authorize erasure audit client object-store) $(ARGS)
+	cargo package --locked $(addprefix -p eggs-,proto machine trace rpc cluster authorize erasure fsck client object-store) $(ARGS)

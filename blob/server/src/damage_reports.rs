@@ -1,7 +1,7 @@
 //! Reports of damaged blocks on one disk, and the confirmed ones among them.
 //!
 //! A client reports a damaged block. The disk checks the block when idle. If the block is damaged,
-//! the report stays until healing erases the block. Reports are not stored on the disk, because the
+//! the report stays until repair erases the block. Reports are not stored on the disk, because the
 //! next reader of the block repeats them.
 //!
 //! The module is pure apart from its lock: time is an argument.
@@ -19,10 +19,10 @@ use std::time::{Duration, Instant};
 use eggs_proto::{BlockId, InodeId};
 use parking_lot::Mutex;
 
-/// Most damaged blocks of a disk. Further ones wait until some are healed or fetched.
+/// Most damaged blocks of a disk. Further ones wait until some are repaired or fetched.
 const DAMAGED_MAX: usize = 64;
 /// Damage of this age makes room for new reports. The collector has marked it in the metadata by
-/// then, and a block that cannot be healed is never erased.
+/// then, and a block that cannot be repaired is never erased.
 const FETCHED: Duration = Duration::from_secs(20);
 /// Most owners of one block. With a single one, a false report could hide the true owner.
 const PLACES_MAX: usize = 4;
@@ -237,7 +237,7 @@ mod tests {
         // Given up before its turn.
         drop(look(&damage, 2, now));
         drop(look(&damage, 2, now));
-        // What was not healed is looked at anew.
+        // What was not repaired is looked at anew.
         look(&damage, 1, now + REST + REMEMBERED).record_result(CheckResult::Intact, now);
         assert_eq!(damage.len(), 0);
     }
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_that_cannot_be_healed_make_room_for_new_reports() {
+    fn blocks_that_cannot_be_repaired_make_room_for_new_reports() {
         let (damage, now) = (DamageReports::default(), Instant::now());
         for block in 0..DAMAGED_MAX as u64 {
             look(&damage, block, now).record_result(CheckResult::Damaged, now);

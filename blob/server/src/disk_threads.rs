@@ -9,7 +9,7 @@
 //!
 //! **Invariant:** repair and scrubbing have one thread each, and start a job when the disk is idle.
 //! So a client waits for at most one job of each. On a busy disk they keep a share of the time: see
-//! [`PATIENCE_FACTOR`].
+//! [`TIMEOUT_FACTOR`].
 //!
 //! **Invariant:** a kind of work without progress for [`STUCK`] refuses new jobs, and cancels
 //! queued ones. So a stuck disk does not collect requests.
@@ -31,9 +31,9 @@ const THREADS_PER_KIND_MAX: [usize; KINDS] = [THREADS_MAX - 2, THREADS_MAX - 2, 
 const STUCK: Duration = Duration::from_secs(3);
 /// How long a kind gives way to the kinds before it, in durations of its own last job. Repair gets
 /// a quarter of a busy disk's time, and scrubbing a twentieth.
-const PATIENCE_FACTOR: [u32; KINDS] = [0, 0, 0, 3, 19];
+const TIMEOUT_FACTOR: [u32; KINDS] = [0, 0, 0, 3, 19];
 /// No job gives way for longer.
-const PATIENCE_MAX: Duration = Duration::from_secs(1);
+const TIMEOUT_MAX: Duration = Duration::from_secs(1);
 /// Idle time after which a thread ends.
 const IDLE: Duration = Duration::from_secs(10);
 /// Small stacks suffice, because threads keep large buffers on the heap.
@@ -88,7 +88,7 @@ struct PoolState {
     moved: [Instant; KINDS],
     running: [usize; KINDS],
     /// How long the next job of each kind gives way.
-    patience: [Duration; KINDS],
+    timeout: [Duration; KINDS],
     /// The kind that ran last.
     turn: usize,
     threads: usize,
@@ -107,7 +107,7 @@ impl DiskThreads {
                 queues: Default::default(),
                 moved: [Instant::now(); KINDS],
                 running: [0; KINDS],
-                patience: [Duration::ZERO; KINDS],
+                timeout: [Duration::ZERO; KINDS],
                 turn: 0,
                 threads: 0,
                 idle: 0,
@@ -218,7 +218,7 @@ impl PoolState {
 
     /// When the next job of a kind runs even on a busy disk.
     fn due_at(&self, kind: usize) -> Instant {
-        self.moved[kind] + self.patience[kind]
+        self.moved[kind] + self.timeout[kind]
     }
 
     fn may_run(&self, kind: usize, now: Instant) -> bool {
@@ -240,7 +240,7 @@ impl PoolState {
     fn finish_job(&mut self, kind: usize, began: Instant, now: Instant) {
         self.running[kind] -= 1;
         self.moved[kind] = now;
-        self.patience[kind] = ((now - began) * PATIENCE_FACTOR[kind]).min(PATIENCE_MAX);
+        self.timeout[kind] = ((now - began) * TIMEOUT_FACTOR[kind]).min(TIMEOUT_MAX);
     }
 }
 
@@ -316,7 +316,7 @@ mod tests {
     #[test]
     fn repair_goes_on_beside_a_write_that_hangs() {
         let pool = DiskThreads::new("test".to_owned(), 4);
-        pool.0.state.lock().patience[WorkKind::Repair as usize] = Duration::from_millis(50);
+        pool.0.state.lock().timeout[WorkKind::Repair as usize] = Duration::from_millis(50);
         let (_release, gate) = mpsc::channel::<()>();
         pool.submit_job(WorkKind::Write, move || {
             let _ = gate.recv();

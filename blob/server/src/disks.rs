@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use eggs_block_store::{Disk, DiskOptions, DiskUsage};
 use eggs_proto::activity::DiskDevice;
-use eggs_proto::registry::{DiskPace, ServiceRegistration, ServiceReport};
+use eggs_proto::registry::{DiskLatencies, ServiceRegistration, ServiceReport};
 use eggs_proto::{BlockServiceId, FailureDomainId};
 use parking_lot::Mutex;
 
@@ -164,7 +164,7 @@ impl ServedDisks {
     }
 
     /// The latest latencies for the registry. Does not access the disks.
-    pub fn latencies(&self) -> Vec<DiskPace> {
+    pub fn latencies(&self) -> Vec<DiskLatencies> {
         self.all().map(|served| served.latencies()).collect()
     }
 
@@ -229,8 +229,8 @@ impl ServedDisk {
     }
 
     /// Latencies of the last minute.
-    pub(crate) fn latencies(&self) -> DiskPace {
-        DiskPace {
+    pub(crate) fn latencies(&self) -> DiskLatencies {
+        DiskLatencies {
             service: self.disk.service(),
             reads: self.reads.lock().latency(Instant::now()),
             writes: self.writes.lock().latency(Instant::now()),

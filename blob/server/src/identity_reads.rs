@@ -1,5 +1,5 @@
-//! The share of each identity in the memory for reads (ADR 80). Pages keep their memory until the
-//! client has read them, so an identity that reads no replies must not get all of it.
+//! The allowance of each identity in the memory for reads (ADR 80). Pages keep their memory until
+//! the client has read them, so an identity that reads no replies must not get all of it.
 
 use std::collections::HashMap;
 
@@ -10,24 +10,24 @@ use crate::disk_threads::Overloaded;
 use crate::memory_budget::{MemoryBudget, MemoryReservation};
 
 /// A quarter of the smallest common budget.
-const SHARE_BYTES: u64 = PAYLOAD_BYTES_MAX as u64 / 4;
+const ALLOWANCE_BYTES: u64 = PAYLOAD_BYTES_MAX as u64 / 4;
 
-/// The shares of all identities. Each is a budget, so that a slow disk gets only half of it.
+/// The allowances of all identities. Each is a budget, so that a slow disk gets only half of it.
 pub(crate) struct IdentityReads {
-    shares: Mutex<HashMap<String, MemoryBudget>>,
-    /// Replaces the common budget for reads that are larger than a share.
+    allowances: Mutex<HashMap<String, MemoryBudget>>,
+    /// Replaces the common budget for reads that are larger than an allowance.
     oversized: MemoryBudget,
 }
 
 impl IdentityReads {
     pub(crate) fn new() -> Self {
         Self {
-            shares: Mutex::default(),
+            allowances: Mutex::default(),
             oversized: MemoryBudget::new(PAYLOAD_BYTES_MAX.into()),
         }
     }
 
-    /// Waits for memory of the identity's share, and then of the common budget.
+    /// Waits for memory of the identity's allowance, and then of the common budget.
     pub(crate) async fn reserve_memory(
         &self,
         identity: &str,
@@ -37,9 +37,9 @@ impl IdentityReads {
     ) -> Result<MemoryReservation, Overloaded> {
         let own = self
             .budget_of(identity)
-            .reserve(service, bytes.min(SHARE_BYTES))
+            .reserve(service, bytes.min(ALLOWANCE_BYTES))
             .await?;
-        let wider = if bytes > SHARE_BYTES {
+        let wider = if bytes > ALLOWANCE_BYTES {
             &self.oversized
         } else {
             common
@@ -48,13 +48,13 @@ impl IdentityReads {
     }
 
     fn budget_of(&self, identity: &str) -> MemoryBudget {
-        let mut shares = self.shares.lock();
-        if shares.len() > IDENTITIES_MAX {
-            shares.retain(|_, share| share.is_in_use());
+        let mut allowances = self.allowances.lock();
+        if allowances.len() > IDENTITIES_MAX {
+            allowances.retain(|_, allowance| allowance.is_in_use());
         }
-        let share = shares.entry(identity.into());
-        share
-            .or_insert_with(|| MemoryBudget::new(SHARE_BYTES))
+        let allowance = allowances.entry(identity.into());
+        allowance
+            .or_insert_with(|| MemoryBudget::new(ALLOWANCE_BYTES))
             .clone()
     }
 }
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn an_identity_that_keeps_its_pages_leaves_memory_for_another() {
-        let (reads, common) = (IdentityReads::new(), MemoryBudget::new(4 * SHARE_BYTES));
+        let (reads, common) = (IdentityReads::new(), MemoryBudget::new(4 * ALLOWANCE_BYTES));
         let take = |identity, bytes| {
             let taking =
                 std::pin::pin!(reads.reserve_memory(identity, &common, BlockServiceId(1), bytes));
@@ -76,7 +76,7 @@ mod tests {
                 Poll::Pending => None,
             }
         };
-        for bytes in [1 << 20, SHARE_BYTES, 4 * SHARE_BYTES] {
+        for bytes in [1 << 20, ALLOWANCE_BYTES, 4 * ALLOWANCE_BYTES] {
             let kept: Vec<_> = std::iter::from_fn(|| take("deaf", bytes)).collect();
             assert!(!kept.is_empty() && take("other", 10 << 20).is_some());
         }

@@ -165,60 +165,60 @@ mod tests {
     const SLOW: BlockServiceId = BlockServiceId(1);
     const WELL: BlockServiceId = BlockServiceId(2);
 
-    fn greedy(shares: &MemoryBudget, service: BlockServiceId) -> Vec<MemoryReservation> {
-        std::iter::from_fn(|| shares.try_reserve(service, 1).ok()).collect()
+    fn greedy(budget: &MemoryBudget, service: BlockServiceId) -> Vec<MemoryReservation> {
+        std::iter::from_fn(|| budget.try_reserve(service, 1).ok()).collect()
     }
 
     #[test]
     fn one_disk_reserves_at_most_half_and_releases_on_drop() {
-        let shares = MemoryBudget::new(1000);
-        let slow = greedy(&shares, SLOW);
+        let budget = MemoryBudget::new(1000);
+        let slow = greedy(&budget, SLOW);
         assert_eq!(slow.len(), 500);
-        let well = greedy(&shares, WELL);
+        let well = greedy(&budget, WELL);
         assert_eq!(well.len(), 250);
-        assert_eq!(greedy(&shares, BlockServiceId(3)).len(), 125);
+        assert_eq!(greedy(&budget, BlockServiceId(3)).len(), 125);
         drop(slow);
         // The other disk may now hold more than before, but no more than it leaves.
-        assert_eq!(greedy(&shares, WELL).len(), 250);
+        assert_eq!(greedy(&budget, WELL).len(), 250);
         drop(well);
-        assert_eq!(shares.0.state.lock().free, 1000);
+        assert_eq!(budget.0.state.lock().free, 1000);
     }
 
     #[test]
     fn full_reservation_succeeds_when_the_budget_is_unused() {
-        let shares = MemoryBudget::new(1000);
-        assert!(shares.try_reserve(SLOW, 1001).is_err());
-        let all = shares.try_reserve(SLOW, 1000).unwrap();
-        assert!(shares.try_reserve(WELL, 1).is_err());
+        let budget = MemoryBudget::new(1000);
+        assert!(budget.try_reserve(SLOW, 1001).is_err());
+        let all = budget.try_reserve(SLOW, 1000).unwrap();
+        assert!(budget.try_reserve(WELL, 1).is_err());
         drop(all);
-        assert!(shares.try_reserve(WELL, 1).is_ok());
+        assert!(budget.try_reserve(WELL, 1).is_ok());
     }
 
     #[tokio::test]
     async fn released_memory_wakes_a_bounded_queue_of_waiters() {
-        let shares = MemoryBudget::new(100);
-        let first = shares.reserve(SLOW, 50).await.unwrap();
+        let budget = MemoryBudget::new(100);
+        let first = budget.reserve(SLOW, 50).await.unwrap();
         let mut waiting = Vec::new();
         for _ in 0..WAITING_MAX {
-            let shares = shares.clone();
+            let budget = budget.clone();
             waiting.push(tokio::spawn(async move {
-                shares.reserve(SLOW, 50).await.map(drop)
+                budget.reserve(SLOW, 50).await.map(drop)
             }));
         }
         let all_wait = async {
-            while shares.0.state.lock().disks[&SLOW].waiting < WAITING_MAX {
+            while budget.0.state.lock().disks[&SLOW].waiting < WAITING_MAX {
                 tokio::task::yield_now().await;
             }
         };
         tokio::time::timeout(Duration::from_secs(30), all_wait)
             .await
             .unwrap();
-        assert_eq!(shares.reserve(SLOW, 50).await.err(), Some(Overloaded));
+        assert_eq!(budget.reserve(SLOW, 50).await.err(), Some(Overloaded));
         drop(first);
         for waited in waiting {
             assert_eq!(waited.await.unwrap(), Ok(()));
         }
-        let state = shares.0.state.lock();
+        let state = budget.0.state.lock();
         assert_eq!((state.free, state.disks[&SLOW].waiting), (100, 0));
     }
 }

@@ -23,7 +23,7 @@ metric_table! {
         pub(crate) reports: CounterBy = "eggs_blocks_damage_reports_total",
             "Damage reports by result: found, whole or unknown after a check; known or refused without one";
         pub(crate) damaged: Gauge = "eggs_blocks_damaged_blocks",
-            "Blocks that readers reported and that were found damaged, waiting to be healed";
+            "Blocks that readers reported and that were found damaged, waiting to be repaired";
         pub(crate) io_errors: Gauge = "eggs_blocks_io_errors", "I/O errors since the start";
         pub(crate) read_p95: GaugeBy = "eggs_blocks_read_p95_microseconds",
             "95th percentile of reads of the last minute by disk, without queues and network";

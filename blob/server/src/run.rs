@@ -106,7 +106,7 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     let condition = move || Condition {
         leads: Vec::new(),
         services: reported.reports(),
-        paces: reported.latencies(),
+        latencies: reported.latencies(),
         has_damage: reported.has_damage(),
     };
     let announcing = tokio::spawn(announce_process(registry, member, condition, stop.clone()));

@@ -365,14 +365,17 @@ pub(crate) fn update_gauges(metrics: &BlockMetrics, disks: &ServedDisks) {
     metrics.tombstones.set(sum(|usage| usage.tombstones));
     metrics.io_errors.set(sum(|usage| usage.io_errors));
     for served in disks.all() {
-        let pace = served.latencies();
+        let latencies = served.latencies();
         let label = [("disk", served.name)];
         let p95 = |of: eggs_proto::registry::Latency| i64::from(of.p95_us);
-        metrics.read_p95.get_or_create(&label).set(p95(pace.reads));
+        metrics
+            .read_p95
+            .get_or_create(&label)
+            .set(p95(latencies.reads));
         metrics
             .write_p95
             .get_or_create(&label)
-            .set(p95(pace.writes));
+            .set(p95(latencies.writes));
     }
     let damaged: usize = disks.all().map(|served| served.damage.len()).sum();
     metrics

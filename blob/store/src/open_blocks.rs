@@ -4,8 +4,8 @@
 //!
 //! **Invariant:** at most twice [`GENERATION_MAX`] files are open.
 //!
-//! **Invariant:** a lookup ([`OpenBlocks::with_file`]) never closes a file. Closing an erased file frees
-//! its space, which takes time.
+//! **Invariant:** a lookup ([`OpenBlocks::with_file`]) never closes a file. Closing an erased file
+//! frees its space, which takes time.
 
 use std::collections::HashMap;
 use std::sync::Arc;

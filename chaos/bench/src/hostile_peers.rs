@@ -68,8 +68,8 @@ async fn stall_request(
     payload: Bytes,
 ) -> Result<()> {
     let relay = TcpListener::bind("127.0.0.1:0").await?;
-    let (address, patience) = (relay.local_addr()?, Duration::from_secs(60));
-    let call = guest.call(address, kind, patience, Bytes::new(), payload);
+    let (address, timeout) = (relay.local_addr()?, Duration::from_secs(60));
+    let call = guest.call(address, kind, timeout, Bytes::new(), payload);
     let mut far = TcpStream::connect(server).await?;
     let forward = async {
         let (mut near, _) = relay.accept().await?;

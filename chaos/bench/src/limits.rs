@@ -62,12 +62,12 @@ pub async fn of_calls(report: &mut BenchReport) -> Result<()> {
         let worker = || async {
             for _ in 0..CALLS {
                 let body = bytes::Bytes::from_static(&[7; 100]);
-                let patience = Duration::from_secs(10);
+                let timeout = Duration::from_secs(10);
                 client
                     .call(
                         address,
                         MessageKind::Block,
-                        patience,
+                        timeout,
                         body,
                         bytes::Bytes::new(),
                     )

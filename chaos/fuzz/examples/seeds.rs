@@ -15,12 +15,13 @@ use eggs_proto::registry::{
     TypedRequest as _,
 };
 use eggs_proto::shard::{
-    AddHole, AddInline, CertifyExtent, CommitContent, ContentChange, CreateFile, CreateTransient,
-    CreateWithExtent, DestroyTransient, DraftFate, DraftTerms, EndDraft, KeepAlive, KeepOld,
-    LastContent, LockDentry, LockKind, LockPurpose, LockRange, LockSpace, NewContent, NewDentry,
-    NewExtent, NewTransient, Publish, PublishTarget, QueryRoute, ReleaseAction, ReleaseDentry,
-    RenameDentry, RenewDraft, Replace, SaveDraft, ScrapTransient, SetLocks, SetPolicy,
-    ShardChange as C, ShardQuery as Q, ShardReply, ShardRequest, StartedFile, UnlinkFile,
+    AbortTransient, AddHole, AddInline, CertifyExtent, CommitContent, ContentChange, CreateFile,
+    CreateTransient, CreateWithExtent, DestroyTransient, DraftFate, DraftTerms, EndDraft,
+    KeepAlive, KeepOld, LastContent, LockDentry, LockKind, LockPurpose, LockRange, LockSpace,
+    NewContent, NewDentry, NewExtent, NewTransient, Publish, PublishTarget, QueryRoute,
+    ReleaseAction, ReleaseDentry, RenameDentry, RenewDraft, Replace, SaveDraft, SetLocks,
+    SetPolicy, ShardChange as C, ShardQuery as Q, ShardReply, ShardRequest, StartedFile,
+    UnlinkFile,
 };
 use eggs_proto::{
     BlockFacts, BlockId, BlockServiceId, Checksum, ContentStamp, Direction, ExtentLayout,
@@ -84,7 +85,7 @@ fn create_file(session: &mut Session, text: &str) -> Option<InodeId> {
         }),
     );
     match made {
-        Ok(ShardReply::Linked(NewDentry { inode, .. })) => Some(inode),
+        Ok(ShardReply::Published(NewDentry { inode, .. })) => Some(inode),
         _ => None,
     }
 }
@@ -265,8 +266,8 @@ fn blocks() -> Vec<u8> {
     session
         .change(PeerRole::Client, certify)
         .expect("it is proved");
-    let scrap = C::Scrap(ScrapTransient { file, cookie });
-    session.change(PeerRole::Client, scrap).expect("it is fine");
+    let abort = C::Abort(AbortTransient { file, cookie });
+    session.change(PeerRole::Client, abort).expect("it is fine");
     let destroy = C::DestroyTransient(DestroyTransient { file });
     session
         .change(PeerRole::Server, destroy)
@@ -341,7 +342,7 @@ fn queries() -> Vec<u8> {
             version: Some(file),
         },
         Q::Directory { dir: ROOT },
-        Q::Snapshots {
+        Q::Versions {
             dir: ROOT,
             after: None,
             limit,
@@ -356,7 +357,7 @@ fn queries() -> Vec<u8> {
         }),
         Q::VisitTransients { after: None, limit },
         Q::VisitDirectories { after, limit },
-        Q::VisitSnapshotDirectories {
+        Q::VisitVersionDirectories {
             after,
             limit,
             since: Some(3),

@@ -33,12 +33,12 @@ fn command(replica: &FuzzedReplica, message: &Message<'_>) -> Option<CdcCommand>
                 eggs_cdc::status(&replica.store).expect("the state can be read");
                 None
             }
-            CdcRequest::Audit { after, limit } => {
+            CdcRequest::Fsck { after, limit } => {
                 eggs_cdc::check_page(&replica.store, after, limit).expect("the state can be read");
                 None
             }
-            CdcRequest::RepairParent { dir, known, parent } => {
-                Some(CdcCommand::RepairParent { dir, known, parent })
+            CdcRequest::FixParent { dir, known, parent } => {
+                Some(CdcCommand::FixParent { dir, known, parent })
             }
         },
         1 => {

@@ -1,7 +1,7 @@
 //! Requests to a shard, one after the other, by clients and servers.
 
 use eggs_machine::Fault;
-use eggs_proto::audit::{Finding, FindingCode, ShardRepair};
+use eggs_proto::fsck::{Finding, FindingCode, ShardFix};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{ShardCall, ShardChange, ShardReply, ShardRequest};
 use eggs_proto::{
@@ -73,7 +73,7 @@ fn answer(
         // Who says how many own a file has looked at all names; that there are no others cannot be
         // checked.
         ShardRequest::Change {
-            change: ShardChange::Repair(ShardRepair::Owners { .. }),
+            change: ShardChange::Fix(ShardFix::Owners { .. }),
             ..
         } => return Err(Refusal::Unsupported),
         ShardRequest::Change { id, change, .. } => (id, change),
@@ -85,7 +85,7 @@ fn answer(
         map: &map,
         keys: &|_| Some(key()),
         most_free: eggs_proto::MostFree::from_map(&map),
-        shares: &eggs_shard::Shares::ALL_FULL,
+        weights: &eggs_shard::DiskWeights::ALL_FULL,
         entropy: [7; 32], // always the same, so that the fuzzer can learn cookies
         origin,
         now: replica.now,

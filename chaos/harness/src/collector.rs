@@ -22,8 +22,8 @@ impl ImpatientCollector {
                 cluster.dir().join("secret/cluster").display()
             ))
             .args([
-                "--heal-after-s=1",
-                "--heal-interval-ms=500",
+                "--repair-after-s=1",
+                "--repair-interval-ms=500",
                 "--balance-every-s=3",
             ])
             .stdout(Stdio::null())

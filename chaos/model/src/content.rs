@@ -1,16 +1,16 @@
-//! Changes of the content of linked files.
+//! Changes of the content of published files.
 
 use std::collections::BTreeSet;
 
 use eggs_proto::{Checksum, InodeId, InvalidArgument, PAGE_BYTES, Refusal, TAIL_BYTES_MAX};
 
-use crate::{Entry, File, Model, OldVersion, Piece};
+use crate::{Entry, File, Model, ModelVersion, Piece};
 
 impl Model {
-    /// The content of a linked file.
+    /// The content of a published file.
     pub fn content(&self, file: InodeId) -> Result<Vec<Piece>, Refusal> {
         match self.files.get(&file) {
-            Some(File::Linked(content)) => Ok(content.clone()),
+            Some(File::Published(content)) => Ok(content.clone()),
             Some(File::Symlink(_)) => Err(Refusal::Invalid(InvalidArgument::Kind)),
             Some(File::Transient { .. }) | None => Err(Refusal::NotFound),
         }
@@ -35,7 +35,7 @@ impl Model {
         if inline.map(Piece::size).sum::<u64>() > TAIL_BYTES_MAX as u64 {
             return Err(Refusal::Unsupported);
         }
-        self.files.insert(file, File::Linked(content));
+        self.files.insert(file, File::Published(content));
         Ok(())
     }
 
@@ -46,9 +46,9 @@ impl Model {
         if size_of_all(&tail) < size_of_all(&end) {
             return Err(Refusal::Invalid(InvalidArgument::Range));
         }
-        self.scrap(new)?;
+        self.abort(new)?;
         content.extend(tail);
-        self.files.insert(file, File::Linked(content));
+        self.files.insert(file, File::Published(content));
         Ok(())
     }
 
@@ -56,8 +56,8 @@ impl Model {
     pub fn replace(&mut self, file: InodeId, new: InodeId) -> Result<Vec<Piece>, Refusal> {
         let old = self.content(file)?;
         let content = self.transient(new)?.0.clone();
-        self.scrap(new)?;
-        self.files.insert(file, File::Linked(content));
+        self.abort(new)?;
+        self.files.insert(file, File::Published(content));
         Ok(old)
     }
 
@@ -94,7 +94,7 @@ impl Model {
                 *checksums = new.to_vec();
             }
             self.files
-                .insert(*sharer, File::Linked([front, back].concat()));
+                .insert(*sharer, File::Published([front, back].concat()));
         }
     }
 
@@ -106,15 +106,15 @@ impl Model {
     /// Adds an old version with the attributes of `file`, which may be a draft with the same inode.
     pub fn kept(&mut self, at: &Entry, file: InodeId, inode: InodeId, content: Vec<Piece>) {
         self.free_reserved(inode);
-        self.files.insert(inode, File::Linked(content));
+        self.files.insert(inode, File::Published(content));
         self.modes
             .extend(self.modes.get(&file).map(|mode| (inode, *mode)));
         self.xattrs
             .extend(self.xattrs.get(&file).map(|all| (inode, all.clone())));
         if let Some(directory) = self.directories.get_mut(&at.dir) {
             let shown = file != inode && directory.entries.get(&at.name) == Some(&file);
-            let old = OldVersion::new(&at.name, inode);
-            directory.old.push(OldVersion { shown, ..old });
+            let old = ModelVersion::new(&at.name, inode);
+            directory.old.push(ModelVersion { shown, ..old });
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use eggs_proto::shard::NameScope;
-use eggs_proto::shard::SnapshotKind;
+use eggs_proto::shard::VersionKind;
 use eggs_proto::{InodeId, Name};
 
 /// A directory.
@@ -14,7 +14,7 @@ pub struct Directory {
     /// Names that are reserved for transient files.
     pub reserved: BTreeMap<Name, InodeId>,
     /// Old versions, oldest first.
-    pub old: Vec<OldVersion>,
+    pub old: Vec<ModelVersion>,
     /// Whether the directory was removed, and is only an old version.
     pub removed: bool,
 }
@@ -39,7 +39,7 @@ impl Directory {
 
 /// An old version of a name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct OldVersion {
+pub struct ModelVersion {
     /// The name.
     pub name: Name,
     /// Its inode.
@@ -47,19 +47,19 @@ pub struct OldVersion {
     /// Whether it keeps the inode alive.
     pub owned: bool,
     /// Whether it is a version, a discarded version or a delete marker.
-    pub kind: SnapshotKind,
+    pub kind: VersionKind,
     /// Whether it once had the name. False for markers and for drafts that were set aside.
     pub shown: bool,
 }
 
-impl OldVersion {
+impl ModelVersion {
     /// What a name stood for, as the owner of the inode.
     pub(crate) fn new(name: &Name, inode: InodeId) -> Self {
         Self {
             name: name.clone(),
             inode,
             owned: true,
-            kind: SnapshotKind::Version,
+            kind: VersionKind::Version,
             shown: true,
         }
     }

@@ -29,7 +29,7 @@ pub enum File {
         unproved: Option<u64>,
     },
     /// Visible.
-    Linked(Vec<Piece>),
+    Published(Vec<Piece>),
     /// A symlink.
     Symlink(Vec<u8>),
 }
@@ -48,7 +48,7 @@ impl File {
     /// Size of the file, or of the symlink's target.
     pub fn size(&self) -> u64 {
         match self {
-            Self::Transient { content, .. } | Self::Linked(content) => {
+            Self::Transient { content, .. } | Self::Published(content) => {
                 content.iter().map(Piece::size).sum()
             }
             Self::Symlink(target) => target.len() as u64,

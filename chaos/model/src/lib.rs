@@ -4,7 +4,7 @@
 //! operations on the real state machine and on the model. Both must give the same answers and
 //! contain the same files. The machine chooses inode numbers, and tests pass them to the model.
 //!
-//! **Invariant:** a linked file is owned by its names, which are all in one directory, or by one
+//! **Invariant:** a published file is owned by its names, which are all in one directory, or by one
 //! old version.
 
 mod content;
@@ -15,7 +15,7 @@ mod model;
 mod totals;
 mod versioning;
 
-pub use directory::{Directory, OldVersion};
+pub use directory::{Directory, ModelVersion};
 pub use file::{File, Piece};
 pub use mode::Mode;
 pub use model::{Entry, Model, Target};

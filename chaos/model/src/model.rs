@@ -8,7 +8,7 @@ use eggs_proto::{
     XattrMode, XattrName,
 };
 
-use crate::{Directory, File, Mode, OldVersion, Piece};
+use crate::{Directory, File, Mode, ModelVersion, Piece};
 
 /// A name in a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,7 +93,7 @@ impl Model {
     ) -> Result<(&mut Vec<Piece>, &mut Option<u64>), Refusal> {
         match self.files.get_mut(&file) {
             Some(File::Transient { content, unproved }) => Ok((content, unproved)),
-            Some(File::Linked(_) | File::Symlink(_)) => Err(Refusal::NotTransient),
+            Some(File::Published(_) | File::Symlink(_)) => Err(Refusal::NotTransient),
             None => Err(Refusal::NotFound),
         }
     }
@@ -115,11 +115,11 @@ impl Model {
         Ok(())
     }
 
-    /// Appends the content of a linked file to a transient one.
+    /// Appends the content of a published file to a transient one.
     pub fn share(&mut self, file: InodeId, from: InodeId) -> Result<(), Refusal> {
         self.transient(file)?;
         let shared = match self.files.get(&from) {
-            Some(File::Linked(content)) => content.clone(),
+            Some(File::Published(content)) => content.clone(),
             Some(File::Transient { .. }) => return Err(Refusal::Changed),
             Some(File::Symlink(_)) | None => return Err(Refusal::NotFound),
         };
@@ -134,7 +134,7 @@ impl Model {
     }
 
     /// Aborts a transient file.
-    pub fn scrap(&mut self, file: InodeId) -> Result<(), Refusal> {
+    pub fn abort(&mut self, file: InodeId) -> Result<(), Refusal> {
         self.transient(file)?;
         self.free_reserved(file);
         self.forget(file);
@@ -167,7 +167,7 @@ impl Model {
         if unproved.is_some() && !prove {
             return Err(Refusal::NotCertified);
         }
-        let content = File::Linked(std::mem::take(content));
+        let content = File::Published(std::mem::take(content));
         self.free_reserved(file);
         let (inode, at, replace) = match target {
             Target::Name(at, replace) => (file, at, *replace),
@@ -216,7 +216,7 @@ impl Model {
     }
 
     /// Adds a name for a file, in the same directory. The name must be free, or belong to `over`.
-    pub fn add_name(
+    pub fn hard_link(
         &mut self,
         source: &Entry,
         name: &Name,
@@ -279,9 +279,9 @@ impl Model {
         };
         if let Some(inode) = directory.entries.remove(&at.name) {
             let owned = owned && (inode.is_directory() || self.links(inode) == 0);
-            let old = OldVersion::new(&at.name, inode);
+            let old = ModelVersion::new(&at.name, inode);
             if let Some(directory) = self.directories.get_mut(&at.dir) {
-                directory.old.push(OldVersion { owned, ..old });
+                directory.old.push(ModelVersion { owned, ..old });
             }
         }
     }
@@ -465,13 +465,13 @@ impl Model {
     /// Restores the old version at an index, under a name in the same directory.
     pub fn undelete(&mut self, at: &Entry, index: usize, replace: Replace) -> Result<(), Refusal> {
         let known = self.directories.get(&at.dir).ok_or(Refusal::NotFound)?;
-        let old = known.old.get(index).ok_or(Refusal::NoSnapshot)?.clone();
+        let old = known.old.get(index).ok_or(Refusal::NoVersion)?.clone();
         if old.inode.is_directory() {
             self.undelete_directory(at, &old)?;
         } else {
             self.attached(at.dir)?;
             if !old.owned {
-                return Err(Refusal::NoSnapshot);
+                return Err(Refusal::NoVersion);
             }
             self.enter(at, old.inode, replace)?;
         }
@@ -480,15 +480,15 @@ impl Model {
     }
 
     /// Restores a directory. Its name must be free.
-    fn undelete_directory(&mut self, at: &Entry, old: &OldVersion) -> Result<(), Refusal> {
+    fn undelete_directory(&mut self, at: &Entry, old: &ModelVersion) -> Result<(), Refusal> {
         match self.directories.get(&old.inode) {
             None => return Err(Refusal::NotFound),
-            Some(directory) if !directory.removed => return Err(Refusal::NoSnapshot),
+            Some(directory) if !directory.removed => return Err(Refusal::NoVersion),
             Some(_) => {}
         }
         self.may_enter(at, Replace::Never)?;
         if !old.owned {
-            return Err(Refusal::NoSnapshot);
+            return Err(Refusal::NoVersion);
         }
         self.enter(at, old.inode, Replace::Never)?;
         if let Some(directory) = self.directories.get_mut(&old.inode) {
@@ -500,7 +500,7 @@ impl Model {
     /// Collects the old version at an index, with everything that it owns.
     pub fn collect(&mut self, dir: InodeId, index: usize) -> Result<(), Refusal> {
         let directory = self.directories.get(&dir).ok_or(Refusal::NotFound)?;
-        let old = directory.old.get(index).ok_or(Refusal::NoSnapshot)?.clone();
+        let old = directory.old.get(index).ok_or(Refusal::NoVersion)?.clone();
         if old.owned && old.inode.is_directory() {
             let owned = self.directories.get(&old.inode);
             if owned.is_some_and(|owned| !owned.old.is_empty()) {

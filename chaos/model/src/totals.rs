@@ -33,7 +33,7 @@ impl Model {
     fn sums(&self, inode: InodeId, on_disks: &dyn Fn(InodeId) -> u128) -> TreeSums {
         let directories = u64::from(inode.is_directory());
         let bytes = match self.files.get(&inode) {
-            Some(file @ (File::Linked(_) | File::Transient { .. })) => file.size(),
+            Some(file @ (File::Published(_) | File::Transient { .. })) => file.size(),
             Some(File::Symlink(_)) | None => 0, // targets are metadata
         };
         TreeSums {

@@ -1,9 +1,9 @@
 //! Delete markers and discarded versions.
 
-use eggs_proto::shard::{MarkerKind, Replace, SnapshotKind};
+use eggs_proto::shard::{MarkerKind, Replace, VersionKind};
 use eggs_proto::{InodeId, InodeKind, Refusal};
 
-use crate::{Directory, Entry, Model, OldVersion};
+use crate::{Directory, Entry, Model, ModelVersion};
 
 impl Model {
     /// Deletes the file of a name, if there is one, and adds a delete marker with this number.
@@ -16,11 +16,11 @@ impl Model {
         if has_file(self.attached(at.dir)?, at).is_some() {
             self.unlink(at)?;
         }
-        self.attached(at.dir)?.old.push(OldVersion {
+        self.attached(at.dir)?.old.push(ModelVersion {
             owned: false,
             kind: kind.into(),
             shown: false,
-            ..OldVersion::new(&at.name, marker)
+            ..ModelVersion::new(&at.name, marker)
         });
         Ok(())
     }
@@ -43,14 +43,14 @@ impl Model {
         }
         let dir = self.directory(at)?;
         let is_wanted =
-            |old: &OldVersion| old.inode == inode && (is_current || is_discardable(old, at));
+            |old: &ModelVersion| old.inode == inode && (is_current || is_discardable(old, at));
         let index = dir.old.iter().rposition(is_wanted);
-        let index = index.ok_or(Refusal::NoSnapshot)?;
+        let index = index.ok_or(Refusal::NoVersion)?;
         let was_newest = is_current || newest_listed(dir, at) == Some(index);
         if dir.old[index].kind.is_marker() {
             dir.old.remove(index);
         } else {
-            dir.old[index].kind = SnapshotKind::Discarded;
+            dir.old[index].kind = VersionKind::Discarded;
         }
         let is_free = !dir.entries.contains_key(&at.name) && !dir.reserved.contains_key(&at.name);
         match newest_listed(dir, at) {
@@ -72,13 +72,13 @@ fn has_file(dir: &Directory, at: &Entry) -> Option<InodeId> {
     current.filter(|inode| inode.kind() == InodeKind::File)
 }
 
-fn is_discardable(old: &OldVersion, at: &Entry) -> bool {
+fn is_discardable(old: &ModelVersion, at: &Entry) -> bool {
     let is_file = old.owned && old.inode.kind() == InodeKind::File;
-    old.name == at.name && (old.kind.is_marker() || (is_file && old.kind == SnapshotKind::Version))
+    old.name == at.name && (old.kind.is_marker() || (is_file && old.kind == VersionKind::Version))
 }
 
 fn newest_listed(dir: &Directory, at: &Entry) -> Option<usize> {
     let is_listed =
-        |old: &OldVersion| is_discardable(old, at) && (old.shown || old.kind.is_marker());
+        |old: &ModelVersion| is_discardable(old, at) && (old.shown || old.kind.is_marker());
     dir.old.iter().rposition(is_listed)
 }

@@ -19,7 +19,7 @@ from pathlib import Path
 from calls import outcome
 
 # Far above what a loaded machine needs.
-PATIENCE_SECONDS = 90
+TIMEOUT_SECONDS = 90
 # `set -e` ignores a command that begins with `!`.
 SHELL_PRELUDE = '''set -eux
 refused() { if "$@"; then return 1; fi; }
@@ -106,7 +106,7 @@ def fails(error, call, *arguments):
 
 def until(condition):
     """Returns the first true result."""
-    end = time.monotonic() + PATIENCE_SECONDS
+    end = time.monotonic() + TIMEOUT_SECONDS
     while not (result := condition()):
         assert time.monotonic() < end, 'waited in vain'
         time.sleep(0.05)

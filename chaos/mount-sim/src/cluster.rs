@@ -12,7 +12,7 @@ use eggs_proto::{
 };
 use eggs_shard::leader::{ShardLeader, ShardView};
 use eggs_shard::{
-    PrepareContext, QueryContext, ShardMachine, Shares, answer_query, prepare_command,
+    DiskWeights, PrepareContext, QueryContext, ShardMachine, answer_query, prepare_command,
 };
 
 pub(crate) const SHARD: ShardId = ShardId(0);
@@ -118,7 +118,7 @@ impl SimShard {
             map: &self.map,
             keys: &|_| None,
             most_free: MostFree::from_map(&self.map),
-            shares: &Shares::ALL_FULL,
+            weights: &DiskWeights::ALL_FULL,
             entropy,
             origin,
             now: self.now,
@@ -176,22 +176,19 @@ impl SimShard {
 
     /// The files under a name, the drafts, and the old versions that `undelete` brings back.
     pub fn durable_files(&self) -> Vec<InodeId> {
-        let all = ShardQuery::Snapshots {
+        let all = ShardQuery::Versions {
             dir: InodeId::ROOT,
             after: None,
             limit: 1000,
         };
-        let Ok(ShardReply::Snapshots { snapshots, .. }) = self.query(PeerRole::Server, &all) else {
+        let Ok(ShardReply::Versions { versions, .. }) = self.query(PeerRole::Server, &all) else {
             panic!("the root has a history");
         };
         let drafts = self
             .transients()
             .into_iter()
             .filter(|found| found.draft.is_some());
-        let old = snapshots
-            .iter()
-            .filter(|old| old.owned)
-            .map(|old| old.inode);
+        let old = versions.iter().filter(|old| old.owned).map(|old| old.inode);
         let named = NAMES.into_iter().filter_map(|name| self.named(name));
         named
             .chain(drafts.map(|draft| draft.file))

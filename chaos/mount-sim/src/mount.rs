@@ -11,8 +11,8 @@ use eggs_open_file::{
     WritePosition,
 };
 use eggs_proto::shard::{
-    LockKind, LockRange, LockSpace, NewTransient, RecallRequest, RenameDentry, RenewDraft, Replace,
-    ReserveName, ScrapTransient, UnlinkFile,
+    AbortTransient, LockKind, LockRange, LockSpace, NewTransient, RecallRequest, RenameDentry,
+    RenewDraft, Replace, ReserveName, UnlinkFile,
 };
 use eggs_proto::{Attributes, ContentStamp, DRAFT_RENEW_MS, InodeId, Refusal};
 use eggs_shard::leader::{LeaderStep, PendingRequest};
@@ -660,7 +660,7 @@ impl SimMount {
     async fn unlink_new(&self, mut file: LockedFile) -> SimResult<()> {
         if let Some(NewTransient { file, cookie }) = file.transient.take() {
             self.world
-                .change(self.id, ScrapTransient { file, cookie })
+                .change(self.id, AbortTransient { file, cookie })
                 .await?;
         }
         self.world

@@ -401,8 +401,8 @@ fn judge(executed: SimResult<ContentStamp>, step: &FileStep, has_draft: bool) ->
     match executed {
         Ok(content) => StepOutcome::Done(content),
         Err(SimError::Refused(R::Exists)) => StepOutcome::NameTaken,
-        Err(SimError::Refused(R::Changed | R::NoSnapshot)) if may_conflict => StepOutcome::Outdated,
-        Err(SimError::Refused(R::NotTransient | R::NotFound | R::NoSnapshot | R::BadCookie))
+        Err(SimError::Refused(R::Changed | R::NoVersion)) if may_conflict => StepOutcome::Outdated,
+        Err(SimError::Refused(R::NotTransient | R::NotFound | R::NoVersion | R::BadCookie))
             if is_about_draft =>
         {
             StepOutcome::DraftEnded

@@ -15,24 +15,24 @@ use eggs_proto::{GroupId, InodeId, MacTag, ShardId};
 use crate::client::{Client, Failure};
 
 /// How long the collector waits for anything, in seconds.
-pub(crate) const PATIENCE_S: u64 = 5;
+pub(crate) const TIMEOUT_S: u64 = 5;
 /// Between passes while the cluster is in use.
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Collects until its process dies.
 pub(crate) async fn collect_for_ever(client: Client) {
-    let pace = PassSchedule { interval: INTERVAL };
+    let cadence = PassSchedule { interval: INTERVAL };
     let mut memory = PassMemory::default();
     let cluster = Simulated(client);
     loop {
         let began_us = cluster.0.sim.now_us();
         let PassResult { stats, facts, .. } = eggs_gc::pass(&cluster, &mut memory).await;
         let took = Duration::from_micros(cluster.0.sim.now_us() - began_us);
-        let pause = pace.pause_after(&PassFacts { took, ..facts });
+        let pause = cadence.pause_after(&PassFacts { took, ..facts });
         cluster.0.sim.with(|world| {
             for (count, what) in [
                 (stats.files, "files"),
-                (stats.snapshots, "snapshots"),
+                (stats.versions, "versions"),
                 (stats.directories, "directories"),
                 (stats.blocks, "blocks"),
                 (stats.waiting, "waiting"),
@@ -63,7 +63,7 @@ pub(crate) async fn query(
         let (inodes, more) = (Vec::new(), false);
         return Ok(ShardReply::Inodes { inodes, more });
     }
-    let deadline_us = client.deadline(PATIENCE_S);
+    let deadline_us = client.deadline(TIMEOUT_S);
     client.query(shard, asked, deadline_us).await.map_err(error)
 }
 
@@ -74,7 +74,7 @@ impl ShardReader for Simulated {
     async fn query(&self, shard: ShardId, asked: ShardQuery) -> Result<ShardReply, ClientError> {
         let mut answer = query(&self.0, shard, asked).await;
         if let Ok(ShardReply::Usage(usage)) = &mut answer
-            && planted(Bug::SnapshotCollectedTooYoung)
+            && planted(Bug::VersionCollectedTooYoung)
         {
             // As if ages counted by a clock that is ahead.
             usage.logged = usage.now.plus_ms(3_600_000);
@@ -93,7 +93,7 @@ impl Cluster for Simulated {
         shard: ShardId,
         change: ShardChange,
     ) -> Result<ShardReply, ClientError> {
-        let deadline_us = self.0.deadline(PATIENCE_S);
+        let deadline_us = self.0.deadline(TIMEOUT_S);
         self.0
             .change(shard, change, deadline_us)
             .await
@@ -102,7 +102,7 @@ impl Cluster for Simulated {
 
     async fn set_aside(&self, file: InodeId, place: EntryName) -> Result<(), ClientError> {
         let operation = CdcOperation::SetAside { file, place };
-        let answer = self.0.transact(operation, self.0.deadline(PATIENCE_S));
+        let answer = self.0.transact(operation, self.0.deadline(TIMEOUT_S));
         answer.await.map(drop).map_err(error)
     }
 

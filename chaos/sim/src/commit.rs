@@ -219,7 +219,7 @@ impl World {
                 let response = Response::Cdc(Err(CallError::Overloaded));
                 self.respond(process, caller, response);
             }
-            Some(CdcAnswer::Ignored | CdcAnswer::Repaired(_)) | None => {
+            Some(CdcAnswer::Ignored | CdcAnswer::Fixed(_)) | None => {
                 self.violate(|| "the coordinator answered nonsense".into());
             }
         }

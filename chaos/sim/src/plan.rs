@@ -78,7 +78,7 @@ pub enum Operation {
     /// Sends requests that clients may not make.
     Cheat,
     /// Rebuilds lost blocks of a file.
-    Heal,
+    Repair,
     /// Stores an extent of a file anew, with the scheme of its directory.
     Convert,
     /// Appends to a file, extends it or replaces its content.
@@ -167,7 +167,7 @@ const OPERATIONS: [(Operation, u64); 25] = [
     (Operation::JuggleOver, 4),
     (Operation::Xattrs, 10),
     (Operation::Cheat, 2),
-    (Operation::Heal, 6),
+    (Operation::Repair, 6),
     (Operation::Convert, 6),
     (Operation::Edit, 8),
     (Operation::Draft, 6),

@@ -9,7 +9,7 @@ use eggs_proto::registry::SetQuota;
 use eggs_proto::shard::{SetPolicy, ShardChange, ShardReply, ShardRequest};
 use eggs_proto::{
     AccessRight, ClientIdentity, GroupId, IdentityRoot, InodeId, Name, NodeId, Policy, ProcessRole,
-    QuotaLimits, Refusal, RenewalRule, RequestId, ShardId, SnapshotPolicy, Time, decode, encode,
+    QuotaLimits, Refusal, RenewalRule, RequestId, RetentionPolicy, ShardId, Time, decode, encode,
 };
 use eggs_registry_state::RegistryCommand;
 use eggs_shard::PrepareContext;
@@ -30,7 +30,7 @@ impl World {
         } else {
             ShardId(self.random.below(256) as u8)
         };
-        let policy = Policy::Snapshot(SnapshotPolicy {
+        let policy = Policy::Retention(RetentionPolicy {
             keep_ms: Some(self.oracle.keep_ms_min),
             keep_versions: None,
             versioned: false,
@@ -168,7 +168,7 @@ impl World {
             map: &eggs_proto::ClusterMap::default(),
             keys: &|_| None,
             most_free: eggs_proto::MostFree::default(),
-            shares: &eggs_shard::Shares::ALL_FULL,
+            weights: &eggs_shard::DiskWeights::ALL_FULL,
             entropy: [0; 32],
             origin: PeerRole::Server,
             now: clock.date,

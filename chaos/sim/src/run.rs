@@ -12,10 +12,10 @@ use crate::collector::collect_for_ever;
 use crate::coverage::Coverage;
 use crate::driver::drive;
 use crate::group::Group;
-use crate::healer::heal_for_ever;
 use crate::operations::operate;
 use crate::plan::{Config, Operation, Plan, What};
 use crate::random::Random;
+use crate::repairer::repair_for_ever;
 use crate::sim::Sim;
 use crate::tasks::Tasks;
 use crate::totals::keep_totals;
@@ -232,7 +232,7 @@ impl Run {
         match node.role() {
             ProcessRole::Gc => {
                 self.tasks.spawn(node, collect_for_ever(client()));
-                self.tasks.spawn(node, heal_for_ever(client()));
+                self.tasks.spawn(node, repair_for_ever(client()));
             }
             ProcessRole::Registry | ProcessRole::Cdc | ProcessRole::Blocks => {
                 self.tasks.spawn(node, announce(client()));
@@ -260,7 +260,7 @@ impl Run {
                 let client = match operation {
                     Operation::Meddle
                     | Operation::SetService
-                    | Operation::Heal
+                    | Operation::Repair
                     | Operation::Convert => self.server.clone(),
                     Operation::CreateFile
                     | Operation::WriteFile

@@ -159,7 +159,7 @@ impl World {
             map: &process.memory.map,
             keys: &|service| keys.get(&service).cloned(),
             most_free: eggs_proto::MostFree::from_map(&process.memory.map),
-            shares: &eggs_shard::Shares::ALL_FULL,
+            weights: &eggs_shard::DiskWeights::ALL_FULL,
             entropy,
             origin,
             now,
@@ -255,7 +255,7 @@ impl World {
 
     fn serve_cdc(&mut self, caller: Caller, to: NodeId, request: CdcRequest) {
         match request {
-            CdcRequest::Status | CdcRequest::Audit { .. } | CdcRequest::RepairParent { .. } => {
+            CdcRequest::Status | CdcRequest::Fsck { .. } | CdcRequest::FixParent { .. } => {
                 let refused = CallError::Unavailable("nobody asks for this here".into());
                 self.respond(to, caller, Response::Cdc(Err(refused)));
             }

@@ -16,7 +16,7 @@ use crate::tasks::Slot;
 use crate::world::{Event, World};
 
 /// How long a request may take, in seconds.
-const PATIENCE_S: u64 = 5;
+const TIMEOUT_S: u64 = 5;
 /// Directories of a shard in one round: few, so that there are several rounds.
 const DIRECTORIES_MAX: usize = 16;
 
@@ -42,7 +42,7 @@ pub(crate) async fn keep_totals(client: Client) {
         client.sim.sleep_us(GATHER.as_micros() as u64).await;
         let now_us = client.sim.now_us();
         for (_, target, change) in late.extract_if(.., |(at_us, _, _)| *at_us <= now_us) {
-            let deadline_us = client.deadline(PATIENCE_S);
+            let deadline_us = client.deadline(TIMEOUT_S);
             let _ = client.change(target, change, deadline_us).await; // old by now
         }
         let (changed, led) = client.sim.with(|world| world.changed_and_led(&client));
@@ -101,7 +101,7 @@ async fn round(
                         }
                     });
                 }
-                let deadline_us = client.deadline(PATIENCE_S);
+                let deadline_us = client.deadline(TIMEOUT_S);
                 let reply = if (is_report || is_watch) && fails(client) {
                     None
                 } else {

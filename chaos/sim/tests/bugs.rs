@@ -73,7 +73,7 @@ bugs! {
     version_older_than_replaced: VersionOlderThanReplaced, 120;
     lock_leaked_on_abort: LockLeakedOnAbort, 120;
     rollback_with_wrong_creation_time: RollbackWithWrongCreationTime, 120;
-    expired_transient_linkable: ExpiredTransientLinkable, 120;
+    expired_transient_publishable: ExpiredTransientPublishable, 120;
     unlink_ignores_ownership: UnlinkIgnoresOwnership, 120;
     collect_ignores_ownership: CollectIgnoresOwnership, 120;
     proof_of_another_block_accepted: ProofOfAnotherBlockAccepted, 120;
@@ -85,7 +85,7 @@ bugs! {
     garbage_erased_forgotten: GarbageErasedForgotten, 60;
     garbage_record_dropped: GarbageRecordDropped, 120;
     stale_report_applied: StaleReportApplied, 120;
-    snapshot_collected_too_young: SnapshotCollectedTooYoung, 120;
+    version_collected_too_young: VersionCollectedTooYoung, 120;
     pending_blocks_forgotten: PendingBlocksForgotten, 120;
     destroy_without_deadline: DestroyWithoutDeadline, 120;
     unlink_ignores_lock: UnlinkIgnoresLock, 120;
@@ -117,12 +117,12 @@ bugs! {
     shared_blocks_discarded: SharedBlocksDiscarded, 120;
     outdated_conversion_accepted: OutdatedConversionAccepted, 120;
     converted_space_not_counted: ConvertedSpaceNotCounted, 120;
-    sharers_not_healed: SharersNotHealed, 120;
+    sharers_not_repaired: SharersNotRepaired, 120;
     unanswered_step_done: UnansweredStepDone, 120;
     lost_report_settled: LostReportSettled, 120;
     unknown_size_forgotten: UnknownSizeForgotten, 120;
     registration_not_repeated: RegistrationNotRepeated, 120;
-    missing_blocks_not_healed: MissingBlocksNotHealed, 120;
+    missing_blocks_not_repaired: MissingBlocksNotRepaired, 120;
     silence_in_old_map: SilenceInOldMap, 120;
     old_transactions_dropped: OldTransactionsDropped, 120;
     hidden_counter_is_seen: HiddenCounter, 60;

@@ -4,11 +4,11 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
-use eggs_client::{Client, ClientError, Intent, OptionalResult as _};
+use eggs_client::{Client, ClientError, OptionalResult as _, RunMode};
 use eggs_cluster::agreed_date;
-use eggs_proto::audit::ShardRepair;
 use eggs_proto::clock::{ClockSkew, FutureDates};
 use eggs_proto::damage::DataNews;
+use eggs_proto::fsck::ShardFix;
 use eggs_proto::shard::{JobProgress, ShardQuery, ShardReply, Usage};
 use eggs_proto::{InodeId, Name, ShardId, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -94,14 +94,14 @@ impl Display for ClockReport {
 /// `Rejected` if the clock of this host differs from the cluster's. A retry is safe.
 pub async fn reset_future_dates(
     session: &AdminSession,
-    mode: Intent,
+    mode: RunMode,
 ) -> AdminResult<ChangeReceipt> {
     let client = &session.client;
     let (clocks, begin) = (check_clocks(client).await?, std::time::Instant::now());
     // A cluster whose date is behind would take all recent dates for the future.
     if let Some(ahead_ms) = clocks.this_host_ahead_ms {
         reject!(
-            "cannot repair dates: the clock of this host is {}, compared with the cluster. \
+            "cannot fix dates: the clock of this host is {}, compared with the cluster. \
              Correct all clocks first; see `eggscli clock status`",
             ClockSkew { ahead_ms }
         );
@@ -115,20 +115,20 @@ pub async fn reset_future_dates(
             now: clocks.date_ms.plus_ms(begin.elapsed().as_millis() as u64),
             log_time: usage.log_time(),
         };
-        let search = DateRepair {
+        let search = DateFix {
             client,
             future,
             mode,
             found,
         };
-        let result = search.repair_shard(shard).await;
+        let result = search.fix_shard(shard).await;
         result.map(|()| progress.advance(1))
     });
-    searched.await.context("repair dates")?;
-    let (inodes, names, applied) = (found.inodes.get(), found.names.get(), mode == Intent::Do);
+    searched.await.context("fix dates")?;
+    let (inodes, names, applied) = (found.inodes.get(), found.names.get(), mode == RunMode::Do);
     if applied || inodes + names == 0 {
-        let reported = client.report_data(DataNews::DatesRepaired).await;
-        reported.context("report the repair")?;
+        let reported = client.report_data(DataNews::DatesFixed).await;
+        reported.context("report the fix")?;
     }
     let what = format!("{inodes} inodes and {names} names");
     let receipt = ChangeReceipt::new(match inodes + names {
@@ -150,15 +150,15 @@ struct FutureCounts {
 
 /// The search for the future dates of one shard.
 #[derive(Clone, Copy)]
-struct DateRepair<'a> {
+struct DateFix<'a> {
     client: &'a Client,
     future: FutureDates,
-    mode: Intent,
+    mode: RunMode,
     found: &'a FutureCounts,
 }
 
-impl DateRepair<'_> {
-    async fn repair_shard(self, shard: ShardId) -> Result<(), ClientError> {
+impl DateFix<'_> {
+    async fn fix_shard(self, shard: ShardId) -> Result<(), ClientError> {
         if self.future.is_empty() {
             return Ok(());
         }
@@ -168,26 +168,26 @@ impl DateRepair<'_> {
         ];
         for query in queries {
             list_inodes(self.client, shard, query)
-                .try_for_each_concurrent(INODES_IN_FLIGHT, |inode| self.repair_inode(inode))
+                .try_for_each_concurrent(INODES_IN_FLIGHT, |inode| self.fix_inode(inode))
                 .await?;
         }
         Ok(())
     }
 
-    /// Repairs an inode and, if it is a directory, its names. Users may remove it meanwhile.
-    async fn repair_inode(self, inode: InodeId) -> Result<(), ClientError> {
+    /// Fixes an inode and, if it is a directory, its names. Users may remove it meanwhile.
+    async fn fix_inode(self, inode: InodeId) -> Result<(), ClientError> {
         if let Some(all) = self.client.stat(inode).await.if_found()? {
             let times = [all.mtime, all.ctime, all.atime, all.created];
             if times.into_iter().any(|time| self.future.contains(time)) {
                 self.found.inodes.update(|count| count + 1);
-                self.apply_fix(ShardRepair::InodeDates { inode }).await?;
+                self.apply_fix(ShardFix::InodeDates { inode }).await?;
             }
         }
         if inode.is_directory() {
             let names = self.future_names(inode).await.if_found()?;
             for name in names.unwrap_or_default() {
                 self.found.names.update(|count| count + 1);
-                let reset = ShardRepair::NameDates { dir: inode, name };
+                let reset = ShardFix::NameDates { dir: inode, name };
                 self.apply_fix(reset).await.if_found()?;
             }
         }
@@ -211,11 +211,11 @@ impl DateRepair<'_> {
         Ok(names)
     }
 
-    async fn apply_fix(self, repair: ShardRepair) -> Result<(), ClientError> {
+    async fn apply_fix(self, fix: ShardFix) -> Result<(), ClientError> {
         const UNFINISHED: ShardReply = ShardReply::Progress(JobProgress { finished: false });
-        if self.mode == Intent::Do {
-            let shard = repair.shard();
-            while self.client.shard_change(shard, repair.clone()).await? == UNFINISHED {}
+        if self.mode == RunMode::Do {
+            let shard = fix.shard();
+            while self.client.shard_change(shard, fix.clone()).await? == UNFINISHED {}
         }
         Ok(())
     }

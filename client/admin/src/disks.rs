@@ -64,13 +64,18 @@ struct DiskHealth {
 pub async fn list_disks(client: &Client) -> AdminResult<DiskList> {
     let mut list = DiskList::new(&*fetch_map(client).await?);
     let conditions = client.disk_conditions().await;
-    let by_disk = BTreeMap::from_iter(conditions.iter().flatten().map(|it| (it.pace.service, it)));
+    let by_disk = BTreeMap::from_iter(
+        conditions
+            .iter()
+            .flatten()
+            .map(|it| (it.latencies.service, it)),
+    );
     for disk in &mut list.disks {
         disk.health = by_disk.get(&disk.service).map(|condition| DiskHealth {
             io_errors: condition.io_errors,
             reason: condition.reason.map(show_reason),
-            reads: condition.pace.reads,
-            writes: condition.pace.writes,
+            reads: condition.latencies.reads,
+            writes: condition.latencies.writes,
         });
     }
     list.warning = conditions.context("fetch I/O errors and latencies").err();

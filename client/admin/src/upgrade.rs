@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display};
 
-use eggs_client::{Client, ClientError, Intent};
+use eggs_client::{Client, ClientError, RunMode};
 use eggs_proto::registry::{GetUpgradeStatus, RaiseLevel};
 use eggs_proto::upgrade::{UpgradeStatus, UpgradeStep};
 use eggs_proto::{FeatureLevel, LEVELS, LevelRange, NodeId, Refusal};
@@ -56,7 +56,7 @@ pub async fn fetch_versions(client: &Client, ignored: &[NodeId]) -> AdminResult<
 pub async fn finish_upgrade(
     client: &Client,
     gone: &[NodeId],
-    mode: Intent,
+    mode: RunMode,
 ) -> AdminResult<UpgradeReport> {
     let report = fetch_versions(client, gone).await?;
     if !report.behind.is_empty() {
@@ -70,7 +70,7 @@ pub async fn finish_upgrade(
         let result = Some("there is no upgrade to finish");
         return Ok(UpgradeReport { result, ..report });
     };
-    if mode == Intent::Plan {
+    if mode == RunMode::Plan {
         return Err(AdminError::InvalidArgument(format!(
             "this raises the feature level from {} to {level}. After that, a downgrade needs a \
              restore from a backup; repeat the command with --yes to confirm",

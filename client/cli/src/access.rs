@@ -142,14 +142,14 @@ mod tests {
         );
         assert!(matches!(
             parse_addresses("nonsense"),
-            Err(VerbFailure::Said {
+            Err(VerbFailure::Message {
                 exit: ExitStatus::Usage,
                 ..
             })
         ));
         assert!(matches!(
             parse_addresses(""),
-            Err(VerbFailure::Said {
+            Err(VerbFailure::Message {
                 exit: ExitStatus::Usage,
                 ..
             })

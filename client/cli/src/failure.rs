@@ -41,7 +41,7 @@ pub enum VerbFailure {
     /// The reader of our output closed the pipe.
     BrokenPipe,
     /// An error with a message.
-    Said {
+    Message {
         /// How the program ends.
         exit: ExitStatus,
         /// What happened, to what, and what to do.
@@ -52,7 +52,7 @@ pub enum VerbFailure {
 impl VerbFailure {
     /// Prints the message to standard error.
     pub(crate) fn print(&self) {
-        if let Self::Said { sentence, .. } = self {
+        if let Self::Message { sentence, .. } = self {
             eprintln!("eggscli: {sentence}");
         }
     }
@@ -60,14 +60,14 @@ impl VerbFailure {
     pub(crate) const fn exit_status(&self) -> ExitStatus {
         match self {
             Self::BrokenPipe => ExitStatus::Fine, // the reader has seen enough
-            Self::Said { exit, .. } => *exit,
+            Self::Message { exit, .. } => *exit,
         }
     }
 
     /// A failure of any kind.
     pub(crate) fn new(exit: ExitStatus, sentence: impl Into<String>) -> Self {
         let sentence = sentence.into();
-        Self::Said { exit, sentence }
+        Self::Message { exit, sentence }
     }
 
     /// The command line is invalid.
@@ -160,7 +160,7 @@ fn advice_for(error: &ClientError) -> &'static str {
             Refusal::CrossDirectory => {
                 "; files with hard links cannot be exchanged across directories: use separate moves"
             }
-            Refusal::NoSnapshot => "; see `eggscli history`",
+            Refusal::NoVersion => "; see `eggscli history`",
             Refusal::Forbidden => "; this needs the cluster secret",
             Refusal::ShortensRetention => "; give --cluster-secret-file",
             Refusal::RetentionLocked => "; `eggscli retention list` shows the locks",
@@ -212,7 +212,7 @@ mod tests {
 
     fn said(failure: VerbFailure) -> (ExitStatus, String) {
         match failure {
-            VerbFailure::Said { exit, sentence } => (exit, sentence),
+            VerbFailure::Message { exit, sentence } => (exit, sentence),
             VerbFailure::BrokenPipe => panic!("nothing was said"),
         }
     }

@@ -40,7 +40,7 @@ fn help_mentions_every_verb() {
         "policy",
         "quota",
         "xattr",
-        "snapshots",
+        "versions",
         "history",
         "undelete",
         "transient-files",

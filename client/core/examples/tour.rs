@@ -30,19 +30,19 @@ pub async fn tour(client: &Client) -> Result<(), Box<dyn Error>> {
         .make_directory(InodeId::ROOT, &Name::new(b"tour")?, attributes(0o755))
         .await?;
 
-    // Write a file. No reader sees it before it is linked.
+    // Write a file. No reader sees it before it is published.
     let mut writer = client.create(dir, attributes(0o644), "numbers");
     for number in 0..200_000_u32 {
         writer.write(&number.to_le_bytes()).await?;
     }
     let name = Name::new(b"numbers")?;
-    let linked = writer
+    let published = writer
         .publish_as(&name, Replace::Never, AttributeChange::default())
         .await?;
 
     // Resolve the path and read any range. A reader keeps its content, and tasks may share it.
     let found = client.resolve("/tour/numbers", FollowLast::Yes).await?;
-    assert_eq!(found.inode, linked.inode);
+    assert_eq!(found.inode, published.inode);
     let reader = client.open(found.inode).await?;
     let part = reader.read_at(4 * 100_000, 4).await?;
     assert_eq!(part[..], 100_000_u32.to_le_bytes());
@@ -67,8 +67,8 @@ pub async fn tour(client: &Client) -> Result<(), Box<dyn Error>> {
 
     // Use a shorter time-out, and cancel a call by dropping its future.
     let hasty = client.with_timeout(Duration::from_secs(5));
-    hasty.stat(linked.inode).await?;
-    let _ = tokio::time::timeout(Duration::from_millis(5), hasty.stat(linked.inode)).await;
+    hasty.stat(published.inode).await?;
+    let _ = tokio::time::timeout(Duration::from_millis(5), hasty.stat(published.inode)).await;
 
     // Rename the file, handle a refusal, and clean up.
     let named = |text: &[u8]| -> Result<EntryName, Box<dyn Error>> {

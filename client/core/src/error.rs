@@ -103,12 +103,12 @@ impl From<GroupError> for ClientError {
 /// Why a [`FileWriter`](crate::FileWriter) accepts no more data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClosedReason {
-    /// The file is linked, so the writer takes no more.
+    /// The file is published, so the writer takes no more.
     #[error("it is already published")]
-    Linked,
+    Published,
     /// The writer was aborted.
     #[error("it was aborted")]
-    Scrapped,
+    Aborted,
     /// The file has reached the maximum size of 2^60 bytes.
     #[error("it has reached the maximum size of 2^60 bytes")]
     TooLarge,
@@ -147,7 +147,7 @@ impl ClientError {
             Self::Name(BadName::Empty) => errno::ENOENT,
             Self::Name(BadName::Dots | BadName::Separator) => errno::EINVAL,
             Self::TooManyLinks => ELOOP,
-            Self::Closed(ClosedReason::Linked | ClosedReason::Scrapped) => errno::EROFS,
+            Self::Closed(ClosedReason::Published | ClosedReason::Aborted) => errno::EROFS,
             Self::Closed(ClosedReason::TooLarge) => errno::EFBIG,
         }
     }

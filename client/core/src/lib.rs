@@ -3,7 +3,7 @@
 //! [`Client`] finds the servers through the registry. It routes each request to the right Raft
 //! group and retries until it has an answer or the time-out passes. [`FileReader`] reads any range
 //! of a file and verifies every byte. [`FileWriter`] streams a new file, which becomes visible as a
-//! whole when it is linked.
+//! whole when it is published.
 //!
 //! # Read a file
 //!
@@ -25,7 +25,7 @@
 //! # Write a file
 //!
 //! Append bytes, then link the file. No reader sees it before that. Dropping the writer without
-//! linking deletes the data.
+//! publishing it deletes the data.
 //!
 //! ```no_run
 //! # async fn write(client: eggs_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -115,7 +115,6 @@ mod convert;
 pub mod credentials;
 mod damage;
 mod error;
-mod heal;
 mod health;
 mod leases;
 mod namespace;
@@ -124,6 +123,7 @@ mod places;
 mod raw;
 mod read;
 mod read_from;
+mod repair;
 mod reports;
 mod size;
 mod tree;
@@ -141,21 +141,21 @@ pub use damage::{
     marks_for,
 };
 pub use error::{ClientError, ClosedReason};
-pub use heal::{ExtentHealing, HealAction, HealEvent, Healed};
 pub use namespace::{
-    ClassStatistics, CommitTurn, Page, RenameEntry, SnapshotPage, Statistics, was_shown,
+    ClassStatistics, CommitTurn, Page, RenameEntry, Statistics, VersionPage, was_shown,
 };
 pub use path::{FollowLast, NewEntry, PathVersions, Resolved, Versions, WayDirectory};
-pub use read::{FileReader, RebuiltBlock, Sought};
+pub use read::{FileReader, RebuiltBlock, SeekTarget};
 pub use read_from::{NotAReplica, ReadFrom};
+pub use repair::{ExtentRepair, RepairAction, RepairEvent, Repaired};
 pub use size::parse_size;
 pub use tree::{
-    CopyCounts, EntryPath, ExtraEntries, FileCopier, Intent, OptionalResult, PathCause,
-    PathContext, PathError, RemovalCounts, TreeEntry, TreeOptions, TreeWalk, UPLOAD_PART_BYTES,
+    CopyCounts, EntryPath, ExtraEntries, FileCopier, OptionalResult, PathCause, PathContext,
+    PathError, RemovalCounts, RunMode, TreeEntry, TreeOptions, TreeWalk, UPLOAD_PART_BYTES,
     Undeleted, UploadSource, UploadedFile, own_attributes, push_if_newest,
 };
 pub use write::{
-    CommitTarget, FileInDirectory, FileWriter, Linked, Publication, ReplacedContent, SavedDraft,
+    CommitTarget, FileInDirectory, FileWriter, Publication, Published, ReplacedContent, SavedDraft,
 };
 
 // The types of other crates that calls take and return.
@@ -167,14 +167,14 @@ pub use eggs_proto::block::BlockRefusal;
 pub use eggs_proto::cdc::{EntryName, RemovalCondition};
 pub use eggs_proto::shard::{
     Dentry, DirectoryCursor, DirectoryInfo, DiscardVersion, ListEntry, MarkDeleted, MarkerKind,
-    NameScope, NewDentry, PublishTarget, Replace, Snapshot, SnapshotKey, SnapshotKind, SortedEntry,
-    SortedListing, SortedPage,
+    NameScope, NewDentry, OldVersion, PublishTarget, Replace, SortedEntry, SortedListing,
+    SortedPage, VersionKey, VersionKind,
 };
 pub use eggs_proto::tree::TreeTotals;
 pub use eggs_proto::{
     AttributeChange, Attributes, BadName, ContentStamp, FileTime, InodeId, InodeKind, Name,
     NewAttributes, NewTime, Policy, PolicyKind, PolicySet, QuotaCharge, QuotaLimits, QuotaUse,
-    Refusal, ShardId, SnapshotPolicy, StorageClass, Time, Xattr, XattrMode, XattrName,
+    Refusal, RetentionPolicy, ShardId, StorageClass, Time, Xattr, XattrMode, XattrName,
 };
 pub use eggs_rpc::{Credentials, CredentialsError, PeerRole};
 

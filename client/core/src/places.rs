@@ -80,9 +80,9 @@ impl FilePlaces {
                     }
                 }
             }
-            (ShardQuery::Snapshots { dir, .. }, ShardReply::Snapshots { snapshots, .. }) => {
+            (ShardQuery::Versions { dir, .. }, ShardReply::Versions { versions, .. }) => {
                 let elsewhere = |inode: InodeId| inode.shard() != dir.shard();
-                for old in snapshots.iter().filter(|old| elsewhere(old.inode)) {
+                for old in versions.iter().filter(|old| elsewhere(old.inode)) {
                     let (dir, name) = (*dir, old.key.name.clone());
                     self.put(old.inode, FilePlace::Name(EntryName { dir, name }));
                 }

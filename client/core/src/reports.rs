@@ -92,7 +92,7 @@ impl From<&BlockRefusal> for RefusedRead {
 }
 
 impl Inner {
-    /// Reports a bad block in the background. Its service checks it soon and has it healed.
+    /// Reports a bad block in the background. Its service checks it soon and has it repaired.
     pub(crate) fn report_block(&self, place: ExtentPosition, block: &ExtentBlock) {
         if block.state == BlockState::Damaged {
             return; // the shard has it already

@@ -133,14 +133,14 @@ impl Cluster {
         (self.client).name_ttl(self.to_cluster(place.dir), &place.name, inode)
     }
 
-    pub(crate) async fn add_name(
+    pub(crate) async fn hard_link(
         &self,
         source: &EntryName,
         inode: InodeId,
         target: &EntryName,
     ) -> FsResult<()> {
         let (source, target) = (self.cluster_entry(source), self.cluster_entry(target));
-        Ok(self.client.add_name(source, target, inode).await?)
+        Ok(self.client.hard_link(source, target, inode).await?)
     }
 
     /// How programs may change the files of a directory.

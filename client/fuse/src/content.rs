@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use eggs_client::{FileReader, FileWriter, Sought};
+use eggs_client::{FileReader, FileWriter, SeekTarget};
 use eggs_open_file::{ByteSource, ChangedBytes, OpenFile};
 
 use crate::errno::{Errno, FsResult};
@@ -201,16 +201,15 @@ impl FileContent {
         &self,
         file: &OpenFile,
         offset: u64,
-        sought: Sought,
+        sought: SeekTarget,
     ) -> FsResult<Option<u64>> {
         let mut rest = offset..file.size();
         while !rest.is_empty() {
             let (piece, source) = first_piece(file, &rest);
             let found = match (source, &self.base, sought) {
                 (ByteSource::Base, Some(base), _) => base.seek(piece.start, sought).await?,
-                (ByteSource::Written, _, Sought::Data) | (ByteSource::Hole, _, Sought::Hole) => {
-                    Some(piece.start)
-                }
+                (ByteSource::Written, _, SeekTarget::Data)
+                | (ByteSource::Hole, _, SeekTarget::Hole) => Some(piece.start),
                 (_, _, _) => None,
             };
             if let Some(found) = found.filter(|found| *found < piece.end) {
@@ -218,7 +217,7 @@ impl FileContent {
             }
             rest.start = piece.end;
         }
-        Ok((sought == Sought::Hole && offset < rest.end).then_some(rest.end))
+        Ok((sought == SeekTarget::Hole && offset < rest.end).then_some(rest.end))
     }
 
     /// The transient file that a new file is going to be.

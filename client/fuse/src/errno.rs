@@ -87,7 +87,7 @@ impl From<ClientError> for Errno {
     fn from(error: ClientError) -> Self {
         match error {
             // Another host has replaced the version that a reader has open, and it is gone.
-            ClientError::Refused(Refusal::NoSnapshot) => return Self::STALE,
+            ClientError::Refused(Refusal::NoVersion) => return Self::STALE,
             ClientError::Refused(_)
             | ClientError::Name(_)
             | ClientError::TooManyLinks

@@ -164,23 +164,23 @@ impl Mount {
         }
     }
 
-    /// Waits for requests, stores open files and ends locks; each at most for `patience`.
-    pub async fn store_files(&self, patience: Duration) {
+    /// Waits for requests, stores open files and ends locks; each at most for `timeout`.
+    pub async fn store_files(&self, timeout: Duration) {
         self.tasks.close();
-        let _ = tokio::time::timeout(patience, self.tasks.wait()).await;
-        let stored = tokio::time::timeout(patience, self.fs.store_open_files()).await;
+        let _ = tokio::time::timeout(timeout, self.tasks.wait()).await;
+        let stored = tokio::time::timeout(timeout, self.fs.store_open_files()).await;
         if stored.is_err() {
             tracing::warn!("the cluster does not answer: unsynced writes to open files are lost");
         }
-        let _ = tokio::time::timeout(patience, self.fs.unlock_all()).await;
+        let _ = tokio::time::timeout(timeout, self.fs.unlock_all()).await;
     }
 
-    /// Unmounts, lazily if it is in use, and waits at most `patience` for requests under way.
-    pub async fn unmount(mut self, patience: Duration) {
+    /// Unmounts, lazily if it is in use, and waits at most `timeout` for requests under way.
+    pub async fn unmount(mut self, timeout: Duration) {
         // A request through the same queue: files that were closed before are being shown now.
         let _ = tokio::time::timeout(Duration::from_secs(1), self.probe_stat()).await;
         self.tasks.close();
-        let _ = tokio::time::timeout(patience, self.tasks.wait()).await;
+        let _ = tokio::time::timeout(timeout, self.tasks.wait()).await;
         if let Err(error) = self.unmounter.unmount() {
             tracing::warn!(point = %self.point.display(), %error, "the mount is in use, unmounting lazily");
             if let Err(error) = unmount(&self.point, UnmountFlags::DETACH) {
@@ -189,7 +189,7 @@ impl Mount {
         } else {
             let _ = tokio::time::timeout(Duration::from_secs(1), self.wait_unmounted()).await;
         }
-        self.store_files(patience).await;
+        self.store_files(timeout).await;
     }
 }
 

@@ -430,7 +430,7 @@ fn classify_result(
             (StepOutcome::NameTaken, Errno::EXIST)
         }
         Err(
-            StepError::Cluster(ClientError::Refused(Refusal::Changed | Refusal::NoSnapshot))
+            StepError::Cluster(ClientError::Refused(Refusal::Changed | Refusal::NoVersion))
             | StepError::Local(Errno::STALE),
         ) if may_conflict => (StepOutcome::Outdated, Errno::BUSY),
         Err(StepError::Cluster(ClientError::Refused(

@@ -184,7 +184,7 @@ impl ObjectTree {
     async fn is_managed(&self, dir: InodeId) -> Result<bool, ClientError> {
         let origins = self.client.policy_origins(dir).await?;
         let quotas = self.client.quotas(dir).await?;
-        let policy = self.client.policies(dir).await?.snapshot;
+        let policy = self.client.policies(dir).await?.retention;
         Ok(origins.values().any(|origin| *origin == dir)
             || quotas.iter().any(|one| one.quota.dir == dir)
             || policy.versioned

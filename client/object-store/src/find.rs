@@ -88,7 +88,7 @@ impl FoundObject {
     /// since it was found.
     pub(crate) fn map_error(&self, error: ClientError) -> ObjectError {
         match error {
-            ClientError::Refused(Refusal::NotFound | Refusal::NoSnapshot) => {
+            ClientError::Refused(Refusal::NotFound | Refusal::NoVersion) => {
                 let key = self.key.clone();
                 ObjectError::NotFound { key }
             }

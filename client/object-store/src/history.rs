@@ -1,6 +1,6 @@
-//! The versions of a key: its object, and the snapshots of its name.
+//! The versions of a key: its object, and the old versions of its name.
 
-use eggs_client::{FileTime, InodeId, InodeKind, Snapshot, SnapshotKind, Time, was_shown};
+use eggs_client::{FileTime, InodeId, InodeKind, OldVersion, Time, VersionKind, was_shown};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use crate::object_error::key_error;
@@ -26,9 +26,9 @@ pub enum HistoryEntry {
     /// An object that was found under the key.
     Found(FoundObject),
     /// An old version or a delete marker.
-    Old(Snapshot),
+    Old(OldVersion),
     /// The key has no object, although no marker follows this version.
-    Absence(Snapshot),
+    Absence(OldVersion),
 }
 
 /// A described version or delete marker.
@@ -67,22 +67,22 @@ impl HistoryEntry {
 }
 
 /// Returns true for a version or a delete marker.
-fn is_listed(old: &Snapshot, since: Time) -> bool {
+fn is_listed(old: &OldVersion, since: Time) -> bool {
     let is_file = old.inode.kind() == InodeKind::File;
     old.removed > since
         && match old.kind {
-            SnapshotKind::Version => is_file && old.owned && !old.collecting && was_shown(old),
-            SnapshotKind::Marker | SnapshotKind::NullMarker => true,
-            SnapshotKind::Discarded => false,
+            VersionKind::Version => is_file && old.owned && !old.collecting && was_shown(old),
+            VersionKind::Marker | VersionKind::NullMarker => true,
+            VersionKind::Discarded => false,
         }
 }
 
-/// Puts together what three reads have found: the object before, the snapshots in the order of
+/// Puts together what three reads have found: the object before, the old versions in the order of
 /// their removal, and the object after. A version that has become current in between, or has ceased
 /// to be, appears exactly once.
 fn merge_history(
     before: Option<FoundObject>,
-    old: Vec<Snapshot>,
+    old: Vec<OldVersion>,
     after: Option<FoundObject>,
     since: Time,
 ) -> Vec<HistoryEntry> {
@@ -95,7 +95,7 @@ fn merge_history(
     let old = old.filter(|old| is_listed(old, since) && Some(old.inode) != current);
     let mut entries: Vec<_> = found.chain(old.map(HistoryEntry::Old)).collect();
     if let Some(HistoryEntry::Old(newest)) = entries.first()
-        && newest.kind == SnapshotKind::Version
+        && newest.kind == VersionKind::Version
     {
         entries.insert(0, HistoryEntry::Absence(newest.clone()));
     }
@@ -157,7 +157,7 @@ impl ObjectTree {
         key: &str,
         entry: &HistoryEntry,
     ) -> Result<Option<KeyVersion>, ObjectError> {
-        let marker = |id, old: &Snapshot| {
+        let marker = |id, old: &OldVersion| {
             let (inode, time) = (old.inode, old.removed.into());
             Ok(Some(KeyVersion::Marker { id, inode, time }))
         };
@@ -165,9 +165,9 @@ impl ObjectTree {
             HistoryEntry::Found(object) => object.clone(),
             HistoryEntry::Absence(old) => return marker(VersionId::Absence(old.inode), old),
             HistoryEntry::Old(old) => match old.kind {
-                SnapshotKind::Marker => return marker(VersionId::Marker(old.inode), old),
-                SnapshotKind::NullMarker => return marker(VersionId::Null, old),
-                SnapshotKind::Version | SnapshotKind::Discarded => {
+                VersionKind::Marker => return marker(VersionId::Marker(old.inode), old),
+                VersionKind::NullMarker => return marker(VersionId::Null, old),
+                VersionKind::Version | VersionKind::Discarded => {
                     let version = match self.client.stat(old.inode).await {
                         Err(error) if error.is_not_found() => return Ok(None),
                         found => found.map_err(key_error(&key))?.content().into(),
@@ -293,7 +293,7 @@ impl ObjectTree {
 
 #[cfg(test)]
 mod tests {
-    use eggs_client::{Name, ShardId, SnapshotKey};
+    use eggs_client::{Name, ShardId, VersionKey};
 
     use super::*;
 
@@ -307,10 +307,10 @@ mod tests {
         Some(FoundObject::new("a".into(), id, version, FileTime(0)))
     }
 
-    fn old(number: u64, kind: SnapshotKind) -> Snapshot {
+    fn old(number: u64, kind: VersionKind) -> OldVersion {
         let name = Name::new("a").unwrap();
-        Snapshot {
-            key: SnapshotKey {
+        OldVersion {
+            key: VersionKey {
                 hash: name.hash_in(InodeId::ROOT),
                 name,
                 created: Time(number * 10),
@@ -336,11 +336,7 @@ mod tests {
 
     #[test]
     fn version_is_listed_once_despite_concurrent_changes() {
-        let versions = |last| {
-            (1..=last)
-                .map(|at| old(at, SnapshotKind::Version))
-                .collect()
-        };
+        let versions = |last| (1..=last).map(|at| old(at, VersionKind::Version)).collect();
         let merged = |before, old, after| shown(&merge_history(before, old, after, Time(0)));
         assert_eq!(merged(object(2), versions(1), object(2)), "2 1");
         assert_eq!(merged(object(2), versions(1), object(3)), "3 2 1");
@@ -352,10 +348,10 @@ mod tests {
     #[test]
     fn history_hides_discarded_versions_and_those_before_versioning() {
         let all = vec![
-            old(1, SnapshotKind::Version),
-            old(2, SnapshotKind::Version),
-            old(3, SnapshotKind::Discarded),
-            old(4, SnapshotKind::Marker),
+            old(1, VersionKind::Version),
+            old(2, VersionKind::Version),
+            old(3, VersionKind::Discarded),
+            old(4, VersionKind::Marker),
         ];
         assert_eq!(shown(&merge_history(None, all, None, Time(20))), "4 2");
     }

@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use eggs_client::{
-    AttributeChange, ClientError, FileWriter, InodeId, Linked, Publication, PublishTarget, Refusal,
-    Replace, Xattr, XattrMode,
+    AttributeChange, ClientError, FileWriter, InodeId, Publication, PublishTarget, Published,
+    Refusal, Replace, Xattr, XattrMode,
 };
 use futures::future::try_join_all;
 
@@ -102,7 +102,8 @@ impl ObjectWriter {
     /// target are shared instead of copied, if both are on one shard.
     ///
     /// # Errors
-    /// As [`ObjectWriter::write`] and [`ObjectTree::open_reader`]. To retry, begin the object again.
+    /// As [`ObjectWriter::write`] and [`ObjectTree::open_reader`]. To retry, begin the object
+    /// again.
     pub async fn copy_from(
         &mut self,
         object: &FoundObject,
@@ -177,7 +178,7 @@ impl ObjectWriter {
     /// # Errors
     /// Only the [common errors](crate#errors). No retry is needed, because the data expires.
     pub async fn abort(self) -> Result<(), ObjectError> {
-        self.file.scrap().await.map_err(key_error(&self.key))
+        self.file.abort().await.map_err(key_error(&self.key))
     }
 
     /// Makes the object visible, if the condition holds.
@@ -220,7 +221,7 @@ impl ObjectWriter {
         };
         let key = self.key.to_string();
         let refusal = match published {
-            Ok(linked) => return Ok(Some(self.published_object(linked, size))),
+            Ok(file) => return Ok(Some(self.published_object(file, size))),
             Err(ClientError::Refused(refusal)) => refusal,
             Err(error) => return Err(key_error(&key)(error)),
         };
@@ -237,7 +238,7 @@ impl ObjectWriter {
         }
     }
 
-    async fn publish_over(&mut self, before: ObjectVersion) -> Result<Linked, ClientError> {
+    async fn publish_over(&mut self, before: ObjectVersion) -> Result<Published, ClientError> {
         let names = self.key.names();
         let found = match self.tree.client.lookup_names(self.tree.root, &names).await {
             Err(error) if is_missing_path(&error) => return Err(Refusal::Changed.into()),
@@ -256,7 +257,10 @@ impl ObjectWriter {
         self.publish(target).await
     }
 
-    pub(crate) async fn publish(&mut self, target: PublishTarget) -> Result<Linked, ClientError> {
+    pub(crate) async fn publish(
+        &mut self,
+        target: PublishTarget,
+    ) -> Result<Published, ClientError> {
         self.store_xattrs().await?;
         let publication = Publication {
             target,
@@ -269,7 +273,7 @@ impl ObjectWriter {
     /// The object that was published.
     pub(crate) fn published_object(
         &self,
-        Linked { inode, created }: Linked,
+        Published { inode, created }: Published,
         size: u64,
     ) -> FoundObject {
         let version = ObjectVersion { id: inode, size };

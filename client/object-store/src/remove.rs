@@ -111,7 +111,7 @@ impl ObjectTree {
         };
         match self.client.discard_version(change).await {
             // Another client has deleted it.
-            Err(ClientError::Refused(Refusal::NoSnapshot | Refusal::NotFound)) => Ok(()),
+            Err(ClientError::Refused(Refusal::NoVersion | Refusal::NotFound)) => Ok(()),
             discarded => discarded.map_err(key_error(key)),
         }
     }
@@ -200,7 +200,7 @@ impl ObjectTree {
         }
         let restored = self.client.undelete(dir, old, key.name(), Replace::Never);
         match restored.await {
-            Err(ClientError::Refused(Refusal::Exists | Refusal::NoSnapshot)) => Ok(()),
+            Err(ClientError::Refused(Refusal::Exists | Refusal::NoVersion)) => Ok(()),
             restored => restored.map_err(key_error(key)),
         }
     }

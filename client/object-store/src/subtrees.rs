@@ -1,6 +1,6 @@
 //! Directories directly below a tree: buckets.
 
-use eggs_client::{ClientError, FileTime, Policy, Refusal, SnapshotPolicy};
+use eggs_client::{ClientError, FileTime, Policy, Refusal, RetentionPolicy};
 
 use crate::key::text_of;
 use crate::object_error::key_error;
@@ -74,8 +74,8 @@ impl ObjectTree {
         }
         // What the removed directory still holds may expire now. Its retention stays.
         let end_hold = async {
-            let known = self.client.policies(tree.root).await?.snapshot;
-            let policy = Policy::Snapshot(SnapshotPolicy {
+            let known = self.client.policies(tree.root).await?.retention;
+            let policy = Policy::Retention(RetentionPolicy {
                 versioned: false,
                 ..known
             });

@@ -1,9 +1,9 @@
-//! Versioning as S3 has it, on top of snapshots (ADR 78).
+//! Versioning as S3 has it, on top of old versions (ADR 78).
 
 use std::fmt;
 use std::str::FromStr;
 
-use eggs_client::{AttributeChange, ClientError, InodeId, Policy, Refusal, SnapshotPolicy, Time};
+use eggs_client::{AttributeChange, ClientError, InodeId, Policy, Refusal, RetentionPolicy, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::object_error::key_error;
@@ -131,13 +131,13 @@ impl ObjectTree {
     pub async fn change_versioning(&self, change: VersioningChange) -> Result<(), ObjectError> {
         let (client, root) = (&self.client, self.root);
         let keep_all = async {
-            let known = client.policies(root).await?.snapshot;
+            let known = client.policies(root).await?.retention;
             let keeps_all = known.versioned || (known.keep_ms, known.keep_versions) == (None, None);
-            let policy = SnapshotPolicy {
+            let policy = RetentionPolicy {
                 versioned: true,
                 ..known
             };
-            match client.set_policy(root, Policy::Snapshot(policy)).await {
+            match client.set_policy(root, Policy::Retention(policy)).await {
                 Err(ClientError::Refused(Refusal::Denied(_)))
                     if change == VersioningChange::Enable && keeps_all => {}
                 set => set?,

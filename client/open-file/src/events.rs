@@ -97,8 +97,8 @@ impl OpenFile {
         self.record_change(owner, |changes| changes.record_write(range.clone()));
     }
 
-    /// Comes before [`OpenFile::on_replace`] and [`OpenFile::on_resize`], with the steps in between. What
-    /// a `close` or `fsync` has acknowledged does not vanish with the draft.
+    /// Comes before [`OpenFile::on_replace`] and [`OpenFile::on_resize`], with the steps in
+    /// between. What a `close` or `fsync` has acknowledged does not vanish with the draft.
     pub fn prepare_resize(&mut self, size: u64) {
         let is_new = self.is_new();
         // Another host may have filled the empty file. Its bytes have to be cut off, too.

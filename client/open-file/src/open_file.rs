@@ -208,8 +208,9 @@ impl OpenFile {
         self.replacement.is_some()
     }
 
-    /// Returns true if appended bytes wait for [`OpenFile::make_durable`]. Their offsets are not final, so
-    /// the shell stores them before a read. It also does so a moment after they were written.
+    /// Returns true if appended bytes wait for [`OpenFile::make_durable`]. Their offsets are not
+    /// final, so the shell stores them before a read. It also does so a moment after they were
+    /// written.
     pub const fn has_unsaved_appends(&self) -> bool {
         self.unsaved.is_some() && self.appended
     }

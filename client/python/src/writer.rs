@@ -96,5 +96,5 @@ impl Writer {
 }
 
 const fn given_up() -> ClientError {
-    ClientError::Closed(ClosedReason::Scrapped)
+    ClientError::Closed(ClosedReason::Aborted)
 }

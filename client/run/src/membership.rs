@@ -16,7 +16,7 @@ use crate::{manifest, process, ready};
 
 /// How long a command waits for the registry, whose leader may be the process that is gone.
 const ELECTION: Duration = Duration::from_secs(30);
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Starts another process, and waits until the cluster map contains it.
@@ -42,7 +42,7 @@ async fn start_member(
         {
             return Ok(name);
         }
-        if begin.elapsed() > PATIENCE {
+        if begin.elapsed() > TIMEOUT {
             bail!(
                 "{name} did not start in time: see {}",
                 layout.log_file(&name).display()
@@ -78,7 +78,7 @@ pub async fn remove_member(layout: &ClusterLayout, name: &str) -> Result<()> {
         current.is_some_and(|current| current.names.iter().any(|known| known == name))
     };
     let has_left = || !listed() && process::live_pid(layout, name).is_none();
-    if !process::poll_until(PATIENCE, has_left).await {
+    if !process::poll_until(TIMEOUT, has_left).await {
         bail!(
             "{name} did not exit: see {}",
             layout.log_file(name).display()

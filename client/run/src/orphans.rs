@@ -47,8 +47,8 @@ pub async fn stop_all(layout: &ClusterLayout) -> Result<()> {
     Ok(())
 }
 
-/// Waits until all processes have ended. Returns false after `patience`.
-pub async fn wait_for(pids: &[Pid], patience: Duration) -> bool {
+/// Waits until all processes have ended. Returns false after `timeout`.
+pub async fn wait_for(pids: &[Pid], timeout: Duration) -> bool {
     let is_dead = |pid: &Pid| process::condition_of(*pid) == ProcessCondition::Dead;
-    process::poll_until(patience, || pids.iter().all(is_dead)).await
+    process::poll_until(timeout, || pids.iter().all(is_dead)).await
 }

@@ -20,7 +20,7 @@ const SHARDS_AT_ONCE: usize = 8;
 /// Timeout of the requests of a start. A busy machine takes seconds to answer.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait for missing disks after the metadata serves. A lost disk does not return by itself.
-const DISK_PATIENCE: Duration = Duration::from_secs(20);
+const DISK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Health codes that every start causes. Others, such as too few failure domains, are permanent.
 const PASSING: [&str; 5] = [
@@ -101,7 +101,7 @@ pub async fn wait_for_cluster(
                 None => return 0,
             }
         } else if metadata_serves
-            && metadata_since.get_or_insert_with(Instant::now).elapsed() > DISK_PATIENCE
+            && metadata_since.get_or_insert_with(Instant::now).elapsed() > DISK_TIMEOUT
         {
             return missing_disks;
         } else {

@@ -13,7 +13,7 @@ use eggs_proto::registry::GetSettings;
 use eggs_proto::retention::{RetentionDemand, RetentionLocks};
 use eggs_proto::settings::ClusterSettings;
 use eggs_proto::shard::{Replace, ShardQuery, ShardReply};
-use eggs_proto::{CallError, CallResult, DEPTH_MAX, InodeId, PolicySet, Refusal, SnapshotPolicy};
+use eggs_proto::{CallError, CallResult, DEPTH_MAX, InodeId, PolicySet, Refusal, RetentionPolicy};
 
 use crate::shard_query::ask_shard;
 
@@ -22,7 +22,7 @@ const REMEMBERED: Duration = Duration::from_secs(1);
 /// The timeout for the first fetch of the locks.
 const SETTINGS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Checks changes against snapshot policies and retention locks, for one process.
+/// Checks changes against retention policies and retention locks, for one process.
 pub struct RetentionWatch {
     cluster: ClusterClient,
     remembered: ExpiringMap<InodeId, DirectoryStep>,
@@ -32,7 +32,7 @@ pub struct RetentionWatch {
 #[derive(Clone, Copy)]
 struct DirectoryStep {
     parent: InodeId,
-    policy: Option<SnapshotPolicy>,
+    policy: Option<RetentionPolicy>,
 }
 
 /// Where a check takes directories from.
@@ -45,9 +45,9 @@ enum StepSource {
 /// What applies to a directory.
 struct TreeRetention {
     /// The effective policy.
-    policy: SnapshotPolicy,
+    policy: RetentionPolicy,
     /// The effective policy if the directory had none of its own.
-    inherited: SnapshotPolicy,
+    inherited: RetentionPolicy,
     /// The periods of all locks on the way to the root.
     locks: BTreeMap<InodeId, u64>,
 }
@@ -158,7 +158,7 @@ impl RetentionWatch {
                 inherited = inherited.or(step.policy);
             }
             if step.parent == at {
-                let inherited = inherited.unwrap_or_else(|| PolicySet::default().snapshot);
+                let inherited = inherited.unwrap_or_else(|| PolicySet::default().retention);
                 let policy = own.unwrap_or(inherited);
                 return Ok(TreeRetention {
                     policy,
@@ -190,7 +190,7 @@ impl RetentionWatch {
         };
         let step = DirectoryStep {
             parent: info.parent,
-            policy: SnapshotPolicy::find_in(&info.policies),
+            policy: RetentionPolicy::find_in(&info.policies),
         };
         self.remembered.insert(dir, step, REMEMBERED);
         Ok(step)
@@ -198,7 +198,7 @@ impl RetentionWatch {
 }
 
 impl TreeRetention {
-    fn permit_policy(&self, new: Option<SnapshotPolicy>) -> Result<(), Refusal> {
+    fn permit_policy(&self, new: Option<RetentionPolicy>) -> Result<(), Refusal> {
         if new.unwrap_or(self.inherited).is_shorter_than(self.policy) {
             return Err(Refusal::ShortensRetention);
         }

@@ -35,7 +35,7 @@ const fn subject_of(query: &ShardQuery) -> Option<InodeId> {
         ShardQuery::Directory { dir: inode }
         | ShardQuery::Tree { dir: inode }
         | ShardQuery::Lookup { dir: inode, .. }
-        | ShardQuery::Snapshots { dir: inode, .. }
+        | ShardQuery::Versions { dir: inode, .. }
         | ShardQuery::Stat { inode } => Some(*inode),
         _other => None,
     }

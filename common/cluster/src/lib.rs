@@ -46,7 +46,7 @@ pub use deadline::{Backoff, Deadline};
 pub use error::GroupError;
 pub use expiring_map::ExpiringMap;
 pub use group_call::{GroupCall, ReplicaChoice};
-pub use map::ClusterSnapshot;
+pub use map::KnownCluster;
 pub use program::{SUPPORTED_LEVELS, program_version};
 pub use replica_move::MoveProgress;
 pub use report::activity::report_activity;

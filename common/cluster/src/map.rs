@@ -38,7 +38,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The cluster map at one epoch, with what servers need besides.
 #[derive(Clone, Debug, Default)]
-pub struct ClusterSnapshot {
+pub struct KnownCluster {
     /// The map.
     pub map: Arc<ClusterMap>,
     /// Keys of the block services; empty unless the client fetches them.
@@ -47,8 +47,8 @@ pub struct ClusterSnapshot {
     pub most_free: MostFree,
 }
 
-impl ClusterSnapshot {
-    /// The block services in `map` whose keys the snapshot lacks.
+impl KnownCluster {
+    /// The block services in `map` whose keys the view lacks.
     fn missing_keys(&self, map: &ClusterMap) -> Vec<BlockServiceId> {
         let services = map.services.iter().map(|info| info.service);
         services.filter(|it| !self.keys.contains_key(it)).collect()
@@ -71,7 +71,7 @@ pub(crate) enum FillInterest {
 }
 
 pub(crate) struct MapCache {
-    current: ArcSwap<ClusterSnapshot>,
+    current: ArcSwap<KnownCluster>,
     keys: KeyFetching,
     started: Instant,
     /// Time of the last refresh, in milliseconds since `started`.
@@ -101,7 +101,8 @@ impl MapCache {
         }
     }
 
-    /// Returns true if the caller must refresh the map now and call [`MapCache::end_refresh`] afterwards.
+    /// Returns true if the caller must refresh the map now and call [`MapCache::end_refresh`]
+    /// afterwards.
     fn begin_refresh(&self, reason: RefreshReason) -> bool {
         let age = self
             .now_ms()
@@ -127,7 +128,7 @@ impl MapCache {
             if known.map.epoch > map.epoch {
                 return known.clone();
             }
-            Arc::new(ClusterSnapshot {
+            Arc::new(KnownCluster {
                 map: map.clone(),
                 keys: known.keys.clone(),
                 most_free,
@@ -137,9 +138,9 @@ impl MapCache {
 
     fn add_keys(&self, new: &[(BlockServiceId, ServiceKey)]) {
         self.current.rcu(|known| {
-            let mut snapshot = (**known).clone();
-            Arc::make_mut(&mut snapshot.keys).extend(new.iter().cloned());
-            snapshot
+            let mut view = (**known).clone();
+            Arc::make_mut(&mut view.keys).extend(new.iter().cloned());
+            view
         });
     }
 
@@ -155,7 +156,7 @@ impl ClusterClient {
     }
 
     /// Returns the cached cluster map with the keys of block services.
-    pub fn snapshot(&self) -> Arc<ClusterSnapshot> {
+    pub fn known_cluster(&self) -> Arc<KnownCluster> {
         self.state.map.current.load_full()
     }
 
@@ -210,7 +211,7 @@ impl ClusterClient {
 
     /// Like [`ClusterClient::refresh_map`], unless a heartbeat has just confirmed the map.
     pub async fn refresh_unconfirmed(&self, timeout: Duration) -> Result<(), GroupError> {
-        let (cache, known) = (&self.state.map, self.snapshot());
+        let (cache, known) = (&self.state.map, self.known_cluster());
         let lacks_key =
             cache.keys == KeyFetching::Enabled && !known.missing_keys(&known.map).is_empty();
         if cache.confirmation.is_recent() && !lacks_key {
@@ -281,9 +282,9 @@ impl ClusterClient {
             }
         };
         if cache.keys == KeyFetching::Enabled {
-            let snapshot = self.snapshot();
+            let view = self.known_cluster();
             // The keys come first, so that a shard never sees a new block service without its key.
-            let missing = snapshot.missing_keys(newer.as_ref().unwrap_or(&snapshot.map));
+            let missing = view.missing_keys(newer.as_ref().unwrap_or(&view.map));
             match self.fetch_keys(&missing, timeout).await {
                 Ok(keys) if keys.is_empty() => {}
                 Ok(keys) => cache.add_keys(&keys),

@@ -1,7 +1,7 @@
-//! A restricted client keeps to its share of the limits of its identity (ADR 60).
+//! A restricted client keeps to its allowance of the limits of its identity (ADR 60).
 //!
 //! The client waits before it sends a request. So it never takes a limit for a slow server, and the
-//! wait counts against no time-out. While it is active, it asks for its share every second.
+//! wait counts against no time-out. While it is active, it asks for its allowance every second.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -37,13 +37,13 @@ pub(crate) struct ClientPace {
 }
 
 impl ClusterClient {
-    /// Makes this client keep to its share from now on; for restricted clients only.
+    /// Makes this client keep to its allowance from now on; for restricted clients only.
     pub async fn keep_to_limits(&self) {
         self.state.pace.get_or_init(ClientPace::default);
-        self.ask_for_share(NO_DEMAND).await;
+        self.ask_for_allowance(NO_DEMAND).await;
         self.state
             .runtime
-            .spawn(follow_share(Arc::downgrade(&self.state)));
+            .spawn(follow_allowance(Arc::downgrade(&self.state)));
     }
 
     /// Waits until the client may read or write so many bytes of content.
@@ -77,25 +77,25 @@ impl ClusterClient {
         grace.map_or(deadline, |grace| grace.max(deadline))
     }
 
-    async fn ask_for_share(&self, demand: RateLimits) {
+    async fn ask_for_allowance(&self, demand: RateLimits) {
         let epoch = self.map().epoch;
         let request = GetRateAllowance {
             client: self.state.client,
             demand,
         };
-        let share = Box::pin(self.call_registry(request, TIMEOUT)).await;
-        // Without an answer, the last share stays in use.
-        if let (Ok(share), Some(pace)) = (share, self.state.pace.get()) {
-            let is_unlimited = share.requests.is_none() && share.bytes.is_none();
+        let allowance = Box::pin(self.call_registry(request, TIMEOUT)).await;
+        // Without an answer, the last allowance stays in use.
+        if let (Ok(allowance), Some(pace)) = (allowance, self.state.pace.get()) {
+            let is_unlimited = allowance.requests.is_none() && allowance.bytes.is_none();
             *pace.unlimited_in.lock() = is_unlimited.then_some(epoch);
-            pace.requests.set_rate(share.requests);
-            pace.bytes.set_rate(share.bytes);
+            pace.requests.set_rate(allowance.requests);
+            pace.bytes.set_rate(allowance.bytes);
         }
     }
 }
 
 /// Ends with the client.
-async fn follow_share(client: Weak<ClientState>) {
+async fn follow_allowance(client: Weak<ClientState>) {
     let (mut requests, mut bytes, mut since) = (0, 0, Instant::now());
     for round in 1_u64.. {
         tokio::time::sleep(ASK_EVERY).await;
@@ -118,7 +118,7 @@ async fn follow_share(client: Weak<ClientState>) {
         let cluster = ClusterClient { state };
         let may_have_limits = unlimited_in != Some(cluster.map().epoch);
         if may_have_limits && (demand != NO_DEMAND || round % IDLE_ROUNDS == 0) {
-            cluster.ask_for_share(demand).await;
+            cluster.ask_for_allowance(demand).await;
         }
     }
 }

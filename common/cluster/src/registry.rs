@@ -140,7 +140,7 @@ impl ClusterClient {
     pub async fn fetch_disks(&self, timeout: Duration) -> Result<Vec<DiskCondition>, GroupError> {
         let mut disks = Vec::<DiskCondition>::new();
         loop {
-            let after = disks.last().map(|disk| disk.pace.service);
+            let after = disks.last().map(|disk| disk.latencies.service);
             let request = ListDisks { after };
             let mut page: Vec<DiskCondition> = self.call_registry(request, timeout).await?;
             let is_last = page.len() < PAGE_DISKS_MAX;

@@ -1,4 +1,4 @@
-//! The label of a data directory: its process, its format, and its identity.
+//! The label of a data directory: its process, its format, and its incarnation.
 //!
 //! The votes and logs of replicas are in the directory, so no other process may use it.
 //!
@@ -44,13 +44,13 @@ impl NameBinding {
     };
 }
 
-/// The identity of a process, from the label of its directory.
+/// The incarnation of a process, from the label of its directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProcessIdentity {
+pub struct ProcessIncarnation {
     /// The name that the process uses: its original one or that of a successor.
     pub node: NodeId,
     /// The random number of the directory.
-    pub incarnation: u64,
+    pub id: u64,
     /// Whether the registry has bound the name to the directory.
     pub binding: NameBinding,
     /// Earlier names of this process that may still be members of groups.
@@ -156,13 +156,13 @@ pub struct DataDirectory {
     pub cluster: Option<String>,
 }
 
-/// Held from reading a label to writing it. Different tasks change its identity and its level.
+/// Held from reading a label to writing it. Different tasks change its incarnation and its level.
 static CHANGING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
 
 impl DataDirectory {
     /// Reads the label of the directory, or creates it in an empty one. Fails if the directory
     /// belongs to another process.
-    pub fn claim_label(&self) -> Result<ProcessIdentity, LabelError> {
+    pub fn claim_label(&self) -> Result<ProcessIncarnation, LabelError> {
         let dir = &self.path;
         make_directory(dir).map_err(|source| io_error("create", dir, source))?;
         let path = dir.join(LABEL_FILE);
@@ -170,32 +170,32 @@ impl DataDirectory {
             Ok(text) => self.check_label(&path, &text),
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 self.check_empty()?;
-                let identity = ProcessIdentity {
+                let incarnation = ProcessIncarnation {
                     node: self.process,
-                    incarnation: draw_incarnation()?,
+                    id: draw_incarnation()?,
                     binding: NameBinding::New,
                     places: Vec::new(),
                     given_up: None,
                 };
-                self.store_incarnation(&identity)?;
-                Ok(identity)
+                self.store_incarnation(&incarnation)?;
+                Ok(incarnation)
             }
             Err(source) => Err(io_error("read", &path, source)),
         }
     }
 
-    /// Stores the identity in the label, atomically and durably.
-    pub fn store_incarnation(&self, identity: &ProcessIdentity) -> Result<(), LabelError> {
+    /// Stores the incarnation in the label, atomically and durably.
+    pub fn store_incarnation(&self, incarnation: &ProcessIncarnation) -> Result<(), LabelError> {
         let _alone = CHANGING.lock();
         let label = DirectoryLabel {
             format: self.level(),
             layout: LAYOUT,
-            node: identity.node.to_string(),
+            node: incarnation.node.to_string(),
             cluster: self.cluster.clone(),
-            binding: identity.binding.clone(),
-            incarnation: identity.incarnation,
-            places: identity.places.iter().map(NodeId::to_string).collect(),
-            given_up: identity.given_up,
+            binding: incarnation.binding.clone(),
+            incarnation: incarnation.id,
+            places: incarnation.places.iter().map(NodeId::to_string).collect(),
+            given_up: incarnation.given_up,
         };
         self.write_label(&label)
     }
@@ -234,47 +234,53 @@ impl DataDirectory {
     }
 
     /// Marks the store as lost or damaged. Only an operator can make a later start open it.
-    pub fn mark_lost(&self, identity: ProcessIdentity) -> Result<ProcessIdentity, LabelError> {
-        let given_up = Some(identity.given_up.map_or_else(draw_incarnation, Ok)?);
-        let identity = ProcessIdentity {
+    pub fn mark_lost(
+        &self,
+        incarnation: ProcessIncarnation,
+    ) -> Result<ProcessIncarnation, LabelError> {
+        let given_up = Some(incarnation.given_up.map_or_else(draw_incarnation, Ok)?);
+        let incarnation = ProcessIncarnation {
             given_up,
-            ..identity
+            ..incarnation
         };
-        self.store_incarnation(&identity)?;
-        Ok(identity)
+        self.store_incarnation(&incarnation)?;
+        Ok(incarnation)
     }
 
     /// Starts an empty store under the new name that the registry gave.
     pub(crate) fn begin_again(
         &self,
-        identity: &ProcessIdentity,
+        incarnation: &ProcessIncarnation,
         node: NodeId,
         places: Vec<NodeId>,
-    ) -> Result<ProcessIdentity, LabelError> {
+    ) -> Result<ProcessIncarnation, LabelError> {
         lost_store::move_aside(&self.path)
             .map_err(|source| io_error("move aside the lost store in", &self.path, source))?;
-        let identity = ProcessIdentity {
+        let incarnation = ProcessIncarnation {
             node,
-            incarnation: identity.given_up.unwrap_or(identity.incarnation),
+            id: incarnation.given_up.unwrap_or(incarnation.id),
             binding: NameBinding::BOUND,
             places,
             given_up: None,
         };
-        self.store_incarnation(&identity)?;
-        Ok(identity)
+        self.store_incarnation(&incarnation)?;
+        Ok(incarnation)
     }
 
-    /// Removes the old store once the process has replaced all its earlier identities.
-    pub(crate) fn finish_rebuild(&self, identity: ProcessIdentity) -> Result<(), LabelError> {
+    /// Removes the old store once the process has replaced all its earlier incarnations.
+    pub(crate) fn finish_rebuild(&self, incarnation: ProcessIncarnation) -> Result<(), LabelError> {
         let places = Vec::new();
-        self.store_incarnation(&ProcessIdentity { places, ..identity })?;
+        self.store_incarnation(&ProcessIncarnation {
+            places,
+            ..incarnation
+        })?;
         lost_store::remove_lost(&self.path).map_err(|source| {
             io_error("remove what is left of a lost store in", &self.path, source)
         })
     }
 
     /// Checks that the directory belongs to this process.
-    fn check_label(&self, path: &Path, text: &[u8]) -> Result<ProcessIdentity, LabelError> {
+    fn check_label(&self, path: &Path, text: &[u8]) -> Result<ProcessIncarnation, LabelError> {
         let malformed = || LabelError::Malformed {
             path: path.to_owned(),
         };
@@ -303,9 +309,9 @@ impl DataDirectory {
             });
         }
         let places = label.places.iter().map(|place| place.parse());
-        Ok(ProcessIdentity {
+        Ok(ProcessIncarnation {
             node,
-            incarnation: label.incarnation,
+            id: label.incarnation,
             binding: label.binding,
             places: places.collect::<Result<_, _>>().map_err(|_| malformed())?,
             given_up: label.given_up,
@@ -386,16 +392,16 @@ mod tests {
             let path = directory.path.join(file);
             fs::create_dir(&directory.path).unwrap();
             fs::write(&path, text).unwrap();
-            let identity = directory.claim_label().unwrap();
-            let expected = ProcessIdentity {
+            let incarnation = directory.claim_label().unwrap();
+            let expected = ProcessIncarnation {
                 node: directory.process.successor().unwrap(),
-                incarnation: u64::MAX,
+                id: u64::MAX,
                 binding: NameBinding::Settled { founders },
                 places: vec![directory.process],
                 given_up: None,
             };
-            assert_eq!(identity, expected);
-            directory.store_incarnation(&identity).unwrap();
+            assert_eq!(incarnation, expected);
+            directory.store_incarnation(&incarnation).unwrap();
             let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
             assert_eq!(json(&fs::read_to_string(&path).unwrap()), json(text));
             fs::write(&path, text.replace(r#""layout":6"#, r#""layout":1"#)).unwrap();
@@ -434,7 +440,7 @@ mod tests {
             fs::remove_dir_all(&directory.path).unwrap();
             let again = directory.claim_label().unwrap();
             assert_eq!(again.binding, NameBinding::New);
-            assert_ne!(again.incarnation, new.incarnation);
+            assert_ne!(again.id, new.id);
         }
     }
 
@@ -442,12 +448,12 @@ mod tests {
     fn an_older_program_refuses_the_directory_after_an_upgrade() {
         let dir = tempfile::tempdir().unwrap();
         for directory in directories(dir.path()) {
-            let identity = directory.claim_label().unwrap();
+            let incarnation = directory.claim_label().unwrap();
             directory.note_level(FeatureLevel::FIRST).unwrap();
-            assert_eq!(directory.claim_label().unwrap(), identity);
+            assert_eq!(directory.claim_label().unwrap(), incarnation);
             let next = FeatureLevel(SUPPORTED_LEVELS.newest.0 + 1);
             directory.note_level(next).unwrap();
-            directory.store_incarnation(&identity).unwrap(); // keeps the level
+            directory.store_incarnation(&incarnation).unwrap(); // keeps the level
             directory.note_level(FeatureLevel::FIRST).unwrap();
             let refused = directory.claim_label().unwrap_err().to_string();
             assert!(refused.contains("install the version that the other processes have"));
@@ -475,7 +481,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         for directory in directories(dir.path()) {
             let dir = &directory.path;
-            let old = ProcessIdentity {
+            let old = ProcessIncarnation {
                 binding: NameBinding::BOUND,
                 ..directory.claim_label().unwrap()
             };
@@ -486,12 +492,12 @@ mod tests {
             assert_eq!(directory.mark_lost(given_up.clone()).unwrap(), given_up);
             assert_eq!(directory.claim_label().unwrap(), given_up);
             let number = given_up.given_up.unwrap();
-            assert_ne!(number, old.incarnation);
+            assert_ne!(number, old.id);
             let named = (old.node.successor().unwrap(), vec![old.node]);
             let begun = directory
                 .begin_again(&given_up, named.0, named.1.clone())
                 .unwrap();
-            assert_eq!((begun.node, begun.incarnation), (named.0, number));
+            assert_eq!((begun.node, begun.id), (named.0, number));
             assert_eq!(directory.claim_label().unwrap(), begun);
             assert!(
                 !dir.join("raft").exists(),

@@ -6,8 +6,8 @@
 //! 1. [`DataDirectory::claim_label`] reads the label: does the directory belong to this process?
 //! 2. [`ReplicaHost::check_store`] checks that the store is there. For a new directory, the process
 //!    first asks the registry for its name, and calls [`ReplicaHost::bind_name`].
-//! 3. [`ReplicaHost::start_replicas`] starts the replicas. If the store is lost, damaged or reset, the
-//!    process gives up its name, and the registry gives it a new one.
+//! 3. [`ReplicaHost::start_replicas`] starts the replicas. If the store is lost, damaged or reset,
+//!    the process gives up its name, and the registry gives it a new one.
 //! 4. [`ReplicaHost::spawn_reports`] reports to the registry, and restores lost replicas.
 //!
 //! **Invariant:** with a new directory, no replica starts before the registry has bound the name of
@@ -17,7 +17,7 @@
 //! directory without its store does not count as new.
 
 mod error;
-mod identity;
+mod incarnation;
 mod label;
 mod levels;
 mod location;
@@ -29,7 +29,7 @@ mod recovery;
 mod reset;
 
 pub use error::HostError;
-pub use label::{DataDirectory, LabelError, NameBinding, ProcessIdentity};
+pub use label::{DataDirectory, LabelError, NameBinding, ProcessIncarnation};
 pub use process::{NodePlan, ReplicaHost};
 pub use raft_errors::{propose_error, read_error};
 pub use recovery::RecoveryAgent;

@@ -31,7 +31,7 @@ impl ReplicaHost {
             return Ok(());
         }
         let address = self.advertised.to_string();
-        let mut claimer = LocationClaimer::new(self.identity.node, address, self.location());
+        let mut claimer = LocationClaimer::new(self.incarnation.node, address, self.location());
         let mut timeout = TIMEOUT;
         while let ClaimOutcome::Waits = claimer.claim_location(&self.cluster, timeout).await? {
             // The process may be a copy, so one slow answer must not let it pass.

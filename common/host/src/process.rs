@@ -20,15 +20,15 @@ use crate::presence::watch_store;
 use crate::rebuild::Rebuild;
 use crate::recovery::{RecoveryAgent, announce_address};
 use crate::reset::report_replicas;
-use crate::{DataDirectory, HostError, ProcessIdentity};
+use crate::{DataDirectory, HostError, ProcessIncarnation};
 
 /// A process with Raft replicas.
 #[derive(Clone)]
 pub struct ReplicaHost {
     /// Its data directory.
     pub directory: DataDirectory,
-    /// Its present identity, which the label of the directory contains.
-    pub identity: ProcessIdentity,
+    /// Its present incarnation, which the label of the directory contains.
+    pub incarnation: ProcessIncarnation,
     /// Asks the registry and the leaders of groups.
     pub cluster: ClusterClient,
     /// Its part in a recovery. The connections of `cluster` pass its gate.
@@ -64,11 +64,11 @@ impl ReplicaHost {
     ) -> Result<Arc<Node>, HostError> {
         self.recovery.bind_founding();
         self.recovery
-            .greet_registry(&self.cluster, self.identity.node)
+            .greet_registry(&self.cluster, self.incarnation.node)
             .await?;
         self.refuse_if_of_earlier_era().await?;
         self.refuse_if_copy().await?;
-        let node = self.identity.node;
+        let node = self.incarnation.node;
         let started = match self.reset_check().await {
             Some(check) => Some((check, self.start_node(plan(node), check).await)),
             None => None,
@@ -82,7 +82,7 @@ impl ReplicaHost {
             }
             Some((_, started)) => return started.map_err(|error| self.not_started(error)),
         }
-        let started = self.start_node(plan(self.identity.node), ResetCheck::Peers);
+        let started = self.start_node(plan(self.incarnation.node), ResetCheck::Peers);
         started.await.map_err(|error| self.not_started(error))
     }
 
@@ -92,7 +92,7 @@ impl ReplicaHost {
         reset_check: ResetCheck,
     ) -> Result<Arc<Node>, StartError> {
         plan.config.reset_check = reset_check;
-        let node = self.identity.node;
+        let node = self.incarnation.node;
         if node != node.place() {
             // This process replaces an earlier one, so it is no first member of any group.
             plan.groups
@@ -106,14 +106,14 @@ impl ReplicaHost {
 
     fn not_started(&self, source: StartError) -> HostError {
         HostError::Replicas {
-            node: self.identity.node,
+            node: self.incarnation.node,
             dir: self.directory.path.clone(),
             source,
         }
     }
 
     /// Registers the process at `address`, reports on its replicas, and restores those that an
-    /// earlier identity has lost, until `stop`.
+    /// earlier incarnation has lost, until `stop`.
     pub fn spawn_reports(
         &self,
         node: &Arc<Node>,
@@ -173,24 +173,25 @@ impl ReplicaHost {
         tasks.spawn(stop.clone().run_until_cancelled_owned(reporting));
         let watching = watch_store(self.directory.path.clone(), node.clone());
         tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
-        if !self.identity.places.is_empty() {
+        if !self.incarnation.places.is_empty() {
             tasks.spawn(self.clone().rebuild_replicas(stop.clone()));
         }
     }
 
-    /// Replaces the earlier identities of this process in all groups, and records the end.
+    /// Replaces the earlier incarnations of this process in all groups, and records the end.
     async fn rebuild_replicas(self, stop: CancellationToken) {
-        let node = self.identity.node;
+        let node = self.incarnation.node;
         let rebuild = Rebuild {
             cluster: self.cluster,
             node,
-            places: self.identity.places.clone(),
+            places: self.incarnation.places.clone(),
         };
         if stop.run_until_cancelled(rebuild.run()).await.is_none() {
             return;
         }
-        let (directory, identity) = (self.directory, self.identity);
-        let noted = tokio::task::spawn_blocking(move || directory.finish_rebuild(identity)).await;
+        let (directory, incarnation) = (self.directory, self.incarnation);
+        let noted =
+            tokio::task::spawn_blocking(move || directory.finish_rebuild(incarnation)).await;
         match noted {
             Ok(Ok(())) => {}
             // The next start tries again.
@@ -213,8 +214,8 @@ impl ReplicaHost {
         if self.is_alone || !eggs_raft::is_bit_rot(reason) {
             return;
         }
-        let node = self.identity.node;
-        match self.directory.mark_lost(self.identity.clone()) {
+        let node = self.incarnation.node;
+        match self.directory.mark_lost(self.incarnation.clone()) {
             Ok(_) => {
                 tracing::warn!(%node, "the store is corrupt; the next start rebuilds it from the other replicas");
             }

@@ -1,14 +1,14 @@
 //! Restores the replicas of a process that lost them.
 //!
-//! The process has a new identity. It joins each group in which an earlier identity still votes,
-//! and then removes that identity. The leader of each group reports the group's state, and
-//! [`eggs_cluster::moves`] derives the next step from it. So a restart needs no stored progress, and
-//! an operator may intervene at any time.
+//! The process has a new incarnation. It joins each group in which an earlier incarnation still
+//! votes, and then removes that incarnation. The leader of each group reports the group's state,
+//! and [`eggs_cluster::moves`] derives the next step from it. So a restart needs no stored
+//! progress, and an operator may intervene at any time.
 //!
 //! The leader checks each step. It makes the replica a voter only when the replica has nearly the
 //! whole log and a majority answers.
 //!
-//! **Invariant:** an old identity leaves the map only after it votes in no group.
+//! **Invariant:** an old incarnation leaves the map only after it votes in no group.
 
 use std::time::{Duration, Instant};
 
@@ -36,14 +36,14 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Rebuild {
     /// Asks the registry and the leaders of groups.
     pub cluster: ClusterClient,
-    /// The present identity of the process.
+    /// The present incarnation of the process.
     pub node: NodeId,
-    /// Its earlier identities that have not retired.
+    /// Its earlier incarnations that have not retired.
     pub places: Vec<NodeId>,
 }
 
 impl Rebuild {
-    /// Runs until the process has replaced all its earlier identities. May be cancelled and run
+    /// Runs until the process has replaced all its earlier incarnations. May be cancelled and run
     /// again.
     pub(crate) async fn run(&self) {
         let mut logged: Option<(usize, Instant)> = None;
@@ -79,7 +79,7 @@ impl Rebuild {
         }
     }
 
-    /// Groups in which an earlier identity still votes, by the cluster map.
+    /// Groups in which an earlier incarnation still votes, by the cluster map.
     fn remaining_groups(&self) -> Vec<GroupId> {
         let map = self.cluster.map();
         let places = &self.places;
@@ -100,7 +100,7 @@ impl Rebuild {
                 to: self.node,
             };
             while begin.elapsed() < GROUP_TURN_MAX {
-                // The earlier identities never answer, even if the map names them.
+                // The earlier incarnations never answer, even if the map names them.
                 let why = match self.cluster.advance_move(wanted, &self.places).await {
                     Ok(MoveProgress::Done | MoveProgress::Nothing) => break,
                     Ok(MoveProgress::Advanced) => continue,
@@ -113,7 +113,7 @@ impl Rebuild {
         }
     }
 
-    /// Removes the earlier identities from the map. Returns true if none is left.
+    /// Removes the earlier incarnations from the map. Returns true if none is left.
     async fn retire_predecessors(&self) -> bool {
         for place in &self.places {
             let request = RetireNode { node: *place };

@@ -26,7 +26,7 @@ use eggs_rpc::FoundingGate;
 use futures::future::join_all;
 use parking_lot::Mutex;
 
-use crate::{DataDirectory, HostError, NameBinding, ProcessIdentity};
+use crate::{DataDirectory, HostError, NameBinding, ProcessIncarnation};
 
 /// The file of the plan. It is in the store, because it is void without the store.
 const PLAN: &str = "recovery";
@@ -50,7 +50,7 @@ impl RecoveryAgent {
     /// Reads the founding and the plan of a directory. Fails if the process was superseded.
     pub fn open(
         directory: &DataDirectory,
-        identity: &ProcessIdentity,
+        incarnation: &ProcessIncarnation,
     ) -> Result<Arc<Self>, HostError> {
         let failed =
             |source| crate::label::io_error("read the founding of", &directory.path, source);
@@ -64,10 +64,10 @@ impl RecoveryAgent {
             plan: Mutex::new(plan),
             present: Mutex::default(),
         };
-        if identity.binding != NameBinding::New {
+        if incarnation.binding != NameBinding::New {
             agent.bind_founding();
         }
-        agent.check_superseded(identity.node)?;
+        agent.check_superseded(incarnation.node)?;
         Ok(Arc::new(agent))
     }
 

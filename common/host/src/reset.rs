@@ -51,7 +51,7 @@ impl ReplicaHost {
 
     /// How the replicas check their store. `None` if it is known to be an older copy.
     pub(crate) async fn reset_check(&self) -> Option<ResetCheck> {
-        let node = self.identity.node;
+        let node = self.incarnation.node;
         if self.trusted_file().exists() {
             tracing::warn!(%node, "the file `trusted` exists, so this process uses its store even if that is an older copy");
             return Some(ResetCheck::Off);
@@ -97,13 +97,13 @@ impl ReplicaHost {
     pub(crate) async fn replace_reset_store(&mut self) -> Result<(), HostError> {
         let next = self.note_reset()?;
         tracing::warn!(
-            node = %self.identity.node,
+            node = %self.incarnation.node,
             "the store was reset to an older copy; it is rebuilt as soon as a majority of the other replicas runs. If no \
              newer replica is left, type `touch {}` and start this process again", self.trusted_file().display()
         );
         // The label keeps the old name until then. And the registry waits for the silence of that
         // name, as for an empty directory, because the original of a copy may still run.
-        self.identity.given_up = Some(next);
+        self.incarnation.given_up = Some(next);
         self.wait_for_name(None, next).await
     }
 }

@@ -41,11 +41,11 @@ declare_bugs! {
     LockLeakedOnAbort,
     /// The release of a lock changes the creation time of the name.
     RollbackWithWrongCreationTime,
-    /// An expired transient file can still be linked.
-    ExpiredTransientLinkable,
-    /// Unlinking creates a snapshot entry that does not own the file.
+    /// An expired transient file can still be published.
+    ExpiredTransientPublishable,
+    /// Unlinking creates an old version that does not own the file.
     UnlinkIgnoresOwnership,
-    /// Collecting a snapshot entry destroys a file that the entry does not own.
+    /// Collecting an old version destroys a file that the entry does not own.
     CollectIgnoresOwnership,
     /// The proof of one block proves all blocks of the extent.
     ProofOfAnotherBlockAccepted,
@@ -66,7 +66,7 @@ declare_bugs! {
     /// A late report of an old leader counts for the current step.
     StaleReportApplied,
     /// The collector's clock is an hour ahead.
-    SnapshotCollectedTooYoung,
+    VersionCollectedTooYoung,
     /// Destroying a transient file loses blocks whose write was never proved.
     PendingBlocksForgotten,
     /// Destroying a transient file skips the check of its deadline.
@@ -77,7 +77,7 @@ declare_bugs! {
     ReaderIgnoresLock,
     /// A directory with entries can be detached.
     DetachIgnoresEntries,
-    /// A link that replaces a file creates a snapshot entry that does not own it.
+    /// A link that replaces a file creates an old version that does not own it.
     ReplacedFileNotOwned,
     /// The coordinator does not record the new parent of a moved directory.
     ParentNotNoted,
@@ -126,8 +126,8 @@ declare_bugs! {
     DraftNotRecalled,
     /// Blocks become garbage although another file shares them.
     SharedBlocksDiscarded,
-    /// Healing an extent leaves the old blocks in files that share it.
-    SharersNotHealed,
+    /// Repair an extent leaves the old blocks in files that share it.
+    SharersNotRepaired,
     /// A conversion replaces blocks other than those that its sender has read.
     OutdatedConversionAccepted,
     /// A converted file keeps the space on disks of its old scheme.
@@ -140,9 +140,9 @@ declare_bugs! {
     UnknownSizeForgotten,
     /// A process registers once, even if the registry does not answer.
     RegistrationNotRepeated,
-    /// The healer ignores blocks that were never written.
-    MissingBlocksNotHealed,
-    /// The healer reads how long disks are silent from a map that is fetched only after changes.
+    /// The repairer ignores blocks that were never written.
+    MissingBlocksNotRepaired,
+    /// The repairer reads how long disks are silent from a map that is fetched only after changes.
     SilenceInOldMap,
     /// A new leader of the coordinator does not continue the transactions of the old one.
     OldTransactionsDropped,

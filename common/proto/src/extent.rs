@@ -5,7 +5,7 @@
 //! multiple of [`PAGE_BYTES`], and the end is padded with zeros. Blocks `D..D+P` hold the parity
 //! cells.
 //!
-//! **Invariant:** the extents of a linked file cover `0..size` without gaps or overlaps.
+//! **Invariant:** the extents of a published file cover `0..size` without gaps or overlaps.
 
 use serde::{Deserialize, Serialize};
 
@@ -214,7 +214,7 @@ impl Extent {
         self.offset.saturating_add(self.size)
     }
 
-    /// Whether all blocks are written or known to be missing, so that the file may be linked.
+    /// Whether all blocks are written or known to be missing, so that the file may be published.
     pub fn is_certified(&self) -> bool {
         match &self.body {
             ExtentBody::Inline(_) | ExtentBody::Hole => true,

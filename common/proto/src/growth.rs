@@ -10,7 +10,7 @@ use crate::cdc::CdcOperation;
 pub enum Growth {
     /// It begins something new: refused while there is no space.
     Grows,
-    /// It deletes, collects, heals, ends a lock, or finishes what has begun. It may add a little,
+    /// It deletes, collects, repairs, ends a lock, or finishes what has begun. It may add a little,
     /// out of the reserve.
     Finishes,
 }

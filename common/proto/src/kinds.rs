@@ -24,9 +24,9 @@ macro_rules! kinds {
 
 kinds! {
     ShardQuery:
-    Lookup Stat List ReadLink Extents Directory Snapshots VisitTransients VisitDirectories VisitFiles
-    VisitGarbage FilesOnService Usage Walk GetXattr ListXattrs Audit Tree
-    AuditTrees TestLock Owners ListSorted VisitSnapshotDirectories
+    Lookup Stat List ReadLink Extents Directory Versions VisitTransients VisitDirectories VisitFiles
+    VisitGarbage FilesOnService Usage Walk GetXattr ListXattrs Fsck Tree
+    FsckTrees TestLock Owners ListSorted VisitVersionDirectories
 }
 
 kinds! {
@@ -63,8 +63,8 @@ impl CdcRequest {
         match self {
             Self::Run { operation, .. } => operation.kind(),
             Self::Status => "Status",
-            Self::Audit { .. } => "Audit",
-            Self::RepairParent { .. } => "RepairParent",
+            Self::Fsck { .. } => "Fsck",
+            Self::FixParent { .. } => "FixParent",
         }
     }
 }
@@ -73,6 +73,6 @@ kinds! {
     Refusal:
     NotFound Exists NotDirectory IsDirectory NotEmpty WrongShard BadCookie NotTransient Expired BadExtent
     BadProof NotCertified NoSpace Locked NeedsCoordinator Loop Forbidden Invalid Unsupported BadPolicy
-    Changed NoSnapshot NoAttribute AttributesFull MetadataFull CrossDirectory TooManyLinks QuotaExceeded
+    Changed NoVersion NoAttribute AttributesFull MetadataFull CrossDirectory TooManyLinks QuotaExceeded
     Denied ShortensRetention RetentionLocked CrossesRetention
 }

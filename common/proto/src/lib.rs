@@ -82,7 +82,7 @@ pub use map_parts::{
     MapPart, NAMED_ENTRIES_MAX, PAGE_DISKS_MAX, PAGE_NODES_MAX, SMALL_CLUSTER_DISKS_MAX,
 };
 pub use messages::{
-    Malformed, UnexpectedReply, audit, authority, block, cdc, decode, encode, encode_after, meta,
+    Malformed, UnexpectedReply, authority, block, cdc, decode, encode, encode_after, fsck, meta,
     recovery, registry, replicas, shard, sign_in, tree,
 };
 pub use most_free::MostFree;
@@ -90,7 +90,7 @@ pub use name::{BadName, Name, NameHash};
 pub use ownership::{DirectoryUse, Ownership};
 pub use policy::{
     AgePolicy, BadPolicy, ClassPolicy, DurabilityPolicy, EditPolicy, ExtentPlan, ExtentPolicy,
-    ExtentRow, InlinePolicy, Policy, PolicyKind, PolicySet, SnapshotPolicy, StripePolicy,
+    ExtentRow, InlinePolicy, Policy, PolicyKind, PolicySet, RetentionPolicy, StripePolicy,
 };
 pub use quota::{QUOTAS_MAX, Quota, QuotaCharge, QuotaLimits, QuotaUse};
 pub use refusal::{CallError, CallResult, ExtentProblem, InvalidArgument, Refusal, errno};

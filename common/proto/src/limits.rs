@@ -67,9 +67,9 @@ pub const REPLY_MS: u64 = 10 * 60 * 1000;
 pub const BATCH_COMMANDS_MAX: usize = 256;
 /// Most bytes of commands in one log entry.
 pub const BATCH_BYTES_MAX: usize = 4 << 20;
-/// Most blocks of an extent that are healed at once: all of them are copies in the layout of their
-/// transient file.
-pub const HEAL_BLOCKS_MAX: usize = 1 + PARITY_BLOCKS_MAX;
+/// Most blocks of an extent that are repaired at once: all of them are copies in the layout of
+/// their transient file.
+pub const REPAIR_BLOCKS_MAX: usize = 1 + PARITY_BLOCKS_MAX;
 /// Most blocks in one request for their positions. Each one may cost a seek.
 pub const LOCATE_BLOCKS_MAX: usize = 16;
 /// Most blocks in one request for their checksums. Each one may cost a seek.
@@ -92,7 +92,7 @@ pub const REWRITE_BYTES_MAX: u64 = 32 << 20;
 pub const VERSION_MS_MIN: u64 = 60_000;
 /// Most extents that one request shares with another file.
 pub const SHARE_EXTENTS_MAX: usize = 256;
-/// Most files that share an extent. Healing one of its blocks changes all of them at once.
+/// Most files that share an extent. Repair one of its blocks changes all of them at once.
 pub const SHARERS_MAX: usize = 100;
 /// Most files reserved in one request.
 pub const RESERVE_FILES_MAX: u8 = 64;
@@ -116,10 +116,10 @@ pub const TURN_MS: u64 = 10_000;
 pub const LOCKS_MAX: usize = 1024;
 /// Most locked ranges that one client has of one file.
 pub const LOCK_RANGES_MAX: usize = 256;
-/// Most records that one audit request looks at.
-pub const AUDIT_RECORDS_MAX: u32 = 1 << 16;
-/// Longest cursor of an audit, in bytes.
-pub const AUDIT_CURSOR_BYTES_MAX: usize = 128 << 10;
+/// Most records that one fsck request looks at.
+pub const FSCK_RECORDS_MAX: u32 = 1 << 16;
+/// Longest cursor of fsck, in bytes.
+pub const FSCK_CURSOR_BYTES_MAX: usize = 128 << 10;
 /// Deepest directory a loop check follows before it refuses.
 pub const DEPTH_MAX: usize = 4096;
 /// Most steps of a trace in one answer.

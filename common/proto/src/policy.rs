@@ -9,7 +9,7 @@ use crate::{
 
 /// How long old versions are kept. A version is removed when either limit is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SnapshotPolicy {
+pub struct RetentionPolicy {
     /// Keep for this many milliseconds after deletion or replacement; `None` for ever.
     pub keep_ms: Option<u64>,
     /// Keep at most this many old versions of a name; `None` for all.
@@ -20,7 +20,7 @@ pub struct SnapshotPolicy {
     pub versioned: bool,
 }
 
-impl SnapshotPolicy {
+impl RetentionPolicy {
     /// How long the default policy keeps old versions.
     pub const KEEP_MS_DEFAULT: u64 = 24 * 3600 * 1000;
 
@@ -30,10 +30,10 @@ impl SnapshotPolicy {
             || self.keep_versions.unwrap_or(u32::MAX) < other.keep_versions.unwrap_or(u32::MAX)
     }
 
-    /// The snapshot policy among the policies of a directory.
+    /// The retention policy among the policies of a directory.
     pub fn find_in(policies: &[Policy]) -> Option<Self> {
         policies.iter().find_map(|policy| match policy {
-            Policy::Snapshot(policy) => Some(*policy),
+            Policy::Retention(policy) => Some(*policy),
             Policy::Extent(_)
             | Policy::Class(_)
             | Policy::Stripe(_)
@@ -129,8 +129,8 @@ pub enum DurabilityPolicy {
 /// The kinds of policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum PolicyKind {
-    /// [`SnapshotPolicy`]
-    Snapshot,
+    /// [`RetentionPolicy`]
+    Retention,
     /// [`ExtentPolicy`]
     Extent,
     /// [`ClassPolicy`]
@@ -151,7 +151,7 @@ pub enum PolicyKind {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Policy {
     /// How long old versions are kept.
-    Snapshot(SnapshotPolicy),
+    Retention(RetentionPolicy),
     /// Scheme by size.
     Extent(ExtentPolicy),
     /// Class by size.
@@ -186,7 +186,7 @@ impl Policy {
     /// Which kind it is.
     pub const fn kind(&self) -> PolicyKind {
         match self {
-            Self::Snapshot(_) => PolicyKind::Snapshot,
+            Self::Retention(_) => PolicyKind::Retention,
             Self::Extent(_) => PolicyKind::Extent,
             Self::Class(_) => PolicyKind::Class,
             Self::Stripe(_) => PolicyKind::Stripe,
@@ -200,7 +200,7 @@ impl Policy {
     /// Checks the policy against all limits.
     pub fn validate(&self) -> Result<(), BadPolicy> {
         match self {
-            Self::Snapshot(_)
+            Self::Retention(_)
             | Self::Class(_)
             | Self::Age(_)
             | Self::Edit(_)
@@ -251,7 +251,7 @@ impl ExtentPolicy {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PolicySet {
     /// Old versions.
-    pub snapshot: SnapshotPolicy,
+    pub retention: RetentionPolicy,
     /// Scheme by size.
     pub extent: ExtentPolicy,
     /// Class by size.
@@ -290,8 +290,8 @@ impl Default for PolicySet {
             scheme: Scheme { data, parity },
         };
         Self {
-            snapshot: SnapshotPolicy {
-                keep_ms: Some(SnapshotPolicy::KEEP_MS_DEFAULT),
+            retention: RetentionPolicy {
+                keep_ms: Some(RetentionPolicy::KEEP_MS_DEFAULT),
                 keep_versions: None,
                 versioned: false,
             },
@@ -318,7 +318,7 @@ impl PolicySet {
     /// One policy of each kind.
     pub fn all(&self) -> [Policy; 8] {
         [
-            Policy::Snapshot(self.snapshot),
+            Policy::Retention(self.retention),
             Policy::Extent(self.extent.clone()),
             Policy::Class(self.class),
             Policy::Stripe(self.stripe),
@@ -332,7 +332,7 @@ impl PolicySet {
     /// Overrides one kind.
     pub fn set(&mut self, policy: Policy) {
         match policy {
-            Policy::Snapshot(policy) => self.snapshot = policy,
+            Policy::Retention(policy) => self.retention = policy,
             Policy::Extent(policy) => self.extent = policy,
             Policy::Class(policy) => self.class = policy,
             Policy::Stripe(policy) => self.stripe = policy,

@@ -110,10 +110,10 @@ pub enum Refusal {
     /// The dentry names another inode than the caller expected.
     #[error("the file or its name was changed concurrently")]
     Changed,
-    /// The snapshot does not exist, or its state does not allow this: it is being collected, or its
-    /// inode has another name.
+    /// The old version does not exist, or its state does not allow this: it is being collected, or
+    /// its inode has another name.
     #[error("the old version does not exist, is being garbage-collected, or was renamed")]
-    NoSnapshot,
+    NoVersion,
     /// The inode has no such extended attribute.
     #[error("no such extended attribute")]
     NoAttribute,
@@ -136,7 +136,7 @@ pub enum Refusal {
     /// The identity of the client has no right to this. It never goes through the log.
     #[error("{0}")]
     Denied(Box<AccessDenial>),
-    /// A client asked for a snapshot policy with a lower limit than the present one.
+    /// A client asked for a retention policy with a lower limit than the present one.
     #[error("only an operator may shorten the retention of old versions")]
     ShortensRetention,
     /// A retention lock protects the content, or its own period.
@@ -207,7 +207,7 @@ impl Refusal {
     /// The errno for system calls.
     pub const fn errno(&self) -> i32 {
         match self {
-            Self::NotFound | Self::NoSnapshot => errno::ENOENT,
+            Self::NotFound | Self::NoVersion => errno::ENOENT,
             Self::Exists => errno::EEXIST,
             Self::NotDirectory => errno::ENOTDIR,
             Self::IsDirectory => errno::EISDIR,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cdc::CdcOperation;
 use crate::shard::{ClearPolicy, Replace, SetPolicy, ShardChange};
-use crate::{InodeId, InvalidArgument, Policy, PolicyKind, Refusal, SnapshotPolicy, Time};
+use crate::{InodeId, InvalidArgument, Policy, PolicyKind, Refusal, RetentionPolicy, Time};
 
 /// Most directories with a retention lock.
 pub const RETENTION_LOCKS_MAX: usize = 1000;
@@ -74,12 +74,12 @@ impl RetentionLocks {
 /// A change that could end old versions early. Its verdict depends on the directories above it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RetentionDemand {
-    /// A client sets or clears a snapshot policy.
+    /// A client sets or clears a retention policy.
     SetsPolicy {
         /// The directory.
         dir: InodeId,
         /// `None` if the directory is to inherit its policy.
-        policy: Option<SnapshotPolicy>,
+        policy: Option<RetentionPolicy>,
     },
     /// A file or a tree gets a name in another directory.
     Moves {
@@ -105,10 +105,10 @@ pub enum RetentionDemand {
 }
 
 impl RetentionDemand {
-    /// The demand of a client's change of a snapshot policy; `None` for any other change.
+    /// The demand of a client's change of a retention policy; `None` for any other change.
     pub fn of_policy(change: &ShardChange) -> Option<Self> {
         if let ShardChange::SetPolicy(SetPolicy { dir, policy }) = change
-            && let Policy::Snapshot(policy) = policy
+            && let Policy::Retention(policy) = policy
         {
             return Some(Self::SetsPolicy {
                 dir: *dir,
@@ -118,7 +118,7 @@ impl RetentionDemand {
         let ShardChange::ClearPolicy(ClearPolicy { dir, kind }) = *change else {
             return None;
         };
-        (kind == PolicyKind::Snapshot).then_some(Self::SetsPolicy { dir, policy: None })
+        (kind == PolicyKind::Retention).then_some(Self::SetsPolicy { dir, policy: None })
     }
 
     /// The demand of a transaction; `None` if all inodes stay in their directories.

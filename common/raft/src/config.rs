@@ -12,7 +12,7 @@ use eggs_proto::{GroupId, NodeId};
 /// Configuration of one process.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// The identity of this process.
+    /// The incarnation of this process.
     pub node: NodeId,
     /// Directory of the log and the state. It is created if it does not exist.
     pub dir: PathBuf,

@@ -34,7 +34,7 @@ pub enum StartError {
         cause: String,
     },
     /// The log ends before the last entry that this replica acknowledged: the disk has lost data.
-    /// This identity must never vote again.
+    /// This incarnation must never vote again.
     #[error(
         "lost disk: the Raft log lacks acknowledged entries ({0}); the process needs a new name"
     )]
@@ -75,7 +75,7 @@ pub enum StartError {
 
 impl StartError {
     /// True if the replica's data is lost or damaged, so that it must never act under its old
-    /// identity again. A [`Self::Reset`] store is intact, and may be the best that is left.
+    /// incarnation again. A [`Self::Reset`] store is intact, and may be the best that is left.
     /// Other errors are temporary, or mistakes in the configuration.
     pub const fn is_lost(&self) -> bool {
         match self {

@@ -1,5 +1,5 @@
 //! Many Raft groups in one process (multi-Raft). All groups share one log store, one state store
-//! and one link per peer.
+//! and one channel per peer.
 //!
 //! A [`Node`] hosts this process's replica of every [`GroupSpec`]. A server proposes commands and
 //! reads through a [`Group`]. [openraft](https://docs.rs/openraft) is the consensus,

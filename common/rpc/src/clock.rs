@@ -82,12 +82,12 @@ pub async fn wait_for_date() {
 /// is not valid, because its shard may have learned a new date before this process.
 pub async fn date_for_certificate(expiry: Time, deadline: tokio::time::Instant) -> Time {
     let began = tokio::time::Instant::now();
-    let patience = LEARNING_TIME.min(deadline.saturating_duration_since(began) / 2);
+    let timeout = LEARNING_TIME.min(deadline.saturating_duration_since(began) / 2);
     loop {
         let valid_at = KEPT.read().date_for_certificate(expiry, read_clocks());
         match valid_at {
             Some(date) => return date,
-            None if began.elapsed() >= patience => return date(),
+            None if began.elapsed() >= timeout => return date(),
             None => tokio::time::sleep(PAUSE).await,
         }
     }

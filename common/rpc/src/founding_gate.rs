@@ -171,7 +171,8 @@ impl FoundingGate {
         record.part == FoundingPart::Member && founding.is_none_or(|told| told == record.newest)
     }
 
-    /// Decides about a connection to a peer that has told `founding`, after [`Self::learn_founding`].
+    /// Decides about a connection to a peer that has told `founding`, after
+    /// [`Self::learn_founding`].
     pub(crate) fn admit_peer(&self, founding: Option<Founding>) -> Option<GatePass> {
         let _unchanged = self.0.rule.lock();
         self.is_open_to(founding).then(|| GatePass {

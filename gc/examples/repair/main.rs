@@ -1,6 +1,6 @@
 //! `make sim-repair`: how long repair takes after two disks of 20 TB die together.
 //!
-//! The healing passes of `eggsgc` run unchanged, in simulated time, against the disks of
+//! The repair passes of `eggsgc` run unchanged, in simulated time, against the disks of
 //! `model.rs`. Times count from the moment at which the collectors give the disks up. Of the files
 //! that lost one block, the model has a sample, and their time is scaled up.
 
@@ -54,8 +54,8 @@ fn repair(cluster: &ModelCluster, limit: u64) -> [f64; 2] {
             limit,
             queues: Default::default(),
         };
-        let mut memory = eggs_gc::HealMemory::default();
-        let mut pass = async || eggs_gc::heal_pass(&collector, Duration::ZERO, &mut memory).await;
+        let mut memory = eggs_gc::RepairMemory::default();
+        let mut pass = async || eggs_gc::repair_pass(&collector, Duration::ZERO, &mut memory).await;
         while pass().await.blocks > 0 {}
     };
     let (clock, [single, double]) = (&cluster.clock, &cluster.damaged);

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use eggs_client::{ClientError, Healed};
-use eggs_gc::HealCluster;
+use eggs_client::{ClientError, Repaired};
+use eggs_gc::RepairCluster;
 use eggs_gc::ShardReader;
-use eggs_gc::planning::{HealTraffic, RepairShare, blocks_of};
+use eggs_gc::planning::{RepairTraffic, ShardAssignment, blocks_of};
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{
     BlockId, BlockServiceId, BlockServiceInfo, BlockState, Checksum, ClusterMap, Extent,
@@ -37,7 +37,7 @@ const CPU_BYTES_PER_US: u64 = 2100;
 const READS_PER_SECOND: f64 = 20.0;
 const READ_BYTES: u64 = 100 << 10;
 /// As in `blob/server/src/disk_threads.rs`: repair gives way for so many of its own jobs at most.
-const PATIENCE_FACTOR: u64 = 3;
+const TIMEOUT_FACTOR: u64 = 3;
 /// The first disks of the first two hosts.
 const DEAD: [u64; 2] = [0, 1];
 
@@ -52,7 +52,7 @@ pub struct ModelCluster {
     map: Arc<ClusterMap>,
     /// Each with the arrival of its next reader.
     disks: Vec<(JobQueue, Cell<u64>)>,
-    /// The disks of each file, and a bit for each extent that is not healed yet.
+    /// The disks of each file, and a bit for each extent that is not repaired yet.
     files: RefCell<BTreeMap<InodeId, (Vec<u64>, u16)>>,
     index: RefCell<BTreeMap<(ShardId, BlockServiceId), BTreeSet<InodeId>>>,
     random: RefCell<StdRng>,
@@ -131,11 +131,11 @@ impl ModelCluster {
     }
 
     /// Runs a job of repair as soon as no reader waits, and returns when it ends.
-    fn serve_repair(&self, disk: u64, micros: u64) -> u64 {
+    fn serve_fix(&self, disk: u64, micros: u64) -> u64 {
         let (queue, arrival) = &self.disks[disk as usize];
         let now = self.clock.now();
         self.serve_readers(disk, now);
-        let due = queue.serve(now, 0) + PATIENCE_FACTOR * micros;
+        let due = queue.serve(now, 0) + TIMEOUT_FACTOR * micros;
         loop {
             let start = queue.serve(now, 0).min(due);
             if arrival.get() >= start {
@@ -148,7 +148,7 @@ impl ModelCluster {
     /// Reads or writes on all these disks at once.
     async fn transfer(&self, disks: impl Iterator<Item = u64>, bytes: u64) {
         let now = self.clock.now();
-        let ends = disks.map(|disk| self.serve_repair(disk, SEEK_US + bytes / DISK_BYTES_PER_US));
+        let ends = disks.map(|disk| self.serve_fix(disk, SEEK_US + bytes / DISK_BYTES_PER_US));
         self.clock.until(ends.max().unwrap_or(now)).await;
     }
 
@@ -175,11 +175,11 @@ impl ModelCluster {
             .collect()
     }
 
-    fn healed(&self, file: InodeId, extent: &Extent, blocks: usize) {
+    fn repaired(&self, file: InodeId, extent: &Extent, blocks: usize) {
         let mut files = self.files.borrow_mut();
         let (_, left) = files.get_mut(&file).expect("files stay");
         let bit = 1 << (extent.offset / EXTENT_BYTES);
-        assert!(*left & bit != 0, "an extent of {file} was healed twice");
+        assert!(*left & bit != 0, "an extent of {file} was repaired twice");
         *left ^= bit;
         self.damaged[blocks - 1].update(|extents| extents - 1);
         for disk in DEAD.into_iter().filter(|_| *left == 0) {
@@ -226,7 +226,7 @@ fn map(disks: u64, hosts: u64) -> ClusterMap {
 pub struct ModelCollector<'a> {
     pub cluster: &'a ModelCluster,
     pub host: u32,
-    /// `--heal-mb-per-s`
+    /// `--repair-mb-per-s`
     pub limit: u64,
     /// For the limit, and for its one thread. The thread is slower than a link of 25 Gbit/s.
     pub queues: [JobQueue; 2],
@@ -267,7 +267,7 @@ impl ShardReader for ModelCollector<'_> {
     }
 }
 
-impl HealCluster for ModelCollector<'_> {
+impl RepairCluster for ModelCollector<'_> {
     fn map(&self) -> Arc<ClusterMap> {
         self.cluster.map.clone()
     }
@@ -276,8 +276,8 @@ impl HealCluster for ModelCollector<'_> {
         Ok(self.map())
     }
 
-    fn repair_share(&self) -> RepairShare {
-        RepairShare::for_collector(&self.cluster.map, NodeId::new(ProcessRole::Gc, self.host))
+    fn shard_assignment(&self) -> ShardAssignment {
+        ShardAssignment::for_collector(&self.cluster.map, NodeId::new(ProcessRole::Gc, self.host))
     }
 
     async fn repair_extent(
@@ -285,13 +285,13 @@ impl HealCluster for ModelCollector<'_> {
         file: InodeId,
         extent: &Extent,
         indexes: &[u8],
-    ) -> Result<Healed, ClientError> {
+    ) -> Result<Repaired, ClientError> {
         let (cluster, clock, [limit, thread]) = (self.cluster, &self.cluster.clock, &self.queues);
         let (blocks, bytes) = (indexes.len() as u64, cluster.layout.block_bytes());
-        let traffic = HealTraffic::for_extent(extent, indexes.len());
-        let share = traffic.charged / self.limit;
+        let traffic = RepairTraffic::for_extent(extent, indexes.len());
+        let assignment = traffic.charged / self.limit;
         clock
-            .until(limit.serve(clock.now(), share) - share + REQUEST_US)
+            .until(limit.serve(clock.now(), assignment) - assignment + REQUEST_US)
             .await;
         let sources = &blocks_of(extent)[indexes.len()..][..cluster.layout.scheme.data.into()];
         for done in (0..bytes).step_by(STEP_BYTES as usize) {
@@ -308,8 +308,8 @@ impl HealCluster for ModelCollector<'_> {
             .transfer(indexes.iter().map(|_| cluster.live_disk()), bytes)
             .await;
         clock.until(clock.now() + REQUEST_US).await;
-        cluster.healed(file, extent, indexes.len());
-        Ok(Healed {
+        cluster.repaired(file, extent, indexes.len());
+        Ok(Repaired {
             blocks,
             bytes: blocks * bytes,
         })

@@ -3,7 +3,7 @@
 use eggs_proto::shard::ChangeCounts;
 use eggs_proto::{ClusterMap, Extent, ExtentBody, FileTime, StorageClass, Time};
 
-use super::healing::{batch_for, free_domains, on_flash};
+use super::repair::{batch_for, free_domains, on_flash};
 
 /// Old files leave one part in so many of a hard disk to writers and repair.
 pub(super) const HEADROOM_PARTS: u64 = 20;

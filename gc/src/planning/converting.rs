@@ -8,8 +8,8 @@ use eggs_proto::conversion::{ConversionPart, ConversionRequest};
 use eggs_proto::{ClusterMap, NodeId, PLACEMENT_SLACK_BYTES, ShardId};
 
 use super::ageing::HEADROOM_PARTS;
-use super::healing::free_domains;
 use super::is_shard_of;
+use super::repair::free_domains;
 
 /// The pause after a round, and the first pause after a round that is stuck.
 const REST_MIN: Duration = Duration::from_secs(3);

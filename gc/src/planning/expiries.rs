@@ -1,7 +1,7 @@
-//! The directories of one shard, by the time at which their next snapshot expires (ADR 90).
+//! The directories of one shard, by the time at which their next old version expires (ADR 90).
 //!
-//! The collector builds this index by a walk through all directories with snapshots. It keeps the
-//! index current with the shard's journal of changes.
+//! The collector builds this index by a walk through all directories with old versions. It keeps
+//! the index current with the shard's journal of changes.
 //!
 //! **Invariant:** the index only decides when the collector looks at a directory. An error in it
 //! can delay a collection, but never advance one.
@@ -10,14 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_proto::{InodeId, Time};
 
-use super::snapshots::earliest;
+use super::versions::earliest;
 
 /// Most directories of one shard in memory: about 4 MB. Later ones are left to a further walk.
 const DIRECTORIES_MAX: usize = if cfg!(test) { 64 } else { 1 << 16 };
 /// After a move of a directory, a walk waits this long for each directory of the walk before.
 /// Programs move directories all the time, and rarely to another policy.
 const REST_MS_PER_DIRECTORY: u64 = 100;
-/// A shard whose snapshots have changed is walked this often, in case its journal is damaged.
+/// A shard whose old versions have changed is walked this often, in case its journal is damaged.
 const WALK_MS_MAX: u64 = 86_400_000;
 /// The collector returns to waiting directories after this time, even if no shard has changed.
 const WAITING_MS_MAX: u64 = 300_000;
@@ -25,7 +25,7 @@ const WAITING_MS_MAX: u64 = 300_000;
 /// Stands for all that decides which policies and locks a directory inherits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct InheritanceVersion {
-    /// Differs after a snapshot policy or a retention lock has changed anywhere.
+    /// Differs after a retention policy or a retention lock has changed anywhere.
     pub rules: u64,
     /// Differs after a directory has moved anywhere.
     pub moves: u64,
@@ -36,8 +36,8 @@ pub struct InheritanceVersion {
 pub struct ExpiryFacts {
     /// The steady time of the shard, as its leader counts it.
     pub now: Time,
-    /// The shard's count of changed snapshots.
-    pub snapshots: u64,
+    /// The shard's count of changed old versions.
+    pub versions: u64,
     /// The version of the whole cluster.
     pub inheritance: InheritanceVersion,
     /// Whether a shard has changed since the last pass, or the last visit was incomplete.
@@ -49,18 +49,18 @@ pub struct ExpiryFacts {
 pub enum DirectorySearch {
     /// None.
     Nothing,
-    /// Those whose snapshots have changed since this count.
+    /// Those whose old versions have changed since this count.
     Changed(u64),
-    /// All that have snapshots.
+    /// All that have old versions.
     All,
 }
 
 /// What the collector has found in a directory.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DirectoryExpiry {
-    /// When its next snapshot expires.
+    /// When its next old version expires.
     pub next_due: Option<Time>,
-    /// Whether an expired snapshot is left.
+    /// Whether an expired old version is left.
     pub is_waiting: bool,
 }
 
@@ -79,7 +79,7 @@ pub struct ExpiryIndex {
     horizon: Option<Time>,
     waiting: BTreeSet<InodeId>,
     walk: Option<LastWalk>,
-    /// The count of changed snapshots that the index includes.
+    /// The count of changed old versions that the index includes.
     included: u64,
     retried: Time,
 }
@@ -93,13 +93,13 @@ impl ExpiryIndex {
             let has_rested = age_ms >= walk.directories * REST_MS_PER_DIRECTORY;
             before.inheritance.rules == facts.inheritance.rules
                 && (before.inheritance.moves == facts.inheritance.moves || !has_rested)
-                && (before.snapshots == facts.snapshots || age_ms < WALK_MS_MAX)
+                && (before.versions == facts.versions || age_ms < WALK_MS_MAX)
                 && self.horizon.is_none_or(|horizon| logged < horizon)
         });
         if !is_current {
             *self = Self::default();
             DirectorySearch::All
-        } else if self.included == facts.snapshots {
+        } else if self.included == facts.versions {
             DirectorySearch::Nothing
         } else {
             DirectorySearch::Changed(self.included)
@@ -109,7 +109,7 @@ impl ExpiryIndex {
     /// Notes that the collector has looked at all `directories` that the search has listed.
     pub fn end_search(&mut self, facts: ExpiryFacts, directories: u64) {
         self.walk.get_or_insert(LastWalk { facts, directories });
-        self.included = facts.snapshots;
+        self.included = facts.versions;
     }
 
     /// The known directories that need a look now.
@@ -146,7 +146,7 @@ impl ExpiryIndex {
         }
     }
 
-    /// When the next snapshot expires, by the policies of the last look.
+    /// When the next old version expires, by the policies of the last look.
     pub fn next_due(&self) -> Option<Time> {
         earliest(self.due.first().map(|(time, _)| *time), self.horizon)
     }
@@ -183,10 +183,10 @@ mod tests {
 
     #[test]
     fn only_changed_inheritance_makes_the_collector_walk_again() {
-        let search = |now, snapshots, (rules, moves)| {
+        let search = |now, versions, (rules, moves)| {
             let facts = ExpiryFacts {
                 now: Time(now),
-                snapshots,
+                versions,
                 inheritance: InheritanceVersion { rules, moves },
                 has_news: true,
             };

@@ -1,4 +1,4 @@
-//! Decides which reported blocks to heal now, and which block servers to probe.
+//! Decides which reported blocks to repair now, and which block servers to probe.
 //!
 //! Block services repeat a report until the block is erased. After an attempt, the collector
 //! therefore ignores the report for a while, whatever the result.
@@ -38,7 +38,7 @@ pub struct ReportedExtent {
 pub struct RecentAttempts(BTreeMap<DamagedBlock, Duration>);
 
 impl RecentAttempts {
-    /// Returns the reports to handle now, grouped by extent, because an extent is healed as a
+    /// Returns the reports to handle now, grouped by extent, because an extent is repaired as a
     /// whole. Marks them as attempted.
     pub fn select_due(&mut self, reported: &[DamagedBlock], now: Duration) -> Vec<ReportedExtent> {
         self.0

@@ -52,7 +52,7 @@ impl PassSchedule {
 mod tests {
     use super::*;
 
-    const PACE: PassSchedule = PassSchedule {
+    const CADENCE: PassSchedule = PassSchedule {
         interval: Duration::from_secs(5),
     };
     const IDLE: PassFacts = PassFacts {
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn pause_adapts_to_the_work() {
-        let pause = |facts| PACE.pause_after(&facts).as_millis();
+        let pause = |facts| CADENCE.pause_after(&facts).as_millis();
         assert_eq!(pause(IDLE), 10_000);
         let changed = PassFacts {
             changed: true,
@@ -82,12 +82,13 @@ mod tests {
     fn deadlines_shorten_the_pause_down_to_a_minimum() {
         let pause = |took, due_in_ms| {
             let took = Duration::from_millis(took);
-            PACE.pause_after(&PassFacts {
-                took,
-                due_in_ms: Some(due_in_ms),
-                ..IDLE
-            })
-            .as_millis()
+            CADENCE
+                .pause_after(&PassFacts {
+                    took,
+                    due_in_ms: Some(due_in_ms),
+                    ..IDLE
+                })
+                .as_millis()
         };
         assert_eq!(pause(10, 2_000), 2_000);
         assert_eq!(pause(10, 0), 500);

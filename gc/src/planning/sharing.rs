@@ -43,9 +43,9 @@ fn running_collectors(map: &ClusterMap) -> impl Iterator<Item = NodeId> {
 /// So a hash cuts each shard into slices. All files are ordered by slice, shard and hash, and each
 /// collector takes an equal range. It lists only the shards of that range.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RepairShare(Range<u64>);
+pub struct ShardAssignment(Range<u64>);
 
-impl RepairShare {
+impl ShardAssignment {
     /// All files.
     pub const ALL: Self = Self(0..SLICES << 40);
 
@@ -62,14 +62,14 @@ impl RepairShare {
         }
     }
 
-    /// The shards with files of this share.
+    /// The shards with files of this assignment.
     pub fn shards(&self) -> impl Iterator<Item = ShardId> + use<> {
         (self.0.start >> 32..self.0.end.div_ceil(1 << 32))
             .take(SHARD_COUNT)
             .map(|shard| ShardId(shard as u8))
     }
 
-    /// Returns true if the file belongs to this share.
+    /// Returns true if the file belongs to this assignment.
     pub fn contains(&self, file: InodeId) -> bool {
         let hash = Checksum::of_block(&file.get().to_be_bytes()).0;
         self.0
@@ -120,11 +120,12 @@ mod tests {
         for count in [1, 3, 100, 300] {
             let (map, mut all) = (map_of(count), Vec::<&InodeId>::new());
             for index in 0..count {
-                let share = RepairShare::for_collector(&map, NodeId::new(ProcessRole::Gc, index));
-                let listed = share
+                let assignment =
+                    ShardAssignment::for_collector(&map, NodeId::new(ProcessRole::Gc, index));
+                let listed = assignment
                     .shards()
                     .flat_map(|shard| files[usize::from(shard.0)..].iter().step_by(256));
-                let mine: Vec<_> = listed.filter(|file| share.contains(**file)).collect();
+                let mine: Vec<_> = listed.filter(|file| assignment.contains(**file)).collect();
                 assert!(mine.len() * (count as usize) < files.len() * 5 / 4);
                 all.extend(mine);
             }
@@ -136,9 +137,10 @@ mod tests {
     #[test]
     fn collectors_share_the_files_of_one_directory() {
         for index in 0..4 {
-            let share = RepairShare::for_collector(&map_of(4), NodeId::new(ProcessRole::Gc, index));
+            let assignment =
+                ShardAssignment::for_collector(&map_of(4), NodeId::new(ProcessRole::Gc, index));
             let files = (0..1000).map(|at| InodeId::new(InodeKind::File, ShardId(7), at));
-            assert!((200..300).contains(&files.filter(|file| share.contains(*file)).count()));
+            assert!((200..300).contains(&files.filter(|file| assignment.contains(*file)).count()));
         }
     }
 

@@ -17,7 +17,7 @@ pub struct ShardMemory {
     pub changed: Option<FileTime>,
     /// Its last known counts, even if another collector works on it.
     pub counts: ChangeCounts,
-    /// When the snapshots of its directories expire.
+    /// When the old versions of its directories expire.
     pub expiries: ExpiryIndex,
     /// Deadline of the next transient file.
     pub next_transient: Option<Time>,
@@ -42,7 +42,7 @@ impl ShardMemory {
         self.changed != Some(usage.changed)
     }
 
-    /// Decides which parts to visit, besides the snapshots.
+    /// Decides which parts to visit, besides the old versions.
     pub fn wanted_scope(&self, usage: &Usage) -> VisitScope {
         let fresh = self.is_outdated(usage) || self.unfinished;
         let is_due = self.next_transient.is_some_and(|time| usage.now >= time);
@@ -52,8 +52,9 @@ impl ShardMemory {
         }
     }
 
-    /// Returns true if the shard should log the steady time that its leader has counted: a snapshot
-    /// is due by that time, or a change of the leader would postpone a deadline by too much.
+    /// Returns true if the shard should log the steady time that its leader has counted: an old
+    /// version is due by that time, or a change of the leader would postpone a deadline by too
+    /// much.
     pub fn should_log_time(&self, usage: &Usage) -> bool {
         let is_due = |due: Time| usage.logged < due && due <= usage.now;
         self.expiries.next_due().is_some_and(is_due)
@@ -62,7 +63,7 @@ impl ShardMemory {
 
     /// The next deadline on this shard.
     pub fn next_due(&self) -> Option<Time> {
-        super::snapshots::earliest(self.next_transient, self.expiries.next_due())
+        super::versions::earliest(self.next_transient, self.expiries.next_due())
     }
 }
 

@@ -585,7 +585,7 @@ void wire_put_keep_alive(struct eggs_writer *w, const struct wire_keep_alive *v)
 	eggs_put_int(w, v->cookie);
 }
 
-void wire_put_scrap_transient(struct eggs_writer *w, const struct wire_scrap_transient *v)
+void wire_put_abort_transient(struct eggs_writer *w, const struct wire_abort_transient *v)
 {
 	eggs_put_int(w, v->file);
 	eggs_put_int(w, v->cookie);
@@ -598,7 +598,7 @@ void wire_put_unlink_file(struct eggs_writer *w, const struct wire_unlink_file *
 	wire_put_option_u64(w, &v->expected);
 }
 
-void wire_put_add_name(struct eggs_writer *w, const struct wire_add_name *v)
+void wire_put_hard_link(struct eggs_writer *w, const struct wire_hard_link *v)
 {
 	eggs_put_int(w, v->dir);
 	eggs_put_bytes(w, v->source);
@@ -875,14 +875,14 @@ void wire_put_shard_change(struct eggs_writer *w, const struct wire_shard_change
 	case wire_shard_change_is_keep_alive:
 		wire_put_keep_alive(w, &v->keep_alive);
 		break;
-	case wire_shard_change_is_scrap:
-		wire_put_scrap_transient(w, &v->scrap);
+	case wire_shard_change_is_abort:
+		wire_put_abort_transient(w, &v->abort);
 		break;
 	case wire_shard_change_is_unlink:
 		wire_put_unlink_file(w, &v->unlink);
 		break;
-	case wire_shard_change_is_add_name:
-		wire_put_add_name(w, &v->add_name);
+	case wire_shard_change_is_hard_link:
+		wire_put_hard_link(w, &v->hard_link);
 		break;
 	case wire_shard_change_is_rename:
 		wire_put_rename_dentry(w, &v->rename);
@@ -1357,7 +1357,7 @@ void wire_get_option_u32(struct eggs_reader *r, struct wire_option_u32 *v)
 		v->value = eggs_get_int(r, 32);
 }
 
-void wire_get_snapshot_policy(struct eggs_reader *r, struct wire_snapshot_policy *v)
+void wire_get_snapshot_policy(struct eggs_reader *r, struct wire_retention_policy *v)
 {
 	wire_get_option_u64(r, &v->keep_ms);
 	wire_get_option_u32(r, &v->keep_versions);
@@ -1631,7 +1631,7 @@ void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v)
 	case wire_shard_reply_is_placed:
 		wire_get_list_placed_block(r, &v->placed);
 		break;
-	case wire_shard_reply_is_linked:
+	case wire_shard_reply_is_published:
 		wire_get_new_dentry(r, &v->linked);
 		break;
 	case wire_shard_reply_is_reserved:

@@ -641,11 +641,11 @@ struct wire_keep_alive {
 };
 void wire_put_keep_alive(struct eggs_writer *w, const struct wire_keep_alive *v);
 
-struct wire_scrap_transient {
+struct wire_abort_transient {
 	u64 file;
 	u64 cookie;
 };
-void wire_put_scrap_transient(struct eggs_writer *w, const struct wire_scrap_transient *v);
+void wire_put_abort_transient(struct eggs_writer *w, const struct wire_abort_transient *v);
 
 struct wire_unlink_file {
 	u64 dir;
@@ -654,14 +654,14 @@ struct wire_unlink_file {
 };
 void wire_put_unlink_file(struct eggs_writer *w, const struct wire_unlink_file *v);
 
-struct wire_add_name {
+struct wire_hard_link {
 	u64 dir;
 	struct eggs_bytes source;
 	struct eggs_bytes name;
 	u64 file;
 	struct wire_option_u64 over;
 };
-void wire_put_add_name(struct eggs_writer *w, const struct wire_add_name *v);
+void wire_put_hard_link(struct eggs_writer *w, const struct wire_hard_link *v);
 
 struct wire_rename_dentry {
 	u64 dir;
@@ -893,9 +893,9 @@ enum {
 	wire_shard_change_is_create_file = 7,
 	wire_shard_change_is_symlink = 8,
 	wire_shard_change_is_keep_alive = 9,
-	wire_shard_change_is_scrap = 10,
+	wire_shard_change_is_abort = 10,
 	wire_shard_change_is_unlink = 11,
-	wire_shard_change_is_add_name = 12,
+	wire_shard_change_is_hard_link = 12,
 	wire_shard_change_is_rename = 13,
 	wire_shard_change_is_set_attributes = 14,
 	wire_shard_change_is_set_policy = 15,
@@ -903,7 +903,7 @@ enum {
 	wire_shard_change_is_destroy_transient = 17,
 	wire_shard_change_is_collect_snapshot = 18,
 	wire_shard_change_is_begin_collect = 19,
-	wire_shard_change_is_scrap_foreign = 20,
+	wire_shard_change_is_abort_foreign = 20,
 	wire_shard_change_is_remove_directory = 21,
 	wire_shard_change_is_garbage_erased = 22,
 	wire_shard_change_is_create_directory = 23,
@@ -926,8 +926,8 @@ enum {
 	wire_shard_change_is_report_trees = 40,
 	wire_shard_change_is_settle_trees = 41,
 	wire_shard_change_is_advance_time = 42,
-	wire_shard_change_is_begin_heal = 43,
-	wire_shard_change_is_finish_heal = 44,
+	wire_shard_change_is_begin_repair = 43,
+	wire_shard_change_is_finish_repair = 44,
 	wire_shard_change_is_share_extents = 45,
 	wire_shard_change_is_add_reference = 46,
 	wire_shard_change_is_drop_reference = 47,
@@ -963,9 +963,9 @@ struct wire_shard_change {
 		struct wire_create_file create_file;
 		struct wire_create_symlink symlink;
 		struct wire_keep_alive keep_alive;
-		struct wire_scrap_transient scrap;
+		struct wire_abort_transient abort;
 		struct wire_unlink_file unlink;
-		struct wire_add_name add_name;
+		struct wire_hard_link hard_link;
 		struct wire_rename_dentry rename;
 		struct wire_set_attributes set_attributes;
 		struct wire_reserve_files reserve;
@@ -1315,12 +1315,12 @@ struct wire_shard_reply_extents {
 void wire_get_shard_reply_extents(struct eggs_reader *r, struct wire_shard_reply_extents *v);
 void wire_get_option_u32(struct eggs_reader *r, struct wire_option_u32 *v);
 
-struct wire_snapshot_policy {
+struct wire_retention_policy {
 	struct wire_option_u64 keep_ms;
 	struct wire_option_u32 keep_versions;
 	bool versioned;
 };
-void wire_get_snapshot_policy(struct eggs_reader *r, struct wire_snapshot_policy *v);
+void wire_get_snapshot_policy(struct eggs_reader *r, struct wire_retention_policy *v);
 
 struct wire_extent_row {
 	u64 extent_bytes_max;
@@ -1389,7 +1389,7 @@ enum {
 struct wire_policy {
 	u32 kind;
 	union {
-		struct wire_snapshot_policy snapshot;
+		struct wire_retention_policy snapshot;
 		struct wire_extent_policy extent;
 		struct wire_class_policy class;
 		struct wire_stripe_policy stripe;
@@ -1472,7 +1472,7 @@ enum {
 	wire_shard_reply_is_usage = 11,
 	wire_shard_reply_is_transient = 12,
 	wire_shard_reply_is_placed = 13,
-	wire_shard_reply_is_linked = 14,
+	wire_shard_reply_is_published = 14,
 	wire_shard_reply_is_progress = 15,
 	wire_shard_reply_is_dentry_locked = 16,
 	wire_shard_reply_is_walked = 17,

@@ -27,11 +27,11 @@ pub enum CdcCommand {
         /// The shard's reply.
         outcome: StepOutcome,
     },
-    /// Corrects the stored parent of a directory; see `CdcRequest::RepairParent`.
-    RepairParent {
+    /// Corrects the stored parent of a directory; see `CdcRequest::FixParent`.
+    FixParent {
         /// The directory.
         dir: InodeId,
-        /// The parent in the state; the repair is refused if it has changed.
+        /// The parent in the state; the fix is refused if it has changed.
         known: Option<InodeId>,
         /// The right parent. `None` removes the record.
         parent: Option<InodeId>,
@@ -130,8 +130,8 @@ pub enum CdcAnswer {
     Overloaded,
     /// The step is not the current one, or the transaction has ended.
     Ignored,
-    /// The result of a repair.
-    Repaired(Result<(), Refusal>),
+    /// The result of a fix.
+    Fixed(Result<(), Refusal>),
 }
 
 impl CdcAnswer {

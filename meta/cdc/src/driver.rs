@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{ClockReading, CommandHeader, Fault, StoreRead};
-use eggs_proto::shard::{LinkDirectory, ShardCall, ShardChange};
+use eggs_proto::shard::{AttachDirectory, ShardCall, ShardChange};
 use eggs_proto::{Refusal, RequestId, Time, TransactionId};
 
 use crate::next::{locked_delay_ms, next_step, step_at};
@@ -214,7 +214,7 @@ impl TransactionDriver {
                 return Ok(None);
             }
             // The link is the commit point of a new directory, and its last step.
-            if let ShardChange::LinkDirectory(LinkDirectory { dir, .. }) = step.change {
+            if let ShardChange::AttachDirectory(AttachDirectory { dir, .. }) = step.change {
                 first = Some(DriverAction::Tell(
                     step.request,
                     TransactionOutcome::Made { dir },
@@ -257,7 +257,7 @@ impl TransactionDriver {
                 self.task = DriverTask::ReadStep;
                 None
             }
-            Some(CdcAnswer::Overloaded | CdcAnswer::Repaired(_)) | None => {
+            Some(CdcAnswer::Overloaded | CdcAnswer::Fixed(_)) | None => {
                 Some(DriverEnd::UnexpectedReply)
             }
         }
@@ -276,7 +276,7 @@ impl TransactionDriver {
                 CdcAnswer::Running(_)
                 | CdcAnswer::Overloaded
                 | CdcAnswer::Ignored
-                | CdcAnswer::Repaired(_),
+                | CdcAnswer::Fixed(_),
             )
             | None => DriverEnd::Unknown,
         })

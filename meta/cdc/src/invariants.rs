@@ -1,14 +1,14 @@
-//! The invariants of the coordinator's state. Audits, tests and simulations check them.
+//! The invariants of the coordinator's state. Checks, tests and simulations check them.
 //!
-//! An audit reads the parents page by page. Each page lists all running transactions, because the
-//! audit skips the inodes that they change. `eggs-audit` checks the rules that involve coordinator
+//! fsck reads the parents page by page. Each page lists all running transactions, because the
+//! fsck skips the inodes that they change. `eggs-fsck` checks the rules that involve coordinator
 //! and shards.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::{Fault, StoreRead, StoredNumber, from_bytes};
-use eggs_proto::audit::{CdcAuditPage, Finding, FindingCode, RunningTransaction};
 use eggs_proto::cdc::CdcOperation;
+use eggs_proto::fsck::{CdcFsckPage, Finding, FindingCode, RunningTransaction};
 use eggs_proto::shard::Replace;
 use eggs_proto::{DEPTH_MAX, InodeId, LIST_ENTRIES_MAX, TransactionId};
 
@@ -34,9 +34,9 @@ pub fn check_page(
     store: &dyn StoreRead,
     after: Option<InodeId>,
     limit: u32,
-) -> Result<CdcAuditPage, Fault> {
+) -> Result<CdcFsckPage, Fault> {
     let running = state::read_transactions(store, None, usize::MAX)?;
-    let mut page = CdcAuditPage::default();
+    let mut page = CdcFsckPage::default();
     if after.is_none() {
         check_transactions(store, &running, &mut page.findings)?;
     }
@@ -223,24 +223,24 @@ mod tests {
         let mut store = MemoryStore::default();
         state::set_parent(&mut store, dir(1), InodeId::ROOT);
         state::set_parent(&mut store, dir(2), dir(1));
-        let mut repair = |dir, known, parent| {
-            let command = CdcCommand::RepairParent { dir, known, parent }.encode();
+        let mut fix = |dir, known, parent| {
+            let command = CdcCommand::FixParent { dir, known, parent }.encode();
             let context = ApplyContext::at(eggs_proto::Time(1));
             match CdcMachine.apply(&mut store, context, &command) {
                 Ok(Outcome::Accepted(bytes)) => match CdcAnswer::decode(&bytes) {
-                    Some(CdcAnswer::Repaired(answer)) => answer,
+                    Some(CdcAnswer::Fixed(answer)) => answer,
                     other => panic!("{other:?}"),
                 },
                 other => panic!("{other:?}"),
             }
         };
         let root = Some(InodeId::ROOT);
-        assert_eq!(repair(dir(2), None, root), Err(Refusal::Changed));
-        assert_eq!(repair(dir(1), root, Some(dir(2))), Err(Refusal::Loop));
+        assert_eq!(fix(dir(2), None, root), Err(Refusal::Changed));
+        assert_eq!(fix(dir(1), root, Some(dir(2))), Err(Refusal::Loop));
         for _ in 0..2 {
-            assert_eq!(repair(dir(2), Some(dir(1)), root), Ok(()));
-            assert_eq!(repair(dir(3), None, Some(dir(1))), Ok(()));
-            assert_eq!(repair(dir(1), root, None), Ok(()));
+            assert_eq!(fix(dir(2), Some(dir(1)), root), Ok(()));
+            assert_eq!(fix(dir(3), None, Some(dir(1))), Ok(()));
+            assert_eq!(fix(dir(1), root, None), Ok(()));
         }
         assert_eq!(state::read_parent(&store, dir(2)).expect("no fault"), root);
         assert_eq!(state::read_parent(&store, dir(1)).expect("no fault"), None);

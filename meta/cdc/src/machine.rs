@@ -12,8 +12,8 @@ use crate::transaction::{
     NextAction, RenameRequest, TargetLock, Transaction, TransactionPhase, TransactionStep,
 };
 use crate::{
-    CdcAnswer, CdcCommand, StepOutcome, StuckTransaction, TransactionOutcome, begin, detach, keys,
-    link, make_directory, outcomes, remove_directory, rename, repair_parent, restore, rollback,
+    CdcAnswer, CdcCommand, StepOutcome, StuckTransaction, TransactionOutcome, begin, detach,
+    fix_parent, keys, link, make_directory, outcomes, remove_directory, rename, restore, rollback,
     set_aside, state, undelete_directory,
 };
 
@@ -41,8 +41,8 @@ impl StateMachine for CdcMachine {
                 serial,
                 outcome,
             } => complete_step(store, context, transaction, serial, outcome)?,
-            CdcCommand::RepairParent { dir, known, parent } => {
-                CdcAnswer::Repaired(repair_parent::apply(store, dir, known, parent)?)
+            CdcCommand::FixParent { dir, known, parent } => {
+                CdcAnswer::Fixed(fix_parent::apply(store, dir, known, parent)?)
             }
         };
         Ok(Outcome::Accepted(encode(&answer)))

@@ -3,8 +3,8 @@
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    AbandonDirectory, AddReference, CreateDirectory, DetachDirectory, DirectoryOutcome,
-    LinkDirectory, LockDentry, LockPurpose, LockVersion, ReleaseAction, ReleaseDentry, Replace,
+    AbandonDirectory, AddReference, AttachDirectory, CreateDirectory, DetachDirectory,
+    DirectoryOutcome, LockDentry, LockPurpose, LockVersion, ReleaseAction, ReleaseDentry, Replace,
     RestoreDentry, ReviveDirectory, SettleAbandoned, SettleDirectory, ShardCall, ShardChange,
     ShardRequest,
 };
@@ -155,7 +155,7 @@ fn step_change(transaction: TransactionId, record: &Transaction) -> Option<(Shar
         }
         TransactionStep::Link { dir } => {
             let entry = target?;
-            let change = ShardChange::LinkDirectory(LinkDirectory {
+            let change = ShardChange::AttachDirectory(AttachDirectory {
                 parent: entry.dir,
                 name: entry.name.clone(),
                 dir,

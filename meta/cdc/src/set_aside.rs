@@ -1,5 +1,5 @@
 //! Makes an abandoned draft an old version in a directory of another shard: lock its name, check
-//! the draft, let its shard adopt it, and add the snapshot while the name is unlocked again. The
+//! the draft, let its shard adopt it, and add the old version while the name is unlocked again. The
 //! adoption is the commit point.
 //!
 //! The client and the collector may both ask, also late. The lock keeps their transactions apart,

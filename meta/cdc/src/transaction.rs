@@ -59,7 +59,7 @@ pub(crate) enum TransactionStep {
     SetTarget { inode: InodeId },
     /// Tell a directory its new parent.
     SettleMoved { dir: InodeId },
-    /// Turn a directory into a snapshot.
+    /// Turn a directory into an old version.
     SettleRemoved { dir: InodeId },
     /// Remove the source's name. Its inode has moved.
     ReleaseMoved,
@@ -76,9 +76,9 @@ pub(crate) enum TransactionStep {
     // Undelete of a directory:
     /// Protect it from collection.
     Revive { dir: InodeId },
-    /// Lock its new name, if its snapshot is there.
+    /// Lock its new name, if its old version is there.
     LockVersion,
-    /// After the commit point: set the name and remove the snapshot.
+    /// After the commit point: set the name and remove the old version.
     RestoreName { dir: InodeId },
     /// Undo `Revive`.
     Rebury { dir: InodeId },
@@ -102,7 +102,7 @@ pub(crate) enum TransactionStep {
     LockPlace,
     /// Check, adopt or give up the draft. The adoption is the commit point.
     SettleDraft(AbandonedStep),
-    /// Add the snapshot, and unlock the name.
+    /// Add the old version, and unlock the name.
     EnterDraft,
 }
 

@@ -1,7 +1,7 @@
 //! Restores a removed directory: protect it from collection, then lock its new name. The second
 //! step is the commit point.
 //!
-//! The protection comes first. It keeps the snapshot unchanged until the name is set. If several
+//! The protection comes first. It keeps the old version unchanged until the name is set. If several
 //! transactions restore the same directory, the first wins, and the others find it attached. No
 //! transaction waits for this protection while it holds a name, because a removed directory has
 //! none.

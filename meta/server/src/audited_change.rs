@@ -70,7 +70,7 @@ impl AuditedChange {
             }
             C::Symlink(link) => named("symlink", link.dir, &[&link.name]),
             C::Unlink(file) => named("unlink", file.dir, &[&file.name]),
-            C::AddName(link) => named("link", link.dir, &[&link.source, &link.name]),
+            C::HardLink(link) => named("link", link.dir, &[&link.source, &link.name]),
             C::Rename(file) => named("rename", file.dir, &[&file.source, &file.target]),
             C::Undelete(file) => named("undelete", file.dir, &[&file.name]),
             C::MarkDeleted(marker) => named("markdeleted", marker.dir, &[&marker.name]),
@@ -85,7 +85,7 @@ impl AuditedChange {
             | server_change!()
             | C::ReserveName(_)
             | C::SetLocks(_)
-            | C::CollectSnapshot(_)
+            | C::CollectVersion(_)
             | C::Commit(CommitContent { draft: Some(_), .. }) => None,
         }
     }

@@ -21,7 +21,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::fault::FaultBox;
 use crate::gauges::GroupGauges;
-use crate::identity;
+use crate::incarnation;
 use crate::metrics::NodeMetrics;
 use crate::router::{MessageService, RequestRouter};
 use crate::{InitialMembership, ServerConfig};
@@ -87,8 +87,8 @@ impl ProcessParts {
             process: NodeId::new(role, config.id),
             cluster: None,
         };
-        let identity = directory.claim_label()?;
-        let recovery = RecoveryAgent::open(&directory, &identity)?;
+        let incarnation = directory.claim_label()?;
+        let recovery = RecoveryAgent::open(&directory, &incarnation)?;
         config.credentials = config.credentials.with_gate(recovery.gate());
         let members = match config.beginning {
             InitialMembership::Founder => config
@@ -109,7 +109,7 @@ impl ProcessParts {
         Ok(Self {
             host: ReplicaHost {
                 directory,
-                identity,
+                incarnation,
                 cluster,
                 recovery,
                 rebuild_empty_after: config.rebuild_empty_after,
@@ -183,8 +183,8 @@ impl ProcessParts {
         host.spawn_reports(&node, reached.to_string(), http_address, tasks, serving);
         let (cluster, id, meter) = (host.cluster.clone(), node.id(), self.meter.clone());
         background.spawn(|stop| report_activity(cluster, id, meter, stop));
-        let (cluster, identity) = (host.cluster.clone(), host.identity.clone());
-        let confirming = identity::confirm_again(cluster, identity, self.fault.clone());
+        let (cluster, incarnation) = (host.cluster.clone(), host.incarnation.clone());
+        let confirming = incarnation::confirm_again(cluster, incarnation, self.fault.clone());
         background.spawn(|stop| async move {
             let _ = stop.run_until_cancelled(confirming).await;
         });
@@ -199,7 +199,7 @@ impl ProcessParts {
 
     /// Starts the Raft node under the confirmed name, or under a new one if its store is lost.
     async fn start_node<S>(&mut self, program: &ProgramSpec<S>) -> anyhow::Result<Arc<Node>> {
-        identity::confirm_name(&mut self.host).await?;
+        incarnation::confirm_name(&mut self.host).await?;
         let (config, cluster) = (&self.config, self.host.cluster.clone());
         let plan = |node| node_plan(config, &cluster, program, node);
         Ok(self.host.start_replicas(plan).await?)

@@ -21,7 +21,7 @@ mod config;
 mod errors;
 mod fault;
 mod gauges;
-mod identity;
+mod incarnation;
 mod launch;
 mod metrics;
 mod router;

@@ -71,7 +71,7 @@ pub enum LeaderDecision {
     /// [`LeaderDecision::Proved`] for several extents, in the order of the request.
     ProvedAll(Vec<Vec<CheckedProof>>),
     /// Decisions for the repair of blocks.
-    Healing(HealingServices),
+    Repair(RepairServices),
     /// One decision for each change of a batch.
     Each(Vec<LeaderDecision>),
     /// Another decision, for a change on behalf of the client that has borrowed its directory.
@@ -91,7 +91,7 @@ variants! {
     Proved(Vec<CheckedProof>)
     Erased(Vec<BlockFacts>)
     Started(FirstServices)
-    Healing(HealingServices)
+    Repair(RepairServices)
     Each(Vec<LeaderDecision>)
 }
 
@@ -149,7 +149,7 @@ pub struct FirstServices {
 
 /// The services for the repair of blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HealingServices {
+pub struct RepairServices {
     /// A fresh cookie for the transient file that holds the new blocks.
     pub cookie: Cookie,
     /// One per requested index; `None` where no failure domain was left.

@@ -4,15 +4,15 @@
 //! others here.
 
 use eggs_machine::golden::{dump, load};
-use eggs_proto::audit::{RecountFrom, ShardRepair};
 use eggs_proto::cdc::EntryName;
+use eggs_proto::fsck::{RecountFrom, ShardFix};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    AddHole, AddName, AdvanceTime, BeginCollect, CreateSymlink, DetachDirectory, DirectoryOutcome,
-    JobProgress, KeepOld, LockDentry, LockKind, LockPurpose, LockRange, LockSpace, NewTransient,
-    ReleaseAction, ReleaseDentry, RenameDentry, Replace, ReportTrees, ReserveName, ScrapTransient,
-    SetLocks, SetPolicy, SetXattr, SettleDirectory, ShardChange, ShardReply, ShareExtents,
-    UnlinkFile,
+    AbortTransient, AddHole, AdvanceTime, BeginCollect, CreateSymlink, DetachDirectory,
+    DirectoryOutcome, HardLink, JobProgress, KeepOld, LockDentry, LockKind, LockPurpose, LockRange,
+    LockSpace, NewTransient, ReleaseAction, ReleaseDentry, RenameDentry, Replace, ReportTrees,
+    ReserveName, SetLocks, SetPolicy, SetXattr, SettleDirectory, ShardChange, ShardReply,
+    ShareExtents, UnlinkFile,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
@@ -27,11 +27,11 @@ use crate::{LeaderDecision, ShardCommand};
 
 const SHARD: ShardId = ShardId(0);
 const FOREIGN: InodeId = InodeId::new(InodeKind::File, ShardId(9), 77);
-const RECOUNT: ShardRepair = ShardRepair::Recount {
+const RECOUNT: ShardFix = ShardFix::Recount {
     shard: SHARD,
     from: RecountFrom::Beginning,
 };
-const RECOUNT_ON: ShardRepair = ShardRepair::Recount {
+const RECOUNT_ON: ShardFix = ShardFix::Recount {
     shard: SHARD,
     from: RecountFrom::Here,
 };
@@ -44,9 +44,9 @@ fn everything() -> Bench {
     versions(&mut bench);
     directories(&mut bench);
     locks(&mut bench);
-    let repair = ShardChange::Repair(RECOUNT);
+    let fix = ShardChange::Fix(RECOUNT);
     let counting = Ok(ShardReply::Progress(JobProgress { finished: false }));
-    assert_eq!(bench.serve(repair), counting);
+    assert_eq!(bench.serve(fix), counting);
     bench
 }
 
@@ -83,7 +83,7 @@ fn files(bench: &mut Bench) {
         let NewTransient { file, cookie } = bench.create_transient();
         bench.add_extent(NewTransient { file, cookie }, 0).unwrap();
         if given_up {
-            bench.change(ScrapTransient { file, cookie }).unwrap();
+            bench.change(AbortTransient { file, cookie }).unwrap();
             bench.destroy(file).unwrap(); // its blocks are garbage
         }
     }
@@ -110,8 +110,8 @@ fn files(bench: &mut Bench) {
         expected: None,
     };
     bench.change(going).unwrap();
-    let snapshots = bench.snapshots(ROOT);
-    let going = snapshots.iter().find(|s| s.key.name == name("going"));
+    let versions = bench.versions(ROOT);
+    let going = versions.iter().find(|s| s.key.name == name("going"));
     let going = going.expect("it was unlinked");
     let collect = BeginCollect {
         dir: ROOT,
@@ -127,14 +127,14 @@ fn files(bench: &mut Bench) {
         replace: Replace::Never,
     };
     bench.change(rename).unwrap();
-    let add_name = AddName {
+    let hard_link = HardLink {
         dir: ROOT,
         source: name("after"),
         name: name("second"),
         file: bench.lookup(ROOT, "after").unwrap(),
         over: None,
     };
-    bench.change(add_name).unwrap();
+    bench.change(hard_link).unwrap();
     let NewTransient { file, cookie } = bench.create_transient();
     let reserve = ReserveName {
         file,
@@ -281,7 +281,10 @@ fn stored_state_loads_and_accepts_changes() {
         decision: LeaderDecision::Nothing,
     };
     let first = bench.apply(&again, 1); // a retry by its number
-    assert!(matches!(first, Ok(ShardReply::Linked { .. })), "{first:?}");
+    assert!(
+        matches!(first, Ok(ShardReply::Published { .. })),
+        "{first:?}"
+    );
     assert_eq!((bench.now, &bench.store), (now, &before));
     release(&mut bench, "small", ReleaseAction::Keep, T1);
     release(&mut bench, "big", ReleaseAction::RemoveMoved, T1);
@@ -289,6 +292,6 @@ fn stored_state_loads_and_accepts_changes() {
     bench.create_file_as(ROOT, "small", Replace::Files).unwrap();
     bench.wait_ms(REPLY_MS);
     bench.create_big_file("new");
-    bench.repair(&RECOUNT_ON);
+    bench.fix(&RECOUNT_ON);
     assert_eq!(check(SHARD, &bench.store).unwrap(), []);
 }

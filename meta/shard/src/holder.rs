@@ -61,10 +61,10 @@ fn holder_of(file: &FileRecord, cookie: Option<Cookie>) -> InodeHolder {
             Some(_) | None => InodeHolder::Unknown,
         },
         // Without an owner on this shard, the file has moved to a directory of another one.
-        (FileLifecycle::Linked { owners: 1.., .. }, Some(owner)) => {
+        (FileLifecycle::Published { owners: 1.., .. }, Some(owner)) => {
             InodeHolder::Directory(owner.dir)
         }
-        (FileLifecycle::Linked { .. } | FileLifecycle::CrossLinked { .. }, _) => {
+        (FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. }, _) => {
             InodeHolder::Unknown
         }
     }
@@ -103,8 +103,8 @@ mod tests {
         };
         bench.change(unlink).unwrap();
         assert_eq!(held(&bench, file, None), here, "an old version");
-        let mut snapshots = bench.snapshots(ROOT).into_iter();
-        let old = snapshots.find(|snapshot| snapshot.owned).unwrap();
+        let mut versions = bench.versions(ROOT).into_iter();
+        let old = versions.find(|version| version.owned).unwrap();
         let undelete = UndeleteFile {
             dir: ROOT,
             key: old.key,

@@ -9,8 +9,8 @@
 //! | counters | `journal` | [`JournalHead`](crate::state::JournalHead) |
 //! | inodes | inode | [`InodeRecord`](crate::records::InodeRecord) |
 //! | dentries | directory, hash, name | [`DentryRecord`](crate::records::DentryRecord) |
-//! | snapshots | directory, hash, name, 0, created |
-//! [`SnapshotRecord`](crate::records::SnapshotRecord) |
+//! | old versions | directory, hash, name, 0, created |
+//! [`VersionRecord`](crate::records::VersionRecord) |
 //! | extents | file, offset | [`ExtentRecord`](crate::records::ExtentRecord) |
 //! | transients | deadline, file | empty |
 //! | garbage | block | [`GarbageRecord`](crate::records::GarbageRecord) |
@@ -26,16 +26,17 @@
 //! | locks | bucket | [`LockBucket`](crate::records::LockBucket) |
 //! | drafts | directory or file | [`DraftList`](crate::state::DraftList) |
 //! | loans | directory | [`LoanRecord`](crate::state::LoanRecord) |
-//! | journal | slot | a directory whose snapshots have changed, and when |
+//! | journal | slot | a directory whose old versions have changed, and when |
 //! | forwards | a fresh block number | [`ForwardRecord`](crate::state::ForwardRecord) |
 //! | names | directory, 0, name, and `/` for a directory | empty |
 //! | names | directory, 1, name, 0, created | empty |
 //!
 //! **Invariant:** a key parses to the values that it was built from, and no two values share a key.
-//! Names contain no zero byte, so the zero after the name keeps the snapshots of a name together.
+//! Names contain no zero byte, so the zero after the name keeps the old versions of a name
+//! together.
 
 use eggs_machine::{Fault, Table, TableSpec};
-use eggs_proto::shard::SnapshotKey;
+use eggs_proto::shard::VersionKey;
 use eggs_proto::{BlockId, BlockServiceId, InodeId, Name, NameHash, ReferenceId, Time, XattrName};
 
 /// Counters of the whole shard.
@@ -44,8 +45,8 @@ pub const COUNTERS: Table = Table(16);
 pub const INODES: Table = Table(17);
 /// Current dentries.
 pub const DENTRIES: Table = Table(18);
-/// Snapshot dentries.
-pub const SNAPSHOTS: Table = Table(19);
+/// Old version dentries.
+pub const VERSIONS: Table = Table(19);
 /// Extents.
 pub const EXTENTS: Table = Table(20);
 /// Index of transient files by deadline.
@@ -76,11 +77,11 @@ pub const LOCKS: Table = Table(32);
 pub const DRAFTS: Table = Table(33);
 /// Forwards that are not yet stored on disks.
 pub const FORWARDS: Table = Table(34);
-/// Index of dentries and snapshots in the order of their names.
+/// Index of dentries and old versions in the order of their names.
 pub const NAMES: Table = Table(35);
 /// Loans of directories.
 pub const LOANS: Table = Table(36);
-/// The directories whose snapshots have changed last.
+/// The directories whose old versions have changed last.
 pub const JOURNAL: Table = Table(37);
 
 /// Written only by the tests of upgrades.
@@ -93,7 +94,7 @@ pub const TABLES: &[TableSpec] = &[
     table_spec(COUNTERS, "counters"),
     table_spec(INODES, "inodes"),
     table_spec(DENTRIES, "dentries"),
-    table_spec(SNAPSHOTS, "snapshots"),
+    table_spec(VERSIONS, "versions"),
     table_spec(EXTENTS, "extents"),
     table_spec(TRANSIENTS, "transients"),
     table_spec(GARBAGE, "garbage"),
@@ -146,20 +147,20 @@ pub fn dentry_position(dir: InodeId, hash: NameHash) -> Vec<u8> {
     encode_pair(dir.get(), hash.0).to_vec()
 }
 
-/// Key of a snapshot dentry.
-pub fn snapshot(dir: InodeId, key: &SnapshotKey) -> Vec<u8> {
+/// Key of an old version.
+pub fn version(dir: InodeId, key: &VersionKey) -> Vec<u8> {
     let mut bytes = dentry(dir, key.hash, &key.name);
     bytes.push(0);
     bytes.extend_from_slice(&key.created.0.to_be_bytes());
     bytes
 }
 
-/// A part of a directory in [`NAMES`]. A listing of current names reads no rows of snapshots.
+/// A part of a directory in [`NAMES`]. A listing of current names reads no rows of old versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameSection {
     /// The rows of dentries.
     Current = 0,
-    /// The rows of snapshots.
+    /// The rows of old versions.
     Old = 1,
 }
 
@@ -170,7 +171,7 @@ pub enum NameRow {
     File,
     /// The dentry of a directory.
     Directory,
-    /// The snapshot of a file or symlink with this time of creation.
+    /// The old version of a file or symlink with this time of creation.
     Old(Time),
 }
 
@@ -267,19 +268,19 @@ pub fn parse_dentry(key: &[u8]) -> Result<(InodeId, NameHash, Name), Fault> {
     Ok((inode_of(dir, "dentry")?, NameHash(hash), name))
 }
 
-/// Reads [`snapshot`].
-pub fn parse_snapshot(key: &[u8]) -> Result<(InodeId, SnapshotKey), Fault> {
+/// Reads [`version`].
+pub fn parse_version(key: &[u8]) -> Result<(InodeId, VersionKey), Fault> {
     let (front, created) = key
         .split_last_chunk::<8>()
-        .ok_or_else(|| damaged_key("snapshot"))?;
+        .ok_or_else(|| damaged_key("version"))?;
     let front = front
         .strip_suffix(&[0])
-        .ok_or_else(|| damaged_key("snapshot"))?;
+        .ok_or_else(|| damaged_key("version"))?;
     let (dir, hash, name) = parse_dentry(front)?;
     let created = Time(u64::from_be_bytes(*created));
     Ok((
         dir,
-        SnapshotKey {
+        VersionKey {
             hash,
             name,
             created,
@@ -423,7 +424,7 @@ mod tests {
     fn bytes_are_pinned() {
         let name = Name::new(*b"abc").unwrap();
         let hash = NameHash(0x0102);
-        let key = SnapshotKey {
+        let key = VersionKey {
             hash,
             name: name.clone(),
             created: Time(9),
@@ -434,7 +435,7 @@ mod tests {
             expect!["00080000001234070000000000000102616263"],
         );
         check(
-            &snapshot(DIR, &key),
+            &version(DIR, &key),
             expect!["00080000001234070000000000000102616263000000000000000009"],
         );
         check(
@@ -493,7 +494,7 @@ mod tests {
     fn keys_round_trip() {
         let name = Name::new(vec![0xff; 255]).unwrap();
         let hash = name.hash_in(DIR);
-        let key = SnapshotKey {
+        let key = VersionKey {
             hash,
             name: name.clone(),
             created: Time(u64::MAX),
@@ -501,7 +502,7 @@ mod tests {
         assert_eq!(parse_inode(&inode(DIR)).unwrap(), DIR);
         let parsed = parse_dentry(&dentry(DIR, hash, &name)).unwrap();
         assert_eq!(parsed, (DIR, hash, name));
-        assert_eq!(parse_snapshot(&snapshot(DIR, &key)).unwrap(), (DIR, key));
+        assert_eq!(parse_version(&version(DIR, &key)).unwrap(), (DIR, key));
         assert_eq!(parse_extent(&extent(FILE, 5)).unwrap(), (FILE, 5));
         let parsed = parse_transient(&transient(Time(6), FILE)).unwrap();
         assert_eq!(parsed, (Time(6), FILE));
@@ -522,7 +523,7 @@ mod tests {
         let parsers: [fn(&[u8]) -> bool; 10] = [
             |key| parse_inode(key).is_err(),
             |key| parse_dentry(key).is_err(),
-            |key| parse_snapshot(key).is_err(),
+            |key| parse_version(key).is_err(),
             |key| parse_extent(key).is_err(),
             |key| parse_transient(key).is_err(),
             |key| parse_garbage(key).is_err(),

@@ -10,8 +10,8 @@
 //!
 //! [`query()`] answers reads.
 //!
-//! **Invariant:** exactly one dentry, current or snapshot, owns each linked file or symlink. That
-//! dentry may be on another shard.
+//! **Invariant:** exactly one dentry, current or old version, owns each published file or symlink.
+//! That dentry may be on another shard.
 //!
 //! **Invariant:** a block is either in an extent of a file or in the garbage. It leaves the garbage
 //! once a block service has proved its erasure.
@@ -45,7 +45,7 @@ mod state;
 pub mod trees;
 
 pub use command::{
-    CheckedProof, ChosenServices, FirstServices, HealingServices, LeaderDecision, ProofVerdict,
+    CheckedProof, ChosenServices, FirstServices, LeaderDecision, ProofVerdict, RepairServices,
     ReplacementServices, ShardCommand,
 };
 pub use drafts::{DraftSubject, draft_owners, draft_terms};
@@ -54,7 +54,7 @@ pub use holder::{file_name, inode_holder};
 pub use keys::TABLES;
 pub use machine::ShardMachine;
 pub use operation::growth;
-pub use placement::share::{DiskWatch, Share, Shares};
+pub use placement::weight::{DiskWatch, DiskWeight, DiskWeights};
 pub use prepare::{PrepareContext, prepare_command};
 pub use query::{QueryContext, answer_query, needs_time};
 pub use quota::quota_charge;

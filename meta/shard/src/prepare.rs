@@ -18,7 +18,7 @@ use eggs_proto::{
 };
 
 use crate::operation::{check_origin, decide, feature};
-use crate::placement::share::Shares;
+use crate::placement::weight::DiskWeights;
 use crate::placement::{PlacementRequest, place_extent};
 use crate::random::PlacementRandom;
 use crate::result::{OpResult, split_refusal};
@@ -40,7 +40,7 @@ pub struct PrepareContext<'a> {
     /// The largest free space of any disk in the map.
     pub most_free: MostFree,
     /// The weight of each disk in placement, lowered for slow and failing disks.
-    pub shares: &'a Shares,
+    pub weights: &'a DiskWeights,
     /// Fresh random bytes, never used for another change.
     pub entropy: [u8; 32],
     /// The role of the sender.
@@ -106,7 +106,7 @@ pub(crate) fn choose_services(
         occupied: &BTreeSet::new(),
         usable: &|service| (context.keys)(service).is_some(),
         most_free: context.most_free,
-        shares: context.shares,
+        weights: context.weights,
     };
     let mut random = PlacementRandom::new(&context.entropy);
     let scheme = extent.layout.scheme;

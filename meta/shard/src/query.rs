@@ -63,8 +63,8 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
             queries::extents::answer(read, *file, *version, *offset, *limit, right)
         }
         Q::Directory { dir } => queries::directory::answer(read, *dir),
-        Q::Snapshots { dir, after, limit } => {
-            queries::snapshots::answer(read, *dir, after.as_ref(), *limit)
+        Q::Versions { dir, after, limit } => {
+            queries::versions::answer(read, *dir, after.as_ref(), *limit)
         }
         Q::VisitTransients { after, limit } => {
             queries::visit_transients::answer(read, *after, *limit, context.now)
@@ -72,11 +72,11 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
         Q::VisitDirectories { after, limit } => {
             queries::visit_inodes::list_directories(read, *after, *limit)
         }
-        Q::VisitSnapshotDirectories {
+        Q::VisitVersionDirectories {
             after,
             limit,
             since,
-        } => queries::visit_inodes::with_snapshots(read, *since, *after, *limit),
+        } => queries::visit_inodes::with_versions(read, *since, *after, *limit),
         Q::VisitFiles { after, limit } => queries::visit_inodes::list_files(read, *after, *limit),
         Q::VisitGarbage { after, limit } => match context.origin {
             PeerRole::Client => Err(Refusal::Forbidden.into()),
@@ -90,8 +90,8 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
         Q::Walk { dir, names } => queries::walk::answer(read, *dir, names),
         Q::GetXattr { inode, name } => queries::xattrs::get_xattr(read, *inode, name),
         Q::ListXattrs { inode } => queries::xattrs::list_xattrs(read, *inode),
-        Q::Audit { after, limit } => queries::audit::answer(read, after.as_ref(), *limit),
-        Q::AuditTrees { after, limit } => queries::audit_trees::answer(read, *after, *limit),
+        Q::Fsck { after, limit } => queries::fsck::answer(read, after.as_ref(), *limit),
+        Q::FsckTrees { after, limit } => queries::fsck_trees::answer(read, *after, *limit),
         Q::Tree { dir } => queries::tree::answer(read, *dir),
         Q::TestLock {
             file,

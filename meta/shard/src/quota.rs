@@ -7,7 +7,7 @@
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::shard::{
-    AddName, CommitContent, ContentChange, CreateSymlink, DiscardVersion, DraftTerms, LastContent,
+    CommitContent, ContentChange, CreateSymlink, DiscardVersion, DraftTerms, HardLink, LastContent,
     PublishTarget, Replace, ShardChange as C,
 };
 use eggs_proto::{
@@ -63,7 +63,7 @@ pub fn quota_charge(
             read.draft_charge(&save.terms, bytes)?
         }
         C::Symlink(CreateSymlink { dir, .. }) => (*dir, 0, None),
-        C::AddName(AddName { dir, file, .. }) => (*dir, read.charged_bytes(*file)?, None),
+        C::HardLink(HardLink { dir, file, .. }) => (*dir, read.charged_bytes(*file)?, None),
         C::Undelete(old) => {
             let replaced = read.replaced_bytes(old.dir, &old.name, old.replace)?;
             (old.dir, read.charged_bytes(old.inode)?, replaced)
@@ -87,7 +87,7 @@ pub fn quota_charge(
         | C::SetPolicy(_)
         | C::ClearPolicy(_)
         | C::BeginCollect(_)
-        | C::CollectSnapshot(_) => return Ok(None),
+        | C::CollectVersion(_) => return Ok(None),
     };
     let mut charge = charge_of(bytes, replaced);
     if matches!(change, C::Undelete(_) | C::DiscardVersion(_)) {
@@ -334,11 +334,11 @@ mod tests {
         assert_eq!(charge(&bench, &unlink.clone().into()), None);
         assert_eq!(bench.change(unlink), Ok(ShardReply::Done));
         assert_eq!(bench.lookup(ROOT, "a"), Err(Refusal::NotFound));
-        let snapshot = bench.snapshots(ROOT).remove(0);
+        let version = bench.versions(ROOT).remove(0);
         let undelete = C::Undelete(UndeleteFile {
             dir: ROOT,
-            key: snapshot.key,
-            inode: snapshot.inode,
+            key: version.key,
+            inode: version.inode,
             name: name("a"),
             replace: Replace::Never,
         });

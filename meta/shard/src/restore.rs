@@ -30,7 +30,7 @@ pub(crate) fn skip_ids(shard: ShardId, store: &mut dyn Store, date: Time) -> Res
 pub(crate) fn is_empty(store: &dyn StoreRead) -> Result<bool, Fault> {
     let tables = [
         keys::DENTRIES,
-        keys::SNAPSHOTS,
+        keys::VERSIONS,
         keys::EXTENTS,
         keys::TRANSIENTS,
         keys::GARBAGE,

@@ -6,7 +6,7 @@
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::retention::RetentionDemand;
-use eggs_proto::shard::{BeginCollect, CollectSnapshot, DraftFate, ShardChange as C};
+use eggs_proto::shard::{BeginCollect, CollectVersion, DraftFate, ShardChange as C};
 use eggs_proto::{ShardId, Time, server_change, transient_write};
 
 use crate::draft_terms;
@@ -24,14 +24,14 @@ pub fn lock_demand(
     let replaced_by = |draft| draft_terms(shard, store, draft).map(|terms| terms?.replaces);
     let rewritten = match change {
         C::BeginCollect(BeginCollect { dir, key, inode })
-        | C::CollectSnapshot(CollectSnapshot { dir, key, inode }) => {
-            let found = read.snapshot(*dir, key)?;
-            // A marked snapshot is past saving. So is a directory, which is removed first.
-            let is_last_step = inode.is_directory() && matches!(change, C::CollectSnapshot(_));
+        | C::CollectVersion(CollectVersion { dir, key, inode }) => {
+            let found = read.version(*dir, key)?;
+            // A marked old version is past saving. So is a directory, which is removed first.
+            let is_last_step = inode.is_directory() && matches!(change, C::CollectVersion(_));
             if is_last_step || found.is_some_and(|found| found.collecting) {
                 return Ok(None);
             }
-            // A change that is not applied yet may be about to create a missing snapshot.
+            // A change that is not applied yet may be about to create a missing old version.
             let age_ms = found.map_or(0, |found| steady.ms_since(found.removed_steady));
             return Ok(Some(RetentionDemand::Erases { dir: *dir, age_ms }));
         }
@@ -48,7 +48,7 @@ pub fn lock_demand(
         | C::CreateFile(_)
         | C::Symlink(_)
         | C::Unlink(_)
-        | C::AddName(_)
+        | C::HardLink(_)
         | C::Rename(_)
         | C::Undelete(_)
         | C::Loan(_)
@@ -66,7 +66,7 @@ pub fn lock_demand(
     };
     let record = rewritten.map(|file| read.inode(file)).transpose()?;
     Ok(match record.flatten() {
-        Some(InodeRecord::File(file)) if file.lifecycle.is_linked() && file.size() > 0 => {
+        Some(InodeRecord::File(file)) if file.lifecycle.is_published() && file.size() > 0 => {
             let holders = file.directories().collect();
             Some(RetentionDemand::Rewrites { holders })
         }
@@ -77,7 +77,7 @@ pub fn lock_demand(
 #[cfg(test)]
 mod tests {
     use eggs_proto::Refusal;
-    use eggs_proto::shard::{ContentChange, EndDraft, RenewDraft, Snapshot, UnlinkFile};
+    use eggs_proto::shard::{ContentChange, EndDraft, OldVersion, RenewDraft, UnlinkFile};
 
     use super::*;
     use crate::testing::{Bench, ROOT, commit, name, place, terms};
@@ -86,21 +86,21 @@ mod tests {
         lock_demand(ROOT.shard(), &bench.store, &change.into(), steady).unwrap()
     }
 
-    fn unlink(bench: &mut Bench) -> Snapshot {
+    fn unlink(bench: &mut Bench) -> OldVersion {
         let unlink = UnlinkFile {
             dir: ROOT,
             name: name("a"),
             expected: None,
         };
         bench.change(unlink).unwrap();
-        bench.snapshots(ROOT).remove(0)
+        bench.versions(ROOT).remove(0)
     }
 
     #[test]
     fn a_purge_is_for_operators_and_states_the_age_of_the_version() {
         let mut bench = Bench::new();
         let (dir, inode) = (ROOT, bench.create_file("a"));
-        let Snapshot {
+        let OldVersion {
             key,
             removed_steady,
             ..
@@ -111,7 +111,7 @@ mod tests {
             key: key.clone(),
             inode,
         };
-        let collect = CollectSnapshot { dir, key, inode };
+        let collect = CollectVersion { dir, key, inode };
         let erases = |age_ms| Some(RetentionDemand::Erases { dir, age_ms });
         assert_eq!(demand(&bench, purge.clone(), later), erases(7));
         assert_eq!(demand(&bench, collect.clone(), later), erases(7));

@@ -52,7 +52,7 @@ fn next_file(store: &mut MemoryStore) -> InodeId {
         map: &map,
         keys: &|_| None,
         most_free: eggs_proto::MostFree::from_map(&map),
-        shares: &eggs_shard::Shares::ALL_FULL,
+        weights: &eggs_shard::DiskWeights::ALL_FULL,
         entropy: [7; 32],
         origin: eggs_proto::hello::PeerRole::Client,
         now: NOW,
@@ -69,7 +69,7 @@ fn next_file(store: &mut MemoryStore) -> InodeId {
         .unwrap()
         .unwrap()
     {
-        ShardReply::Linked(NewDentry { inode, .. }) => inode,
+        ShardReply::Published(NewDentry { inode, .. }) => inode,
         other => panic!("{other:?}"),
     }
 }

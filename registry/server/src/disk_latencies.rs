@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use eggs_proto::NodeId;
-use eggs_proto::registry::{DiskPace, ReportLatencies};
+use eggs_proto::registry::{DiskLatencies, ReportLatencies};
 use parking_lot::Mutex;
 
 /// Most disks in one command, well within a log entry. The others follow in the next command.
@@ -13,11 +13,11 @@ const DISKS_MAX: usize = 16_000;
 
 /// Latencies that wait for the next evaluation.
 #[derive(Debug, Default)]
-pub(crate) struct PendingLatencies(Mutex<BTreeMap<NodeId, Vec<DiskPace>>>);
+pub(crate) struct PendingLatencies(Mutex<BTreeMap<NodeId, Vec<DiskLatencies>>>);
 
 impl PendingLatencies {
     /// Stores the report of a registered process.
-    pub(crate) fn store_report(&self, node: NodeId, disks: Vec<DiskPace>) {
+    pub(crate) fn store_report(&self, node: NodeId, disks: Vec<DiskLatencies>) {
         self.0.lock().insert(node, disks);
     }
 
@@ -49,21 +49,21 @@ mod tests {
 
     #[test]
     fn latest_report_of_every_process_is_kept() {
-        let paces = PendingLatencies::default();
-        let pace = DiskPace {
+        let reports = PendingLatencies::default();
+        let disk = DiskLatencies {
             service: BlockServiceId(1),
             reads: Latency::default(),
             writes: Latency::default(),
         };
         for index in 0..100 {
             let node = NodeId::new(ProcessRole::Blocks, index);
-            paces.store_report(node, Vec::new());
-            paces.store_report(node, vec![pace; 255]);
+            reports.store_report(node, Vec::new());
+            reports.store_report(node, vec![disk; 255]);
         }
-        let first = paces.take_batch();
+        let first = reports.take_batch();
         assert!(first.len() < 100);
         assert!(first.iter().all(|timed| timed.disks.len() == 255));
-        assert_eq!(first.len() + paces.take_batch().len(), 100);
-        assert_eq!(paces.take_batch(), Vec::new());
+        assert_eq!(first.len() + reports.take_batch().len(), 100);
+        assert_eq!(reports.take_batch(), Vec::new());
     }
 }

@@ -20,7 +20,7 @@ pub enum RunError {
         peers: String,
     },
     /// A port is not available.
-    #[error("cannot listen on {address} ({option}): {}", advice(.cause))]
+    #[error("cannot listen on {address} ({option}): {}", advice_for(.cause))]
     Listen {
         /// The option with the address.
         option: &'static str,

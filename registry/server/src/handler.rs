@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use eggs_authorize::AuditLog;
-use eggs_host::{NameBinding, ProcessIdentity, RecoveryAgent};
+use eggs_host::{NameBinding, ProcessIncarnation, RecoveryAgent};
 use eggs_proto::credential::CertificateHolder;
 use eggs_proto::meta::{MetaReply, MetaRequest, Standing};
 use eggs_proto::recovery::RecoveryStep;
@@ -44,10 +44,10 @@ struct StartedReplica {
 }
 
 /// The founding state of a process, for other processes that found a registry.
-pub(crate) fn standing_of(identity: &ProcessIdentity) -> Standing {
+pub(crate) fn standing_of(identity: &ProcessIncarnation) -> Standing {
     match &identity.binding {
         NameBinding::New => Standing::New {
-            incarnation: identity.incarnation,
+            incarnation: identity.id,
         },
         NameBinding::Settled { founders } => Standing::Settled {
             founders: founders.clone(),

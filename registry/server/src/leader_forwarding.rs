@@ -57,13 +57,13 @@ impl LeaderForwarder {
         let address = given(*leader)
             .or_else(|| known(*leader))
             .or_else(|| given(leader.place()))?;
-        let patience = request
+        let timeout = request
             .deadline
             .saturating_duration_since(tokio::time::Instant::now());
         let body = request.body.clone();
         let asked = self
             .rpc
-            .call(address, MessageKind::Registry, patience, body, Bytes::new());
+            .call(address, MessageKind::Registry, timeout, body, Bytes::new());
         match asked.await {
             Ok(reply) => Some(reply),
             Err(error) => {

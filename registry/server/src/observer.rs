@@ -41,7 +41,7 @@ pub(crate) async fn observe_cluster(replica: &Replica, health: &eggs_obs::Health
             }
         } else {
             replica.beats.clear();
-            replica.paces.clear();
+            replica.latencies.clear();
             last = None;
         }
     }
@@ -103,7 +103,7 @@ async fn propose_heartbeats(
 /// Proposes the collected latencies. Processes repeat their reports, so a failed proposal needs no
 /// retry.
 async fn propose_latencies(replica: &Replica) {
-    let timed = replica.paces.take_batch();
+    let timed = replica.latencies.take_batch();
     if timed.is_empty() {
         return;
     }

@@ -24,7 +24,7 @@ use crate::damage_reporters::DamageReporters;
 use crate::disk_latencies::PendingLatencies;
 use crate::heartbeats::PendingHeartbeats;
 use crate::map_replies::RecentReplies;
-use crate::rate_shares::RateShares;
+use crate::rate_allowances::RateAllowances;
 use crate::staleness::StateAge;
 use crate::view_cache::ViewCache;
 use crate::work_reports::WorkReports;
@@ -39,13 +39,13 @@ pub(crate) struct Replica {
     pub state_age: StateAge,
     pub stale_ms: u64,
     pub observe_every: Duration,
-    pub paces: PendingLatencies,
+    pub latencies: PendingLatencies,
     pub judge_every: Duration,
     pub slow: SlowRules,
     pub work: WorkReports,
     pub damage: DamageReporters,
     pub activity: ActivityReports,
-    pub shares: RateShares,
+    pub shares: RateAllowances,
     pub clocks: ClockReports,
     pub views: ViewCache,
     pub map_replies: RecentReplies,

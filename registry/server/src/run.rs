@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use eggs_client::ClientConfig;
 use eggs_cluster::{ClusterClient, report_activity};
-use eggs_console::Console;
+use eggs_dashboard::DashboardApi;
 use eggs_host::{DataDirectory, HostError, NodePlan, RecoveryAgent, ReplicaHost};
 use eggs_obs::http::HttpServer;
 use eggs_obs::{Health, Metrics};
@@ -29,7 +29,7 @@ use crate::leader_forwarding::LeaderForwarder;
 use crate::replica::{Replica, applied_address};
 use crate::samples::SampleHistory;
 use crate::staleness::StateAge;
-use crate::{Beginning, Config, RunError, chronicle, identity, observer};
+use crate::{Beginning, Config, RunError, chronicle, incarnation, observer};
 
 /// Longest time to hand over leadership and flush.
 const SHUTDOWN: Duration = Duration::from_secs(8);
@@ -63,11 +63,11 @@ pub async fn start(mut config: Config) -> Result<Registry, RunError> {
         process: config.place(),
         cluster: Some(config.cluster_name.clone()),
     };
-    let identity = directory.claim_label().map_err(HostError::from)?;
-    let recovery = RecoveryAgent::open(&directory, &identity)?;
+    let incarnation = directory.claim_label().map_err(HostError::from)?;
+    let recovery = RecoveryAgent::open(&directory, &incarnation)?;
     config.credentials = config.credentials.with_gate(recovery.gate());
     let handler = Arc::new(RegistryHandler::new(
-        standing_of(&identity),
+        standing_of(&incarnation),
         config.credentials.clone(),
         recovery.clone(),
     ));
@@ -96,7 +96,7 @@ pub async fn start(mut config: Config) -> Result<Registry, RunError> {
     );
     let host = ReplicaHost {
         directory,
-        identity,
+        incarnation,
         recovery,
         cluster: ClusterClient::new(rpc, config.peers.values().copied().collect()),
         rebuild_empty_after: config.rebuild_empty_after,
@@ -154,14 +154,14 @@ impl Registry {
     }
 }
 
-/// Starts the replica once the identity of the process is verified.
+/// Starts the replica once the incarnation of the process is verified.
 async fn start_replica(
     config: &Config,
     host: &mut ReplicaHost,
     handler: &RegistryHandler,
 ) -> Result<(Arc<Node>, Arc<Replica>), RunError> {
-    identity::confirm_name(config, host).await?;
-    handler.set_standing(standing_of(&host.identity));
+    incarnation::confirm_name(config, host).await?;
+    handler.set_standing(standing_of(&host.incarnation));
     let own: Arc<OnceLock<Weak<Node>>> = Arc::default();
     let rpc = host.cluster.rpc().clone();
     let node = host
@@ -181,7 +181,7 @@ async fn start_replica(
         state_age: StateAge::new(),
         stale_ms: config.stale_ms,
         observe_every: config.observe_every,
-        paces: PendingLatencies::default(),
+        latencies: PendingLatencies::default(),
         work: Default::default(),
         damage: Default::default(),
         map_replies: Default::default(),
@@ -245,7 +245,7 @@ async fn serve_replica(
     let outcome = tokio::select! {
         fault = node.wait_fatal() => Err(RunError::Fault(fault)),
         () = serve_http(http, web, build_dashboard(config, &replica), shutdown.clone()) => Ok(()),
-        error = identity::confirm_again(host) => Err(error.into()),
+        error = incarnation::confirm_again(host) => Err(error.into()),
     };
     if let Err(RunError::Fault(reason)) = &outcome {
         host.give_up_rotten_store(reason);
@@ -269,13 +269,13 @@ async fn run_until_stopped(stop: CancellationToken, task: impl Future<Output = (
 }
 
 /// The part of the dashboard behind the sign-in. It is a client of this cluster.
-fn build_dashboard(config: &Config, replica: &Arc<Replica>) -> Arc<Console> {
+fn build_dashboard(config: &Config, replica: &Arc<Replica>) -> Arc<DashboardApi> {
     let registry = config.peers.values().copied().collect();
     let client = ClientConfig::new(registry, config.credentials.clone(), "dashboard");
-    // A running job keeps the console, but must not keep the store open.
+    // A running job keeps the dashboard, but must not keep the store open.
     let replica = Arc::downgrade(replica);
     let lookup = move |token| replica.upgrade()?.applied_grant(token);
-    Console::new(Box::new(lookup), client)
+    DashboardApi::new(Box::new(lookup), client)
 }
 
 fn check_peers(config: &Config) -> Result<(), RunError> {

@@ -4,7 +4,7 @@
 // function that draws it. An answer is dropped if the visitor has moved on meanwhile.
 
 import { loadClients } from "./clients.js";
-import { begin, checkSession, onSession, signIn } from "./console.js";
+import { begin, checkSession, onSession, signIn } from "./dashboard.js";
 import { loadData } from "./data.js";
 import { loadDisks } from "./disks.js";
 import { byId, setAttribute, setText } from "./dom.js";

@@ -1,6 +1,6 @@
 // The connected clients, the busiest first. Only operators see their names.
 
-import { ask, session } from "./console.js";
+import { ask, session } from "./dashboard.js";
 import { byId, element, setChildren } from "./dom.js";
 import { RATE_COLUMNS } from "./hosts.js";
 import { pageQuery } from "./request.js";

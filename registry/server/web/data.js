@@ -1,6 +1,6 @@
 // How safe the data are: damaged files, the last backup, the last scrub, and the background work.
 
-import { ask, session } from "./console.js";
+import { ask, session } from "./dashboard.js";
 import { badge, byId, element, setText, setTiles } from "./dom.js";
 import { inspect } from "./inspect.js";
 import { table } from "./table.js";

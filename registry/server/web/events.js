@@ -1,6 +1,6 @@
 // The log of events. Only operators see the details of commands.
 
-import { ask, session } from "./console.js";
+import { ask, session } from "./dashboard.js";
 import { badge, byId, element } from "./dom.js";
 import { pageQuery, request } from "./request.js";
 import { hostLink, list, table } from "./table.js";

@@ -1,6 +1,6 @@
 // Files: listings of directories, deleted files included.
 
-import { ask, onSession, session } from "./console.js";
+import { ask, onSession, session } from "./dashboard.js";
 import { byId, element, setText } from "./dom.js";
 import { inspect } from "./inspect.js";
 import { ago, bytes, moment } from "./words.js";

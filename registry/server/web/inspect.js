@@ -1,6 +1,6 @@
 // One path in detail: where its blocks are, its versions, and the policies of a directory.
 
-import { ask } from "./console.js";
+import { ask } from "./dashboard.js";
 import { badge, byId, element, setText } from "./dom.js";
 import { describe, policyEditor } from "./policies.js";
 import { SERVICE_STATES, bytes, moment, number } from "./words.js";

@@ -1,6 +1,6 @@
 // Disks in the hands of an operator: what emptying one would mean, and changes of its state.
 
-import { ask } from "./console.js";
+import { ask } from "./dashboard.js";
 import { byId, element, setText } from "./dom.js";
 import { SERVICE_STATES, bytes, number } from "./words.js";
 

@@ -8,9 +8,9 @@ const UNITS = { M: 2 ** 20, K: 2 ** 10, "": 1 };
 const EDITS = { Off: "only replacing", Append: "appending and replacing", On: "in any way" };
 
 // The name and the value of a policy.
-export function describe({ Snapshot, Extent, Class, Stripe, Inline, Age, Edit, Durability }) {
+export function describe({ Retention, Extent, Class, Stripe, Inline, Age, Edit, Durability }) {
   const span = (ms) => (ms === null ? "forever" : ms === DAY_MS ? "1 day" : `${+(ms / DAY_MS).toPrecision(3)} days`);
-  if (Snapshot) return ["Old versions", `kept ${span(Snapshot.keep_ms)}${Snapshot.keep_versions ? `, at most ${Snapshot.keep_versions}` : ""}${Snapshot.versioned ? ", S3 versions until they are deleted" : ""}`];
+  if (Retention) return ["Old versions", `kept ${span(Retention.keep_ms)}${Retention.keep_versions ? `, at most ${Retention.keep_versions}` : ""}${Retention.versioned ? ", S3 versions until they are deleted" : ""}`];
   if (Extent) return ["Erasure coding", Extent.rows.map((row) => `${row.scheme.data}+${row.scheme.parity} up to ${bytes(row.extent_bytes_max)}`).join(", ")];
   if (Class) return ["Disks", `flash up to ${bytes(Class.flash_bytes_max)}, then hard disks`];
   if (Age) return ["Old files", Age.hdd_after_ms === null ? "stay on their disks" : `move to hard disks after ${span(Age.hdd_after_ms)}`];
@@ -50,7 +50,7 @@ function readRow(text) {
 
 // A field without a key is the whole policy.
 const FIELDS = {
-  Snapshot: [amount("keep_ms", "days", DAY_MS, "forever"), amount("keep_versions", "versions", 1, "all")],
+  Retention: [amount("keep_ms", "days", DAY_MS, "forever"), amount("keep_versions", "versions", 1, "all")],
   Extent: [{ key: "rows", words: "size=data+parity", attributes: {}, show: (rows) => rows.map(showRow).join(), read: (text) => text.split(",").map(readRow) }],
   Class: [amount("flash_bytes_max", "MiB at most on flash", UNITS.M)],
   Stripe: [amount("stripe_bytes", "KiB", UNITS.K)],

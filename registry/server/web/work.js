@@ -1,6 +1,6 @@
 // Background work: its rate and the time left. Operators pause and throttle it.
 
-import { ask } from "./console.js";
+import { ask } from "./dashboard.js";
 import { badge, byId, element, keyed, setChildren, setText } from "./dom.js";
 import { byteRate, bytes, counted, span } from "./words.js";
 

@@ -16,7 +16,7 @@
 use std::collections::BTreeMap;
 
 use eggs_machine::Stored;
-use eggs_proto::registry::{DiskPace, Latency};
+use eggs_proto::registry::{DiskLatencies, Latency};
 use eggs_proto::{BlockServiceId, StorageClass};
 use serde::{Deserialize, Serialize};
 
@@ -84,7 +84,7 @@ pub struct DiskLatency {
 }
 
 impl Stored for DiskLatency {
-    const WHAT: &'static str = "registry_paces";
+    const WHAT: &'static str = "registry_latencies";
 }
 
 /// The verdict on one report.
@@ -96,7 +96,7 @@ pub(crate) enum LatencyVerdict {
 
 impl DiskLatency {
     /// Stores a report.
-    pub(crate) fn store_report(&mut self, reported: &DiskPace, observed_ms: u64) {
+    pub(crate) fn store_report(&mut self, reported: &DiskLatencies, observed_ms: u64) {
         self.reads = reported.reads;
         self.writes = reported.writes;
         self.heard_ms = observed_ms;

@@ -159,8 +159,8 @@ impl Stored for KeyRecord {
 impl Stored for MembersRecord {
     const WHAT: &'static str = "registry_members";
 }
-impl Stored for IdentityRecord {
-    const WHAT: &'static str = "registry_identities";
+impl Stored for IncarnationRecord {
+    const WHAT: &'static str = "registry_incarnations";
 }
 
 impl Stored for SpaceRecord {
@@ -248,11 +248,11 @@ impl Stored for SettingsRecord {
     const WHAT: &'static str = "registry_settings";
 }
 
-/// The new identity of a process that lost its data directory.
+/// The new incarnation of a process that lost its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SuccessorRecord {
     pub node: NodeId,
-    /// Identity of the new data directory.
+    /// Incarnation of the new data directory.
     pub incarnation: u64,
     pub since: Time,
 }
@@ -274,7 +274,7 @@ pub(crate) struct MembersRecord {
 
 /// Whether a process may still use its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum IdentityState {
+pub(crate) enum IncarnationState {
     /// The data directory that claimed the name may use it.
     Claimed,
     /// The name is never used again.
@@ -283,10 +283,10 @@ pub(crate) enum IdentityState {
 
 /// The data directory that a process's name belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct IdentityRecord {
-    /// Identity of the directory that claimed the name; 0 if none did.
+pub(crate) struct IncarnationRecord {
+    /// Incarnation of the directory that claimed the name; 0 if none did.
     pub incarnation: u64,
-    pub state: IdentityState,
+    pub state: IncarnationState,
 }
 
 #[cfg(test)]
@@ -370,9 +370,9 @@ mod tests {
             voters: vec![node],
         };
         check(&members, expect!["0101018280808010"]);
-        let identity = IdentityRecord {
+        let identity = IncarnationRecord {
             incarnation: 1,
-            state: IdentityState::Retired,
+            state: IncarnationState::Retired,
         };
         check(&identity, expect!["010101"]);
         let successor = SuccessorRecord {

@@ -34,12 +34,12 @@ declare_tables! {
     KEYS = 20, "registry_keys";
     /// Group → [`crate::record::MembersRecord`].
     MEMBERS = 21, "registry_members";
-    /// Process → [`crate::record::IdentityRecord`].
-    IDENTITIES = 22, "registry_identities";
+    /// Process → [`crate::record::IncarnationRecord`].
+    INCARNATIONS = 22, "registry_incarnations";
     /// Process with little space for metadata → [`crate::record::SpaceRecord`].
     SPACE = 23, "registry_space";
     /// Disk with reported latencies → [`crate::disk_latency::DiskLatency`].
-    LATENCIES = 24, "registry_paces";
+    LATENCIES = 24, "registry_latencies";
     /// Process that lost its directory → [`crate::record::SuccessorRecord`].
     SUCCESSORS = 25, "registry_successors";
     /// Erasure scheme in use → [`crate::record::SchemeRecord`].

@@ -4,7 +4,7 @@ use eggs_machine::{Fault, StoreRead};
 use eggs_proto::clock::ClockSkew;
 use eggs_proto::meta::GroupMembers;
 use eggs_proto::recovery::LostProcess;
-use eggs_proto::registry::{DiskCondition, DiskPace, SchemeInUse, ServiceReport, SpaceReport};
+use eggs_proto::registry::{DiskCondition, DiskLatencies, SchemeInUse, ServiceReport, SpaceReport};
 use eggs_proto::upgrade::{ProcessVersion, ProgramVersion, UpgradeStatus};
 use eggs_proto::{
     BlockServiceId, Checksum, ClusterMap, Epoch, GroupId, GroupInfo, InodeId, IssuedIdentity,
@@ -13,12 +13,12 @@ use eggs_proto::{
 
 use crate::ops::known_identity;
 use crate::record::{
-    ClientIdentityRecord, ClusterRecord, GroupRecord, IdentityRecord, IdentityState, KeyRecord,
-    LevelRecord, MembersRecord, MetricsRecord, NodeRecord, ProgramRecord, QuotaRecord,
+    ClientIdentityRecord, ClusterRecord, GroupRecord, IncarnationRecord, IncarnationState,
+    KeyRecord, LevelRecord, MembersRecord, MetricsRecord, NodeRecord, ProgramRecord, QuotaRecord,
     SchemeRecord, ServiceRecord, SpaceRecord, SuccessorRecord,
 };
 use crate::tables::{
-    self, CLIENT_IDENTITIES, CLUSTER, GROUPS, IDENTITIES, KEYS, LEVEL, MEMBERS, METRICS, NODES,
+    self, CLIENT_IDENTITIES, CLUSTER, GROUPS, INCARNATIONS, KEYS, LEVEL, MEMBERS, METRICS, NODES,
     PROGRAMS, QUOTAS, SCHEMES, SERVICES, SPACE, SUCCESSORS,
 };
 use crate::{ClassNeeds, GROUPS_MAX, SCHEME_AGAIN_MS, ServiceCondition, schemes, services};
@@ -109,8 +109,8 @@ impl ClusterView {
             .map(|(node, r)| (node, r.address))
             .collect();
         for (node, successor) in tables::list::<NodeId, SuccessorRecord>(store, SUCCESSORS)? {
-            let identity: Option<IdentityRecord> = tables::get(store, IDENTITIES, node)?;
-            if identity.is_some_and(|identity| identity.state == IdentityState::Claimed) {
+            let claim: Option<IncarnationRecord> = tables::get(store, INCARNATIONS, node)?;
+            if claim.is_some_and(|claim| claim.state == IncarnationState::Claimed) {
                 view.lost.push((node, successor.node));
             }
         }
@@ -126,7 +126,7 @@ impl ClusterView {
         let known = (self.map.services).partition_point(|info| Some(info.service) <= after);
         let all = self.map.services.iter().zip(&self.services);
         all.skip(known).map(|(info, condition)| DiskCondition {
-            pace: DiskPace {
+            latencies: DiskLatencies {
                 service: info.service,
                 reads: condition.latency.reads,
                 writes: condition.latency.writes,
@@ -270,7 +270,7 @@ pub fn address_of(store: &dyn StoreRead, node: NodeId) -> Result<Option<String>,
 
 /// Returns true if a data directory ever claimed the process's name.
 pub fn is_bound(store: &dyn StoreRead, node: NodeId) -> Result<bool, Fault> {
-    let known: Option<IdentityRecord> = tables::get(store, IDENTITIES, node)?;
+    let known: Option<IncarnationRecord> = tables::get(store, INCARNATIONS, node)?;
     Ok(known.is_some())
 }
 

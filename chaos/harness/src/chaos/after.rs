@@ -26,11 +26,11 @@ pub(super) async fn healthy(cluster: &Arc<TestCluster>) -> Option<String> {
         };
         // All clocks were ahead. If the repair fails, the finding stays.
         if problem.contains("DATES_IN_FUTURE") {
-            drop(blocking(cluster, |cluster| cluster.operate("clock repair --apply")).await);
+            drop(blocking(cluster, |cluster| cluster.operate("clock fix --apply")).await);
         }
         if begin.elapsed() > HEALTHY {
             return Some(format!(
-                "not healthy {HEALTHY:?} after everything was healed: {problem}"
+                "not healthy {HEALTHY:?} after everything was repaired: {problem}"
             ));
         }
         tokio::time::sleep(Duration::from_millis(500)).await;

@@ -23,7 +23,7 @@ const NOTE_SYNC: u64 = 2;
 const NOTE_BYTES: usize = 48;
 
 /// Inode number and birth time of a file.
-type FileIdentity = (u64, u64);
+type FileKey = (u64, u64);
 
 /// Processes whose power was cut, with their data directories.
 #[derive(Debug, Default)]
@@ -66,7 +66,7 @@ impl UnsyncedWrites {
 /// A logged write.
 struct NotedWrite<'a> {
     at: u64,
-    file: FileIdentity,
+    file: FileKey,
     offset: u64,
     size_before: u64,
     overwritten: &'a [u8],
@@ -75,7 +75,7 @@ struct NotedWrite<'a> {
 struct WriteNotes<'a> {
     writes: Vec<NotedWrite<'a>>,
     /// For each file, the position in the log up to which writes are synced.
-    synced: BTreeMap<FileIdentity, u64>,
+    synced: BTreeMap<FileKey, u64>,
 }
 
 fn parse(notes: &[u8]) -> Result<WriteNotes<'_>> {
@@ -118,9 +118,9 @@ fn parse(notes: &[u8]) -> Result<WriteNotes<'_>> {
 }
 
 /// Undoes writes. Returns their number.
-fn undo(notes: &WriteNotes<'_>, files: &BTreeMap<FileIdentity, PathBuf>) -> Result<u64> {
+fn undo(notes: &WriteNotes<'_>, files: &BTreeMap<FileKey, PathBuf>) -> Result<u64> {
     let mut undone = 0;
-    let mut open: BTreeMap<FileIdentity, File> = BTreeMap::new();
+    let mut open: BTreeMap<FileKey, File> = BTreeMap::new();
     for write in notes.writes.iter().rev() {
         let synced = notes.synced.get(&write.file).copied().unwrap_or(0);
         let Some(path) = files.get(&write.file).filter(|_| write.at >= synced) else {
@@ -148,7 +148,7 @@ fn undo(notes: &WriteNotes<'_>, files: &BTreeMap<FileIdentity, PathBuf>) -> Resu
     Ok(undone)
 }
 
-fn find(dir: &Path, files: &mut BTreeMap<FileIdentity, PathBuf>) -> Result<()> {
+fn find(dir: &Path, files: &mut BTreeMap<FileKey, PathBuf>) -> Result<()> {
     for entry in fs::read_dir(dir).with_context(|| format!("list {}", dir.display()))? {
         let entry = entry.context("list a directory")?;
         let metadata = entry.metadata().context("look at a file")?;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use anyhow::Result;
 use eggs_client::ClientError;
 use eggs_proto::InodeId;
-use eggs_proto::shard::{Replace, Snapshot};
+use eggs_proto::shard::{OldVersion, Replace};
 use parking_lot::Mutex;
 
 use super::rotation::ObjectRotation;
@@ -35,7 +35,7 @@ pub(super) struct FileWorkload {
     next_key: AtomicU64,
     next_value: AtomicU64,
     /// Deleted files of each directory, with their values.
-    deleted: Mutex<[VecDeque<(u64, Snapshot)>; DIRECTORIES as usize]>,
+    deleted: Mutex<[VecDeque<(u64, OldVersion)>; DIRECTORIES as usize]>,
 }
 
 /// The order in which a client reads a file.
@@ -137,7 +137,7 @@ impl FileWorkload {
         &self,
         worker: &WorkloadWorker,
         dir: InodeId,
-    ) -> Result<Option<(u64, Snapshot)>, ClientError> {
+    ) -> Result<Option<(u64, OldVersion)>, ClientError> {
         let value = self.next_value.fetch_add(1, Ordering::Relaxed);
         let file = format!("deleted-{value}");
         worker

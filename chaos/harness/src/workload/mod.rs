@@ -4,8 +4,8 @@
 //! each object stays short enough to check.
 
 mod counters;
-mod doors;
 mod files;
+mod interfaces;
 mod registers;
 mod rotation;
 mod sets;
@@ -19,8 +19,8 @@ use eggs_proto::InodeId;
 
 use crate::TestCluster;
 use counters::CounterWorkload;
-use doors::DoorWorkload;
 use files::FileWorkload;
+use interfaces::InterfaceWorkload;
 use registers::RegisterWorkload;
 use sets::SetWorkload;
 use tokens::TokenWorkload;
@@ -52,10 +52,13 @@ pub const WORKLOADS: [(&str, &str); 9] = [
     ),
     ("versions", "the same, and deleted files are restored"),
     (
-        "doors",
+        "interfaces",
         "registers through library, object_store, mount, S3, and Python if EGGS_PYTHON is set",
     ),
-    ("all", "all of these at once, but files, versions and doors"),
+    (
+        "all",
+        "all of these at once, but files, versions and interfaces",
+    ),
 ];
 
 /// A running workload.
@@ -71,7 +74,7 @@ enum WorkloadPart {
     Trees(TreeWorkload),
     Files(FileWorkload),
     Versions(FileWorkload),
-    Doors(DoorWorkload),
+    Interfaces(InterfaceWorkload),
 }
 
 impl Workload {
@@ -95,7 +98,9 @@ impl Workload {
                 "trees" => WorkloadPart::Trees(TreeWorkload::prepare(worker).await?),
                 "files" => WorkloadPart::Files(FileWorkload::prepare(worker).await?),
                 "versions" => WorkloadPart::Versions(FileWorkload::prepare(worker).await?),
-                "doors" => WorkloadPart::Doors(DoorWorkload::prepare(cluster, worker).await?),
+                "interfaces" => {
+                    WorkloadPart::Interfaces(InterfaceWorkload::prepare(cluster, worker).await?)
+                }
                 _unknown => return Ok(None),
             });
         }
@@ -118,7 +123,7 @@ impl Workload {
             WorkloadPart::Trees(trees) => trees.step(worker).await,
             WorkloadPart::Files(files) => files.step(worker).await,
             WorkloadPart::Versions(files) => files.step_with_versions(worker).await,
-            WorkloadPart::Doors(doors) => doors.step(worker).await,
+            WorkloadPart::Interfaces(interfaces) => interfaces.step(worker).await,
         }
     }
 
@@ -134,7 +139,7 @@ impl Workload {
                 WorkloadPart::Files(files) | WorkloadPart::Versions(files) => {
                     files.finish(worker).await
                 }
-                WorkloadPart::Doors(doors) => doors.finish(worker).await,
+                WorkloadPart::Interfaces(interfaces) => interfaces.finish(worker).await,
             }
         }
     }
@@ -148,7 +153,7 @@ impl Workload {
             WorkloadPart::Counters(counters) => counters.directories(),
             WorkloadPart::Trees(trees) => trees.directories(),
             WorkloadPart::Files(files) | WorkloadPart::Versions(files) => files.directories(),
-            WorkloadPart::Doors(doors) => doors.registers.directories(),
+            WorkloadPart::Interfaces(interfaces) => interfaces.registers.directories(),
         });
         lists.flatten().collect()
     }

@@ -10,7 +10,7 @@ use eggs_harness::{
 };
 use serde_json::Value;
 
-use crate::heals_silent_disk::json;
+use crate::repairs_silent_disk::json;
 
 const BOUND: Duration = Duration::from_secs(120);
 

@@ -98,7 +98,7 @@ fn clients_see_one_order_of_events_while_leaders_are_hunted() -> Result<()> {
 
 #[test]
 fn all_kinds_of_clients_see_one_order_of_events_while_processes_die() -> Result<()> {
-    let report = suffers("doors", "kill", 20, ReadFrom::Leader, |_| Ok(()))?;
+    let report = suffers("interfaces", "kill", 20, ReadFrom::Leader, |_| Ok(()))?;
     ensure!(
         report.outcome == HistoryOutcome::Sound && report.faults > 0,
         "{report:#?}"

@@ -64,7 +64,7 @@ fn check_deleted_files_stay(cluster: &HandCluster) -> Result<()> {
         .run("eggscli write /brief/f x && eggscli rm /brief/f")?
         .ok()?;
     let is_empty = |cluster: &HandCluster, dir: &str| {
-        let old = cluster.json(&format!("snapshots {dir}"));
+        let old = cluster.json(&format!("versions {dir}"));
         old.map(|old| old == serde_json::json!([]))
     };
     until("the collector has made a pass", BOUND, || {
@@ -73,7 +73,7 @@ fn check_deleted_files_stay(cluster: &HandCluster) -> Result<()> {
     for dir in 0..DIRECTORIES {
         let dir = format!("/d{dir}");
         cluster
-            .run(&format!("eggscli snapshots {dir} | grep deleted-file"))?
+            .run(&format!("eggscli versions {dir} | grep deleted-file"))?
             .ok()?;
     }
     Ok(())
@@ -85,10 +85,10 @@ fn wrong_clocks_erase_no_data_and_leave_no_trace() -> Result<()> {
         cluster.set_options("gc", "--interval-ms 500");
         cluster.start_all(3, "20M=1+2")?;
         cluster
-            .run("eggscli policy set / snapshot --keep 1h")?
+            .run("eggscli policy set / retention --keep 1h")?
             .ok()?;
         cluster
-            .run("eggscli mkdir /brief && eggscli policy set /brief snapshot --keep 1s")?
+            .run("eggscli mkdir /brief && eggscli policy set /brief retention --keep 1s")?
             .ok()?;
         for dir in 0..DIRECTORIES {
             let file = format!("/d{dir}/deleted-file");
@@ -107,7 +107,7 @@ fn wrong_clocks_erase_no_data_and_leave_no_trace() -> Result<()> {
         cluster.start("shuckle2", "")?;
         set_clock(cluster, 1, 0)?;
         cluster.follow(PAGE.section("Check the correction")?, &[0])?;
-        let unharmed = cluster.json("clock repair")?;
+        let unharmed = cluster.json("clock fix")?;
         ensure!(unharmed["inodes"] == 0, "{unharmed}");
 
         (0..3).try_for_each(|host| set_clock(cluster, host, 400))?;

@@ -66,7 +66,7 @@ fn swap_disks(cluster: &mut HandCluster) -> Result<()> {
     };
     follow_paused(cluster, "Move disks to another host", 1, swap)?;
     let log = cluster.log("gc0");
-    ensure!(log.contains("healed blocks"), "no extent was crowded");
+    ensure!(log.contains("repaired blocks"), "no extent was crowded");
     check_without(cluster, "blocks0", &["/old"])?;
     check_without(cluster, "blocks1", &["/old"])
 }

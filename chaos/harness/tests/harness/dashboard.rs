@@ -63,7 +63,7 @@ fn dashboard_follows_cluster_changes_in_a_browser() -> Result<()> {
     assert!(!browser.text()?.contains("gc0"), "a collector is no client");
 
     let victim = browser.evaluate(
-        "fetch('/api/v1/console/file?path=/load').then(answer => answer.json()) \
+        "fetch('/api/v1/dashboard/file?path=/load').then(answer => answer.json()) \
          .then(file => file.current.placement.disks[0].node)",
     )?;
     browser.evaluate("location.hash = '#/'")?;
@@ -227,7 +227,7 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
     // A code works once, and nobody reads file names without a session.
     let post = |path: &str, body: &str| {
         format!(
-            "fetch('/api/v1/console/{path}', {{ method: 'POST', \
+            "fetch('/api/v1/dashboard/{path}', {{ method: 'POST', \
              headers: {{ 'Content-Type': 'application/json' }}, body: '{body}' }}) \
              .then(answer => answer.status)"
         )
@@ -235,9 +235,9 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
     let code = fragment.trim_start_matches("sign-in/");
     let sign_in = |code: &str| post("session", &format!(r#"{{ "code": "{code}" }}"#));
     assert_eq!(browser.evaluate(&sign_in(code))?, "401");
-    let (status, _) = eggs_harness::get(cluster.http(), "/api/v1/console/files?path=/")?;
+    let (status, _) = eggs_harness::get(cluster.http(), "/api/v1/dashboard/files?path=/")?;
     assert_eq!(status, 401);
-    let (status, _) = eggs_harness::get(cluster.http(), "/api/v1/console/damaged")?;
+    let (status, _) = eggs_harness::get(cluster.http(), "/api/v1/dashboard/damaged")?;
     assert_eq!(status, 401);
 
     // Who has only the client secret manages no disks, no work and no quotas.
@@ -250,7 +250,7 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
         "403"
     );
     assert_eq!(browser.evaluate(&post("quota?path=/papers", "{}"))?, "403");
-    let inherit = r#"{ "path": "/papers", "change": { "clear": "Snapshot" } }"#;
+    let inherit = r#"{ "path": "/papers", "change": { "clear": "Retention" } }"#;
     assert_eq!(browser.evaluate(&post("policies", inherit))?, "403");
 
     let code = cluster.cli(&["sign-in", "--cluster-secret-file", &secret])?;

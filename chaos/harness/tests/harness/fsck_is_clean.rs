@@ -1,5 +1,5 @@
 //! `eggscli fsck` finds nothing wrong with a sound cluster, at rest and while it is changed
-//! everywhere at once; and the right to repair is that of the cluster secret.
+//! everywhere at once; and the right to fix is that of the cluster secret.
 
 use std::fs;
 use std::path::Path;

@@ -187,7 +187,7 @@ fn full_metadata_disk_refuses_only_growth() -> Result<()> {
         small_disks: &DISKS,
         ..ClusterOptions::default()
     })?;
-    cluster.operate("policy set / snapshot --keep 1s")?;
+    cluster.operate("policy set / retention --keep 1s")?;
     let (load, dir) = (Load::default(), cluster.mount().join("load"));
     let pids = || DISKS.map(|(name, _)| cluster.pid(name).ok());
     let before = pids();

@@ -16,7 +16,7 @@ fn a_lagging_survivor_recovers_refuses_the_lost_hosts_and_grows_back() -> Result
         cluster.start_all(3, "20M=1+2")?;
         cluster.write_files("/d", 4, 100_000)?;
         cluster
-            .run("eggscli policy set /d snapshot --keep 1s")?
+            .run("eggscli policy set /d retention --keep 1s")?
             .ok()?;
         let refused = cluster.run("eggscli meta recover --apply")?;
         ensure!(

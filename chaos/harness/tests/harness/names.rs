@@ -16,7 +16,7 @@ const BOUND: Duration = Duration::from_secs(60);
 #[test]
 fn a_hard_link_keeps_the_file_after_its_first_name_is_collected() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::small())?;
-    cluster.operate("policy set / snapshot --keep 1s")?;
+    cluster.operate("policy set / retention --keep 1s")?;
     let path = |name: &str| cluster.mount().join(name);
     let content = |seed| {
         SeededContent {
@@ -39,9 +39,11 @@ fn a_hard_link_keeps_the_file_after_its_first_name_is_collected() -> Result<()> 
     fs::write(path("a/witness"), content(2))?;
     fs::remove_file(path("a/first"))?;
     fs::remove_file(path("a/witness"))?;
-    until("only the blocks of the linked file are left", BOUND, || {
-        cluster.blocks().is_ok_and(|left| left == blocks)
-    })?;
+    until(
+        "only the blocks of the published file are left",
+        BOUND,
+        || cluster.blocks().is_ok_and(|left| left == blocks),
+    )?;
     let copy = cluster.scratch()?.join("copy");
     cluster.operate(&format!("get /b/second {}", copy.display()))?;
     ensure!(fs::read(copy)? == content(1), "the content has changed");

@@ -42,7 +42,7 @@ fn undelete_restores_a_file_for_good_and_replaces_only_on_request() -> Result<()
     let witness = cluster.mount().join("witness");
     fs::write(&witness, content(2))?;
     fs::remove_file(&witness)?;
-    cluster.operate("policy set / snapshot --keep 1s")?;
+    cluster.operate("policy set / retention --keep 1s")?;
     let is_collected = || cluster.blocks().is_ok_and(|left| left == blocks);
     until("old versions are gone", BOUND, is_collected)?;
     let copy = cluster.scratch()?.join("copy");
@@ -68,13 +68,13 @@ fn ensure_refused(outcome: Result<String>, reason: &str) -> Result<()> {
 /// The root keeps old versions for a second by now.
 fn only_operators_shorten_retention(cluster: &TestCluster) -> Result<()> {
     as_client(cluster, "mkdir -p /long/below")?;
-    as_client(cluster, "policy set /long snapshot --keep 30d")?;
+    as_client(cluster, "policy set /long retention --keep 30d")?;
     as_client(cluster, "mv /file /long/file")?;
     for words in [
-        "policy set /long snapshot --keep 29d",
-        "policy set /long snapshot --keep forever --versions 9",
-        "policy set /long/below snapshot --keep 1s",
-        "policy clear /long snapshot",
+        "policy set /long retention --keep 29d",
+        "policy set /long retention --keep forever --versions 9",
+        "policy set /long/below retention --keep 1s",
+        "policy clear /long retention",
     ] {
         ensure_refused(as_client(cluster, words), "only an operator")?;
     }
@@ -94,7 +94,7 @@ fn only_operators_shorten_retention(cluster: &TestCluster) -> Result<()> {
         moved.map_err(|error| error.kind()),
         Err(ErrorKind::CrossesDevices)
     );
-    cluster.operate("policy set /long snapshot --keep 29d")?;
+    cluster.operate("policy set /long retention --keep 29d")?;
     Ok(())
 }
 
@@ -138,7 +138,7 @@ fn a_lock_binds_operators(cluster: &TestCluster) -> Result<()> {
         .ok()?;
     cluster.operate("rm -r /long/vault")?;
     cluster.operate("rm /long/note")?;
-    cluster.operate("policy set /long snapshot --keep 1s --versions 0")?;
+    cluster.operate("policy set /long retention --keep 1s --versions 0")?;
     eventually(BOUND, || {
         ensure_refused(cluster.operate("history /long/note"), "has no old versions")
     })?;

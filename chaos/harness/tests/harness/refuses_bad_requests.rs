@@ -10,8 +10,8 @@ use eggs_client::{Client, ClientError};
 use eggs_harness::{ClusterOptions, SeededContent, TestCluster};
 use eggs_proto::block::{BlockRefusal, BlockRequest, BlockResult};
 use eggs_proto::shard::{
-    AddExtent, CertifyExtent, CreateTransient, DestroyTransient, KeepAlive, LastContent, NewExtent,
-    NewTransient, Publish, PublishTarget, QueryRoute, Replace, ScrapTransient, ShardCall,
+    AbortTransient, AddExtent, CertifyExtent, CreateTransient, DestroyTransient, KeepAlive,
+    LastContent, NewExtent, NewTransient, Publish, PublishTarget, QueryRoute, Replace, ShardCall,
     ShardChange, ShardQuery, ShardReply, ShardRequest, UnlinkFile,
 };
 use eggs_proto::{
@@ -123,7 +123,7 @@ async fn transient_files(client: &Client) -> Result<()> {
     };
     refused(change(keep.into()).await, &Refusal::BadCookie)?;
     // A stale one: the file is given up already.
-    change(ScrapTransient { file, cookie }.into()).await?;
+    change(AbortTransient { file, cookie }.into()).await?;
     let stale = change(link(file, cookie)?.into()).await;
     ensure!(matches!(stale, Err(ClientError::Refused(_))), "{stale:?}");
     // Another shard's business.
@@ -174,7 +174,7 @@ async fn proofs(client: &Client) -> Result<()> {
     let uncertified = client.shard_change(ShardId(0), link(file, cookie)?).await;
     refused(uncertified, &Refusal::NotCertified)?;
     client
-        .shard_change(ShardId(0), ScrapTransient { file, cookie })
+        .shard_change(ShardId(0), AbortTransient { file, cookie })
         .await?;
     Ok(())
 }

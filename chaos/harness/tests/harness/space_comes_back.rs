@@ -1,5 +1,5 @@
-//! Promise 5: what was deleted can be seen as snapshots until the policy ends, and then all of its
-//! blocks disappear; so do those of files that were never finished.
+//! Promise 5: what was deleted can be seen as old versions until the policy ends, and then all of
+//! its blocks disappear; so do those of files that were never finished.
 
 use std::fs;
 use std::io::Write as _;
@@ -36,16 +36,16 @@ fn removing_a_tree_frees_every_block() -> Result<()> {
     assert!(!cluster.block_files()?.is_empty());
     let before = cluster.blocks()?.len();
 
-    cluster.operate("policy set / snapshot --keep 1h")?;
+    cluster.operate("policy set / retention --keep 1h")?;
     fs::remove_dir_all(&tree).context("remove the tree")?;
     assert!(!tree.exists());
     assert_eq!(
         cluster.blocks()?.len(),
         before,
-        "blocks went although snapshots are kept"
+        "blocks went although versions are kept"
     );
 
-    cluster.operate("policy set / snapshot --keep 2s")?;
+    cluster.operate("policy set / retention --keep 2s")?;
     until("all blocks are gone", BOUND, || {
         cluster.block_files().is_ok_and(|files| files.is_empty())
     })?;
@@ -82,7 +82,7 @@ fn the_content_of_a_killed_writer_is_collected_like_an_old_version() -> Result<(
         cluster.operate("history /half").is_ok()
     })?;
     assert!(!cluster.block_files()?.is_empty());
-    cluster.operate("policy set / snapshot --keep 1s")?;
+    cluster.operate("policy set / retention --keep 1s")?;
     until("its blocks are gone", BOUND, || {
         cluster.block_files().is_ok_and(|files| files.is_empty())
     })?;

@@ -45,8 +45,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-rpc",
         ],
     ),
-    ("eggs-audit", &["eggs-proto"]),
-    ("eggs-shard", &["eggs-proto", "eggs-machine", "eggs-audit"]),
+    ("eggs-fsck", &["eggs-proto"]),
+    ("eggs-shard", &["eggs-proto", "eggs-machine", "eggs-fsck"]),
     ("eggs-cdc", &["eggs-proto", "eggs-machine"]),
     (
         "eggs-meta-server",
@@ -87,12 +87,12 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-rpc",
             "eggs-cluster",
             "eggs-client",
-            "eggs-audit",
+            "eggs-fsck",
             "eggs-shard",
         ],
     ),
     (
-        "eggs-console",
+        "eggs-dashboard",
         &["eggs-admin", "eggs-proto", "eggs-client", "eggs-rpc"],
     ),
     (
@@ -100,7 +100,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "eggs-admin",
             "eggs-client",
-            "eggs-console",
+            "eggs-dashboard",
             "eggs-durable",
             "eggs-proto",
             "eggs-machine",
@@ -241,7 +241,7 @@ const ONLY_IN_RAFT: [&str; 2] = ["openraft", "rocksdb"];
 const PURE: &[&str] = &[
     "common/proto",
     "common/machine",
-    "meta/audit",
+    "meta/fsck",
     "meta/shard",
     "meta/cdc",
     "registry/state",

@@ -85,7 +85,7 @@ impl Cluster {
             map: &self.map,
             keys: &key_of,
             most_free: eggs_proto::MostFree::from_map(&self.map),
-            shares: &eggs_shard::Shares::ALL_FULL,
+            weights: &eggs_shard::DiskWeights::ALL_FULL,
             entropy,
             origin: PeerRole::Server,
             now: self.now,

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use eggs_model::{File, Mode, Model, OldVersion, Piece};
+use eggs_model::{File, Mode, Model, ModelVersion, Piece};
 use eggs_proto::shard::{
-    DirectoryCursor, NameScope, ShardQuery, ShardReply, Snapshot, SortedListing,
+    DirectoryCursor, NameScope, OldVersion, ShardQuery, ShardReply, SortedListing,
 };
 use eggs_proto::{Attributes, Extent, ExtentBody, InodeId, Name, Refusal, XattrName};
 
@@ -26,7 +26,7 @@ pub fn compare(cluster: &Cluster, model: &Model, dropped: usize) {
             Ok(ShardReply::Directory(info)) => {
                 assert_eq!(info.removed, directory.removed);
                 assert_eq!(info.attributes.size, directory.entries.len() as u64);
-                assert_eq!(info.snapshots, directory.old.len() as u64);
+                assert_eq!(info.versions, directory.old.len() as u64);
                 let policies = info.policies.into_iter();
                 let found: BTreeMap<_, _> =
                     policies.map(|policy| (policy.kind(), policy)).collect();
@@ -108,7 +108,7 @@ fn compare_mode(found: &Attributes, model: &Model, inode: InodeId) {
 fn compare_file(cluster: &Cluster, inode: InodeId, file: &File) {
     assert_eq!(stat(cluster, inode).unwrap().size, file.size());
     match file {
-        File::Transient { content, .. } | File::Linked(content) => {
+        File::Transient { content, .. } | File::Published(content) => {
             assert_eq!(joined(pieces(cluster, inode)), joined(content.clone()));
         }
         File::Symlink(target) => {
@@ -189,28 +189,28 @@ fn list_sorted(
     }
 }
 
-pub fn snapshots(cluster: &Cluster, dir: InodeId) -> Result<Vec<Snapshot>, Refusal> {
-    let query = ShardQuery::Snapshots {
+pub fn versions(cluster: &Cluster, dir: InodeId) -> Result<Vec<OldVersion>, Refusal> {
+    let query = ShardQuery::Versions {
         dir,
         after: None,
         limit: 4096,
     };
     match cluster.query(&query)? {
-        ShardReply::Snapshots { snapshots, .. } => Ok(snapshots),
+        ShardReply::Versions { versions, .. } => Ok(versions),
         other => panic!("{other:?}"),
     }
 }
 
-fn old_versions(cluster: &Cluster, dir: InodeId) -> Vec<OldVersion> {
-    let old = |snapshot: Snapshot| OldVersion {
-        name: snapshot.key.name,
-        inode: snapshot.inode,
-        owned: snapshot.owned,
-        kind: snapshot.kind,
-        shown: snapshot.key.created != snapshot.removed,
+fn old_versions(cluster: &Cluster, dir: InodeId) -> Vec<ModelVersion> {
+    let old = |version: OldVersion| ModelVersion {
+        name: version.key.name,
+        inode: version.inode,
+        owned: version.owned,
+        kind: version.kind,
+        shown: version.key.created != version.removed,
     };
-    let snapshots = snapshots(cluster, dir).unwrap().into_iter();
-    let mut versions: Vec<_> = snapshots.map(old).collect();
+    let versions = versions(cluster, dir).unwrap().into_iter();
+    let mut versions: Vec<_> = versions.map(old).collect();
     versions.sort();
     versions
 }

@@ -9,7 +9,7 @@ const LINKS: &str = "only for links across directories: meta/cdc/tests, chaos/si
 /// Changes without meaning for a single shard, and the tests that cover them.
 const ELSEWHERE: &[(&str, &str)] = &[
     (
-        "ScrapForeign",
+        "AbortForeign",
         "only for files of other shards: meta/cdc/tests, chaos/sim",
     ),
     ("AssignToHdd", "the model has no disks: meta/shard/src/fuzz"),
@@ -35,7 +35,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("ReportReferences", LINKS),
     ("SettleReferences", LINKS),
     (
-        "Repair",
+        "Fix",
         "only for what is damaged: meta/shard/src/invariants/tests.rs",
     ),
     (

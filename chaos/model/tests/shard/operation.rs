@@ -3,7 +3,7 @@
 use eggs_model::Mode;
 use eggs_proto::shard::{DraftFate, Replace};
 use eggs_proto::{
-    InlinePolicy, Name, Policy, PolicyKind, SnapshotPolicy, StripePolicy, XattrMode, XattrName,
+    InlinePolicy, Name, Policy, PolicyKind, RetentionPolicy, StripePolicy, XattrMode, XattrName,
 };
 
 /// Directories and transient files are indexes into the existing ones.
@@ -23,7 +23,7 @@ pub enum Operation {
         name: Name,
         becomes: Becomes,
     },
-    /// Changes the content of a linked file, mostly to that of a transient one.
+    /// Changes the content of a published file, mostly to that of a transient one.
     Commit {
         file: usize,
         new: usize,
@@ -36,7 +36,7 @@ pub enum Operation {
         dir: usize,
         name: Name,
     },
-    AddName {
+    HardLink {
         dir: usize,
         source: Name,
         name: Name,
@@ -46,7 +46,7 @@ pub enum Operation {
         file: usize,
         kind: u8,
     },
-    /// Copies all extents of a linked file into a transient one.
+    /// Copies all extents of a published file into a transient one.
     Share {
         file: usize,
         from: usize,
@@ -54,7 +54,7 @@ pub enum Operation {
     Prove {
         file: usize,
     },
-    Scrap {
+    Abort {
         file: usize,
     },
     Link {
@@ -111,7 +111,7 @@ pub enum Operation {
         name: Name,
         is_null: bool,
     },
-    /// Discards the current file of a name, or one of its snapshots, counted from the newest.
+    /// Discards the current file of a name, or one of its old versions, counted from the newest.
     DiscardVersion {
         dir: usize,
         name: Name,
@@ -149,7 +149,7 @@ pub enum Operation {
         which: u8,
     },
     /// Rebuilds some blocks of a file.
-    Heal {
+    Repair {
         file: usize,
         which: u8,
     },
@@ -201,7 +201,7 @@ fn xattr(number: u8) -> XattrName {
 /// A policy. One in four is invalid.
 fn policy(number: u8) -> Policy {
     match number % 3 {
-        0 => Policy::Snapshot(SnapshotPolicy {
+        0 => Policy::Retention(RetentionPolicy {
             keep_ms: Some(u64::from(number)),
             keep_versions: None,
             versioned: false,
@@ -235,7 +235,7 @@ impl Operation {
                 file,
                 from: usize::from(b),
             },
-            3 if b % 2 == 0 => Self::Scrap { file },
+            3 if b % 2 == 0 => Self::Abort { file },
             3 | 4 => Self::Link {
                 file,
                 dir: usize::from(b),
@@ -300,7 +300,7 @@ impl Operation {
                 file: dir,
                 which: b,
             },
-            21 => Self::Heal {
+            21 => Self::Repair {
                 file: dir,
                 which: b,
             },
@@ -354,7 +354,7 @@ impl Operation {
                 dir: usize::from(b),
                 name: target,
             },
-            23 => Self::AddName {
+            23 => Self::HardLink {
                 dir,
                 source,
                 name: target,
@@ -383,11 +383,11 @@ impl Operation {
                 ContentWay::Draft { .. } => "draft",
             },
             Self::ReserveName { .. } => "reserve name",
-            Self::AddName { .. } => "add name",
+            Self::HardLink { .. } => "add name",
             Self::Append { .. } => "append",
             Self::Share { .. } => "share",
             Self::Prove { .. } => "prove",
-            Self::Scrap { .. } => "scrap",
+            Self::Abort { .. } => "abort",
             Self::Link { .. } => "link",
             Self::Create { .. } => "create",
             Self::Symlink { .. } => "symlink",
@@ -406,7 +406,7 @@ impl Operation {
             Self::SetPolicy { .. } => "set policy",
             Self::ClearPolicy { .. } => "clear policy",
             Self::Report { .. } => "report",
-            Self::Heal { .. } => "heal",
+            Self::Repair { .. } => "repair",
             Self::Convert { .. } => "convert",
         }
     }

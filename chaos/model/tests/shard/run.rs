@@ -3,21 +3,21 @@
 mod attributes;
 mod committing;
 mod converting;
-mod healing;
+mod repair;
 mod transactions;
 mod versioning;
 mod writing;
 
 use crate::cluster::{Cluster, SHARD, key_of};
-use crate::compare::{compare, snapshots};
+use crate::compare::{compare, versions};
 use crate::operation::Operation;
 use eggs_model::{Entry, File, Model, Piece};
 use eggs_proto::shard::{
-    AddName, BeginCollect, CollectSnapshot, CreateFile, CreateSymlink, DirectoryOutcome,
-    ErasedBlock, GarbageErased, LastContent, LockVersion, MarkerKind, NewDentry, NewTransient,
-    PlacedBlock, Publish, PublishTarget, RemoveDirectory, RenameDentry, Replace, ReserveFiles,
-    RestoreDentry, ReviveDirectory, ScrapTransient, SettleDirectory, ShardChange as C, ShardReply,
-    Snapshot, UndeleteFile, UnlinkFile,
+    AbortTransient, BeginCollect, CollectVersion, CreateFile, CreateSymlink, DirectoryOutcome,
+    ErasedBlock, GarbageErased, HardLink, LastContent, LockVersion, MarkerKind, NewDentry,
+    NewTransient, OldVersion, PlacedBlock, Publish, PublishTarget, RemoveDirectory, RenameDentry,
+    Replace, ReserveFiles, RestoreDentry, ReviveDirectory, SettleDirectory, ShardChange as C,
+    ShardReply, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{
     BlockId, Cookie, InodeId, InodeKind, Name, NewAttributes, Refusal, Scheme, Statement,
@@ -142,16 +142,16 @@ impl Run {
             Operation::ReserveName { file, dir, name } => {
                 self.reserve_name(self.file(*file), self.entry(*dir, name))
             }
-            Operation::AddName {
+            Operation::HardLink {
                 dir,
                 source,
                 name,
                 over,
-            } => self.add_name(&self.entry(*dir, source), name, *over),
+            } => self.hard_link(&self.entry(*dir, source), name, *over),
             Operation::Append { file, kind } => self.append(self.file(*file), *kind),
             Operation::Share { file, from } => self.share(self.file(*file), *from),
             Operation::Prove { file } => self.prove(self.file(*file)),
-            Operation::Scrap { file } => self.scrap(self.file(*file)),
+            Operation::Abort { file } => self.abort(self.file(*file)),
             Operation::Link {
                 file,
                 dir,
@@ -205,7 +205,7 @@ impl Run {
             Operation::SetMode { inode, mode } => self.set_mode(self.inode(*inode), *mode),
             Operation::SetPolicy { dir, policy } => self.set_policy(self.dir(*dir), policy),
             Operation::ClearPolicy { dir, kind } => self.clear_policy(self.dir(*dir), *kind),
-            Operation::Heal { file, which } => (self.heal(*file, *which), Ok(())),
+            Operation::Repair { file, which } => (self.repair(*file, *which), Ok(())),
             Operation::Convert { file, which } => self.convert(*file, *which),
             Operation::Report { forgotten } => (self.report(*forgotten), Ok(())),
         }
@@ -223,9 +223,9 @@ impl Run {
         self.cluster.change(change).map(|_| ())
     }
 
-    fn linked(&mut self, change: impl Into<C>) -> Result<InodeId, Refusal> {
+    fn published(&mut self, change: impl Into<C>) -> Result<InodeId, Refusal> {
         match self.cluster.change(change)? {
-            ShardReply::Linked(NewDentry { inode, .. }) => Ok(inode),
+            ShardReply::Published(NewDentry { inode, .. }) => Ok(inode),
             other => panic!("{other:?}"),
         }
     }
@@ -237,7 +237,7 @@ impl Run {
             bytes => vec![Piece::Bytes(bytes.to_vec())],
         };
         let made = match content.len() % 2 {
-            0 => self.linked(CreateFile {
+            0 => self.published(CreateFile {
                 dir: at.dir,
                 name: at.name.clone(),
                 replace,
@@ -246,7 +246,7 @@ impl Run {
             }),
             _ => self.create_reserved(&at, replace, content),
         };
-        let file = File::Linked(pieces);
+        let file = File::Published(pieces);
         let real = made.map(|inode| self.model.created(&at, inode, file, replace));
         (real, expected)
     }
@@ -266,7 +266,7 @@ impl Run {
             ShardReply::Reserved(files) => files[0],
             other => panic!("{other:?}"),
         };
-        let made = self.linked(C::Publish(Publish {
+        let made = self.published(C::Publish(Publish {
             file,
             cookie,
             content: LastContent::Inline(content),
@@ -280,7 +280,7 @@ impl Run {
         }));
         if made.is_err() {
             self.cluster
-                .change(ScrapTransient { file, cookie })
+                .change(AbortTransient { file, cookie })
                 .unwrap();
             self.destroy(file);
         }
@@ -290,7 +290,7 @@ impl Run {
     fn symlink(&mut self, at: Entry) -> (Outcome, Outcome) {
         let expected = self.model.may_enter(&at, Replace::Never);
         let target = b"target".to_vec();
-        let made = self.linked(CreateSymlink {
+        let made = self.published(CreateSymlink {
             dir: at.dir,
             name: at.name.clone(),
             target: target.clone(),
@@ -312,7 +312,7 @@ impl Run {
     }
 
     /// Asks for the inode that the name stands for, or for one that does not exist.
-    fn add_name(&mut self, source: &Entry, name: &Name, over: bool) -> (Outcome, Outcome) {
+    fn hard_link(&mut self, source: &Entry, name: &Name, over: bool) -> (Outcome, Outcome) {
         let file = self.stands_for(source);
         let dir = self.model.directories.get(&source.dir);
         let reserved = dir.and_then(|dir| dir.reserved.get(name)).copied();
@@ -323,8 +323,8 @@ impl Run {
             })
         });
         let over = over.then_some(holder);
-        let expected = self.model.add_name(source, name, file, over);
-        let real = self.change(AddName {
+        let expected = self.model.hard_link(source, name, file, over);
+        let real = self.change(HardLink {
             dir: source.dir,
             source: source.name.clone(),
             name: name.clone(),
@@ -351,35 +351,35 @@ impl Run {
         (real, expected)
     }
 
-    /// The snapshot of an old version of the model, whose index is wrapped around; `None` if there
-    /// is none at all.
-    fn snapshot(&self, dir: InodeId, index: usize) -> Option<(usize, Snapshot)> {
+    /// The shard's row for an old version of the model, whose index is wrapped around; `None` if
+    /// there is none at all.
+    fn version(&self, dir: InodeId, index: usize) -> Option<(usize, OldVersion)> {
         let old = &self.model.directories[&dir].old;
         let index = index.checked_rem(old.len())?;
         let wanted = &old[index];
         // The model keeps them by age; of several alike take the oldest, as it does.
         let alike = old[..index].iter().filter(|other| *other == wanted).count();
-        let found = snapshots(&self.cluster, dir).unwrap();
-        let mut found = found.into_iter().filter(|snapshot| {
-            snapshot.key.name == wanted.name
-                && snapshot.inode == wanted.inode
-                && snapshot.owned == wanted.owned
-                && snapshot.kind == wanted.kind
+        let found = versions(&self.cluster, dir).unwrap();
+        let mut found = found.into_iter().filter(|version| {
+            version.key.name == wanted.name
+                && version.inode == wanted.inode
+                && version.owned == wanted.owned
+                && version.kind == wanted.kind
         });
-        found.nth(alike).map(|snapshot| (index, snapshot))
+        found.nth(alike).map(|version| (index, version))
     }
 
     /// As a client brings a file back, or the coordinator a directory.
     fn undelete(&mut self, at: &Entry, index: usize, replace: Replace) -> (Outcome, Outcome) {
-        let Some((index, snapshot)) = self.snapshot(at.dir, index) else {
+        let Some((index, version)) = self.version(at.dir, index) else {
             return (
-                Err(Refusal::NoSnapshot),
+                Err(Refusal::NoVersion),
                 self.model.undelete(at, index, replace),
             );
         };
         let expected = self.model.undelete(at, index, replace);
         let (dir, name) = (at.dir, at.name.clone());
-        let Snapshot { key, inode, .. } = snapshot;
+        let OldVersion { key, inode, .. } = version;
         if !inode.is_directory() {
             let real = self.change(UndeleteFile {
                 dir,
@@ -430,30 +430,28 @@ impl Run {
 
     /// As the collector collects.
     fn collect(&mut self, dir: InodeId, index: usize) -> (Outcome, Outcome) {
-        let Some((index, snapshot)) = self.snapshot(dir, index) else {
-            return (Err(Refusal::NoSnapshot), self.model.collect(dir, index));
+        let Some((index, version)) = self.version(dir, index) else {
+            return (Err(Refusal::NoVersion), self.model.collect(dir, index));
         };
         let expected = self.model.collect(dir, index);
-        if snapshot.owned && snapshot.inode.is_directory() {
-            let removed = self.change(RemoveDirectory {
-                dir: snapshot.inode,
-            });
+        if version.owned && version.inode.is_directory() {
+            let removed = self.change(RemoveDirectory { dir: version.inode });
             if let Err(refusal) = removed {
                 return (Err(refusal), expected);
             }
         }
-        if snapshot.owned && index.is_multiple_of(2) {
-            let (key, inode) = (snapshot.key.clone(), snapshot.inode);
+        if version.owned && index.is_multiple_of(2) {
+            let (key, inode) = (version.key.clone(), version.inode);
             let marked = self.change(BeginCollect { dir, key, inode });
             assert_eq!(marked, Ok(())); // as if the file were on another shard
         }
-        let real = self.change(CollectSnapshot {
+        let real = self.change(CollectVersion {
             dir,
-            key: snapshot.key,
-            inode: snapshot.inode,
+            key: version.key,
+            inode: version.inode,
         });
-        if real.is_ok() && snapshot.owned && !snapshot.inode.is_directory() {
-            self.destroy(snapshot.inode);
+        if real.is_ok() && version.owned && !version.inode.is_directory() {
+            self.destroy(version.inode);
         }
         (real, expected)
     }
@@ -462,7 +460,7 @@ impl Run {
     pub fn delete_everything(&mut self) {
         self.settle_totals();
         while let Some(NewTransient { file, cookie }) = self.any_transient() {
-            let (real, expected) = self.scrap(NewTransient { file, cookie });
+            let (real, expected) = self.abort(NewTransient { file, cookie });
             assert_eq!((real, expected), (Ok(()), Ok(())));
         }
         self.cluster.now = self.cluster.now.plus_ms(eggs_proto::TRANSIENT_MS);
@@ -507,7 +505,7 @@ impl Run {
     fn any_transient(&self) -> Option<NewTransient> {
         let transient = |(id, file): (&InodeId, &File)| match file {
             File::Transient { .. } => Some(*id),
-            File::Linked(_) | File::Symlink(_) => None,
+            File::Published(_) | File::Symlink(_) => None,
         };
         let file = self.model.files.iter().find_map(transient)?;
         Some(NewTransient {

@@ -1,8 +1,8 @@
 //! A client that asks for what nobody may have: each of it has to be refused, and to leave nothing.
 
 use eggs_proto::shard::{
-    AddInline, AdvanceTime, CertifyExtent, CreateTransient, KeepAlive, NewTransient,
-    RemoveDirectory, ScrapForeign, ScrapTransient, SetAttributes, ShardChange as C, ShardQuery,
+    AbortForeign, AbortTransient, AddInline, AdvanceTime, CertifyExtent, CreateTransient,
+    KeepAlive, NewTransient, RemoveDirectory, SetAttributes, ShardChange as C, ShardQuery,
     ShardReply,
 };
 use eggs_proto::{AttributeChange, Cookie, InodeId, NewAttributes};
@@ -47,7 +47,7 @@ impl Act {
 
     async fn play_server(&self, dir: InodeId) {
         self.refused(dir, RemoveDirectory { dir }).await;
-        self.refused(dir, ScrapForeign { inode: dir }).await;
+        self.refused(dir, AbortForeign { inode: dir }).await;
         self.refused(dir, AdvanceTime).await;
     }
 
@@ -105,8 +105,8 @@ impl Act {
             proofs: Vec::new(),
         };
         self.refused(dir, missing).await;
-        let scrap = ScrapTransient { file, cookie };
-        self.client.change(dir.shard(), scrap, deadline_us).await?;
+        let abort = AbortTransient { file, cookie };
+        self.client.change(dir.shard(), abort, deadline_us).await?;
         self.refused(dir, KeepAlive { file, cookie }).await;
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Converts an extent as a collector does, while other clients change, heal and share it.
+//! Converts an extent as a collector does, while other clients change, repair and share it.
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
@@ -7,7 +7,7 @@ use eggs_proto::shard::{
 };
 use eggs_proto::{ExtentBody, InodeId};
 
-use super::{Act, PATIENCE_S};
+use super::{Act, TIMEOUT_S};
 use crate::client::Outcome;
 use crate::oracle::Part;
 use crate::random::Random;
@@ -59,7 +59,7 @@ impl Act {
                     change,
                     mtime: None,
                 };
-                let deadline_us = self.client.deadline(PATIENCE_S);
+                let deadline_us = self.client.deadline(TIMEOUT_S);
                 let reply = self.client.change(shard, commit, deadline_us).await?;
                 self.set_aside(reply, &place, random).await?;
             }
@@ -74,7 +74,7 @@ impl Act {
             scratch,
             cookie,
         };
-        let deadline_us = self.client.deadline(PATIENCE_S);
+        let deadline_us = self.client.deadline(TIMEOUT_S);
         self.client.change(shard, swap, deadline_us).await?;
         Ok(())
     }

@@ -3,9 +3,9 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    AddExtent, AddHole, AddInline, CertifyExtent, CreateTransient, CreateWithExtent, ExtentProofs,
-    KeepAlive, LastContent, NewContent, NewExtent, NewTransient, PlacedBlock, Publish,
-    PublishTarget, Replace, ReplaceBlocks, ScrapTransient, ShardChange as C, ShardReply,
+    AbortTransient, AddExtent, AddHole, AddInline, CertifyExtent, CreateTransient,
+    CreateWithExtent, ExtentProofs, KeepAlive, LastContent, NewContent, NewExtent, NewTransient,
+    PlacedBlock, Publish, PublishTarget, Replace, ReplaceBlocks, ShardChange as C, ShardReply,
     ShareExtents, SharedExtents, StartedFile,
 };
 use eggs_proto::{
@@ -39,7 +39,7 @@ type Proofs = Vec<Option<MacTag>>;
 impl Act {
     async fn change_file(&self, writing: &Writing, change: impl Into<C>) -> Outcome<ShardReply> {
         // Writers are patient: each change has its own deadline.
-        let deadline_us = self.client.deadline(super::PATIENCE_S);
+        let deadline_us = self.client.deadline(super::TIMEOUT_S);
         let shard = writing.file.shard();
         self.client.change(shard, change, deadline_us).await
     }
@@ -66,7 +66,7 @@ impl Act {
         match random.below(12) {
             0 => return written, // the writer is gone: the file expires
             1 => {
-                self.change_file(&writing, ScrapTransient { file, cookie })
+                self.change_file(&writing, AbortTransient { file, cookie })
                     .await?;
                 return written;
             }
@@ -212,7 +212,7 @@ impl Act {
                 note,
             })
         };
-        let deadline_us = self.client.deadline(super::PATIENCE_S);
+        let deadline_us = self.client.deadline(super::TIMEOUT_S);
         match self.client.change(shard, start, deadline_us).await? {
             ShardReply::Transient(NewTransient { file, cookie }) => {
                 let writing = Writing {

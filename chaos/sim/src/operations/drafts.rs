@@ -13,7 +13,7 @@ use eggs_proto::shard::{
 };
 
 use super::edits::EditedFile;
-use super::{ATTRIBUTES, Act, PATIENCE_S};
+use super::{ATTRIBUTES, Act, TIMEOUT_S};
 use crate::client::{Client, Failure, Outcome};
 use crate::random::Random;
 
@@ -61,7 +61,7 @@ impl Act {
             ctime: None,
             terms: terms.clone(),
         };
-        let deadline_us = self.client.deadline(PATIENCE_S);
+        let deadline_us = self.client.deadline(TIMEOUT_S);
         let reply = self.client.change(shard, save, deadline_us).await?;
         let ShardReply::Attributes(attributes) = reply else {
             return Err(Failure::TooLate);
@@ -88,7 +88,7 @@ impl Act {
         let Some(DraftAccess { cookie, .. }) = draft.filter(|_| random.permille(800)) else {
             return Ok(()); // the owner is gone: the collector ends the draft
         };
-        let deadline_us = self.client.deadline(PATIENCE_S);
+        let deadline_us = self.client.deadline(TIMEOUT_S);
         let (owner, new_name) = (terms.owner, terms.replaces.is_none().then(|| place.clone()));
         if random.permille(200) {
             let renew = RenewDraft {

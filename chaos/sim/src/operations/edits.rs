@@ -7,7 +7,7 @@ use eggs_proto::shard::{
 };
 use eggs_proto::{ContentStamp, InodeId, InodeKind, PAGE_BYTES, Refusal};
 
-use super::{Act, PATIENCE_S};
+use super::{Act, TIMEOUT_S};
 use crate::client::{Failure, Outcome};
 use crate::random::Random;
 
@@ -91,7 +91,7 @@ impl Act {
             change,
             mtime: None,
         };
-        let deadline_us = self.client.deadline(PATIENCE_S);
+        let deadline_us = self.client.deadline(TIMEOUT_S);
         let reply = self.client.change(shard, commit, deadline_us).await?;
         self.set_aside(reply, place, random).await
     }
@@ -109,7 +109,7 @@ impl Act {
         if let Some(file) = away.filter(|_| random.permille(700)) {
             let place = place.clone();
             let operation = CdcOperation::SetAside { file, place };
-            let deadline_us = self.client.deadline(PATIENCE_S);
+            let deadline_us = self.client.deadline(TIMEOUT_S);
             self.client.transact(operation, deadline_us).await?;
         }
         Ok(attributes.content())

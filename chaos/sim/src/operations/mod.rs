@@ -5,12 +5,12 @@ mod convert;
 mod data;
 mod drafts;
 mod edits;
-mod heal;
 mod juggle;
 mod meddle;
 mod names;
 mod policies;
 mod reads;
+mod repair;
 mod undelete;
 mod xattrs;
 
@@ -27,7 +27,7 @@ use crate::plan::{NAMES, Operation};
 use crate::random::Random;
 
 /// Timeout of most operations, in seconds.
-const PATIENCE_S: u64 = 40;
+const TIMEOUT_S: u64 = 40;
 
 /// Attributes of new files and directories.
 pub(crate) const ATTRIBUTES: NewAttributes = NewAttributes {
@@ -42,7 +42,7 @@ pub(crate) const ATTRIBUTES: NewAttributes = NewAttributes {
 pub(crate) async fn operate(client: Rc<Client>, operation: Operation, dice: u64) {
     let act = Act {
         client: client.clone(),
-        deadline_us: client.deadline(PATIENCE_S),
+        deadline_us: client.deadline(TIMEOUT_S),
         placed: RefCell::default(),
     };
     let mut random = Random::new(dice);
@@ -92,7 +92,7 @@ impl Act {
             Operation::Undelete => self.undelete(random).await,
             Operation::JuggleOver => self.juggle_over(random).await,
             Operation::JuggleUnder => self.juggle_under(random).await,
-            Operation::Heal => self.heal(random).await,
+            Operation::Repair => self.repair(random).await,
             Operation::Convert => self.convert(random).await,
             Operation::Cheat => self.cheat(random).await,
             Operation::Xattrs => self.xattrs(random).await,

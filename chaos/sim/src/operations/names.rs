@@ -2,8 +2,8 @@
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    AddName, CreateFile, CreateSymlink, LastContent, Publish, PublishTarget, RenameDentry, Replace,
-    ReserveFiles, ReserveName, SetAttributes, ShardChange, ShardReply, UnlinkFile,
+    CreateFile, CreateSymlink, HardLink, LastContent, Publish, PublishTarget, RenameDentry,
+    Replace, ReserveFiles, ReserveName, SetAttributes, ShardChange, ShardReply, UnlinkFile,
 };
 use eggs_proto::{AttributeChange, BlockServiceId, InodeId, ServiceState};
 
@@ -130,7 +130,7 @@ impl Act {
     }
 
     /// Asks for the file that the name stands for at that moment.
-    async fn add_name(&self, entry: EntryName, random: &mut Random) -> Outcome<()> {
+    async fn hard_link(&self, entry: EntryName, random: &mut Random) -> Outcome<()> {
         let known = |entry: &EntryName| self.client.sim.with(|world| world.oracle.names.get(entry));
         let file = known(&entry).unwrap_or(entry.dir);
         if random.permille(600) {
@@ -147,7 +147,7 @@ impl Act {
             name: any_name(random),
         };
         let over = known(&target).filter(|_| random.permille(300));
-        let change = AddName {
+        let change = HardLink {
             dir: entry.dir,
             file,
             source: entry.name.clone(),
@@ -170,7 +170,7 @@ impl Act {
     pub(super) async fn rename_here(&self, random: &mut Random) -> Outcome<()> {
         let entry = self.known_entry(random, |_| true);
         if random.permille(300) {
-            return self.add_name(entry, random).await;
+            return self.hard_link(entry, random).await;
         }
         let change = RenameDentry {
             dir: entry.dir,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use eggs_proto::shard::{ClearPolicy, SetPolicy, ShardChange};
 use eggs_proto::{
     ClassPolicy, ExtentPolicy, ExtentRow, InlinePolicy, InodeId, Policy, PolicyKind, PolicySet,
-    Scheme, SnapshotPolicy, StripePolicy,
+    RetentionPolicy, Scheme, StripePolicy,
 };
 
 use super::Act;
@@ -14,7 +14,7 @@ use crate::random::Random;
 
 /// Kinds that can be cleared anywhere: root says for how long old versions are kept.
 const KINDS: [PolicyKind; 5] = [
-    PolicyKind::Snapshot,
+    PolicyKind::Retention,
     PolicyKind::Extent,
     PolicyKind::Class,
     PolicyKind::Stripe,
@@ -25,8 +25,8 @@ impl Act {
     /// Sets or clears a policy of any kind, seldom one that is not valid.
     pub(super) async fn set_policy(&self, random: &mut Random) -> Outcome<()> {
         let dir = self.directory(random);
-        let kind = random.pick(&KINDS).unwrap_or(PolicyKind::Snapshot);
-        let root = dir == InodeId::ROOT && kind == PolicyKind::Snapshot;
+        let kind = random.pick(&KINDS).unwrap_or(PolicyKind::Retention);
+        let root = dir == InodeId::ROOT && kind == PolicyKind::Retention;
         let change = if !root && random.permille(300) {
             ShardChange::ClearPolicy(ClearPolicy { dir, kind })
         } else {
@@ -45,7 +45,7 @@ impl Act {
         });
         let fails = random.permille(100);
         match kind {
-            PolicyKind::Snapshot => Policy::Snapshot(SnapshotPolicy {
+            PolicyKind::Retention => Policy::Retention(RetentionPolicy {
                 keep_ms: Some(keep_ms * random.between(1, 5)),
                 keep_versions: versions.then(|| random.below(3) as u32),
                 versioned: false,

@@ -11,26 +11,26 @@ use crate::random::Random;
 impl Act {
     pub(super) async fn undelete(&self, random: &mut Random) -> Outcome<()> {
         let dir = self.directory(random);
-        let query = ShardQuery::Snapshots {
+        let query = ShardQuery::Versions {
             dir,
             after: None,
             limit: LIST_ENTRIES_MAX,
         };
         let deadline_us = self.deadline_us;
         let reply = self.client.query(dir.shard(), query, deadline_us).await?;
-        let ShardReply::Snapshots { snapshots, .. } = reply else {
+        let ShardReply::Versions { versions, .. } = reply else {
             return Ok(());
         };
-        let owned = snapshots.into_iter();
+        let owned = versions.into_iter();
         let owned: Vec<_> = owned
-            .filter(|snapshot| snapshot.owned || random.permille(50))
+            .filter(|version| version.owned || random.permille(50))
             .collect();
         // The oldest is the one that the collector is after.
         let first = owned.first().filter(|_| random.permille(500)).cloned();
-        let Some(snapshot) = first.or_else(|| random.pick(&owned)) else {
+        let Some(version) = first.or_else(|| random.pick(&owned)) else {
             return Ok(());
         };
-        let (key, inode) = (snapshot.key, snapshot.inode);
+        let (key, inode) = (version.key, version.inode);
         let name = if random.permille(500) {
             key.name.clone()
         } else {

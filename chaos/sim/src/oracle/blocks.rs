@@ -151,7 +151,7 @@ impl World {
             .filter(|(service, block)| holds(service, block))
             .count();
         if stored.len() < scheme.blocks_min() || services.len() != stored.len() {
-            self.violate(|| format!("{file} is linked with the blocks {stored:?} of {scheme}"));
+            self.violate(|| format!("{file} is published with the blocks {stored:?} of {scheme}"));
         }
         let faulty = self.disks.values().filter(|disk| disk.was_hit).count();
         let needed = usize::from(scheme.data);

@@ -245,7 +245,7 @@ impl World {
         }
     }
 
-    /// Checks that each file is owned by its names, or by exactly one snapshot.
+    /// Checks that each file is owned by its names, or by exactly one old version.
     fn check_owners_at_rest(&mut self) {
         let mut owners: BTreeMap<InodeId, u32> = BTreeMap::new();
         for (inode, _) in self.oracle.names.all() {
@@ -261,11 +261,11 @@ impl World {
                 continue;
             };
             for dir in inodes {
-                for snapshot in self.snapshots(dir) {
-                    if snapshot.collecting {
-                        leaving.insert(snapshot.inode);
-                    } else if snapshot.owned {
-                        *owners.entry(snapshot.inode).or_default() += 1;
+                for version in self.versions(dir) {
+                    if version.collecting {
+                        leaving.insert(version.inode);
+                    } else if version.owned {
+                        *owners.entry(version.inode).or_default() += 1;
                     }
                 }
             }
@@ -282,7 +282,7 @@ impl World {
                     // A shard knows that a file has no name only if it has the old version itself.
                     found.links as usize == names.len() || (found.links, names.len()) == (1, 0)
                 }
-                // The collector removes an old directory before its snapshot.
+                // The collector removes an old directory before its old version.
                 Err(Refusal::NotFound) => inode.is_directory() && names.is_empty(),
                 Ok(_) | Err(_) => false,
             };
@@ -300,14 +300,14 @@ impl World {
         }
     }
 
-    pub(crate) fn snapshots(&mut self, dir: InodeId) -> Vec<eggs_proto::shard::Snapshot> {
-        let query = ShardQuery::Snapshots {
+    pub(crate) fn versions(&mut self, dir: InodeId) -> Vec<eggs_proto::shard::OldVersion> {
+        let query = ShardQuery::Versions {
             dir,
             after: None,
             limit: eggs_proto::LIST_ENTRIES_MAX,
         };
         match self.look(dir.shard(), &query) {
-            Ok(ShardReply::Snapshots { snapshots, .. }) => snapshots,
+            Ok(ShardReply::Versions { versions, .. }) => versions,
             Ok(_) | Err(_) => Vec::new(),
         }
     }
@@ -331,10 +331,10 @@ impl World {
     pub fn is_collected(&mut self) -> bool {
         self.gather_blocks().garbage == 0
             && self.transients().is_empty()
-            && self.all_snapshots().is_empty()
+            && self.all_versions().is_empty()
     }
 
-    fn all_snapshots(&mut self) -> Vec<(InodeId, eggs_proto::shard::Snapshot)> {
+    fn all_versions(&mut self) -> Vec<(InodeId, eggs_proto::shard::OldVersion)> {
         let shards: Vec<ShardId> = self.shards().map(|(shard, _)| shard).collect();
         let mut found = Vec::new();
         for shard in shards {
@@ -342,7 +342,7 @@ impl World {
             let query = ShardQuery::VisitDirectories { after, limit };
             if let Ok(ShardReply::Inodes { inodes, .. }) = self.look(shard, &query) {
                 for dir in inodes {
-                    found.extend(self.snapshots(dir).into_iter().map(|old| (dir, old)));
+                    found.extend(self.versions(dir).into_iter().map(|old| (dir, old)));
                 }
             }
         }
@@ -353,14 +353,14 @@ impl World {
     pub fn check_collected(&mut self) {
         self.check_at_rest();
         self.check_totals(Certain::All);
-        self.check_healed();
+        self.check_repaired();
         let blocks = self.gather_blocks();
         if blocks.garbage > 0 {
             self.violate(|| format!("{} blocks are garbage for ever", blocks.garbage));
         }
-        let snapshots = self.all_snapshots();
-        if !snapshots.is_empty() {
-            self.violate(|| format!("snapshots for ever: {snapshots:?}"));
+        let versions = self.all_versions();
+        if !versions.is_empty() {
+            self.violate(|| format!("versions for ever: {versions:?}"));
         }
         let transients = self.transients();
         if !transients.is_empty() {

@@ -258,7 +258,7 @@ impl World {
         Ok(())
     }
 
-    /// Returns true if a file is linked, or waits to be set aside on another shard.
+    /// Returns true if a file is published, or waits to be set aside on another shard.
     fn is_kept(&mut self, file: InodeId) -> bool {
         let (after, limit) = (None, LIST_ENTRIES_MAX);
         let all = self.peek(file.shard(), &ShardQuery::VisitTransients { after, limit });

@@ -3,11 +3,11 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    AddHole, AddInline, AddName, CertifyExtent, ClearPolicy, CommitContent, ConvertExtent,
-    CreateFile, CreateSymlink, CreateWithExtent, DestroyTransient, EndDraft, FinishHeal, KeepAlive,
-    LastContent, LinkDirectory, Publish, PublishTarget, RemoveXattr, RenameDentry, RenewDraft,
-    Replace, ReplaceBlocks, ReserveName, SaveDraft, ScrapForeign, ScrapTransient, SetLocks,
-    SetPolicy, SetXattr, ShardChange as C, ShareExtents, UndeleteFile, UnlinkFile,
+    AbortForeign, AbortTransient, AddHole, AddInline, AttachDirectory, CertifyExtent, ClearPolicy,
+    CommitContent, ConvertExtent, CreateFile, CreateSymlink, CreateWithExtent, DestroyTransient,
+    EndDraft, FinishRepair, HardLink, KeepAlive, LastContent, Publish, PublishTarget, RemoveXattr,
+    RenameDentry, RenewDraft, Replace, ReplaceBlocks, ReserveName, SaveDraft, SetLocks, SetPolicy,
+    SetXattr, ShardChange as C, ShareExtents, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{InodeId, Name, Policy, PolicyKind, XattrMode, XattrName};
 
@@ -59,7 +59,7 @@ pub(super) enum OnInodes<'a> {
     Nothing,
     /// Transient files begin, with this content.
     Starts(Vec<Part>),
-    /// A linked file is made, with this content.
+    /// A published file is made, with this content.
     Makes(Vec<Part>),
     /// A transient file grows.
     Appends(InodeId, Part),
@@ -137,7 +137,7 @@ fn finishes(publish: &Publish) -> OnInodes<'_> {
     OnInodes::Finishes(file, parts)
 }
 
-/// What becomes of names. Nobody repairs anything in a simulation.
+/// What becomes of names. Nobody fixes anything in a simulation.
 pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
     Ok(match change {
         C::CreateFile(CreateFile {
@@ -159,7 +159,7 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
             entry: at(*dir, name),
             writer: *file,
         },
-        C::AddName(AddName {
+        C::HardLink(HardLink {
             dir,
             source,
             name,
@@ -178,7 +178,7 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
             writer: None,
             of: None,
         },
-        C::LinkDirectory(LinkDirectory {
+        C::AttachDirectory(AttachDirectory {
             parent, name, dir, ..
         }) => OnNames::EntersDirectory {
             entry: at(*parent, name),
@@ -210,14 +210,14 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | C::ReplaceBlocks { .. }
         | C::CertifyExtent { .. }
         | C::KeepAlive { .. }
-        | C::Scrap { .. }
+        | C::Abort { .. }
         | C::SetAttributes { .. }
         | C::SetPolicy { .. }
         | C::ClearPolicy { .. }
         | C::DestroyTransient { .. }
-        | C::CollectSnapshot { .. }
+        | C::CollectVersion { .. }
         | C::BeginCollect { .. }
-        | C::ScrapForeign { .. }
+        | C::AbortForeign { .. }
         | C::RemoveDirectory { .. }
         | C::GarbageErased { .. }
         | C::CreateDirectory { .. }
@@ -236,7 +236,7 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | C::ReportTrees { .. }
         | C::SettleTrees { .. }
         | C::AdvanceTime(_)
-        | C::BeginHeal { .. }
+        | C::BeginRepair { .. }
         | C::AddReference(_)
         | C::DropReference(_)
         | C::ReportReferences(_)
@@ -254,8 +254,8 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | C::AllowLongLeases(_)
         | C::SettleAbandoned(_)
         | C::SettleReferences(_)
-        | C::FinishHeal { .. } => OnNames::Nothing,
-        C::Repair(_) => return Err("nobody repairs anything here".into()),
+        | C::FinishRepair { .. } => OnNames::Nothing,
+        C::Fix(_) => return Err("nobody fixes anything here".into()),
         C::Loan(_) => return Err("no simulated client borrows directories".into()),
         C::MarkDeleted(_) | C::DiscardVersion(_) => {
             return Err("no simulated client has versioned buckets".into());
@@ -266,7 +266,7 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
 /// What becomes of files and of what inodes carry.
 pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
     match change {
-        C::CreateTransient { .. } | C::Reserve { .. } | C::BeginHeal { .. } => {
+        C::CreateTransient { .. } | C::Reserve { .. } | C::BeginRepair { .. } => {
             OnInodes::Starts(Vec::new())
         }
         C::CreateWithExtent(CreateWithExtent { extent, .. }) => {
@@ -299,11 +299,11 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::CertifyExtent(CertifyExtent { file, .. })
         | C::KeepAlive(KeepAlive { file, .. })
         | C::ReserveName(ReserveName { file, .. }) => OnInodes::Touches(*file),
-        C::FinishHeal(FinishHeal { scratch, .. }) => OnInodes::Finishes(*scratch, None),
-        C::Scrap(ScrapTransient { file, .. }) => OnInodes::GivesUp(*file),
+        C::FinishRepair(FinishRepair { scratch, .. }) => OnInodes::Finishes(*scratch, None),
+        C::Abort(AbortTransient { file, .. }) => OnInodes::GivesUp(*file),
         C::DestroyTransient(DestroyTransient { file }) => OnInodes::Destroys(*file),
-        C::ScrapForeign(ScrapForeign { inode }) => OnInodes::Dooms(*inode),
-        C::CollectSnapshot { .. } => OnInodes::Collects,
+        C::AbortForeign(AbortForeign { inode }) => OnInodes::Dooms(*inode),
+        C::CollectVersion { .. } => OnInodes::Collects,
         C::SetXattr(SetXattr {
             inode,
             name,
@@ -316,7 +316,7 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         // Names, locks of names, garbage and totals are checked elsewhere; attributes are not.
         C::Symlink { .. }
         | C::Unlink { .. }
-        | C::AddName { .. }
+        | C::HardLink { .. }
         | C::Rename { .. }
         | C::SetAttributes { .. }
         | C::BeginCollect { .. }
@@ -324,7 +324,7 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::GarbageErased { .. }
         | C::CreateDirectory { .. }
         | C::AbandonDirectory { .. }
-        | C::LinkDirectory { .. }
+        | C::AttachDirectory { .. }
         | C::LockDentry { .. }
         | C::ReleaseDentry { .. }
         | C::DetachDirectory { .. }
@@ -336,7 +336,7 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::ReviveDirectory { .. }
         | C::LockVersion { .. }
         | C::RestoreDentry { .. }
-        | C::Repair(_)
+        | C::Fix(_)
         | C::ReportTrees { .. }
         | C::SettleTrees { .. }
         | C::AddReference(_)

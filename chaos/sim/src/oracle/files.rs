@@ -36,7 +36,7 @@ impl World {
                 Ok(())
             }
             OnInodes::Makes(parts) => match reply {
-                ShardReply::Linked(NewDentry { inode, .. }) => {
+                ShardReply::Published(NewDentry { inode, .. }) => {
                     self.oracle.contents.insert(*inode, parts);
                     Ok(())
                 }
@@ -77,7 +77,7 @@ impl World {
             }
             OnInodes::Destroys(file) => self.see_destroyed(file, now),
             OnInodes::Dooms(inode) => match self.oracle.names.place(inode) {
-                Some(entry) => Err(format!("{inode} is scrapped and has the name {entry:?}")),
+                Some(entry) => Err(format!("{inode} is aborted and has the name {entry:?}")),
                 None => Ok(()),
             },
             OnInodes::Collects => self.see_collected(before, now),
@@ -154,20 +154,20 @@ impl World {
     }
 
     fn see_collected(&mut self, before: &Before, now: Time) -> Result<(), String> {
-        let Some(snapshot) = &before.snapshot else {
-            return Err("a snapshot was collected that did not exist".into());
+        let Some(version) = &before.version else {
+            return Err("a version was collected that did not exist".into());
         };
-        let inode = snapshot.inode;
-        if snapshot.owned
+        let inode = version.inode;
+        if version.owned
             && !self.oracle.names.is_linked(inode)
             && let Some(entry) = self.oracle.names.place(inode)
         {
             return Err(format!("{inode} is collected and has the name {entry:?}"));
         }
-        let age_ms = now.ms_since(snapshot.removed_steady);
+        let age_ms = now.ms_since(version.removed_steady);
         // Where versions count, the collector saw enough newer ones; some may have come back since.
         if age_ms < self.oracle.keep_ms_min && !self.oracle.versions_count {
-            return Err(format!("a snapshot was collected after {age_ms} ms"));
+            return Err(format!("a version was collected after {age_ms} ms"));
         }
         Ok(())
     }
@@ -225,8 +225,8 @@ impl World {
 
     fn see_policy(&mut self, dir: InodeId, policy: &Policy) {
         match policy {
-            Policy::Snapshot(snapshot) => {
-                self.oracle.versions_count |= snapshot.keep_versions.is_some();
+            Policy::Retention(version) => {
+                self.oracle.versions_count |= version.keep_versions.is_some();
             }
             Policy::Extent(_)
             | Policy::Class(_)

@@ -13,12 +13,12 @@ mod conversion;
 mod edits;
 mod effect;
 mod files;
-mod healing;
 mod heartbeats;
 mod leader;
 mod names;
 mod reads;
 mod registry;
+mod repair;
 mod shards;
 mod totals;
 mod transactions;
@@ -94,7 +94,7 @@ pub struct Oracle {
     pub(crate) policies: BTreeMap<(InodeId, PolicyKind), Policy>,
     /// Whether any policy ever limited the number of versions.
     pub(crate) versions_count: bool,
-    /// Snapshots live at least this long, unless a policy says less.
+    /// Old versions live at least this long, unless a policy says less.
     pub keep_ms_min: u64,
     /// Whether the plan allows such limits.
     pub(crate) versions_may_count: bool,

@@ -93,7 +93,7 @@ impl Names {
     }
 
     /// Adds a name to a file.
-    pub fn add_name(
+    pub fn hard_link(
         &mut self,
         source: &EntryName,
         entry: &EntryName,

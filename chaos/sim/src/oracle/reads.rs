@@ -37,20 +37,20 @@ impl World {
             }
             | ShardQuery::Stat { .. }
             | ShardQuery::ReadLink { .. }
-            | ShardQuery::Snapshots { .. }
+            | ShardQuery::Versions { .. }
             | ShardQuery::ListSorted(_)
             | ShardQuery::VisitTransients { .. }
             | ShardQuery::VisitDirectories { .. }
-            | ShardQuery::VisitSnapshotDirectories { .. }
+            | ShardQuery::VisitVersionDirectories { .. }
             | ShardQuery::VisitFiles { .. }
             | ShardQuery::VisitGarbage { .. }
             | ShardQuery::Owners { .. }
             | ShardQuery::FilesOnService { .. }
             | ShardQuery::Usage
             | ShardQuery::TestLock { .. }
-            | ShardQuery::Audit { .. }
+            | ShardQuery::Fsck { .. }
             | ShardQuery::Tree { .. }
-            | ShardQuery::AuditTrees { .. } => Ok(()),
+            | ShardQuery::FsckTrees { .. } => Ok(()),
         };
         if let Err(what) = seen {
             self.violate(|| {
@@ -233,7 +233,7 @@ impl World {
         let Ok(ShardReply::Directory(info)) = answer else {
             return Ok(());
         };
-        let first = (dir, PolicyKind::Snapshot);
+        let first = (dir, PolicyKind::Retention);
         let last = (dir, PolicyKind::Durability);
         let expected = self.oracle.policies.range(first..=last);
         if expected.map(|(_, policy)| policy).eq(&info.policies) {

@@ -60,8 +60,8 @@ impl World {
             Ok(reply) => reply,
             Err(refusal) => return self.see_refusal(&effect, refusal),
         };
-        let linked = match reply {
-            ShardReply::Linked(NewDentry { inode, created }) => {
+        let published = match reply {
+            ShardReply::Published(NewDentry { inode, created }) => {
                 self.oracle.created.insert(*inode, *created);
                 Ok(*inode)
             }
@@ -95,14 +95,14 @@ impl World {
                 }
                 let created = |inode: Option<InodeId>| self.oracle.created.get(&inode?).copied();
                 if let (Some(old), Some(new)) =
-                    (created(names.get(&entry)), created(linked.clone().ok()))
+                    (created(names.get(&entry)), created(published.clone().ok()))
                     && new < old
                 {
                     return Err(format!("a version of {new} has replaced one of {old}"));
                 }
                 names.reserved.retain(|_, holder| Some(*holder) != writer);
                 names.make_way(&entry, replace)?;
-                let inode = linked?;
+                let inode = published?;
                 names.enter(&entry, inode)?;
                 if names.places(inode).len() > 1 {
                     self.oracle.created.remove(&inode); // each name has a time of its own
@@ -123,7 +123,7 @@ impl World {
                     }
                     names.make_way(&entry, Replace::Files)?;
                 }
-                names.add_name(&source, &entry, file)
+                names.hard_link(&source, &entry, file)
             }
             OnNames::Reserves { entry, writer } => {
                 names.reserved.retain(|_, holder| *holder != writer);

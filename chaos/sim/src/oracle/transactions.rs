@@ -32,7 +32,7 @@ impl World {
             CdcCommand::StepDone { transaction, .. } => {
                 self.see_step(*transaction, before.step.as_ref(), &answer)
             }
-            CdcCommand::RepairParent { .. } => Err("nobody repairs anything here".into()),
+            CdcCommand::FixParent { .. } => Err("nobody fixes anything here".into()),
             CdcCommand::Refuse { .. } => Err("metadata has space here".into()),
         };
         if let Err(what) = seen {
@@ -65,7 +65,7 @@ impl World {
                 Ok(())
             }
             CdcAnswer::Finished { request, outcome } => self.see_outcome(*request, outcome),
-            CdcAnswer::Overloaded | CdcAnswer::Ignored | CdcAnswer::Repaired(_) => Ok(()),
+            CdcAnswer::Overloaded | CdcAnswer::Ignored | CdcAnswer::Fixed(_) => Ok(()),
         }
     }
 
@@ -116,7 +116,7 @@ impl World {
             CdcAnswer::Running(_)
             | CdcAnswer::Overloaded
             | CdcAnswer::Ignored
-            | CdcAnswer::Repaired(_) => Ok(()),
+            | CdcAnswer::Fixed(_) => Ok(()),
         }
     }
 
@@ -170,7 +170,7 @@ impl World {
                 target,
             } => {
                 self.oracle.created.remove(file); // each name has a time of its own
-                names.add_name(source, target, *file)
+                names.hard_link(source, target, *file)
             }
         }
     }
@@ -268,7 +268,7 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         // Steps that prepare or undo.
         ShardChange::CreateDirectory { .. }
         | ShardChange::AbandonDirectory { .. }
-        | ShardChange::LinkDirectory { .. }
+        | ShardChange::AttachDirectory { .. }
         | ShardChange::LockDentry { .. }
         | ShardChange::DetachDirectory { .. }
         | ShardChange::ReviveDirectory { .. }
@@ -287,17 +287,17 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::CreateFile { .. }
         | ShardChange::Symlink { .. }
         | ShardChange::KeepAlive { .. }
-        | ShardChange::Scrap { .. }
+        | ShardChange::Abort { .. }
         | ShardChange::Unlink { .. }
-        | ShardChange::AddName { .. }
+        | ShardChange::HardLink { .. }
         | ShardChange::Rename { .. }
         | ShardChange::SetAttributes { .. }
         | ShardChange::SetPolicy { .. }
         | ShardChange::ClearPolicy { .. }
         | ShardChange::DestroyTransient { .. }
-        | ShardChange::CollectSnapshot { .. }
+        | ShardChange::CollectVersion { .. }
         | ShardChange::BeginCollect { .. }
-        | ShardChange::ScrapForeign { .. }
+        | ShardChange::AbortForeign { .. }
         | ShardChange::RemoveDirectory { .. }
         | ShardChange::GarbageErased { .. }
         | ShardChange::CreateWithExtent { .. }
@@ -309,11 +309,11 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::ReserveName { .. }
         | ShardChange::SetXattr { .. }
         | ShardChange::RemoveXattr { .. }
-        | ShardChange::Repair(_)
+        | ShardChange::Fix(_)
         | ShardChange::ReportTrees { .. }
         | ShardChange::SettleTrees { .. }
         | ShardChange::AdvanceTime(_)
-        | ShardChange::BeginHeal { .. }
+        | ShardChange::BeginRepair { .. }
         | ShardChange::DropReference(_)
         | ShardChange::ReportReferences(_)
         | ShardChange::AssignToHdd(_)
@@ -329,6 +329,6 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::WatchFiles(_)
         | ShardChange::AllowLongLeases(_)
         | ShardChange::SettleReferences(_)
-        | ShardChange::FinishHeal { .. } => false,
+        | ShardChange::FinishRepair { .. } => false,
     }
 }

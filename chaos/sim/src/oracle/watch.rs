@@ -2,8 +2,8 @@
 
 use eggs_cdc::{CdcCommand, NextStep, next_step};
 use eggs_proto::shard::{
-    CollectSnapshot, LockDentry, ReleaseDentry, SettleDirectory, ShardChange, ShardQuery,
-    ShardReply, Snapshot,
+    CollectVersion, LockDentry, OldVersion, ReleaseDentry, SettleDirectory, ShardChange,
+    ShardQuery, ShardReply,
 };
 use eggs_proto::{GroupId, RequestId, Time};
 use eggs_shard::QueryContext;
@@ -17,8 +17,8 @@ pub(crate) struct Before {
     pub log_time: Time,
     /// The step of the transaction that the command is about.
     pub step: Option<NextStep>,
-    /// The snapshot that the command is about.
-    pub snapshot: Option<Snapshot>,
+    /// The old version that the command is about.
+    pub version: Option<OldVersion>,
 }
 
 impl World {
@@ -28,7 +28,7 @@ impl World {
         let mut before = Before {
             log_time: group.clock().log_time,
             step: None,
-            snapshot: None,
+            version: None,
         };
         match &proposal.known {
             Known::Cdc(CdcCommand::StepDone {
@@ -42,12 +42,10 @@ impl World {
                 before.step = reported.or_else(|| next_step(&group.state, *transaction).ok()?);
             }
             Known::Shard { change, .. } => {
-                before.snapshot = snapshot_of(id, &group.state, change);
+                before.version = version_of(id, &group.state, change);
             }
             Known::Cdc(
-                CdcCommand::Begin { .. }
-                | CdcCommand::RepairParent { .. }
-                | CdcCommand::Refuse { .. },
+                CdcCommand::Begin { .. } | CdcCommand::FixParent { .. } | CdcCommand::Refuse { .. },
             )
             | Known::Registry(_) => {}
         }
@@ -145,13 +143,13 @@ pub(crate) fn step_label(change: &ShardChange) -> String {
     }
 }
 
-/// The snapshot that a change is going to collect.
-fn snapshot_of(
+/// The old version that a change is going to collect.
+fn version_of(
     id: GroupId,
     state: &eggs_machine::MemoryStore,
     change: &ShardChange,
-) -> Option<Snapshot> {
-    let ShardChange::CollectSnapshot(CollectSnapshot { dir, key, .. }) = change else {
+) -> Option<OldVersion> {
+    let ShardChange::CollectVersion(CollectVersion { dir, key, .. }) = change else {
         return None;
     };
     let context = QueryContext {
@@ -159,14 +157,14 @@ fn snapshot_of(
         origin: eggs_proto::hello::PeerRole::Server,
         now: Time(0),
     };
-    let query = ShardQuery::Snapshots {
+    let query = ShardQuery::Versions {
         dir: *dir,
         after: None,
         limit: eggs_proto::LIST_ENTRIES_MAX,
     };
     match eggs_shard::answer_query(id.shard()?, state, &context, &query) {
-        Ok(Ok(ShardReply::Snapshots { snapshots, .. })) => {
-            snapshots.into_iter().find(|snapshot| snapshot.key == *key)
+        Ok(Ok(ShardReply::Versions { versions, .. })) => {
+            versions.into_iter().find(|version| version.key == *key)
         }
         Ok(_) | Err(_) => None,
     }

@@ -4,7 +4,7 @@
 
 use std::fmt::{self, Display};
 
-use eggs_client::Intent;
+use eggs_client::RunMode;
 use eggs_proto::LIST_ENTRIES_MAX;
 use eggs_proto::shard::DiscardUnnamed;
 use serde::Serialize;
@@ -30,9 +30,9 @@ pub struct SweepReport {
 ///
 /// # Errors
 /// Fails if a group has no leader, or a disk stops answering during the search. A retry is safe.
-pub async fn sweep_blocks(session: &AdminSession, mode: Intent) -> AdminResult<SweepReport> {
+pub async fn sweep_blocks(session: &AdminSession, mode: RunMode) -> AdminResult<SweepReport> {
     let (mut search, mut report) = (BlockSearch::new(session).await?, SweepReport::default());
-    report.applied = mode == Intent::Do;
+    report.applied = mode == RunMode::Do;
     while let Some(plans) = search.plan_next_round().await? {
         for (shard, plan) in plans {
             report.blocks += plan.unnamed.len();

@@ -1,8 +1,8 @@
 //! Fixes findings. Needs the cluster secret, because servers refuse these changes to clients.
 
 use eggs_client::{Client, ClientError};
-use eggs_proto::audit::{Finding, RepairStep, ShardRepair};
 use eggs_proto::cdc::{CdcRequest, EntryName};
+use eggs_proto::fsck::{Finding, FixStep, ShardFix};
 use eggs_proto::shard::{
     DirectoryOutcome, JobProgress, ReleaseAction, ReleaseDentry, ReviveDirectory, SettleDirectory,
     ShardChange, ShardReply,
@@ -18,25 +18,25 @@ const LOST_AND_FOUND: &[u8] = b"lost+found";
 /// Fails if a server refuses a step. The servers check each step again, so a retry, or a finding
 /// that has resolved itself, does no harm.
 pub async fn fix_finding(client: &Client, finding: &Finding) -> Result<(), ClientError> {
-    for step in &finding.repair {
+    for step in &finding.fix {
         apply_step(client, step).await?;
     }
     Ok(())
 }
 
-async fn apply_step(client: &Client, step: &RepairStep) -> Result<(), ClientError> {
+async fn apply_step(client: &Client, step: &FixStep) -> Result<(), ClientError> {
     match step.clone() {
-        RepairStep::Shard(repair) => fix_shard(client, repair).await,
-        RepairStep::Parent { dir, known, parent } => {
-            let request = CdcRequest::RepairParent { dir, known, parent };
+        FixStep::Shard(fix) => fix_shard(client, fix).await,
+        FixStep::Parent { dir, known, parent } => {
+            let request = CdcRequest::FixParent { dir, known, parent };
             client.call_cdc(&request).await
         }
-        RepairStep::Adopt {
+        FixStep::Adopt {
             inode,
             parent,
             known,
         } => adopt_orphan(client, inode, parent, known).await,
-        RepairStep::Unlock {
+        FixStep::Unlock {
             name: EntryName { dir, name },
             transaction,
         } => {
@@ -49,13 +49,13 @@ async fn apply_step(client: &Client, step: &RepairStep) -> Result<(), ClientErro
             };
             client.shard_change(dir.shard(), release).await.map(drop)
         }
-        // No transaction has the number 0. The next audit finds its bar, and ends it.
-        RepairStep::Revive { dir } => {
+        // No transaction has the number 0. The next fsck finds its bar, and ends it.
+        FixStep::Revive { dir } => {
             let transaction = TransactionId(0);
             let revive = ReviveDirectory { dir, transaction };
             client.shard_change(dir.shard(), revive).await.map(drop)
         }
-        RepairStep::Unbar { dir, transaction } => {
+        FixStep::Unbar { dir, transaction } => {
             let outcome = DirectoryOutcome::Attached;
             let settle = SettleDirectory {
                 dir,
@@ -67,15 +67,15 @@ async fn apply_step(client: &Client, step: &RepairStep) -> Result<(), ClientErro
     }
 }
 
-async fn fix_shard(client: &Client, mut repair: ShardRepair) -> Result<(), ClientError> {
-    let shard = repair.shard();
+async fn fix_shard(client: &Client, mut fix: ShardFix) -> Result<(), ClientError> {
+    let shard = fix.shard();
     loop {
-        let next = repair.continuation();
-        let change = ShardChange::Repair(repair);
+        let next = fix.continuation();
+        let change = ShardChange::Fix(fix);
         match (client.shard_change(shard, change).await?, next) {
-            (ShardReply::Done | ShardReply::Linked { .. }, _)
+            (ShardReply::Done | ShardReply::Published { .. }, _)
             | (ShardReply::Progress(JobProgress { finished: true }), _) => return Ok(()),
-            (ShardReply::Progress(_), Some(next)) => repair = next,
+            (ShardReply::Progress(_), Some(next)) => fix = next,
             _unexpected => {
                 let what = format!("shard {shard}");
                 return Err(ClientError::Protocol { what });
@@ -93,21 +93,21 @@ async fn adopt_orphan(
 ) -> Result<(), ClientError> {
     let dir = open_lost_and_found(client).await?;
     if let Some(parent) = parent {
-        let request = CdcRequest::RepairParent {
+        let request = CdcRequest::FixParent {
             dir: inode,
             known,
             parent: Some(dir),
         };
         client.call_cdc::<()>(&request).await?;
-        let repair = ShardRepair::Parent {
+        let fix = ShardFix::Parent {
             dir: inode,
             known: parent,
             parent: dir,
         };
-        fix_shard(client, repair).await?;
+        fix_shard(client, fix).await?;
     }
     let name = Name::new(format!("#{:016x}", inode.get()))?;
-    fix_shard(client, ShardRepair::Adopt { dir, name, inode }).await
+    fix_shard(client, ShardFix::Adopt { dir, name, inode }).await
 }
 
 async fn open_lost_and_found(client: &Client) -> Result<InodeId, ClientError> {

@@ -2,7 +2,7 @@
 //!
 //! One *pass* reads every shard page by page, and then the coordinator. Findings within one page
 //! are certain. Findings that span pages or shards count only if several passes report exactly the
-//! same (`eggs-audit`).
+//! same (`eggs-fsck`).
 
 mod fix;
 mod pass;
@@ -32,7 +32,7 @@ pub async fn check_file_system(
     let result = check_metadata(client, only_shard).await?;
     let mut report = FsckReport::new(&result, mode);
     for (finding, entry) in result.findings.iter().zip(&mut report.findings) {
-        if mode == FsckMode::Fix && !finding.repair.is_empty() {
+        if mode == FsckMode::Fix && !finding.fix.is_empty() {
             entry.record_fix(fix_finding(client, finding).await);
         }
     }
@@ -46,7 +46,7 @@ pub(crate) async fn fix_until_clean(client: &Client) -> AdminResult<FsckReport> 
     let (mut fixed, mut rounds) = (Vec::new(), 0);
     loop {
         let (result, fixed_before) = (check_metadata(client, None).await?, fixed.len());
-        for finding in result.findings.iter().filter(|it| !it.repair.is_empty()) {
+        for finding in result.findings.iter().filter(|it| !it.fix.is_empty()) {
             // A fix may fail until another one is done. The last check shows what is left.
             if rounds < FIX_ROUNDS_MAX && fix_finding(client, finding).await.is_ok() {
                 fixed.push(report::describe_fix(finding));

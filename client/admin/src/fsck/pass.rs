@@ -5,12 +5,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_audit::{Join, LOOKS, ScratchSpace, ShardJoin, Suspects};
 use eggs_client::Client;
-use eggs_proto::audit::{AuditPage, CdcAuditPage, Finding, TreeAuditPage};
+use eggs_fsck::{Join, LOOKS, ScratchSpace, ShardJoin, Suspects};
 use eggs_proto::cdc::CdcRequest;
+use eggs_proto::fsck::{CdcFsckPage, Finding, FsckPage, TreeFsckPage};
 use eggs_proto::shard::ShardQuery;
-use eggs_proto::{AUDIT_RECORDS_MAX, LIST_ENTRIES_MAX, ShardId};
+use eggs_proto::{FSCK_RECORDS_MAX, LIST_ENTRIES_MAX, ShardId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 
@@ -62,7 +62,7 @@ pub(super) async fn check_metadata(
     while passes < LOOKS && (suspects.has_unconfirmed() || !result.unverified.is_empty()) {
         if passes > 0 {
             tokio::time::sleep(PASS_INTERVAL).await;
-            page_records = AUDIT_RECORDS_MAX;
+            page_records = FSCK_RECORDS_MAX;
         }
         let is_across = suspects.has_unconfirmed() && only_shard.is_none();
         let pass = CheckPass {
@@ -113,9 +113,9 @@ impl CheckPass<'_> {
     async fn read_shard(&self, shard: ShardId) -> AdminResult<Vec<Finding>> {
         let (mut join, mut after, limit) = (ShardJoin::new(SCRATCH), None, self.page_records);
         loop {
-            let query = ShardQuery::Audit { after, limit };
+            let query = ShardQuery::Fsck { after, limit };
             let page = self.client.shard_query(shard, query).await;
-            let mut page: AuditPage = page.context(ACTION)?;
+            let mut page: FsckPage = page.context(ACTION)?;
             self.record_page(shard, &mut page);
             after = page.next.take();
             join = sort_off_thread(move || join.add_page(page).map(|()| join)).await?;
@@ -131,7 +131,7 @@ impl CheckPass<'_> {
         sort_off_thread(finish).await
     }
 
-    fn record_page(&self, shard: ShardId, page: &mut AuditPage) {
+    fn record_page(&self, shard: ShardId, page: &mut FsckPage) {
         let mut result = self.result.lock();
         result.findings.extend(page.findings.drain(..));
         result.checked.inodes += page.inodes.len();
@@ -146,9 +146,9 @@ impl CheckPass<'_> {
     async fn read_trees(&self, shard: ShardId, join: &SharedJoin) -> AdminResult<()> {
         let (mut after, limit) = (None, LIST_ENTRIES_MAX);
         loop {
-            let query = ShardQuery::AuditTrees { after, limit };
+            let query = ShardQuery::FsckTrees { after, limit };
             let page = self.client.shard_query(shard, query).await;
-            let (page, join): (TreeAuditPage, _) = (page.context(ACTION)?, join.clone());
+            let (page, join): (TreeFsckPage, _) = (page.context(ACTION)?, join.clone());
             after = page.next;
             sort_off_thread(move || join.lock().add_trees(page)).await?;
             if after.is_none() {
@@ -160,8 +160,8 @@ impl CheckPass<'_> {
     async fn read_coordinator(&self, join: &SharedJoin) -> AdminResult<()> {
         let (mut after, limit) = (None, LIST_ENTRIES_MAX);
         loop {
-            let request = CdcRequest::Audit { after, limit };
-            let page: CdcAuditPage = self.client.call_cdc(&request).await.context(ACTION)?;
+            let request = CdcRequest::Fsck { after, limit };
+            let page: CdcFsckPage = self.client.call_cdc(&request).await.context(ACTION)?;
             after = page.parents.last().map(|(dir, _)| *dir);
             let (more, join) = (page.more && after.is_some(), join.clone());
             sort_off_thread(move || join.lock().add_cdc(page)).await?;

@@ -4,7 +4,7 @@ use std::fmt::{self, Display};
 
 use eggs_client::ClientError;
 use eggs_proto::ShardId;
-use eggs_proto::audit::{Finding, RepairStep, ShardRepair};
+use eggs_proto::fsck::{Finding, FixStep, ShardFix};
 use serde::Serialize;
 
 use super::pass::{CheckResult, CheckedCounts};
@@ -47,10 +47,10 @@ pub(super) struct FindingReport {
     name: Option<String>,
     block: Option<String>,
     service: Option<String>,
-    repairable: bool,
-    repair: Vec<String>,
-    repaired: bool,
-    repair_error: Option<String>,
+    fixable: bool,
+    fix: Vec<String>,
+    fixed: bool,
+    fix_error: Option<String>,
     #[serde(skip)]
     location: String,
 }
@@ -70,7 +70,7 @@ impl FsckReport {
 
     /// Returns `Degraded` if a finding was not fixed.
     pub fn verdict(&self) -> ReportVerdict {
-        ReportVerdict::Degraded.when(self.findings.iter().any(|finding| !finding.repaired))
+        ReportVerdict::Degraded.when(self.findings.iter().any(|finding| !finding.fixed))
     }
 }
 
@@ -94,17 +94,17 @@ impl FindingReport {
             name: entry.map(|entry| entry.name.to_string()),
             block: block.map(|block| block.to_string()),
             service: service.map(|service| service.to_string()),
-            repairable: !finding.repair.is_empty(),
-            repair: finding.repair.iter().map(show_step).collect(),
-            repaired: false,
-            repair_error: None,
+            fixable: !finding.fix.is_empty(),
+            fix: finding.fix.iter().map(show_step).collect(),
+            fixed: false,
+            fix_error: None,
             location: show_list(location.iter().flatten()),
         }
     }
 
     pub(super) fn record_fix(&mut self, result: Result<(), ClientError>) {
-        self.repaired = result.is_ok();
-        self.repair_error = result.err().map(|error| error.to_string());
+        self.fixed = result.is_ok();
+        self.fix_error = result.err().map(|error| error.to_string());
     }
 }
 
@@ -120,12 +120,12 @@ impl Display for FsckReport {
                 writeln!(f, "    found: {}", finding.detail)?;
             }
             writeln!(f, "    affects: {}", finding.affects)?;
-            match &finding.repair_error {
+            match &finding.fix_error {
                 Some(why) => writeln!(f, "    not fixed: {why}")?,
-                None if finding.repaired => writeln!(f, "    fixed")?,
-                None if !finding.repairable => writeln!(f, "    cannot be fixed automatically")?,
+                None if finding.fixed => writeln!(f, "    fixed")?,
+                None if !finding.fixable => writeln!(f, "    cannot be fixed automatically")?,
                 None if self.mode == FsckMode::DryRun => {
-                    for step in &finding.repair {
+                    for step in &finding.fix {
                         writeln!(f, "    would {step}")?;
                     }
                 }
@@ -154,53 +154,53 @@ impl Display for FsckReport {
 
 pub(super) fn describe_fix(finding: &Finding) -> String {
     let report = FindingReport::new(finding);
-    format!("settled {}: {}", report.code, report.repair.join("; "))
+    format!("settled {}: {}", report.code, report.fix.join("; "))
 }
 
-fn show_step(step: &RepairStep) -> String {
+fn show_step(step: &FixStep) -> String {
     match step {
-        RepairStep::Shard(step) => show_shard_step(step),
-        RepairStep::Parent { dir, parent, .. } => match parent {
+        FixStep::Shard(step) => show_shard_step(step),
+        FixStep::Parent { dir, parent, .. } => match parent {
             Some(parent) => format!("set the parent of {dir} to {parent} in the coordinator"),
             None => format!("remove {dir} from the coordinator"),
         },
-        RepairStep::Adopt { inode, .. } => format!("give {inode} a name in /lost+found"),
-        RepairStep::Unlock { name, transaction } => {
+        FixStep::Adopt { inode, .. } => format!("give {inode} a name in /lost+found"),
+        FixStep::Unlock { name, transaction } => {
             let (dir, name) = (name.dir, show_name(&name.name));
             format!("release the lock of transaction {transaction} on {name} in {dir}")
         }
-        RepairStep::Revive { dir } => format!("undo the removal of {dir}"),
-        RepairStep::Unbar { dir, transaction } => {
+        FixStep::Revive { dir } => format!("undo the removal of {dir}"),
+        FixStep::Unbar { dir, transaction } => {
             format!("release the directory lock of transaction {transaction} on {dir}")
         }
     }
 }
 
-fn show_shard_step(step: &ShardRepair) -> String {
+fn show_shard_step(step: &ShardFix) -> String {
     match step {
-        ShardRepair::Directory { dir } => format!("recount the entries of {dir}"),
-        ShardRepair::File { file } => format!("recount the extents of {file}"),
-        ShardRepair::ServiceIndex { service, file } => format!("reindex {file} for disk {service}"),
-        ShardRepair::DeadlineIndex { file, .. } => format!("reindex the deadline of {file}"),
-        ShardRepair::Owners { file, owners } => format!("record {} names of {file}", owners.len()),
-        ShardRepair::Parent { dir, parent, .. } => format!("set the parent of {dir} to {parent}"),
-        ShardRepair::Adopt { inode, dir, .. } => format!("give {inode} a name in {dir}"),
-        ShardRepair::Recount { shard, .. } => format!("recount the usage of shard {shard}"),
-        ShardRepair::GoOn { inode } => format!("continue the recount of {inode}"),
-        ShardRepair::ForgetReport { dir, child } => format!("reset the report of {child} in {dir}"),
-        ShardRepair::InodeDates { inode } => format!("reset the future timestamps of {inode}"),
-        ShardRepair::NameDates { dir, name } => {
+        ShardFix::Directory { dir } => format!("recount the entries of {dir}"),
+        ShardFix::File { file } => format!("recount the extents of {file}"),
+        ShardFix::ServiceIndex { service, file } => format!("reindex {file} for disk {service}"),
+        ShardFix::DeadlineIndex { file, .. } => format!("reindex the deadline of {file}"),
+        ShardFix::Owners { file, owners } => format!("record {} names of {file}", owners.len()),
+        ShardFix::Parent { dir, parent, .. } => format!("set the parent of {dir} to {parent}"),
+        ShardFix::Adopt { inode, dir, .. } => format!("give {inode} a name in {dir}"),
+        ShardFix::Recount { shard, .. } => format!("recount the usage of shard {shard}"),
+        ShardFix::GoOn { inode } => format!("continue the recount of {inode}"),
+        ShardFix::ForgetReport { dir, child } => format!("reset the report of {child} in {dir}"),
+        ShardFix::InodeDates { inode } => format!("reset the future timestamps of {inode}"),
+        ShardFix::NameDates { dir, name } => {
             format!("reset the future dates of {} in {dir}", show_name(name))
         }
-        ShardRepair::NameIndex { shard, .. } => format!("reindex a name on shard {shard}"),
-        ShardRepair::ReportAgain { dir } => format!("resend the totals of {dir} to its parent"),
-        ShardRepair::Carry { dir, name } => {
+        ShardFix::NameIndex { shard, .. } => format!("reindex a name on shard {shard}"),
+        ShardFix::ReportAgain { dir } => format!("resend the totals of {dir} to its parent"),
+        ShardFix::Carry { dir, name } => {
             format!("refresh the attributes of {} in {dir}", show_name(name))
         }
-        ShardRepair::EndName { owner, .. } => {
+        ShardFix::EndName { owner, .. } => {
             format!("remove {} from {}", show_name(owner.name()), owner.dir())
         }
-        ShardRepair::References { file, foreign, .. } => {
+        ShardFix::References { file, foreign, .. } => {
             format!("record {} names of {file} on other shards", foreign.len())
         }
     }
@@ -208,7 +208,7 @@ fn show_shard_step(step: &ShardRepair) -> String {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::audit::FindingCode;
+    use eggs_proto::fsck::FindingCode;
     use eggs_proto::{InodeId, InodeKind};
     use serde_json::json;
 
@@ -216,16 +216,16 @@ mod tests {
 
     fn report(mode: FsckMode) -> FsckReport {
         let file = InodeId::new(InodeKind::File, ShardId(3), 1);
-        let repair = RepairStep::Shard(ShardRepair::File { file });
+        let fix = FixStep::Shard(ShardFix::File { file });
         let derived = Finding::new(FindingCode::FileCounts, "1 kept, 2 found").with_inode(file);
         let lost = Finding::new(FindingCode::ExtentGap, "").with_inode(file);
         let result = CheckResult {
-            findings: [derived.with_fix(repair), lost].into(),
+            findings: [derived.with_fix(fix), lost].into(),
             unverified: vec![ShardId(9)],
             ..CheckResult::default()
         };
         let mut report = FsckReport::new(&result, mode);
-        report.findings.sort_by_key(|finding| !finding.repairable);
+        report.findings.sort_by_key(|finding| !finding.fixable);
         report
     }
 
@@ -239,10 +239,10 @@ mod tests {
         assert_eq!(first["code"], "file-counts");
         assert_eq!(first["inode"], "0x10000000000103");
         assert_eq!(
-            (&first["repairable"], &first["repaired"]),
+            (&first["fixable"], &first["fixed"]),
             (&json!(true), &json!(true))
         );
-        assert_eq!(shown["findings"][1]["repairable"], false);
+        assert_eq!(shown["findings"][1]["fixable"], false);
         assert_eq!(shown["unverified_shards"], json!([9]));
     }
 

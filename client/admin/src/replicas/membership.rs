@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use eggs_client::{Client, ClientError, Intent};
+use eggs_client::{Client, ClientError, RunMode};
 use eggs_cluster::moves::Move;
 use eggs_cluster::{GroupError, MoveProgress};
 use eggs_proto::meta::MetaRequest;
@@ -98,7 +98,7 @@ pub async fn replace_process(
 ///
 /// # Errors
 /// `Incomplete` if a move exceeds the session's group timeout. A retry is safe.
-pub async fn balance_replicas(session: &AdminSession, mode: Intent) -> AdminResult<ChangeReceipt> {
+pub async fn balance_replicas(session: &AdminSession, mode: RunMode) -> AdminResult<ChangeReceipt> {
     let mut report = fetch_replicas(&session.client, None).await?;
     report.nodes.retain(|server| server.answers);
     let running: BTreeSet<_> = report.nodes.iter().map(|server| server.node).collect();
@@ -114,7 +114,7 @@ pub async fn balance_replicas(session: &AdminSession, mode: Intent) -> AdminResu
         groups.retain(|_, voters| voters.iter().all(|voter| voter.role() == role));
         moves.extend(plan_balance(&groups, &hosts));
     }
-    if mode == Intent::Plan || moves.is_empty() {
+    if mode == RunMode::Plan || moves.is_empty() {
         return Ok(describe_plan(&moves));
     }
     // The planner has checked the hosts, with knowledge of the earlier moves.

@@ -24,7 +24,7 @@ pub struct FileReport {
     parent: String,
     /// The number of old versions in a directory.
     #[serde(skip_serializing_if = "Option::is_none")]
-    snapshots: Option<u64>,
+    versions: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     extents: Option<Vec<ExtentReport>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -94,7 +94,7 @@ impl DiskLocation {
 impl FileReport {
     /// Describes the inode that `path` has resolved to.
     pub async fn fetch(client: &Client, path: &str, found: &Resolved) -> Result<Self, ClientError> {
-        let (mut snapshots, mut extents, mut policies) = (None, None, None);
+        let (mut versions, mut extents, mut policies) = (None, None, None);
         match found.inode.kind() {
             InodeKind::File => {
                 let (all, map) = (client.extents(found.inode).await?, client.map());
@@ -102,7 +102,7 @@ impl FileReport {
                 policies = Some(PolicyReport::fetch(client, found.parent).await?);
             }
             InodeKind::Directory => {
-                snapshots = Some(client.directory_info(found.inode).await?.snapshots);
+                versions = Some(client.directory_info(found.inode).await?.versions);
                 policies = Some(PolicyReport::fetch(client, found.inode).await?);
             }
             InodeKind::Symlink => {}
@@ -112,7 +112,7 @@ impl FileReport {
             inode: InodeReport::fetch(client, found.attributes).await?,
             shard: found.inode.shard().0,
             parent: found.parent.to_string(),
-            snapshots,
+            versions,
             extents,
             policies,
         })
@@ -164,9 +164,9 @@ impl Display for FileReport {
         let mut facts = TextTable::new("|");
         facts.add_row(&[&"path", &self.path]);
         self.inode.add_facts(&mut facts);
-        if let Some(snapshots) = self.snapshots {
+        if let Some(versions) = self.versions {
             facts.add_row(&[&"parent", &self.parent]);
-            facts.add_row(&[&"snapshots", &snapshots]);
+            facts.add_row(&[&"versions", &versions]);
         }
         facts.fmt(f)?;
         for extent in self.extents.iter().flatten() {

@@ -1,7 +1,7 @@
 //! The versions of a path, and the old versions in a directory.
 
 use eggs_client::{Client, ClientError, OptionalResult as _, Versions, was_shown};
-use eggs_proto::shard::{Snapshot, SnapshotKind};
+use eggs_proto::shard::{OldVersion, VersionKind};
 use eggs_proto::{InodeId, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::Serialize;
@@ -39,7 +39,7 @@ struct VersionFacts {
 }
 
 impl VersionFacts {
-    fn old(old: &Snapshot, created_ms: Time) -> Self {
+    fn old(old: &OldVersion, created_ms: Time) -> Self {
         let kind = show_kind(old.inode.kind(), 0);
         Self {
             created_ms,
@@ -52,7 +52,7 @@ impl VersionFacts {
             state: match (old.collecting, old.owned) {
                 (true, _) => "being collected",
                 (false, _) if old.kind.is_marker() => "delete marker",
-                (false, true) if old.kind == SnapshotKind::Discarded => "discarded",
+                (false, true) if old.kind == VersionKind::Discarded => "discarded",
                 (false, true) if !was_shown(old) => "kept, never shown",
                 (false, true) => "kept",
                 (false, false) => "moved away",
@@ -131,8 +131,8 @@ pub struct NamedVersion {
     facts: VersionFacts,
 }
 
-impl From<Snapshot> for NamedVersion {
-    fn from(old: Snapshot) -> Self {
+impl From<OldVersion> for NamedVersion {
+    fn from(old: OldVersion) -> Self {
         Self {
             name: old.key.name.to_string(),
             facts: VersionFacts::old(&old, old.key.created),
@@ -154,15 +154,15 @@ impl ReportRow for NamedVersion {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{SnapshotKey, SnapshotKind};
+    use eggs_proto::shard::{VersionKey, VersionKind};
     use eggs_proto::{InodeKind, Name, NameHash, ShardId};
 
     use super::*;
 
     #[test]
     fn history_row_shows_times_kind_and_state() {
-        let snapshot = Snapshot {
-            key: SnapshotKey {
+        let version = OldVersion {
+            key: VersionKey {
                 hash: NameHash(1),
                 name: Name::new("f").unwrap(),
                 created: Time(1_795_359_845_007),
@@ -173,9 +173,9 @@ mod tests {
             owned: true,
             collecting: true,
             reference: None,
-            kind: SnapshotKind::Version,
+            kind: VersionKind::Version,
         };
-        let facts = VersionFacts::old(&snapshot, snapshot.key.created);
+        let facts = VersionFacts::old(&version, version.key.created);
         let report = TableReport(vec![SizedVersion { facts, size: None }]);
         let shown = report.to_string().lines().nth(1).unwrap().to_owned();
         let times = "2026-11-22T15:04:05.007Z  2026-11-22T15:04:06.000Z  file";
@@ -191,18 +191,18 @@ mod tests {
         );
         assert_eq!(json["collecting"], true);
         let of_kind = |kind, owned| {
-            let old = Snapshot {
+            let old = OldVersion {
                 kind,
                 owned,
                 collecting: false,
-                ..snapshot.clone()
+                ..version.clone()
             };
             let row = VersionFacts::old(&old, Time(0));
             (row.kind, row.state)
         };
-        let marker = of_kind(SnapshotKind::NullMarker, false);
+        let marker = of_kind(VersionKind::NullMarker, false);
         assert_eq!(marker, ("marker", "delete marker"));
-        let discarded = of_kind(SnapshotKind::Discarded, true);
+        let discarded = of_kind(VersionKind::Discarded, true);
         assert_eq!(discarded, ("file", "discarded"));
     }
 }

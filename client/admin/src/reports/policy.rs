@@ -44,7 +44,7 @@ impl EffectivePolicy {
     fn new(policy: Policy, dir: InodeId, set_on: Option<InodeId>) -> Self {
         let (name, text) = show_policy(&policy);
         let value = match &policy {
-            Policy::Snapshot(policy) => to_value(policy),
+            Policy::Retention(policy) => to_value(policy),
             Policy::Extent(policy) => to_value(&policy.rows),
             Policy::Class(policy) => to_value(policy),
             Policy::Stripe(policy) => to_value(policy),
@@ -165,7 +165,7 @@ async fn scan_shard(client: &Client, shard: ShardId) -> Result<OwnPolicies, Clie
 /// Name and value of a policy.
 pub fn show_policy(policy: &Policy) -> (&'static str, String) {
     match policy {
-        Policy::Snapshot(policy) => {
+        Policy::Retention(policy) => {
             let keep = policy.keep_ms.map_or("forever".to_owned(), show_span);
             let versions = policy
                 .keep_versions
@@ -174,7 +174,7 @@ pub fn show_policy(policy: &Policy) -> (&'static str, String) {
             if policy.versioned {
                 text += ", S3 versions until they are deleted";
             }
-            ("snapshot", text)
+            ("retention", text)
         }
         Policy::Extent(policy) => {
             let rows = policy.rows.iter();
@@ -241,7 +241,7 @@ mod tests {
         assert_eq!(
             shown,
             [
-                "snapshot: keep 1d",
+                "retention: keep 1d",
                 "extent: 64K=1+4,1M=4+4,20M=10+4",
                 "class: flash up to 1M, then HDD",
                 "stripe: 1M",

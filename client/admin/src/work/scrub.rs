@@ -186,8 +186,8 @@ impl RunningScrub<'_> {
                 break;
             };
             // The list at the end shows what has failed, and the collector tries again.
-            let healed = self.client.heal_extent(file, &extent, &[*index]).await;
-            repaired += healed.map_or(0, |healed| healed.blocks);
+            let rebuilt = self.client.repair_extent(file, &extent, &[*index]).await;
+            repaired += rebuilt.map_or(0, |rebuilt| rebuilt.blocks);
         }
         Ok(repaired)
     }

@@ -37,5 +37,5 @@ async fn create_link(client: &Client, args: &LinkArgs) -> Result<(), ClientError
     }
     let source = resolve_name(client, &args.target).await?;
     let file = client.lookup(source.dir, &source.name).await?.inode;
-    client.add_name(source, new, file).await
+    client.hard_link(source, new, file).await
 }

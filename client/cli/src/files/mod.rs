@@ -58,7 +58,7 @@ pub(crate) enum FileVerb {
     Quota(QuotaVerb),
     #[command(subcommand)]
     Xattr(xattr::XattrVerb),
-    Snapshots(versions::VersionsArgs),
+    Versions(versions::VersionsArgs),
     History(history::HistoryArgs),
     Undelete(undelete::UndeleteArgs),
     Du(du::UsageArgs),
@@ -99,7 +99,7 @@ impl FileVerb {
             Self::Retention(args) => retention::run(context, args).await,
             Self::Quota(args) => quota::run(context, args).await,
             Self::Xattr(args) => xattr::run(context, args).await,
-            Self::Snapshots(args) => versions::run(context, args).await,
+            Self::Versions(args) => versions::run(context, args).await,
             Self::History(args) => history::run(context, args).await,
             Self::Undelete(args) => undelete::run(context, args).await,
             Self::Du(args) => du::run(context, args).await,

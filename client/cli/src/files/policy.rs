@@ -10,7 +10,7 @@ use eggs_admin::reports::policy::{PolicyReport, list_policies};
 use eggs_client::PathContext as _;
 use eggs_proto::{
     AgePolicy, ClassPolicy, DurabilityPolicy, EditPolicy, ExtentPolicy, ExtentRow, InlinePolicy,
-    Policy, PolicyKind, SHARD_COUNT, Scheme, SnapshotPolicy, StripePolicy,
+    Policy, PolicyKind, RetentionPolicy, SHARD_COUNT, Scheme, StripePolicy,
 };
 
 use crate::context::VerbContext;
@@ -47,7 +47,7 @@ pub(crate) enum PolicyVerb {
 }
 
 const KINDS: &[(&str, PolicyKind)] = &[
-    ("snapshot", PolicyKind::Snapshot),
+    ("retention", PolicyKind::Retention),
     ("extent", PolicyKind::Extent),
     ("class", PolicyKind::Class),
     ("stripe", PolicyKind::Stripe),
@@ -69,7 +69,7 @@ const DURABILITIES: &[(&str, DurabilityPolicy)] = &[
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum PolicyValue {
     /// How long old versions are kept. Shortening the retention needs the cluster secret.
-    Snapshot {
+    Retention {
         /// How long to keep a version after its removal or replacement, such as 10s, 5m, 12h, 30d
         /// or `forever`.
         #[arg(long, value_parser = parse_period, default_value = "forever")]
@@ -131,8 +131,8 @@ type PolicyPeriod = Option<u64>;
 impl PolicyVerb {
     pub(super) const fn changes_retention(&self) -> bool {
         match self {
-            Self::Set { policy, .. } => matches!(policy, PolicyValue::Snapshot { .. }),
-            Self::Clear { kind, .. } => matches!(kind, PolicyKind::Snapshot),
+            Self::Set { policy, .. } => matches!(policy, PolicyValue::Retention { .. }),
+            Self::Clear { kind, .. } => matches!(kind, PolicyKind::Retention),
             Self::List | Self::Get { .. } => false,
         }
     }
@@ -177,7 +177,7 @@ pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
 impl From<PolicyValue> for Policy {
     fn from(value: PolicyValue) -> Self {
         match value {
-            PolicyValue::Snapshot { keep, versions } => Self::Snapshot(SnapshotPolicy {
+            PolicyValue::Retention { keep, versions } => Self::Retention(RetentionPolicy {
                 keep_ms: keep,
                 keep_versions: versions,
                 versioned: false,

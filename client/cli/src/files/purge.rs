@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use eggs_admin::format::time::{PointInTime, parse_when, show_log_ms};
 use eggs_client::{Client, ClientError, PathCause, PathContext as _};
-use eggs_proto::shard::{BeginCollect, Snapshot};
+use eggs_proto::shard::{BeginCollect, OldVersion};
 use eggs_proto::{InodeId, Refusal, Time};
 use serde::Serialize;
 
@@ -72,7 +72,7 @@ pub(super) async fn run(context: &VerbContext, args: PurgeArgs) -> VerbResult {
 async fn choose_versions(
     client: &Client,
     args: &PurgeArgs,
-) -> Result<Vec<(InodeId, Snapshot)>, ClientError> {
+) -> Result<Vec<(InodeId, OldVersion)>, ClientError> {
     let time = args.version.map(|when| when.to_time(SystemTime::now()));
     let mut chosen = Vec::new();
     for place in client.path_history(args.path.as_bytes()).await? {
@@ -87,7 +87,7 @@ async fn choose_versions(
         chosen.extend(owned.map(|old| (versions.entry.dir, old.clone())));
     }
     if chosen.is_empty() {
-        return Err(Refusal::NoSnapshot.into());
+        return Err(Refusal::NoVersion.into());
     }
     chosen.retain(|(_, old)| !old.inode.is_directory());
     if chosen.is_empty() {

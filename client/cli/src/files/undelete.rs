@@ -9,9 +9,9 @@ use std::time::SystemTime;
 use eggs_admin::format::show_printable;
 use eggs_admin::format::time::{PointInTime, parse_when, show_log_ms};
 use eggs_client::{
-    ClientError, Intent, PathContext as _, PathError, PathVersions, TreeOptions, Versions,
+    ClientError, PathContext as _, PathError, PathVersions, RunMode, TreeOptions, Versions,
 };
-use eggs_proto::shard::{Replace, Snapshot};
+use eggs_proto::shard::{OldVersion, Replace};
 use eggs_proto::{InodeId, Name, Time};
 use serde::Serialize;
 
@@ -51,9 +51,9 @@ pub(super) async fn run(context: &VerbContext, args: UndeleteArgs) -> VerbResult
     let options = TreeOptions {
         deleted_after: args.deleted_after.map(|when| when.to_time(now)),
         intent: if args.dry_run {
-            Intent::Plan
+            RunMode::Plan
         } else {
-            Intent::Do
+            RunMode::Do
         },
     };
     let places = client.path_history(path.as_bytes()).await;
@@ -84,8 +84,8 @@ pub(super) async fn run(context: &VerbContext, args: UndeleteArgs) -> VerbResult
         Replace::Never
     };
     let outcome = match options.intent {
-        Intent::Plan => Ok(version.inode),
-        Intent::Do => client.undelete_path(place, version, &name, replace).await,
+        RunMode::Plan => Ok(version.inode),
+        RunMode::Do => client.undelete_path(place, version, &name, replace).await,
     };
     let path = with_last_name(path, &name);
     job.report_version(&path, version, outcome.map(drop))?;
@@ -111,14 +111,18 @@ fn choose_among(
     places: &[PathVersions],
     at: Option<Time>,
     since: Option<Time>,
-) -> Option<(&PathVersions, &Snapshot)> {
+) -> Option<(&PathVersions, &OldVersion)> {
     let oldest_first = places.iter().rev();
     let each = oldest_first.filter_map(|it| Some((it, choose_version(&it.versions, at, since)?)));
     each.max_by_key(|(_, version)| version.removed)
 }
 
 /// Chooses the version to restore. Without a time, it is the one that was removed last.
-fn choose_version(versions: &Versions, at: Option<Time>, since: Option<Time>) -> Option<&Snapshot> {
+fn choose_version(
+    versions: &Versions,
+    at: Option<Time>,
+    since: Option<Time>,
+) -> Option<&OldVersion> {
     let chosen = match at {
         None => versions.newest_kept(),
         Some(time) => versions.set_aside_at(time).or(versions.old_at(time)),
@@ -185,7 +189,7 @@ impl UndeleteJob<'_> {
     fn report_version(
         &mut self,
         path: &str,
-        version: &Snapshot,
+        version: &OldVersion,
         outcome: Result<(), ClientError>,
     ) -> Result<(), VerbFailure> {
         let report = RestoredVersion {
@@ -195,8 +199,8 @@ impl UndeleteJob<'_> {
             removed_ms: version.removed,
             outcome: match (&outcome, self.options.intent) {
                 (Err(_), _) => "failed",
-                (Ok(()), Intent::Do) => "restored",
-                (Ok(()), Intent::Plan) => "would restore",
+                (Ok(()), RunMode::Do) => "restored",
+                (Ok(()), RunMode::Plan) => "would restore",
             },
             error: outcome.as_ref().err().map(ToString::to_string),
         };
@@ -227,7 +231,7 @@ impl UndeleteJob<'_> {
 #[cfg(test)]
 mod tests {
     use eggs_proto::cdc::EntryName;
-    use eggs_proto::shard::{Dentry, SnapshotKey, SnapshotKind};
+    use eggs_proto::shard::{Dentry, VersionKey, VersionKind};
     use eggs_proto::{InodeKind, NameHash, ShardId};
 
     use super::*;
@@ -236,8 +240,8 @@ mod tests {
     fn versions(old: &[(u64, u64)], current: Option<InodeId>) -> Versions {
         let name = Name::new("f").unwrap();
         let inode = InodeId::new(InodeKind::File, ShardId(0), 1);
-        let snapshot = |(created, removed): &(u64, u64)| Snapshot {
-            key: SnapshotKey {
+        let version = |(created, removed): &(u64, u64)| OldVersion {
+            key: VersionKey {
                 hash: NameHash(1),
                 name: name.clone(),
                 created: Time(*created),
@@ -248,7 +252,7 @@ mod tests {
             owned: true,
             collecting: false,
             reference: None,
-            kind: SnapshotKind::Version,
+            kind: VersionKind::Version,
         };
         Versions {
             entry: EntryName {
@@ -260,7 +264,7 @@ mod tests {
                 created: Time(100),
                 attributes: None,
             }),
-            old: old.iter().map(snapshot).collect(),
+            old: old.iter().map(version).collect(),
         }
     }
 
@@ -307,7 +311,7 @@ mod tests {
     #[test]
     fn a_marker_is_never_chosen() {
         let mut all = versions(&[(1, 5), (5, 5)], None);
-        (all.old[1].kind, all.old[1].owned) = (SnapshotKind::Marker, false);
+        (all.old[1].kind, all.old[1].owned) = (VersionKind::Marker, false);
         assert_eq!(chosen(&all, None, None), Some(1));
         assert_eq!(all.set_aside_at(Time(5)), None);
     }

@@ -1,4 +1,4 @@
-//! The verb `eggscli snapshots`.
+//! The verb `eggscli versions`.
 
 use std::ffi::OsString;
 

@@ -142,11 +142,11 @@ impl From<RpcError> for OrderFailure {
 impl From<VerbFailure> for OrderFailure {
     fn from(failure: VerbFailure) -> Self {
         match failure {
-            VerbFailure::Said {
+            VerbFailure::Message {
                 exit: ExitStatus::Unreachable,
                 sentence,
             } => Self(Errno::HOSTUNREACH, sentence),
-            VerbFailure::Said { sentence, .. } => Self(Errno::ACCESS, sentence),
+            VerbFailure::Message { sentence, .. } => Self(Errno::ACCESS, sentence),
             VerbFailure::BrokenPipe => Self(Errno::PIPE, "the output is closed".into()),
         }
     }

@@ -1,4 +1,4 @@
-//! `clock status|repair`.
+//! `clock status|fix`.
 
 use eggs_admin::AdminSession;
 use eggs_admin::clock::{check_clocks, reset_future_dates};
@@ -12,7 +12,7 @@ pub(crate) enum ClockVerb {
     Status,
     /// Reset future timestamps to the present, after the clocks of all hosts were ahead. Needs the
     /// cluster secret.
-    Repair {
+    Fix {
         /// Change the timestamps. Without this option, only count them.
         #[arg(long)]
         apply: bool,
@@ -26,9 +26,7 @@ impl ClockVerb {
                 let report = check_clocks(&admin.client).await?;
                 format.print_with_status(&report, report.verdict().into())
             }
-            Self::Repair { apply } => {
-                format.print(&reset_future_dates(admin, run_mode(apply)).await?)
-            }
+            Self::Fix { apply } => format.print(&reset_future_dates(admin, run_mode(apply)).await?),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Argument values that several operator verbs share.
 
 use eggs_admin::format::size::parse_size;
-use eggs_client::Intent;
+use eggs_client::RunMode;
 use eggs_proto::settings::BYTE_RATE_MIN;
 
 /// A limit per second. `None` removes the limit.
@@ -18,6 +18,6 @@ pub(super) fn parse_bandwidth(text: &str, unset: &str) -> Result<RateArgument, S
 }
 
 /// Without its confirming option, a verb is a dry run.
-pub(super) const fn run_mode(apply: bool) -> Intent {
-    if apply { Intent::Do } else { Intent::Plan }
+pub(super) const fn run_mode(apply: bool) -> RunMode {
+    if apply { RunMode::Do } else { RunMode::Plan }
 }

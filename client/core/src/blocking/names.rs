@@ -70,7 +70,7 @@ impl BlockingClient {
         })
     }
 
-    /// Deletes a file or symlink, which becomes a snapshot.
+    /// Deletes a file or symlink, which becomes an old version.
     ///
     /// # Errors
     /// `IsDirectory`. Also the [common errors](crate::blocking#errors). A retry after a time-out
@@ -85,7 +85,7 @@ impl BlockingClient {
         })
     }
 
-    /// Removes an empty directory, which becomes a snapshot.
+    /// Removes an empty directory, which becomes an old version.
     ///
     /// # Errors
     /// `NotEmpty`. Also the [common errors](crate::blocking#errors). A retry is safe, but fails

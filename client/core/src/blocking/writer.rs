@@ -20,7 +20,7 @@ const APPEND_BYTES: usize = 16 << 20;
 /// What to do with an existing file of the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
-    /// Replace it. The new file keeps owner and permissions. The old one becomes a snapshot.
+    /// Replace it. The new file keeps owner and permissions. The old one becomes an old version.
     Replace,
     /// Fail with `Exists`, at once or when the new file is published.
     New,
@@ -73,7 +73,7 @@ impl GrowingFile {
                     Err(ClientError::Refused(Refusal::Exists)) => {
                         client.lookup(*dir, name).await?.inode
                     }
-                    linked => linked?.inode,
+                    published => published?.inode,
                 }
             }
         };
@@ -293,8 +293,8 @@ impl BlockingWriter {
     /// Uploads the rest, and makes the complete file visible to all clients.
     ///
     /// # Errors
-    /// As [`FileWriter::publish_as`] or [`Client::append`], and [`BlockingError::Forked`]. Writing the
-    /// file again is safe, except that [`OpenMode::Append`] may add the bytes twice.
+    /// As [`FileWriter::publish_as`] or [`Client::append`], and [`BlockingError::Forked`]. Writing
+    /// the file again is safe, except that [`OpenMode::Append`] may add the bytes twice.
     pub fn publish(mut self) -> Result<InodeId, BlockingError> {
         let connection = self.client.connection()?;
         let writer = open_writer(&mut self.writer)?;
@@ -305,8 +305,8 @@ impl BlockingWriter {
 fn open_writer(
     writer: &mut Option<ProcessBound<WrittenFile>>,
 ) -> Result<&mut WrittenFile, BlockingError> {
-    let scrapped = ClientError::Closed(ClosedReason::Scrapped);
-    let writer = writer.as_mut().ok_or(scrapped)?;
+    let aborted = ClientError::Closed(ClosedReason::Aborted);
+    let writer = writer.as_mut().ok_or(aborted)?;
     writer.get_mut().ok_or(BlockingError::Forked)
 }
 

@@ -1,7 +1,7 @@
 //! Keys of cached content.
 //!
 //! The key is a hash of all metadata that determine the bytes of an extent: file, offset, size,
-//! layout, and the checksums of its data blocks. Healing and draining change none of them. Ids
+//! layout, and the checksums of its data blocks. Repair and draining change none of them. Ids
 //! alone would not do, because a restored or another cluster assigns them again.
 
 use eggs_proto::{Extent, ExtentBody, InodeId};
@@ -84,12 +84,12 @@ mod tests {
         let file = InodeId::ROOT;
         let name = |extent: &Extent| ContentKey::for_extent(file, extent).unwrap();
         let first = name(&extent());
-        let mut healed = extent();
-        for block in blocks(&mut healed) {
+        let mut repaired = extent();
+        for block in blocks(&mut repaired) {
             block.block = BlockId(99);
             block.service = BlockServiceId(98);
         }
-        assert_eq!(name(&healed), first);
+        assert_eq!(name(&repaired), first);
         let mut other = extent();
         blocks(&mut other)[1].checksum.0 ^= 1;
         let mut longer = extent();

@@ -115,7 +115,7 @@ impl ConversionBatch {
                 .await
             {
                 // The file was removed or replaced after it was listed.
-                Ok(()) | Err(ClientError::Refused(Refusal::NotFound | Refusal::NoSnapshot)) => None,
+                Ok(()) | Err(ClientError::Refused(Refusal::NotFound | Refusal::NoVersion)) => None,
                 Err(error) => Some((*file, error)),
             }
         });

@@ -158,8 +158,8 @@ impl Client {
 
 /// Returns true if the file or its version has ended since a list named it.
 pub(super) const fn is_gone(error: &ClientError) -> bool {
-    use eggs_proto::Refusal::{Changed, NoSnapshot, NotFound};
-    matches!(error, ClientError::Refused(NotFound | NoSnapshot | Changed))
+    use eggs_proto::Refusal::{Changed, NoVersion, NotFound};
+    matches!(error, ClientError::Refused(NotFound | NoVersion | Changed))
 }
 
 impl DamageSearch<'_> {

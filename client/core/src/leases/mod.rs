@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    AddName, CreateFile, CreateSymlink, DiscardVersion, EndDraft, MarkDeleted, NewDentry, Publish,
+    CreateFile, CreateSymlink, DiscardVersion, EndDraft, HardLink, MarkDeleted, NewDentry, Publish,
     PublishTarget, RenameDentry, ShardChange, ShardReply, Touched, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{InodeId, Name, ShardId, Time};
@@ -141,7 +141,7 @@ impl PendingChange<'_> {
                 let state = |name: &Name| states.get(name).copied().unwrap_or(NameState::Unknown);
                 self.update_cache(state, applied.times.last().copied());
             }
-            Ok(ShardReply::Linked(NewDentry { inode, created })) => {
+            Ok(ShardReply::Published(NewDentry { inode, created })) => {
                 let stands = NameState::Inode(*inode, *created);
                 self.update_cache(|_| stands, Some(*created));
             }
@@ -203,7 +203,7 @@ fn affected_names(change: &ShardChange) -> Vec<Name> {
         ShardChange::CreateFile(CreateFile { name, .. })
         | ShardChange::Symlink(CreateSymlink { name, .. })
         | ShardChange::Unlink(UnlinkFile { name, .. })
-        | ShardChange::AddName(AddName { name, .. })
+        | ShardChange::HardLink(HardLink { name, .. })
         | ShardChange::MarkDeleted(MarkDeleted { name, .. })
         | ShardChange::DiscardVersion(DiscardVersion { name, .. })
         | ShardChange::Undelete(UndeleteFile { name, .. }) => vec![name.clone()],

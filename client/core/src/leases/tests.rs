@@ -405,8 +405,8 @@ impl World {
             if !is_lazy {
                 self.send(Event::ChangeAsked(change));
             }
-            let patience = self.now + Duration::from_millis(700);
-            self.at(patience, Event::GivenUp(who, client));
+            let timeout = self.now + Duration::from_millis(700);
+            self.at(timeout, Event::GivenUp(who, client));
         }
     }
 

@@ -27,7 +27,7 @@ impl Client {
         self.run_transaction(operation).await
     }
 
-    /// Removes an empty directory, which becomes a snapshot.
+    /// Removes an empty directory, which becomes an old version.
     ///
     /// # Errors
     /// `NotFound`, `NotDirectory`, `NotEmpty`. Also the [common errors](crate#errors). A retry is
@@ -53,7 +53,7 @@ impl Client {
             .await
     }
 
-    /// Returns what only directories have: parent, own policies and number of snapshots.
+    /// Returns what only directories have: parent, own policies and number of old versions.
     ///
     /// # Errors
     /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.

@@ -41,10 +41,10 @@ impl ExtentSource {
 }
 
 impl Client {
-    /// Returns all extents of a linked file, in order.
+    /// Returns all extents of a published file, in order.
     ///
     /// # Errors
-    /// `NotFound`, `IsDirectory`, `NoSnapshot` if the content is replaced and collected during the
+    /// `NotFound`, `IsDirectory`, `NoVersion` if the content is replaced and collected during the
     /// call. Also the [common errors](crate#errors). A retry is safe.
     pub async fn extents(&self, file: InodeId) -> Result<Vec<Extent>, ClientError> {
         let deadline = self.deadline();

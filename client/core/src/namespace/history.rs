@@ -1,9 +1,9 @@
 //! Versions of one name.
 
-use eggs_proto::shard::{Snapshot, SnapshotKey};
+use eggs_proto::shard::{OldVersion, VersionKey};
 use eggs_proto::{InodeId, Name, Time};
 
-use super::snapshots::SnapshotPage;
+use super::versions::VersionPage;
 use crate::client::Client;
 use crate::error::ClientError;
 
@@ -19,45 +19,46 @@ impl Client {
     /// # Errors
     /// `NotFound` or `NotDirectory` for `dir`. Also the [common errors](crate#errors). A retry is
     /// safe.
-    pub async fn history(&self, dir: InodeId, name: &Name) -> Result<Vec<Snapshot>, ClientError> {
-        let mut versions = Vec::new();
-        let mut after = SnapshotKey {
+    pub async fn history(&self, dir: InodeId, name: &Name) -> Result<Vec<OldVersion>, ClientError> {
+        let mut history = Vec::new();
+        let mut after = VersionKey {
             hash: name.hash_in(dir),
             name: name.clone(),
             created: Time(0),
         };
         loop {
-            let limit = 64 << (versions.len() / 64).min(6);
-            let SnapshotPage { snapshots, more } = self.snapshots(dir, Some(after), limit).await?;
-            let seen = snapshots.len();
-            let same = snapshots
+            let limit = 64 << (history.len() / 64).min(6);
+            let VersionPage { versions, more } =
+                self.list_versions(dir, Some(after), limit).await?;
+            let seen = versions.len();
+            let same = versions
                 .into_iter()
-                .take_while(|snapshot| snapshot.key.name == *name);
-            let before = versions.len();
-            versions.extend(same);
-            let ended = versions.len() - before < seen || !more || versions.len() >= VERSIONS_MAX;
-            match versions.last() {
+                .take_while(|version| version.key.name == *name);
+            let before = history.len();
+            history.extend(same);
+            let ended = history.len() - before < seen || !more || history.len() >= VERSIONS_MAX;
+            match history.last() {
                 Some(last) if !ended => after = last.key.clone(),
                 Some(_) | None => break,
             }
         }
-        versions.sort_by_key(|version| version.removed);
-        Ok(versions)
+        history.sort_by_key(|version| version.removed);
+        Ok(history)
     }
 }
 
 /// Returns true if the version can be restored.
-pub(crate) fn is_kept(version: &Snapshot) -> bool {
+pub(crate) fn is_kept(version: &OldVersion) -> bool {
     version.owned && !version.collecting
 }
 
 /// Returns false for a draft that was set aside, such as the file of a killed writer, and for a
 /// delete marker.
-pub fn was_shown(version: &Snapshot) -> bool {
+pub fn was_shown(version: &OldVersion) -> bool {
     version.key.created != version.removed
 }
 
 /// Returns true if the version had its name at this time.
-pub(crate) fn held_at(version: &Snapshot, time: Time) -> bool {
+pub(crate) fn held_at(version: &OldVersion, time: Time) -> bool {
     version.key.created <= time && time < version.removed
 }

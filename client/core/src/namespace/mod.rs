@@ -1,9 +1,9 @@
 //! Operations on names, one per file.
 
-mod add_name;
 mod attributes;
 mod directory;
 mod extents;
+mod hard_link;
 mod history;
 mod listing;
 mod loan;
@@ -12,7 +12,6 @@ mod lookup;
 mod policy;
 mod quota;
 mod rename;
-mod snapshots;
 mod sorted_listing;
 mod statistics;
 mod symlink;
@@ -20,6 +19,7 @@ mod tree;
 mod undelete;
 mod unlink;
 mod versioning;
+mod versions;
 mod xattr;
 
 pub(crate) use extents::ExtentSource;
@@ -30,6 +30,6 @@ pub(crate) use loan::BorrowedDirectories;
 pub use locks::CommitTurn;
 pub(crate) use policy::PolicyCache;
 pub use rename::RenameEntry;
-pub use snapshots::SnapshotPage;
 pub(crate) use statistics::StatisticsCache;
 pub use statistics::{ClassStatistics, Statistics};
+pub use versions::VersionPage;

@@ -16,7 +16,7 @@ use crate::error::ClientError;
 /// How long cached counters of the shards are valid.
 const FRESH: Duration = Duration::from_secs(10);
 /// Time-out for the counters of one shard. After that, its last known counters count.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of shards to ask concurrently.
 const SHARDS_IN_FLIGHT: usize = 32;
 
@@ -39,7 +39,7 @@ pub struct ClassStatistics {
 pub struct Statistics {
     /// Usage per storage class, without classes that have no disk.
     pub classes: Vec<ClassStatistics>,
-    /// Number of linked files and symlinks, snapshots included.
+    /// Number of published files and symlinks, old versions included.
     pub files: u64,
     /// Number of directories.
     pub directories: u64,
@@ -101,7 +101,7 @@ impl Client {
     }
 
     async fn ask_shards(&self) -> BTreeMap<ShardId, Usage> {
-        let deadline = Deadline::after(self.timeout.min(PATIENCE));
+        let deadline = Deadline::after(self.timeout.min(TIMEOUT));
         let answers = stream::iter(ShardId::all().map(|shard| async move {
             let usage = self.inner.query(shard, ShardQuery::Usage, deadline).await;
             Some((shard, usage.ok()?))

@@ -1,7 +1,7 @@
 //! Restoring old versions.
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
-use eggs_proto::shard::{Replace, Snapshot, UndeleteFile};
+use eggs_proto::shard::{OldVersion, Replace, UndeleteFile};
 use eggs_proto::{InodeId, Name, Refusal};
 
 use crate::client::Client;
@@ -14,14 +14,14 @@ impl Client {
     /// [`Client::undelete_tree`]. It never replaces an existing name.
     ///
     /// # Errors
-    /// `NoSnapshot` if the version is gone or being collected, `Exists` or `IsDirectory` if the
+    /// `NoVersion` if the version is gone or being collected, `Exists` or `IsDirectory` if the
     /// name cannot be replaced, `NotFound` for `dir`, `QuotaExceeded`. Also the
     /// [common errors](crate#errors). A retry is safe, but is refused if the first attempt
     /// succeeded.
     pub async fn undelete(
         &self,
         dir: InodeId,
-        version: &Snapshot,
+        version: &OldVersion,
         name: &Name,
         replace: Replace,
     ) -> Result<(), ClientError> {
@@ -42,10 +42,10 @@ impl Client {
             .run_transaction(CdcOperation::UndeleteDirectory { entry, key, inode })
             .await
         {
-            // The directory itself is gone. The collector is about to remove its snapshot, too.
+            // The directory itself is gone. The collector is about to remove its old version, too.
             Err(ClientError::Refused(Refusal::NotFound)) => {
                 match self.directory_info(inode).await {
-                    Err(error) if error.is_not_found() => Err(Refusal::NoSnapshot.into()),
+                    Err(error) if error.is_not_found() => Err(Refusal::NoVersion.into()),
                     Ok(_) | Err(_) => Err(Refusal::NotFound.into()),
                 }
             }

@@ -21,7 +21,7 @@ impl Client {
     /// A restricted client may discard only markers.
     ///
     /// # Errors
-    /// `NotFound` for the directory, `NoSnapshot` if the name has no such version. Also the
+    /// `NotFound` for the directory, `NoVersion` if the name has no such version. Also the
     /// [common errors](crate#errors). A retry is safe.
     pub async fn discard_version(&self, change: DiscardVersion) -> Result<(), ClientError> {
         self.shard_change(change.dir.shard(), change).await

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::Snapshot;
+use eggs_proto::shard::OldVersion;
 use eggs_proto::{InodeId, Name, Refusal};
 use futures::stream::{self, StreamExt as _};
 
@@ -30,7 +30,7 @@ pub struct WayDirectory {
     /// The directory.
     pub inode: InodeId,
     /// The old version that owns it, if it is removed.
-    pub removed: Option<Snapshot>,
+    pub removed: Option<OldVersion>,
 }
 
 /// The versions of the last name of a path in one directory.

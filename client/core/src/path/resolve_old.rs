@@ -5,7 +5,7 @@
 //! changed.
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{Dentry, ShardQuery, Snapshot};
+use eggs_proto::shard::{Dentry, OldVersion, ShardQuery};
 use eggs_proto::{InodeId, Name, Refusal, Time};
 
 use super::walk::{PathStep, PathWalk};
@@ -21,7 +21,7 @@ pub struct Versions {
     /// The current version, if the name is taken.
     pub current: Option<Dentry>,
     /// Old versions, in the order of their removal.
-    pub old: Vec<Snapshot>,
+    pub old: Vec<OldVersion>,
 }
 
 impl Versions {
@@ -35,19 +35,19 @@ impl Versions {
     }
 
     /// Returns the old version that had the name at this time.
-    pub fn old_at(&self, time: Time) -> Option<&Snapshot> {
+    pub fn old_at(&self, time: Time) -> Option<&OldVersion> {
         self.old.iter().find(|old| held_at(old, time))
     }
 
     /// Returns the draft that was set aside at exactly this time.
-    pub fn set_aside_at(&self, time: Time) -> Option<&Snapshot> {
-        let is_draft = |old: &&Snapshot| !was_shown(old) && !old.kind.is_marker();
+    pub fn set_aside_at(&self, time: Time) -> Option<&OldVersion> {
+        let is_draft = |old: &&OldVersion| !was_shown(old) && !old.kind.is_marker();
         let mut drafts = self.old.iter().filter(is_draft);
         drafts.find(|draft| draft.removed == time)
     }
 
     /// Returns when an old version got the name. Its dentry may have had other content before.
-    pub fn start_of(&self, version: &Snapshot) -> Time {
+    pub fn start_of(&self, version: &OldVersion) -> Time {
         self.last_removal(version.key.created, version.removed)
     }
 
@@ -64,7 +64,7 @@ impl Versions {
     }
 
     /// Returns the restorable version that was removed last.
-    pub fn newest_kept(&self) -> Option<&Snapshot> {
+    pub fn newest_kept(&self) -> Option<&OldVersion> {
         self.old.iter().rev().find(|old| is_kept(old))
     }
 }

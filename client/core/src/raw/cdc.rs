@@ -1,8 +1,8 @@
 //! Requests to the CDC.
 
 use eggs_cluster::GroupCall;
-use eggs_proto::audit::CdcAuditPage;
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, CdcStatus};
+use eggs_proto::fsck::CdcFsckPage;
 use eggs_proto::{Refusal, RequestId, TransactionId};
 
 use super::lock_wait::LockWait;
@@ -62,7 +62,7 @@ impl Client {
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn running_transactions(&self) -> Result<Vec<TransactionId>, ClientError> {
         let (after, limit) = (None, 1);
-        let page: CdcAuditPage = self.call_cdc(&CdcRequest::Audit { after, limit }).await?;
+        let page: CdcFsckPage = self.call_cdc(&CdcRequest::Fsck { after, limit }).await?;
         Ok(page.running.iter().map(|one| one.transaction).collect())
     }
 

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 /// Time-out of one attempt of a query.
 pub(crate) const QUERY_ATTEMPT: Duration = Duration::from_secs(1);
-/// The same for a page of an audit. A busy shard needs seconds for it, and each retry starts anew.
-const AUDIT_ATTEMPT: Duration = Duration::from_secs(12);
+/// The same for a page of fsck. A busy shard needs seconds for it, and each retry starts anew.
+const FSCK_ATTEMPT: Duration = Duration::from_secs(12);
 /// Time-out of one attempt of a change.
 pub(crate) const CHANGE_ATTEMPT: Duration = Duration::from_secs(3);
 /// Time-out of a request about replicas.

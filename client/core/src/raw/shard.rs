@@ -11,7 +11,7 @@ use eggs_proto::{GroupId, InodeId, Refusal, ShardId};
 
 use super::lock_wait::LockWait;
 use super::subject::subject_of;
-use super::{AUDIT_ATTEMPT, CHANGE_ATTEMPT, QUERY_ATTEMPT};
+use super::{CHANGE_ATTEMPT, FSCK_ATTEMPT, QUERY_ATTEMPT};
 use crate::ReadFrom;
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
@@ -79,15 +79,11 @@ impl Inner {
         query: ShardQuery,
         deadline: Deadline,
     ) -> Result<ShardReply, ClientError> {
-        let is_audit = matches!(
+        let is_fsck = matches!(
             query,
-            ShardQuery::Audit { .. } | ShardQuery::AuditTrees { .. }
+            ShardQuery::Fsck { .. } | ShardQuery::FsckTrees { .. }
         );
-        let attempt = if is_audit {
-            AUDIT_ATTEMPT
-        } else {
-            QUERY_ATTEMPT
-        };
+        let attempt = if is_fsck { FSCK_ATTEMPT } else { QUERY_ATTEMPT };
         let holder = subject_of(&query).and_then(|dir| self.borrowed.holder(dir));
         let place = subject_of(&query).and_then(|file| self.place_of(file));
         let (replica, route) = match (holder, self.config.read_from) {
@@ -189,16 +185,16 @@ pub(crate) fn unexpected_reply(shard: ShardId) -> ClientError {
     }
 }
 
-/// Answers a recall, and waits for the next one. Returns `None` if none comes within `patience`.
+/// Answers a recall, and waits for the next one. Returns `None` if none comes within `timeout`.
 pub(crate) async fn poll_recall(
     cluster: &ClusterClient,
     shard: ShardId,
     request: RecallRequest,
-    patience: Duration,
+    timeout: Duration,
     deadline: Deadline,
 ) -> Result<Option<RecallId>, ClientError> {
     let request = ShardRequest::AwaitRecall(request);
-    let call = GroupCall::to_shard(&ShardCall { shard, request }, 2 * patience);
+    let call = GroupCall::to_shard(&ShardCall { shard, request }, 2 * timeout);
     match cluster.call_group(&call, deadline).await? {
         ShardReply::Recall(recall) => Ok(recall),
         _other => Err(unexpected_reply(shard)),

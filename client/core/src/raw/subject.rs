@@ -9,7 +9,7 @@ pub(super) fn subject_of(query: &ShardQuery) -> Option<InodeId> {
         ShardQuery::Lookup { dir, .. }
         | ShardQuery::List { dir, .. }
         | ShardQuery::Directory { dir }
-        | ShardQuery::Snapshots { dir, .. }
+        | ShardQuery::Versions { dir, .. }
         | ShardQuery::Walk { dir, .. }
         | ShardQuery::Tree { dir } => Some(*dir),
         ShardQuery::ListSorted(listing) => Some(listing.dir),
@@ -22,12 +22,12 @@ pub(super) fn subject_of(query: &ShardQuery) -> Option<InodeId> {
         | ShardQuery::Owners { file } => Some(*file),
         ShardQuery::VisitTransients { .. }
         | ShardQuery::VisitDirectories { .. }
-        | ShardQuery::VisitSnapshotDirectories { .. }
+        | ShardQuery::VisitVersionDirectories { .. }
         | ShardQuery::VisitFiles { .. }
         | ShardQuery::VisitGarbage { .. }
         | ShardQuery::FilesOnService { .. }
         | ShardQuery::Usage
-        | ShardQuery::Audit { .. }
-        | ShardQuery::AuditTrees { .. } => None,
+        | ShardQuery::Fsck { .. }
+        | ShardQuery::FsckTrees { .. } => None,
     }
 }

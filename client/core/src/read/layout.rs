@@ -1,6 +1,6 @@
 //! Cached extents of one open file.
 //!
-//! The bytes of a version never change. But healing and draining move blocks, and appends merge the
+//! The bytes of a version never change. But repair and draining move blocks, and appends merge the
 //! last extents. So the client can drop or refresh what it knows.
 //!
 //! **Invariant:** the client refreshes a layout at most once per [`REFRESH_PAUSE`]. The old one is
@@ -21,7 +21,7 @@ use crate::namespace::ExtentSource;
 
 /// Maximum number of cached extents per open file.
 const EXTENTS_MAX: usize = 4096;
-/// Pause between two refreshes. Healing a reported block takes about as long.
+/// Pause between two refreshes. Repair a reported block takes about as long.
 const REFRESH_PAUSE: Duration = Duration::from_secs(10);
 /// Time-out of a refresh.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);

@@ -34,5 +34,5 @@ pub(crate) use latencies::ReadLatency;
 pub use reader::FileReader;
 pub(crate) use rebuild::RebuildSource;
 pub use rebuild::RebuiltBlock;
-pub use seek::Sought;
+pub use seek::SeekTarget;
 pub(crate) use segments::SHARE_BYTES;

@@ -68,7 +68,7 @@ struct FileSource {
 }
 
 impl Client {
-    /// Opens a linked file for reading.
+    /// Opens a published file for reading.
     ///
     /// # Errors
     /// `NotFound`, `IsDirectory`, `Invalid` for a symlink. Also the [common errors](crate#errors).
@@ -80,7 +80,7 @@ impl Client {
     /// Opens one version of a file.
     ///
     /// # Errors
-    /// As [`Client::open`], and `NoSnapshot` if the version was collected. A retry is safe.
+    /// As [`Client::open`], and `NoVersion` if the version was collected. A retry is safe.
     pub async fn open_version(
         &self,
         file: InodeId,
@@ -204,7 +204,7 @@ impl FileReader {
     ///
     /// # Errors
     /// [`ClientError::TooFewBlocks`] if too few disks are reachable, [`ClientError::Damaged`] if
-    /// parity cannot repair the damage, `NotFound` or `NoSnapshot` if this version was collected.
+    /// parity cannot repair the damage, `NotFound` or `NoVersion` if this version was collected.
     /// Also the [common errors](crate#errors). A retry is safe.
     pub async fn read_at(&self, offset: u64, len: usize) -> Result<Bytes, ClientError> {
         let source = &self.source;

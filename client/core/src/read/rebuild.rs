@@ -1,4 +1,4 @@
-//! Rebuilding whole blocks of an extent, for healing and draining.
+//! Rebuilding whole blocks of an extent, for repair and draining.
 //!
 //! The client copies a block from a decommissioned disk while that disk is readable: one read
 //! instead of `D`. It decodes other blocks from the rest of the extent. As a last resort it also

@@ -7,7 +7,7 @@ use crate::error::ClientError;
 
 /// What [`FileReader::seek`] looks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sought {
+pub enum SeekTarget {
     /// Stored bytes.
     Data,
     /// A range of zeros without storage. The end of the file counts as a hole.
@@ -21,22 +21,22 @@ impl FileReader {
     /// for every 64 extents that it passes.
     ///
     /// # Errors
-    /// `NotFound` or `NoSnapshot` if this version was collected. Also the
+    /// `NotFound` or `NoVersion` if this version was collected. Also the
     /// [common errors](crate#errors). A retry is safe.
-    pub async fn seek(&self, offset: u64, sought: Sought) -> Result<Option<u64>, ClientError> {
+    pub async fn seek(&self, offset: u64, sought: SeekTarget) -> Result<Option<u64>, ClientError> {
         let size = self.size();
         let mut at = offset;
         while at < size {
             let extent = self.extent_at(at).await?;
             let found = match extent.body {
-                ExtentBody::Hole => Sought::Hole,
-                ExtentBody::Inline(_) | ExtentBody::Blocks { .. } => Sought::Data,
+                ExtentBody::Hole => SeekTarget::Hole,
+                ExtentBody::Inline(_) | ExtentBody::Blocks { .. } => SeekTarget::Data,
             };
             if found == sought {
                 return Ok(Some(at));
             }
             at = extent.end();
         }
-        Ok((sought == Sought::Hole && offset < size).then_some(size))
+        Ok((sought == SeekTarget::Hole && offset < size).then_some(size))
     }
 }

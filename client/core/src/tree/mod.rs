@@ -17,5 +17,5 @@ pub use copy::{
 };
 pub use error::{OptionalResult, PathCause, PathContext, PathError};
 pub use remove::{EntryPath, RemovalCounts};
-pub use undelete::{Intent, TreeOptions, Undeleted, push_if_newest};
+pub use undelete::{RunMode, TreeOptions, Undeleted, push_if_newest};
 pub use walk::{TreeEntry, TreeWalk};

@@ -1,6 +1,6 @@
 //! The listings of a directory as streams, which fetch one page at a time.
 
-use eggs_proto::shard::{Dentry, ListEntry, Snapshot};
+use eggs_proto::shard::{Dentry, ListEntry, OldVersion};
 use eggs_proto::{Attributes, InodeId, LIST_ENTRIES_MAX};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 
@@ -39,12 +39,12 @@ impl Client {
         }
     }
 
-    /// Streams all old versions of [`Client::snapshots`]. The stream ends after an error.
-    pub fn stream_old_versions(&self, dir: InodeId) -> ItemStream<'_, Snapshot> {
+    /// Streams all old versions of [`Client::versions`]. The stream ends after an error.
+    pub fn stream_old_versions(&self, dir: InodeId) -> ItemStream<'_, OldVersion> {
         join_pages(move |after| async move {
-            let page = self.snapshots(dir, after, LIST_ENTRIES_MAX).await?;
-            let last = page.snapshots.last().filter(|_| page.more);
-            Ok((last.map(|last| last.key.clone()), page.snapshots))
+            let page = self.list_versions(dir, after, LIST_ENTRIES_MAX).await?;
+            let last = page.versions.last().filter(|_| page.more);
+            Ok((last.map(|last| last.key.clone()), page.versions))
         })
     }
 }

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use eggs_proto::shard::{Replace, Snapshot};
+use eggs_proto::shard::{OldVersion, Replace};
 use eggs_proto::{InodeId, Name, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
@@ -22,7 +22,7 @@ const IN_FLIGHT: usize = 32;
 
 /// Whether to change anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Intent {
+pub enum RunMode {
     /// Restore the versions.
     Do,
     /// Only report what would be restored.
@@ -35,7 +35,7 @@ pub struct Undeleted {
     /// Path relative to the start directory, without a leading `/`.
     pub path: Vec<u8>,
     /// The version.
-    pub version: Snapshot,
+    pub version: OldVersion,
     /// Whether it was restored.
     pub outcome: Result<(), ClientError>,
 }
@@ -46,13 +46,13 @@ pub struct TreeOptions {
     /// Restore only what was deleted at this time or later.
     pub deleted_after: Option<Time>,
     /// Whether to change anything.
-    pub intent: Intent,
+    pub intent: RunMode,
 }
 
 /// What a directory has, and what can be restored into it.
 struct DirectoryContent {
     /// The newest version of each free name, ordered by hash and name.
-    versions: Vec<Snapshot>,
+    versions: Vec<OldVersion>,
     /// Existing subdirectories.
     directories: BTreeMap<Name, InodeId>,
 }
@@ -85,8 +85,8 @@ impl Client {
             }
             let each = inside.versions.into_iter().map(|version| async {
                 let outcome = match options.intent {
-                    Intent::Plan => Ok(()),
-                    Intent::Do => {
+                    RunMode::Plan => Ok(()),
+                    RunMode::Do => {
                         let name = version.key.name.clone();
                         self.undelete(dir, &version, &name, Replace::Never).await
                     }
@@ -134,7 +134,7 @@ impl Client {
 
 /// Collects the newest restorable version of each name. The versions must arrive in the order of
 /// [`Client::stream_old_versions`], in which those of one name are adjacent.
-pub fn push_if_newest(newest: &mut Vec<Snapshot>, version: Snapshot) {
+pub fn push_if_newest(newest: &mut Vec<OldVersion>, version: OldVersion) {
     match newest
         .last_mut()
         .filter(|last| last.key.name == version.key.name)

@@ -5,7 +5,7 @@
 //! Moving the version would need the former directory under another name. Its other old versions
 //! would then lose their paths.
 
-use eggs_proto::shard::{Replace, Snapshot};
+use eggs_proto::shard::{OldVersion, Replace};
 use eggs_proto::{
     AttributeChange, Attributes, InodeId, InodeKind, Name, NewAttributes, Refusal, XattrMode,
 };
@@ -27,7 +27,7 @@ impl Client {
     pub async fn undelete_path(
         &self,
         place: &PathVersions,
-        version: &Snapshot,
+        version: &OldVersion,
         name: &Name,
         replace: Replace,
     ) -> Result<InodeId, ClientError> {
@@ -56,9 +56,9 @@ impl Client {
             return Err(Refusal::Exists.into());
         }
         let mut writer = self.create(dir, copy_attributes(&old), &name.to_string());
-        let copied = self.link_copy(&mut writer, &old, name, replace).await;
+        let copied = self.publish_copy(&mut writer, &old, name, replace).await;
         if copied.is_err() {
-            let _ = writer.scrap().await; // an abandoned transient file expires anyway
+            let _ = writer.abort().await; // an abandoned transient file expires anyway
         }
         copied
     }
@@ -101,7 +101,7 @@ impl Client {
     }
 
     /// Writes the content and the extended attributes of a file, and publishes the copy.
-    async fn link_copy(
+    async fn publish_copy(
         &self,
         writer: &mut FileWriter,
         old: &Attributes,

@@ -45,7 +45,7 @@ pub(super) struct Chunk {
 
 /// A share of the budget.
 #[derive(Debug)]
-pub(super) struct BudgetShare(OwnedSemaphorePermit);
+pub(super) struct BudgetPermit(OwnedSemaphorePermit);
 
 impl ChunkPool {
     /// Creates a pool with this budget.
@@ -58,13 +58,13 @@ impl ChunkPool {
     }
 
     /// Waits for a share of the budget. Returns `None` after 200 ms.
-    pub(super) async fn reserve_budget(&self, chunks: u32) -> Option<BudgetShare> {
+    pub(super) async fn reserve_budget(&self, chunks: u32) -> Option<BudgetPermit> {
         let share = self.budget.clone().acquire_many_owned(chunks);
-        timeout(WAIT, share).await.ok()?.ok().map(BudgetShare)
+        timeout(WAIT, share).await.ok()?.ok().map(BudgetPermit)
     }
 
     /// Returns an empty chunk that holds the share.
-    pub(super) fn empty_chunk(self: &Arc<Self>, share: Option<BudgetShare>) -> Chunk {
+    pub(super) fn empty_chunk(self: &Arc<Self>, share: Option<BudgetPermit>) -> Chunk {
         let kept = self.kept.lock().pop();
         let bytes = kept.unwrap_or_else(|| vec![0; ALLOCATED_BYTES].into_boxed_slice());
         Chunk {

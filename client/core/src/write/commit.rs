@@ -106,7 +106,7 @@ impl Client {
             let cookie = target.draft.map(|draft| draft.cookie);
             let base = self.open_content(target.file, cookie, None).await?;
             match self.extend(target, &base, bytes).await {
-                Err(ClientError::Refused(Refusal::Changed | Refusal::NoSnapshot))
+                Err(ClientError::Refused(Refusal::Changed | Refusal::NoVersion))
                     if conflicts < CONFLICTS_MAX =>
                 {
                     conflicts += 1;
@@ -244,7 +244,7 @@ impl FileWriter {
 
     /// The shard has taken the transient file over, so dropping the writer must not abort it.
     pub fn disarm_abort(&mut self) {
-        self.closed = Some(ClosedReason::Linked);
+        self.closed = Some(ClosedReason::Published);
         if let Some(uploader) = self.uploader.take() {
             uploader.disarm_abort();
         }

@@ -1,4 +1,4 @@
-//! Stores an extent of a linked file anew, with another scheme or class. For servers (ADR 75).
+//! Stores an extent of a published file anew, with another scheme or class. For servers (ADR 75).
 //!
 //! **Invariant:** the file does not change before the last request, so a conversion may stop
 //! anywhere. The blocks written until then belong to a transient file.

@@ -125,8 +125,8 @@ impl Client {
         shard: ShardId,
         request: RecallRequest,
     ) -> Result<Option<RecallId>, ClientError> {
-        let patience = Duration::from_millis(RECALL_POLL_MS);
+        let timeout = Duration::from_millis(RECALL_POLL_MS);
         let cluster = &self.inner.cluster;
-        poll_recall(cluster, shard, request, patience, self.deadline()).await
+        poll_recall(cluster, shard, request, timeout, self.deadline()).await
     }
 }

@@ -1,4 +1,4 @@
-//! Writing files. A stream of bytes becomes extents, and a visible file when it is linked.
+//! Writing files. A stream of bytes becomes extents, and a visible file when it is published.
 //!
 //! The writer buffers up to one extent of the policy. The uploader, a separate task, encodes each
 //! extent, asks the shard to place its blocks, and stores up to two extents concurrently.
@@ -9,7 +9,7 @@
 //!
 //! **Invariant:** one task adds the extents of a file, in order.
 //!
-//! **Invariant:** a transient file is linked or aborted. Dropping the writer aborts it.
+//! **Invariant:** a transient file is published or aborted. Dropping the writer aborts it.
 
 mod chunk_pool;
 mod commit;
@@ -19,8 +19,8 @@ mod encode;
 mod exclusions;
 mod grants;
 mod inode_pool;
-mod link;
 mod piece;
+mod publish;
 mod refill;
 mod rope;
 mod share;
@@ -41,6 +41,6 @@ pub use convert::FileInDirectory;
 pub use draft::SavedDraft;
 pub(crate) use grants::GrantPools;
 pub(crate) use inode_pool::InodePools;
-pub use link::{Linked, Publication};
+pub use publish::{Publication, Published};
 pub(crate) use write_block::write_block;
 pub use writer::FileWriter;

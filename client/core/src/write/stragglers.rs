@@ -13,13 +13,14 @@ use tokio::time::Instant;
 pub(super) enum StragglerAction {
     /// Write the block elsewhere. This costs a metadata change and leaves garbage.
     Move,
-    /// Give up the block. This costs redundancy until it is healed, and healing reads other blocks.
+    /// Give up the block. This costs redundancy until it is repaired, and repair reads other
+    /// blocks.
     GiveUp,
 }
 
 impl StragglerAction {
     /// Returns how long a straggler may take, if the others took `others`.
-    fn patience(self, others: Duration) -> Duration {
+    fn timeout(self, others: Duration) -> Duration {
         let (factor, least) = match self {
             Self::Move => (3, Duration::from_millis(500)),
             Self::GiveUp => (10, Duration::from_secs(2)),
@@ -61,7 +62,7 @@ impl StragglerDetector {
         let Some(took) = known.ok().and_then(|known| *known) else {
             return std::future::pending().await; // the detector was dropped, and this future will be, too
         };
-        tokio::time::sleep_until(began + lead.patience(took)).await;
+        tokio::time::sleep_until(began + lead.timeout(took)).await;
     }
 }
 
@@ -73,15 +74,15 @@ mod tests {
     fn stragglers_get_several_times_as_long_as_the_others_took() {
         let seconds = Duration::from_secs;
         assert_eq!(
-            StragglerAction::Move.patience(Duration::from_millis(1)),
+            StragglerAction::Move.timeout(Duration::from_millis(1)),
             Duration::from_millis(500)
         );
-        assert_eq!(StragglerAction::Move.patience(seconds(2)), seconds(6));
+        assert_eq!(StragglerAction::Move.timeout(seconds(2)), seconds(6));
         assert_eq!(
-            StragglerAction::GiveUp.patience(Duration::from_millis(1)),
+            StragglerAction::GiveUp.timeout(Duration::from_millis(1)),
             seconds(2)
         );
-        assert_eq!(StragglerAction::GiveUp.patience(seconds(2)), seconds(20));
+        assert_eq!(StragglerAction::GiveUp.timeout(seconds(2)), seconds(20));
     }
 
     #[tokio::test]

@@ -7,7 +7,7 @@ impl FileWriter {
     /// Waits until all full extents are durable on their block services. Reports failed uploads.
     ///
     /// Bytes that do not fill an extent stay in memory. Uploading them now would create a small
-    /// extent for good, and no reader could find it before the file is linked.
+    /// extent for good, and no reader could find it before the file is published.
     ///
     /// # Errors
     /// As [`FileWriter::write`]. A failed upload cannot be retried: start a new writer.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use eggs_proto::shard::{
-    CertifyExtent, CreateTransient, CreateWithExtent, ExtentProofs, KeepAlive, NewExtent,
-    NewTransient, PlacedBlock, ScrapTransient, ShardChange, ShardReply, StartedFile,
+    AbortTransient, CertifyExtent, CreateTransient, CreateWithExtent, ExtentProofs, KeepAlive,
+    NewExtent, NewTransient, PlacedBlock, ShardChange, ShardReply, StartedFile,
 };
 use eggs_proto::{Cookie, InodeId, NewAttributes, ShardId};
 use eggs_trace::inherit;
@@ -33,7 +33,7 @@ pub(super) struct NewFile {
 }
 
 impl NewFile {
-    /// Takes a file from the pool of reserved inodes. It gets its attributes when it is linked.
+    /// Takes a file from the pool of reserved inodes. It gets its attributes when it is published.
     pub(super) async fn take_reserved(self) -> Result<Arc<TransientFile>, ClientError> {
         let (file, cookie) = self.client.reserved_file(self.shard, self.dir).await?;
         Ok(TransientFile::new(self.client, file, cookie))
@@ -110,7 +110,7 @@ impl TransientFile {
         self.client.shard_change(self.file.shard(), change).await
     }
 
-    /// Marks the file as linked or aborted, so that dropping it does nothing.
+    /// Marks the file as published or aborted, so that dropping it does nothing.
     pub(super) fn disarm_abort(&self) {
         self.settled.store(true, Ordering::Release);
     }
@@ -125,7 +125,7 @@ impl TransientFile {
     }
 
     /// Aborts the file.
-    pub(super) async fn scrap(&self) -> Result<(), ClientError> {
+    pub(super) async fn abort(&self) -> Result<(), ClientError> {
         self.disarm_abort();
         abort_file(&self.client, self.file, self.cookie).await
     }
@@ -147,6 +147,6 @@ impl Drop for TransientFile {
 }
 
 async fn abort_file(client: &Client, file: InodeId, cookie: Cookie) -> Result<(), ClientError> {
-    let change = ScrapTransient { file, cookie };
+    let change = AbortTransient { file, cookie };
     client.shard_change(file.shard(), change).await
 }

@@ -105,7 +105,7 @@ impl ExtentUploader {
         self.transient.get().ok_or_else(ClientError::shutting_down)
     }
 
-    /// Marks the file as linked.
+    /// Marks the file as published.
     pub(super) fn disarm_abort(&self) {
         if let Some(transient) = self.transient.get() {
             transient.disarm_abort();

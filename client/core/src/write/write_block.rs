@@ -13,7 +13,7 @@ use crate::error::ClientError;
 use crate::raw::block::unexpected_reply;
 
 /// Time-out of a write, plus one second per MiB.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Writes a block and returns its proof. Retries while the service is overloaded.
 pub(crate) async fn write_block(
@@ -23,12 +23,12 @@ pub(crate) async fn write_block(
     deadline: Deadline,
 ) -> Result<MacTag, ClientError> {
     let service = place.facts.service;
-    let patience = PATIENCE + Duration::from_secs((block.len() >> 20) as u64);
+    let wait_max = TIMEOUT + Duration::from_secs((block.len() >> 20) as u64);
     let too_late = || ClientError::Deadline {
         what: format!("block service {service}"),
     };
     let deadline = inner.cluster.with_grace(deadline);
-    let until = Deadline::after(deadline.attempt_timeout(patience).ok_or_else(too_late)?);
+    let until = Deadline::after(deadline.attempt_timeout(wait_max).ok_or_else(too_late)?);
     let request = BlockRequest::Write {
         facts: place.facts,
         expiry: place.expiry,

@@ -23,7 +23,7 @@ const HOLE_BYTES_MIN: u64 = 64 << 10;
 /// Zeros to append at once.
 const ZEROS: [u8; 4096] = [0; 4096];
 
-/// Writes a new file. Bytes are appended, and the file becomes visible when it is linked.
+/// Writes a new file. Bytes are appended, and the file becomes visible when it is published.
 ///
 /// ```no_run
 /// # async fn copy(client: eggs_client::Client, dir: eggs_client::InodeId, attributes: eggs_client::NewAttributes)
@@ -37,8 +37,8 @@ const ZEROS: [u8; 4096] = [0; 4096];
 /// ```
 ///
 /// Dropping the future of [`FileWriter::write`] may leave the first part of its bytes appended;
-/// [`FileWriter::len`] tells how many. After a failed upload the file can no longer be linked.
-/// Dropping the writer without linking deletes the data in the background.
+/// [`FileWriter::len`] tells how many. After a failed upload the file can no longer be published.
+/// Dropping the writer without publishing it deletes the data in the background.
 pub struct FileWriter {
     pub(super) client: Client,
     pub(super) dir: InodeId,
@@ -47,7 +47,7 @@ pub struct FileWriter {
     pub(super) attributes: NewAttributes,
     note: String,
     pub(super) uploader: Option<ExtentUploader>,
-    /// True if the inode was reserved. It gets its attributes only when the file is linked.
+    /// True if the inode was reserved. It gets its attributes only when the file is published.
     pub(super) reserved: bool,
     /// The grant whose blocks have a copy of the tail, until the shard has taken them over.
     pub(super) grant: Option<Arc<TransientFile>>,
@@ -220,13 +220,13 @@ impl FileWriter {
     ///
     /// # Errors
     /// Only the [common errors](crate#errors). No retry is needed, because the file expires.
-    pub async fn scrap(mut self) -> Result<(), ClientError> {
+    pub async fn abort(mut self) -> Result<(), ClientError> {
         if self.closed.is_some() {
             return Ok(());
         }
-        self.closed = Some(ClosedReason::Scrapped);
+        self.closed = Some(ClosedReason::Aborted);
         match self.uploader.take().and_then(ExtentUploader::stop) {
-            Some(transient) => transient.scrap().await,
+            Some(transient) => transient.abort().await,
             None => Ok(()),
         }
     }
@@ -237,7 +237,7 @@ impl FileWriter {
     }
 
     /// Refuses bytes that the file cannot have. The shard checks the quota again when the file is
-    /// linked, but few programs look at the result of that.
+    /// published, but few programs look at the result of that.
     async fn check_room(&self, more: u64) -> Result<(), ClientError> {
         self.check_open()?;
         let size = self.len().saturating_add(more);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::time::Duration;
 
-use eggs_client::{Client, ClientConfig, ClientError, Linked};
+use eggs_client::{Client, ClientConfig, ClientError, Published};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{Replace, ShardQuery, ShardReply};
 use eggs_proto::{
@@ -193,7 +193,7 @@ impl Cluster {
 }
 
 /// Writes a whole file.
-pub async fn put(client: &Client, dir: InodeId, file: &str, bytes: &[u8]) -> Linked {
+pub async fn put(client: &Client, dir: InodeId, file: &str, bytes: &[u8]) -> Published {
     let mut writer = client.create(dir, NEW, file);
     for part in bytes.chunks(1 << 20) {
         writer.write(part).await.unwrap();

@@ -28,10 +28,10 @@ async fn files_of_every_size_round_trip() {
     for size in sizes {
         let bytes = noise(size, size as u64);
         let file = format!("file-{size}");
-        let linked = within(60, put(&client, InodeId::ROOT, &file, &bytes)).await;
-        let attributes = client.stat(linked.inode).await.unwrap();
+        let published = within(60, put(&client, InodeId::ROOT, &file, &bytes)).await;
+        let attributes = client.stat(published.inode).await.unwrap();
         assert_eq!(attributes.size, size as u64);
-        let read = within(60, get(&client, linked.inode)).await;
+        let read = within(60, get(&client, published.inode)).await;
         assert!(read == bytes, "file of {size} bytes");
     }
 }
@@ -41,8 +41,8 @@ async fn any_range_can_be_read_and_reads_end_at_the_end() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(23 * MIB + 777, 5);
-    let linked = put(&client, InodeId::ROOT, "f", &bytes).await;
-    let reader = client.open(linked.inode).await.unwrap();
+    let published = put(&client, InodeId::ROOT, "f", &bytes).await;
+    let reader = client.open(published.inode).await.unwrap();
     let mut at = 1u64;
     for step in 0..200u64 {
         at = at
@@ -70,8 +70,8 @@ async fn extents_follow_the_policy_of_the_directory() {
     let policy = Policy::Extent(ExtentPolicy { rows });
     client.set_policy(InodeId::ROOT, policy).await.unwrap();
     let bytes = noise(3 * MIB + 10, 1);
-    let linked = put(&client, InodeId::ROOT, "f", &bytes).await;
-    let extents = client.extents(linked.inode).await.unwrap();
+    let published = put(&client, InodeId::ROOT, "f", &bytes).await;
+    let extents = client.extents(published.inode).await.unwrap();
     assert_eq!(extents.len(), 4);
     for extent in &extents[..3] {
         let ExtentBody::Blocks { layout, .. } = &extent.body else {
@@ -80,7 +80,7 @@ async fn extents_follow_the_policy_of_the_directory() {
         assert_eq!(layout.scheme, Scheme { data: 2, parity: 1 });
     }
     assert!(matches!(&extents[3].body, ExtentBody::Inline(tail) if tail.len() == 10));
-    assert!(get(&client, linked.inode).await == bytes);
+    assert!(get(&client, published.inode).await == bytes);
 }
 
 #[tokio::test]

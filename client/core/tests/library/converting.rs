@@ -136,7 +136,7 @@ async fn conversion_decodes_around_damage_and_refuses_other_bytes() {
 }
 
 #[tokio::test]
-async fn conversion_gives_way_to_healing_and_never_stores_fewer_blocks() {
+async fn conversion_gives_way_to_repair_and_never_stores_fewer_blocks() {
     let cluster = Cluster::with_domains(5);
     let server = cluster.server().await;
     set_scheme(&server, 1, 2).await;
@@ -151,7 +151,7 @@ async fn conversion_gives_way_to_healing_and_never_stores_fewer_blocks() {
     set_scheme(&server, 3, 2).await;
     let (_, extent) = outdated(&server).await.remove(0);
     server
-        .heal_extent(file, &extent.extent, &[1])
+        .repair_extent(file, &extent.extent, &[1])
         .await
         .unwrap();
     let refused = server

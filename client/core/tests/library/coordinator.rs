@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, CdcStatus};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    AbandonDirectory, AddReference, CreateDirectory, DetachDirectory, DirectoryOutcome,
-    LinkDirectory, LockDentry, LockPurpose, LockVersion, LockedDentry, ReleaseAction,
+    AbandonDirectory, AddReference, AttachDirectory, CreateDirectory, DetachDirectory,
+    DirectoryOutcome, LockDentry, LockPurpose, LockVersion, LockedDentry, ReleaseAction,
     ReleaseDentry, Replace, RestoreDentry, ReviveDirectory, SettleDirectory, ShardChange,
     ShardReply,
 };
@@ -77,7 +77,7 @@ impl Run<'_> {
                     },
                 )?;
                 let name = entry.name;
-                let link = LinkDirectory {
+                let link = AttachDirectory {
                     parent,
                     name,
                     dir,

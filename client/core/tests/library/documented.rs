@@ -186,7 +186,7 @@ async fn walk_visits_each_entry_once_and_directories_first() {
     assert_eq!(left, expected.len() - 300);
 }
 
-/// Cancels writes at random. The linked file must contain the first `len` bytes of what was
+/// Cancels writes at random. The published file must contain the first `len` bytes of what was
 /// written.
 #[tokio::test]
 async fn cancelled_write_leaves_a_prefix() {
@@ -198,18 +198,18 @@ async fn cancelled_write_leaves_a_prefix() {
         let mut written = 0;
         while written < bytes.len() {
             let part = &bytes[written..(written + (7 << 20)).min(bytes.len())];
-            let patience = Duration::from_micros(200 + 1500 * round);
-            let _given_up = tokio::time::timeout(patience, writer.write(part)).await;
+            let timeout = Duration::from_micros(200 + 1500 * round);
+            let _given_up = tokio::time::timeout(timeout, writer.write(part)).await;
             let len = writer.len() as usize;
             assert!((written..=written + part.len()).contains(&len));
             written = len;
         }
         let change = AttributeChange::default();
-        let linked = within(60, writer.publish_as(&name("f"), Replace::Files, change))
+        let published = within(60, writer.publish_as(&name("f"), Replace::Files, change))
             .await
             .unwrap();
         assert!(
-            within(60, get(&client, linked.inode)).await == bytes,
+            within(60, get(&client, published.inode)).await == bytes,
             "round {round}"
         );
     }

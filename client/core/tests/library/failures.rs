@@ -31,8 +31,8 @@ async fn four_dead_failure_domains_stop_neither_reading_nor_writing() {
     let mut files = Vec::new();
     for (i, size) in sizes.into_iter().enumerate() {
         let bytes = noise(size, i as u64);
-        let linked = put(&client, InodeId::ROOT, &format!("old{i}"), &bytes).await;
-        files.push((linked.inode, bytes));
+        let published = put(&client, InodeId::ROOT, &format!("old{i}"), &bytes).await;
+        files.push((published.inode, bytes));
     }
     for domain in [2, 3, 7, 11] {
         cluster.kill(ProcessRole::Blocks, domain).await;
@@ -44,8 +44,8 @@ async fn four_dead_failure_domains_stop_neither_reading_nor_writing() {
     for (i, size) in sizes.into_iter().enumerate() {
         let bytes = noise(size, 100 + i as u64);
         let file = format!("new{i}");
-        let linked = within(30, put(&fresh, InodeId::ROOT, &file, &bytes)).await;
-        assert!(within(20, get(&client, linked.inode)).await == bytes);
+        let published = within(30, put(&fresh, InodeId::ROOT, &file, &bytes)).await;
+        assert!(within(20, get(&client, published.inode)).await == bytes);
     }
 }
 
@@ -69,9 +69,9 @@ async fn a_write_waits_for_the_only_service_that_can_take_a_block() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(!write.is_finished(), "a block is missing");
     cluster.start_node(NodeId::new(ProcessRole::Blocks, 1));
-    let linked = within(20, write).await.unwrap();
-    assert_eq!(blocks(&client, linked.inode).await.len(), 3);
-    assert!(within(20, get(&client, linked.inode)).await == bytes);
+    let published = within(20, write).await.unwrap();
+    assert_eq!(blocks(&client, published.inode).await.len(), 3);
+    assert!(within(20, get(&client, published.inode)).await == bytes);
 }
 
 #[tokio::test]
@@ -80,8 +80,8 @@ async fn damaged_and_missing_block_files_are_decoded_around() {
     let client = cluster.client().await;
     for size in [50_000, 900_000, 20 * MIB] {
         let bytes = noise(size, 3);
-        let linked = put(&client, InodeId::ROOT, &format!("f{size}"), &bytes).await;
-        let blocks = blocks(&client, linked.inode).await;
+        let published = put(&client, InodeId::ROOT, &format!("f{size}"), &bytes).await;
+        let blocks = blocks(&client, published.inode).await;
         let path = |i: usize| {
             cluster
                 .world
@@ -99,10 +99,10 @@ async fn damaged_and_missing_block_files_are_decoded_around() {
         file.set_len(4096).unwrap();
         std::fs::remove_file(path(3)).unwrap();
         assert!(
-            within(20, get(&client, linked.inode)).await == bytes,
+            within(20, get(&client, published.inode)).await == bytes,
             "{size}"
         );
-        let reader = client.open(linked.inode).await.unwrap();
+        let reader = client.open(published.inode).await.unwrap();
         assert_eq!(
             reader.read_at(4990, 30).await.unwrap()[..],
             bytes[4990..5020]
@@ -115,13 +115,13 @@ async fn unrecoverable_read_fails_without_returning_wrong_bytes() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(50_000, 3);
-    let linked = put(&client, InodeId::ROOT, "f", &bytes).await;
-    for block in blocks(&client, linked.inode).await {
+    let published = put(&client, InodeId::ROOT, "f", &bytes).await;
+    for block in blocks(&client, published.inode).await {
         let path = cluster.world.blocks.file(block.service, block.block);
         let file = std::fs::File::options().write(true).open(path).unwrap();
         file.write_all_at(b"rotten", 20_000).unwrap();
     }
-    let reader = client.open(linked.inode).await.unwrap();
+    let reader = client.open(published.inode).await.unwrap();
     let error = within(20, reader.read_at(20_000, 10)).await.unwrap_err();
     assert!(matches!(error, ClientError::Damaged { .. }), "{error}");
     let elsewhere = reader.read_at(0, 4096).await.unwrap();
@@ -136,8 +136,8 @@ async fn a_change_of_leaders_goes_unnoticed() {
     let work = tokio::spawn(async move {
         for i in 0..300 {
             let file = format!("f{i}");
-            let linked = put(&worker, InodeId::ROOT, &file, file.as_bytes()).await;
-            assert_eq!(get(&worker, linked.inode).await, file.as_bytes());
+            let published = put(&worker, InodeId::ROOT, &file, file.as_bytes()).await;
+            assert_eq!(get(&worker, published.inode).await, file.as_bytes());
         }
     });
     for leader in [1, 2, 0, 2] {
@@ -157,7 +157,7 @@ async fn calls_end_within_the_timeout() {
     let mut cluster = Cluster::start();
     let timeout = Duration::from_secs(2);
     let client = cluster.client_with(|config| config.timeout = timeout).await;
-    let linked = put(&client, InodeId::ROOT, "f", &noise(100_000, 1)).await;
+    let published = put(&client, InodeId::ROOT, "f", &noise(100_000, 1)).await;
     *cluster.world.delay.lock() = Duration::from_secs(60);
     let began = Instant::now();
     let error = client.lookup(InodeId::ROOT, &name("f")).await.unwrap_err();
@@ -165,7 +165,7 @@ async fn calls_end_within_the_timeout() {
     assert!(error.is_retryable() && error.errno() == eggs_proto::errno::ETIMEDOUT);
     assert!(began.elapsed() < timeout * 2, "{:?}", began.elapsed());
     *cluster.world.delay.lock() = Duration::ZERO;
-    let reader = client.open(linked.inode).await.unwrap();
+    let reader = client.open(published.inode).await.unwrap();
     for domain in 0..16 {
         cluster.kill(ProcessRole::Blocks, domain).await;
     }
@@ -180,7 +180,7 @@ async fn client_finds_a_process_at_its_new_address() {
     let mut cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(40_000, 8);
-    let linked = put(&client, InodeId::ROOT, "f", &bytes).await;
+    let published = put(&client, InodeId::ROOT, "f", &bytes).await;
     for index in 0..3 {
         cluster.kill(ProcessRole::Shard, index).await;
     }
@@ -193,7 +193,7 @@ async fn client_finds_a_process_at_its_new_address() {
     for domain in 0..16 {
         cluster.start_node(NodeId::new(ProcessRole::Blocks, domain));
     }
-    assert!(within(20, get(&client, linked.inode)).await == bytes);
+    assert!(within(20, get(&client, published.inode)).await == bytes);
 }
 
 #[tokio::test]

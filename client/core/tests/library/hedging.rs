@@ -23,15 +23,15 @@ async fn a_read_does_not_wait_for_slow_services() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(10 << 20, 2);
-    let linked = put(&client, InodeId::ROOT, "f", &bytes).await;
-    let extents = client.extents(linked.inode).await.unwrap();
+    let published = put(&client, InodeId::ROOT, "f", &bytes).await;
+    let extents = client.extents(published.inode).await.unwrap();
     let ExtentBody::Blocks { blocks, .. } = &extents[0].body else {
         panic!("{extents:?}");
     };
     let services: Vec<_> = blocks.iter().map(|block| block.service).collect();
     slow(&cluster, &services[2..6]);
     let began = Instant::now();
-    let reader = client.open(linked.inode).await.unwrap();
+    let reader = client.open(published.inode).await.unwrap();
     let read = within(10, reader.read_at(0, bytes.len())).await.unwrap();
     assert!(read[..] == bytes[..]);
     assert!(
@@ -41,7 +41,7 @@ async fn a_read_does_not_wait_for_slow_services() {
     );
     // The client remembers slow services. So the next read does not even wait for the hedge delay.
     let again = Instant::now();
-    assert!(within(10, get(&client, linked.inode)).await == bytes);
+    assert!(within(10, get(&client, published.inode)).await == bytes);
     assert!(
         again.elapsed() < Duration::from_secs(4),
         "{:?}",
@@ -62,13 +62,13 @@ impl Reading {
         let cluster = Cluster::start();
         let client = cluster.client().await;
         let bytes = noise(10 << 20, 2);
-        let linked = put(&client, InodeId::ROOT, "f", &bytes).await;
-        let extents = client.extents(linked.inode).await.unwrap();
+        let published = put(&client, InodeId::ROOT, "f", &bytes).await;
+        let extents = client.extents(published.inode).await.unwrap();
         let ExtentBody::Blocks { blocks, .. } = &extents[0].body else {
             panic!("{extents:?}");
         };
         let service = blocks[2].service;
-        let reader = client.open(linked.inode).await.unwrap();
+        let reader = client.open(published.inode).await.unwrap();
         Self {
             cluster,
             bytes,
@@ -191,21 +191,21 @@ async fn a_block_that_cannot_be_written_in_time_goes_elsewhere() {
     slow(&cluster, &hdds);
     let bytes = noise(8 << 20, 4);
     let began = Instant::now();
-    let linked = within(28, put(&client, InodeId::ROOT, "f", &bytes)).await;
+    let published = within(28, put(&client, InodeId::ROOT, "f", &bytes)).await;
     let took = began.elapsed();
     assert!(
         took < Duration::from_secs(4),
         "a straggler was waited for: {took:?}"
     );
     slow(&cluster, &[]);
-    let extents = client.extents(linked.inode).await.unwrap();
+    let extents = client.extents(published.inode).await.unwrap();
     for extent in extents {
         let ExtentBody::Blocks { blocks, .. } = extent.body else {
             panic!("{:?}", extent.body);
         };
         assert!(blocks.iter().all(|block| !hdds.contains(&block.service)));
     }
-    assert!(get(&client, linked.inode).await == bytes);
+    assert!(get(&client, published.inode).await == bytes);
 }
 
 /// A block can only move to a failure domain without a block of the same extent.
@@ -221,8 +221,8 @@ async fn a_slow_block_that_can_go_nowhere_is_waited_for() {
     };
     cluster.world.blocks.delays.lock().insert(hdd, late);
     let bytes = noise(8 << 20, 4);
-    let linked = within(28, put(&client, InodeId::ROOT, "f", &bytes)).await;
-    let extents = client.extents(linked.inode).await.unwrap();
+    let published = within(28, put(&client, InodeId::ROOT, "f", &bytes)).await;
+    let extents = client.extents(published.inode).await.unwrap();
     let ExtentBody::Blocks { blocks, .. } = &extents[0].body else {
         panic!("{extents:?}");
     };
@@ -280,14 +280,14 @@ async fn writes_avoid_a_service_after_a_slow_read() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(10 << 20, 2);
-    let linked = put(&client, InodeId::ROOT, "f", &bytes).await;
-    let extents = client.extents(linked.inode).await.unwrap();
+    let published = put(&client, InodeId::ROOT, "f", &bytes).await;
+    let extents = client.extents(published.inode).await.unwrap();
     let ExtentBody::Blocks { blocks, .. } = &extents[0].body else {
         panic!("{extents:?}");
     };
     let silent = blocks[2].service;
     slow(&cluster, &[silent]);
-    assert!(within(10, get(&client, linked.inode)).await == bytes);
+    assert!(within(10, get(&client, published.inode)).await == bytes);
     written(&cluster);
     for n in 0..20 {
         put(&client, InodeId::ROOT, &format!("g{n}"), &bytes[..2 << 20]).await;
@@ -308,9 +308,9 @@ async fn a_block_that_hangs_and_can_go_nowhere_costs_redundancy_and_little_time(
     let mut took = Vec::new();
     for n in 0..4 {
         let began = Instant::now();
-        let linked = within(28, put(&client, InodeId::ROOT, &format!("f{n}"), &bytes)).await;
+        let published = within(28, put(&client, InodeId::ROOT, &format!("f{n}"), &bytes)).await;
         took.push(began.elapsed());
-        let extents = client.extents(linked.inode).await.unwrap();
+        let extents = client.extents(published.inode).await.unwrap();
         let ExtentBody::Blocks { blocks, .. } = &extents[0].body else {
             panic!("{extents:?}");
         };
@@ -338,8 +338,8 @@ async fn with_fewer_domains_than_the_scheme_asks_for_a_write_is_degraded() {
     let cluster = Cluster::with_domains(12);
     let client = cluster.client().await;
     let bytes = noise(8 << 20, 4);
-    let linked = put(&client, InodeId::ROOT, "f", &bytes).await;
-    let extents = client.extents(linked.inode).await.unwrap();
+    let published = put(&client, InodeId::ROOT, "f", &bytes).await;
+    let extents = client.extents(published.inode).await.unwrap();
     let ExtentBody::Blocks { blocks, .. } = &extents[0].body else {
         panic!("{extents:?}");
     };
@@ -348,5 +348,5 @@ async fn with_fewer_domains_than_the_scheme_asks_for_a_write_is_degraded() {
         (blocks.len(), blocks.iter().filter(stored).count()),
         (14, 12)
     );
-    assert!(get(&client, linked.inode).await == bytes);
+    assert!(get(&client, published.inode).await == bytes);
 }

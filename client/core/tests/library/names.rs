@@ -6,7 +6,7 @@ use eggs_client::{ClientError, FollowLast, RenameEntry};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
 use eggs_proto::{
-    AttributeChange, InlinePolicy, InodeId, Policy, PolicyKind, Refusal, SnapshotPolicy,
+    AttributeChange, InlinePolicy, InodeId, Policy, PolicyKind, Refusal, RetentionPolicy,
     StripePolicy, Xattr, XattrMode, XattrName,
 };
 
@@ -204,18 +204,18 @@ async fn policies_are_inherited_and_attributes_change() {
     let client = cluster.client().await;
     let a = client.make_directory(ROOT, &name("a"), NEW).await.unwrap();
     let b = client.make_directory(a, &name("b"), NEW).await.unwrap();
-    let policy = SnapshotPolicy {
+    let policy = RetentionPolicy {
         keep_ms: Some(5),
         keep_versions: Some(2),
         versioned: false,
     };
     client
-        .set_policy(a, Policy::Snapshot(policy))
+        .set_policy(a, Policy::Retention(policy))
         .await
         .unwrap();
-    assert_eq!(client.policies(b).await.unwrap().snapshot, policy);
-    assert_ne!(client.policies(ROOT).await.unwrap().snapshot, policy);
-    let kind = PolicyKind::Snapshot;
+    assert_eq!(client.policies(b).await.unwrap().retention, policy);
+    assert_ne!(client.policies(ROOT).await.unwrap().retention, policy);
+    let kind = PolicyKind::Retention;
     let from_a = BTreeMap::from([(kind, a)]);
     assert_eq!(client.policy_origins(b).await.unwrap(), from_a);
     // A moved directory inherits policies from its new parent and keeps its own.
@@ -242,7 +242,7 @@ async fn policies_are_inherited_and_attributes_change() {
         .unwrap();
     let other = cluster.client().await; // has no cached policies
     assert_eq!(other.policies(b).await.unwrap().inline, from_c);
-    assert_ne!(other.policies(b).await.unwrap().snapshot, policy);
+    assert_ne!(other.policies(b).await.unwrap().retention, policy);
     assert_eq!(
         other.policy_origins(b).await.unwrap(),
         BTreeMap::from([(inline, c)])
@@ -266,8 +266,8 @@ async fn policies_are_inherited_and_attributes_change() {
     let refused = client.set_policy(a, Policy::Stripe(bad)).await;
     assert!(refused.is_err() && other.policy_origins(a).await.unwrap().len() == 2);
     let client = cluster.client().await;
-    client.clear_policy(a, PolicyKind::Snapshot).await.unwrap();
-    assert_ne!(client.policies(b).await.unwrap().snapshot, policy);
+    client.clear_policy(a, PolicyKind::Retention).await.unwrap();
+    assert_ne!(client.policies(b).await.unwrap().retention, policy);
     let change = AttributeChange {
         mode: Some(0o700),
         ..AttributeChange::default()
@@ -297,11 +297,11 @@ async fn extended_attributes_belong_to_the_inode() {
     let mut writer = client.create(ROOT, NEW, "f");
     writer.write(&noise(20_000, 1)).await.unwrap();
     writer.set_xattr(xattr("user.early", b"1")).await.unwrap();
-    let linked = writer
+    let published = writer
         .publish_as(&name("f"), Replace::Never, AttributeChange::default())
         .await
         .unwrap();
-    for inode in [dir, linked.inode] {
+    for inode in [dir, published.inode] {
         let (any, create) = (XattrMode::Set, XattrMode::Create);
         client
             .set_xattr(inode, xattr("user.a", b"2"), any)
@@ -310,12 +310,12 @@ async fn extended_attributes_belong_to_the_inode() {
         let again = client.set_xattr(inode, xattr("user.a", b"3"), create).await;
         assert_eq!(again.unwrap_err(), ClientError::Refused(Refusal::Exists));
     }
-    let all = client.xattrs(linked.inode).await.unwrap();
+    let all = client.xattrs(published.inode).await.unwrap();
     assert_eq!(all, [xattr("user.a", b"2"), xattr("user.early", b"1")]);
     let early = XattrName::new("user.early").unwrap();
-    assert_eq!(client.xattr(linked.inode, &early).await.unwrap(), b"1");
-    client.remove_xattr(linked.inode, &early).await.unwrap();
-    let gone = client.xattr(linked.inode, &early).await.unwrap_err();
+    assert_eq!(client.xattr(published.inode, &early).await.unwrap(), b"1");
+    client.remove_xattr(published.inode, &early).await.unwrap();
+    let gone = client.xattr(published.inode, &early).await.unwrap_err();
     assert_eq!(gone, ClientError::Refused(Refusal::NoAttribute));
     assert_eq!(gone.errno(), 61);
     // A deleted and restored file keeps its attributes.
@@ -326,7 +326,7 @@ async fn extended_attributes_belong_to_the_inode() {
         .undelete(ROOT, old, &f, Replace::Never)
         .await
         .unwrap();
-    let all = client.xattrs(linked.inode).await.unwrap();
+    let all = client.xattrs(published.inode).await.unwrap();
     assert_eq!(all, [xattr("user.a", b"2")]);
 }
 
@@ -369,9 +369,9 @@ async fn a_file_has_names_in_several_directories() {
         name: name(text),
     };
     for target in [at(ROOT, "g"), at(a, "f")] {
-        client.add_name(at(ROOT, "f"), target, file).await.unwrap();
+        client.hard_link(at(ROOT, "f"), target, file).await.unwrap();
     }
-    let taken = client.add_name(at(ROOT, "f"), at(a, "f"), file).await;
+    let taken = client.hard_link(at(ROOT, "f"), at(a, "f"), file).await;
     assert_eq!(taken, Err(Refusal::Exists.into()));
     let found = client.lookup(a, &name("f")).await.unwrap();
     assert_eq!(found.inode, file);

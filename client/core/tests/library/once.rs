@@ -18,7 +18,7 @@ async fn retry_recovers_a_lost_reply() {
     for i in 0..20 {
         let (a, b) = (name(&format!("a{i}")), name(&format!("b{i}")));
         let bytes = noise(2_000_000, i);
-        let linked = put(&client, root, &a.to_string(), &bytes).await;
+        let published = put(&client, root, &a.to_string(), &bytes).await;
         let entry = |name: &eggs_proto::Name| EntryName {
             dir: root,
             name: name.clone(),
@@ -28,9 +28,15 @@ async fn retry_recovers_a_lost_reply() {
             .rename(RenameEntry { source, target }, Replace::Never)
             .await
             .unwrap();
-        assert_eq!(client.lookup(root, &b).await.unwrap().inode, linked.inode);
-        assert!(get(&client, linked.inode).await == bytes);
-        client.unlink(root, &b, Some(linked.inode)).await.unwrap();
+        assert_eq!(
+            client.lookup(root, &b).await.unwrap().inode,
+            published.inode
+        );
+        assert!(get(&client, published.inode).await == bytes);
+        client
+            .unlink(root, &b, Some(published.inode))
+            .await
+            .unwrap();
         let dir = name(&format!("d{i}"));
         client.make_directory(root, &dir, NEW).await.unwrap();
         client.symlink(root, &a, b"target", NEW).await.unwrap();
@@ -38,7 +44,7 @@ async fn retry_recovers_a_lost_reply() {
         assert_eq!(again, ClientError::Refused(Refusal::Exists));
         client.remove_directory(root, &dir).await.unwrap();
     }
-    let snapshots = client.snapshots(root, None, 4096).await.unwrap();
-    let owned = snapshots.snapshots.iter().filter(|snapshot| snapshot.owned);
+    let versions = client.list_versions(root, None, 4096).await.unwrap();
+    let owned = versions.versions.iter().filter(|version| version.owned);
     assert_eq!(owned.count(), 40, "one for each unlink and each rmdir");
 }

@@ -23,9 +23,9 @@ async fn a_small_file_is_one_request_or_two() {
     warm(&cluster, &client).await;
     put(&client, ROOT, "inline", &noise(4000, 1)).await;
     assert_eq!(cluster.asked(), ["CreateFile"]);
-    let linked = put(&client, ROOT, "blocks", &noise(10 << 10, 2)).await;
+    let published = put(&client, ROOT, "blocks", &noise(10 << 10, 2)).await;
     assert_eq!(cluster.asked(), ["CreateWithExtent", "Publish"]);
-    assert!(get(&client, linked.inode).await == noise(10 << 10, 2));
+    assert!(get(&client, published.inode).await == noise(10 << 10, 2));
     cluster.asked();
     put(&client, ROOT, "empty", b"").await;
     assert_eq!(cluster.asked(), ["CreateFile"]);
@@ -43,8 +43,8 @@ async fn inodes_chosen_ahead_cost_a_request_for_a_batch() {
         let bytes = noise(if number == 6 { 10 << 10 } else { 100 * number }, 4);
         writer.write(&bytes).await.unwrap();
         let entry = name(&format!("r{number}"));
-        let linked = writer.publish_as(&entry, Replace::Never, AttributeChange::default());
-        assert_eq!(linked.await.unwrap().inode, inode);
+        let published = writer.publish_as(&entry, Replace::Never, AttributeChange::default());
+        assert_eq!(published.await.unwrap().inode, inode);
         asked.extend(cluster.asked());
         let attributes = client.stat(inode).await.unwrap();
         assert_eq!((attributes.mode, attributes.uid), (NEW.mode, NEW.uid));
@@ -67,15 +67,15 @@ async fn a_stream_is_one_request_for_each_extent_and_one_more() {
     let client = cluster.client().await;
     let bytes = noise(90 << 20, 3); // five extents of 20 MiB at most
     warm(&cluster, &client).await;
-    let linked = put(&client, ROOT, "stream", &bytes).await;
+    let published = put(&client, ROOT, "stream", &bytes).await;
     let mut asked = cluster.asked();
     asked.retain(|kind| kind != "Directory"); // cached policies expire after a second
     let mut expected = vec!["CreateWithExtent"];
     expected.extend(["AddExtent"; 4]);
     expected.push("Publish");
     assert_eq!(asked, expected);
-    assert_eq!(client.extents(linked.inode).await.unwrap().len(), 5);
-    assert!(get(&client, linked.inode).await == bytes);
+    assert_eq!(client.extents(published.inode).await.unwrap().len(), 5);
+    assert!(get(&client, published.inode).await == bytes);
 }
 
 #[tokio::test]
@@ -85,8 +85,8 @@ async fn lost_replies_cost_only_extra_requests() {
     cluster.world.lose_one_in.store(2, Ordering::Relaxed);
     for number in 0..10 {
         let bytes = noise(10 << 10, number);
-        let linked = put(&client, ROOT, &format!("f{number}"), &bytes).await;
-        assert!(get(&client, linked.inode).await == bytes);
+        let published = put(&client, ROOT, &format!("f{number}"), &bytes).await;
+        assert!(get(&client, published.inode).await == bytes);
     }
     let page = client.list(ROOT, None, 100).await.unwrap();
     assert_eq!(page.entries.len(), 10);
@@ -108,8 +108,8 @@ async fn read_back_certifies_extents_and_publish_completes_the_file() {
     cluster.asked();
     let change = AttributeChange::default();
     for (text, accepted) in [("taken", false), ("free", true)] {
-        let linked = writer.publish_as(&name(text), Replace::Never, change).await;
-        assert_eq!(linked.is_ok(), accepted);
+        let published = writer.publish_as(&name(text), Replace::Never, change).await;
+        assert_eq!(published.is_ok(), accepted);
     }
     let expected = ["AddExtent", "Publish", "Publish"];
     assert_eq!(cluster.asked(), expected);

@@ -70,7 +70,7 @@ impl Shards {
             map: &map,
             keys: &keys,
             most_free: eggs_proto::MostFree::from_map(&map),
-            shares: &eggs_shard::Shares::ALL_FULL,
+            weights: &eggs_shard::DiskWeights::ALL_FULL,
             entropy,
             origin,
             now: now(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use eggs_client::{Client, ClientError, FollowLast, Intent, TreeOptions};
+use eggs_client::{Client, ClientError, FollowLast, RunMode, TreeOptions};
 use eggs_proto::shard::{DiscardVersion, MarkDeleted, MarkerKind, Replace};
 use eggs_proto::{InodeId, Name, Policy, Refusal, StripePolicy, Time};
 
@@ -66,7 +66,7 @@ async fn every_version_of_a_file_can_be_read_and_brought_back() {
     let found = client.resolve("/g", FollowLast::No).await.unwrap();
     assert!(get(&client, found.inode).await == contents[0]);
     let again = client.undelete(ROOT, oldest, &h, Replace::Never);
-    let gone = ClientError::Refused(Refusal::NoSnapshot);
+    let gone = ClientError::Refused(Refusal::NoVersion);
     assert_eq!(again.await.unwrap_err(), gone);
 }
 
@@ -101,7 +101,7 @@ async fn undelete_restores_a_whole_tree() {
     let early = last_removed(&client, "/a/early").await;
     let mut options = TreeOptions {
         deleted_after: Some(early.plus_ms(1)),
-        intent: Intent::Plan,
+        intent: RunMode::Plan,
     };
     let mut planned = BTreeSet::new();
     let plan = client.undelete_tree(ROOT, options, |one| {
@@ -111,7 +111,7 @@ async fn undelete_restores_a_whole_tree() {
     plan.await.unwrap();
     assert_eq!(planned.len(), 44);
     assert!(client.resolve("/a", FollowLast::No).await.is_err());
-    options.intent = Intent::Do;
+    options.intent = RunMode::Do;
     let mut done = BTreeSet::new();
     let doing = client.undelete_tree(ROOT, options, |one| {
         assert_eq!(one.outcome, Ok(()), "{one:?}");
@@ -151,7 +151,7 @@ async fn undelete_reports_conflicts_and_restores_the_rest() {
     put(&client, a, "x", b"new").await;
     let options = TreeOptions {
         deleted_after: None,
-        intent: Intent::Do,
+        intent: RunMode::Do,
     };
     let mut told = Vec::new();
     let doing = client.undelete_tree(a, options, |one| told.push(one.path));
@@ -161,7 +161,7 @@ async fn undelete_reports_conflicts_and_restores_the_rest() {
     assert_eq!(get(&client, x.inode).await, b"new");
     let c = name("c");
     let gone = client.undelete(ROOT, old, &c, Replace::Never);
-    let refused = ClientError::Refused(Refusal::NoSnapshot);
+    let refused = ClientError::Refused(Refusal::NoVersion);
     assert_eq!(gone.await.unwrap_err(), refused);
 }
 

@@ -1,7 +1,7 @@
 //! A file keeps its inode while its content is replaced. Drafts are shown or set aside.
 
 use eggs_client::{
-    Client, ClientError, CommitTarget, Intent, ReplacedContent, TreeOptions, was_shown,
+    Client, ClientError, CommitTarget, ReplacedContent, RunMode, TreeOptions, was_shown,
 };
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{DraftFate, DraftTerms, KeepOld, Replace};
@@ -136,7 +136,7 @@ async fn a_restored_tree_has_the_last_content_and_no_drafts() {
     set_aside(&client, "new", None, b"half").await;
     let options = TreeOptions {
         deleted_after: None,
-        intent: Intent::Do,
+        intent: RunMode::Do,
     };
     let mut restored = Vec::new();
     let tell = |one: eggs_client::Undeleted| restored.push((one.path, one.version.inode));

@@ -55,13 +55,13 @@ async fn written_bytes_are_readable_before_publish() {
             .unwrap_err()
             .is_not_found()
     );
-    let linked = writer
+    let published = writer
         .publish_as(&name("f"), Replace::Never, AttributeChange::default())
         .await
         .unwrap();
-    assert_eq!(linked.inode, reserved);
-    assert!(get(&client, linked.inode).await == bytes);
-    let closed = ClientError::Closed(ClosedReason::Linked);
+    assert_eq!(published.inode, reserved);
+    assert!(get(&client, published.inode).await == bytes);
+    let closed = ClientError::Closed(ClosedReason::Published);
     assert_eq!(writer.write(b"x").await.unwrap_err(), closed);
 }
 
@@ -122,12 +122,12 @@ async fn holes_take_no_space() {
     let end = noise(70_000, 2);
     writer.write(&end).await.unwrap();
     expected.extend(&end);
-    let linked = writer
+    let published = writer
         .publish_as(&name("f"), Replace::Never, AttributeChange::default())
         .await
         .unwrap();
-    assert!(get(&client, linked.inode).await == expected);
-    let extents = client.extents(linked.inode).await.unwrap();
+    assert!(get(&client, published.inode).await == expected);
+    let extents = client.extents(published.inode).await.unwrap();
     assert!(extents.iter().all(|extent| extent.offset % 4096 == 0));
     let holes = extents
         .iter()
@@ -141,9 +141,9 @@ async fn holes_take_no_space() {
 async fn dropped_writer_leaves_no_file() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
-    let mut scrapped = client.create(ROOT, NEW, "scrapped");
-    scrapped.write(&noise(100_000, 1)).await.unwrap();
-    scrapped.reserve_inode().await.unwrap();
+    let mut aborted = client.create(ROOT, NEW, "aborted");
+    aborted.write(&noise(100_000, 1)).await.unwrap();
+    aborted.reserve_inode().await.unwrap();
     let mut dropped = client.create(ROOT, NEW, "dropped");
     dropped.reserve_inode().await.unwrap();
     let unused = client.create(ROOT, NEW, "unused");
@@ -153,7 +153,7 @@ async fn dropped_writer_leaves_no_file() {
         "a writer without a request has no file; one is on the shelf, because the second batch had two"
     );
     drop(unused);
-    scrapped.scrap().await.unwrap();
+    aborted.abort().await.unwrap();
     assert_eq!(transients(&client).await.len(), 2);
     drop(dropped);
     for _ in 0..200 {
@@ -180,11 +180,11 @@ async fn refused_publish_can_retry_another_name_and_replace_is_atomic() {
             .await;
         assert_eq!(refused.unwrap_err(), ClientError::Refused(Refusal::Exists));
         let other = name(&format!("free{size}"));
-        let linked = writer
+        let published = writer
             .publish_as(&other, Replace::Never, change)
             .await
             .unwrap();
-        assert!(get(&client, linked.inode).await == bytes);
+        assert!(get(&client, published.inode).await == bytes);
     }
     let new = put(&client, ROOT, "taken", b"new").await;
     assert_eq!(
@@ -229,11 +229,11 @@ async fn a_run_of_small_files_uses_granted_blocks_and_survives_refusals() {
                 bytes.extend_from_slice(b"more");
             }
         }
-        let linked = writer
+        let published = writer
             .publish_as(&name(&text), Replace::Never, none)
             .await
             .unwrap();
-        assert!(get(&client, linked.inode).await == bytes, "{text}");
+        assert!(get(&client, published.inode).await == bytes, "{text}");
     }
     assert!(granted > 10, "{granted} files used granted blocks");
 }

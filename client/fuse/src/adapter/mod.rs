@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use eggs_client::Sought;
+use eggs_client::SeekTarget;
 use eggs_open_file::TableOwner;
 use eggs_proto::shard::{LockSpace, Replace};
 use eggs_proto::{AttributeChange, SpecialKind, Xattr};
@@ -714,8 +714,8 @@ impl Filesystem for FuseAdapter {
     ) {
         let request = MountRequest::of_file(MountOperation::Lseek, req, fh);
         let sought = match whence {
-            libc::SEEK_DATA => Sought::Data,
-            libc::SEEK_HOLE => Sought::Hole,
+            libc::SEEK_DATA => SeekTarget::Data,
+            libc::SEEK_HOLE => SeekTarget::Hole,
             _ => return reply.error(Errno::INVAL.into()),
         };
         let Ok(offset) = u64::try_from(offset) else {

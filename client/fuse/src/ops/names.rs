@@ -66,7 +66,7 @@ impl FileSystem {
         let source = self.names.lock().place_near(id, target.dir).cloned();
         let (source, inode) = (source.ok_or(Errno::NOENT)?, self.inode_of(id)?);
         self.loans.drain_directory(source.dir).await;
-        self.cluster.add_name(&source, inode, &target).await?;
+        self.cluster.hard_link(&source, inode, &target).await?;
         self.count_links(Some(inode)).await;
         let seen = self.getattr(id).await?;
         self.names.lock().record_lookup(target, &seen);
@@ -205,7 +205,7 @@ impl FileSystem {
         let guard = placeholder_name(file.place.dir, file.attributes.inode)?;
         let is_exclusive = std::mem::take(&mut file.is_exclusive);
         if let Some(unused) = file.content.inode.take() {
-            unused.scrap().await?; // frees what it has reserved
+            unused.abort().await?; // frees what it has reserved
         } else if let Some(stream) = file.content.transient().filter(|_| is_exclusive) {
             stream.reserve_name(&guard.name).await?; // it reserves only one name
         }

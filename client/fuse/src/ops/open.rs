@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use eggs_client::Sought;
+use eggs_client::SeekTarget;
 use eggs_open_file::{NewFile, OpenFile, WriteAccess, WriteMode};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
@@ -205,7 +205,7 @@ impl FileSystem {
         if !is_settled
             && file
                 .content
-                .seek(&file.core, 0, Sought::Data)
+                .seek(&file.core, 0, SeekTarget::Data)
                 .await?
                 .is_none()
         {
@@ -341,8 +341,8 @@ impl FileSystem {
             .cluster
             .client
             .create(self.cluster.to_cluster(place.dir), new, "");
-        let linked = writer.publish_as(&place.name, Replace::Never, AttributeChange::default());
-        let attributes = created_attributes(linked.await?.inode, 0, new);
+        let published = writer.publish_as(&place.name, Replace::Never, AttributeChange::default());
+        let attributes = created_attributes(published.await?.inode, 0, new);
         Ok(self.record_created(place, attributes))
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use eggs_client::Sought;
+use eggs_client::SeekTarget;
 use eggs_open_file::{TableOwner, WritePosition};
 use eggs_proto::{AttributeChange, FILE_BYTES_MAX, PAGE_BYTES};
 
@@ -87,7 +87,7 @@ impl FileSystem {
     }
 
     /// Finds data or a hole in an open file.
-    pub(crate) async fn seek(&self, handle: u64, offset: u64, sought: Sought) -> FsResult<u64> {
+    pub(crate) async fn seek(&self, handle: u64, offset: u64, sought: SeekTarget) -> FsResult<u64> {
         let file = self.handles.file(handle)?.node.lock().await?;
         let found = file.content.seek(&file.core, offset, sought).await?;
         found.ok_or(Errno::NXIO)
@@ -160,7 +160,7 @@ impl FileSystem {
         let fixed = file.core.fixed_bytes(handle);
         if position == WritePosition::At(range.start) && range.start < fixed {
             let stored = match &file.content.base {
-                Some(base) => base.seek(range.start, Sought::Data).await?,
+                Some(base) => base.seek(range.start, SeekTarget::Data).await?,
                 None => None,
             };
             if fixed == u64::MAX || stored.is_some_and(|stored| stored < range.end.min(fixed)) {

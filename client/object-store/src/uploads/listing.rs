@@ -4,7 +4,7 @@ use eggs_client::proto::LIST_ENTRIES_MAX;
 use eggs_client::{ClientError, InodeId, InodeKind, SortedEntry, SortedListing, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
-use super::{ListedUpload, UploadIntent, parse_name};
+use super::{ListedUpload, UploadTarget, parse_name};
 use crate::directories::listing_of;
 use crate::object_error::key_error;
 use crate::{ObjectError, ObjectTree};
@@ -12,7 +12,7 @@ use crate::{ObjectError, ObjectTree};
 /// Directories read or parts removed at the same time.
 const IN_FLIGHT: usize = 32;
 /// Largest description of an upload, in bytes.
-const INTENT_BYTES_MAX: usize = 2 << 20;
+const TARGET_BYTES_MAX: usize = 2 << 20;
 
 impl ObjectTree {
     /// The open uploads of this tree, by key and id. It reads the uploads of all buckets.
@@ -52,12 +52,12 @@ impl ObjectTree {
     pub(super) async fn read_intent(
         &self,
         file: InodeId,
-    ) -> Result<Option<UploadIntent>, ClientError> {
+    ) -> Result<Option<UploadTarget>, ClientError> {
         let reader = match self.client.open(file).await {
             Err(error) if error.is_not_found() => return Ok(None),
             opened => opened?,
         };
-        Ok(serde_json::from_slice(&reader.read_at(0, INTENT_BYTES_MAX).await?).ok())
+        Ok(serde_json::from_slice(&reader.read_at(0, TARGET_BYTES_MAX).await?).ok())
     }
 
     async fn uploads_in(&self, spool: InodeId) -> Result<Vec<ListedUpload>, ClientError> {

@@ -46,7 +46,7 @@ pub struct ListedUpload {
 
 /// What an upload is going to be: the content of the file that has its name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct UploadIntent {
+struct UploadTarget {
     /// The directory of the tree, as a number.
     tree: u64,
     key: String,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use eggs_client::{AttributeChange, ClientError, InodeId, Replace};
 
-use super::{UploadId, UploadIntent, parse_name};
+use super::{UploadId, UploadTarget, parse_name};
 use crate::object_error::key_error;
 use crate::properties::to_json;
 use crate::{
@@ -22,7 +22,7 @@ pub struct OpenUpload {
     pub(super) id: UploadId,
     /// The directory of its parts.
     pub(super) spool: InodeId,
-    intent: UploadIntent,
+    intent: UploadTarget,
 }
 
 impl ObjectTree {
@@ -41,7 +41,7 @@ impl ObjectTree {
         if key.is_directory() {
             return Err(key.bad_key(BadKey::Directory));
         }
-        let intent = UploadIntent {
+        let intent = UploadTarget {
             tree: self.root.get(),
             key: key.to_string(),
             xattrs: properties.to_xattrs(key)?,
@@ -58,13 +58,13 @@ impl ObjectTree {
             .write(&to_json(&intent))
             .await
             .map_err(key_error(key))?;
-        let linked = writer.publish_as(&name, Replace::Never, AttributeChange::default());
-        let linked = linked.await;
+        let published = writer.publish_as(&name, Replace::Never, AttributeChange::default());
+        let published = published.await;
         // A person removed the directory. The next attempt makes another one.
-        if linked.as_ref().is_err_and(ClientError::is_not_found) {
+        if published.as_ref().is_err_and(ClientError::is_not_found) {
             self.spools.forget_shard(shard);
         }
-        linked.map_err(key_error(key))?;
+        published.map_err(key_error(key))?;
         Ok(id)
     }
 

@@ -49,8 +49,8 @@ impl PartWriter {
     /// As [`ObjectWriter::write`]. Uploading the part again is safe.
     pub async fn finish(mut self) -> Result<FoundObject, ObjectError> {
         let size = self.content.len();
-        let linked = self.content.publish(self.target).await;
-        let linked = linked.map_err(key_error(&self.content.key))?;
-        Ok(self.content.published_object(linked, size))
+        let published = self.content.publish(self.target).await;
+        let published = published.map_err(key_error(&self.content.key))?;
+        Ok(self.content.published_object(published, size))
     }
 }

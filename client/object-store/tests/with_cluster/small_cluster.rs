@@ -39,7 +39,7 @@ impl SmallCluster {
     /// Starts one metadata process and as many failure domains as the default policies need.
     pub fn start() -> Self {
         let programs = programs();
-        let home = tempfile::Builder::new().prefix("eggs-door-").tempdir();
+        let home = tempfile::Builder::new().prefix("eggs-interface-").tempdir();
         let home = home.expect("make a directory");
         let caretaker = Command::new("sh")
             .args(["-c", CARETAKER])

@@ -59,7 +59,7 @@ def test_writers_succeed_while_others_empty_their_directory(bucket, key):
 
 def test_a_directory_with_a_policy_outlives_its_last_key(bucket):
     bucket.put("team/key")
-    subprocess.run(["eggscli", "policy", "set", f"/{bucket.name}/team", "snapshot", "--keep", "30d"], check=True)
+    subprocess.run(["eggscli", "policy", "set", f"/{bucket.name}/team", "retention", "--keep", "30d"], check=True)
     time.sleep(1.5)  # the server remembers policies for a second
     bucket.delete_object(Key="team/key")
     assert bucket.keys(Delimiter="/") == [] and os.listdir(bucket.path) == ["team"]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{FilePlace, HeldInode, InodeHolder, ShardQuery, ShardReply, SnapshotKey};
+use eggs_proto::shard::{FilePlace, HeldInode, InodeHolder, ShardQuery, ShardReply, VersionKey};
 use eggs_proto::{
     AccessProblem, AccessRight, ClientIdentity, Cookie, DEPTH_MAX, DirectoryUse, InodeId,
     InvalidArgument, LIST_ENTRIES_MAX, Refusal, Time,
@@ -20,7 +20,7 @@ use crate::parents::{ParentView, TimedValue, insert_bounded};
 pub(super) const STALE: Duration = Duration::from_secs(5);
 /// Old versions of a name to look at.
 const VERSIONS_MAX: u32 = 64;
-/// Pages of snapshots in which to look for a delete marker.
+/// Pages of old versions in which to look for a delete marker.
 const MARKER_PAGES_MAX: usize = 32;
 
 /// What a process knows about directories. All times are measured from any fixed moment.
@@ -220,27 +220,27 @@ fn check_marker(
     if modes.lookup(entry)? == Some(inode) {
         return Err(denied());
     }
-    let mut after = SnapshotKey {
+    let mut after = VersionKey {
         hash: entry.name.hash_in(entry.dir),
         name: entry.name.clone(),
         created: Time(0),
     };
     for page in 0..MARKER_PAGES_MAX {
-        let query = ShardQuery::Snapshots {
+        let query = ShardQuery::Versions {
             dir: entry.dir,
             after: Some(after),
             limit: [VERSIONS_MAX, LIST_ENTRIES_MAX][page.min(1)],
         };
-        let Some(ShardReply::Snapshots { snapshots, more }) = modes.answer_to(query)? else {
+        let Some(ShardReply::Versions { versions, more }) = modes.answer_to(query)? else {
             return Err(Refusal::NotFound.into());
         };
-        let mut of_name = snapshots.iter().filter(|old| old.key.name == entry.name);
+        let mut of_name = versions.iter().filter(|old| old.key.name == entry.name);
         if let Some(found) = of_name.find(|old| old.inode == inode) {
             return found.kind.is_marker().then_some(()).ok_or_else(denied);
         }
-        match snapshots.last() {
+        match versions.last() {
             Some(last) if *more && last.key.name == entry.name => after = last.key.clone(),
-            Some(_) | None => return Err(Refusal::NoSnapshot.into()),
+            Some(_) | None => return Err(Refusal::NoVersion.into()),
         }
     }
     Err(Refusal::Invalid(InvalidArgument::List).into())
@@ -252,19 +252,19 @@ fn was_at(
     place: &EntryName,
     file: InodeId,
 ) -> Result<bool, AccessStop> {
-    let versions = ShardQuery::Snapshots {
+    let query = ShardQuery::Versions {
         dir: place.dir,
-        after: Some(SnapshotKey {
+        after: Some(VersionKey {
             hash: place.name.hash_in(place.dir),
             name: place.name.clone(),
             created: Time(0),
         }),
         limit: VERSIONS_MAX,
     };
-    let Some(ShardReply::Snapshots { snapshots, .. }) = modes.answer_to(versions)? else {
+    let Some(ShardReply::Versions { versions, .. }) = modes.answer_to(query)? else {
         return Ok(false);
     };
-    let mut of_name = snapshots.iter().filter(|old| old.key.name == place.name);
+    let mut of_name = versions.iter().filter(|old| old.key.name == place.name);
     Ok(of_name.any(|old| old.owned && old.inode == file))
 }
 

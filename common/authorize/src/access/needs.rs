@@ -5,8 +5,8 @@
 use eggs_proto::block::BlockRequest;
 use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::shard::{
-    AddName, CommitContent, ContentChange, CreateSymlink, CreateTransient, CreateWithExtent,
-    DiscardVersion, DraftTerms, LeaseRequest, LockKind, LockRange, LockSpace, MarkDeleted, Publish,
+    CommitContent, ContentChange, CreateSymlink, CreateTransient, CreateWithExtent, DiscardVersion,
+    DraftTerms, HardLink, LeaseRequest, LockKind, LockRange, LockSpace, MarkDeleted, Publish,
     PublishTarget, QueryRoute, RemoveXattr, RenewDraft, ReserveFiles, ReserveName, SaveDraft,
     SetAttributes, SetLocks, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest, UnlinkFile,
 };
@@ -145,7 +145,7 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
     match query {
         // A walk leads only downwards. The shard ends it where a mode could forbid it.
         Q::Lookup { dir, .. } | Q::Walk { dir, .. } | Q::Tree { dir } => to_use_dir(*dir, Search),
-        Q::List { dir, .. } | Q::Snapshots { dir, .. } => to_use_dir(*dir, List),
+        Q::List { dir, .. } | Q::Versions { dir, .. } => to_use_dir(*dir, List),
         // The shard leaves out the values of files that the client may not read.
         Q::ListSorted(listing) => to_use_dir(listing.dir, List),
         Q::Directory { dir } => vec![Directory(*dir, Read)],
@@ -159,14 +159,14 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         // They concern the whole shard.
         Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
-        | Q::VisitSnapshotDirectories { .. }
+        | Q::VisitVersionDirectories { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::Owners { .. }
         | Q::FilesOnService { .. }
         | Q::Usage
-        | Q::Audit { .. }
-        | Q::AuditTrees { .. } => vec![Unrestricted],
+        | Q::Fsck { .. }
+        | Q::FsckTrees { .. } => vec![Unrestricted],
     }
 }
 
@@ -220,7 +220,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
             }
         }
         C::ReserveName(ReserveName { dir, .. }) => to_use_dir(*dir, Change),
-        C::Unlink(UnlinkFile { dir, name, .. }) | C::AddName(AddName { dir, name, .. }) => {
+        C::Unlink(UnlinkFile { dir, name, .. }) | C::HardLink(HardLink { dir, name, .. }) => {
             to_displace(*dir, [name])
         }
         C::Undelete(old) => {
@@ -261,13 +261,13 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         | C::KeepAlive(_)
         | C::Commit(CommitContent { draft: Some(_), .. })
         | C::EndDraft(_)
-        | C::Scrap(_) => Vec::new(),
+        | C::Abort(_) => Vec::new(),
         // Old versions must survive a stolen credential.
         C::SetPolicy(_) | C::ClearPolicy(_) => vec![Unrestricted],
         // One denied change would lose all later ones, which programs take for done.
         C::Loan(_) => vec![Unrestricted],
         // Only servers make these changes.
-        server_change!() | C::BeginCollect(_) | C::CollectSnapshot(_) => vec![Unrestricted],
+        server_change!() | C::BeginCollect(_) | C::CollectVersion(_) => vec![Unrestricted],
     }
 }
 
@@ -275,7 +275,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
 pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
     let operation = match request {
         CdcRequest::Run { operation, .. } => operation,
-        CdcRequest::Status | CdcRequest::Audit { .. } | CdcRequest::RepairParent { .. } => {
+        CdcRequest::Status | CdcRequest::Fsck { .. } | CdcRequest::FixParent { .. } => {
             return vec![Unrestricted];
         }
     };

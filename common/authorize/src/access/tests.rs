@@ -55,7 +55,7 @@ fn answer(tree: &TrueTree, inode: InodeId) -> ShardReply {
         parent: tree.get(&inode).copied().unwrap_or(inode),
         policies: Vec::new(),
         removed: false,
-        snapshots: 0,
+        versions: 0,
         has_retention_lock: false,
     })
 }

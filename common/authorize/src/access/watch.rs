@@ -21,7 +21,7 @@ use crate::shard_query::ask_shard;
 /// A directory that moves below an audited one is audited after this time.
 const AUDIT_STALE: Duration = Duration::from_secs(1);
 /// A change waits so long for the shards that know whether it is audited.
-const AUDIT_PATIENCE: Duration = Duration::from_millis(500);
+const AUDIT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Knows the parents of directories, and checks the requests of restricted clients. Clones share
 /// their knowledge.
@@ -96,7 +96,7 @@ impl AccessWatch {
             self.cluster
                 .with_settings(|settings| settings.audited.get(&at) >= Some(&scope))
         };
-        let deadline = Deadline::after(AUDIT_PATIENCE);
+        let deadline = Deadline::after(AUDIT_TIMEOUT);
         let since = self.now().saturating_sub(AUDIT_STALE);
         loop {
             let query = match is_below(&self.view.lock().parents, dir, since, is_root) {

@@ -102,8 +102,8 @@ impl QuotaCheck {
         }
     }
 
-    /// Returns the verdict, or a query whose answer [`Self::record_answer`] expects. `since` is the same in
-    /// all steps of a check, as in [`QuotaView::quotas_above`].
+    /// Returns the verdict, or a query whose answer [`Self::record_answer`] expects. `since` is the
+    /// same in all steps of a check, as in [`QuotaView::quotas_above`].
     pub fn evaluate(
         &self,
         view: &QuotaView,

@@ -59,7 +59,7 @@ impl SmallTree {
                     parent,
                     policies: Vec::new(),
                     removed: false,
-                    snapshots: 0,
+                    versions: 0,
                     has_retention_lock: false,
                 }))
             }

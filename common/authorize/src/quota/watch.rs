@@ -18,7 +18,7 @@ const FRESH: Duration = Duration::from_millis(500);
 /// Older knowledge does not count.
 const STALE: Duration = Duration::from_secs(2);
 /// The longest time for which a check delays a change.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// Most checks that refresh knowledge at the same time.
 const REFRESHES_MAX: usize = 256;
 
@@ -84,7 +84,7 @@ impl QuotaWatch {
                 return verdict;
             }
         }
-        let deadline = Deadline::after(PATIENCE);
+        let deadline = Deadline::after(TIMEOUT);
         let since = self.now().saturating_sub(FRESH);
         loop {
             let next = check.evaluate(&self.state.lock().view, &map.quotas, since);
@@ -151,7 +151,7 @@ impl QuotaWatch {
         let this = self.clone();
         self.cluster.runtime().spawn(async move {
             let map = this.cluster.map();
-            let deadline = Deadline::after(PATIENCE);
+            let deadline = Deadline::after(TIMEOUT);
             if let Err(error) = this.fetch_quotas(&map.quotas, dir, deadline).await {
                 tracing::debug!(%error, %dir, "cannot refresh the quotas of a directory");
             }

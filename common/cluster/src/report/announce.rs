@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use eggs_proto::activity::DiskDevice;
 use eggs_proto::registry::{
-    DiskPace, Heartbeat, RegisterNode, ReportDamage, ReportLatencies, ReportMetricsAddress,
+    DiskLatencies, Heartbeat, RegisterNode, ReportDamage, ReportLatencies, ReportMetricsAddress,
     ReportProgram, ServiceRegistration, ServiceReport,
 };
 use eggs_proto::upgrade::{Admission, ProgramVersion};
@@ -65,7 +65,7 @@ pub struct Condition {
     /// Space and errors of its disks.
     pub services: Vec<ServiceReport>,
     /// Recent latencies of its disks.
-    pub paces: Vec<DiskPace>,
+    pub latencies: Vec<DiskLatencies>,
     /// Whether it knows of damaged blocks. The collectors then ask it for them.
     pub has_damage: bool,
 }
@@ -147,7 +147,7 @@ pub async fn announce_process(
                         .services
                         .retain(|disk| claimer.can_serve(disk.service));
                     condition
-                        .paces
+                        .latencies
                         .retain(|disk| claimer.can_serve(disk.service));
                     let beat = send_heartbeat(&registry, member.node, condition, extra).await;
                     if beat.is_ok() && !is_described {
@@ -261,7 +261,7 @@ async fn send_heartbeat(
             tracing::debug!(%error, "damage was not reported; the next heartbeat repeats it");
         }
     }
-    let disks = condition.paces;
+    let disks = condition.latencies;
     if extra == HeartbeatExtra::Latencies && !disks.is_empty() {
         // The next report replaces one that a new leader missed.
         let reported = registry.call_registry(ReportLatencies { node, disks }, ANNOUNCE_TIMEOUT);

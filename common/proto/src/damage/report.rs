@@ -33,8 +33,8 @@ pub enum DataNews {
     BlockAbsent(BlockServiceId),
     /// These block servers have not answered a collector for a while. At most [`EXAMPLES_MAX`].
     Unreachable(Vec<NodeId>),
-    /// `eggscli clock repair` has left no dates in the future.
-    DatesRepaired,
+    /// `eggscli clock fix` has left no dates in the future.
+    DatesFixed,
     /// A shard accepted an extent with missing blocks.
     DegradedWrite,
     /// A collector scrubs everything once in so many milliseconds; `None` if it does not scrub.

@@ -232,8 +232,8 @@ pub enum BlockReply {
     },
     /// The service received the report, or has stored the forwards.
     Noted,
-    /// Blocks to heal, at most [`LIST_ENTRIES_MAX`](crate::LIST_ENTRIES_MAX). More may follow when
-    /// these are healed.
+    /// Blocks to repair, at most [`LIST_ENTRIES_MAX`](crate::LIST_ENTRIES_MAX). More may follow
+    /// when these are repaired.
     Damaged {
         /// The blocks, in any order.
         blocks: Vec<DamagedBlock>,

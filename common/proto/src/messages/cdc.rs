@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::audit::CdcAuditPage;
-use crate::shard::{Replace, SnapshotKey};
+use crate::fsck::CdcFsckPage;
+use crate::shard::{Replace, VersionKey};
 use crate::{InodeId, Name, NewAttributes, RequestId, TransactionId, UnexpectedReply, XattrName};
 
 /// A request to the CDC.
@@ -19,8 +19,8 @@ pub enum CdcRequest {
     },
     /// Lists the running transactions. → `Status`
     Status,
-    /// Checks a part of the state. → `Audit`
-    Audit {
+    /// Checks a part of the state. → `Fsck`
+    Fsck {
         /// The last directory seen.
         after: Option<InodeId>,
         /// Maximum number of directories to return, at most `LIST_ENTRIES_MAX`.
@@ -29,7 +29,7 @@ pub enum CdcRequest {
     /// Servers only: corrects the parent that the coordinator stores for a directory. Idempotent.
     /// Refused with `Changed` if the stored parent is not `known`, and with `Loop` if the new
     /// parent is below the directory. → `Done`
-    RepairParent {
+    FixParent {
         /// The directory.
         dir: InodeId,
         /// The parent that the caller expects to be stored.
@@ -84,12 +84,12 @@ pub enum CdcOperation {
         /// directory.
         replace: Replace,
     },
-    /// Brings a removed directory back, with its policies and its own snapshots. → `Done`
+    /// Brings a removed directory back, with its policies and its own old versions. → `Done`
     UndeleteDirectory {
         /// The parent and the new name, which must be free.
         entry: EntryName,
-        /// Its snapshot in the same directory.
-        key: SnapshotKey,
+        /// Its old version in the same directory.
+        key: VersionKey,
         /// The directory to which that version must refer.
         inode: InodeId,
     },
@@ -123,7 +123,7 @@ pub enum CdcReply {
     /// The running transactions.
     Status(CdcStatus),
     /// A part of the state was checked.
-    Audit(CdcAuditPage),
+    Fsck(CdcFsckPage),
 }
 
 /// What the CDC is doing.
@@ -140,5 +140,5 @@ variants! {
     Done
     Made(InodeId)
     Status(CdcStatus)
-    Audit(CdcAuditPage)
+    Fsck(CdcFsckPage)
 }

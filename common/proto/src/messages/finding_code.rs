@@ -27,17 +27,17 @@ macro_rules! finding_codes {
 finding_codes! {
     /// An inode is stored on a shard that does not own it.
     InodeOnWrongShard("inode-on-wrong-shard") => "the inode is unreachable",
-    /// A dentry or snapshot is in a directory that does not exist.
+    /// A dentry or old version is in a directory that does not exist.
     NameWithoutDirectory("name-without-directory") => "the file or directory is unreachable",
     /// A name is not at the position of its hash.
     NameMisplaced("name-misplaced") => "listings show the name, lookups miss it",
     /// A placeholder without a lock.
     PlaceholderUnlocked("placeholder-unlocked") => "the name cannot be used",
-    /// A directory miscounts its dentries or snapshots.
+    /// A directory miscounts its dentries or old versions.
     DirectoryCounts("directory-counts") => "rmdir may be refused or remove a full directory",
     /// A removed directory has entries.
     DetachedWithEntries("detached-with-entries") => "files remain below a removed directory",
-    /// A name owns a file that does not exist or is not linked.
+    /// A name owns a file that does not exist or is not published.
     NameWithoutFile("name-without-file") => "the content of this name is lost",
     /// A name refers to a directory that does not exist.
     NameWithoutInode("name-without-inode") => "the directory of this name is lost",
@@ -49,8 +49,8 @@ finding_codes! {
     ExtentGap("extent-gap") => "a part of the file cannot be read",
     /// A file miscounts its bytes on disks or its pending extents.
     FileCounts("file-counts") => "usage is wrong, and publishing the file may fail",
-    /// A linked file has an extent that is not certified.
-    LinkedUncertified("linked-uncertified") => "a part of the file may be missing",
+    /// A published file has an extent that is not certified.
+    PublishedUncertified("published-uncertified") => "a part of the file may be missing",
     /// Sizes, checksums or services of an extent do not match.
     ExtentMalformed("extent-malformed") => "a part of the file may be unreadable",
     /// A block is in two places.
@@ -65,7 +65,7 @@ finding_codes! {
     UsageCounters("usage-counters") => "the shard reports wrong usage",
     /// The shard might assign a number twice.
     NumberReused("number-reused") => "new files may overwrite existing ones",
-    /// A linked file that no name owns.
+    /// A published file that no name owns.
     FileWithoutName("file-without-name") => "its space is never freed",
     /// A file that several names own.
     FileWithSeveralNames("file-with-several-names") => "deleting one name would destroy the other",

@@ -3,11 +3,11 @@
 //! The position of a variant in its enum is its number on the wire and in the log: append only,
 //! retired ones stay. `tests/golden/` pins the bytes.
 
-pub mod audit;
 pub mod authority;
 pub mod block;
 pub mod cdc;
 mod finding_code;
+pub mod fsck;
 pub mod meta;
 pub mod recovery;
 pub mod registry;

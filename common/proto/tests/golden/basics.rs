@@ -59,9 +59,9 @@ fn files_and_policies_are_pinned() {
         scheme: Scheme { data: 2, parity: 3 },
     };
     pin!(
-        Policy[Snapshot, Extent, Class, Stripe, Inline, Age, Edit, Durability],
+        Policy[Retention, Extent, Class, Stripe, Inline, Age, Edit, Durability],
         [
-            Policy::Snapshot(SnapshotPolicy { keep_ms: Some(1), keep_versions: None, versioned: true }),
+            Policy::Retention(RetentionPolicy { keep_ms: Some(1), keep_versions: None, versioned: true }),
             Policy::Extent(ExtentPolicy { rows: vec![row] }),
             Policy::Class(ClassPolicy { flash_bytes_max: 1 }),
             Policy::Stripe(StripePolicy { stripe_bytes: 1 }),
@@ -71,7 +71,7 @@ fn files_and_policies_are_pinned() {
             Policy::Durability(eggs_proto::DurabilityPolicy::Fsync),
         ],
         expect![[r#"
-            Snapshot 0001010001
+            Retention 0001010001
             Extent 0101010203
             Class 0201
             Stripe 0301
@@ -82,9 +82,9 @@ fn files_and_policies_are_pinned() {
         "#]]
     );
     pin!(
-        PolicyKind[Snapshot, Extent, Class, Stripe, Inline, Age, Edit, Durability],
+        PolicyKind[Retention, Extent, Class, Stripe, Inline, Age, Edit, Durability],
         [
-            PolicyKind::Snapshot,
+            PolicyKind::Retention,
             PolicyKind::Extent,
             PolicyKind::Class,
             PolicyKind::Stripe,
@@ -94,7 +94,7 @@ fn files_and_policies_are_pinned() {
             PolicyKind::Durability,
         ],
         expect![[r#"
-            Snapshot 00
+            Retention 00
             Extent 01
             Class 02
             Stripe 03

@@ -31,7 +31,7 @@ fn data_news_is_pinned() {
         ..ShardDamage::default()
     };
     pin!(
-        DataNews[Counted, Scrubbed, Refused, RootPolicies, OtherPolicy, BlockAbsent, Unreachable, DatesRepaired, DegradedWrite, ScrubPeriod],
+        DataNews[Counted, Scrubbed, Refused, RootPolicies, OtherPolicy, BlockAbsent, Unreachable, DatesFixed, DegradedWrite, ScrubPeriod],
         [
             DataNews::Counted(vec![(ShardId(7), damage)]),
             DataNews::Scrubbed(vec![ShardId(7)]),
@@ -40,7 +40,7 @@ fn data_news_is_pinned() {
             DataNews::OtherPolicy,
             DataNews::BlockAbsent(BlockServiceId(7)),
             DataNews::Unreachable(Vec::new()),
-            DataNews::DatesRepaired,
+            DataNews::DatesFixed,
             DataNews::DegradedWrite,
             DataNews::ScrubPeriod(Some(7)),
         ],
@@ -52,7 +52,7 @@ fn data_news_is_pinned() {
             OtherPolicy 04
             BlockAbsent 0507
             Unreachable 0600
-            DatesRepaired 07
+            DatesFixed 07
             DegradedWrite 08
             ScrubPeriod 090107
         "#]]

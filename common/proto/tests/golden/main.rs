@@ -28,12 +28,12 @@ macro_rules! pin {
     }};
 }
 
-mod audit;
 mod basics;
 mod blocks;
 mod certificates;
 mod damage;
 mod dashboard;
+mod fsck;
 mod identities;
 mod kernel_codec;
 mod locations;

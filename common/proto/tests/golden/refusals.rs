@@ -13,7 +13,7 @@ fn refusals_are_pinned() {
         Refusal[
             NotFound, Exists, NotDirectory, IsDirectory, NotEmpty, WrongShard, BadCookie,
             NotTransient, Expired, BadExtent, BadProof, NotCertified, NoSpace, Locked,
-            NeedsCoordinator, Loop, Forbidden, Invalid, Unsupported, BadPolicy, Changed, NoSnapshot,
+            NeedsCoordinator, Loop, Forbidden, Invalid, Unsupported, BadPolicy, Changed, NoVersion,
             NoAttribute, AttributesFull, MetadataFull, CrossDirectory, TooManyLinks,
             QuotaExceeded, Denied, ShortensRetention, RetentionLocked, CrossesRetention,
         ],
@@ -39,7 +39,7 @@ fn refusals_are_pinned() {
             Refusal::Unsupported,
             Refusal::BadPolicy(BadPolicy::Rows),
             Refusal::Changed,
-            Refusal::NoSnapshot,
+            Refusal::NoVersion,
             Refusal::NoAttribute,
             Refusal::AttributesFull,
             Refusal::MetadataFull,
@@ -77,7 +77,7 @@ fn refusals_are_pinned() {
             Unsupported 12
             BadPolicy 1300
             Changed 14
-            NoSnapshot 15
+            NoVersion 15
             NoAttribute 16
             AttributesFull 17
             MetadataFull 18

@@ -1,8 +1,8 @@
 //! Messages of the other servers.
 
 use eggs_proto::activity::{ActivityReport, ClientName, DiskDevice, ProcessDescription, Traffic};
-use eggs_proto::audit::{CdcAuditPage, RunningTransaction};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, CdcStatus, EntryName};
+use eggs_proto::fsck::{CdcFsckPage, RunningTransaction};
 use eggs_proto::image::{PieceId, StateKey, TableDigest};
 use eggs_proto::meta::{
     GroupMembers, MemberStep, MetaReply, MetaRequest, PinnedGroup, ReplicaInfo, ReplicaProgress,
@@ -17,7 +17,7 @@ use expect_test::expect;
 
 use crate::locations;
 use crate::settings::{RATES, WORK, all_settings};
-use crate::values::{DIR, FILE, ID, NEW, SERVICE, TRANSACTION, name, snapshot_key};
+use crate::values::{DIR, FILE, ID, NEW, SERVICE, TRANSACTION, name, version_key};
 use crate::{bytes_of, hex};
 use eggs_proto::settings::{AuditScope, SettingChange};
 
@@ -32,18 +32,18 @@ fn cdc_messages_are_pinned() {
         condition: None,
     };
     pin!(
-        CdcRequest[Run, Status, Audit, RepairParent],
+        CdcRequest[Run, Status, Fsck, FixParent],
         [
             CdcRequest::Run { id: ID, operation },
             CdcRequest::Status,
-            CdcRequest::Audit { after: Some(DIR), limit: 1 },
-            CdcRequest::RepairParent { dir: DIR, known: None, parent: Some(DIR) },
+            CdcRequest::Fsck { after: Some(DIR), limit: 1 },
+            CdcRequest::FixParent { dir: DIR, known: None, parent: Some(DIR) },
         ],
         expect![[r#"
             Run 000607018184808080808004016e00
             Status 01
-            Audit 0201818480808080800401
-            RepairParent 03818480808080800400018184808080808004
+            Fsck 0201818480808080800401
+            FixParent 03818480808080800400018184808080808004
         "#]]
     );
     pin!(
@@ -52,7 +52,7 @@ fn cdc_messages_are_pinned() {
             CdcOperation::MakeDirectory { entry: entry(), attributes: NEW },
             CdcOperation::RemoveDirectory { entry: entry(), condition: None },
             CdcOperation::Rename { source: entry(), target: entry(), replace: Replace::Never },
-            CdcOperation::UndeleteDirectory { entry: entry(), key: snapshot_key(), inode: DIR },
+            CdcOperation::UndeleteDirectory { entry: entry(), key: version_key(), inode: DIR },
             CdcOperation::Link { file: FILE, source: entry(), target: entry() },
             CdcOperation::SetAside { file: FILE, place: entry() },
         ],
@@ -65,28 +65,28 @@ fn cdc_messages_are_pinned() {
             SetAside 0581868080808080088184808080808004016e
         "#]]
     );
-    let audit = CdcAuditPage {
+    let fsck = CdcFsckPage {
         parents: vec![(DIR, InodeId::ROOT)],
         running: vec![RunningTransaction {
             transaction: TRANSACTION,
             inodes: vec![DIR],
         }],
         more: true,
-        ..CdcAuditPage::default()
+        ..CdcFsckPage::default()
     };
     pin!(
-        CdcReply[Done, Made, Status, Audit],
+        CdcReply[Done, Made, Status, Fsck],
         [
             CdcReply::Done,
             CdcReply::Made(DIR),
             CdcReply::Status(CdcStatus { running: vec![TRANSACTION], finished: 1 }),
-            CdcReply::Audit(audit),
+            CdcReply::Fsck(fsck),
         ],
         expect![[r#"
             Done 00
             Made 018184808080808004
             Status 02010501
-            Audit 03000181848080808080048080808080808004010501818480808080800401
+            Fsck 03000181848080808080048080808080808004010501818480808080800401
         "#]]
     );
 }
@@ -296,14 +296,14 @@ fn replica_messages_are_pinned() {
     );
 }
 
-fn pace() -> DiskPace {
+fn latencies() -> DiskLatencies {
     let latency = |count| Latency {
         count,
         p50_us: 2,
         p95_us: 3,
         p99_us: 300,
     };
-    DiskPace {
+    DiskLatencies {
         service: SERVICE,
         reads: latency(1),
         writes: latency(7),
@@ -448,7 +448,7 @@ fn registry_messages_are_pinned() {
             ListDisks { after: Some(SERVICE) }.into(),
             ListReviews.into(),
             locations::progress().into(),
-            ReportLatencies { node, disks: vec![pace()] }.into(),
+            ReportLatencies { node, disks: vec![latencies()] }.into(),
             ReportDamage(node).into(),
             ListDamageReporters.into(),
             GetSettings.into(),
@@ -574,7 +574,7 @@ fn registry_messages_are_pinned() {
         processes: vec![process],
     };
     let disk = DiskCondition {
-        pace: pace(),
+        latencies: latencies(),
         io_errors: 9,
         reason: Some(StateReason::Slow),
     };
@@ -591,7 +591,7 @@ fn registry_messages_are_pinned() {
     pin!(
         RegistryReply[
             Done, Unchanged, Map, Keys, Health, Members, Disks, Succession, Admission, Upgrade,
-            Identities, Issued, Certificates, Settings, Work, RateShare,
+            Identities, Issued, Certificates, Settings, Work, RateAllowance,
             Position,
             Verdicts, Reviews,
             LastKnown, LostProcesses,
@@ -615,7 +615,7 @@ fn registry_messages_are_pinned() {
             RegistryReply::Certificates(crate::certificates::list()),
             RegistryReply::Settings(all_settings()),
             RegistryReply::Work(vec![WORK]),
-            RegistryReply::RateShare(RATES),
+            RegistryReply::RateAllowance(RATES),
             RegistryReply::Position(replica_report(node).position),
             RegistryReply::Verdicts(locations::verdicts(node)),
             RegistryReply::Reviews(vec![locations::review()]),
@@ -648,7 +648,7 @@ fn registry_messages_are_pinned() {
             Certificates 0c01086f70657261746f72070200b697fde08b9af2921f00010367633006
             Settings 0d01020301040101780101010201818480808080800401018184808080808004018186808080808008012f05010601070181848080808080040801090a
             Work 0e01020301040506070108
-            RateShare 0f01010102
+            RateAllowance 0f01010102
             Position 10010102
             Verdicts 1100020102818080803003613a31
             Reviews 1201090201000103

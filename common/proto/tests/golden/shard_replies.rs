@@ -1,12 +1,12 @@
 //! What a shard answers, and the parts of its messages.
 
-use eggs_proto::audit::{AuditPage, ReportedTree, TreeAuditPage, TreeCursor};
 use eggs_proto::cdc::EntryName;
+use eggs_proto::fsck::{FsckPage, ReportedTree, TreeCursor, TreeFsckPage};
 use eggs_proto::shard::{
     CommittedFile, DirectoryInfo, DirectoryOutcome, FilePlace, GarbageBlock, JobProgress,
-    LeaseRequest, ListEntry, LockPurpose, LockedDentry, NewDentry, NewTransient, PlacedBlock,
-    QueryRoute, RecallId, RecallRequest, ReleaseAction, RemoveDirectory, Replace, ShardCall,
-    ShardChange, ShardQuery, ShardReply, ShardRequest, SharedExtents, Snapshot, StartedFile,
+    LeaseRequest, ListEntry, LockPurpose, LockedDentry, NewDentry, NewTransient, OldVersion,
+    PlacedBlock, QueryRoute, RecallId, RecallRequest, ReleaseAction, RemoveDirectory, Replace,
+    ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest, SharedExtents, StartedFile,
     TransientInfo, Usage,
 };
 use eggs_proto::tree::TreeTotals;
@@ -14,7 +14,7 @@ use eggs_proto::*;
 use expect_test::expect;
 
 use crate::values::{
-    ATTRIBUTES, COOKIE, DENTRY, DIR, FACTS, FILE, ID, LOCK, TAG, extent, name, snapshot_key,
+    ATTRIBUTES, COOKIE, DENTRY, DIR, FACTS, FILE, ID, LOCK, TAG, extent, name, version_key,
     xattr_name,
 };
 use crate::{bytes_of, hex};
@@ -27,18 +27,18 @@ fn shard_replies_are_pinned() {
         parent: DIR,
         policies: Vec::new(),
         removed: true,
-        snapshots: 1,
+        versions: 1,
         has_retention_lock: true,
     };
-    let snapshot = Snapshot {
-        key: snapshot_key(),
+    let version = OldVersion {
+        key: version_key(),
         removed: Time(1),
         removed_steady: Time(1),
         inode: FILE,
         owned: true,
         collecting: false,
         reference: None,
-        kind: eggs_proto::shard::SnapshotKind::Discarded,
+        kind: eggs_proto::shard::VersionKind::Discarded,
     };
     let transient = TransientInfo {
         file: FILE,
@@ -72,8 +72,8 @@ fn shard_replies_are_pinned() {
         logged: Time(6),
         changed: FileTime(8),
         counts: eggs_proto::shard::ChangeCounts {
-            snapshots: 9,
-            snapshot_policies: 10,
+            versions: 9,
+            retention_policies: 10,
             age_policies: 11,
             moves: 12,
         },
@@ -85,9 +85,9 @@ fn shard_replies_are_pinned() {
     };
     pin!(
         ShardReply[
-            Done, Dentry, Attributes, Listing, Target, Extents, Directory, Snapshots, Transients,
-            Inodes, Garbage, Usage, Transient, Placed, Linked, Progress, DentryLocked, Walked,
-            Started, Reserved, Xattr, Xattrs, Audit, Tree, TreesTaken, TreeAudit, Shared, Leased,
+            Done, Dentry, Attributes, Listing, Target, Extents, Directory, Versions, Transients,
+            Inodes, Garbage, Usage, Transient, Placed, Published, Progress, DentryLocked, Walked,
+            Started, Reserved, Xattr, Xattrs, Fsck, Tree, TreesTaken, TreeFsck, Shared, Leased,
             Committed, LockConflict, Recall, Watched,
             Owners, Sorted, Lent,
         ],
@@ -99,14 +99,14 @@ fn shard_replies_are_pinned() {
             ShardReply::Target(vec![1]),
             ShardReply::Extents { extents: vec![extent()], more, content: ATTRIBUTES.content() },
             ShardReply::Directory(info),
-            ShardReply::Snapshots { snapshots: vec![snapshot], more },
+            ShardReply::Versions { versions: vec![version], more },
             ShardReply::Transients { transients: vec![transient], more, now: Time(1) },
             ShardReply::Inodes { inodes: vec![FILE], more },
             ShardReply::Garbage { blocks: vec![garbage], more, forwards: vec![(eggs_proto::BlockId(1), crate::values::forward())] },
             ShardReply::Usage(usage),
             ShardReply::Transient(NewTransient { file: FILE, cookie: COOKIE }),
             ShardReply::Placed(vec![placed]),
-            ShardReply::Linked(NewDentry { inode: FILE, created: Time(1) }),
+            ShardReply::Published(NewDentry { inode: FILE, created: Time(1) }),
             ShardReply::Progress(JobProgress { finished: true }),
             ShardReply::DentryLocked(LockedDentry { inode: Some(FILE) }),
             ShardReply::Walked { dentries: vec![DENTRY], refusal: Some(Refusal::NotFound) },
@@ -114,10 +114,10 @@ fn shard_replies_are_pinned() {
             ShardReply::Reserved(vec![(FILE, COOKIE)]),
             ShardReply::Xattr(vec![1]),
             ShardReply::Xattrs(vec![Xattr { name: xattr_name(), value: vec![1] }]),
-            ShardReply::Audit(AuditPage::default()),
+            ShardReply::Fsck(FsckPage::default()),
             ShardReply::Tree(TreeTotals::default()),
             ShardReply::TreesTaken(vec![true, false]),
-            ShardReply::TreeAudit(TreeAuditPage {
+            ShardReply::TreeFsck(TreeFsckPage {
                 reported: vec![ReportedTree {
                     dir: DIR,
                     parent: InodeId::ROOT,
@@ -153,14 +153,14 @@ fn shard_replies_are_pinned() {
             Target 040101
             Extents 05011d1e02000101018020010a090b0101818680808080800811
             Directory 0681868080808080081112021314152c2e30328186808080808008818480808080800400010101
-            Snapshots 07011b016e1c010181868080808080080100000101
+            Versions 07011b016e1c010181868080808080080100000101
             Transients 0801818680808080800801020178018184808080808004016e0101
             Inodes 0901818680808080800801
             Garbage 0a01090a80200b01000101010181868080808080080101000180200101020302010100018020010405
             Usage 0b010203040506070610090a0b0c
             Transient 0c818680808080800804
             Placed 0d0101090a80200b0208080808080808080808080808080808
-            Linked 0e818680808080800801
+            Published 0e818680808080800801
             Progress 0f01
             DentryLocked 10018186808080808008
             Walked 110181868080808080081a000100
@@ -168,10 +168,10 @@ fn shard_replies_are_pinned() {
             Reserved 1301818680808080800804
             Xattr 140101
             Xattrs 150103752e780101
-            Audit 1600000000000000
+            Fsck 1600000000000000
             Tree 170000000000000000
             TreesTaken 18020100
-            TreeAudit 19018184808080808004808080808080800400000000000000000001008184808080808004
+            TreeFsck 19018184808080808004808080808080800400000000000000000001008184808080808004
             Shared 1a01
             Leased 1b00
             Committed 1c81868080808080081112021314152c2e30328186808080808008018186808080808008

@@ -1,22 +1,22 @@
 //! What is asked of a shard.
 
-use eggs_proto::audit::TreeCursor;
-use eggs_proto::audit::{AuditCursor, ShardRepair};
 use eggs_proto::cdc::EntryName;
+use eggs_proto::fsck::TreeCursor;
+use eggs_proto::fsck::{FsckCursor, ShardFix};
 use eggs_proto::shard::{
-    AbandonDirectory, AbandonedStep, AddExtent, AddHole, AddInline, AddName, AddReference,
-    AdvanceTime, AssignToHdd, BeginCollect, BeginHeal, CertifyExtent, ClearPolicy, CollectSnapshot,
-    CommitContent, ContentChange, ConvertExtent, CreateDirectory, CreateFile, CreateSymlink,
-    CreateTransient, CreateWithExtent, DestroyTransient, DetachDirectory, DirectoryCursor,
-    DirectoryOutcome, DraftAccess, DraftFate, DraftTerms, DropReference, EndDraft, ErasedBlock,
-    ExtentProofs, FinishHeal, GarbageErased, HealTarget, KeepAlive, KeepOld, LastContent,
-    LinkDirectory, LockDentry, LockKind, LockPurpose, LockSpace, LockVersion, NewContent,
-    NewExtent, Publish, PublishTarget, ReferenceReport, ReleaseAction, ReleaseDentry,
-    RemoveDirectory, RemoveXattr, RenameDentry, RenewDraft, Replace, ReplaceBlocks,
-    ReportReferences, ReportTrees, ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory,
-    SaveDraft, ScrapForeign, ScrapTransient, SetAttributes, SetLocks, SetPolicy, SetXattr,
-    SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees, ShardChange, ShardQuery,
-    ShareExtents, UndeleteFile, UnlinkFile, WatchFiles,
+    AbandonDirectory, AbandonedStep, AbortForeign, AbortTransient, AddExtent, AddHole, AddInline,
+    AddReference, AdvanceTime, AssignToHdd, AttachDirectory, BeginCollect, BeginRepair,
+    CertifyExtent, ClearPolicy, CollectVersion, CommitContent, ContentChange, ConvertExtent,
+    CreateDirectory, CreateFile, CreateSymlink, CreateTransient, CreateWithExtent,
+    DestroyTransient, DetachDirectory, DirectoryCursor, DirectoryOutcome, DraftAccess, DraftFate,
+    DraftTerms, DropReference, EndDraft, ErasedBlock, ExtentProofs, FinishRepair, GarbageErased,
+    HardLink, KeepAlive, KeepOld, LastContent, LockDentry, LockKind, LockPurpose, LockSpace,
+    LockVersion, NewContent, NewExtent, Publish, PublishTarget, ReferenceReport, ReleaseAction,
+    ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, RenewDraft, RepairTarget, Replace,
+    ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles, ReserveName, RestoreDentry,
+    ReviveDirectory, SaveDraft, SetAttributes, SetLocks, SetPolicy, SetXattr, SettleAbandoned,
+    SettleDirectory, SettleReferences, SettleTrees, ShardChange, ShardQuery, ShareExtents,
+    UndeleteFile, UnlinkFile, WatchFiles,
 };
 use eggs_proto::tree::{FileWatch, TreeReport, TreeSums, TreeTotals};
 use eggs_proto::*;
@@ -24,7 +24,7 @@ use expect_test::expect;
 
 use crate::values::{
     ATTRIBUTES, BLOCK, CHANGE, COOKIE, DIR, FILE, LAYOUT, LOCK, NEW, SERVICE, TAG, TRANSACTION,
-    name, snapshot_key, xattr_name,
+    name, version_key, xattr_name,
 };
 use crate::{bytes_of, hex};
 
@@ -37,10 +37,10 @@ fn shard_queries_are_pinned() {
     };
     pin!(
         ShardQuery[
-            Lookup, Stat, List, ReadLink, Extents, Directory, Snapshots, VisitTransients,
+            Lookup, Stat, List, ReadLink, Extents, Directory, Versions, VisitTransients,
             VisitDirectories, VisitFiles, VisitGarbage, FilesOnService, Usage, Walk, GetXattr, ListXattrs,
-            Audit, Tree, AuditTrees, TestLock,
-            Owners, ListSorted, VisitSnapshotDirectories,
+            Fsck, Tree, FsckTrees, TestLock,
+            Owners, ListSorted, VisitVersionDirectories,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
@@ -49,7 +49,7 @@ fn shard_queries_are_pinned() {
             ShardQuery::ReadLink { inode: FILE },
             ShardQuery::Extents { file: FILE, offset: 2, limit, cookie: Some(COOKIE), version: Some(FILE) },
             ShardQuery::Directory { dir: DIR },
-            ShardQuery::Snapshots { dir: DIR, after: Some(snapshot_key()), limit },
+            ShardQuery::Versions { dir: DIR, after: Some(version_key()), limit },
             ShardQuery::VisitTransients { after: Some((Time(1), FILE)), limit },
             ShardQuery::VisitDirectories { after, limit },
             ShardQuery::VisitFiles { after, limit },
@@ -59,9 +59,9 @@ fn shard_queries_are_pinned() {
             ShardQuery::Walk { dir: DIR, names: vec![name()] },
             ShardQuery::GetXattr { inode: FILE, name: xattr_name() },
             ShardQuery::ListXattrs { inode: FILE },
-            ShardQuery::Audit { after: Some(AuditCursor(vec![1, 2])), limit },
+            ShardQuery::Fsck { after: Some(FsckCursor(vec![1, 2])), limit },
             ShardQuery::Tree { dir: DIR },
-            ShardQuery::AuditTrees { after: Some(TreeCursor::Child(DIR, FILE)), limit: 1 },
+            ShardQuery::FsckTrees { after: Some(TreeCursor::Child(DIR, FILE)), limit: 1 },
             ShardQuery::TestLock { file: FILE, client: 1, wanted: LOCK },
             ShardQuery::Owners { file: FILE },
             ShardQuery::ListSorted(shard::SortedListing {
@@ -72,7 +72,7 @@ fn shard_queries_are_pinned() {
                 xattr: xattr_name(),
                 limit,
             }),
-            ShardQuery::VisitSnapshotDirectories { after, limit, since: Some(3) },
+            ShardQuery::VisitVersionDirectories { after, limit, since: Some(3) },
         ],
         expect![[r#"
             Lookup 008184808080808004016e
@@ -81,7 +81,7 @@ fn shard_queries_are_pinned() {
             ReadLink 038186808080808008
             Extents 04818680808080800802010104018186808080808008
             Directory 058184808080808004
-            Snapshots 068184808080808004011b016e1c01
+            Versions 068184808080808004011b016e1c01
             VisitTransients 070101818680808080800801
             VisitDirectories 080001
             VisitFiles 090001
@@ -91,13 +91,13 @@ fn shard_queries_are_pinned() {
             Walk 0d818480808080800401016e
             GetXattr 0e818680808080800803752e78
             ListXattrs 0f8186808080808008
-            Audit 100102010201
+            Fsck 100102010201
             Tree 118184808080808004
-            AuditTrees 1201018184808080808004818680808080800801
+            FsckTrees 1201018184808080808004818680808080800801
             TestLock 1381868080808080080101020301
             Owners 148186808080808008
             ListSorted 158184808080808004010101020103752e7801
-            VisitSnapshotDirectories 1600010103
+            VisitVersionDirectories 1600010103
         "#]]
     );
 }
@@ -161,7 +161,7 @@ fn shard_changes_are_pinned() {
         extent: new_extent.clone(),
         certify: Some((4, vec![None])),
     };
-    let key = snapshot_key;
+    let key = version_key;
     let erased = vec![ErasedBlock {
         block: BLOCK,
         proof: TAG,
@@ -188,7 +188,7 @@ fn shard_changes_are_pinned() {
         named: true,
         version: Time(3),
     };
-    let target = HealTarget {
+    let target = RepairTarget {
         file,
         offset: 1,
         indexes: vec![2, 3],
@@ -197,13 +197,13 @@ fn shard_changes_are_pinned() {
     pin!(
         ShardChange[
             CreateTransient, AddInline, AddHole, AddExtent, ReplaceBlocks, CertifyExtent, Publish,
-            CreateFile, Symlink, KeepAlive, Scrap, Unlink, AddName, Rename, SetAttributes, SetPolicy,
-            ClearPolicy, DestroyTransient, CollectSnapshot, BeginCollect, ScrapForeign,
-            RemoveDirectory, GarbageErased, CreateDirectory, AbandonDirectory, LinkDirectory,
+            CreateFile, Symlink, KeepAlive, Abort, Unlink, HardLink, Rename, SetAttributes, SetPolicy,
+            ClearPolicy, DestroyTransient, CollectVersion, BeginCollect, AbortForeign,
+            RemoveDirectory, GarbageErased, CreateDirectory, AbandonDirectory, AttachDirectory,
             LockDentry, ReleaseDentry, DetachDirectory, SettleDirectory,
             CreateWithExtent, Undelete, ReviveDirectory, LockVersion, RestoreDentry,
             Reserve, ReserveName, SetXattr, RemoveXattr,
-            Repair, ReportTrees, SettleTrees, AdvanceTime, BeginHeal, FinishHeal, ShareExtents,
+            Fix, ReportTrees, SettleTrees, AdvanceTime, BeginRepair, FinishRepair, ShareExtents,
             AddReference, DropReference, ReportReferences, SettleReferences, AssignToHdd,
             SetLocks, Commit, SaveDraft, RenewDraft, EndDraft, WatchFiles, SettleAbandoned,
             ConvertExtent,
@@ -230,9 +230,9 @@ fn shard_changes_are_pinned() {
             }),
             ShardChange::Symlink(CreateSymlink { dir, name: name(), target: vec![1], attributes: NEW }),
             ShardChange::KeepAlive(KeepAlive { file, cookie }),
-            ShardChange::Scrap(ScrapTransient { file, cookie }),
+            ShardChange::Abort(AbortTransient { file, cookie }),
             ShardChange::Unlink(UnlinkFile { dir, name: name(), expected: Some(FILE) }),
-            ShardChange::AddName(AddName { dir, source: name(), name: name(), file, over: None }),
+            ShardChange::HardLink(HardLink { dir, source: name(), name: name(), file, over: None }),
             ShardChange::Rename(RenameDentry { dir, source: name(), target: name(), replace }),
             ShardChange::SetAttributes(SetAttributes { inode: FILE, change: CHANGE }),
             ShardChange::SetPolicy(SetPolicy {
@@ -240,14 +240,14 @@ fn shard_changes_are_pinned() {
             }),
             ShardChange::ClearPolicy(ClearPolicy { dir, kind: PolicyKind::Stripe }),
             ShardChange::DestroyTransient(DestroyTransient { file }),
-            ShardChange::CollectSnapshot(CollectSnapshot { dir, key: key(), inode: FILE }),
+            ShardChange::CollectVersion(CollectVersion { dir, key: key(), inode: FILE }),
             ShardChange::BeginCollect(BeginCollect { dir, key: key(), inode: FILE }),
-            ShardChange::ScrapForeign(ScrapForeign { inode: FILE }),
+            ShardChange::AbortForeign(AbortForeign { inode: FILE }),
             ShardChange::RemoveDirectory(RemoveDirectory { dir }),
             ShardChange::GarbageErased(GarbageErased { erased, forwarded: Some(eggs_proto::BlockId(1)) }),
             ShardChange::CreateDirectory(CreateDirectory { dir, parent: DIR, attributes: NEW, transaction }),
             ShardChange::AbandonDirectory(AbandonDirectory { dir, transaction }),
-            ShardChange::LinkDirectory(LinkDirectory { parent: DIR, name: name(), dir, transaction }),
+            ShardChange::AttachDirectory(AttachDirectory { parent: DIR, name: name(), dir, transaction }),
             ShardChange::LockDentry(LockDentry { dir, name: name(), purpose, transaction }),
             ShardChange::ReleaseDentry(ReleaseDentry {
                 dir, name: name(), action: ReleaseAction::Keep, transaction,
@@ -269,7 +269,7 @@ fn shard_changes_are_pinned() {
                 inode: FILE, name: xattr_name(), value: vec![1], mode: XattrMode::Create,
             }),
             ShardChange::RemoveXattr(RemoveXattr { inode: FILE, name: xattr_name() }),
-            ShardChange::Repair(ShardRepair::File { file: FILE }),
+            ShardChange::Fix(ShardFix::File { file: FILE }),
             ShardChange::ReportTrees(ReportTrees { reports: vec![report] }),
             ShardChange::SettleTrees(SettleTrees {
                 reported: vec![(DIR, Time(1))],
@@ -277,8 +277,8 @@ fn shard_changes_are_pinned() {
                 watched: vec![(Time(3), report)],
             }),
             ShardChange::AdvanceTime(AdvanceTime),
-            ShardChange::BeginHeal(BeginHeal { target: target.clone(), exclude: vec![SERVICE] }),
-            ShardChange::FinishHeal(FinishHeal { scratch: DIR, cookie, target, proofs: vec![Some(TAG), None] }),
+            ShardChange::BeginRepair(BeginRepair { target: target.clone(), exclude: vec![SERVICE] }),
+            ShardChange::FinishRepair(FinishRepair { scratch: DIR, cookie, target, proofs: vec![Some(TAG), None] }),
             ShardChange::ShareExtents(ShareExtents {
                 file, cookie, offset: 1, from: FILE, version: FILE, from_cookie: Some(COOKIE),
                 start: 2, end: 3,
@@ -342,22 +342,22 @@ fn shard_changes_are_pinned() {
             CreateFile 078184808080808004016e01a4030c0d011b000101
             Symlink 088184808080808004016e0101a4030c0d011b00
             KeepAlive 09818680808080800804
-            Scrap 0a818680808080800804
+            Abort 0a818680808080800804
             Unlink 0b8184808080808004016e018186808080808008
-            AddName 0c8184808080808004016e016e818680808080800800
+            HardLink 0c8184808080808004016e016e818680808080800800
             Rename 0d8184808080808004016e016e01
             SetAttributes 0e818680808080800801800300010f0100010120
             SetPolicy 0f81848080808080040401
             ClearPolicy 10818480808080800403
             DestroyTransient 118186808080808008
-            CollectSnapshot 1281848080808080041b016e1c8186808080808008
+            CollectVersion 1281848080808080041b016e1c8186808080808008
             BeginCollect 1381848080808080041b016e1c8186808080808008
-            ScrapForeign 148186808080808008
+            AbortForeign 148186808080808008
             RemoveDirectory 158184808080808004
             GarbageErased 16010a080808080808080808080808080808080101
             CreateDirectory 1781848080808080048184808080808004a4030c0d011b0005
             AbandonDirectory 18818480808080800405
-            LinkDirectory 198184808080808004016e818480808080800405
+            AttachDirectory 198184808080808004016e818480808080800405
             LockDentry 1a8184808080808004016e000005
             ReleaseDentry 1b8184808080808004016e0005
             DetachDirectory 1c81848080808080040500
@@ -371,12 +371,12 @@ fn shard_changes_are_pinned() {
             ReserveName 248186808080808008048184808080808004016e
             SetXattr 25818680808080800803752e78010101
             RemoveXattr 26818680808080800803752e78
-            Repair 27018186808080808008
+            Fix 27018186808080808008
             ReportTrees 280181848080808080048186808080808008050102030400000000
             SettleTrees 2901818480808080800401018184808080808004818680808080800802010381848080808080048186808080808008050102030400000000
             AdvanceTime 2a
-            BeginHeal 2b81868080808080080102020301040109
-            FinishHeal 2c818480808080800404818680808080800801020203010402010808080808080808080808080808080800
+            BeginRepair 2b81868080808080080102020301040109
+            FinishRepair 2c818480808080800404818680808080800801020203010402010808080808080808080808080808080800
             ShareExtents 2d818680808080800804018186808080808008818680808080800801040203
             AddReference 2e81868080808080088184808080808004016e05
             DropReference 2f818680808080800802

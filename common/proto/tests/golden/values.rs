@@ -1,6 +1,6 @@
 //! One value of everything.
 
-use eggs_proto::shard::{Dentry, LockKind, LockRange, LockSpace, SnapshotKey};
+use eggs_proto::shard::{Dentry, LockKind, LockRange, LockSpace, VersionKey};
 use eggs_proto::*;
 
 pub const DIR: InodeId = InodeId::new(InodeKind::Directory, ShardId(1), 2);
@@ -69,8 +69,8 @@ pub fn name() -> Name {
     Name::new(*b"n").expect("a good name")
 }
 
-pub fn snapshot_key() -> SnapshotKey {
-    SnapshotKey {
+pub fn version_key() -> VersionKey {
+    VersionKey {
         hash: NameHash(27),
         name: name(),
         created: Time(28),

@@ -391,8 +391,8 @@ impl Group {
         }
     }
 
-    /// Transfers leadership to `to`, if this replica leads. Returns at once; [`Group::watch_leader`]
-    /// reports the outcome.
+    /// Transfers leadership to `to`, if this replica leads. Returns at once;
+    /// [`Group::watch_leader`] reports the outcome.
     pub async fn transfer_leader(&self, to: NodeId) {
         if to != self.replica.node {
             self.replica.quiesce_state.record_request();

@@ -24,7 +24,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::group::lease_read::LeaseReader;
-use crate::net::{PeerLinks, PeerRequest, PeerResponse};
+use crate::net::{PeerChannels, PeerRequest, PeerResponse};
 use crate::published::PublishedState as _;
 use crate::storage::kv::{Bug, planted};
 use crate::storage::state::GroupReader;
@@ -54,7 +54,7 @@ struct WaitingReads {
 pub(crate) struct ReadIndexes {
     group: GroupId,
     local: Arc<LeaseReader>,
-    peer_links: Arc<PeerLinks>,
+    peer_channels: Arc<PeerChannels>,
     round: Mutex<WaitingReads>,
 }
 
@@ -62,12 +62,12 @@ impl ReadIndexes {
     pub(crate) fn new(
         group: GroupId,
         local: Arc<LeaseReader>,
-        peer_links: Arc<PeerLinks>,
+        peer_channels: Arc<PeerChannels>,
     ) -> Arc<Self> {
         Arc::new(Self {
             group,
             local,
-            peer_links,
+            peer_channels,
             round: Mutex::default(),
         })
     }
@@ -122,9 +122,9 @@ impl ReadIndexes {
         if leader == self.local.node {
             return self.local.read_index(timeout).await;
         }
-        let link = self.peer_links.read_link(leader);
+        let channel = self.peer_channels.read_channel(leader);
         let request = PeerRequest::ReadIndex.encode();
-        match link.call_peer(self.group, request, timeout).await {
+        match channel.call_peer(self.group, request, timeout).await {
             Ok(PeerResponse::ReadIndex(index)) => Ok(index),
             Ok(PeerResponse::NotLeading { leader }) => Err(ReadError::NotLeader {
                 leader: leader.and_then(NodeId::from_u64),

@@ -151,11 +151,11 @@ impl ForkGuard {
         let have_answered = others
             .iter()
             .all(|voter| self.monitor.status(*voter).is_alive());
-        let patience = self.monitor.timing.peer_silence();
+        let timeout = self.monitor.timing.peer_silence();
         let waiting_since = *self.waiting_since.lock();
         if others.iter().any(|voter| self.witness.is_suspect(*voter)) {
             VoterResets::Found
-        } else if have_answered || waiting_since.is_some_and(|at| at.elapsed() >= patience) {
+        } else if have_answered || waiting_since.is_some_and(|at| at.elapsed() >= timeout) {
             VoterResets::None
         } else {
             VoterResets::Pending

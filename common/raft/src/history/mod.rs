@@ -29,7 +29,7 @@ use eggs_proto::NodeId;
 use openraft::async_runtime::WatchReceiver;
 
 use crate::node::NodeInner;
-use crate::node::scan_pace::ScanRounds;
+use crate::node::scan_throttle::ScanRounds;
 
 /// Interval at which the positions of peers are stored.
 const ROUND: Duration = Duration::from_millis(100);

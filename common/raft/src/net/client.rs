@@ -1,5 +1,5 @@
-//! Client side of the replica protocol: openraft's network interface. All groups share one link per
-//! peer.
+//! Client side of the replica protocol: openraft's network interface. All groups share one channel
+//! per peer.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -20,9 +20,9 @@ use openraft::{OptionalSend, RaftNetworkV2};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::channel::PeerChannel;
 use super::checkpoint::{self, CheckpointTarget};
 use super::commit_index::{AnnouncedCommit, CommitDelay, CommitNotices, committed_end};
-use super::link::PeerLink;
 use super::wire::{PeerRequest, PeerResponse};
 use crate::node::catch_up::CatchUps;
 use crate::storage::log::GroupLog;
@@ -35,36 +35,36 @@ const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of concurrent checkpoint transfers to one peer.
 const CHECKPOINTS_MAX: usize = 2;
 
-/// The links to all peers, shared by all groups of a node.
-pub(crate) struct PeerLinks {
+/// The channels to all peers, shared by all groups of a node.
+pub(crate) struct PeerChannels {
     transport: Arc<dyn Transport>,
-    links: Mutex<BTreeMap<u64, PeerLink>>,
-    /// Read index requests have their own links, so that a leader's quorum check does not delay log
-    /// entries in the same frame.
-    read_links: Mutex<BTreeMap<u64, PeerLink>>,
+    channels: Mutex<BTreeMap<u64, PeerChannel>>,
+    /// Read index requests have their own channels, so that a leader's quorum check does not delay
+    /// log entries in the same frame.
+    read_channels: Mutex<BTreeMap<u64, PeerChannel>>,
     /// Each peer has its own turns, so that a silent one delays no other.
     checkpoints: Mutex<BTreeMap<u64, Arc<Semaphore>>>,
     timing: Timing,
 }
 
-impl PeerLinks {
+impl PeerChannels {
     pub(crate) fn new(transport: Arc<dyn Transport>, timing: Timing) -> Arc<Self> {
         Arc::new(Self {
             transport,
             timing,
-            links: Mutex::default(),
-            read_links: Mutex::default(),
+            channels: Mutex::default(),
+            read_channels: Mutex::default(),
             checkpoints: Mutex::default(),
         })
     }
 
-    pub(crate) fn link_to(&self, peer: NodeId) -> PeerLink {
-        self.link_in(&self.links, peer)
+    pub(crate) fn link_to(&self, peer: NodeId) -> PeerChannel {
+        self.channel_in(&self.channels, peer)
     }
 
-    /// The link for read indexes.
-    pub(crate) fn read_link(&self, peer: NodeId) -> PeerLink {
-        self.link_in(&self.read_links, peer)
+    /// The channel for read indexes.
+    pub(crate) fn read_channel(&self, peer: NodeId) -> PeerChannel {
+        self.channel_in(&self.read_channels, peer)
     }
 
     fn checkpoint_turns(&self, peer: NodeId) -> Arc<Semaphore> {
@@ -73,12 +73,16 @@ impl PeerLinks {
         Arc::clone(turns.or_insert_with(|| Arc::new(Semaphore::new(CHECKPOINTS_MAX))))
     }
 
-    fn link_in(&self, links: &Mutex<BTreeMap<u64, PeerLink>>, peer: NodeId) -> PeerLink {
-        let mut links = links.lock();
-        let link = links
+    fn channel_in(
+        &self,
+        channels: &Mutex<BTreeMap<u64, PeerChannel>>,
+        peer: NodeId,
+    ) -> PeerChannel {
+        let mut channels = channels.lock();
+        let channel = channels
             .entry(peer.get())
-            .or_insert_with(|| PeerLink::start(peer, Arc::clone(&self.transport), self.timing));
-        link.clone()
+            .or_insert_with(|| PeerChannel::start(peer, Arc::clone(&self.transport), self.timing));
+        channel.clone()
     }
 }
 
@@ -90,7 +94,7 @@ type AppendResults<'s> =
 #[derive(Clone)]
 pub(crate) struct GroupNetwork {
     pub(crate) group: GroupId,
-    pub(crate) shared: Arc<PeerLinks>,
+    pub(crate) shared: Arc<PeerChannels>,
     pub(crate) notices: Arc<CommitNotices>,
     pub(crate) reclaimed: ReclaimState,
     pub(crate) log: GroupLog,
@@ -104,7 +108,7 @@ pub(crate) struct PeerClient {
     net: GroupNetwork,
     target: u64,
     /// `None` if the target is not a valid process id.
-    peer: Option<(NodeId, PeerLink)>,
+    peer: Option<(NodeId, PeerChannel)>,
     announced: Arc<AnnouncedCommit>,
     /// The turn for the next attempt to send a checkpoint.
     turn: Option<OwnedSemaphorePermit>,
@@ -131,10 +135,10 @@ impl PeerClient {
         request: &PeerRequest,
         timeout: Duration,
     ) -> Result<PeerResponse, RPCError<TypeConfig>> {
-        let Some((_, link)) = &self.peer else {
+        let Some((_, channel)) = &self.peer else {
             return Err(self.unreachable("unknown process"));
         };
-        let asked = link
+        let asked = channel
             .call_peer(self.net.group, request.encode(), timeout)
             .await;
         asked.map_err(|error| self.unreachable(error))
@@ -179,24 +183,26 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         } else {
             APPEND_TIMEOUT.max(option.soft_ttl())
         };
-        let Some((_, link)) = &self.peer else {
+        let Some((_, channel)) = &self.peer else {
             return Err(self.unreachable("unknown process"));
         };
         let committed = committed_end(&rpc);
         let vote = rpc.vote;
         let request = PeerRequest::Append(rpc).encode();
-        let mut asked = link
+        let mut asked = channel
             .call_as_leader(self.net.group, request.clone(), timeout)
             .await;
         if let Ok(PeerResponse::Prove(claim)) = asked
             && let Some(proof) = self.net.log.prove_as_leader(vote, claim)
         {
             let proof = PeerRequest::Proof { vote, proof };
-            asked = link
+            asked = channel
                 .call_peer(self.net.group, proof.encode(), timeout)
                 .await;
             if matches!(asked, Ok(PeerResponse::Proven)) {
-                asked = link.call_as_leader(self.net.group, request, timeout).await;
+                asked = channel
+                    .call_as_leader(self.net.group, request, timeout)
+                    .await;
             }
         }
         match asked.map_err(|error| self.unreachable(error))? {

@@ -5,12 +5,12 @@
 //! **Invariant:** a replica that has just restarted grants no vote, because it has forgotten the
 //! leases that it granted.
 
+mod channel;
 mod checkpoint;
 mod client;
 mod commit_index;
 #[cfg(test)]
 mod hostile_tests;
-mod link;
 mod reachability;
 pub(crate) mod rpc_transport;
 mod server;
@@ -20,7 +20,7 @@ pub(crate) mod transport;
 pub(crate) mod wire;
 
 pub(crate) use checkpoint::RECEIVER_SILENCE;
-pub(crate) use client::{GroupNetwork, PeerLinks};
+pub(crate) use client::{GroupNetwork, PeerChannels};
 pub(crate) use commit_index::CommitNotices;
 pub(crate) use server::PeerServer;
 pub(crate) use wire::{

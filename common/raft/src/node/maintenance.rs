@@ -19,7 +19,7 @@ use crate::group::Group;
 use crate::node::NodeInner;
 use crate::node::catch_up::{self, LogBudget};
 use crate::node::reclaim;
-use crate::node::scan_pace::{ScanRounds, pause_after};
+use crate::node::scan_throttle::{ScanRounds, pause_after};
 use crate::storage::state::CompactionPolicy;
 
 const ROUND: Duration = Duration::from_secs(1);

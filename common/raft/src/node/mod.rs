@@ -7,7 +7,7 @@ pub mod lost_store;
 pub(crate) mod maintenance;
 pub(crate) mod reclaim;
 pub(crate) mod refound;
-pub(crate) mod scan_pace;
+pub(crate) mod scan_throttle;
 pub(crate) mod scrub;
 pub(crate) mod space;
 pub(crate) mod start;
@@ -30,7 +30,7 @@ use tokio::time::Instant;
 use crate::fatal::FaultReporter;
 use crate::history::stamp;
 use crate::history::witness::ResetVerdict;
-use crate::net::{PeerLinks, PeerServer};
+use crate::net::{PeerChannels, PeerServer};
 use crate::node::backup::{DigestStore, PinnedStates};
 use crate::node::scrub::Comparisons;
 use crate::node::space::PeerSpace;
@@ -57,7 +57,7 @@ pub(crate) struct NodeInner {
     pub(crate) limits: Limits,
     pub(crate) fatal: FaultReporter,
     pub(crate) peer_server: PeerServer,
-    pub(crate) peer_links: Arc<PeerLinks>,
+    pub(crate) peer_channels: Arc<PeerChannels>,
     pub(crate) monitor: Arc<PeerMonitor>,
     pub(crate) log: Arc<LogDb>,
     pub(crate) state: Arc<StateDb>,
@@ -91,7 +91,7 @@ impl Node {
         builder.start_node(groups).await
     }
 
-    /// The identity of this process.
+    /// The incarnation of this process.
     pub fn id(&self) -> NodeId {
         self.shared.node
     }
@@ -177,7 +177,8 @@ impl Node {
         self.shared.fatal.wait().await
     }
 
-    /// Ends this process because of a fault outside of its replicas. [`Node::wait_fatal`] reports it.
+    /// Ends this process because of a fault outside of its replicas. [`Node::wait_fatal`] reports
+    /// it.
     pub fn report_fatal(&self, why: &str) {
         self.shared.fatal.report_fault(why);
     }

@@ -1,9 +1,9 @@
 //! Deletes the state of a replica that has left its group, and frees its disk space.
 //!
 //! When a group moves to another process, the old replica keeps rows that no client reads. After
-//! [`retention_period`] this module deletes the rows and purges the log up to the last applied entry. The
-//! vote, the end of the log and the membership remain. So the replica still answers vote requests
-//! correctly.
+//! [`retention_period`] this module deletes the rows and purges the log up to the last applied
+//! entry. The vote, the end of the log and the membership remain. So the replica still answers vote
+//! requests correctly.
 //!
 //! Such a replica is *reclaimed*. If the group returns to this process, new log entries do not fit
 //! its empty state. It therefore refuses them and asks for a checkpoint. Its leader then purges the

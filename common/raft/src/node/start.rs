@@ -17,7 +17,7 @@ use crate::group::members::{self, Members};
 use crate::group::proposer::Proposer;
 use crate::group::read_index::ReadIndexes;
 use crate::history::stamp::StampedTransport;
-use crate::net::{CommitNotices, GroupNetwork, PeerLinks, PeerServer};
+use crate::net::{CommitNotices, GroupNetwork, PeerChannels, PeerServer};
 use crate::node::backup::DigestStore;
 use crate::node::scrub;
 use crate::node::space;
@@ -40,7 +40,7 @@ pub(crate) struct NodeBuilder {
     log: Arc<LogDb>,
     state: Arc<StateDb>,
     fatal: FaultReporter,
-    peer_links: Arc<PeerLinks>,
+    peer_channels: Arc<PeerChannels>,
     space: Arc<PeerSpace>,
     digests: Arc<DigestStore>,
     monitor: Arc<PeerMonitor>,
@@ -80,7 +80,7 @@ impl NodeBuilder {
             inner: transport,
         });
         let monitor = PeerMonitor::new(config.node, Arc::clone(&transport), config.timing);
-        let peer_links = PeerLinks::new(transport, config.timing);
+        let peer_channels = PeerChannels::new(transport, config.timing);
         let space = Arc::new(PeerSpace::new(config.node));
         Ok(Self {
             space,
@@ -89,7 +89,7 @@ impl NodeBuilder {
             log,
             state,
             fatal,
-            peer_links,
+            peer_channels,
             digests: Arc::default(),
             monitor,
         })
@@ -123,7 +123,7 @@ impl NodeBuilder {
             limits: self.config.limits,
             fatal: self.fatal,
             peer_server,
-            peer_links: self.peer_links,
+            peer_channels: self.peer_channels,
             monitor: self.monitor,
             log: self.log,
             state: self.state,
@@ -175,7 +175,7 @@ impl NodeBuilder {
         let notices = Arc::<CommitNotices>::default();
         let network = GroupNetwork {
             group,
-            shared: Arc::clone(&self.peer_links),
+            shared: Arc::clone(&self.peer_channels),
             notices: Arc::clone(&notices),
             reclaimed: reclaimed.clone(),
             log: log.clone(),
@@ -217,7 +217,7 @@ impl NodeBuilder {
         let indexes = ReadIndexes::new(
             group,
             Arc::clone(&lease_reader),
-            Arc::clone(&self.peer_links),
+            Arc::clone(&self.peer_channels),
         );
         let replica = Arc::new(Replica {
             group,

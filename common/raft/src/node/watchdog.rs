@@ -13,7 +13,7 @@ use eggs_proto::{GroupId, NodeId};
 
 use crate::Group;
 use crate::node::NodeInner;
-use crate::node::scan_pace::ScanRounds;
+use crate::node::scan_throttle::ScanRounds;
 
 const ROUND: Duration = Duration::from_secs(1);
 /// A replica is late after this many rounds.

@@ -100,9 +100,9 @@ fn ask_members(
     let request = PeerRequest::Quiesce(request).encode();
     let group = group.id();
     let asking = peers.into_iter().map(|peer| {
-        let link = node.peer_links.link_to(peer);
+        let channel = node.peer_channels.link_to(peer);
         let request = request.clone();
-        async move { link.call_peer(group, request, TIMEOUT).await }
+        async move { channel.call_peer(group, request, TIMEOUT).await }
     });
     let answers = futures::future::join_all(asking);
     async move {

@@ -16,7 +16,7 @@ use super::quiesce_state::WakeResult;
 use crate::Timing;
 use crate::group::Group;
 use crate::node::NodeInner;
-use crate::node::scan_pace::pause_after;
+use crate::node::scan_throttle::pause_after;
 
 /// Interval of the checks, unless a peer's status changes.
 const ROUND: Duration = Duration::from_millis(100);

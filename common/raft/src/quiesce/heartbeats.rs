@@ -11,7 +11,7 @@ use futures::{Stream, StreamExt as _, stream};
 
 use super::agree;
 use crate::node::NodeInner;
-use crate::node::scan_pace::ScanRounds;
+use crate::node::scan_throttle::ScanRounds;
 use crate::published::PublishedState as _;
 
 /// Runs until the node is dropped.

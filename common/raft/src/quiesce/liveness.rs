@@ -14,7 +14,7 @@ use crate::TransportError;
 use crate::group::Group;
 use crate::net::{PROBE_GROUP, PeerRequest, PeerResponse, ProbeRequest, ProbeResponse, wire};
 use crate::node::NodeInner;
-use crate::node::scan_pace::ScanRounds;
+use crate::node::scan_throttle::ScanRounds;
 
 /// One probe in this time lists the groups that are quiesced under the peer. The peer disputes
 /// wrong entries.
@@ -144,7 +144,7 @@ fn handle_answer(
     node.monitor
         .detector()
         .record_answer(peer, asked, answer.incarnation);
-    node.peer_links.link_to(peer).note_answer();
+    node.peer_channels.link_to(peer).note_answer();
     node.space.record_peer(peer, answer.space, Instant::now());
     for (group, term) in claims {
         if answer.disputed.contains(group)

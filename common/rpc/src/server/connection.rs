@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::activity_meter::{ConnectionMeter, PayloadBytes};
 use super::inline_policy::InlinePolicy;
 use super::policing::IdentityBuckets;
-use super::request_memory::{ClientShare, MemoryGrant};
+use super::request_memory::{ClientAllowance, MemoryGrant};
 use super::{AuthenticatedPeer, ServerState};
 use crate::founding_gate::GatePass;
 use crate::frame_reader::{FrameReader, ReadError, payload_buffer};
@@ -44,7 +44,7 @@ struct ServerConnection<H> {
     /// Only of a restricted client.
     buckets: Option<Arc<IdentityBuckets>>,
     /// Only of a client or a block server.
-    share: Option<Arc<ClientShare>>,
+    allowance: Option<Arc<ClientAllowance>>,
     meter: ConnectionMeter,
     queue: SendQueue,
     /// Slots for requests in flight.
@@ -97,7 +97,7 @@ pub(super) async fn serve<H: Handler>(
         peer.role == PeerRole::Server && peer.holder().process_role() != Some(ProcessRole::Blocks);
     let owner = (!is_trusted).then(|| super::owner_of(peer.holder(), peer.address));
     let connection = Arc::new(ServerConnection {
-        share: owner.map(|owner| shared.memory.share_of(owner)),
+        allowance: owner.map(|owner| shared.memory.allowance_of(owner)),
         buckets: peer
             .identity
             .as_deref()
@@ -174,9 +174,9 @@ impl<H: Handler> ServerConnection<H> {
             if let Some(buckets) = &self.buckets {
                 buckets.admit_request(&header).await;
             }
-            if let Some(share) = &self.share {
+            if let Some(allowance) = &self.allowance {
                 let limit = self.shared.limits.unread_reply_bytes;
-                share.replies.until_within(limit).await;
+                allowance.replies.until_within(limit).await;
             }
             let length = (header.body_bytes + header.payload_bytes) as usize;
             let (mut request, memory) = if reader.buffered() >= length {
@@ -226,8 +226,8 @@ impl<H: Handler> ServerConnection<H> {
         for (part, length) in parts.iter_mut().zip(lengths) {
             while part.len() < length {
                 if credit == 0 {
-                    let share = self.share.as_deref();
-                    credit = self.shared.memory.extend_grant(share, &mut grant).await;
+                    let allowance = self.allowance.as_deref();
+                    credit = self.shared.memory.extend_grant(allowance, &mut grant).await;
                 }
                 if part.is_empty() {
                     // This is only address space: the kernel supplies pages as bytes arrive.
@@ -318,8 +318,8 @@ impl<H: Handler> ServerConnection<H> {
             trace.len() + body + payload,
             self.shared.limits.unread_reply_bytes,
         );
-        let charge = |share: &ClientShare| share.replies.charge_reply(bytes, limit);
-        let slot = match self.share.as_deref().map(charge).transpose() {
+        let charge = |allowance: &ClientAllowance| allowance.replies.charge_reply(bytes, limit);
+        let slot = match self.allowance.as_deref().map(charge).transpose() {
             Ok(unread) => Some(ReplySlot {
                 _in_flight: slot,
                 _unread: unread,

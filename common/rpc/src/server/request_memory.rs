@@ -1,4 +1,4 @@
-//! Shares the memory for requests among the peers of a server (ADR 80).
+//! Allowances the memory for requests among the peers of a server (ADR 80).
 //!
 //! The memory has two halves. A request takes from the first one step by step, as its bytes arrive.
 //! Half-received requests could fill that half, and none could finish. So a request that gets no
@@ -7,14 +7,14 @@
 //! | peer | takes from |
 //! |---|---|
 //! | a server | the pool, or a reserve for servers if the pool is short |
-//! | a client with the client secret | the share of its host, then the pool |
-//! | an identity | its share, then the share of all identities, then the pool |
+//! | a client with the client secret | the allowance of its host, then the pool |
+//! | an identity | its allowance, then the allowance of all identities, then the pool |
 //!
 //! **Invariant:** a request that has memory of the second half never waits for memory again. So
 //! requests cannot deadlock.
 //!
-//! **Invariant:** a step waits for the narrowest limit first. So a peer that has used up its share
-//! holds no place in the queue of the pool.
+//! **Invariant:** a step waits for the narrowest limit first. So a peer that has used up its
+//! allowance holds no place in the queue of the pool.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -28,7 +28,7 @@ use crate::ConnectionOwner;
 /// Steps grow from this size with the bytes that have arrived.
 const STEP_BYTES_MIN: usize = 64 << 10;
 const STEP_BYTES_MAX: usize = 1 << 20;
-/// Smaller requests do not count against the share of all identities. So identities that stall
+/// Smaller requests do not count against the allowance of all identities. So identities that stall
 /// together cannot stop the small requests of another one.
 const SMALL_BYTES: usize = 16 << 10;
 
@@ -75,9 +75,9 @@ impl MemoryLimit {
 /// What one step holds of each limit.
 type StepPermits = [Option<OwnedSemaphorePermit>; 3];
 
-/// The share of one client in one half.
+/// The allowance of one client in one half.
 #[derive(Debug)]
-enum ShareLimit {
+enum AllowanceLimit {
     Host(MemoryLimit),
     Identity(MemoryLimit),
 }
@@ -98,36 +98,36 @@ impl MemoryHalf {
         }
     }
 
-    fn new_share(&self, owner: &ConnectionOwner) -> ShareLimit {
+    fn new_allowance(&self, owner: &ConnectionOwner) -> AllowanceLimit {
         let quarter = self.pool.bytes as usize / 4;
         match owner {
             // A stuck disk can hold half of the pool, and the host must still reach other disks.
-            ConnectionOwner::Host(_) => ShareLimit::Host(MemoryLimit::new(3 * quarter)),
-            ConnectionOwner::Identity(_) => ShareLimit::Identity(MemoryLimit::new(quarter)),
+            ConnectionOwner::Host(_) => AllowanceLimit::Host(MemoryLimit::new(3 * quarter)),
+            ConnectionOwner::Identity(_) => AllowanceLimit::Identity(MemoryLimit::new(quarter)),
         }
     }
 
     /// Waits for `bytes` more for a request.
     async fn reserve(
         &self,
-        share: Option<&ShareLimit>,
+        allowance: Option<&AllowanceLimit>,
         request: &MemoryGrant,
         bytes: usize,
     ) -> StepPermits {
         // More than that would have to wait for identities that stall.
         let bytes = bytes.min((self.pool.bytes - self.identities.bytes) as usize);
-        match share {
-            Some(ShareLimit::Identity(share)) => {
-                let bytes = share.permits_for(bytes) as usize;
-                let own = share.reserve(bytes).await;
+        match allowance {
+            Some(AllowanceLimit::Identity(allowance)) => {
+                let bytes = allowance.permits_for(bytes) as usize;
+                let own = allowance.reserve(bytes).await;
                 let common = match request.length {
                     ..=SMALL_BYTES => None,
                     _ => self.identities.reserve(bytes).await,
                 };
                 [own, common, self.pool.reserve(bytes).await]
             }
-            Some(ShareLimit::Host(share)) => [
-                share.reserve(bytes).await,
+            Some(AllowanceLimit::Host(allowance)) => [
+                allowance.reserve(bytes).await,
                 self.pool.reserve(bytes).await,
                 None,
             ],
@@ -142,9 +142,9 @@ impl MemoryHalf {
 
 /// The memory that all connections of one identity, or of one host with the client secret, share.
 #[derive(Debug)]
-pub(super) struct ClientShare {
-    arriving: ShareLimit,
-    finishing: ShareLimit,
+pub(super) struct ClientAllowance {
+    arriving: AllowanceLimit,
+    finishing: AllowanceLimit,
     pub(super) replies: Arc<UnreadReplies>,
 }
 
@@ -172,8 +172,8 @@ impl MemoryGrant {
 pub(super) struct RequestMemory {
     arriving: MemoryHalf,
     finishing: MemoryHalf,
-    /// A request keeps its share alive, so that reconnecting gains nothing.
-    shares: Mutex<HashMap<ConnectionOwner, Weak<ClientShare>>>,
+    /// A request keeps its allowance alive, so that reconnecting gains nothing.
+    allowances: Mutex<HashMap<ConnectionOwner, Weak<ClientAllowance>>>,
 }
 
 impl RequestMemory {
@@ -181,40 +181,40 @@ impl RequestMemory {
         Self {
             arriving: MemoryHalf::new(bytes / 2),
             finishing: MemoryHalf::new(bytes / 2),
-            shares: Mutex::default(),
+            allowances: Mutex::default(),
         }
     }
 
-    pub(super) fn share_of(&self, owner: ConnectionOwner) -> Arc<ClientShare> {
-        let mut shares = self.shares.lock();
-        if let Some(share) = shares.get(&owner).and_then(Weak::upgrade) {
-            return share;
+    pub(super) fn allowance_of(&self, owner: ConnectionOwner) -> Arc<ClientAllowance> {
+        let mut allowances = self.allowances.lock();
+        if let Some(allowance) = allowances.get(&owner).and_then(Weak::upgrade) {
+            return allowance;
         }
-        if shares.len() == shares.capacity() {
-            shares.retain(|_, share| share.strong_count() > 0);
+        if allowances.len() == allowances.capacity() {
+            allowances.retain(|_, allowance| allowance.strong_count() > 0);
         }
-        let share = Arc::new(ClientShare {
-            arriving: self.arriving.new_share(&owner),
-            finishing: self.finishing.new_share(&owner),
+        let allowance = Arc::new(ClientAllowance {
+            arriving: self.arriving.new_allowance(&owner),
+            finishing: self.finishing.new_allowance(&owner),
             replies: Arc::default(),
         });
-        shares.insert(owner, Arc::downgrade(&share));
-        share
+        allowances.insert(owner, Arc::downgrade(&allowance));
+        allowance
     }
 
     /// Waits for more memory for a request that has filled its grant. Returns how many more bytes
-    /// the caller may receive. A server has no `share`.
+    /// the caller may receive. A server has no `allowance`.
     pub(super) async fn extend_grant(
         &self,
-        share: Option<&ClientShare>,
+        allowance: Option<&ClientAllowance>,
         grant: &mut MemoryGrant,
     ) -> usize {
         let rest = grant.length - grant.granted;
         let step = (3 * grant.granted)
             .clamp(STEP_BYTES_MIN, STEP_BYTES_MAX)
             .min(rest);
-        let (arriving, finishing) = share
-            .map(|share| (&share.arriving, &share.finishing))
+        let (arriving, finishing) = allowance
+            .map(|allowance| (&allowance.arriving, &allowance.finishing))
             .unzip();
         let (permits, bytes) = tokio::select! {
             biased;
@@ -235,43 +235,47 @@ mod tests {
 
     const POOL: usize = 64 << 20;
 
-    fn identity(memory: &RequestMemory, number: u8) -> Arc<ClientShare> {
-        memory.share_of(ConnectionOwner::Identity(number.to_string()))
+    fn identity(memory: &RequestMemory, number: u8) -> Arc<ClientAllowance> {
+        memory.allowance_of(ConnectionOwner::Identity(number.to_string()))
     }
 
-    fn host(memory: &RequestMemory, number: u8) -> Arc<ClientShare> {
-        memory.share_of(ConnectionOwner::host([10, 0, 0, number].into()))
+    fn host(memory: &RequestMemory, number: u8) -> Arc<ClientAllowance> {
+        memory.allowance_of(ConnectionOwner::host([10, 0, 0, number].into()))
     }
 
     /// The grant of a whole request; `None` if it would have to wait.
     fn receive(
         memory: &RequestMemory,
-        share: Option<&ClientShare>,
+        allowance: Option<&ClientAllowance>,
         length: usize,
     ) -> Option<MemoryGrant> {
         let mut grant = MemoryGrant::new(length);
         while grant.granted < length {
-            memory.extend_grant(share, &mut grant).now_or_never()?;
+            memory.extend_grant(allowance, &mut grant).now_or_never()?;
         }
         Some(grant)
     }
 
     /// Takes all that a peer can get.
-    fn exhaust(memory: &RequestMemory, share: Option<&ClientShare>) -> Vec<MemoryGrant> {
-        std::iter::from_fn(|| receive(memory, share, POOL / 64)).collect()
+    fn exhaust(memory: &RequestMemory, allowance: Option<&ClientAllowance>) -> Vec<MemoryGrant> {
+        std::iter::from_fn(|| receive(memory, allowance, POOL / 64)).collect()
     }
 
     #[test]
     fn each_kind_of_peer_leaves_memory_for_the_next() {
         let memory = RequestMemory::new(POOL);
         let guests = [0, 0, 1, 2].map(|number| identity(&memory, number));
-        let held = guests.each_ref().map(|share| exhaust(&memory, Some(share)));
+        let held = guests
+            .each_ref()
+            .map(|allowance| exhaust(&memory, Some(allowance)));
         assert_eq!(held.each_ref().map(Vec::len), [16, 0, 16, 0]);
         assert!(receive(&memory, Some(&guests[3]), SMALL_BYTES).is_some());
         let hosts = [0, 0, 1, 2].map(|number| host(&memory, number));
         assert!(receive(&memory, Some(&hosts[0]), 2 * POOL).is_some());
         drop(held);
-        let held = hosts.each_ref().map(|share| exhaust(&memory, Some(share)));
+        let held = hosts
+            .each_ref()
+            .map(|allowance| exhaust(&memory, Some(allowance)));
         assert_eq!(held.each_ref().map(Vec::len), [48, 0, 16, 0]);
         assert_eq!(exhaust(&memory, None).len(), 16);
     }
@@ -279,12 +283,14 @@ mod tests {
     #[test]
     fn half_received_requests_that_exceed_the_memory_all_finish() {
         let memory = RequestMemory::new(POOL);
-        let shares = [Some(identity(&memory, 0)), Some(host(&memory, 0)), None];
+        let allowances = [Some(identity(&memory, 0)), Some(host(&memory, 0)), None];
         let grants = (1..100).map(|megabytes| MemoryGrant::new(megabytes << 20));
-        let mut open: Vec<_> = grants.zip(shares.iter().cycle()).collect();
+        let mut open: Vec<_> = grants.zip(allowances.iter().cycle()).collect();
         while !open.is_empty() {
-            let steps = open.iter_mut().filter_map(|(grant, share)| {
-                memory.extend_grant(share.as_deref(), grant).now_or_never()
+            let steps = open.iter_mut().filter_map(|(grant, allowance)| {
+                memory
+                    .extend_grant(allowance.as_deref(), grant)
+                    .now_or_never()
             });
             assert!(steps.count() > 0, "deadlock");
             open.retain(|(grant, _)| grant.granted < grant.length);

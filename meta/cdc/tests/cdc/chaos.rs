@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use eggs_cdc::{CdcAnswer, CdcCommand, NextStep, StepOutcome, TransactionOutcome};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    BeginCollect, CollectSnapshot, DropReference, RemoveDirectory, Replace, ScrapForeign,
-    ShardCall, ShardChange,
+    AbortForeign, BeginCollect, CollectVersion, DropReference, RemoveDirectory, Replace, ShardCall,
+    ShardChange,
 };
 use eggs_proto::{InodeId, Refusal, RequestId, TransactionId};
 
@@ -117,12 +117,12 @@ impl Chaos {
     /// An old version of a directory or file, existing or not.
     fn version(&mut self, kind: Kind) -> Option<(InodeId, Version)> {
         let dir = self.random.pick(&self.dirs);
-        for snapshot in self.world.snapshots(dir) {
+        for old_version in self.world.versions(dir) {
             let version = Version {
-                key: snapshot.key,
-                inode: snapshot.inode,
+                key: old_version.key,
+                inode: old_version.inode,
             };
-            if snapshot.owned && !self.versions.contains(&(dir, version.clone())) {
+            if old_version.owned && !self.versions.contains(&(dir, version.clone())) {
                 self.versions.push((dir, version));
             }
         }
@@ -137,32 +137,35 @@ impl Chaos {
     fn collect(&mut self) {
         if !self.collections.is_empty() {
             let at = self.random.below(self.collections.len());
-            let (dir, version, scrapped) = self.collections[at].clone();
+            let (dir, version, aborted) = self.collections[at].clone();
             let Version { key, inode } = version;
-            if inode.is_directory() || scrapped {
-                let collect = CollectSnapshot { dir, key, inode };
+            if inode.is_directory() || aborted {
+                let collect = CollectVersion { dir, key, inode };
                 let collected = self.world.change(dir.shard(), collect);
-                // The directory of the snapshot may have been collected since.
+                // The directory of the old version may have been collected since.
                 assert!(
                     matches!(collected, Ok(_) | Err(Refusal::NotFound)),
                     "{collected:?}"
                 );
                 self.collections.swap_remove(at);
             } else {
-                let marked = self.world.snapshots(dir).into_iter();
-                let marked = marked.filter(|snapshot| snapshot.key == key);
-                let scrap = match marked.filter_map(|snapshot| snapshot.reference).next() {
+                let marked = self.world.versions(dir).into_iter();
+                let marked = marked.filter(|old_version| old_version.key == key);
+                let abort = match marked
+                    .filter_map(|old_version| old_version.reference)
+                    .next()
+                {
                     Some(reference) => DropReference {
                         file: inode,
                         reference,
                     }
                     .into(),
-                    None => ShardChange::ScrapForeign(ScrapForeign { inode }),
+                    None => ShardChange::AbortForeign(AbortForeign { inode }),
                 };
-                match self.world.change(inode.shard(), scrap) {
+                match self.world.change(inode.shard(), abort) {
                     Ok(_) => self.collections[at].2 = true,
                     // The rename that took the file from its shard has not ended there yet.
-                    Err(refusal) => assert_eq!(refusal, Refusal::NoSnapshot),
+                    Err(refusal) => assert_eq!(refusal, Refusal::NoVersion),
                 }
             }
             return;
@@ -176,11 +179,11 @@ impl Chaos {
         let was = key.name.clone();
         let (foreign, directory) = (inode.shard() != dir.shard(), inode.is_directory());
         let (shard, change) = match (directory, foreign) {
-            // This needs the snapshot that the collector has found.
+            // This needs the old version that the collector has found.
             (true, _)
                 if !self
                     .world
-                    .snapshots(dir)
+                    .versions(dir)
                     .iter()
                     .any(|s| s.key == key && s.owned) =>
             {
@@ -196,7 +199,7 @@ impl Chaos {
             ),
             (false, false) => (
                 dir.shard(),
-                ShardChange::CollectSnapshot(CollectSnapshot { dir, key, inode }),
+                ShardChange::CollectVersion(CollectVersion { dir, key, inode }),
             ),
         };
         if self.world.change(shard, change).is_err() {

@@ -3,7 +3,7 @@
 use eggs_cdc::CdcAnswer;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    BeginCollect, CollectSnapshot, DropReference, Replace, ScrapForeign, ShardChange, ShardQuery,
+    AbortForeign, BeginCollect, CollectVersion, DropReference, Replace, ShardChange, ShardQuery,
     ShardReply,
 };
 use eggs_proto::{InodeId, REPLY_MS, Refusal};
@@ -171,9 +171,9 @@ fn exchange_swaps_files_and_directories() {
             assert_eq!((w.lookup(&one), w.lookup(&two)), (Ok(at_one), Ok(at_two)));
         }
     }
-    // An exchange replaces no inode, so the snapshots that it leaves own none.
+    // An exchange replaces no inode, so the old versions that it leaves own none.
     for dir in [ROOT, a, b, c, d] {
-        assert!(w.snapshots(dir).iter().all(|old| !old.owned));
+        assert!(w.versions(dir).iter().all(|old| !old.owned));
     }
     check(&w);
 }
@@ -200,7 +200,7 @@ fn of_two_exchanges_that_would_make_a_loop_one_is_refused() {
 fn undelete_restores_a_removed_directory() {
     let (mut w, [a, b, c]) = tree();
     let version = |w: &World, dir| {
-        let found = w.snapshots(dir).into_iter().find(|one| one.owned).unwrap();
+        let found = w.versions(dir).into_iter().find(|one| one.owned).unwrap();
         Version {
             key: found.key,
             inode: found.inode,
@@ -214,7 +214,7 @@ fn undelete_restores_a_removed_directory() {
     );
     assert_eq!(
         w.run(undelete(at(c, "b"), old.clone())),
-        Err(Refusal::NoSnapshot)
+        Err(Refusal::NoVersion)
     );
     check(&w);
     assert_eq!(w.run(undelete(at(a, "x"), old.clone())), Ok(None));
@@ -225,12 +225,12 @@ fn undelete_restores_a_removed_directory() {
     check(&w);
     assert_eq!(
         w.run(undelete(at(a, "b"), old.clone())),
-        Err(Refusal::NoSnapshot)
+        Err(Refusal::NoVersion)
     );
     // After another removal, it is a new version.
     w.unlink(&at(b, "x")).unwrap();
     w.run(rmdir(at(a, "x"))).unwrap();
-    assert_eq!(w.run(undelete(at(a, "b"), old)), Err(Refusal::NoSnapshot));
+    assert_eq!(w.run(undelete(at(a, "b"), old)), Err(Refusal::NoVersion));
     // A removed directory must be restored before its entries.
     w.unlink(&at(a, "file")).unwrap();
     w.run(rmdir(at(ROOT, "a"))).unwrap();
@@ -238,7 +238,7 @@ fn undelete_restores_a_removed_directory() {
     assert!(w.run(undelete(at(a, "b"), inner)).is_err());
     assert_eq!(w.run(undelete(at(ROOT, "a"), outer)), Ok(None));
     let inner = w
-        .snapshots(a)
+        .versions(a)
         .into_iter()
         .find(|one| one.inode == b && one.owned)
         .unwrap();
@@ -254,7 +254,7 @@ fn undelete_restores_a_removed_directory() {
 fn one_of_two_concurrent_undeletes_wins() {
     let (mut w, [_, _, c]) = tree();
     w.run(rmdir(at(ROOT, "c"))).unwrap();
-    let found = w.snapshots(ROOT).remove(0);
+    let found = w.versions(ROOT).remove(0);
     let version = Version {
         key: found.key,
         inode: c,
@@ -349,7 +349,7 @@ fn lock_wait_times_out_with_a_refusal() {
 fn collect(w: &mut World) {
     let dirs: Vec<_> = w.directories().into_iter().map(|(dir, _)| dir).collect();
     for dir in dirs {
-        for old in w.snapshots(dir) {
+        for old in w.versions(dir) {
             let (key, inode) = (old.key, old.inode);
             if old.owned && inode.shard() != dir.shard() {
                 let begin = BeginCollect {
@@ -358,19 +358,19 @@ fn collect(w: &mut World) {
                     inode,
                 };
                 w.change(dir.shard(), begin).unwrap();
-                let scrap = match old.reference {
+                let abort = match old.reference {
                     Some(reference) => DropReference {
                         file: inode,
                         reference,
                     }
                     .into(),
-                    None => ShardChange::ScrapForeign(ScrapForeign { inode }),
+                    None => ShardChange::AbortForeign(AbortForeign { inode }),
                 };
                 for _ in 0..2 {
-                    w.change(inode.shard(), scrap.clone()).unwrap();
+                    w.change(inode.shard(), abort.clone()).unwrap();
                 }
             }
-            let collect = CollectSnapshot { dir, key, inode };
+            let collect = CollectVersion { dir, key, inode };
             w.change(dir.shard(), collect).unwrap();
         }
     }
@@ -436,7 +436,7 @@ fn undelete_restores_removed_hard_links() {
         w.unlink(&at(dir, name)).unwrap();
     }
     for (dir, name) in [(c, "x"), (a, "file"), (b, "x")] {
-        let old = w.snapshots(dir).into_iter().find(|old| old.owned).unwrap();
+        let old = w.versions(dir).into_iter().find(|old| old.owned).unwrap();
         let version = Version {
             key: old.key,
             inode: old.inode,

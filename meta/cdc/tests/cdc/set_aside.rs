@@ -27,7 +27,7 @@ fn replaced_file() -> (World, EntryName, InodeId) {
 }
 
 fn owned(world: &World, dir: InodeId) -> Vec<InodeId> {
-    let owned = world.snapshots(dir).into_iter().filter(|old| old.owned);
+    let owned = world.versions(dir).into_iter().filter(|old| old.owned);
     owned.map(|old| old.inode).collect()
 }
 
@@ -41,13 +41,13 @@ fn set_aside_only_turns_the_draft_into_an_old_version() {
     let before = (stat(&world, place.dir), world.list(place.dir));
     assert_eq!(world.run(set_aside(old, place.clone())), Ok(None));
     assert_eq!((stat(&world, place.dir), world.list(place.dir)), before);
-    let snapshot = world.snapshots(place.dir).remove(0);
-    assert_eq!((snapshot.inode, snapshot.owned), (old, true));
-    assert_eq!(snapshot.key.name, place.name);
-    assert_eq!(snapshot.key.created, snapshot.removed);
+    let old_version = world.versions(place.dir).remove(0);
+    assert_eq!((old_version.inode, old_version.owned), (old, true));
+    assert_eq!(old_version.key.name, place.name);
+    assert_eq!(old_version.key.created, old_version.removed);
     world.check_at_rest(std::slice::from_ref(&place));
 
-    let (key, back) = (snapshot.key, at(place.dir, "back"));
+    let (key, back) = (old_version.key, at(place.dir, "back"));
     let version = Version { key, inode: old };
     world.undelete_file(&back, &version).unwrap();
     assert_eq!(world.run(set_aside(old, place.clone())), Ok(None), "late");

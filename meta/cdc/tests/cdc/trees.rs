@@ -1,10 +1,10 @@
 //! Tests totals of directory trees with lost, late and repeated reports. Once no report is pending,
 //! each total must be right.
 
-use eggs_proto::audit::{Finding, FindingCode, RepairStep};
 use eggs_proto::cdc::EntryName;
+use eggs_proto::fsck::{Finding, FindingCode, FixStep};
 use eggs_proto::shard::{
-    BeginCollect, CollectSnapshot, CreateFile, DropReference, Replace, ReportTrees, ScrapForeign,
+    AbortForeign, BeginCollect, CollectVersion, CreateFile, DropReference, Replace, ReportTrees,
     ShardChange, ShardQuery, ShardReply,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
@@ -84,7 +84,7 @@ impl Forest {
     fn change_file(&mut self) {
         self.world.tick(3);
         let (entry, bytes) = (self.entry(), 1 + self.random.below(300));
-        let old = self.world.snapshots(entry.dir).into_iter().rev();
+        let old = self.world.versions(entry.dir).into_iter().rev();
         let mut old = old.filter(|old| old.owned).map(|old| old.inode);
         let is_file = |inode: &InodeId| !inode.is_directory();
         let Some(file) = self.world.lookup(&entry).ok().filter(is_file) else {
@@ -109,29 +109,29 @@ impl Forest {
 
     /// Collects an old version of a file like the collector.
     fn collect(&mut self, dir: InodeId) {
-        let snapshots = self.world.snapshots(dir);
-        let Some(snapshot) = snapshots.into_iter().find(|s| !s.inode.is_directory()) else {
+        let versions = self.world.versions(dir);
+        let Some(version) = versions.into_iter().find(|s| !s.inode.is_directory()) else {
             return;
         };
-        let (key, inode) = (snapshot.key, snapshot.inode);
-        if snapshot.owned && inode.shard() != dir.shard() {
+        let (key, inode) = (version.key, version.inode);
+        if version.owned && inode.shard() != dir.shard() {
             let begin = BeginCollect {
                 dir,
                 key: key.clone(),
                 inode,
             };
             self.world.change(dir.shard(), begin).unwrap();
-            let release: ShardChange = match snapshot.reference {
+            let release: ShardChange = match version.reference {
                 Some(reference) => DropReference {
                     file: inode,
                     reference,
                 }
                 .into(),
-                None => ScrapForeign { inode }.into(),
+                None => AbortForeign { inode }.into(),
             };
             self.world.change(inode.shard(), release).unwrap();
         }
-        let collect = CollectSnapshot { dir, key, inode };
+        let collect = CollectVersion { dir, key, inode };
         self.world.change(dir.shard(), collect).unwrap();
     }
 
@@ -200,7 +200,7 @@ impl Forest {
         found
     }
 
-    /// Stores wrong totals with versions in the future. An audit must find and repair them.
+    /// Stores wrong totals with versions in the future. fsck must find and fix them.
     fn break_reports(&mut self) {
         let mut broken = 0;
         let directories = self.world.directories();
@@ -217,22 +217,20 @@ impl Forest {
             broken += 1;
         }
         let found = self.wrong_reports();
-        // A wrong total hides others above it until it is repaired. So an audit may find only some
+        // A wrong total hides others above it until it is fixed. So fsck may find only some
         // of them.
         assert!(found.len() <= broken && (broken == 0 || !found.is_empty()));
-        // Each repair may uncover another wrong total.
+        // Each fix may uncover another wrong total.
         for _ in 0..=directories.len() * directories.len() {
             let Some(finding) = self.wrong_reports().pop() else {
                 return;
             };
-            for step in finding.repair {
-                let RepairStep::Shard(repair) = step else {
+            for step in finding.fix {
+                let FixStep::Shard(fix) = step else {
                     panic!("{step:?}")
                 };
-                let shard = repair.shard();
-                self.world
-                    .change(shard, ShardChange::Repair(repair))
-                    .unwrap();
+                let shard = fix.shard();
+                self.world.change(shard, ShardChange::Fix(fix)).unwrap();
             }
             self.settle();
         }
@@ -253,9 +251,9 @@ impl Forest {
             sum = sum.plus(self.below(inode));
             sum.current = sum.current.plus(self.alone(inode));
         }
-        for snapshot in self.world.snapshots(dir).iter().filter(|s| s.owned) {
-            sum = sum.plus(self.below(snapshot.inode));
-            sum.old = sum.old.plus(self.alone(snapshot.inode));
+        for version in self.world.versions(dir).iter().filter(|s| s.owned) {
+            sum = sum.plus(self.below(version.inode));
+            sum.old = sum.old.plus(self.alone(version.inode));
         }
         assert_eq!(self.kept(dir), sum, "{dir}");
         sum

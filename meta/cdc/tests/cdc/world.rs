@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_cdc::{CdcAnswer, CdcCommand, CdcMachine, NextStep, StepOutcome};
 use eggs_machine::{Command, CommandHeader, Entry, MemoryStore, StateMachine, apply_entry};
-use eggs_proto::audit::Finding;
 use eggs_proto::cdc::{CdcOperation, EntryName};
+use eggs_proto::fsck::Finding;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     CommitContent, CommittedFile, ContentChange, CreateFile, CreateTransient, DirectoryInfo,
-    KeepOld, LastContent, NewContent, NewDentry, NewTransient, Replace, ShardCall, ShardChange,
-    ShardQuery, ShardReply, ShardRequest, Snapshot, UndeleteFile, UnlinkFile,
+    KeepOld, LastContent, NewContent, NewDentry, NewTransient, OldVersion, Replace, ShardCall,
+    ShardChange, ShardQuery, ShardReply, ShardRequest, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{
     CallError, CallResult, ClusterMap, InodeId, Name, NewAttributes, Refusal, RequestId, ShardId,
@@ -85,7 +85,7 @@ impl World {
             map: &map,
             keys: &|_| None,
             most_free: eggs_proto::MostFree::from_map(&map),
-            shares: &eggs_shard::Shares::ALL_FULL,
+            weights: &eggs_shard::DiskWeights::ALL_FULL,
             entropy: [0; 32],
             origin: PeerRole::Server,
             now: self.now,
@@ -130,7 +130,7 @@ impl World {
             content: Vec::new(),
         };
         match self.change(entry.dir.shard(), change)? {
-            ShardReply::Linked(NewDentry { inode, .. }) => Ok(inode),
+            ShardReply::Published(NewDentry { inode, .. }) => Ok(inode),
             other => panic!("{other:?}"),
         }
     }
@@ -226,14 +226,14 @@ impl World {
         }
     }
 
-    pub fn snapshots(&self, dir: InodeId) -> Vec<Snapshot> {
-        let query = ShardQuery::Snapshots {
+    pub fn versions(&self, dir: InodeId) -> Vec<OldVersion> {
+        let query = ShardQuery::Versions {
             dir,
             after: None,
             limit: 4096,
         };
         match self.query(dir.shard(), &query) {
-            Ok(ShardReply::Snapshots { snapshots, .. }) => snapshots,
+            Ok(ShardReply::Versions { versions, .. }) => versions,
             Err(Refusal::NotFound) => Vec::new(), // collected
             other => panic!("{other:?}"),
         }
@@ -263,7 +263,7 @@ impl World {
     }
 
     /// Files and symlinks that are linked on their shard.
-    pub fn linked_files(&self) -> BTreeSet<InodeId> {
+    pub fn published_files(&self) -> BTreeSet<InodeId> {
         let mut found = BTreeSet::new();
         for shard in self.shards.keys() {
             let (after, limit) = (None, 4096);
@@ -320,17 +320,17 @@ impl World {
         }
     }
 
-    /// Audits the whole cluster like `fsck`: first the shards, then the coordinator.
+    /// Checks the whole cluster like `fsck`: first the shards, then the coordinator.
     pub fn suspects(&self) -> Vec<Finding> {
-        let mut join = eggs_audit::Join::new(eggs_audit::ScratchSpace::MEMORY);
+        let mut join = eggs_fsck::Join::new(eggs_fsck::ScratchSpace::MEMORY);
         let mut findings = Vec::new();
         for shard in self.shards.keys() {
-            let mut of_shard = eggs_audit::ShardJoin::new(eggs_audit::ScratchSpace::MEMORY);
+            let mut of_shard = eggs_fsck::ShardJoin::new(eggs_fsck::ScratchSpace::MEMORY);
             let mut after = None;
             loop {
-                let query = ShardQuery::Audit { after, limit: 10 };
-                let Ok(ShardReply::Audit(mut page)) = self.query(*shard, &query) else {
-                    panic!("no audit")
+                let query = ShardQuery::Fsck { after, limit: 10 };
+                let Ok(ShardReply::Fsck(mut page)) = self.query(*shard, &query) else {
+                    panic!("no fsck")
                 };
                 assert_eq!(page.findings, [], "what one shard sees is certain");
                 after = page.next.take();
@@ -342,9 +342,9 @@ impl World {
             findings.extend(of_shard.finish(*shard, Some(&mut join)).unwrap());
             let mut after = None;
             loop {
-                let query = ShardQuery::AuditTrees { after, limit: 3 };
-                let Ok(ShardReply::TreeAudit(page)) = self.query(*shard, &query) else {
-                    panic!("no audit of trees")
+                let query = ShardQuery::FsckTrees { after, limit: 3 };
+                let Ok(ShardReply::TreeFsck(page)) = self.query(*shard, &query) else {
+                    panic!("no fsck of trees")
                 };
                 after = page.next;
                 join.add_trees(page).unwrap();
@@ -404,13 +404,13 @@ impl World {
         let mut owned = named;
         let mut marked = BTreeSet::new();
         let directories = self.all_directories();
-        let files = self.linked_files();
+        let files = self.published_files();
         for (dir, _) in &directories {
-            for snapshot in self.snapshots(*dir).into_iter().filter(|s| s.owned) {
-                let inode = snapshot.inode;
+            for version in self.versions(*dir).into_iter().filter(|s| s.owned) {
+                let inode = version.inode;
                 let first = owned.insert(inode);
                 assert!(first || !inode.is_directory(), "{inode} has several owners");
-                if snapshot.collecting || inode.is_directory() {
+                if version.collecting || inode.is_directory() {
                     marked.insert(inode);
                 }
             }

@@ -133,23 +133,20 @@ impl CdcService {
                     .map(CdcReply::Status)
                     .map_err(|fault| self.fault.report_fault(&fault))
             }
-            CdcRequest::Audit { after, limit } => {
+            CdcRequest::Fsck { after, limit } => {
                 group.wait_readable(deadline).await.map_err(read_error)?;
                 let read = tokio::task::spawn_blocking(move || {
                     group.read_local(|store| eggs_cdc::check_page(store, after, limit))
                 });
                 read.await
-                    .map_err(|_| CallError::Unavailable("the audit was interrupted".into()))?
-                    .map(CdcReply::Audit)
+                    .map_err(|_| CallError::Unavailable("the check was interrupted".into()))?
+                    .map(CdcReply::Fsck)
                     .map_err(|fault| self.fault.report_fault(&fault))
             }
-            CdcRequest::RepairParent { .. } if role != PeerRole::Server => {
-                Err(CallError::Forbidden)
-            }
-            CdcRequest::RepairParent { dir, known, parent } => {
-                let repair = CdcCommand::RepairParent { dir, known, parent };
-                let CdcAnswer::Repaired(answer) =
-                    propose_command(&group, &repair, deadline).await?
+            CdcRequest::FixParent { .. } if role != PeerRole::Server => Err(CallError::Forbidden),
+            CdcRequest::FixParent { dir, known, parent } => {
+                let fix = CdcCommand::FixParent { dir, known, parent };
+                let CdcAnswer::Fixed(answer) = propose_command(&group, &fix, deadline).await?
                 else {
                     return Err(unexpected_reply());
                 };
@@ -192,7 +189,7 @@ impl CdcService {
             CdcAnswer::Running(transaction) => self.driver.wake.wake_driver(transaction),
             CdcAnswer::Finished { outcome, .. } => return outcome.into_answer(),
             CdcAnswer::Overloaded => return Err(CallError::Overloaded),
-            CdcAnswer::Ignored | CdcAnswer::Repaired(_) => return Err(unexpected_reply()),
+            CdcAnswer::Ignored | CdcAnswer::Fixed(_) => return Err(unexpected_reply()),
         }
         match tokio::time::timeout_at(deadline.into(), waiting.outcome()).await {
             Ok(Some(outcome)) => outcome.into_answer(),

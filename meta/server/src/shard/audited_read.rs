@@ -71,14 +71,14 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
     match query {
         Q::Extents { file, .. } => Some(("read", *file)),
         Q::ReadLink { inode } => Some(("readlink", *inode)),
-        Q::List { dir, .. } | Q::Snapshots { dir, .. } => Some(("list", *dir)),
+        Q::List { dir, .. } | Q::Versions { dir, .. } => Some(("list", *dir)),
         Q::ListSorted(listing) => Some(("list", listing.dir)),
         Q::Lookup { .. }
         | Q::Stat { .. }
         | Q::Directory { .. }
         | Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
-        | Q::VisitSnapshotDirectories { .. }
+        | Q::VisitVersionDirectories { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::FilesOnService { .. }
@@ -86,9 +86,9 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
         | Q::Walk { .. }
         | Q::GetXattr { .. }
         | Q::ListXattrs { .. }
-        | Q::Audit { .. }
+        | Q::Fsck { .. }
         | Q::Tree { .. }
-        | Q::AuditTrees { .. }
+        | Q::FsckTrees { .. }
         | Q::TestLock { .. }
         | Q::Owners { .. } => None,
     }

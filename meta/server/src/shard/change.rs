@@ -51,7 +51,7 @@ impl ShardService {
             Admission::Propose => self.build_command(call, now, change).await?,
         };
         let command = call.read_state(|store| command.on_behalf_of(client, shard, store))?;
-        let view = self.cluster.snapshot();
+        let view = self.cluster.known_cluster();
         let keys = |service| view.keys.get(&service).cloned();
         let body = encode(&command);
         let header = group.command_header(Some(id));
@@ -182,12 +182,12 @@ impl ShardService {
         now: Time,
         change: ShardChange,
     ) -> CallResult<ShardCommand> {
-        let view = self.cluster.snapshot();
+        let view = self.cluster.known_cluster();
         let context = PrepareContext {
             map: &view.map,
             keys: &|service| view.keys.get(&service).cloned(),
             most_free: view.most_free,
-            shares: &self.shares.current(),
+            weights: &self.weights.current(),
             entropy: rand::random(),
             origin: call.origin,
             now,

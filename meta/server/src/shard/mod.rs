@@ -6,7 +6,7 @@ mod audited_read;
 mod change;
 mod context;
 mod data_news;
-mod disk_shares;
+mod disk_weights;
 mod leader;
 mod query;
 mod schemes;
@@ -27,7 +27,7 @@ use crate::metrics::ShardMetrics;
 use crate::router::RequestRouter;
 use crate::{RunningServer, ServerConfig};
 use data_news::DataReporter;
-use disk_shares::DiskShares;
+use disk_weights::CurrentWeights;
 use leader::ShardLeaders;
 use schemes::SchemesInUse;
 use service::ShardService;
@@ -42,7 +42,7 @@ pub async fn start_shard(config: ServerConfig) -> anyhow::Result<RunningServer> 
         meter: parts.meter.clone(),
         fault: parts.fault.clone(),
         changed: ChangedShards::default(),
-        shares: DiskShares::default(),
+        weights: CurrentWeights::default(),
         schemes: SchemesInUse::default(),
         news: DataReporter::default(),
         quotas: QuotaWatch::new(parts.host.cluster.clone()),
@@ -63,8 +63,8 @@ pub async fn start_shard(config: ServerConfig) -> anyhow::Result<RunningServer> 
     };
     let (cluster, stop) = (parts.host.cluster.clone(), parts.stop.clone());
     let running = parts.launch_server(program).await?;
-    let shares = router.service.shares.clone().run(cluster.clone());
-    tokio::spawn(stop.clone().run_until_cancelled_owned(shares));
+    let weights = router.service.weights.clone().run(cluster.clone());
+    tokio::spawn(stop.clone().run_until_cancelled_owned(weights));
     let reporting = router.service.news.clone().run(cluster.clone());
     tokio::spawn(stop.clone().run_until_cancelled_owned(reporting));
     if let Some(node) = router.node.get().cloned() {

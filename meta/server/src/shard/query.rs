@@ -34,7 +34,7 @@ impl ShardService {
         };
         let needs_leader = matches!(
             query,
-            ShardQuery::Audit { .. } | ShardQuery::AuditTrees { .. } | ShardQuery::TestLock { .. }
+            ShardQuery::Fsck { .. } | ShardQuery::FsckTrees { .. } | ShardQuery::TestLock { .. }
         );
         let group = &call.group;
         let point = if route == QueryRoute::AnyReplica && !needs_leader {
@@ -44,7 +44,7 @@ impl ShardService {
             call.ready_to_read().await?;
             None
         };
-        if let ShardQuery::Audit { .. } = query {
+        if let ShardQuery::Fsck { .. } = query {
             return self.run_fsck(call, query).await;
         }
         let now = steady_time(group, &query);
@@ -119,7 +119,7 @@ impl ShardService {
         now: Time,
         query: &ShardQuery,
     ) -> CallResult<ShardReply> {
-        let view = self.cluster.snapshot();
+        let view = self.cluster.known_cluster();
         let keys = |service| view.keys.get(&service).cloned();
         let context = QueryContext {
             keys: &keys,
@@ -134,7 +134,7 @@ impl ShardService {
         Ok(reply)
     }
 
-    /// Runs an audit on a blocking thread, because it takes long. It reads a consistent snapshot,
+    /// Runs fsck on a blocking thread, because it takes long. It reads a consistent view,
     /// so the shard continues.
     async fn run_fsck(
         &self,
@@ -146,12 +146,12 @@ impl ShardService {
             let context = QueryContext {
                 keys: &|_| None, // only certificates need them
                 origin,
-                now: Time(0), // an audit checks no deadline
+                now: Time(0), // fsck checks no deadline
             };
             group.read_local(|store| eggs_shard::answer_query(shard, store, &context, &query))
         });
         read.await
-            .map_err(|_| CallError::Unavailable("the audit was interrupted".into()))?
+            .map_err(|_| CallError::Unavailable("the fsck was interrupted".into()))?
             .map_err(|fault| self.fault.report_fault(&fault))?
             .map_err(CallError::Refused)
     }

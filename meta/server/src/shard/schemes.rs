@@ -157,6 +157,6 @@ mod tests {
             let dir = InodeId::ROOT;
             sets_root_policy(&ShardChange::ClearPolicy(ClearPolicy { dir, kind }))
         };
-        assert!(clear(PolicyKind::Class) && !clear(PolicyKind::Snapshot));
+        assert!(clear(PolicyKind::Class) && !clear(PolicyKind::Retention));
     }
 }

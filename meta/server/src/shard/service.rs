@@ -15,7 +15,7 @@ use eggs_trace::name_request;
 
 use super::context::RequestContext;
 use super::data_news::DataReporter;
-use super::disk_shares::DiskShares;
+use super::disk_weights::CurrentWeights;
 use super::leader::ShardLeaders;
 use super::schemes::SchemesInUse;
 use super::tree_totals::ChangedShards;
@@ -31,7 +31,7 @@ pub(super) struct ShardService {
     pub meter: ActivityMeter,
     pub fault: FaultBox,
     /// The weight of each disk in placement.
-    pub shares: DiskShares,
+    pub weights: CurrentWeights,
     /// Erasure schemes in recent use.
     pub schemes: SchemesInUse,
     /// Refused writes and changed policies, for the health report.
@@ -40,7 +40,7 @@ pub(super) struct ShardService {
     pub changed: ChangedShards,
     /// Quotas of directories.
     pub quotas: QuotaWatch,
-    /// Snapshot policies and retention locks.
+    /// Retention policies and retention locks.
     pub retention: RetentionWatch,
     /// Rights of restricted clients.
     pub access: AccessWatch,

@@ -59,7 +59,7 @@ pub async fn create_as(
         content: b"secret".to_vec(),
     };
     match c.change(dir, create).await? {
-        ShardReply::Linked(NewDentry { inode, .. }) => Ok(inode),
+        ShardReply::Published(NewDentry { inode, .. }) => Ok(inode),
         other => panic!("{other:?}"),
     }
 }
@@ -123,7 +123,7 @@ fn reads(dir: InodeId, file: InodeId) -> Vec<Q> {
         Q::List { dir, after, limit },
         list_sorted(dir),
         Q::Directory { dir },
-        Q::Snapshots {
+        Q::Versions {
             dir,
             after: None,
             limit,
@@ -341,21 +341,21 @@ async fn whole_shards(c: &mut Cluster, dir: InodeId) {
         Q::Usage,
         Q::VisitFiles { after, limit },
         Q::VisitDirectories { after, limit },
-        Q::VisitSnapshotDirectories {
+        Q::VisitVersionDirectories {
             after,
             limit,
             since: Some(3),
         },
         Q::VisitTransients { after: None, limit },
         Q::VisitGarbage { after: None, limit },
-        Q::Audit { after: None, limit },
+        Q::Fsck { after: None, limit },
     ] {
         let text = format!("{asked:?}");
         is_denied(query(c, dir.shard(), asked).await, &text);
     }
     let clear = ClearPolicy {
         dir,
-        kind: PolicyKind::Snapshot,
+        kind: PolicyKind::Retention,
     };
     is_denied(c.change(dir, clear).await, "a policy");
     let device = CreateSymlink {

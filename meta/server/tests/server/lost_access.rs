@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    DiscardVersion, FilePlace, MarkDeleted, MarkerKind, QueryRoute, Replace, SetAttributes,
-    ShardQuery as Q, ShardReply, ShardRequest, Snapshot, UndeleteFile, UnlinkFile,
+    DiscardVersion, FilePlace, MarkDeleted, MarkerKind, OldVersion, QueryRoute, Replace,
+    SetAttributes, ShardQuery as Q, ShardReply, ShardRequest, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{AccessRight, AttributeChange, InodeId, Refusal, Time};
 
@@ -13,21 +13,20 @@ use crate::cluster::{Cluster, at};
 use crate::identities::{BOUND, ROOT, create, identity, is_denied, query, switch};
 
 /// The old version that keeps an inode.
-async fn old_version(c: &Cluster, dir: InodeId, inode: InodeId) -> Snapshot {
-    let asked = Q::Snapshots {
+async fn old_version(c: &Cluster, dir: InodeId, inode: InodeId) -> OldVersion {
+    let asked = Q::Versions {
         dir,
         after: None,
         limit: 100,
     };
-    let ShardReply::Snapshots { snapshots, .. } = query(c, dir.shard(), asked).await.unwrap()
-    else {
-        panic!("no snapshots");
+    let ShardReply::Versions { versions, .. } = query(c, dir.shard(), asked).await.unwrap() else {
+        panic!("no versions");
     };
-    let mut kept = snapshots.into_iter().filter(|old| old.owned);
+    let mut kept = versions.into_iter().filter(|old| old.owned);
     kept.find(|old| old.inode == inode).expect("an old version")
 }
 
-fn undelete(dir: InodeId, old: &Snapshot, name: EntryName) -> UndeleteFile {
+fn undelete(dir: InodeId, old: &OldVersion, name: EntryName) -> UndeleteFile {
     UndeleteFile {
         dir,
         key: old.key.clone(),
@@ -79,13 +78,13 @@ async fn restricted_client_restores_only_in_writable_directories() {
         // It knows all about the old version, and wants it in its own directory.
         let steal = undelete(*own, file, at(*own, "stolen"));
         let stolen = c.change(*own, steal).await;
-        assert_eq!(stolen, Err(Refusal::NoSnapshot));
+        assert_eq!(stolen, Err(Refusal::NoVersion));
         let steal = CdcOperation::UndeleteDirectory {
             entry: at(*own, "stolen"),
             key: below.key.clone(),
             inode: below.inode,
         };
-        assert_eq!(c.run(steal).await, Err(Refusal::NoSnapshot));
+        assert_eq!(c.run(steal).await, Err(Refusal::NoVersion));
     }
     let restore = undelete(*own, own_file, at(*own, "file"));
     c.change(*own, restore).await.unwrap();

@@ -28,13 +28,13 @@ fn create_file(name: &str) -> ShardChange {
 async fn files_are_created_published_and_found_and_bad_requests_refused() {
     let mut c = Cluster::start(3, 0).await;
     let made = c.change(ROOT, create_file("inline")).await.unwrap();
-    let ShardReply::Linked(NewDentry { inode, .. }) = made else {
+    let ShardReply::Published(NewDentry { inode, .. }) = made else {
         panic!("{made:?}")
     };
     assert_eq!(c.lookup(&at(ROOT, "inline")).await, Ok(inode));
     let again = c.change(ROOT, create_file("inline")).await;
     assert_eq!(again, Err(Refusal::Exists));
-    link_a_transient_file(&mut c).await;
+    publish_a_transient_file(&mut c).await;
     a_retry_gets_the_first_answer(&mut c).await;
     every_replica_answers_reads(&mut c).await;
     nonsense_is_refused(&mut c).await;
@@ -49,7 +49,7 @@ async fn files_are_created_published_and_found_and_bad_requests_refused() {
     c.stop_all().await;
 }
 
-async fn link_a_transient_file(c: &mut Cluster) {
+async fn publish_a_transient_file(c: &mut Cluster) {
     let create = CreateTransient {
         dir: ROOT,
         attributes: ATTRIBUTES,
@@ -80,7 +80,7 @@ async fn link_a_transient_file(c: &mut Cluster) {
         ctime: None,
     });
     let linked = c.change(ROOT, link).await.unwrap();
-    assert!(matches!(linked, ShardReply::Linked(NewDentry { inode, .. }) if inode == file));
+    assert!(matches!(linked, ShardReply::Published(NewDentry { inode, .. }) if inode == file));
     let query = ShardRequest::query(QueryRoute::Leader, ShardQuery::Stat { inode: file });
     let stat = c.shard(ROOT.shard(), query).await.unwrap();
     assert!(matches!(stat, ShardReply::Attributes(a) if a.size == 10));

@@ -1,19 +1,19 @@
 //! Generates random changes, most of them senseless.
 
-use eggs_proto::audit::{RecountFrom, ShardRepair};
 use eggs_proto::cdc::EntryName;
+use eggs_proto::fsck::{RecountFrom, ShardFix};
 use eggs_proto::shard::{
-    AbandonDirectory, AddHole, AddInline, AddName, AddReference, AdvanceTime, AssignToHdd,
-    BeginCollect, BeginHeal, CertifyExtent, ClearPolicy, CollectSnapshot, CreateDirectory,
-    CreateFile, CreateSymlink, CreateTransient, CreateWithExtent, DestroyTransient,
-    DetachDirectory, DirectoryOutcome, DropReference, ErasedBlock, ExtentProofs, FinishHeal,
-    GarbageErased, HealTarget, KeepAlive, LastContent, LinkDirectory, LockDentry, LockPurpose,
+    AbandonDirectory, AbortForeign, AbortTransient, AddHole, AddInline, AddReference, AdvanceTime,
+    AssignToHdd, AttachDirectory, BeginCollect, BeginRepair, CertifyExtent, ClearPolicy,
+    CollectVersion, CreateDirectory, CreateFile, CreateSymlink, CreateTransient, CreateWithExtent,
+    DestroyTransient, DetachDirectory, DirectoryOutcome, DropReference, ErasedBlock, ExtentProofs,
+    FinishRepair, GarbageErased, HardLink, KeepAlive, LastContent, LockDentry, LockPurpose,
     LockVersion, NewTransient, Publish, PublishTarget, ReferenceReport, ReleaseAction,
-    ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, Replace, ReplaceBlocks,
-    ReportReferences, ReportTrees, ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory,
-    ScrapForeign, ScrapTransient, SetAttributes, SetPolicy, SetXattr, SettleDirectory,
-    SettleReferences, SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents,
-    SnapshotKey, UndeleteFile, UnlinkFile,
+    ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, RepairTarget, Replace,
+    ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles, ReserveName, RestoreDentry,
+    ReviveDirectory, SetAttributes, SetPolicy, SetXattr, SettleDirectory, SettleReferences,
+    SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents, UndeleteFile, UnlinkFile,
+    VersionKey,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
@@ -26,7 +26,7 @@ use eggs_proto::{
 use crate::random::PlacementRandom;
 use crate::testing::{Bench, NEW, extent_request, key_of, name, new_extent};
 use crate::{
-    CheckedProof, ChosenServices, FirstServices, HealingServices, LeaderDecision, ProofVerdict,
+    CheckedProof, ChosenServices, FirstServices, LeaderDecision, ProofVerdict, RepairServices,
     ReplacementServices,
 };
 
@@ -35,7 +35,7 @@ pub(super) struct ChangeGenerator {
     random: PlacementRandom,
     /// Known transient files, and invented ones.
     pub(super) files: Vec<NewTransient>,
-    snapshots: Vec<(InodeId, SnapshotKey, InodeId)>,
+    versions: Vec<(InodeId, VersionKey, InodeId)>,
     garbage: Vec<BlockFacts>,
 }
 
@@ -43,18 +43,18 @@ impl ChangeGenerator {
     pub(super) fn new(seed: u64, bench: &Bench, files: &[NewTransient]) -> Self {
         let mut entropy = [0; 32];
         entropy[..8].copy_from_slice(&seed.to_le_bytes());
-        let mut snapshots = Vec::new();
+        let mut versions = Vec::new();
         for dir in [InodeId::ROOT, dir_of(1)] {
             if bench.stat(dir).is_ok() {
-                let found = bench.snapshots(dir).into_iter();
-                snapshots.extend(found.map(|snapshot| (dir, snapshot.key, snapshot.inode)));
+                let found = bench.versions(dir).into_iter();
+                versions.extend(found.map(|version| (dir, version.key, version.inode)));
             }
         }
         let garbage = bench.garbage().iter().map(|block| block.facts).collect();
         Self {
             random: PlacementRandom::new(&entropy),
             files: files.to_vec(),
-            snapshots,
+            versions,
             garbage,
         }
     }
@@ -149,9 +149,9 @@ impl ChangeGenerator {
         vec![1; [0, 100, 256, 257, 16 << 10, (16 << 10) + 1][self.below(6) as usize]]
     }
 
-    pub(super) fn snapshot(&mut self) -> (InodeId, SnapshotKey, InodeId) {
-        let known = self.snapshots.clone();
-        let guess = SnapshotKey {
+    pub(super) fn version(&mut self) -> (InodeId, VersionKey, InodeId) {
+        let known = self.versions.clone();
+        let guess = VersionKey {
             hash: NameHash(self.number()),
             name: self.name(),
             created: Time(self.number()),
@@ -192,7 +192,7 @@ impl ChangeGenerator {
     }
 
     /// Some blocks of a file, mostly of one that has blocks.
-    fn heal_target(&mut self, bench: &Bench) -> HealTarget {
+    fn repair_target(&mut self, bench: &Bench) -> RepairTarget {
         let visit = ShardQuery::VisitFiles {
             after: None,
             limit: 100,
@@ -207,7 +207,7 @@ impl ChangeGenerator {
         let Ok(ShardReply::Transients { transients, .. }) = bench.query(&visit) else {
             panic!("no transient files");
         };
-        let is_linked = |file: &&InodeId| transients.iter().all(|info| info.file != **file);
+        let is_published = |file: &&InodeId| transients.iter().all(|info| info.file != **file);
         let of_blocks = |file: &InodeId| match bench.extents(*file).first()?.body.clone() {
             ExtentBody::Blocks { blocks, .. } => Some((*file, blocks)),
             ExtentBody::Inline(_) | ExtentBody::Hole => None,
@@ -215,14 +215,14 @@ impl ChangeGenerator {
         let files = inodes
             .iter()
             .filter(|file| file.kind() == InodeKind::File)
-            .filter(is_linked);
+            .filter(is_published);
         let known: Vec<(InodeId, Vec<ExtentBlock>)> = files.filter_map(of_blocks).collect();
         let (file, blocks) = self.of(&known).unwrap_or((self.inode(), Vec::new()));
         let mut seen: Vec<BlockId> = blocks.iter().map(|block| block.block).collect();
         if self.below(10) == 0 {
             seen.pop();
         }
-        HealTarget {
+        RepairTarget {
             file,
             offset: [0, self.number()][usize::from(self.below(10) == 0)],
             indexes: (0..=self.below(2))
@@ -232,13 +232,13 @@ impl ChangeGenerator {
         }
     }
 
-    fn healing(&mut self, bench: &Bench) -> C {
-        let mut target = self.heal_target(bench);
+    fn repair(&mut self, bench: &Bench) -> C {
+        let mut target = self.repair_target(bench);
         if self.below(8) == 0 {
             return super::relink::draw(self, bench, target);
         }
         if self.below(8) == 0 {
-            let HealTarget { file, offset, .. } = target;
+            let RepairTarget { file, offset, .. } = target;
             return C::AssignToHdd(AssignToHdd { file, offset });
         }
         if self.below(6) == 0 {
@@ -259,7 +259,7 @@ impl ChangeGenerator {
             });
         }
         if self.below(2) == 0 {
-            return C::BeginHeal(BeginHeal {
+            return C::BeginRepair(BeginRepair {
                 target,
                 exclude: vec![BlockServiceId(self.below(17))],
             });
@@ -287,7 +287,7 @@ impl ChangeGenerator {
             // In these tests, the checksum of a block is its position.
             target.indexes = blocks.iter().map(|block| block.checksum.0 as u8).collect();
         }
-        C::FinishHeal(FinishHeal {
+        C::FinishRepair(FinishRepair {
             scratch,
             cookie,
             proofs: self.proofs(bench, scratch, 0),
@@ -309,7 +309,7 @@ impl ChangeGenerator {
         match self.below(9) {
             5 if self.below(8) == 0 => self.list_change(bench),
             7..=8 => self.version_change(bench),
-            6 => self.healing(bench),
+            6 => self.repair(bench),
             0..=1 => self.content_change(bench),
             2..=3 => self.name_change(bench),
             4 => self.step(),
@@ -320,7 +320,7 @@ impl ChangeGenerator {
     pub(super) fn content_change(&mut self, bench: &Bench) -> C {
         let NewTransient { file, cookie } = self.file();
         let offset = self.offset(bench, file);
-        let from = self.heal_target(bench).file;
+        let from = self.repair_target(bench).file;
         match self.below(13) {
             11..=12 => C::ShareExtents(ShareExtents {
                 file,
@@ -453,7 +453,7 @@ impl ChangeGenerator {
             }),
             5 if self.below(3) == 0 => {
                 let new = self.name();
-                C::AddName(AddName {
+                C::HardLink(HardLink {
                     dir,
                     source: name.clone(),
                     file: self.known(bench, dir, &name),
@@ -525,7 +525,7 @@ impl ChangeGenerator {
 
     pub(super) fn step(&mut self) -> C {
         let (dir, name, transaction) = (self.dir(), self.name(), self.transaction());
-        let (home, key, inode) = self.snapshot();
+        let (home, key, inode) = self.version();
         match self.below(12) {
             8 => C::ReviveDirectory(ReviveDirectory {
                 dir: [self.dir(), dir_of(2)][self.below(2) as usize],
@@ -552,7 +552,7 @@ impl ChangeGenerator {
                 transaction,
             }),
             1 => C::AbandonDirectory(AbandonDirectory { dir, transaction }),
-            2 => C::LinkDirectory(LinkDirectory {
+            2 => C::AttachDirectory(AttachDirectory {
                 parent: dir,
                 name,
                 dir: self.dir(),
@@ -633,7 +633,7 @@ impl ChangeGenerator {
     }
 
     pub(super) fn collection(&mut self) -> C {
-        let (dir, key, inode) = self.snapshot();
+        let (dir, key, inode) = self.version();
         match self.below(9) {
             8 => C::Undelete(UndeleteFile {
                 dir,
@@ -642,19 +642,19 @@ impl ChangeGenerator {
                 name: self.name(),
                 replace: self.replace(),
             }),
-            0 => C::Scrap(ScrapTransient {
+            0 => C::Abort(AbortTransient {
                 file: self.file().file,
                 cookie: self.file().cookie,
             }),
             1..=2 => C::DestroyTransient(DestroyTransient { file: self.inode() }),
-            3..=4 => C::CollectSnapshot(CollectSnapshot { dir, key, inode }),
+            3..=4 => C::CollectVersion(CollectVersion { dir, key, inode }),
             5 => C::BeginCollect(BeginCollect { dir, key, inode }),
-            6 if self.below(2) == 0 => C::ScrapForeign(ScrapForeign {
+            6 if self.below(2) == 0 => C::AbortForeign(AbortForeign {
                 inode: self.inode(),
             }),
             6 => self.reference(),
             _ if self.below(2) == 0 => C::RemoveDirectory(RemoveDirectory { dir: self.dir() }),
-            _ if self.below(2) == 0 => C::Repair(self.repair()),
+            _ if self.below(2) == 0 => C::Fix(self.fix()),
             _ if self.below(3) == 0 => C::ReportTrees(ReportTrees {
                 reports: vec![self.report(), self.report()],
             }),
@@ -687,52 +687,52 @@ impl ChangeGenerator {
         }
     }
 
-    /// Any repair but `Owners`. That one needs an audit of all names first.
-    pub(super) fn repair(&mut self) -> ShardRepair {
+    /// Any fix but `Owners`. That one needs fsck of all names first.
+    pub(super) fn fix(&mut self) -> ShardFix {
         let shard = ShardId(u8::from(self.below(9) == 0));
         let (file, dir) = (self.inode(), self.dir());
         let known = self.dir();
         match self.below(14) {
-            0 => ShardRepair::Directory { dir },
-            1 => ShardRepair::File { file },
-            2 => ShardRepair::ServiceIndex {
+            0 => ShardFix::Directory { dir },
+            1 => ShardFix::File { file },
+            2 => ShardFix::ServiceIndex {
                 service: BlockServiceId(self.below(20)),
                 file,
             },
-            3 => ShardRepair::DeadlineIndex {
+            3 => ShardFix::DeadlineIndex {
                 deadline: Time(self.number()),
                 file,
             },
-            4 => ShardRepair::Parent {
+            4 => ShardFix::Parent {
                 dir: self.dir(),
                 known,
                 parent: dir,
             },
-            5 => ShardRepair::Adopt {
+            5 => ShardFix::Adopt {
                 dir,
                 name: self.name(),
                 inode: file,
             },
-            6 => ShardRepair::Recount {
+            6 => ShardFix::Recount {
                 shard,
                 from: RecountFrom::Here,
             },
-            7 => ShardRepair::Recount {
+            7 => ShardFix::Recount {
                 shard,
                 from: RecountFrom::Beginning,
             },
-            8 => ShardRepair::ForgetReport { dir, child: known },
-            9 => ShardRepair::ReportAgain { dir },
-            10 => ShardRepair::GoOn { inode: file },
-            11 => ShardRepair::Carry {
+            8 => ShardFix::ForgetReport { dir, child: known },
+            9 => ShardFix::ReportAgain { dir },
+            10 => ShardFix::GoOn { inode: file },
+            11 => ShardFix::Carry {
                 dir,
                 name: self.name(),
             },
-            12 => ShardRepair::NameIndex {
+            12 => ShardFix::NameIndex {
                 shard,
                 key: crate::keys::name_row(dir, &self.name(), crate::keys::NameRow::File),
             },
-            _ => ShardRepair::GoOn { inode: dir },
+            _ => ShardFix::GoOn { inode: dir },
         }
     }
 
@@ -756,7 +756,7 @@ impl ChangeGenerator {
         let service = |n: u64| Some(BlockServiceId(n % 20)).filter(|_| !n.is_multiple_of(7));
         let services: Vec<_> = (0..self.below(8)).map(|_| service(self.number())).collect();
         match self.below(8) {
-            7 => LeaderDecision::Healing(HealingServices {
+            7 => LeaderDecision::Repair(RepairServices {
                 cookie: Cookie(self.below(3)),
                 services,
             }),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eggs_machine::{ApplyContext, Fault, MemoryStore, StateMachine};
-use eggs_proto::audit::AuditCursor;
+use eggs_proto::fsck::FsckCursor;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     DirectoryCursor, Lease, LeaseDetail, LeaseRequest, LeasedName, LeasedNames, NameScope,
@@ -59,9 +59,9 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
         },
         Q::Owners { file: inode },
         Q::Directory { dir },
-        Q::Snapshots {
+        Q::Versions {
             dir,
-            after: Some(generator.snapshot().1),
+            after: Some(generator.version().1),
             limit,
         },
         Q::VisitTransients {
@@ -104,8 +104,8 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
             xattr: generator.xattr(),
             limit,
         }),
-        Q::Audit {
-            after: Some(AuditCursor(generator.number().to_le_bytes().to_vec())),
+        Q::Fsck {
+            after: Some(FsckCursor(generator.number().to_le_bytes().to_vec())),
             limit,
         },
     ];
@@ -307,7 +307,7 @@ proptest! {
 }
 
 /// Marks the first blocks of an extent as damaged, and the others as intact.
-fn marks(target: eggs_proto::shard::HealTarget, count: usize) -> C {
+fn marks(target: eggs_proto::shard::RepairTarget, count: usize) -> C {
     let (damaged, intact) = target.seen.split_at(count.min(target.seen.len()));
     C::MarkBlocks(eggs_proto::shard::MarkBlocks {
         file: target.file,

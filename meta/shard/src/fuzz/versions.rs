@@ -119,7 +119,7 @@ impl ChangeGenerator {
 
     /// A change of the list of versions of a name.
     pub(super) fn list_change(&mut self, bench: &Bench) -> C {
-        let (dir, key, old) = self.snapshot();
+        let (dir, key, old) = self.version();
         let name = key.name;
         let current = self.known(bench, dir, &name);
         if self.below(3) == 0 {

@@ -1,30 +1,30 @@
-//! The position of an audit, with its sums so far.
+//! The position of fsck, with its sums so far.
 //!
 //! The client sends it back with each request. A forged position only spoils the client's own
-//! audit.
+//! fsck.
 
 use eggs_machine::Fault;
-use eggs_proto::audit::AuditCursor;
-use eggs_proto::{AUDIT_CURSOR_BYTES_MAX, InvalidArgument, Refusal, Time, decode, encode};
+use eggs_proto::fsck::FsckCursor;
+use eggs_proto::{FSCK_CURSOR_BYTES_MAX, InvalidArgument, Refusal, Time, decode, encode};
 use serde::{Deserialize, Serialize};
 
 use super::tally::InodeTally;
 use crate::records::ShardCounters;
 use crate::state::StateReader;
 
-/// The position of an audit.
+/// The position of fsck.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct AuditPosition {
-    /// Log time of the shard's last change when the audit began.
+pub(super) struct FsckPosition {
+    /// Log time of the shard's last change when the fsck began.
     pub(super) began: Time,
     /// Sums over all inodes and garbage so far. The next numbers are one above the largest found.
     pub(super) sums: ShardCounters,
-    pub(super) at: AuditStage,
+    pub(super) at: FsckStage,
 }
 
-/// The next part of the audit. It reads the tables inode by inode, then the indexes.
+/// The next part of the fsck. It reads the tables inode by inode, then the indexes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) enum AuditStage {
+pub(super) enum FsckStage {
     /// The next inode with any record, from this number on.
     Inodes { from: u64 },
     /// The rest of a large inode.
@@ -41,7 +41,7 @@ pub(super) enum AuditStage {
     Drafts { from: Vec<u8> },
     /// The index of names.
     Names { from: Vec<u8> },
-    /// The audit is complete.
+    /// fsck is complete.
     End,
 }
 
@@ -52,7 +52,7 @@ pub(super) struct InodeProgress {
     pub(super) part: InodePart,
     pub(super) from: Vec<u8>,
     pub(super) tally: InodeTally,
-    /// The inode record when its audit began, or empty. The counts from earlier pages hold as long
+    /// The inode record when its fsck began, or empty. The counts from earlier pages hold as long
     /// as it stays the same.
     pub(super) record: Vec<u8>,
     pub(super) stability: InodeStability,
@@ -62,7 +62,7 @@ pub(super) struct InodeProgress {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum InodePart {
     Dentries,
-    Snapshots,
+    Versions,
     Extents,
     Children,
     Xattrs,
@@ -76,21 +76,21 @@ pub(super) enum InodeStability {
     Changed,
 }
 
-impl AuditPosition {
+impl FsckPosition {
     pub(super) fn begin(read: StateReader<'_>) -> Result<Self, Fault> {
         Ok(Self {
             began: read.counters()?.now,
             sums: ShardCounters::default(),
-            at: AuditStage::Inodes { from: 0 },
+            at: FsckStage::Inodes { from: 0 },
         })
     }
 
-    pub(super) fn encode(&self) -> AuditCursor {
-        AuditCursor(encode(self))
+    pub(super) fn encode(&self) -> FsckCursor {
+        FsckCursor(encode(self))
     }
 
-    pub(super) fn decode(cursor: &AuditCursor) -> Result<Self, Refusal> {
-        if cursor.0.len() > AUDIT_CURSOR_BYTES_MAX {
+    pub(super) fn decode(cursor: &FsckCursor) -> Result<Self, Refusal> {
+        if cursor.0.len() > FSCK_CURSOR_BYTES_MAX {
             return Err(Refusal::Invalid(InvalidArgument::List));
         }
         decode(&cursor.0).map_err(|_| Refusal::Invalid(InvalidArgument::Encoding))

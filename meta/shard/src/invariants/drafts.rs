@@ -2,15 +2,15 @@
 
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::InodeId;
-use eggs_proto::audit::{Finding, FindingCode};
+use eggs_proto::fsck::{Finding, FindingCode};
 
-use super::cursor::AuditStage;
-use super::walk::AuditWalk;
+use super::cursor::FsckStage;
+use super::walk::FsckWalk;
 use crate::keys;
 use crate::records::{FileRecord, InodeRecord};
 use crate::state::{DraftList, KeyRange, draft_listings};
 
-impl AuditWalk<'_> {
+impl FsckWalk<'_> {
     /// Finds drafts that are not listed exactly once.
     pub(super) fn check_draft(&mut self, id: InodeId, file: &FileRecord) -> Result<(), Fault> {
         for (subject, entry) in draft_listings(id, file) {
@@ -25,7 +25,7 @@ impl AuditWalk<'_> {
     }
 
     /// Finds entries without a matching draft.
-    pub(super) fn check_drafts(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+    pub(super) fn check_drafts(&mut self, from: Vec<u8>) -> Result<FsckStage, Fault> {
         let rest = self.scan_range(
             &KeyRange::starting_at(keys::DRAFTS, from),
             |walk, key, value| {
@@ -48,8 +48,8 @@ impl AuditWalk<'_> {
             },
         )?;
         Ok(match rest {
-            Some(from) => AuditStage::Drafts { from },
-            None => AuditStage::Names { from: Vec::new() },
+            Some(from) => FsckStage::Drafts { from },
+            None => FsckStage::Names { from: Vec::new() },
         })
     }
 }

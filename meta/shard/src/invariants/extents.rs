@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use eggs_machine::{Fault, from_bytes};
-use eggs_proto::audit::{Finding, FindingCode, RepairStep, ShardRepair};
+use eggs_proto::fsck::{Finding, FindingCode, FixStep, ShardFix};
 use eggs_proto::{
     BlockServiceId, BlockState, Extent, ExtentBlock, ExtentBody, INLINE_BYTES_MAX, InodeId,
 };
 
 use super::cursor::InodeStability;
 use super::tally::{InodeTally, blocks_on_disk};
-use super::walk::AuditWalk;
+use super::walk::FsckWalk;
 use crate::keys;
 use crate::records::{
     BlockCount, ExtentRecord, FileContent, FileLifecycle, FileRecord, InodeRecord, WHOLE_BYTES_MAX,
@@ -19,7 +19,7 @@ use crate::records::{
 /// Approximate size of a block on a page, in bytes.
 const BLOCK_BYTES: usize = 16;
 
-impl AuditWalk<'_> {
+impl FsckWalk<'_> {
     pub(super) fn check_extent(
         &mut self,
         file: InodeId,
@@ -47,13 +47,15 @@ impl AuditWalk<'_> {
             let detail = format!("at byte {offset}");
             self.add_finding(Finding::new(FindingCode::ExtentMalformed, detail).with_inode(file));
         }
-        let linked = record.is_some_and(|record| match record {
-            InodeRecord::File(file) => file.lifecycle.is_linked() || file.draft().is_some(),
+        let published = record.is_some_and(|record| match record {
+            InodeRecord::File(file) => file.lifecycle.is_published() || file.draft().is_some(),
             InodeRecord::Directory(_) => false,
         });
-        if linked && !extent.is_certified() {
+        if published && !extent.is_certified() {
             let detail = format!("at byte {offset}");
-            self.add_finding(Finding::new(FindingCode::LinkedUncertified, detail).with_inode(file));
+            self.add_finding(
+                Finding::new(FindingCode::PublishedUncertified, detail).with_inode(file),
+            );
         }
         Ok(())
     }
@@ -120,7 +122,7 @@ impl AuditWalk<'_> {
         file: &FileRecord,
         tally: &InodeTally,
     ) -> Result<(), Fault> {
-        let repair = || RepairStep::Shard(ShardRepair::File { file: id });
+        let fix = || FixStep::Shard(ShardFix::File { file: id });
         self.check_content(id, &file.content, tally);
         self.check_draft(id, file)?;
         if let FileLifecycle::Transient(transient) = &file.lifecycle {
@@ -128,16 +130,16 @@ impl AuditWalk<'_> {
             if kept != found {
                 let detail = format!("{kept} pending extents are recorded, {found} found");
                 let finding = Finding::new(FindingCode::FileCounts, detail).with_inode(id);
-                self.add_finding(finding.with_fix(repair()));
+                self.add_finding(finding.with_fix(fix()));
             }
             let key = keys::transient(transient.deadline, id);
             if self.read.store.get(keys::TRANSIENTS, &key)?.is_none() {
                 let finding = Finding::new(FindingCode::DeadlineIndex, "it is not in the index");
-                self.add_finding(finding.with_inode(id).with_fix(repair()));
+                self.add_finding(finding.with_inode(id).with_fix(fix()));
             }
         }
         if tally.crowded {
-            return Ok(()); // the audit checks the whole index later
+            return Ok(()); // the fsck checks the whole index later
         }
         for (service, found) in &tally.services {
             let key = keys::service_file(*service, id);
@@ -165,8 +167,8 @@ impl AuditWalk<'_> {
                     let detail =
                         format!("{physical_bytes} bytes on disks are recorded, {found} found");
                     let finding = Finding::new(FindingCode::FileCounts, detail).with_inode(id);
-                    let file = ShardRepair::File { file: id };
-                    self.add_finding(finding.with_fix(RepairStep::Shard(file)));
+                    let file = ShardFix::File { file: id };
+                    self.add_finding(finding.with_fix(FixStep::Shard(file)));
                 }
             }
             FileContent::Whole(ref bytes) => {
@@ -195,13 +197,8 @@ impl AuditWalk<'_> {
     ) {
         let detail = format!("{kept} blocks are indexed, {found} found");
         let finding = Finding::new(FindingCode::ServiceIndex, detail);
-        let repair = RepairStep::Shard(ShardRepair::ServiceIndex { service, file });
-        self.add_finding(
-            finding
-                .with_inode(file)
-                .with_service(service)
-                .with_fix(repair),
-        );
+        let fix = FixStep::Shard(ShardFix::ServiceIndex { service, file });
+        self.add_finding(finding.with_inode(file).with_service(service).with_fix(fix));
     }
 }
 

@@ -3,11 +3,11 @@
 use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, from_bytes};
-use eggs_proto::audit::{Finding, FindingCode, RepairStep, ShardRepair};
+use eggs_proto::fsck::{Finding, FindingCode, FixStep, ShardFix};
 use eggs_proto::{BlockServiceId, InodeId};
 
-use super::cursor::AuditStage;
-use super::walk::AuditWalk;
+use super::cursor::FsckStage;
+use super::walk::FsckWalk;
 use crate::keys;
 use crate::records::{BlockCount, ExtentRecord, GarbageRecord, InodeRecord};
 use crate::state::{KeyRange, StateReader, visit_range};
@@ -15,8 +15,8 @@ use crate::state::{KeyRange, StateReader, visit_range};
 /// The largest number of extents to search for a block on a service.
 const EXTENTS_MAX: usize = 1 << 16;
 
-impl AuditWalk<'_> {
-    pub(super) fn check_deadlines(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+impl FsckWalk<'_> {
+    pub(super) fn check_deadlines(&mut self, from: Vec<u8>) -> Result<FsckStage, Fault> {
         let rest = self.scan_range(
             &KeyRange::starting_at(keys::TRANSIENTS, from),
             |walk, key, _| {
@@ -28,20 +28,20 @@ impl AuditWalk<'_> {
                 };
                 if known != Some(deadline) {
                     let detail = format!("the index says {deadline}");
-                    let repair = RepairStep::Shard(ShardRepair::DeadlineIndex { deadline, file });
+                    let fix = FixStep::Shard(ShardFix::DeadlineIndex { deadline, file });
                     let finding = Finding::new(FindingCode::DeadlineIndex, detail);
-                    walk.add_finding(finding.with_inode(file).with_fix(repair));
+                    walk.add_finding(finding.with_inode(file).with_fix(fix));
                 }
                 Ok(())
             },
         )?;
         Ok(match rest {
-            Some(from) => AuditStage::Deadlines { from },
-            None => AuditStage::Garbage { from: Vec::new() },
+            Some(from) => FsckStage::Deadlines { from },
+            None => FsckStage::Garbage { from: Vec::new() },
         })
     }
 
-    pub(super) fn check_garbage(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+    pub(super) fn check_garbage(&mut self, from: Vec<u8>) -> Result<FsckStage, Fault> {
         let rest = self.scan_range(
             &KeyRange::starting_at(keys::GARBAGE, from),
             |walk, key, value| {
@@ -60,14 +60,14 @@ impl AuditWalk<'_> {
             },
         )?;
         Ok(match rest {
-            Some(from) => AuditStage::Garbage { from },
-            None => AuditStage::Services { from: Vec::new() },
+            Some(from) => FsckStage::Garbage { from },
+            None => FsckStage::Services { from: Vec::new() },
         })
     }
 
     /// Finds entries of files without blocks on the service. The check of the file covers the other
     /// entries.
-    pub(super) fn check_services(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+    pub(super) fn check_services(&mut self, from: Vec<u8>) -> Result<FsckStage, Fault> {
         let rest = self.scan_range(
             &KeyRange::starting_at(keys::SERVICE_FILES, from),
             |walk, key, value| {
@@ -81,14 +81,14 @@ impl AuditWalk<'_> {
             },
         )?;
         Ok(match rest {
-            Some(from) => AuditStage::Services { from },
-            None => AuditStage::Sharers { from: Vec::new() },
+            Some(from) => FsckStage::Services { from },
+            None => FsckStage::Sharers { from: Vec::new() },
         })
     }
 
     /// Finds listed extents that do not share these blocks. The check of the file covers the other
     /// entries.
-    pub(super) fn check_sharers(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+    pub(super) fn check_sharers(&mut self, from: Vec<u8>) -> Result<FsckStage, Fault> {
         let rest = self.scan_range(
             &KeyRange::starting_at(keys::SHARERS, from),
             |walk, key, _| {
@@ -106,8 +106,8 @@ impl AuditWalk<'_> {
             },
         )?;
         Ok(match rest {
-            Some(from) => AuditStage::Sharers { from },
-            None => AuditStage::Drafts { from: Vec::new() },
+            Some(from) => FsckStage::Sharers { from },
+            None => FsckStage::Drafts { from: Vec::new() },
         })
     }
 }

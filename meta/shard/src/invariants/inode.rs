@@ -2,11 +2,11 @@
 
 use eggs_machine::{Fault, to_bytes};
 use eggs_proto::InodeId;
-use eggs_proto::audit::{Finding, FindingCode, PresentInode, RepairStep, ShardRepair};
+use eggs_proto::fsck::{Finding, FindingCode, FixStep, PresentInode, ShardFix};
 
-use super::cursor::{AuditStage, InodePart, InodeProgress, InodeStability};
+use super::cursor::{FsckStage, InodePart, InodeProgress, InodeStability};
 use super::tally::InodeTally;
-use super::walk::AuditWalk;
+use super::walk::FsckWalk;
 use crate::keys;
 use crate::records::{DirectoryRecord, DirectoryStatus, FileLifecycle, InodeRecord};
 use crate::state::{KeyRange, count_inode};
@@ -14,8 +14,8 @@ use crate::state::{KeyRange, count_inode};
 /// Approximate size of an inode on a page, in bytes.
 const INODE_BYTES: usize = 20;
 
-impl AuditWalk<'_> {
-    pub(super) fn begin_inode(&mut self, raw: u64) -> Result<AuditStage, Fault> {
+impl FsckWalk<'_> {
+    pub(super) fn begin_inode(&mut self, raw: u64) -> Result<FsckStage, Fault> {
         let id = parse_inode(raw)?;
         let record = self.read.inode(id)?;
         self.spend_budget(INODE_BYTES);
@@ -43,10 +43,7 @@ impl AuditWalk<'_> {
         })
     }
 
-    pub(super) fn continue_inode(
-        &mut self,
-        mut within: InodeProgress,
-    ) -> Result<AuditStage, Fault> {
+    pub(super) fn continue_inode(&mut self, mut within: InodeProgress) -> Result<FsckStage, Fault> {
         let id = parse_inode(within.inode)?;
         let record = self.read.inode(id)?;
         let now = self.bytes_of(id, record.as_ref())?;
@@ -64,8 +61,8 @@ impl AuditWalk<'_> {
                     .scan_range(&range(keys::DENTRIES), |walk, key, value| {
                         walk.check_dentry(record.as_ref(), tally, key, value)
                     })?,
-                InodePart::Snapshots => self
-                    .scan_range(&range(keys::SNAPSHOTS), |walk, key, value| {
+                InodePart::Versions => self
+                    .scan_range(&range(keys::VERSIONS), |walk, key, value| {
                         walk.check_version(record.as_ref(), tally, key, value)
                     })?,
                 InodePart::Extents => {
@@ -92,12 +89,12 @@ impl AuditWalk<'_> {
             };
             if let Some(rest) = rest {
                 within.from = rest;
-                return Ok(AuditStage::LargeInode(Box::new(within)));
+                return Ok(FsckStage::LargeInode(Box::new(within)));
             }
             within.from = prefix.to_vec();
             within.part = match part {
-                InodePart::Dentries => InodePart::Snapshots,
-                InodePart::Snapshots => InodePart::Extents,
+                InodePart::Dentries => InodePart::Versions,
+                InodePart::Versions => InodePart::Extents,
                 InodePart::Extents => InodePart::Children,
                 InodePart::Children => InodePart::Xattrs,
                 InodePart::Xattrs => InodePart::References,
@@ -108,8 +105,8 @@ impl AuditWalk<'_> {
             self.check_tally(id, record.as_ref(), &within.tally)?;
         }
         Ok(match within.inode.checked_add(1) {
-            Some(from) => AuditStage::Inodes { from },
-            None => AuditStage::Deadlines { from: Vec::new() },
+            Some(from) => FsckStage::Inodes { from },
+            None => FsckStage::Deadlines { from: Vec::new() },
         })
     }
 
@@ -158,7 +155,7 @@ impl AuditWalk<'_> {
         let counted = match record {
             Some(InodeRecord::File(file)) => match file.lifecycle {
                 FileLifecycle::CrossLinked { away, .. } => u64::from(away),
-                FileLifecycle::Linked { .. } | FileLifecycle::Transient(_) => 0,
+                FileLifecycle::Published { .. } | FileLifecycle::Transient(_) => 0,
             },
             Some(InodeRecord::Directory(_)) | None => 0,
         };
@@ -167,30 +164,30 @@ impl AuditWalk<'_> {
                 "{counted} references of other shards are recorded, {} found",
                 tally.away
             );
-            let repair = RepairStep::Shard(ShardRepair::File { file: id });
+            let fix = FixStep::Shard(ShardFix::File { file: id });
             let finding = Finding::new(FindingCode::FileOwners, detail);
-            self.add_finding(finding.with_inode(id).with_fix(repair));
+            self.add_finding(finding.with_inode(id).with_fix(fix));
         }
     }
 
     fn check_directory(&mut self, dir: InodeId, kept: &DirectoryRecord, tally: &InodeTally) {
         let counts = |record: [u64; 4]| {
-            let [entries, placeholders, reserved, snapshots] = record;
+            let [entries, placeholders, reserved, versions] = record;
             format!(
-                "{entries} entries, {placeholders} placeholders, {reserved} reserved names, {snapshots} snapshots"
+                "{entries} entries, {placeholders} placeholders, {reserved} reserved names, {versions} versions"
             )
         };
         let kept_counts = [
             kept.entries,
             kept.placeholders,
             kept.reserved,
-            kept.snapshots,
+            kept.versions,
         ];
         let counted = [
             tally.entries,
             tally.placeholders,
             tally.reserved,
-            tally.snapshots,
+            tally.versions,
         ];
         if kept_counts != counted {
             let detail = format!(
@@ -198,9 +195,9 @@ impl AuditWalk<'_> {
                 counts(kept_counts),
                 counts(counted)
             );
-            let repair = RepairStep::Shard(ShardRepair::Directory { dir });
+            let fix = FixStep::Shard(ShardFix::Directory { dir });
             let finding = Finding::new(FindingCode::DirectoryCounts, detail);
-            self.add_finding(finding.with_inode(dir).with_fix(repair));
+            self.add_finding(finding.with_inode(dir).with_fix(fix));
         }
         match kept.status {
             DirectoryStatus::Attached => {}
@@ -219,7 +216,7 @@ fn present_inode(inode: InodeId, record: &InodeRecord) -> Option<PresentInode> {
     match record {
         InodeRecord::File(file) => match &file.lifecycle {
             FileLifecycle::Transient(_) => None,
-            FileLifecycle::Linked { owners, links } => Some(PresentInode::Linked {
+            FileLifecycle::Published { owners, links } => Some(PresentInode::Published {
                 inode,
                 owners: *owners,
                 links: *links,

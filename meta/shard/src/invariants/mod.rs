@@ -1,15 +1,15 @@
-//! The invariants of one shard. Audits, property tests and simulations check them.
+//! The invariants of one shard. Checks, property tests and simulations check them.
 //!
 //! The check recomputes all derived data from inodes, dentries and extents, and compares it with
-//! the stored data. An audit reads the state [page by page](page). Each page is a limited amount of
-//! work on a consistent view, so a shard in use can be audited. [`check`] reads all pages of a
+//! the stored data. fsck reads the state [page by page](page). Each page is a limited amount of
+//! work on a consistent view, so a shard in use can be checked. [`check`] reads all pages of a
 //! state that does not change.
 //!
 //! A page is sure about the inodes in it. Sums over the whole shard are compared at the end, if the
 //! shard has not changed since the first page.
 //!
 //! Some checks need several pages or shards: does exactly one name own each file, and is each block
-//! in only one file? A page lists the data for them, and `eggs-audit` does the checks.
+//! in only one file? A page lists the data for them, and `eggs-fsck` does the checks.
 //!
 //! **Invariant:** each finding of a page was true at one moment, even if the shard changes between
 //! pages.
@@ -28,12 +28,12 @@ mod walk;
 mod xattrs;
 
 use eggs_machine::{Fault, StoreRead};
-use eggs_proto::audit::{AuditCursor, AuditPage, Finding};
-use eggs_proto::{AUDIT_RECORDS_MAX, Refusal, ShardId};
+use eggs_proto::fsck::{Finding, FsckCursor, FsckPage};
+use eggs_proto::{FSCK_RECORDS_MAX, Refusal, ShardId};
 
 use crate::state::StateReader;
-use cursor::AuditPosition;
-use walk::{AuditWalk, PageBudget};
+use cursor::FsckPosition;
+use walk::{FsckWalk, PageBudget};
 
 /// Approximate size limit of a page, in bytes.
 const PAGE_BYTES_MAX: usize = 2 << 20;
@@ -49,12 +49,12 @@ fn check_by_pages(
     budget: PageBudget,
 ) -> Result<Vec<Finding>, Fault> {
     let read = StateReader::new(shard, store);
-    let mut join = eggs_audit::ShardJoin::new(eggs_audit::ScratchSpace::MEMORY);
+    let mut join = eggs_fsck::ShardJoin::new(eggs_fsck::ScratchSpace::MEMORY);
     let unsorted = |error: std::io::Error| Fault::Store(error.to_string());
     let mut findings = Vec::new();
-    let mut cursor = AuditPosition::begin(read)?;
+    let mut cursor = FsckPosition::begin(read)?;
     loop {
-        let (mut page, next) = AuditWalk::new(read, budget).run(cursor)?;
+        let (mut page, next) = FsckWalk::new(read, budget).run(cursor)?;
         findings.append(&mut page.findings);
         join.add_page(page).map_err(unsorted)?;
         match next {
@@ -69,21 +69,21 @@ fn check_by_pages(
 /// Checks one page of a shard.
 pub(crate) fn check_page(
     read: StateReader<'_>,
-    after: Option<&AuditCursor>,
+    after: Option<&FsckCursor>,
     limit: u32,
-) -> Result<Result<AuditPage, Refusal>, Fault> {
+) -> Result<Result<FsckPage, Refusal>, Fault> {
     let cursor = match after {
-        None => AuditPosition::begin(read)?,
-        Some(after) => match AuditPosition::decode(after) {
+        None => FsckPosition::begin(read)?,
+        Some(after) => match FsckPosition::decode(after) {
             Ok(cursor) => cursor,
             Err(refusal) => return Ok(Err(refusal)),
         },
     };
     let budget = PageBudget {
-        records: limit.clamp(1, AUDIT_RECORDS_MAX) as usize,
+        records: limit.clamp(1, FSCK_RECORDS_MAX) as usize,
         bytes: PAGE_BYTES_MAX,
     };
-    let (mut page, next) = AuditWalk::new(read, budget).run(cursor)?;
+    let (mut page, next) = FsckWalk::new(read, budget).run(cursor)?;
     page.next = next.map(|next| next.encode());
     Ok(Ok(page))
 }

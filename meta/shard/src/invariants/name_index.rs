@@ -1,16 +1,16 @@
-//! Compares the index of names with the dentries and snapshots.
+//! Compares the index of names with the dentries and old versions.
 
 use eggs_machine::Fault;
-use eggs_proto::audit::{Finding, FindingCode, RepairStep, ShardRepair};
+use eggs_proto::fsck::{Finding, FindingCode, FixStep, ShardFix};
 use eggs_proto::{InodeId, Name};
 
-use super::cursor::AuditStage;
-use super::walk::AuditWalk;
+use super::cursor::FsckStage;
+use super::walk::FsckWalk;
 use crate::keys::{self, NameRow};
 use crate::state::KeyRange;
 
-impl AuditWalk<'_> {
-    /// Finds missing rows of a dentry or snapshot.
+impl FsckWalk<'_> {
+    /// Finds missing rows of a dentry or old version.
     pub(super) fn check_name_rows(
         &mut self,
         dir: InodeId,
@@ -26,8 +26,8 @@ impl AuditWalk<'_> {
         Ok(())
     }
 
-    /// Finds rows without a matching dentry or snapshot.
-    pub(super) fn check_name_index(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+    /// Finds rows without a matching dentry or old version.
+    pub(super) fn check_name_index(&mut self, from: Vec<u8>) -> Result<FsckStage, Fault> {
         let rest = self.scan_range(&KeyRange::starting_at(keys::NAMES, from), |walk, key, _| {
             walk.spend_budget(0);
             if !walk.read.needs_name_row(key)? {
@@ -36,8 +36,8 @@ impl AuditWalk<'_> {
             Ok(())
         })?;
         Ok(match rest {
-            Some(from) => AuditStage::Names { from },
-            None => AuditStage::End,
+            Some(from) => FsckStage::Names { from },
+            None => FsckStage::End,
         })
     }
 
@@ -47,7 +47,7 @@ impl AuditWalk<'_> {
             finding = finding.with_name(dir, name);
         }
         let shard = self.read.shard;
-        let repair = RepairStep::Shard(ShardRepair::NameIndex { shard, key });
-        self.add_finding(finding.with_fix(repair));
+        let fix = FixStep::Shard(ShardFix::NameIndex { shard, key });
+        self.add_finding(finding.with_fix(fix));
     }
 }

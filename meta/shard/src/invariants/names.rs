@@ -1,23 +1,23 @@
-//! Checks dentries and snapshots, and that their inodes exist on this shard.
+//! Checks dentries and old versions, and that their inodes exist on this shard.
 
 use eggs_machine::{Fault, from_bytes};
-use eggs_proto::audit::{Claim, Finding, FindingCode, HeldLock, OwnerKey, RepairStep, ShardRepair};
 use eggs_proto::cdc::EntryName;
+use eggs_proto::fsck::{Claim, Finding, FindingCode, FixStep, HeldLock, OwnerKey, ShardFix};
 use eggs_proto::{InodeId, Name, NameHash};
 
 use super::tally::InodeTally;
 use super::trees::ReferenceKind;
-use super::walk::AuditWalk;
+use super::walk::FsckWalk;
 use crate::keys;
 use crate::records::{
-    CacheOwner, CachedAttributes, DentryRecord, DentryTarget, InodeRecord, SnapshotRecord,
+    CacheOwner, CachedAttributes, DentryRecord, DentryTarget, InodeRecord, VersionRecord,
 };
-use crate::state::{dentry_rows, snapshot_row};
+use crate::state::{dentry_rows, version_row};
 
 /// Approximate size of a name on a page without its text, in bytes.
 const NAME_BYTES: usize = 60;
 
-impl AuditWalk<'_> {
+impl FsckWalk<'_> {
     pub(super) fn check_dentry(
         &mut self,
         dir_record: Option<&InodeRecord>,
@@ -54,9 +54,9 @@ impl AuditWalk<'_> {
             DentryTarget::Inode(inode) | DentryTarget::Reference(inode, _) => inode,
             DentryTarget::Placeholder | DentryTarget::Writer(_) if held => return Ok(()),
             DentryTarget::Placeholder | DentryTarget::Writer(_) => {
-                let repair = RepairStep::Shard(ShardRepair::Directory { dir });
+                let fix = FixStep::Shard(ShardFix::Directory { dir });
                 let finding = Finding::new(FindingCode::PlaceholderUnlocked, "");
-                self.add_finding(finding.with_name(dir, name).with_fix(repair));
+                self.add_finding(finding.with_name(dir, name).with_fix(fix));
                 return Ok(());
             }
         };
@@ -92,14 +92,14 @@ impl AuditWalk<'_> {
         key: &[u8],
         value: &[u8],
     ) -> Result<(), Fault> {
-        let (dir, key) = keys::parse_snapshot(key)?;
-        let record: SnapshotRecord = from_bytes(value)?;
+        let (dir, key) = keys::parse_version(key)?;
+        let record: VersionRecord = from_bytes(value)?;
         self.spend_budget(NAME_BYTES + key.name.as_bytes().len());
-        tally.snapshots += 1;
+        tally.versions += 1;
         if self.check_place(dir_record, dir, key.hash, &key.name) {
-            self.check_name_rows(dir, &key.name, snapshot_row(&key, &record).as_slice())?;
+            self.check_name_rows(dir, &key.name, version_row(&key, &record).as_slice())?;
         }
-        // The collector removes a directory before its snapshot.
+        // The collector removes a directory before its old version.
         if record.owned && !record.inode.is_directory() {
             self.check_inode(dir, &key.name, record.inode)?;
         }
@@ -108,7 +108,7 @@ impl AuditWalk<'_> {
         }
         self.page.claims.push(Claim {
             inode: record.inode,
-            owner: OwnerKey::Snapshot { dir, key },
+            owner: OwnerKey::OldVersion { dir, key },
             owned: record.owned,
             collecting: record.collecting,
             lock: None,
@@ -155,17 +155,17 @@ impl AuditWalk<'_> {
         };
         if !fine {
             let dir = cache_owner.dir;
-            let repair = RepairStep::Shard(ShardRepair::Carry {
+            let fix = FixStep::Shard(ShardFix::Carry {
                 dir,
                 name: name.clone(),
             });
             let finding = Finding::new(FindingCode::CarriedAttributes, "");
             let finding = finding.with_name(dir, name.clone()).with_inode(id);
-            self.add_finding(finding.with_fix(repair));
+            self.add_finding(finding.with_fix(fix));
         }
     }
 
-    /// Checks that the inode exists if it is on this shard, and that a file is linked.
+    /// Checks that the inode exists if it is on this shard, and that a file is published.
     fn check_inode(
         &mut self,
         dir: InodeId,
@@ -178,7 +178,7 @@ impl AuditWalk<'_> {
         let found = self.read.inode(inode)?;
         let (fine, code) = match &found {
             Some(InodeRecord::File(file)) => {
-                (file.lifecycle.is_linked(), FindingCode::NameWithoutFile)
+                (file.lifecycle.is_published(), FindingCode::NameWithoutFile)
             }
             Some(InodeRecord::Directory(_)) => (true, FindingCode::NameWithoutInode),
             None if inode.is_directory() => (false, FindingCode::NameWithoutInode),

@@ -1,14 +1,14 @@
-//! Compares the counters of the whole shard with the sums of an audit. This needs a shard that has
+//! Compares the counters of the whole shard with the sums of fsck. This needs a shard that has
 //! not changed since the start.
 
 use eggs_machine::Fault;
 use eggs_proto::Time;
-use eggs_proto::audit::{Finding, FindingCode, RecountFrom, RepairStep, ShardRepair};
+use eggs_proto::fsck::{Finding, FindingCode, FixStep, RecountFrom, ShardFix};
 
-use super::walk::AuditWalk;
+use super::walk::FsckWalk;
 use crate::records::ShardCounters;
 
-impl AuditWalk<'_> {
+impl FsckWalk<'_> {
     pub(super) fn compare_sums(&mut self, began: Time) -> Result<(), Fault> {
         let kept = self.read.counters()?;
         if kept.now != began {
@@ -24,13 +24,13 @@ impl AuditWalk<'_> {
         if kept != counted {
             let shard = self.read.shard;
             let detail = format!(
-                "the counters of shard {shard} are {}; an audit counts {}",
+                "the counters of shard {shard} are {}; fsck counts {}",
                 format_counters(&kept),
                 format_counters(&counted)
             );
             let from = RecountFrom::Beginning;
-            let repair = RepairStep::Shard(ShardRepair::Recount { shard, from });
-            self.add_finding(Finding::new(FindingCode::UsageCounters, detail).with_fix(repair));
+            let fix = FixStep::Shard(ShardFix::Recount { shard, from });
+            self.add_finding(Finding::new(FindingCode::UsageCounters, detail).with_fix(fix));
         }
         if self.sums.next_inode > kept.next_inode || self.sums.next_block > kept.next_block {
             let detail = format!(

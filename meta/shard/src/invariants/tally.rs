@@ -20,7 +20,7 @@ pub(crate) struct InodeTally {
     /// Free names that are locked or reserved. They change without a change of the directory's
     /// record.
     pub(crate) held: u64,
-    pub(crate) snapshots: u64,
+    pub(crate) versions: u64,
     pub(crate) extents: u64,
     /// The offset at which the next extent must begin.
     pub(crate) end: u64,
@@ -30,13 +30,13 @@ pub(crate) struct InodeTally {
     pub(crate) services: BTreeMap<BlockServiceId, u64>,
     /// Set if the file is on more services than the limit.
     pub(crate) crowded: bool,
-    /// Sums of the inodes that names and owned snapshots refer to, as far as this shard knows.
+    /// Sums of the inodes that names and owned versions refer to, as far as this shard knows.
     pub(crate) direct: TreeTotals,
-    /// The number of names and owned snapshots that refer to children.
+    /// The number of names and owned versions that refer to children.
     pub(crate) references: u64,
-    /// The number of names and owned snapshots whose file does not list the directory as a holder.
+    /// The number of names and owned versions whose file does not list the directory as a holder.
     pub(crate) unheld: u64,
-    /// Sums in the child records, and the number of names and snapshots there.
+    /// Sums in the child records, and the number of names and old versions there.
     pub(crate) children: TreeTotals,
     pub(crate) recorded: u64,
     /// The number of references of other shards.

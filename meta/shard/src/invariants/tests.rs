@@ -1,16 +1,16 @@
-//! Breaks each invariant on purpose. The audit must find it, and repair it where that is possible.
+//! Breaks each invariant on purpose. fsck must find it, and fix it where that is possible.
 
 use eggs_machine::{Store as _, StoreRead as _, Stored, Table, from_bytes, to_bytes};
-use eggs_proto::audit::{FindingCode as Code, RecountFrom, RepairStep, ShardRepair};
 use eggs_proto::cdc::EntryName;
+use eggs_proto::fsck::{FindingCode as Code, FixStep, RecountFrom, ShardFix};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    AddReference, CreateSymlink, JobProgress, LockDentry, LockPurpose, NewTransient, ReleaseAction,
-    ReleaseDentry, RenameDentry, Replace, ScrapTransient, ShardChange, ShardQuery, ShardReply,
-    ShareExtents, UnlinkFile,
+    AbortTransient, AddReference, CreateSymlink, JobProgress, LockDentry, LockPurpose,
+    NewTransient, ReleaseAction, ReleaseDentry, RenameDentry, Replace, ShardChange, ShardQuery,
+    ShardReply, ShareExtents, UnlinkFile,
 };
 use eggs_proto::{
-    AUDIT_CURSOR_BYTES_MAX, BlockId, BlockServiceId, BlockState, Checksum, ExtentBody, InodeId,
+    BlockId, BlockServiceId, BlockState, Checksum, ExtentBody, FSCK_CURSOR_BYTES_MAX, InodeId,
     InodeKind, InvalidArgument, Refusal, ShardId, Time, TransactionId,
 };
 
@@ -26,7 +26,7 @@ use crate::testing::{Bench, ROOT, name};
 
 const SHARD: ShardId = ShardId(0);
 
-/// A state with some of everything: files with and without blocks, snapshots, a transient file,
+/// A state with some of everything: files with and without blocks, old versions, a transient file,
 /// garbage, directories.
 struct Sample {
     bench: Bench,
@@ -54,7 +54,7 @@ impl Sample {
         let given_up = bench.create_transient();
         bench.add_extent(given_up, 0).unwrap();
         let NewTransient { file, cookie } = given_up;
-        bench.change(ScrapTransient { file, cookie }).unwrap();
+        bench.change(AbortTransient { file, cookie }).unwrap();
         bench.destroy(file).unwrap();
         assert!(!bench.garbage().is_empty());
         Self {
@@ -109,21 +109,21 @@ impl Sample {
         self.bench.store.delete(table, key);
     }
 
-    fn send(&mut self, repair: ShardRepair) -> Result<ShardReply, Refusal> {
-        self.bench.serve(ShardChange::Repair(repair))
+    fn send(&mut self, fix: ShardFix) -> Result<ShardReply, Refusal> {
+        self.bench.serve(ShardChange::Fix(fix))
     }
 
-    /// Runs the repairs in the findings. The bench skips its own checks, which cannot pass yet.
-    fn repair(&mut self) {
+    /// Runs the fixes in the findings. The bench skips its own checks, which cannot pass yet.
+    fn fix(&mut self) {
         let mut findings = check(SHARD, &self.bench.store).unwrap();
-        findings.sort(); // `fsck` also repairs the sums of trees last
+        findings.sort(); // `fsck` also fixes the sums of trees last
         for finding in findings {
-            assert!(!finding.repair.is_empty(), "{finding:?}");
-            for step in finding.repair {
-                let RepairStep::Shard(repair) = step else {
+            assert!(!finding.fix.is_empty(), "{finding:?}");
+            for step in finding.fix {
+                let FixStep::Shard(fix) = step else {
                     panic!("{step:?}")
                 };
-                self.bench.while_broken(|bench| bench.repair(&repair));
+                self.bench.while_broken(|bench| bench.fix(&fix));
             }
         }
         assert_eq!(self.codes(), []);
@@ -149,7 +149,7 @@ fn names_are_compared_with_directories() {
     let counts = [Code::TreeSums, Code::DirectoryCounts];
     let codes = [counts, [Code::NameIndex, Code::FileOwners]].concat();
     assert_eq!(sample.codes(), codes);
-    sample.repair();
+    sample.fix();
 
     let mut sample = Sample::new();
     let elsewhere = InodeId::new(InodeKind::Directory, SHARD, 77);
@@ -187,7 +187,7 @@ fn stray_placeholders_and_detached_directories_are_found() {
         sample.bench.store.put(keys::DENTRIES, &key, &value);
         let codes = [Code::PlaceholderUnlocked, Code::DirectoryCounts];
         assert_eq!(sample.codes(), codes);
-        sample.repair();
+        sample.fix();
     }
 
     let mut sample = Sample::new();
@@ -227,13 +227,13 @@ fn names_are_compared_with_their_inodes() {
 
     let mut sample = Sample::new();
     sample.edit_file(small, |file| {
-        file.lifecycle = FileLifecycle::Linked {
+        file.lifecycle = FileLifecycle::Published {
             owners: 3,
             links: 1,
         }
     });
     assert_eq!(sample.codes(), [Code::FileOwners]);
-    sample.repair();
+    sample.fix();
 }
 
 #[test]
@@ -256,10 +256,12 @@ fn files_are_compared_with_the_references_of_other_shards() {
     for wrong in [0, 1, 3] {
         sample.edit_file(file, |file| match &mut file.lifecycle {
             FileLifecycle::CrossLinked { away, .. } => *away = wrong,
-            FileLifecycle::Linked { .. } | FileLifecycle::Transient(_) => panic!("one directory"),
+            FileLifecycle::Published { .. } | FileLifecycle::Transient(_) => {
+                panic!("one directory")
+            }
         });
         assert_eq!(sample.codes(), [Code::FileOwners], "{wrong}");
-        sample.repair();
+        sample.fix();
     }
 }
 
@@ -278,7 +280,7 @@ fn files_are_compared_with_their_extents() {
         Code::UsageCounters,
     ];
     assert_eq!(sample.codes(), codes);
-    sample.repair();
+    sample.fix();
 
     let mut sample = Sample::new();
     sample.edit_file(big, |file| match &mut file.content {
@@ -297,10 +299,10 @@ fn files_are_compared_with_their_extents() {
     let transient = sample.transient;
     sample.edit_file(transient, |file| match &mut file.lifecycle {
         FileLifecycle::Transient(transient) => transient.pending_extents = 0,
-        FileLifecycle::Linked { .. } | FileLifecycle::CrossLinked { .. } => panic!("linked"),
+        FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => panic!("published"),
     });
     assert_eq!(sample.codes(), [Code::FileCounts]);
-    sample.repair();
+    sample.fix();
 }
 
 #[test]
@@ -330,7 +332,7 @@ fn extents_are_well_formed_and_certified() {
         ExtentBody::Blocks { blocks, .. } => blocks[1].state = BlockState::Pending,
         ExtentBody::Inline(_) | ExtentBody::Hole => panic!("no blocks"),
     });
-    assert_eq!(sample.codes(), [Code::LinkedUncertified]);
+    assert_eq!(sample.codes(), [Code::PublishedUncertified]);
 
     let mut sample = Sample::new();
     sample.edit_extent(big, |record| match &mut record.extent.body {
@@ -400,18 +402,18 @@ fn indexes_are_compared_with_files() {
     });
     sample.delete(keys::SERVICE_FILES, &on(used.unwrap()));
     assert_eq!(sample.codes(), [Code::ServiceIndex]);
-    sample.repair();
+    sample.fix();
     sample
         .bench
         .store
         .put(keys::SERVICE_FILES, &on(999), &to_bytes(&BlockCount(1)));
     assert_eq!(sample.codes(), [Code::ServiceIndex]);
-    sample.repair();
+    sample.fix();
 
     let stray = keys::transient(Time(5), big);
     sample.bench.store.put(keys::TRANSIENTS, &stray, &[]);
     assert_eq!(sample.codes(), [Code::DeadlineIndex]);
-    sample.repair();
+    sample.fix();
     let transient = sample.transient;
     let mut deadline = None;
     sample.edit_file(transient, |file| deadline = file.deadline());
@@ -420,7 +422,7 @@ fn indexes_are_compared_with_files() {
         &keys::transient(deadline.unwrap(), transient),
     );
     assert_eq!(sample.codes(), [Code::DeadlineIndex]);
-    sample.repair();
+    sample.fix();
 }
 
 #[test]
@@ -437,7 +439,7 @@ fn counters_are_compared_with_all_records() {
         let mut sample = Sample::new();
         sample.edit(keys::COUNTERS, keys::USAGE, edit);
         assert_eq!(sample.codes(), [Code::UsageCounters]);
-        sample.repair();
+        sample.fix();
     }
     let mut sample = Sample::new();
     sample.edit(
@@ -473,13 +475,13 @@ fn sums_of_trees_are_compared_with_names_and_children() {
         let mut sample = Sample::new();
         sample.edit(keys::TREES, &keys::inode(ROOT), edit);
         assert_eq!(sample.codes(), [Code::TreeSums]);
-        sample.repair();
+        sample.fix();
     }
     let mut sample = Sample::new();
     let child = keys::tree_child(ROOT, sample.dir);
     sample.delete(keys::TREE_CHILDREN, &child);
     assert_eq!(sample.codes(), [Code::TreeSums]);
-    sample.repair();
+    sample.fix();
     let stray = keys::tree_child(sample.dir, ROOT);
     let record = TreeChild {
         current: 1,
@@ -490,7 +492,7 @@ fn sums_of_trees_are_compared_with_names_and_children() {
         .store
         .put(keys::TREE_CHILDREN, &stray, &to_bytes(&record));
     assert_eq!(sample.codes(), [Code::TreeSums]);
-    sample.repair();
+    sample.fix();
     let nowhere = InodeId::new(InodeKind::Directory, SHARD, 78);
     let tree = TreeRecord {
         children: eggs_proto::tree::TreeTotals {
@@ -543,7 +545,7 @@ fn state_without_sums_is_served_and_fixed() {
         }
     });
     assert!(sample.codes().contains(&Code::TreeSums));
-    sample.repair();
+    sample.fix();
     assert!(!sample.codes().contains(&Code::TreeSums));
 }
 
@@ -564,7 +566,7 @@ fn extended_attributes_belong_to_inodes_and_have_limits() {
     assert_eq!(sample.codes(), [Code::XattrsTooLarge]);
 }
 
-/// An audit of a shard that changes between pages must not report false findings.
+/// fsck of a shard that changes between pages must not report false findings.
 #[test]
 fn fsck_of_a_busy_shard_has_no_false_findings() {
     let mut sample = Sample::new();
@@ -579,9 +581,9 @@ fn fsck_of_a_busy_shard_has_no_false_findings() {
     for limit in [1, 7, 60] {
         let (mut after, mut pages, mut moved) = (None, 0, false);
         loop {
-            let query = ShardQuery::Audit { after, limit };
-            let Ok(ShardReply::Audit(page)) = sample.bench.query(&query) else {
-                panic!("no audit");
+            let query = ShardQuery::Fsck { after, limit };
+            let Ok(ShardReply::Fsck(page)) = sample.bench.query(&query) else {
+                panic!("no fsck");
             };
             assert_eq!(page.findings, []);
             pages += 1;
@@ -604,7 +606,7 @@ fn fsck_of_a_busy_shard_has_no_false_findings() {
             if page.next.is_none() {
                 break;
             }
-            // An audit never ends if the directory grows as fast as it is read.
+            // fsck never ends if the directory grows as fast as it is read.
             if pages > 300 {
                 let cursor = page.next.as_ref().unwrap();
                 assert!(cursor.0.len() < 1000);
@@ -620,38 +622,38 @@ fn fsck_of_a_busy_shard_has_no_false_findings() {
 fn forged_cursors_are_refused() {
     let bench = Bench::new();
     let ask = |bytes| {
-        let after = Some(eggs_proto::audit::AuditCursor(bytes));
-        bench.query_as(PeerRole::Client, &ShardQuery::Audit { after, limit: 1 })
+        let after = Some(eggs_proto::fsck::FsckCursor(bytes));
+        bench.query_as(PeerRole::Client, &ShardQuery::Fsck { after, limit: 1 })
     };
     let encoding = Err(Refusal::Invalid(InvalidArgument::Encoding));
     assert_eq!(ask(vec![1, 2, 3]), encoding);
     let list = Err(Refusal::Invalid(InvalidArgument::List));
-    assert_eq!(ask(vec![0; AUDIT_CURSOR_BYTES_MAX + 1]), list);
+    assert_eq!(ask(vec![0; FSCK_CURSOR_BYTES_MAX + 1]), list);
 }
 
 #[test]
 fn fix_needs_a_server_and_the_right_shard() {
     let mut sample = Sample::new();
-    let repair = ShardRepair::Directory { dir: sample.dir };
-    let as_client = sample.bench.change(ShardChange::Repair(repair.clone()));
+    let fix = ShardFix::Directory { dir: sample.dir };
+    let as_client = sample.bench.change(ShardChange::Fix(fix.clone()));
     assert_eq!(as_client, Err(Refusal::Forbidden));
     let finished = Ok(ShardReply::Progress(JobProgress { finished: true }));
-    assert_eq!(sample.send(repair), finished);
+    assert_eq!(sample.send(fix), finished);
     let (shard, from) = (ShardId(4), RecountFrom::Beginning);
-    let elsewhere = sample.send(ShardRepair::Recount { shard, from });
+    let elsewhere = sample.send(ShardFix::Recount { shard, from });
     assert_eq!(elsewhere, Err(Refusal::WrongShard));
     let file = sample.small;
     let owners = Vec::new();
     sample.edit_file(file, |file| file.lifecycle = FileLifecycle::NAMED);
     let known = sample.dir;
-    let wrong = sample.send(ShardRepair::Parent {
+    let wrong = sample.send(ShardFix::Parent {
         dir: sample.dir,
         known,
         parent: known,
     });
     assert_eq!(wrong, Err(Refusal::Changed));
     let transient = sample.transient;
-    let refused = sample.send(ShardRepair::Owners {
+    let refused = sample.send(ShardFix::Owners {
         file: transient,
         owners,
     });
@@ -664,8 +666,8 @@ fn orphan_inode_is_adopted() {
     let (file, dir) = (sample.small, sample.dir);
     let key = sample.dentry_key(dir, "small");
     sample.delete(keys::DENTRIES, &key);
-    sample.repair();
-    let adopt = |inode| ShardRepair::Adopt {
+    sample.fix();
+    let adopt = |inode| ShardFix::Adopt {
         dir: ROOT,
         name: name("found"),
         inode,
@@ -674,13 +676,13 @@ fn orphan_inode_is_adopted() {
     for _ in 0..2 {
         assert!(matches!(
             sample.send(adopt(file)),
-            Ok(ShardReply::Linked { .. })
+            Ok(ShardReply::Published { .. })
         ));
     }
     assert_eq!(sample.bench.lookup(ROOT, "found"), Ok(file));
     assert_eq!(sample.send(adopt(sample.big)), Err(Refusal::Exists));
     let gone = InodeId::new(InodeKind::File, SHARD, 99_999);
-    let other = ShardRepair::Adopt {
+    let other = ShardFix::Adopt {
         dir: ROOT,
         name: name("other"),
         inode: gone,
@@ -692,12 +694,12 @@ fn orphan_inode_is_adopted() {
 #[test]
 fn a_recount_of_a_shard_in_use_is_exact() {
     let mut sample = Sample::new();
-    let begin = |from| ShardChange::Repair(ShardRepair::Recount { shard: SHARD, from });
+    let begin = |from| ShardChange::Fix(ShardFix::Recount { shard: SHARD, from });
     for n in 0..40 {
         let mut record = None;
         sample.edit_file(sample.small, |file| record = Some(file.clone()));
         let mut file = record.unwrap();
-        file.lifecycle = FileLifecycle::Linked {
+        file.lifecycle = FileLifecycle::Published {
             owners: 0,
             links: 1,
         };
@@ -725,7 +727,7 @@ fn a_recount_of_a_shard_in_use_is_exact() {
         bench.create_file("early");
         let NewTransient { file, cookie } = bench.create_transient();
         bench.add_extent(NewTransient { file, cookie }, 0).unwrap();
-        bench.change(ScrapTransient { file, cookie }).unwrap();
+        bench.change(AbortTransient { file, cookie }).unwrap();
         bench.destroy(file).unwrap();
         let mut reply = bench.serve(begin(RecountFrom::Here));
         while reply == Ok(ShardReply::Progress(JobProgress { finished: false })) {

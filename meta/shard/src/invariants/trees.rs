@@ -2,10 +2,10 @@
 
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::InodeId;
-use eggs_proto::audit::{Finding, FindingCode, RepairStep, ShardRepair};
+use eggs_proto::fsck::{Finding, FindingCode, FixStep, ShardFix};
 
 use super::tally::InodeTally;
-use super::walk::AuditWalk;
+use super::walk::FsckWalk;
 use crate::keys;
 use crate::records::InodeRecord;
 use crate::state::{TreeChild, TreeRecord, bytes_of, unit_sums};
@@ -17,8 +17,8 @@ pub(super) enum ReferenceKind {
     Old,
 }
 
-impl AuditWalk<'_> {
-    /// Counts a name or owned snapshot that refers to an inode.
+impl FsckWalk<'_> {
+    /// Counts a name or owned version that refers to an inode.
     pub(super) fn count_holder(
         &self,
         tally: &mut InodeTally,
@@ -93,8 +93,8 @@ impl AuditWalk<'_> {
         );
         let mut finding = Finding::new(FindingCode::TreeSums, detail).with_inode(dir);
         if let Some(InodeRecord::Directory(_)) = record {
-            let repair = RepairStep::Shard(ShardRepair::Directory { dir });
-            finding = finding.with_fix(repair);
+            let fix = FixStep::Shard(ShardFix::Directory { dir });
+            finding = finding.with_fix(fix);
         }
         self.add_finding(finding);
         Ok(())

@@ -1,12 +1,12 @@
-//! Reads the tables of a shard for an audit.
+//! Reads the tables of a shard for fsck.
 
 use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, Table};
 use eggs_proto::InodeId;
-use eggs_proto::audit::{AuditPage, Finding};
+use eggs_proto::fsck::{Finding, FsckPage};
 
-use super::cursor::{AuditPosition, AuditStage};
+use super::cursor::{FsckPosition, FsckStage};
 use crate::keys;
 use crate::records::ShardCounters;
 use crate::state::{KeyRange, StateReader, visit_range};
@@ -28,49 +28,49 @@ impl PageBudget {
 }
 
 /// A page in progress.
-pub(super) struct AuditWalk<'a> {
+pub(super) struct FsckWalk<'a> {
     pub(super) read: StateReader<'a>,
-    pub(super) page: AuditPage,
+    pub(super) page: FsckPage,
     pub(super) sums: ShardCounters,
     budget: PageBudget,
 }
 
-impl<'a> AuditWalk<'a> {
+impl<'a> FsckWalk<'a> {
     pub(super) fn new(read: StateReader<'a>, budget: PageBudget) -> Self {
         Self {
             read,
-            page: AuditPage::default(),
+            page: FsckPage::default(),
             sums: ShardCounters::default(),
             budget,
         }
     }
 
-    /// Continues the audit until the budget is spent.
+    /// Continues the fsck until the budget is spent.
     pub(super) fn run(
         mut self,
-        cursor: AuditPosition,
-    ) -> Result<(AuditPage, Option<AuditPosition>), Fault> {
+        cursor: FsckPosition,
+    ) -> Result<(FsckPage, Option<FsckPosition>), Fault> {
         self.sums = cursor.sums;
         let mut at = cursor.at;
         loop {
             at = match at {
-                AuditStage::Inodes { from } => self.next_inode(from)?,
-                AuditStage::LargeInode(within) => self.continue_inode(*within)?,
-                AuditStage::Deadlines { from } => self.check_deadlines(from)?,
-                AuditStage::Garbage { from } => self.check_garbage(from)?,
-                AuditStage::Services { from } => self.check_services(from)?,
-                AuditStage::Sharers { from } => self.check_sharers(from)?,
-                AuditStage::Drafts { from } => self.check_drafts(from)?,
-                AuditStage::Names { from } => self.check_name_index(from)?,
-                AuditStage::End => {
+                FsckStage::Inodes { from } => self.next_inode(from)?,
+                FsckStage::LargeInode(within) => self.continue_inode(*within)?,
+                FsckStage::Deadlines { from } => self.check_deadlines(from)?,
+                FsckStage::Garbage { from } => self.check_garbage(from)?,
+                FsckStage::Services { from } => self.check_services(from)?,
+                FsckStage::Sharers { from } => self.check_sharers(from)?,
+                FsckStage::Drafts { from } => self.check_drafts(from)?,
+                FsckStage::Names { from } => self.check_name_index(from)?,
+                FsckStage::End => {
                     self.compare_sums(cursor.began)?;
                     return Ok((self.page, None));
                 }
             };
-            if self.is_spent() && !matches!(at, AuditStage::End) {
+            if self.is_spent() && !matches!(at, FsckStage::End) {
                 let sums = self.sums;
                 let began = cursor.began;
-                return Ok((self.page, Some(AuditPosition { began, sums, at })));
+                return Ok((self.page, Some(FsckPosition { began, sums, at })));
             }
         }
     }
@@ -90,7 +90,7 @@ impl<'a> AuditWalk<'a> {
         self.page.findings.push(finding);
     }
 
-    fn next_inode(&mut self, from: u64) -> Result<AuditStage, Fault> {
+    fn next_inode(&mut self, from: u64) -> Result<FsckStage, Fault> {
         let root = InodeId::ROOT;
         // Root exists before its first write.
         let mut first =
@@ -98,7 +98,7 @@ impl<'a> AuditWalk<'a> {
         let tables = [
             keys::INODES,
             keys::DENTRIES,
-            keys::SNAPSHOTS,
+            keys::VERSIONS,
             keys::EXTENTS,
             keys::TREES,
             keys::TREE_CHILDREN,
@@ -112,7 +112,7 @@ impl<'a> AuditWalk<'a> {
         }
         match first {
             Some(inode) => self.begin_inode(inode),
-            None => Ok(AuditStage::Deadlines { from: Vec::new() }),
+            None => Ok(FsckStage::Deadlines { from: Vec::new() }),
         }
     }
 

@@ -1,15 +1,15 @@
 //! Checks the limits on extended attributes.
 
 use eggs_machine::{Fault, from_bytes};
-use eggs_proto::audit::{Finding, FindingCode};
+use eggs_proto::fsck::{Finding, FindingCode};
 use eggs_proto::{InodeId, XATTR_VALUE_BYTES_MAX, XATTRS_BYTES_MAX, XATTRS_MAX};
 
 use super::tally::InodeTally;
-use super::walk::AuditWalk;
+use super::walk::FsckWalk;
 use crate::keys;
 use crate::records::{InodeRecord, XattrRecord};
 
-impl AuditWalk<'_> {
+impl FsckWalk<'_> {
     pub(super) fn check_xattr(
         &mut self,
         tally: &mut InodeTally,

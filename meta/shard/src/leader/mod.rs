@@ -10,7 +10,8 @@
 //!    none. A follower that gets one for a query sends the client to the leader.
 //! 2. It calls [`ShardLeader::step_request`] until the result is no [`LeaderStep::Wait`].
 //! 3. It serves the request: it answers a query anew, or proposes a change if [`admit`] agrees.
-//! 4. It calls [`ShardLeader::finish_request`] before it replies, and also if it gives up at any step.
+//! 4. It calls [`ShardLeader::finish_request`] before it replies, and also if it gives up at any
+//!    step.
 //!
 //! After `step` and `finish`, [`ShardLeader::take_woken`] names the requests whose wait ends early.
 //! An extra call of `step` does no harm, so a simulator may step all waiting requests instead.
@@ -142,8 +143,8 @@ impl ShardLeader {
                     (None, _) => LeaderStep::Serve,
                 }
             }
-            RequestKind::Poll(RecallRequest { owner, .. }, patience) => {
-                let (reason, until) = (WaitReason::Recall(*owner), arrived + *patience);
+            RequestKind::Poll(RecallRequest { owner, .. }, timeout) => {
+                let (reason, until) = (WaitReason::Recall(*owner), arrived + *timeout);
                 if self.recalls.is_wanted(*owner) {
                     LeaderStep::Recall(Some(RecallId(self.next_number())))
                 } else if now >= until {

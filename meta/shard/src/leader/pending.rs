@@ -189,8 +189,8 @@ impl PendingRequest {
 
     /// An `AwaitRecall` whose sender waits for `timeout`. The poll ends well before that.
     pub fn for_poll(request: RecallRequest, timeout: Duration) -> Self {
-        let patience = LONG_LEASE.min(timeout / 2);
-        Self::new(RequestKind::Poll(request, patience), MetDrafts::default())
+        let wait_max = LONG_LEASE.min(timeout / 2);
+        Self::new(RequestKind::Poll(request, wait_max), MetDrafts::default())
     }
 
     const fn new(kind: RequestKind, met: MetDrafts) -> Self {
@@ -278,7 +278,7 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
     match query {
         Q::Lookup { dir, name } => name_subject(*dir, name),
         Q::Walk { dir, names } => walked_to(*dir, names, reply),
-        Q::List { dir, .. } | Q::Snapshots { dir, .. } => Some(DraftSubject::Directory(*dir)),
+        Q::List { dir, .. } | Q::Versions { dir, .. } => Some(DraftSubject::Directory(*dir)),
         Q::ListSorted(listing) => Some(DraftSubject::Directory(listing.dir)),
         Q::Stat { inode }
         | Q::GetXattr { inode, .. }
@@ -298,12 +298,12 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
         | Q::Usage
         | Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
-        | Q::VisitSnapshotDirectories { .. }
+        | Q::VisitVersionDirectories { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::Owners { .. }
         | Q::FilesOnService { .. }
-        | Q::Audit { .. }
-        | Q::AuditTrees { .. } => None,
+        | Q::Fsck { .. }
+        | Q::FsckTrees { .. } => None,
     }
 }

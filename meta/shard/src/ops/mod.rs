@@ -5,7 +5,7 @@ mod attributes;
 mod collect;
 mod edit;
 mod exclusion;
-mod heal;
+mod fix;
 mod names;
 mod repair;
 mod totals;

@@ -3,7 +3,7 @@
 //! Each block goes to another failure domain. Services with neighboring extents of the file come
 //! first, so that a small file stays on few services.
 //! The rest is a weighted random sample without replacement.
-//! The weight is the free space of a disk, lowered if it is slow or failing ([`share`]).
+//! The weight is the free space of a disk, lowered if it is slow or failing ([`weight`]).
 //!
 //! A final shuffle spreads the parity blocks over all services.
 //!
@@ -24,7 +24,7 @@ use eggs_proto::{
 };
 
 use crate::random::PlacementRandom;
-use share::Shares;
+use weight::DiskWeights;
 
 /// The requirements for the block services of an extent.
 pub(crate) struct PlacementRequest<'a> {
@@ -43,7 +43,7 @@ pub(crate) struct PlacementRequest<'a> {
     /// The largest free space of any disk.
     pub(crate) most_free: MostFree,
     /// The weight of each disk.
-    pub(crate) shares: &'a Shares,
+    pub(crate) weights: &'a DiskWeights,
 }
 
 /// Chooses services for all blocks of a new extent. Blocks without a failure domain get `None` and
@@ -114,7 +114,7 @@ impl PlacementRequest<'_> {
 
     /// The weight of a service in the random choice.
     fn weight_of(&self, info: &BlockServiceInfo) -> u128 {
-        self.shares
+        self.weights
             .for_disk(info.service)
             .weight(info.available_bytes)
     }
@@ -206,9 +206,9 @@ fn draw_services(
 
 pub(crate) mod relocation;
 mod sample;
-pub(crate) mod share;
 #[cfg(test)]
 mod simulation;
+pub(crate) mod weight;
 
 /// The refusal if there are too few failure domains.
 pub(crate) fn too_few_domains(healthy: usize, needed: usize) -> Refusal {
@@ -230,7 +230,7 @@ mod tests {
     use crate::testing::map_of;
 
     const SCHEME: Scheme = Scheme { data: 4, parity: 2 };
-    static NO_SHARES: Shares = Shares::ALL_FULL;
+    static FULL_WEIGHTS: DiskWeights = DiskWeights::ALL_FULL;
 
     fn demand<'a>(occupied: &'a BTreeSet<FailureDomainId>) -> PlacementRequest<'a> {
         PlacementRequest {
@@ -241,7 +241,7 @@ mod tests {
             occupied,
             usable: &|_| true,
             most_free: MostFree::default(), // small maps do not need it
-            shares: &NO_SHARES,
+            weights: &FULL_WEIGHTS,
         }
     }
 
@@ -367,10 +367,10 @@ mod tests {
             .for_each(|info| info.class = StorageClass::Hdd);
         let twins = map.services.iter().filter(|info| info.domain.0 == 1);
         let twins: Vec<BlockServiceId> = twins.map(|info| info.service).collect();
-        let shares = Shares::least(&[BlockServiceId(1), twins[0]]);
+        let weights = DiskWeights::least(&[BlockServiceId(1), twins[0]]);
         let empty = BTreeSet::new();
         let demand = PlacementRequest {
-            shares: &shares,
+            weights: &weights,
             ..demand(&empty)
         };
         let mut counts: BTreeMap<BlockServiceId, u32> = BTreeMap::new();
@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn two_disks_of_a_domain_share_its_turn() {
+    fn two_disks_of_a_domain_weight_its_turn() {
         let mut map = map_of(3);
         for info in &mut map.services {
             info.class = StorageClass::Hdd;

@@ -95,7 +95,7 @@ impl BlockRelocation<'_> {
             occupied: &occupied,
             usable: &|service| (context.keys)(service).is_some(),
             most_free: context.most_free,
-            shares: context.shares,
+            weights: context.weights,
         };
         place_some(context.map, &demand, leaving.len(), random)
     }

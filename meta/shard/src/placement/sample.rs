@@ -81,10 +81,10 @@ mod tests {
     use eggs_proto::{MostFree, ServiceState, StorageClass};
 
     use super::*;
-    use crate::placement::share::Shares;
+    use crate::placement::weight::DiskWeights;
     use crate::testing::map_of;
 
-    static NO_SHARES: Shares = Shares::ALL_FULL;
+    static FULL_WEIGHTS: DiskWeights = DiskWeights::ALL_FULL;
 
     fn demand<'a>(
         map: &ClusterMap,
@@ -98,7 +98,7 @@ mod tests {
             occupied,
             usable: &|_| true,
             most_free: MostFree::from_map(map),
-            shares: &NO_SHARES,
+            weights: &FULL_WEIGHTS,
         }
     }
 

@@ -1,13 +1,13 @@
 //! Simulates a fleet of ten thousand disks of different size and age. Placement must keep them in
-//! balance, and all hosts must share in the recovery of a lost one.
+//! balance, and all hosts must weight in the recovery of a lost one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use eggs_proto::registry::{DiskCondition, DiskPace, Latency};
+use eggs_proto::registry::{DiskCondition, DiskLatencies, Latency};
 use eggs_proto::{BlockServiceInfo, NodeId, ProcessRole, ServiceState, Time};
 
-use super::share::DiskWatch;
+use super::weight::DiskWatch;
 
 use super::*;
 
@@ -55,7 +55,7 @@ fn fleet() -> ClusterMap {
 }
 
 /// Places many extents and updates the free space in the map.
-fn fill(map: &mut ClusterMap, shares: &Shares) -> Vec<Vec<BlockServiceId>> {
+fn fill(map: &mut ClusterMap, weights: &DiskWeights) -> Vec<Vec<BlockServiceId>> {
     let mut random = PlacementRandom::new(&[7; 32]);
     let empty = BTreeSet::new();
     let mut extents = Vec::with_capacity(EXTENTS);
@@ -68,7 +68,7 @@ fn fill(map: &mut ClusterMap, shares: &Shares) -> Vec<Vec<BlockServiceId>> {
             occupied: &empty,
             usable: &|_| true,
             most_free: MostFree::from_map(map),
-            shares,
+            weights,
         };
         let (_, placed) = place_extent(map, &demand, SCHEME, &mut random).unwrap();
         let placed: Vec<_> = placed.into_iter().flatten().collect();
@@ -94,7 +94,7 @@ fn hosts_of(extent: &[BlockServiceId]) -> BTreeSet<u32> {
 fn disks_of_all_sizes_and_ages_fill_evenly_and_a_lost_host_is_rebuilt_from_everywhere() {
     let before = fleet();
     let mut map = before.clone();
-    let extents = fill(&mut map, &Shares::ALL_FULL);
+    let extents = fill(&mut map, &DiskWeights::ALL_FULL);
     for extent in &extents {
         assert_eq!(
             hosts_of(extent).len(),
@@ -106,7 +106,7 @@ fn disks_of_all_sizes_and_ages_fill_evenly_and_a_lost_host_is_rebuilt_from_every
     spread(&extents);
 }
 
-/// All kinds of disks must have lost the same share of their free space.
+/// All kinds of disks must have lost the same weight of their free space.
 fn balanced(before: &ClusterMap, after: &ClusterMap) {
     let mut by_kind: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     for (old, new) in before.services.iter().zip(&after.services) {
@@ -120,16 +120,16 @@ fn balanced(before: &ClusterMap, after: &ClusterMap) {
             new.service
         );
     }
-    let share = |(taken, free): &(u64, u64)| *taken as f64 / *free as f64;
+    let weight = |(taken, free): &(u64, u64)| *taken as f64 / *free as f64;
     let all = by_kind
         .values()
         .fold((0, 0), |sum, kind| (sum.0 + kind.0, sum.1 + kind.1));
     assert!(
-        share(&all) > 0.15,
+        weight(&all) > 0.15,
         "the simulation fills a good part: {by_kind:?}"
     );
     for kind in by_kind.values() {
-        let relative = share(kind) / share(&all);
+        let relative = weight(kind) / weight(&all);
         assert!((0.85..1.15).contains(&relative), "{relative}: {by_kind:?}");
     }
 }
@@ -147,7 +147,7 @@ fn spread(extents: &[Vec<BlockServiceId>]) {
             *sources.entry(host).or_default() += usize::from(host != lost);
         }
     }
-    let share = hit.len() * (SCHEME.blocks() - 1) / (HOSTS as usize - 1);
+    let weight = hit.len() * (SCHEME.blocks() - 1) / (HOSTS as usize - 1);
     let most = sources.values().copied().max().unwrap_or(0);
     assert!(
         sources.len() > HOSTS as usize * 9 / 10,
@@ -155,10 +155,10 @@ fn spread(extents: &[Vec<BlockServiceId>]) {
         sources.len()
     );
     assert!(
-        most <= 4 * share + 4,
-        "one host reads {most}, all on average {share}"
+        most <= 4 * weight + 4,
+        "one host reads {most}, all on average {weight}"
     );
-    // Two hosts share few extents. Losing a second host during recovery affects few of them.
+    // Two hosts weight few extents. Losing a second host during recovery affects few of them.
     let both = hit
         .iter()
         .filter(|e| hosts_of(e).contains(&(lost + 1)))
@@ -183,7 +183,7 @@ fn a_file_stays_on_few_services_and_another_one_goes_elsewhere() {
                 occupied: &empty,
                 usable: &|_| true,
                 most_free: MostFree::from_map(&map),
-                shares: &Shares::ALL_FULL,
+                weights: &DiskWeights::ALL_FULL,
             };
             let (_, placed) = place_extent(&map, &demand, SCHEME, &mut random).unwrap();
             used.extend(placed.into_iter().flatten());
@@ -206,7 +206,7 @@ fn conditions(map: &ClusterMap, errors: u64) -> Vec<DiskCondition> {
         ..Latency::default()
     };
     let status = |info: &BlockServiceInfo| DiskCondition {
-        pace: DiskPace {
+        latencies: DiskLatencies {
             service: info.service,
             reads: took(if is_slow(info.service) {
                 400_000
@@ -233,13 +233,13 @@ fn has_errors(service: BlockServiceId) -> bool {
 fn ailing_disks_get_less_and_the_others_stay_in_balance() {
     let before = fleet();
     let mut watch = DiskWatch::default();
-    let mut shares = Shares::default();
+    let mut weights = DiskWeights::default();
     for look in 0..10 {
         let disks = conditions(&before, look);
-        shares = watch.update_weights(&before, &disks, Duration::from_secs(30) * look as u32);
+        weights = watch.update_weights(&before, &disks, Duration::from_secs(30) * look as u32);
     }
     let mut map = before.clone();
-    let extents = fill(&mut map, &shares);
+    let extents = fill(&mut map, &weights);
     for extent in &extents {
         assert_eq!(
             hosts_of(extent).len(),
@@ -247,7 +247,7 @@ fn ailing_disks_get_less_and_the_others_stay_in_balance() {
             "hosts are distinct"
         );
     }
-    // The share of free space that was used: on slow disks, on disks with errors, and on all
+    // The weight of free space that was used: on slow disks, on disks with errors, and on all
     // others.
     let taken = |kind: &dyn Fn(BlockServiceId) -> bool| {
         let both = before.services.iter().zip(&map.services);
@@ -290,7 +290,7 @@ fn shards_draw_differently() {
                 occupied: &empty,
                 usable: &|_| true,
                 most_free: MostFree::from_map(&map),
-                shares: &Shares::ALL_FULL,
+                weights: &DiskWeights::ALL_FULL,
             };
             let (_, placed) = place_extent(&map, &demand, SCHEME, &mut random).unwrap();
             for service in placed.into_iter().flatten() {

@@ -17,7 +17,7 @@ pub(crate) fn answer(read: StateReader<'_>, dir: InodeId) -> OpReply {
             DirectoryStatus::Attached | DirectoryStatus::Detaching(_) => false,
             DirectoryStatus::Removed(_) => true,
         },
-        snapshots: record.snapshots,
+        versions: record.versions,
         has_retention_lock: false, // the registry has the locks, so the server fills this in
     }))
 }

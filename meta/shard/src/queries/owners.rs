@@ -1,4 +1,4 @@
-//! Returns the directories of a linked file, or the place of a draft.
+//! Returns the directories of a published file, or the place of a draft.
 
 use eggs_proto::shard::{FileOwners, FileStage, ShardReply};
 use eggs_proto::{InodeId, Refusal};
@@ -13,10 +13,10 @@ pub(crate) fn answer(read: StateReader<'_>, id: InodeId) -> OpReply {
         FileLifecycle::Transient(_) => {
             FileStage::Draft(file.draft().ok_or(Refusal::NotFound)?.place.clone())
         }
-        FileLifecycle::Linked { owners: 0, .. } => FileStage::Moved,
+        FileLifecycle::Published { owners: 0, .. } => FileStage::Moved,
         FileLifecycle::CrossLinked { names: 0, .. } => FileStage::Removed,
-        FileLifecycle::Linked { .. } if file.is_removed() => FileStage::Removed,
-        FileLifecycle::Linked { .. } | FileLifecycle::CrossLinked { .. } => FileStage::Named,
+        FileLifecycle::Published { .. } if file.is_removed() => FileStage::Removed,
+        FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => FileStage::Named,
     };
     let local = file.holders.local.iter().map(|holder| holder.dir);
     let dirs = local.chain(file.holders.watchers.iter().copied()).collect();

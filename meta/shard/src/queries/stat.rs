@@ -1,4 +1,4 @@
-//! Returns the attributes of an inode, linked or transient.
+//! Returns the attributes of an inode, published or transient.
 //!
 //! A file has no link if only old versions own it. Programs that lock a file and then remove it
 //! look at that. The shard cannot tell this of a file that has moved to another shard.

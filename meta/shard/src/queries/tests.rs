@@ -3,7 +3,7 @@
 use eggs_machine::{Store as _, to_bytes};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    CreateSymlink, DirectoryCursor, KeepAlive, LinkDirectory, NewTransient, Replace, ShardQuery,
+    AttachDirectory, CreateSymlink, DirectoryCursor, KeepAlive, NewTransient, Replace, ShardQuery,
     ShardReply,
 };
 use eggs_proto::{
@@ -112,7 +112,7 @@ fn colliding_names_are_listed_once_under_concurrent_changes() {
 fn entries_of_other_shards_come_without_attributes() {
     let mut bench = Bench::new();
     let dir = directory_id(ShardId(9), 1);
-    let link = LinkDirectory {
+    let link = AttachDirectory {
         parent: ROOT,
         name: name("d"),
         dir,

@@ -36,8 +36,8 @@ pub(crate) fn list_directories(
     fill_page(read, page, from, Some(end))
 }
 
-/// Lists the directories that have snapshots. It seeks from one to the next in their table.
-pub(crate) fn with_snapshots(
+/// Lists the directories that have old versions. It seeks from one to the next in their table.
+pub(crate) fn with_versions(
     read: StateReader<'_>,
     since: Option<u64>,
     mut after: Option<InodeId>,
@@ -54,7 +54,7 @@ pub(crate) fn with_snapshots(
     }
     loop {
         let from = after.take().map_or(0, |last| last.get().saturating_add(1));
-        let range = KeyRange::starting_at(keys::SNAPSHOTS, from.to_be_bytes().to_vec());
+        let range = KeyRange::starting_at(keys::VERSIONS, from.to_be_bytes().to_vec());
         visit_range(read.store, &range, |key, _| {
             after = Some(keys::parse_inode(
                 key.get(..size_of::<u64>()).unwrap_or(key),

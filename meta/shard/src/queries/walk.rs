@@ -42,7 +42,7 @@ pub(crate) fn answer(read: StateReader<'_>, dir: InodeId, names: &[Name]) -> OpR
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{
-        CreateDirectory, CreateSymlink, LinkDirectory, LockDentry, LockPurpose, Replace,
+        AttachDirectory, CreateDirectory, CreateSymlink, LockDentry, LockPurpose, Replace,
         ShardChange, ShardQuery,
     };
     use eggs_proto::{Refusal, ShardId, TransactionId};
@@ -69,7 +69,7 @@ mod tests {
             };
             bench.serve(create).unwrap();
         }
-        let link = LinkDirectory {
+        let link = AttachDirectory {
             parent,
             name: name(text),
             dir,

@@ -1,4 +1,4 @@
-//! Returns extended attributes of an inode, linked or transient.
+//! Returns extended attributes of an inode, published or transient.
 
 use eggs_proto::shard::ShardReply;
 use eggs_proto::{InodeId, Refusal, XattrName};

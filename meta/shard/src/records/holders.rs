@@ -15,18 +15,18 @@ pub struct FileHolders {
     pub(crate) watchers: Vec<InodeId>,
 }
 
-/// A directory of the same shard in which a dentry or an owned snapshot refers to the file.
+/// A directory of the same shard in which a dentry or an owned version refers to the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LocalHolder {
     pub(crate) dir: InodeId,
     /// The number of dentries.
     pub(crate) current: u32,
-    /// The number of owned snapshots.
+    /// The number of owned versions.
     pub(crate) old: u32,
 }
 
 impl LocalHolder {
-    /// Returns true if a dentry or owned snapshot of the directory refers to the file.
+    /// Returns true if a dentry or owned version of the directory refers to the file.
     pub(crate) const fn is_referenced(&self) -> bool {
         self.current > 0 || self.old > 0
     }
@@ -56,7 +56,7 @@ impl FileHolders {
 impl FileRecord {
     /// Returns true if all that owns the file are old versions on this shard.
     pub(crate) fn is_removed(&self) -> bool {
-        let is_here = matches!(self.lifecycle, FileLifecycle::Linked { owners: 1.., .. });
+        let is_here = matches!(self.lifecycle, FileLifecycle::Published { owners: 1.., .. });
         is_here && self.holders.local.iter().all(|holder| holder.current == 0)
     }
 
@@ -67,13 +67,13 @@ impl FileRecord {
     pub(crate) fn is_only_in(&self, dir: InodeId) -> bool {
         let FileHolders { local, watchers } = &self.holders;
         let all = local.iter().map(|holder| &holder.dir).chain(watchers);
-        matches!(self.lifecycle, FileLifecycle::Linked { .. }) && all.eq([&dir])
+        matches!(self.lifecycle, FileLifecycle::Published { .. }) && all.eq([&dir])
     }
 
     /// All directories with a name or an old version of the file. Those of other shards are as late
     /// as in [`Self::is_only_in`].
     pub(crate) fn directories(&self) -> impl Iterator<Item = InodeId> {
-        let is_here = matches!(self.lifecycle, FileLifecycle::Linked { owners: 1.., .. });
+        let is_here = matches!(self.lifecycle, FileLifecycle::Published { owners: 1.., .. });
         let watchers = self.holders.watchers.iter().filter(move |_| !is_here);
         let local = self.holders.local.iter().map(|holder| holder.dir);
         local.chain(watchers.copied())
@@ -86,7 +86,7 @@ impl FileRecord {
     pub(crate) fn charged_directory(&self) -> Option<InodeId> {
         let named = self.holders.local.iter().find(|holder| holder.current > 0);
         let is_away = match self.lifecycle {
-            FileLifecycle::Linked { owners, .. } => owners == 0,
+            FileLifecycle::Published { owners, .. } => owners == 0,
             FileLifecycle::CrossLinked { away, names, .. } => away > 0 && names > 0,
             FileLifecycle::Transient(_) => false,
         };

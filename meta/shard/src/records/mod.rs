@@ -13,14 +13,14 @@ use eggs_machine::Stored;
 mod cached_attributes;
 mod holders;
 mod lineage;
-mod snapshot;
+mod version;
 
 pub use cached_attributes::CacheOwner;
 pub(crate) use cached_attributes::CachedAttributes;
 use cached_attributes::{CachedForm, CommonForm};
 pub use holders::{FileHolders, LocalHolder};
 pub use lineage::FileLineage;
-pub use snapshot::SnapshotRecord;
+pub use version::VersionRecord;
 
 /// The largest file whose content is stored in its inode record, in bytes. A file of this size
 /// doubles the I/O of reading or changing attributes.
@@ -86,19 +86,19 @@ pub enum FileLifecycle {
     /// A client writes the file, or the file waits for its destruction.
     Transient(TransientState),
     /// The file has a name.
-    Linked {
-        /// The number of dentries and owned snapshots on this shard that own the file. It is 0 if
+    Published {
+        /// The number of dentries and owned versions on this shard that own the file. It is 0 if
         /// the owner is on another shard. It exceeds `links` by one between two steps of a rename
         /// across directories.
         owners: u32,
-        /// The number of names in its directory. It stays 1 after the last name is removed: then a
-        /// snapshot owns the file.
+        /// The number of names in its directory. It stays 1 after the last name is removed: then an
+        /// old version owns the file.
         links: u32,
     },
-    /// The file has names in several directories. It expires when all dentries and snapshots that
-    /// own it are gone.
+    /// The file has names in several directories. It expires when all dentries and old versions
+    /// that own it are gone.
     CrossLinked {
-        /// The number of dentries and snapshots on this shard that own the file.
+        /// The number of dentries and old versions on this shard that own the file.
         owners: u32,
         /// The number of references of other shards, in the table `references`.
         away: u32,
@@ -109,16 +109,16 @@ pub enum FileLifecycle {
 
 impl FileLifecycle {
     /// A file with one name, on the shard of its directory.
-    pub(crate) const NAMED: Self = Self::Linked {
+    pub(crate) const NAMED: Self = Self::Published {
         owners: 1,
         links: 1,
     };
 
-    /// Returns true if the file has a name, or a snapshot that owns it.
-    pub(crate) const fn is_linked(&self) -> bool {
+    /// Returns true if the file has a name, or an old version that owns it.
+    pub(crate) const fn is_published(&self) -> bool {
         match self {
             Self::Transient(_) => false,
-            Self::Linked { .. } | Self::CrossLinked { .. } => true,
+            Self::Published { .. } | Self::CrossLinked { .. } => true,
         }
     }
 }
@@ -161,8 +161,8 @@ pub struct DirectoryRecord {
     pub(crate) placeholders: u64,
     /// The number of free names that are reserved for transient files.
     pub(crate) reserved: u64,
-    /// The number of snapshot dentries.
-    pub(crate) snapshots: u64,
+    /// The number of old versions.
+    pub(crate) versions: u64,
     /// The transaction that created the directory; `None` for root.
     pub(crate) made_by: Option<TransactionId>,
     pub(crate) status: DirectoryStatus,
@@ -177,7 +177,7 @@ pub enum DirectoryStatus {
     Attached,
     /// A transaction is about to remove the directory. It is empty and accepts no entries.
     Detaching(TransactionId),
-    /// A transaction has removed the directory. A snapshot owns it.
+    /// A transaction has removed the directory. An old version owns it.
     Removed(TransactionId),
 }
 
@@ -261,7 +261,7 @@ pub struct DentryLock {
 pub enum LockedFor {
     /// The inode moves away and gets another name.
     Source,
-    /// The inode is replaced, and its snapshot owns it.
+    /// The inode is replaced, and its old version owns it.
     Target,
     /// The inode is exchanged with another one and gets its name.
     Exchange,
@@ -344,8 +344,8 @@ impl Stored for DentryRecord {
     const WHAT: &'static str = "dentries";
     const VERSION: u8 = 2;
 }
-impl Stored for SnapshotRecord {
-    const WHAT: &'static str = "snapshots";
+impl Stored for VersionRecord {
+    const WHAT: &'static str = "versions";
 }
 impl Stored for ExtentRecord {
     const WHAT: &'static str = "extents";
@@ -541,7 +541,7 @@ impl FileRecord {
     pub(crate) const fn links(&self) -> u32 {
         match self.lifecycle {
             FileLifecycle::Transient(_) => 1,
-            FileLifecycle::Linked { links, .. } => links,
+            FileLifecycle::Published { links, .. } => links,
             FileLifecycle::CrossLinked { names: 0, .. } => 1,
             FileLifecycle::CrossLinked { names, .. } => names,
         }
@@ -551,7 +551,7 @@ impl FileRecord {
     pub(crate) fn deadline(&self) -> Option<Time> {
         match &self.lifecycle {
             FileLifecycle::Transient(transient) => Some(transient.deadline),
-            FileLifecycle::Linked { .. } | FileLifecycle::CrossLinked { .. } => None,
+            FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => None,
         }
     }
 
@@ -559,7 +559,7 @@ impl FileRecord {
     pub(crate) fn draft(&self) -> Option<&DraftTerms> {
         match &self.lifecycle {
             FileLifecycle::Transient(transient) => transient.draft.as_deref(),
-            FileLifecycle::Linked { .. } | FileLifecycle::CrossLinked { .. } => None,
+            FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => None,
         }
     }
 
@@ -567,7 +567,7 @@ impl FileRecord {
     pub(crate) const fn cookie(&self) -> Option<Cookie> {
         match &self.lifecycle {
             FileLifecycle::Transient(transient) => transient.cookie,
-            FileLifecycle::Linked { .. } | FileLifecycle::CrossLinked { .. } => None,
+            FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => None,
         }
     }
 
@@ -603,7 +603,7 @@ impl DirectoryRecord {
             entries: 0,
             placeholders: 0,
             reserved: 0,
-            snapshots: 0,
+            versions: 0,
             made_by,
             status: DirectoryStatus::Attached,
             long_leases_until: Time(0),

@@ -1,6 +1,6 @@
 //! Pins the bytes of stored values. They may change only with a new version number.
 
-use eggs_proto::shard::SnapshotKind;
+use eggs_proto::shard::VersionKind;
 use eggs_proto::{
     BlockFacts, BlockId, BlockServiceId, BlockState, Checksum, ExtentBlock, ExtentBody,
     ExtentLayout, InlinePolicy, InodeKind, Scheme, ShardId, StorageClass,
@@ -67,14 +67,14 @@ fn inode_records_are_pinned() {
         &file(transient, extents),
         expect!["0200a40301020c0503150007080009010a016e0b01818480808080800401720000000000"],
     );
-    let linked = FileLifecycle::NAMED;
+    let published = FileLifecycle::NAMED;
     check(
-        &file(linked, FileContent::Target(b"t".to_vec())),
+        &file(published, FileContent::Target(b"t".to_vec())),
         expect!["0200a40301020c05031501017401010100000000"],
     );
-    let linked = FileLifecycle::NAMED;
+    let published = FileLifecycle::NAMED;
     check(
-        &file(linked, FileContent::Whole(b"w".to_vec())),
+        &file(published, FileContent::Whole(b"w".to_vec())),
         expect!["0200a40301020c05031502017701010100000000"],
     );
     let mut directory = DirectoryRecord::new(COMMON, InodeId::ROOT, Some(TransactionId(12)));
@@ -139,37 +139,37 @@ fn name_records_are_pinned() {
         let read: DentryRecord = from_bytes(&to_bytes(&dentry)).unwrap();
         assert_eq!(read, dentry);
     }
-    let snapshot = SnapshotRecord {
+    let old_version = VersionRecord {
         inode: DIR,
         removed: Time(1),
         removed_steady: Time(1),
         owned: true,
         collecting: false,
         reference: None,
-        kind: SnapshotKind::Version,
+        kind: VersionKind::Version,
         search_end: None,
     };
-    check(&snapshot, expect!["01818480808080800401010100000000"]);
-    let linked = SnapshotRecord {
+    check(&old_version, expect!["01818480808080800401010100000000"]);
+    let published = VersionRecord {
         reference: Some(ReferenceId(5)),
-        ..snapshot
+        ..old_version
     };
-    check(&linked, expect!["0181848080808080040101010001050000"]);
-    let marker = |kind| SnapshotRecord {
+    check(&published, expect!["0181848080808080040101010001050000"]);
+    let marker = |kind| VersionRecord {
         owned: false,
         kind,
-        ..snapshot
+        ..old_version
     };
-    let (numbered, null) = (SnapshotKind::Marker, SnapshotKind::NullMarker);
+    let (numbered, null) = (VersionKind::Marker, VersionKind::NullMarker);
     check(
         &marker(numbered),
         expect!["01818480808080800401010000000200"],
     );
     check(&marker(null), expect!["01818480808080800401010000000300"]);
-    let discarded = SnapshotRecord {
-        kind: SnapshotKind::Discarded,
+    let discarded = VersionRecord {
+        kind: VersionKind::Discarded,
         search_end: Some(Time(7)),
-        ..linked
+        ..published
     };
     check(&discarded, expect!["018184808080808004010101000105010107"]);
     let dentry = DentryRecord {

@@ -116,7 +116,7 @@ impl ShardSurvey {
         let InodeRecord::File(file) = record else {
             return;
         };
-        if !file.lifecycle.is_linked() && file.draft().is_none() {
+        if !file.lifecycle.is_published() && file.draft().is_none() {
             self.transients.insert(id);
         } else if let Some(version) = file.lineage.and_then(|lineage| lineage.version) {
             self.versions.insert(id, version);

@@ -9,9 +9,9 @@ use eggs_machine::{MemoryStore, StateMachine as _};
 use eggs_proto::forward::{ContentPiece, ExtentFingerprint};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    AddExtent, BeginHeal, ContentChange, ConvertExtent, DiscardUnnamed, FinishHeal, FoundContent,
-    HealTarget, LastContent, NewContent, NewExtent, NewTransient, PlacedBlock, RelinkExtent,
-    ShardQuery, ShardReply, ShareExtents, StartedFile,
+    AddExtent, BeginRepair, ContentChange, ConvertExtent, DiscardUnnamed, FinishRepair,
+    FoundContent, LastContent, NewContent, NewExtent, NewTransient, PlacedBlock, RelinkExtent,
+    RepairTarget, ShardQuery, ShardReply, ShareExtents, StartedFile,
 };
 use eggs_proto::{
     BlockId, BlockState, Checksum, Extent, ExtentBlock, ExtentBody, ExtentLayout, InodeId, Refusal,
@@ -174,19 +174,19 @@ impl RestoreBench {
     }
 
     /// Copies the first `count` blocks to other disks. The returned change completes the move.
-    fn begin_move(&mut self, file: InodeId, extent: &Extent, count: u8) -> FinishHeal {
-        let target = HealTarget {
+    fn begin_move(&mut self, file: InodeId, extent: &Extent, count: u8) -> FinishRepair {
+        let target = RepairTarget {
             file,
             offset: extent.offset,
             indexes: (0..count).collect(),
             seen: seen(extent),
         };
-        let begin = BeginHeal {
+        let begin = BeginRepair {
             target: target.clone(),
             exclude: Vec::new(),
         };
         let started: StartedFile = self.bench.serve(begin).unwrap().try_into().unwrap();
-        FinishHeal {
+        FinishRepair {
             scratch: started.file,
             cookie: started.cookie,
             target,

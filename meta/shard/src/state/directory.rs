@@ -1,26 +1,27 @@
-//! Changes a directory: its dentries and snapshots, with all counts and times that depend on them.
+//! Changes a directory: its dentries and old versions, with all counts and times that depend on
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::Fault;
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::shard::{Replace, SnapshotKey, SnapshotKind};
+use eggs_proto::shard::{Replace, VersionKey, VersionKind};
 use eggs_proto::{FileTime, InodeId, Name, Refusal, Time};
 
-use super::name_index::{NameIndexChanges, dentry_rows, snapshot_row};
+use super::name_index::{NameIndexChanges, dentry_rows, version_row};
 use super::recount::{CountChange, CountedEntry, DirectoryPart, NameChange};
 use super::{FormerCacheOwner, NameCounts, ShardState, StateReader};
 use crate::keys;
 use crate::records::{
     CacheOwner, CachedAttributes, DentryRecord, DentryTarget, DirectoryRecord, InodeRecord,
-    SnapshotRecord,
+    VersionRecord,
 };
 use crate::result::OpResult;
 
-/// Whether a snapshot owns its inode.
+/// Whether an old version owns its inode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SnapshotOwnership {
-    /// Collecting the snapshot destroys the inode.
+pub(crate) enum VersionOwnership {
+    /// Collecting the old version destroys the inode.
     Owned,
     /// The inode has another name.
     Elsewhere,
@@ -51,27 +52,27 @@ impl StateReader<'_> {
         self.get(keys::DENTRIES, &key)
     }
 
-    /// A snapshot dentry.
-    pub(crate) fn snapshot(
+    /// An old version.
+    pub(crate) fn version(
         self,
         dir: InodeId,
-        key: &SnapshotKey,
-    ) -> Result<Option<SnapshotRecord>, Fault> {
-        self.get(keys::SNAPSHOTS, &keys::snapshot(dir, key))
+        key: &VersionKey,
+    ) -> Result<Option<VersionRecord>, Fault> {
+        self.get(keys::VERSIONS, &keys::version(dir, key))
     }
 }
 
 impl ShardState<'_> {
-    /// A new snapshot that owns its inode. Its age starts now.
-    pub(crate) const fn old_version(&self, inode: InodeId, removed: Time) -> SnapshotRecord {
-        SnapshotRecord {
+    /// A new old version that owns its inode. Its age starts now.
+    pub(crate) const fn old_version(&self, inode: InodeId, removed: Time) -> VersionRecord {
+        VersionRecord {
             inode,
             removed,
             removed_steady: self.steady,
             owned: true,
             collecting: false,
             reference: None,
-            kind: SnapshotKind::Version,
+            kind: VersionKind::Version,
             search_end: None,
         }
     }
@@ -83,7 +84,7 @@ pub(crate) struct OpenDirectory {
     pub(crate) record: DirectoryRecord,
     /// The stored record, from before the change.
     stored: InodeRecord,
-    /// For each inode, the change in the number of names and snapshots that refer to it.
+    /// For each inode, the change in the number of names and old versions that refer to it.
     name_counts: BTreeMap<InodeId, NameCounts>,
     /// Files whose attributes were cached in a removed dentry.
     uncached: BTreeSet<InodeId>,
@@ -288,7 +289,7 @@ impl OpenDirectory {
     }
 
     /// Frees a name for a new file or symlink, if `replace` permits. The old inode becomes an owned
-    /// snapshot.
+    /// old version.
     pub(crate) fn replace_existing(
         &mut self,
         state: &mut ShardState<'_>,
@@ -303,9 +304,9 @@ impl OpenDirectory {
             Replace::Exchange => Err(Refusal::Unsupported.into()),
             Replace::Files if occupant.is_directory() => Err(Refusal::IsDirectory.into()),
             Replace::Files if planted(Bug::ReplacedFileNotOwned) => {
-                self.move_to_snapshot(state, name, SnapshotOwnership::Elsewhere)
+                self.move_to_version(state, name, VersionOwnership::Elsewhere)
             }
-            Replace::Files => self.move_to_snapshot(state, name, SnapshotOwnership::Owned),
+            Replace::Files => self.move_to_version(state, name, VersionOwnership::Owned),
         }
     }
 
@@ -351,15 +352,15 @@ impl OpenDirectory {
         self.set_dentry(state, name, known.lock.map(|_| left))
     }
 
-    /// Turns a dentry into a snapshot.
+    /// Turns a dentry into an old version.
     ///
-    /// A placeholder leaves no snapshot. If the file has other names in this directory only, the
-    /// snapshot does not own it.
-    pub(crate) fn move_to_snapshot(
+    /// A placeholder leaves no old version. If the file has other names in this directory only, the
+    /// old version does not own it.
+    pub(crate) fn move_to_version(
         &mut self,
         state: &mut ShardState<'_>,
         name: &Name,
-        ownership: SnapshotOwnership,
+        ownership: VersionOwnership,
     ) -> OpResult<()> {
         let Some(old) = self.get(state, name)? else {
             return Ok(());
@@ -370,20 +371,20 @@ impl OpenDirectory {
             return Ok(());
         };
         let ownership = match ownership {
-            SnapshotOwnership::Owned if state.try_drop_name(inode, &old)? => {
-                SnapshotOwnership::Elsewhere
+            VersionOwnership::Owned if state.try_drop_name(inode, &old)? => {
+                VersionOwnership::Elsewhere
             }
-            SnapshotOwnership::Owned | SnapshotOwnership::Elsewhere => ownership,
+            VersionOwnership::Owned | VersionOwnership::Elsewhere => ownership,
         };
-        let key = SnapshotKey {
+        let key = VersionKey {
             hash: name.hash_in(self.id),
             name: name.clone(),
             created: old.created,
         };
-        let snapshot = SnapshotRecord {
-            owned: ownership == SnapshotOwnership::Owned,
+        let version = VersionRecord {
+            owned: ownership == VersionOwnership::Owned,
             reference: match old.target {
-                DentryTarget::Reference(_, reference) if ownership == SnapshotOwnership::Owned => {
+                DentryTarget::Reference(_, reference) if ownership == VersionOwnership::Owned => {
                     Some(reference)
                 }
                 DentryTarget::Reference(..)
@@ -393,39 +394,39 @@ impl OpenDirectory {
             },
             ..state.old_version(inode, removed)
         };
-        self.set_snapshot(state, &key, Some(snapshot))
+        self.set_version(state, &key, Some(version))
     }
 
-    /// Sets or removes a snapshot dentry.
-    pub(crate) fn set_snapshot(
+    /// Sets or removes an old version.
+    pub(crate) fn set_version(
         &mut self,
         state: &mut ShardState<'_>,
-        key: &SnapshotKey,
-        snapshot: Option<SnapshotRecord>,
+        key: &VersionKey,
+        version: Option<VersionRecord>,
     ) -> OpResult<()> {
-        let bytes = keys::snapshot(self.id, key);
-        let known = state.read().snapshot(self.id, key)?;
+        let bytes = keys::version(self.id, key);
+        let known = state.read().version(self.id, key)?;
         let (old, new) = (
             known.as_ref().map(CountedEntry::from),
-            snapshot.as_ref().map(CountedEntry::from),
+            version.as_ref().map(CountedEntry::from),
         );
-        self.notify_recount(state, DirectoryPart::Snapshots, &bytes, old, new);
-        let rows = [&known, &snapshot].map(|side| snapshot_row(key, side.as_ref()?));
+        self.notify_recount(state, DirectoryPart::Versions, &bytes, old, new);
+        let rows = [&known, &version].map(|side| version_row(key, side.as_ref()?));
         let rows = rows.each_ref().map(Option::as_slice);
         self.index.replace_rows(self.id, &key.name, rows);
         if let Some(old) = known {
-            decrement_count(&mut self.record.snapshots)?;
+            decrement_count(&mut self.record.versions)?;
             self.name_counts.entry(old.inode).or_default().old -= i64::from(old.owned);
         }
-        match snapshot {
+        match version {
             Some(new) => {
-                self.record.snapshots += 1;
+                self.record.versions += 1;
                 self.name_counts.entry(new.inode).or_default().old += i64::from(new.owned);
-                state.put(keys::SNAPSHOTS, &bytes, &new);
+                state.put(keys::VERSIONS, &bytes, &new);
             }
-            None => state.store.delete(keys::SNAPSHOTS, &bytes),
+            None => state.store.delete(keys::VERSIONS, &bytes),
         }
-        Ok(state.note_snapshot_change(self.id)?)
+        Ok(state.note_version_change(self.id)?)
     }
 }
 

@@ -5,7 +5,7 @@
 //! **Invariant:** the directory of a new file's draft is on this shard and part of the tree.
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{CommittedFile, DraftFate, DraftTerms, Replace, SnapshotKey};
+use eggs_proto::shard::{CommittedFile, DraftFate, DraftTerms, Replace, VersionKey};
 use eggs_proto::{
     Cookie, DRAFT_MS, DRAFTS_MAX, InodeId, InodeKind, InvalidArgument, Refusal, TRANSIENT_MS,
 };
@@ -24,7 +24,7 @@ impl StateReader<'_> {
     /// A draft with this cookie, also after its deadline.
     pub(crate) fn draft(self, id: InodeId, cookie: Cookie) -> OpResult<(FileRecord, DraftTerms)> {
         let file = self.file(id)?;
-        if file.lifecycle.is_linked() {
+        if file.lifecycle.is_published() {
             return Err(Refusal::NotTransient.into());
         }
         if file.cookie().ok_or(Refusal::NotFound)? != cookie {
@@ -41,7 +41,7 @@ impl StateReader<'_> {
         }
         match terms.replaces {
             None => self.directory(terms.place.dir)?.check_attached()?,
-            Some(file) => drop(self.linked_file(file)?),
+            Some(file) => drop(self.published_file(file)?),
         }
         for subject in terms.replaces.into_iter().chain([terms.place.dir]) {
             let drafts = self.drafts(subject)?;
@@ -53,12 +53,12 @@ impl StateReader<'_> {
     }
 
     /// A regular file that a name or an old version owns.
-    pub(crate) fn linked_file(self, id: InodeId) -> OpResult<FileRecord> {
+    pub(crate) fn published_file(self, id: InodeId) -> OpResult<FileRecord> {
         let file = self.file(id)?;
         if id.kind() != InodeKind::File {
             return Err(InvalidArgument::Kind.into());
         }
-        if !file.lifecycle.is_linked() {
+        if !file.lifecycle.is_published() {
             return Err(Refusal::NotFound.into());
         }
         Ok(file)
@@ -133,7 +133,7 @@ impl ShardState<'_> {
         };
         let read = self.read();
         let file = match read.inode(replaced)? {
-            Some(InodeRecord::File(file)) if file.lifecycle.is_linked() => file,
+            Some(InodeRecord::File(file)) if file.lifecycle.is_published() => file,
             Some(InodeRecord::File(_) | InodeRecord::Directory(_)) | None => {
                 return Ok(Some(Refusal::NotFound));
             }
@@ -165,7 +165,7 @@ impl ShardState<'_> {
                     place: &terms.place,
                     old: OldContent::Kept,
                 };
-                let before = self.read().linked_file(replaced)?;
+                let before = self.read().published_file(replaced)?;
                 let mut after = before.clone();
                 after.attributes.mtime = file.attributes.mtime;
                 after.attributes.ctime = self.now.into();
@@ -237,7 +237,7 @@ impl ShardState<'_> {
         file.cache_owner = Some(owner);
         self.put_file(id, file)?;
         let now = self.next_name_time(place.dir, &place.name)?;
-        let mut key = SnapshotKey {
+        let mut key = VersionKey {
             hash,
             name: place.name.clone(),
             created: now,
@@ -250,8 +250,8 @@ impl ShardState<'_> {
             std::mem::swap(&mut key.created, &mut dentry.created);
             dir.set_dentry(self, &place.name, Some(dentry))?;
         }
-        let snapshot = self.old_version(id, now);
-        dir.set_snapshot(self, &key, Some(snapshot))?;
+        let version = self.old_version(id, now);
+        dir.set_version(self, &key, Some(version))?;
         dir.close_untouched(self)?;
         Ok(None)
     }
@@ -275,14 +275,14 @@ impl ShardState<'_> {
     /// Links an abandoned draft, for an old version on another shard. A repeat succeeds.
     pub(crate) fn adopt_abandoned(&mut self, id: InodeId, place: &EntryName) -> OpResult<()> {
         let mut file = self.read().file(id)?;
-        if let FileLifecycle::Linked { owners: 0, .. } = file.lifecycle {
+        if let FileLifecycle::Published { owners: 0, .. } = file.lifecycle {
             return Ok(());
         }
         let terms = file.draft().ok_or(Refusal::NotFound)?;
         if file.cookie().is_some() || terms.place != *place {
             return Err(Refusal::Changed.into());
         }
-        file.lifecycle = FileLifecycle::Linked {
+        file.lifecycle = FileLifecycle::Published {
             owners: 0,
             links: 1,
         };

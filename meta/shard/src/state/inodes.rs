@@ -153,7 +153,7 @@ impl ShardState<'_> {
             return Ok(());
         }
         let mut file = self.read().file(id)?;
-        let (FileLifecycle::Linked { owners, .. } | FileLifecycle::CrossLinked { owners, .. }) =
+        let (FileLifecycle::Published { owners, .. } | FileLifecycle::CrossLinked { owners, .. }) =
             &mut file.lifecycle
         else {
             return Err(Refusal::NotFound.into()); // transient files have no dentries
@@ -195,7 +195,7 @@ fn deadline_of(record: &InodeRecord) -> Option<eggs_proto::Time> {
     }
 }
 
-/// Adds an inode to the counters. Files count with their bytes, linked or not. Symlink targets
+/// Adds an inode to the counters. Files count with their bytes, published or not. Symlink targets
 /// count as metadata.
 pub(crate) fn count_inode(counters: &mut ShardCounters, record: &InodeRecord) {
     match record {
@@ -205,7 +205,7 @@ pub(crate) fn count_inode(counters: &mut ShardCounters, record: &InodeRecord) {
                 FileLifecycle::Transient(_) => {
                     counters.transients = counters.transients.wrapping_add(1)
                 }
-                FileLifecycle::Linked { .. } | FileLifecycle::CrossLinked { .. } => {
+                FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => {
                     counters.files = counters.files.wrapping_add(1)
                 }
             }
@@ -226,7 +226,7 @@ pub(crate) fn uncount_inode(counters: &mut ShardCounters, record: &InodeRecord) 
                 FileLifecycle::Transient(_) => {
                     counters.transients = counters.transients.wrapping_sub(1)
                 }
-                FileLifecycle::Linked { .. } | FileLifecycle::CrossLinked { .. } => {
+                FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => {
                     counters.files = counters.files.wrapping_sub(1)
                 }
             }

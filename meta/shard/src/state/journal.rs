@@ -1,7 +1,7 @@
 //! Tells the collector what has changed, so that it need not ask every directory (ADR 90).
 //!
-//! The journal is a ring of the last directories whose snapshots have changed. It is only a hint:
-//! the collector decides from the snapshots and policies themselves.
+//! The journal is a ring of the last directories whose old versions have changed. It is only a
+//! hint: the collector decides from the old versions and policies themselves.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +30,7 @@ pub(crate) struct JournalHead {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct JournalEntry {
     dir: InodeId,
-    /// The count of snapshots after its last change.
+    /// The count of old versions after its last change.
     count: u64,
 }
 
@@ -51,14 +51,14 @@ impl StateReader<'_> {
         Ok((self.get(keys::COUNTERS, keys::JOURNAL_HEAD)?).unwrap_or_default())
     }
 
-    /// The directories whose snapshots have changed after a count. `None` if the journal does not
-    /// reach back that far, or if the count is that of a lost state.
+    /// The directories whose old versions have changed after a count. `None` if the journal does
+    /// not reach back that far, or if the count is that of a lost state.
     pub(crate) fn changed_directories(
         self,
         since: u64,
     ) -> Result<Option<BTreeSet<InodeId>>, Fault> {
         let (head, mut changed) = (self.journal_head()?, BTreeSet::new());
-        if since > head.counts.snapshots {
+        if since > head.counts.versions {
             return Ok(None);
         }
         for number in (head.entries.saturating_sub(SLOTS)..head.entries).rev() {
@@ -73,12 +73,12 @@ impl StateReader<'_> {
 }
 
 impl ShardState<'_> {
-    /// Notes that a snapshot of a directory was added, marked or removed.
-    pub(super) fn note_snapshot_change(&mut self, dir: InodeId) -> Result<(), Fault> {
+    /// Notes that an old version of a directory was added, marked or removed.
+    pub(super) fn note_version_change(&mut self, dir: InodeId) -> Result<(), Fault> {
         let mut head = self.read().journal_head()?;
-        head.counts.snapshots += 1;
+        head.counts.versions += 1;
         head.entries += u64::from(head.last.replace(dir) != Some(dir));
-        let (key, count) = (key_of(head.entries - 1), head.counts.snapshots);
+        let (key, count) = (key_of(head.entries - 1), head.counts.versions);
         self.put(keys::JOURNAL, &key, &JournalEntry { dir, count });
         self.put(keys::COUNTERS, keys::JOURNAL_HEAD, &head);
         Ok(())
@@ -95,8 +95,8 @@ impl ShardState<'_> {
         };
         let differs = |kind| u64::from(policy_of(old, kind) != policy_of(new, kind));
         let changes = ChangeCounts {
-            snapshots: 0,
-            snapshot_policies: differs(PolicyKind::Snapshot),
+            versions: 0,
+            retention_policies: differs(PolicyKind::Retention),
             age_policies: differs(PolicyKind::Age),
             moves: u64::from(old.parent != new.parent),
         };
@@ -127,7 +127,7 @@ mod tests {
         let mut store = Overlay::new(&base);
         let mut state = ShardState::new(ShardId(0), ApplyContext::at(Time(1)), &mut store).unwrap();
         let mut after = |changed: &[u64], since| {
-            (changed.iter()).for_each(|it| state.note_snapshot_change(dir(*it)).unwrap());
+            (changed.iter()).for_each(|it| state.note_version_change(dir(*it)).unwrap());
             let found = state.read().changed_directories(since).unwrap()?;
             Some(Vec::from_iter(found.into_iter().map(InodeId::counter)))
         };

@@ -4,12 +4,12 @@
 //! up the file at once, unless it is the last one.
 //!
 //! A file with names in several directories is *cross-linked*. Each of its dentries and owned
-//! snapshots holds the file until the collector removes the snapshot. The inode counts those of its
-//! own shard. Each other one has a *reference*: a row on the shard of the file, which the dentry or
-//! snapshot names.
+//! old versions holds the file until the collector removes the old version. The inode counts those
+//! of its own shard. Each other one has a *reference*: a row on the shard of the file, which the
+//! dentry or old version names.
 //!
 //! **Invariant:** the row of a reference exists before the dentry refers to the file, and until the
-//! collector removes the snapshot. So a file with a name anywhere is never destroyed.
+//! collector removes the old version. So a file with a name anywhere is never destroyed.
 //!
 //! The inode also counts the names on all shards, for `stat`. A shard reports when the dentry of a
 //! reference was removed or restored ([`crate::trees`]). So that number may be late.
@@ -18,7 +18,7 @@
 
 use eggs_machine::Fault;
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::audit::ForeignName;
+use eggs_proto::fsck::ForeignName;
 use eggs_proto::shard::ReferenceReport;
 use eggs_proto::{FileTime, InodeId, LINKS_MAX, ReferenceId, Refusal, Time};
 
@@ -29,7 +29,7 @@ use crate::records::{
 };
 use crate::result::OpResult;
 
-/// The dentries and owned snapshots of a cross-linked file.
+/// The dentries and owned versions of a cross-linked file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct References {
     /// Those on the shard of the file.
@@ -68,7 +68,7 @@ impl ShardState<'_> {
         self.put(keys::REFERENCES, &keys::reference(file, reference), &named);
     }
 
-    /// Adds a reference of another shard that an audit has found. The caller counts it.
+    /// Adds a reference of another shard that fsck has found. The caller counts it.
     pub(crate) fn restore_reference(&mut self, file: InodeId, name: &ForeignName) {
         let record = ReferenceRecord {
             named: name.is_current,
@@ -251,7 +251,7 @@ impl ShardState<'_> {
         }
         Ok(match self.read().inode(inode)? {
             Some(InodeRecord::File(file)) => match file.lifecycle {
-                FileLifecycle::Linked { links, .. } => links > 1,
+                FileLifecycle::Published { links, .. } => links > 1,
                 FileLifecycle::CrossLinked { .. } => true, // never cached
                 FileLifecycle::Transient(_) => false,
             },
@@ -260,7 +260,7 @@ impl ShardState<'_> {
     }
 
     /// Adds one name to a file.
-    pub(crate) fn add_name(&mut self, inode: InodeId) -> OpResult<()> {
+    pub(crate) fn hard_link(&mut self, inode: InodeId) -> OpResult<()> {
         self.change_links(inode, |count| count.checked_add(1))
     }
 
@@ -278,7 +278,7 @@ impl ShardState<'_> {
         let limited = |links: &u32| *links <= LINKS_MAX;
         match &mut file.lifecycle {
             FileLifecycle::Transient(_) => return Err(Refusal::NotFound.into()), // has no names
-            FileLifecycle::Linked { owners, links } => {
+            FileLifecycle::Published { owners, links } => {
                 *links = change(*links)
                     .filter(limited)
                     .ok_or(Refusal::TooManyLinks)?;

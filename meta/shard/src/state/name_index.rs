@@ -2,18 +2,18 @@
 //!
 //! A row has no value, so most changes of a dentry leave the index as it is.
 //!
-//! **Invariant:** the index has exactly the rows that [`dentry_rows`] and [`snapshot_row`] return
-//! for all dentries and snapshots.
+//! **Invariant:** the index has exactly the rows that [`dentry_rows`] and [`version_row`] return
+//! for all dentries and old versions.
 
 use std::collections::BTreeMap;
 
 use eggs_machine::Fault;
-use eggs_proto::shard::SnapshotKey;
+use eggs_proto::shard::VersionKey;
 use eggs_proto::{InodeId, Name};
 
 use super::{ShardState, StateReader};
 use crate::keys::{self, NameRow};
-use crate::records::{DentryRecord, SnapshotRecord};
+use crate::records::{DentryRecord, VersionRecord};
 
 /// The rows of a dentry. A reserved name has none.
 ///
@@ -28,9 +28,9 @@ pub(crate) fn dentry_rows(dentry: &DentryRecord) -> &'static [NameRow] {
     }
 }
 
-/// The row of a snapshot. A snapshot of a directory has none.
-pub(crate) fn snapshot_row(key: &SnapshotKey, snapshot: &SnapshotRecord) -> Option<NameRow> {
-    (!snapshot.inode.is_directory()).then_some(NameRow::Old(key.created))
+/// The row of an old version. An old version of a directory has none.
+pub(crate) fn version_row(key: &VersionKey, version: &VersionRecord) -> Option<NameRow> {
+    (!version.inode.is_directory()).then_some(NameRow::Old(key.created))
 }
 
 /// The rows that a change adds and removes. A row that it removes and adds again is not written.
@@ -60,7 +60,7 @@ impl NameIndexChanges {
 }
 
 impl StateReader<'_> {
-    /// Returns true if a dentry or snapshot needs this key in the index of names.
+    /// Returns true if a dentry or old version needs this key in the index of names.
     pub(crate) fn needs_name_row(self, key: &[u8]) -> Result<bool, Fault> {
         let Some((dir, name, row)) = keys::parse_name_row(key) else {
             return Ok(false);
@@ -71,20 +71,20 @@ impl StateReader<'_> {
                 dentry.is_some_and(|dentry| dentry_rows(&dentry).contains(&row))
             }
             NameRow::Old(created) => {
-                let key = SnapshotKey {
+                let key = VersionKey {
                     hash: name.hash_in(dir),
                     name,
                     created,
                 };
-                let snapshot = self.snapshot(dir, &key)?;
-                snapshot.is_some_and(|snapshot| snapshot_row(&key, &snapshot).is_some())
+                let version = self.version(dir, &key)?;
+                version.is_some_and(|version| version_row(&key, &version).is_some())
             }
         })
     }
 }
 
 impl ShardState<'_> {
-    /// Corrects one row in the index of names. Only repairs use this.
+    /// Corrects one row in the index of names. Only fixes use this.
     pub(crate) fn rewrite_name_row(&mut self, key: &[u8]) -> Result<(), Fault> {
         if self.read().needs_name_row(key)? {
             self.store.put(keys::NAMES, key, &[]);

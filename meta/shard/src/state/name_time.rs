@@ -2,7 +2,7 @@
 //!
 //! The versions of a name are ordered and identified by their times. These are dates, and a date
 //! can step back. A name with times from before such a step continues after them, until
-//! `eggscli clock repair` moves them. All other names get the right date at once.
+//! `eggscli clock fix` moves them. All other names get the right date at once.
 //!
 //! **Invariant:** each change of a name has a later time than all times that the name has.
 
@@ -10,12 +10,12 @@ use std::ops::{ControlFlow, Range};
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, ScanDirection, from_bytes};
-use eggs_proto::shard::SnapshotKey;
+use eggs_proto::shard::VersionKey;
 use eggs_proto::{InodeId, Name, Time};
 
 use super::{KeyRange, ShardState, StateReader, visit_range};
 use crate::keys;
-use crate::records::SnapshotRecord;
+use crate::records::VersionRecord;
 
 /// Most old versions that one search for the last removal reads.
 const DRAFTS_MAX: usize = 256;
@@ -50,7 +50,7 @@ impl StateReader<'_> {
         dir: InodeId,
         name: &Name,
         end: Time,
-    ) -> Result<Vec<(SnapshotKey, SnapshotRecord)>, Fault> {
+    ) -> Result<Vec<(VersionKey, VersionRecord)>, Fault> {
         let mut drafts = 0;
         let direction = ScanDirection::Backward;
         self.versions_until(dir, name, Time(0)..end, direction, |key, record| {
@@ -67,13 +67,13 @@ impl StateReader<'_> {
         name: &Name,
         created: Range<Time>,
         direction: ScanDirection,
-        mut is_last: impl FnMut(&SnapshotKey, &SnapshotRecord) -> bool,
-    ) -> Result<Vec<(SnapshotKey, SnapshotRecord)>, Fault> {
+        mut is_last: impl FnMut(&VersionKey, &VersionRecord) -> bool,
+    ) -> Result<Vec<(VersionKey, VersionRecord)>, Fault> {
         let key_at = |created| {
             let (hash, name) = (name.hash_in(dir), name.clone());
-            keys::snapshot(
+            keys::version(
                 dir,
-                &SnapshotKey {
+                &VersionKey {
                     hash,
                     name,
                     created,
@@ -81,14 +81,14 @@ impl StateReader<'_> {
             )
         };
         let range = KeyRange {
-            table: keys::SNAPSHOTS,
+            table: keys::VERSIONS,
             from: key_at(created.start),
             until: Some(key_at(created.end)),
             direction,
         };
         let mut versions = Vec::new();
         visit_range(self.store, &range, |key, value| {
-            let (key, record) = (keys::parse_snapshot(key)?.1, from_bytes(value)?);
+            let (key, record) = (keys::parse_version(key)?.1, from_bytes(value)?);
             let flow = if is_last(&key, &record) {
                 ControlFlow::Break(())
             } else {

@@ -67,13 +67,13 @@ impl ShardState<'_> {
     }
 
     /// Writes an extent with repaired blocks, also to all files that share it.
-    pub(crate) fn put_healed_extent(
+    pub(crate) fn put_repaired_extent(
         &mut self,
         file: InodeId,
         record: &ExtentRecord,
     ) -> Result<(), Fault> {
         self.put_extent(file, record)?;
-        let Some(group) = record.group.filter(|_| !planted(Bug::SharersNotHealed)) else {
+        let Some(group) = record.group.filter(|_| !planted(Bug::SharersNotRepaired)) else {
             return Ok(());
         };
         for (sharer, offset) in self.read().sharers(group, usize::MAX)? {

@@ -30,7 +30,7 @@ impl OpenTransient {
     pub(crate) fn open(state: &ShardState<'_>, id: InodeId, cookie: Cookie) -> OpResult<Self> {
         let file = Self::open_expired(state.read(), id, cookie)?;
         let expired = state.steady >= file.transient.deadline;
-        if expired && !planted(Bug::ExpiredTransientLinkable) {
+        if expired && !planted(Bug::ExpiredTransientPublishable) {
             return Err(Refusal::Expired.into());
         }
         Ok(file)
@@ -143,8 +143,8 @@ impl OpenTransient {
         Ok(state.put_over(self.id, self.stored.as_ref(), &InodeRecord::File(file))?)
     }
 
-    /// Writes the file back as a linked one. Returns the attributes that its new dentry caches.
-    pub(crate) fn close_linked(
+    /// Writes the file back as a published one. Returns the attributes that its new dentry caches.
+    pub(crate) fn close_published(
         self,
         state: &mut ShardState<'_>,
         content: FileContent,

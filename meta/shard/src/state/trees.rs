@@ -1,6 +1,6 @@
 //! Totals of directory trees: files, directories and bytes below each directory.
 //!
-//! A directory keeps *direct* sums of the inodes that its dentries and owned snapshots refer to. It
+//! A directory keeps *direct* sums of the inodes that its dentries and owned versions refer to. It
 //! also keeps a record for each *child* that it cannot count itself: a directory, or a file of
 //! another shard.
 //!
@@ -12,7 +12,7 @@
 //! **Invariant:** a directory's total is the sum of its direct sums and its child records. Each
 //! change updates it.
 //!
-//! **Invariant:** a child record exists exactly while a dentry or owned snapshot of the directory
+//! **Invariant:** a child record exists exactly while a dentry or owned version of the directory
 //! refers to the child.
 //!
 //! **Invariant:** once no inode is dirty and no file is wanted, each total equals that of the tree
@@ -40,7 +40,7 @@ pub struct TreeRecord {
     pub(crate) direct: TreeTotals,
     /// Sums of the child records.
     pub(crate) children: TreeTotals,
-    /// Log time of the last change. It shows an audit that changes have cancelled each other.
+    /// Log time of the last change. It shows fsck that changes have cancelled each other.
     pub(crate) changed: Time,
 }
 
@@ -49,7 +49,7 @@ pub struct TreeRecord {
 pub struct TreeChild {
     /// The number of dentries that refer to it.
     pub(crate) current: u32,
-    /// The number of owned snapshots that refer to it.
+    /// The number of owned versions that refer to it.
     pub(crate) old: u32,
     /// The version of the last report.
     pub(crate) version: Time,
@@ -73,7 +73,7 @@ impl Stored for TreeDirty {
     const WHAT: &'static str = "tree_dirty";
 }
 
-/// Changes in the number of dentries and owned snapshots that refer to an inode.
+/// Changes in the number of dentries and owned versions that refer to an inode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct NameCounts {
     pub(crate) current: i64,
@@ -91,7 +91,7 @@ impl TreeRecord {
 }
 
 impl TreeChild {
-    /// Returns true if a name or owned snapshot refers to the child. Otherwise only a running
+    /// Returns true if a name or owned version refers to the child. Otherwise only a running
     /// recount needs the record.
     pub(crate) const fn is_referenced(&self) -> bool {
         self.current > 0 || self.old > 0
@@ -108,7 +108,7 @@ impl TreeChild {
             .unwrap_or(none)
     }
 
-    /// The child's part of the directory's total. A file counts once for each name and snapshot.
+    /// The child's part of the directory's total. A file counts once for each name and old version.
     pub(crate) fn totals_for(&self, child: InodeId) -> TreeTotals {
         if !self.is_referenced() {
             return TreeTotals::default();
@@ -191,7 +191,7 @@ impl StateReader<'_> {
 }
 
 impl ShardState<'_> {
-    /// Updates the sums of a directory after names or snapshots in it have changed.
+    /// Updates the sums of a directory after names or old versions in it have changed.
     pub(crate) fn apply_name_counts(
         &mut self,
         dir: InodeId,
@@ -342,7 +342,7 @@ impl ShardState<'_> {
     }
 }
 
-/// Changes a number of names. A wrong number never refuses a change; an audit finds it.
+/// Changes a number of names. A wrong number never refuses a change; fsck finds it.
 pub(super) fn adjust_count(count: u32, change: i64) -> u32 {
     let sum = i64::from(count).saturating_add(change);
     sum.clamp(0, i64::from(u32::MAX)) as u32

@@ -43,13 +43,13 @@ impl StateReader<'_> {
         while file.stamp(id).version != version {
             if version == id {
                 let first = file.lineage.and_then(|lineage| lineage.first);
-                version = first.ok_or(Refusal::NoSnapshot)?;
+                version = first.ok_or(Refusal::NoVersion)?;
             }
             let Some(InodeRecord::File(old)) = self.inode(version)? else {
-                return Err(Refusal::NoSnapshot.into());
+                return Err(Refusal::NoVersion.into());
             };
             if old.lineage.and_then(|lineage| lineage.origin) != Some(id) {
-                return Err(Refusal::NoSnapshot.into());
+                return Err(Refusal::NoVersion.into());
             }
             (id, file) = (version, old);
         }
@@ -57,7 +57,7 @@ impl StateReader<'_> {
         if let (Some(deadline), None, None) = (file.deadline(), file.cookie(), file.draft())
             && deadline <= now
         {
-            return Err(Refusal::NoSnapshot.into());
+            return Err(Refusal::NoVersion.into());
         }
         Ok((id, file))
     }

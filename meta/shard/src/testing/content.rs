@@ -18,7 +18,7 @@ pub(crate) fn place(text: &str) -> EntryName {
     }
 }
 
-/// A commit of client 1 to a linked file.
+/// A commit of client 1 to a published file.
 pub(crate) const fn commit(file: InodeId, change: ContentChange) -> CommitContent {
     CommitContent {
         file,

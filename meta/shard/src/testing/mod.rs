@@ -7,13 +7,13 @@ use eggs_machine::{
     Command, CommandHeader, Entry, MemoryStore, Store as _, StoreRead as _, apply_entry,
     from_bytes, to_bytes,
 };
-use eggs_proto::audit::{FindingCode, ShardRepair};
+use eggs_proto::fsck::{FindingCode, ShardFix};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    AddExtent, AddInline, CertifyExtent, CreateDirectory, CreateFile, CreateTransient, Dentry,
-    DestroyTransient, DirectoryCursor, JobProgress, LastContent, LinkDirectory, LockDentry,
-    LockPurpose, NewDentry, NewExtent, NewTransient, PlacedBlock, Publish, PublishTarget,
-    ReleaseAction, ReleaseDentry, Replace, ShardChange, ShardQuery, ShardReply, Snapshot,
+    AddExtent, AddInline, AttachDirectory, CertifyExtent, CreateDirectory, CreateFile,
+    CreateTransient, Dentry, DestroyTransient, DirectoryCursor, JobProgress, LastContent,
+    LockDentry, LockPurpose, NewDentry, NewExtent, NewTransient, OldVersion, PlacedBlock, Publish,
+    PublishTarget, ReleaseAction, ReleaseDentry, Replace, ShardChange, ShardQuery, ShardReply,
 };
 use eggs_proto::{
     BlockServiceId, BlockServiceInfo, Checksum, ClusterMap, ExtentLayout, FailureDomainId, InodeId,
@@ -151,7 +151,7 @@ impl Bench {
             map: &self.map,
             keys: &key_of,
             most_free: eggs_proto::MostFree::from_map(&self.map),
-            shares: &crate::placement::share::Shares::ALL_FULL,
+            weights: &crate::placement::weight::DiskWeights::ALL_FULL,
             entropy: self.entropy(),
             origin,
             now: self.now,
@@ -208,12 +208,12 @@ impl Bench {
         self.change_as(PeerRole::Server, change)
     }
 
-    /// Runs a repair to its end, with as many requests as it needs.
-    pub(crate) fn repair(&mut self, repair: &ShardRepair) {
-        let mut reply = self.serve(ShardChange::Repair(repair.clone()));
+    /// Runs a fix to its end, with as many requests as it needs.
+    pub(crate) fn fix(&mut self, fix: &ShardFix) {
+        let mut reply = self.serve(ShardChange::Fix(fix.clone()));
         while reply == Ok(ShardReply::Progress(JobProgress { finished: false })) {
-            let next = repair.continuation().expect("a count goes on");
-            reply = self.serve(ShardChange::Repair(next));
+            let next = fix.continuation().expect("a count goes on");
+            reply = self.serve(ShardChange::Fix(next));
         }
         assert!(reply.is_ok(), "{reply:?}");
     }
@@ -271,14 +271,14 @@ impl Bench {
         }
     }
 
-    pub(crate) fn snapshots(&self, dir: InodeId) -> Vec<Snapshot> {
-        let query = ShardQuery::Snapshots {
+    pub(crate) fn versions(&self, dir: InodeId) -> Vec<OldVersion> {
+        let query = ShardQuery::Versions {
             dir,
             after: None,
             limit: 1000,
         };
         match self.query(&query) {
-            Ok(ShardReply::Snapshots { snapshots, .. }) => snapshots,
+            Ok(ShardReply::Versions { versions, .. }) => versions,
             other => panic!("{other:?}"),
         }
     }
@@ -336,12 +336,12 @@ impl Bench {
             content: b"content".to_vec(),
         };
         match self.change(change)? {
-            ShardReply::Linked(NewDentry { inode, .. }) => Ok(inode),
+            ShardReply::Published(NewDentry { inode, .. }) => Ok(inode),
             other => panic!("{other:?}"),
         }
     }
 
-    /// A linked file of 7 bytes in root.
+    /// A published file of 7 bytes in root.
     pub(crate) fn create_file(&mut self, text: &str) -> InodeId {
         self.create_file_as(ROOT, text, Replace::Never)
             .expect("the name is free")
@@ -356,14 +356,14 @@ impl Bench {
             attributes: NEW,
             transaction: TransactionId(counter),
         };
-        let link = LinkDirectory {
+        let link = AttachDirectory {
             parent: ROOT,
             name: name(text),
             dir,
             transaction: TransactionId(counter),
         };
         assert_eq!(self.serve(create), Ok(ShardReply::Done));
-        assert!(matches!(self.serve(link), Ok(ShardReply::Linked { .. })));
+        assert!(matches!(self.serve(link), Ok(ShardReply::Published { .. })));
         dir
     }
 
@@ -419,7 +419,7 @@ impl Bench {
             ctime: None,
         });
         match self.change(change)? {
-            ShardReply::Linked(NewDentry { inode, .. }) => Ok(inode),
+            ShardReply::Published(NewDentry { inode, .. }) => Ok(inode),
             other => panic!("{other:?}"),
         }
     }
@@ -516,7 +516,7 @@ impl Bench {
         })
     }
 
-    /// A linked file with one extent of six blocks.
+    /// A published file with one extent of six blocks.
     pub(crate) fn create_big_file(&mut self, text: &str) -> InodeId {
         let file = self.create_transient();
         let placed = self.add_extent(file, 0).expect("there is space");

@@ -32,7 +32,7 @@ const ASSETS: [EmbeddedFile; 24] = [
     asset!("/app.js", SCRIPT, "app.js"),
     asset!("/chart.js", SCRIPT, "chart.js"),
     asset!("/clients.js", SCRIPT, "clients.js"),
-    asset!("/console.js", SCRIPT, "console.js"),
+    asset!("/dashboard.js", SCRIPT, "dashboard.js"),
     asset!("/data.js", SCRIPT, "data.js"),
     asset!("/disks.js", SCRIPT, "disks.js"),
     asset!("/dom.js", SCRIPT, "dom.js"),

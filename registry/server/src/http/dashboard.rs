@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use eggs_console::{Console, PREFIX};
+use eggs_dashboard::{DashboardApi, PREFIX};
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::sign_in::DashboardRole;
 use serde::Deserialize;
@@ -36,12 +36,12 @@ pub(super) fn status_routes() -> Router<Arc<HttpContext>> {
 }
 
 /// The routes for operators.
-pub(super) fn operator_routes(web: Arc<HttpContext>, console: Arc<Console>) -> Router {
+pub(super) fn operator_routes(web: Arc<HttpContext>, dashboard: Arc<DashboardApi>) -> Router {
     Router::new()
         .route(&format!("{PREFIX}clients"), get(get_clients))
         .route(&format!("{PREFIX}events"), get(get_detailed_events))
         .route_layer(axum::middleware::from_fn(super::leave_raft_thread))
-        .with_state((web, console))
+        .with_state((web, dashboard))
 }
 
 /// Answers from the state that this replica has applied.
@@ -106,21 +106,21 @@ async fn get_samples(
 }
 
 async fn get_clients(
-    State((web, console)): State<(Arc<HttpContext>, Arc<Console>)>,
+    State((web, dashboard)): State<(Arc<HttpContext>, Arc<DashboardApi>)>,
     headers: HeaderMap,
     Query(query): Query<ListQuery>,
 ) -> Response {
-    console.for_operators(&headers, || {
+    dashboard.for_operators(&headers, || {
         answer_from_state(&web, |_, _, fleet| Ok(Json(fleet.list_clients(&query))))
     })
 }
 
 async fn get_detailed_events(
-    State((web, console)): State<(Arc<HttpContext>, Arc<Console>)>,
+    State((web, dashboard)): State<(Arc<HttpContext>, Arc<DashboardApi>)>,
     headers: HeaderMap,
     Query(query): Query<ListQuery>,
 ) -> Response {
-    console.for_operators(&headers, || {
+    dashboard.for_operators(&headers, || {
         list_events(&web, &query, Some(DashboardRole::Operator))
     })
 }

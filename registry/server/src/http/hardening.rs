@@ -11,10 +11,10 @@ use eggs_obs::http::UrlScheme;
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
      img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/// Refuses methods that write outside of the console, and adds the headers.
+/// Refuses methods that write outside of the dashboard, and adds the headers.
 pub(super) async fn harden_request(request: Request, next: Next) -> Response {
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
-    let mut response = if reads || request.uri().path().starts_with(eggs_console::PREFIX) {
+    let mut response = if reads || request.uri().path().starts_with(eggs_dashboard::PREFIX) {
         next.run(request).await
     } else {
         let allow = [(header::ALLOW, "GET, HEAD")];

@@ -1,5 +1,5 @@
 //! The HTTP server: dashboard, JSON, metrics and health. Every replica serves the state that it has
-//! applied. Sessions, files and changes are in [`eggs_console`].
+//! applied. Sessions, files and changes are in [`eggs_dashboard`].
 //!
 //! **Invariant:** without a sign-in, no HTTP request changes state.
 //! **Invariant:** unless the dashboard is open, a visitor gets only the page's own files and the
@@ -21,7 +21,7 @@ use axum::middleware;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use eggs_admin::reports::status::MapReport;
-use eggs_console::Console;
+use eggs_dashboard::DashboardApi;
 use eggs_obs::http::{HttpServer, answer_probe, answer_scrape};
 use eggs_proto::registry::Severity;
 use tokio_util::sync::CancellationToken;
@@ -34,18 +34,18 @@ pub(crate) use web::HttpContext;
 pub(crate) async fn serve_http(
     server: HttpServer,
     web: HttpContext,
-    console: Arc<Console>,
+    dashboard: Arc<DashboardApi>,
     stop: CancellationToken,
 ) {
     let web = Arc::new(web);
     let status = status_routes(web.clone());
     let pages = assets::routes()
-        .merge(dashboard::operator_routes(web.clone(), console.clone()))
-        .merge(console.clone().routes());
+        .merge(dashboard::operator_routes(web.clone(), dashboard.clone()))
+        .merge(dashboard.clone().routes());
     let pages = match server.tls {
         None => pages.merge(status),
         Some(_) => pages
-            .merge(console.guard_status(status))
+            .merge(dashboard.guard_status(status))
             .route_layer(middleware::from_fn(hardening::require_tls)),
     };
     server.run(build_router(web, pages), stop).await;

@@ -75,7 +75,7 @@ impl Operation for ReportLatencies {
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
         check_length(&self.disks, SERVICES_PER_NODE_MAX)?;
         cx.replica.accept_reporter(self.node, &[])?;
-        cx.replica.paces.store_report(self.node, self.disks);
+        cx.replica.latencies.store_report(self.node, self.disks);
         Ok(())
     }
 }

@@ -10,12 +10,12 @@ use eggs_rpc::clock;
 use eggs_rpc::test_cluster::{AUTHORITY, named};
 
 use crate::restricted::forbidden;
-use crate::support::{CALL, PATIENCE, Replicas};
+use crate::support::{CALL, Replicas, TIMEOUT};
 
 /// A registry that has a leader and a date.
 pub async fn start_registry() -> Replicas {
     let replicas = Replicas::start(1).await;
-    replicas.client().refresh_map(PATIENCE).await.unwrap();
+    replicas.client().refresh_map(TIMEOUT).await.unwrap();
     replicas
         .status_when(0, "a date", |_| clock::agreed_date().is_some())
         .await;

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::sign_in::start_session;
 use crate::support::cluster::{registration, report};
-use crate::support::{PATIENCE, Replicas, http};
+use crate::support::{Replicas, TIMEOUT, http};
 
 const HOSTS: u32 = 50;
 const DISKS_PER_HOST: u32 = 20;
@@ -40,7 +40,7 @@ async fn add_host(client: &ClusterClient, host: u32) {
             node,
             program: program_version(),
         },
-        PATIENCE,
+        TIMEOUT,
     );
     program.await.unwrap();
     let address = format!("10.20.0.{host}:7003");
@@ -51,7 +51,7 @@ async fn add_host(client: &ClusterClient, host: u32) {
             groups: vec![],
             services: services.collect(),
         },
-        PATIENCE,
+        TIMEOUT,
     );
     registered.await.unwrap();
     let reports = bays().map(|(_, service)| ServiceReport {
@@ -64,7 +64,7 @@ async fn add_host(client: &ClusterClient, host: u32) {
             leads: vec![],
             services: reports.collect(),
         },
-        PATIENCE,
+        TIMEOUT,
     );
     beat.await.unwrap();
     let device = |bay: u32| DiskDevice {
@@ -81,7 +81,7 @@ async fn add_host(client: &ClusterClient, host: u32) {
             disks: bays().map(|(bay, id)| (id, device(bay))).collect(),
         },
     };
-    client.call_registry(describe, PATIENCE).await.unwrap();
+    client.call_registry(describe, TIMEOUT).await.unwrap();
 }
 
 /// Reports that one client reads a mebibyte a second from a host.
@@ -104,7 +104,7 @@ async fn report_load(client: &ClusterClient, host: u32) {
     };
     let node = NodeId::new(ProcessRole::Blocks, host);
     let request = ReportActivity { node, report };
-    client.call_registry(request, PATIENCE).await.unwrap();
+    client.call_registry(request, TIMEOUT).await.unwrap();
 }
 
 async fn get(address: SocketAddr, path: &str) -> Value {
@@ -124,7 +124,7 @@ async fn get_when(address: SocketAddr, path: &str, is_so: impl Fn(&Value) -> boo
         if is_so(&answer) {
             return answer;
         }
-        assert!(began.elapsed() < PATIENCE, "{path}: {answer:#}");
+        assert!(began.elapsed() < TIMEOUT, "{path}: {answer:#}");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
 }
@@ -132,7 +132,13 @@ async fn get_when(address: SocketAddr, path: &str, is_so: impl Fn(&Value) -> boo
 async fn get_as(role: DashboardRole, replicas: &Replicas, path: &str) -> http::Answer {
     let (address, cookie) = (replicas.http(0), start_session(replicas, role).await);
     let headers = format!("Cookie: eggs-session={cookie}\r\n");
-    http::ask_with(address, "GET", &format!("/api/v1/console/{path}"), &headers).await
+    http::ask_with(
+        address,
+        "GET",
+        &format!("/api/v1/dashboard/{path}"),
+        &headers,
+    )
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -157,7 +163,7 @@ async fn a_thousand_disks_make_small_answers_that_survive_a_restart() {
             service: disk(42, 7),
             state: ServiceState::NoWrite,
         },
-        PATIENCE,
+        TIMEOUT,
     );
     by_hand.await.unwrap();
     lists_lead_to_the_disk_in_trouble(address).await;
@@ -222,7 +228,7 @@ async fn only_operators_see_clients_and_commands(replicas: &Replicas) {
     let by_detail = format!("events?filter=command+{}", disk(42, 7));
     assert!(get(address, &by_detail).await["rows"][0].is_null());
     for (path, part) in [("clients", "team-a"), (&by_detail, "test at 127.0.0.1")] {
-        let visitor = http::get(address, &format!("/api/v1/console/{path}")).await;
+        let visitor = http::get(address, &format!("/api/v1/dashboard/{path}")).await;
         let user = get_as(DashboardRole::User, replicas, path).await;
         assert_eq!((visitor.status, user.status), (401, 403));
         let operator = get_as(DashboardRole::Operator, replicas, path).await;
@@ -240,23 +246,23 @@ async fn map_changes_are_small_and_fill_levels_are_sent_on_request() {
     let changed = disk(7, 3);
     let ask = async |known, known_fills| {
         let request = GetMap { known, known_fills };
-        client.call_registry(request, PATIENCE).await.unwrap()
+        client.call_registry(request, TIMEOUT).await.unwrap()
     };
     let state = ServiceState::NoWrite;
-    client.refresh_map(PATIENCE).await.unwrap();
+    client.refresh_map(TIMEOUT).await.unwrap();
     let set = SetServiceState {
         service: changed,
         state,
     };
-    client.call_registry(set, PATIENCE).await.unwrap();
-    client.refresh_map(PATIENCE).await.unwrap();
+    client.call_registry(set, TIMEOUT).await.unwrap();
+    client.refresh_map(TIMEOUT).await.unwrap();
     assert_eq!(client.map().service(changed).unwrap().state, state);
     assert_eq!(client.map().services.len(), 1020);
 
     // Disks become stale meanwhile, because these hosts send no further heartbeats.
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     for percent in (20..90).step_by(2).cycle() {
-        let before = client.fetch_map(PATIENCE).await.unwrap();
+        let before = client.fetch_map(TIMEOUT).await.unwrap();
         let mut filled = ServiceReport {
             service: changed,
             ..report(7, StorageClass::Hdd)
@@ -270,7 +276,7 @@ async fn map_changes_are_small_and_fill_levels_are_sent_on_request() {
                     leads: vec![],
                     services: vec![filled],
                 },
-                PATIENCE,
+                TIMEOUT,
             )
             .await
             .unwrap();

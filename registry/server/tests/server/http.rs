@@ -61,7 +61,7 @@ async fn a_whole_cluster_is_shown() {
         if targets.len() == 15 + 1 {
             break targets;
         }
-        assert!(start.elapsed() < support::PATIENCE, "{targets:?}");
+        assert!(start.elapsed() < support::TIMEOUT, "{targets:?}");
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     };
     let of = |node: &str| {
@@ -110,7 +110,7 @@ async fn an_empty_cluster_is_down_but_the_process_is_ready() {
     assert_eq!(http::get(address, "/health/live").await.status, 200);
     let start = std::time::Instant::now();
     while http::get(address, "/health/ready").await.status != 200 {
-        assert!(start.elapsed() < support::PATIENCE);
+        assert!(start.elapsed() < support::TIMEOUT);
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
     let health = http::get(address, "/health/cluster").await;

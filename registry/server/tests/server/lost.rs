@@ -12,14 +12,14 @@ use eggs_registry_server::{Beginning, Config, RunError};
 use eggs_rpc::{Client, ClientLimits, test_cluster};
 use tokio_util::sync::CancellationToken;
 
-use crate::support::{CALL, PATIENCE, Replicas};
+use crate::support::{CALL, Replicas, TIMEOUT};
 
 const fn shuckle(index: u32) -> NodeId {
     NodeId::new(ProcessRole::Registry, index)
 }
 
 async fn until(what: &str, mut check: impl AsyncFnMut() -> bool) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while !check().await {
         assert!(Instant::now() < end, "never: {what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -53,7 +53,7 @@ async fn bind(client: &ClusterClient, replicas: &Replicas, id: u32) {
     let label: serde_json::Value = serde_json::from_slice(&label).unwrap();
     let incarnation = label["incarnation"].as_u64().unwrap();
     let bound = client
-        .call_registry(claim_name(shuckle(id), incarnation), PATIENCE)
+        .call_registry(claim_name(shuckle(id), incarnation), TIMEOUT)
         .await;
     assert_eq!(bound, Ok(()));
 }
@@ -62,7 +62,7 @@ async fn bind(client: &ClusterClient, replicas: &Replicas, id: u32) {
 async fn a_replica_whose_directory_is_gone_is_refused_and_replaced() {
     let mut replicas = Replicas::start(3).await;
     let client = replicas.client();
-    client.fetch_map(PATIENCE).await.unwrap();
+    client.fetch_map(TIMEOUT).await.unwrap();
     bind(&client, &replicas, 1).await;
     replicas.stop_one(1).await;
     let lost = replicas.config(1);
@@ -159,7 +159,7 @@ async fn each_replica_in_turn_loses_its_directory_and_is_filled_under_a_new_name
         members.sort();
         members_become(&client, &members).await;
         let claim = client
-            .call_registry(claim_name(shuckle(id), 1), PATIENCE)
+            .call_registry(claim_name(shuckle(id), 1), TIMEOUT)
             .await;
         assert_eq!(
             claim,
@@ -172,7 +172,7 @@ async fn each_replica_in_turn_loses_its_directory_and_is_filled_under_a_new_name
         };
         until("the old one has retired", retired).await;
     }
-    // They keep their new identities and the registry's state.
+    // They keep their new incarnations and the registry's state.
     for id in 0..3 {
         replicas.stop_one(id).await;
     }
@@ -181,7 +181,7 @@ async fn each_replica_in_turn_loses_its_directory_and_is_filled_under_a_new_name
     }
     members_become(&client, &members).await;
     let claim = client
-        .call_registry(claim_name(shuckle(1), 2), PATIENCE)
+        .call_registry(claim_name(shuckle(1), 2), TIMEOUT)
         .await;
     assert_eq!(claim, Err(Refusal::Exists.into()));
     replicas.stop().await;
@@ -217,7 +217,7 @@ fn is_nothing_left(error: &RunError) -> bool {
 /// Runs a process until it ends by itself, and returns the reason.
 async fn ends(config: Config) -> RunError {
     let running = eggs_registry_server::run(config, CancellationToken::new());
-    let ended = tokio::time::timeout(PATIENCE, running).await;
+    let ended = tokio::time::timeout(TIMEOUT, running).await;
     ended.expect("it does not end").unwrap_err()
 }
 
@@ -227,18 +227,18 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
     let client = replicas.client();
     let shard = NodeId::new(ProcessRole::Shard, 0);
     client
-        .call_registry(claim_name(shard, 7), PATIENCE)
+        .call_registry(claim_name(shard, 7), TIMEOUT)
         .await
         .unwrap();
     assert_eq!(
         client
-            .call_registry(ConfirmName(claim_name(shard, 7)), PATIENCE)
+            .call_registry(ConfirmName(claim_name(shard, 7)), TIMEOUT)
             .await,
         Ok(())
     );
     assert_eq!(
         client
-            .call_registry(ConfirmName(claim_name(shard, 8)), PATIENCE)
+            .call_registry(ConfirmName(claim_name(shard, 8)), TIMEOUT)
             .await,
         Err(Refusal::Exists.into())
     );
@@ -254,7 +254,7 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
     replicas.start_one(0).await;
     assert_eq!(
         client
-            .call_registry(ConfirmName(claim_name(shard, 7)), PATIENCE)
+            .call_registry(ConfirmName(claim_name(shard, 7)), TIMEOUT)
             .await,
         Err(Refusal::NotFound.into())
     );
@@ -285,7 +285,7 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
     replicas.start_with(anew).await;
     assert_eq!(
         client
-            .call_registry(ConfirmName(claim_name(shard, 7)), PATIENCE)
+            .call_registry(ConfirmName(claim_name(shard, 7)), TIMEOUT)
             .await,
         Ok(())
     );
@@ -315,7 +315,7 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_registry_without_all_its_directories_is_not_founded_again() {
     let mut replicas = Replicas::start(3).await;
-    replicas.client().fetch_map(PATIENCE).await.unwrap();
+    replicas.client().fetch_map(TIMEOUT).await.unwrap();
     for id in 0..3 {
         replicas.stop_one(id).await;
         std::fs::remove_dir_all(replicas.config(id).dir).unwrap();

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::support::{PATIENCE, free_address, http};
+use crate::support::{TIMEOUT, free_address, http};
 
 fn secret_file(dir: &Path) -> String {
     let path = dir.join("secret");
@@ -68,7 +68,7 @@ impl Options {
 fn finish(mut child: Child) -> Output {
     let start = Instant::now();
     while child.try_wait().unwrap().is_none() {
-        if start.elapsed() > PATIENCE {
+        if start.elapsed() > TIMEOUT {
             child.kill().unwrap();
             panic!("it did not end");
         }
@@ -91,7 +91,7 @@ async fn registry_serves_until_stopped() {
             Err(_) => false,
         };
         while !ready().await {
-            assert!(start.elapsed() < PATIENCE, "round {round}: never ready");
+            assert!(start.elapsed() < TIMEOUT, "round {round}: never ready");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         let pid = child.id().to_string();
@@ -233,9 +233,9 @@ fn with_a_certificate_people_sign_in_only_over_tls() {
             "curl -m 60 --retry 6 --retry-connrefused --noproxy '*' --cacert chain {url}"
         ))
     };
-    let plain = get(format!("http://{address}/api/v1/console/session"));
+    let plain = get(format!("http://{address}/api/v1/dashboard/session"));
     let _never_greets = std::net::TcpStream::connect(address);
-    let encrypted = get(format!("https://{address}/api/v1/console/session"));
+    let encrypted = get(format!("https://{address}/api/v1/dashboard/session"));
     child.kill().unwrap();
     child.wait().unwrap();
     assert!(plain.contains("use https://"), "{plain}");

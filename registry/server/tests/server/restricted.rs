@@ -26,7 +26,7 @@ use eggs_proto::{
 use eggs_rpc::{Credentials, test_cluster};
 
 use crate::support::cluster::{blocks, disk};
-use crate::support::{CALL, PATIENCE, Replicas, http};
+use crate::support::{CALL, Replicas, TIMEOUT, http};
 
 const ROOT: InodeId = InodeId::new(InodeKind::Directory, ShardId(3), 7);
 
@@ -321,10 +321,10 @@ async fn client_renews_its_credential_until_revoked() {
     for known in [&old, &new] {
         let client = replicas.client_as(credentials(known));
         let began = Instant::now();
-        let refused = client.fetch_map(PATIENCE).await;
+        let refused = client.fetch_map(TIMEOUT).await;
         let is_revoked = matches!(&refused, Err(GroupError::Unauthorized { cause }) if cause.contains("revoked"));
         assert!(is_revoked, "{refused:?}");
-        assert!(began.elapsed() < PATIENCE);
+        assert!(began.elapsed() < TIMEOUT);
     }
     replicas.stop().await;
 }
@@ -353,7 +353,7 @@ async fn pages_tell_a_restricted_client_no_more_than_others() {
         if map["epoch"].as_u64() >= Some(epoch.0) {
             break;
         }
-        assert!(began.elapsed() < PATIENCE, "{map}");
+        assert!(began.elapsed() < TIMEOUT, "{map}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let hidden = [

@@ -14,10 +14,10 @@ use eggs_proto::{MessageKind, decode, encode};
 use eggs_registry_server::DashboardMode;
 use eggs_registry_state::RegistryOutcome;
 
-use crate::support::{PATIENCE, Replicas, http};
+use crate::support::{Replicas, TIMEOUT, http};
 
-const SESSION: &str = "/api/v1/console/session";
-const JOBS: &str = "/api/v1/console/jobs";
+const SESSION: &str = "/api/v1/dashboard/session";
+const JOBS: &str = "/api/v1/dashboard/jobs";
 const MAP: &str = "/api/v1/map";
 const STATUS_PATHS: [&str; 12] = [
     MAP,
@@ -47,7 +47,7 @@ fn client_of(replicas: &Replicas, role: DashboardRole) -> ClusterClient {
 }
 
 async fn ask<R: TypedRequest>(client: &ClusterClient, request: R) -> Result<R::Reply, GroupError> {
-    client.call_registry(request, PATIENCE).await
+    client.call_registry(request, TIMEOUT).await
 }
 
 async fn issue_code(client: &ClusterClient, expected: DashboardRole) -> String {
@@ -88,7 +88,7 @@ async fn all_answer(replicas: &Replicas, path: &str, options: &[&str], status: u
     let began = Instant::now();
     for id in replicas.running.keys() {
         while curl(replicas, *id, path, options).await.0 != status {
-            assert!(began.elapsed() < PATIENCE, "{id} {path}: not {status}");
+            assert!(began.elapsed() < TIMEOUT, "{id} {path}: not {status}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -110,7 +110,7 @@ async fn codes_sessions_and_tokens_hold_in_the_whole_cluster() {
     all_answer(&replicas, MAP, &["-b", &cookie], 200).await;
     replicas.stop_one(0).await;
     replicas.stop_one(1).await;
-    for path in [SESSION, "/api/v1/overview", "/api/v1/console/events"] {
+    for path in [SESSION, "/api/v1/overview", "/api/v1/dashboard/events"] {
         assert_eq!(curl(&replicas, 2, path, &["-b", &cookie]).await.0, 200);
     }
     replicas.stop().await;
@@ -135,7 +135,7 @@ async fn a_follower_lends_no_role(replicas: &Replicas, id: u32) {
     let code = TokenHash::of_token(&format!("direct{id}"));
     let body = encode(&IssueSignInCode(code).into_call(None)).into();
     let (rpc, address) = (client_of(replicas, User).rpc().clone(), replicas.peers[&id]);
-    let reply = rpc.call(address, MessageKind::Registry, PATIENCE, body, Bytes::new());
+    let reply = rpc.call(address, MessageKind::Registry, TIMEOUT, body, Bytes::new());
     let outcome: RegistryOutcome = decode(&reply.await.unwrap().body).unwrap();
     if let Ok(RegistryReply::Grant(grant)) = outcome {
         assert_eq!(grant.kind, TokenKind::Code(User));

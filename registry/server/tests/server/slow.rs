@@ -2,23 +2,23 @@
 
 use std::time::{Duration, Instant};
 
-use eggs_proto::registry::{DiskPace, GetHealth, Latency, ReportLatencies, StateReason};
+use eggs_proto::registry::{DiskLatencies, GetHealth, Latency, ReportLatencies, StateReason};
 use eggs_proto::{ServiceState, StorageClass};
 use tokio_util::sync::CancellationToken;
 
 use crate::support::cluster::{announce_all, disk, whole};
-use crate::support::{CALL, PATIENCE, Replicas, http};
+use crate::support::{CALL, Replicas, TIMEOUT, http};
 
 const SLOW: u32 = 5;
 
-fn pace(domain: u32, write_p95_us: u32) -> DiskPace {
+fn latencies(domain: u32, write_p95_us: u32) -> DiskLatencies {
     let latency = |p95_us| Latency {
         count: 100,
         p50_us: p95_us,
         p95_us,
         p99_us: p95_us,
     };
-    DiskPace {
+    DiskLatencies {
         service: disk(domain, StorageClass::Hdd),
         reads: latency(1_000),
         writes: latency(write_p95_us),
@@ -49,7 +49,7 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
                     .call_registry(
                         ReportLatencies {
                             node: *node,
-                            disks: vec![pace(node.index(), us)],
+                            disks: vec![latencies(node.index(), us)],
                         },
                         CALL,
                     )
@@ -60,7 +60,7 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
             if map.service(slow).unwrap().state == wanted {
                 return map.epoch;
             }
-            assert!(start.elapsed() < PATIENCE, "never {wanted:?}");
+            assert!(start.elapsed() < TIMEOUT, "never {wanted:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
@@ -68,9 +68,12 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
     let after = until(ServiceState::NoWrite, 900_000).await;
     assert!(after > before);
     let disks = client.fetch_disks(CALL).await.unwrap();
-    let known = disks.iter().find(|disk| disk.pace.service == slow).unwrap();
+    let known = disks
+        .iter()
+        .find(|disk| disk.latencies.service == slow)
+        .unwrap();
     assert_eq!(known.reason, Some(StateReason::Slow));
-    assert_eq!(known.pace, pace(SLOW, 900_000));
+    assert_eq!(known.latencies, latencies(SLOW, 900_000));
     let findings = client
         .call_registry(GetHealth, CALL)
         .await

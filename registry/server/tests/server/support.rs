@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 /// Limit for every wait.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub const CALL: Duration = Duration::from_secs(10);
 
 /// An address that was free a moment ago.
@@ -147,7 +147,7 @@ impl Replicas {
                 return status;
             }
             assert!(
-                start.elapsed() < PATIENCE,
+                start.elapsed() < TIMEOUT,
                 "not in time: {what}; last: {status:#}"
             );
             tokio::time::sleep(Duration::from_millis(50)).await;

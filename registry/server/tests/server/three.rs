@@ -5,7 +5,7 @@ use eggs_proto::ProcessRole;
 use tokio_util::sync::CancellationToken;
 
 use crate::support::cluster::{announce_all, whole};
-use crate::support::{CALL, PATIENCE, Replicas, http};
+use crate::support::{CALL, Replicas, TIMEOUT, http};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_map_survives_leader_changes() {
@@ -37,7 +37,7 @@ async fn cluster_map_survives_leader_changes() {
     let before = client.fetch_map(CALL).await.unwrap();
 
     replicas.stop_one(leader).await;
-    let after = client.fetch_map(PATIENCE).await.unwrap();
+    let after = client.fetch_map(TIMEOUT).await.unwrap();
     assert!(after.epoch >= before.epoch);
     assert_eq!(after.services.len(), before.services.len());
     let follower = (0..3).find(|id| *id != leader).unwrap();

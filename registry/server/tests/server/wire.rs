@@ -43,7 +43,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     let wait_for = async |wanted: ServiceState| {
         let start = std::time::Instant::now();
         while state().await.unwrap().0 != wanted {
-            assert!(start.elapsed() < support::PATIENCE, "never {wanted:?}");
+            assert!(start.elapsed() < support::TIMEOUT, "never {wanted:?}");
             tokio::time::sleep(std::time::Duration::from_millis(50)).await;
         }
     };
@@ -225,7 +225,7 @@ async fn the_registry_registers_itself_and_remembers() {
     assert!(before.node(own).is_some());
     replicas.stop_one(0).await;
     replicas.start_one(0).await;
-    let after = client.fetch_map(support::PATIENCE).await.unwrap();
+    let after = client.fetch_map(support::TIMEOUT).await.unwrap();
     assert_eq!(after.services, before.services);
     assert!(after.epoch >= before.epoch);
     replicas.stop().await;

@@ -14,7 +14,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         .map(|(node, skew)| format!("{node} ({skew})"))
         .collect();
     if named.is_empty() {
-        // A repair needs right clocks, so their correction comes first.
+        // A fix needs right clocks, so their correction comes first.
         findings.extend(future_dates(view));
         return;
     }
@@ -42,6 +42,6 @@ fn future_dates(view: &ClusterView) -> Option<HealthFinding> {
         affects: "no data are lost; if the clocks are wrong now, correct them instead \
                   of the dates"
             .into(),
-        remedy: "eggscli clock repair --cluster-secret-file FILE".into(),
+        remedy: "eggscli clock fix --cluster-secret-file FILE".into(),
     })
 }

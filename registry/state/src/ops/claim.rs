@@ -6,8 +6,8 @@
 use eggs_proto::registry::ClaimName;
 use eggs_proto::{InvalidArgument, ProcessRole, Refusal};
 
-use crate::record::{IdentityRecord, IdentityState, SuccessorRecord};
-use crate::tables::{self, IDENTITIES, SUCCESSORS};
+use crate::record::{IncarnationRecord, IncarnationState, SuccessorRecord};
+use crate::tables::{self, INCARNATIONS, SUCCESSORS};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// Binds a process to its data directory.
@@ -25,18 +25,18 @@ impl ApplyRequest for ClaimName {
         if successor.is_some() {
             return Err(Refusal::Exists.into()); // a successor has replaced this directory
         }
-        let known: Option<IdentityRecord> = tables::get(tx.store, IDENTITIES, node)?;
+        let known: Option<IncarnationRecord> = tables::get(tx.store, INCARNATIONS, node)?;
         match known {
             None => {
-                let record = IdentityRecord {
+                let record = IncarnationRecord {
                     incarnation,
-                    state: IdentityState::Claimed,
+                    state: IncarnationState::Claimed,
                 };
-                tables::put(tx.store, IDENTITIES, node, &record);
+                tables::put(tx.store, INCARNATIONS, node, &record);
                 Ok(())
             }
             Some(known)
-                if known.incarnation == incarnation && known.state == IdentityState::Claimed =>
+                if known.incarnation == incarnation && known.state == IncarnationState::Claimed =>
             {
                 Ok(())
             }

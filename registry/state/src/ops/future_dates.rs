@@ -1,4 +1,4 @@
-//! Remembers that the date of the cluster has stepped back, until the operator repairs the dates.
+//! Remembers that the date of the cluster has stepped back, until the operator fixes the dates.
 
 use eggs_machine::Fault;
 use eggs_proto::{CLOCK_SKEW_MS_MAX, Time};
@@ -27,7 +27,7 @@ pub(crate) fn note_step_back(tx: &mut Transaction<'_>) -> Result<(), Fault> {
 
 /// Moves the registry's own future dates to the present. A backup from the future would never
 /// become old.
-pub(super) fn repair_dates(tx: &mut Transaction<'_>, record: &mut DataRecord) -> Result<(), Fault> {
+pub(super) fn fix_dates(tx: &mut Transaction<'_>, record: &mut DataRecord) -> Result<(), Fault> {
     let now = tx.now;
     record.stepped_back_from = Time(0);
     for scrubbed in record.scrubbed.iter_mut().flatten() {

@@ -1,8 +1,8 @@
-//! A process that lost its data directory continues under a new identity.
+//! A process that lost its data directory continues under a new incarnation.
 //!
-//! The new identity joins the process's groups in place of the old one.
+//! The new incarnation joins the process's groups in place of the old one.
 //!
-//! **Invariant:** the old identity is never used again, even if its directory reappears.
+//! **Invariant:** the old incarnation is never used again, even if its directory reappears.
 //! **Invariant:** at most one replica of a group is lost and not yet replaced. The others include a
 //! live majority, so a succession never gives up the last copy.
 
@@ -13,19 +13,21 @@ use eggs_proto::registry::{NameSuccessor, Succession, SuccessionWait};
 use eggs_proto::{GroupId, InvalidArgument, NodeId, ProcessRole, Refusal};
 
 use crate::SUCCESSION_PAUSE_MS;
-use crate::record::{GroupRecord, IdentityRecord, IdentityState, NodeRecord, SuccessorRecord};
-use crate::tables::{self, GROUPS, IDENTITIES, NODES, SUCCESSORS};
+use crate::record::{
+    GroupRecord, IncarnationRecord, IncarnationState, NodeRecord, SuccessorRecord,
+};
+use crate::tables::{self, GROUPS, INCARNATIONS, NODES, SUCCESSORS};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
-/// All identities of one process, one after the other.
-struct IdentityChain {
+/// All incarnations of one process, one after the other.
+struct IncarnationChain {
     /// In ascending order; the last one is in use.
     nodes: Vec<NodeId>,
-    /// How the process got its present identity, if by succession.
+    /// How the process got its present incarnation, if by succession.
     last: Option<SuccessorRecord>,
 }
 
-/// Gives the process its next identity, or says why it has to wait.
+/// Gives the process its next incarnation, or says why it has to wait.
 impl ApplyRequest for NameSuccessor {
     fn apply(self, tx: &mut Transaction<'_>) -> Result<Succession, CommandError> {
         match self.node.role() {
@@ -35,22 +37,22 @@ impl ApplyRequest for NameSuccessor {
                 return Err(Refusal::Invalid(InvalidArgument::Range).into());
             }
         }
-        let chain = identity_chain(tx, self.node)?;
+        let chain = incarnation_chain(tx, self.node)?;
         let Some(current) = chain.nodes.last().copied() else {
             return Err(Refusal::NotFound.into());
         };
-        let identity: Option<IdentityRecord> = tables::get(tx.store, IDENTITIES, current)?;
-        let identity = identity.ok_or(Refusal::NotFound)?;
-        if identity.state == IdentityState::Retired {
+        let claim: Option<IncarnationRecord> = tables::get(tx.store, INCARNATIONS, current)?;
+        let claim = claim.ok_or(Refusal::NotFound)?;
+        if claim.state == IncarnationState::Retired {
             return Err(Refusal::Exists.into()); // the operator has replaced it
         }
-        if identity.incarnation == self.incarnation {
+        if claim.incarnation == self.incarnation {
             return match chain.last {
                 Some(record) if record.incarnation == self.incarnation => succession_of(tx, &chain),
                 Some(_) | None => Err(Refusal::Exists.into()), // the directory is not self
             };
         }
-        if self.was.is_some_and(|was| was != identity.incarnation) {
+        if self.was.is_some_and(|was| was != claim.incarnation) {
             return Err(Refusal::Exists.into());
         }
         if let Some(wait) = reason_to_wait(tx, &chain, self)? {
@@ -63,18 +65,18 @@ impl ApplyRequest for NameSuccessor {
             since: tx.steady,
         };
         tables::put(tx.store, SUCCESSORS, current, &successor);
-        let identity = IdentityRecord {
+        let claim = IncarnationRecord {
             incarnation: self.incarnation,
-            state: IdentityState::Claimed,
+            state: IncarnationState::Claimed,
         };
-        tables::put(tx.store, IDENTITIES, node, &identity);
+        tables::put(tx.store, INCARNATIONS, node, &claim);
         let nodes = chain.nodes.into_iter().chain([node]).collect();
         let last = Some(successor);
-        succession_of(tx, &IdentityChain { nodes, last })
+        succession_of(tx, &IncarnationChain { nodes, last })
     }
 }
 
-fn identity_chain(tx: &Transaction<'_>, node: NodeId) -> Result<IdentityChain, Fault> {
+fn incarnation_chain(tx: &Transaction<'_>, node: NodeId) -> Result<IncarnationChain, Fault> {
     let (mut nodes, mut last) = (vec![node.place()], None);
     let mut at = node.place();
     // The loop ends because a successor has a larger number.
@@ -85,17 +87,20 @@ fn identity_chain(tx: &Transaction<'_>, node: NodeId) -> Result<IdentityChain, F
         nodes.push(at);
         last = Some(next);
     }
-    Ok(IdentityChain { nodes, last })
+    Ok(IncarnationChain { nodes, last })
 }
 
-/// The present identity, and the earlier ones that have not retired. It replaces these in their
+/// The present incarnation, and the earlier ones that have not retired. It replaces these in their
 /// groups.
-fn succession_of(tx: &Transaction<'_>, chain: &IdentityChain) -> Result<Succession, CommandError> {
+fn succession_of(
+    tx: &Transaction<'_>,
+    chain: &IncarnationChain,
+) -> Result<Succession, CommandError> {
     let (node, before) = chain.nodes.split_last().ok_or(Refusal::NotFound)?;
     let mut places = Vec::new();
     for place in before {
-        let identity: Option<IdentityRecord> = tables::get(tx.store, IDENTITIES, *place)?;
-        if identity.is_some_and(|identity| identity.state == IdentityState::Claimed) {
+        let claim: Option<IncarnationRecord> = tables::get(tx.store, INCARNATIONS, *place)?;
+        if claim.is_some_and(|claim| claim.state == IncarnationState::Claimed) {
             places.push(*place);
         }
     }
@@ -107,7 +112,7 @@ fn succession_of(tx: &Transaction<'_>, chain: &IdentityChain) -> Result<Successi
 
 fn reason_to_wait(
     tx: &Transaction<'_>,
-    chain: &IdentityChain,
+    chain: &IncarnationChain,
     lost: NameSuccessor,
 ) -> Result<Option<SuccessionWait>, Fault> {
     if let (Some(current), None) = (chain.nodes.last(), lost.was)

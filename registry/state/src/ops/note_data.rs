@@ -51,7 +51,7 @@ impl ApplyRequest for DataNews {
             DataNews::DegradedWrite => record.degraded_write_ms = Some(observed_ms),
             DataNews::ScrubPeriod(period_ms) => record.scrub_period_ms = period_ms,
             DataNews::RootPolicies(policies) => record.root = policies,
-            DataNews::DatesRepaired => super::future_dates::repair_dates(tx, &mut record)?,
+            DataNews::DatesFixed => super::future_dates::fix_dates(tx, &mut record)?,
         }
         tables::put(tx.store, DATA, (), &record);
         Ok(())
@@ -72,7 +72,7 @@ fn is_valid(news: &DataNews) -> bool {
         | DataNews::BlockAbsent(_)
         | DataNews::DegradedWrite
         | DataNews::ScrubPeriod(_)
-        | DataNews::DatesRepaired => true,
+        | DataNews::DatesFixed => true,
         DataNews::RootPolicies(policies) => {
             policies.len() <= 2
                 && policies.iter().all(|policy| {

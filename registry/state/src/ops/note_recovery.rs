@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::note_members;
 use super::retire::retire_process;
-use crate::record::{ClusterRecord, IdentityRecord, IdentityState};
-use crate::tables::{self, CLUSTER, IDENTITIES, MEMBERS, RECOVERY};
+use crate::record::{ClusterRecord, IncarnationRecord, IncarnationState};
+use crate::tables::{self, CLUSTER, INCARNATIONS, MEMBERS, RECOVERY};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
 use crate::{GROUPS_MAX, REPLICAS_MAX};
 
@@ -61,11 +61,12 @@ impl ApplyRequest for RecoveryPlan {
         }
         note_members(tx, groups)?;
         for LostProcess { node, groups } in self.lost {
-            // A lagging registry may not know the process, whose name must stay unused all the same.
-            if tables::get::<_, IdentityRecord>(tx.store, IDENTITIES, node)?.is_none() {
-                let (incarnation, state) = (0, IdentityState::Claimed);
-                let identity = IdentityRecord { incarnation, state };
-                tables::put(tx.store, IDENTITIES, node, &identity);
+            // A lagging registry may not know the process, whose name must stay unused all the
+            // same.
+            if tables::get::<_, IncarnationRecord>(tx.store, INCARNATIONS, node)?.is_none() {
+                let (incarnation, state) = (0, IncarnationState::Claimed);
+                let claim = IncarnationRecord { incarnation, state };
+                tables::put(tx.store, INCARNATIONS, node, &claim);
             }
             match retire_process(tx, node) {
                 // It is a member of a group that has kept its quorum, until it is replaced there.

@@ -9,10 +9,10 @@ use super::note_program::check_program;
 use super::review_disk::{ReviewCause, begin_review};
 use crate::map_log::MapEntry;
 use crate::record::{
-    GroupRecord, IdentityRecord, IdentityState, KeyRecord, MembersRecord, NodeRecord,
+    GroupRecord, IncarnationRecord, IncarnationState, KeyRecord, MembersRecord, NodeRecord,
     ServiceRecord, SuccessorRecord,
 };
-use crate::tables::{self, GROUPS, IDENTITIES, KEYS, MEMBERS, NODES, SUCCESSORS};
+use crate::tables::{self, GROUPS, INCARNATIONS, KEYS, MEMBERS, NODES, SUCCESSORS};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
 use crate::{
     ADDRESS_BYTES_MAX, GROUPS_MAX, NODES_MAX, REPLICAS_MAX, SERVICES_MAX, SERVICES_PER_NODE_MAX,
@@ -95,8 +95,8 @@ fn register_process(
     address: &str,
     new_disks: usize,
 ) -> Result<(), CommandError> {
-    let identity: Option<IdentityRecord> = tables::get(tx.store, IDENTITIES, node)?;
-    if identity.is_some_and(|identity| identity.state == IdentityState::Retired) {
+    let claim: Option<IncarnationRecord> = tables::get(tx.store, INCARNATIONS, node)?;
+    if claim.is_some_and(|claim| claim.state == IncarnationState::Retired) {
         return Err(Refusal::Exists.into()); // the name was retired
     }
     let successor: Option<SuccessorRecord> = tables::get(tx.store, SUCCESSORS, node)?;

@@ -5,8 +5,8 @@ use eggs_proto::{GroupId, NodeId, Refusal};
 
 use super::note_recovery::forget_lost;
 use crate::map_log::MapEntry;
-use crate::record::{GroupRecord, IdentityRecord, IdentityState, NodeRecord};
-use crate::tables::{self, GROUPS, HOSTS, IDENTITIES, METRICS, NODES, PROGRAMS, SPACE};
+use crate::record::{GroupRecord, IncarnationRecord, IncarnationState, NodeRecord};
+use crate::tables::{self, GROUPS, HOSTS, INCARNATIONS, METRICS, NODES, PROGRAMS, SPACE};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// Retires a process that another one has replaced.
@@ -27,8 +27,8 @@ pub(super) fn retire_process(tx: &mut Transaction<'_>, node: NodeId) -> Result<(
         return Err(Refusal::NotEmpty.into());
     }
     let known: Option<NodeRecord> = tables::get(tx.store, NODES, node)?;
-    let identity: Option<IdentityRecord> = tables::get(tx.store, IDENTITIES, node)?;
-    if known.is_none() && identity.is_none() {
+    let claim: Option<IncarnationRecord> = tables::get(tx.store, INCARNATIONS, node)?;
+    if known.is_none() && claim.is_none() {
         return Err(Refusal::NotFound.into());
     }
     if known.is_some() {
@@ -42,10 +42,10 @@ pub(super) fn retire_process(tx: &mut Transaction<'_>, node: NodeId) -> Result<(
         tx.cluster.nodes = tx.cluster.nodes.saturating_sub(1);
         tx.advance_epoch(MapEntry::Node(node));
     }
-    let record = IdentityRecord {
-        incarnation: identity.map_or(0, |identity| identity.incarnation),
-        state: IdentityState::Retired,
+    let record = IncarnationRecord {
+        incarnation: claim.map_or(0, |claim| claim.incarnation),
+        state: IncarnationState::Retired,
     };
-    tables::put(tx.store, IDENTITIES, node, &record);
+    tables::put(tx.store, INCARNATIONS, node, &record);
     Ok(())
 }

@@ -202,7 +202,7 @@ fn step_back_of_the_date_asks_for_a_fix() {
     let backup = RegistryCommand::from(SettingChange::NoteBackup);
     registry.command(&backup).unwrap();
     assert_eq!(step(&mut registry, 6), ["DATES_IN_FUTURE"]);
-    note(&mut registry, DataNews::DatesRepaired);
+    note(&mut registry, DataNews::DatesFixed);
     assert_eq!(registry.codes(), NONE);
     assert_eq!(step(&mut registry, 9), ["BACKUP_OLD"]);
 }

@@ -9,7 +9,7 @@ use expect_test::expect_file;
 
 use crate::support::replicas;
 use crate::support::{
-    Registry, blocks_beat, blocks_registration, hdd, replica_beat, replica_registration,
+    Registry, blocks_heartbeat, blocks_registration, hdd, replica_heartbeat, replica_registration,
 };
 
 const REQUEST: RequestId = RequestId {
@@ -25,11 +25,11 @@ fn everything() -> Registry {
     for node in replicas(ProcessRole::Shard) {
         registry.register(replica_registration(node, &groups));
         let leads = if node.index() == 1 { &groups[..] } else { &[] };
-        beats.push(replica_beat(node, leads));
+        beats.push(replica_heartbeat(node, leads));
     }
     for domain in 0..2 {
         registry.register(blocks_registration(domain));
-        beats.push(blocks_beat(domain));
+        beats.push(blocks_heartbeat(domain));
     }
     registry.observe(0, beats.clone());
     registry.seconds(2, &beats);
@@ -40,7 +40,7 @@ fn everything() -> Registry {
     registry
         .apply(Some(REQUEST), eggs_proto::encode(&set))
         .unwrap();
-    let mut full = blocks_beat(0);
+    let mut full = blocks_heartbeat(0);
     full.services[0].available_bytes = 0;
     full.services[1].io_errors = 12;
     registry.observe(1000, vec![full]);
@@ -89,7 +89,14 @@ fn stored_state_loads_and_accepts_commands() {
         registry.apply(Some(REQUEST), b"nonsense".to_vec()).unwrap();
         assert_eq!(registry.store, before);
         registry.register(blocks_registration(2));
-        registry.observe(1000, vec![blocks_beat(0), blocks_beat(1), blocks_beat(2)]);
+        registry.observe(
+            1000,
+            vec![
+                blocks_heartbeat(0),
+                blocks_heartbeat(1),
+                blocks_heartbeat(2),
+            ],
+        );
     }
     assert_eq!(old.view(), new.view());
 }

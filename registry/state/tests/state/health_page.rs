@@ -68,7 +68,7 @@ const CODES: &[Described] = &[
         code: "CLUSTER_FULL",
         severity: "down",
         meaning: "Too few disks of a class have more than 64 MiB free.",
-        effect: "Writes fail with `ENOSPC`. Reading, deleting and healing work.",
+        effect: "Writes fail with `ENOSPC`. Reading, deleting and repair work.",
         action: "`eggscli du /` shows how much old versions hold. Delete files, or [keep old versions for a shorter time](../use/policies.md), or add disks.",
     },
     Described {

@@ -4,7 +4,7 @@ use eggs_machine::golden::dump;
 use eggs_proto::registry::Heartbeat;
 use eggs_proto::{ServiceState, Time};
 
-use crate::support::{Registry, blocks_beat, blocks_registration, hdd};
+use crate::support::{Registry, blocks_heartbeat, blocks_registration, hdd};
 
 /// Each has two disks.
 const SMALL_HOSTS: u32 = 20;
@@ -13,7 +13,7 @@ const LARGE_HOSTS: u32 = 510;
 fn cluster_of(hosts: u32) -> (Registry, Vec<Heartbeat>) {
     let mut registry = Registry::new();
     (0..hosts).for_each(|host| registry.register(blocks_registration(host)));
-    let beats: Vec<_> = (0..hosts).map(blocks_beat).collect();
+    let beats: Vec<_> = (0..hosts).map(blocks_heartbeat).collect();
     registry.seconds(2, &beats);
     (registry, beats)
 }

@@ -1,4 +1,4 @@
-//! Identities of processes, voters of groups, and retired processes.
+//! Incarnations of processes, voters of groups, and retired processes.
 
 use eggs_proto::founding::Founding;
 use eggs_proto::meta::GroupMembers;

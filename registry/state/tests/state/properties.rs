@@ -2,7 +2,7 @@
 
 use eggs_machine::{Command, CommandHeader, Entry, Fault, MemoryStore, apply_entry};
 use eggs_proto::registry::{
-    DiskPace, Heartbeat, Latency, ReportLatencies, ReportSchemes, SchemeInUse, ServiceReport,
+    DiskLatencies, Heartbeat, Latency, ReportLatencies, ReportSchemes, SchemeInUse, ServiceReport,
     SetServiceState,
 };
 use eggs_proto::{
@@ -81,7 +81,7 @@ fn command() -> impl Strategy<Value = Vec<u8>> {
             p95_us: 100u32.pow(log),
             ..Latency::default()
         };
-        DiskPace {
+        DiskLatencies {
             service: BlockServiceId(service),
             reads: latency(reads),
             writes: latency(writes),
@@ -169,12 +169,12 @@ proptest! {
         let (mut store, mut replica) = (MemoryStore::default(), MemoryStore::default());
         let mut before = ClusterView::default();
         before.map.groups = ClusterView::read(&store).unwrap().map.groups;
-        // Peers that follow the map by its changes, each at its own pace.
-        let mut peers = [(1, true), (3, false), (7, true)].map(|pace| (pace, before.map.clone()));
+        // Peers that follow the map by its changes, each at its own speed.
+        let mut peers = [(1, true), (3, false), (7, true)].map(|latencies| (latencies, before.map.clone()));
         for (step, (now, body)) in commands.iter().enumerate() {
             apply(&mut store, *now, body);
             let after = ClusterView::read(&store).unwrap();
-            for ((_, wants_fills), map) in peers.iter_mut().filter(|((pace, _), _)| step % pace == 0) {
+            for ((_, wants_fills), map) in peers.iter_mut().filter(|((latencies, _), _)| step % latencies == 0) {
                 let known_fills = wants_fills.then_some(map.fill_epoch);
                 map.apply_changes(eggs_registry_state::map_changes(&store, map.epoch, known_fills).unwrap().unwrap());
                 prop_assert_eq!(what_matters(map), what_matters(&after.map));

@@ -8,7 +8,7 @@ use eggs_proto::{
 use eggs_registry_state::{RegistryCommand, is_registered, service_keys};
 
 use crate::support::{
-    self, Registry, blocks, blocks_beat, blocks_registration, disk, hdd, replica_registration,
+    self, Registry, blocks, blocks_heartbeat, blocks_registration, disk, hdd, replica_registration,
     replicas, shard_node,
 };
 
@@ -143,7 +143,7 @@ fn registering_again_is_no_news_and_a_retry_is_not_applied() {
         sequence: 1,
     };
     registry.apply(Some(id), body.clone()).unwrap();
-    registry.observe(0, vec![blocks_beat(1)]);
+    registry.observe(0, vec![blocks_heartbeat(1)]);
     let before = registry.view();
     registry.apply(Some(id), body.clone()).unwrap();
     assert_eq!(registry.view(), before, "a retry changes nothing");

@@ -189,7 +189,7 @@ fn a_policy_that_fits_is_proposed() {
         (10, "64K=1+3,20M=7+3"),
     ] {
         let mut registry = Registry::new();
-        let beats: Vec<Heartbeat> = (0..domains).map(crate::support::blocks_beat).collect();
+        let beats: Vec<Heartbeat> = (0..domains).map(crate::support::blocks_heartbeat).collect();
         for domain in 0..domains {
             registry.register(crate::support::blocks_registration(domain));
         }

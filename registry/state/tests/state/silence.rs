@@ -5,7 +5,8 @@ use eggs_proto::{BlockServiceId, GroupId, ServiceState};
 use eggs_registry_state::{ELAPSED_MS_MAX, RegistryCommand};
 
 use crate::support::{
-    self, Registry, blocks, blocks_beat, blocks_registration, hdd, replica_beat, shard_node,
+    self, Registry, blocks, blocks_heartbeat, blocks_registration, hdd, replica_heartbeat,
+    shard_node,
 };
 
 fn state(registry: &Registry, service: BlockServiceId) -> ServiceState {
@@ -16,7 +17,7 @@ fn two() -> Registry {
     let mut registry = Registry::new();
     registry.register(blocks_registration(0));
     registry.register(blocks_registration(1));
-    registry.observe(0, vec![blocks_beat(0), blocks_beat(1)]);
+    registry.observe(0, vec![blocks_heartbeat(0), blocks_heartbeat(1)]);
     registry
 }
 
@@ -24,15 +25,15 @@ fn two() -> Registry {
 fn silent_disks_become_stale_and_come_back() {
     let mut registry = two();
     let epoch = registry.epoch();
-    registry.seconds(8, &[blocks_beat(0)]);
+    registry.seconds(8, &[blocks_heartbeat(0)]);
     assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
     assert_eq!(registry.epoch(), epoch);
-    registry.seconds(1, &[blocks_beat(0)]);
+    registry.seconds(1, &[blocks_heartbeat(0)]);
     assert_eq!(state(&registry, hdd(1)), ServiceState::Stale);
     assert_eq!(state(&registry, hdd(0)), ServiceState::Active);
     assert_eq!(registry.epoch(), epoch + 1);
     assert!(!registry.view().is_up(blocks(1)));
-    registry.seconds(1, &[blocks_beat(0), blocks_beat(1)]);
+    registry.seconds(1, &[blocks_heartbeat(0), blocks_heartbeat(1)]);
     assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
     assert_eq!(registry.epoch(), epoch + 2);
 }
@@ -45,7 +46,7 @@ fn new_leader_restarts_the_silence_timers() {
     registry.observe(0, vec![]);
     registry.seconds(8, &[]);
     assert_eq!(state(&registry, hdd(0)), ServiceState::Active);
-    registry.seconds(1, &[blocks_beat(1)]);
+    registry.seconds(1, &[blocks_heartbeat(1)]);
     assert_eq!(state(&registry, hdd(0)), ServiceState::Stale);
     assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
 }
@@ -62,7 +63,7 @@ fn outage_or_clock_jump_makes_no_disk_stale() {
     assert_eq!(state(&registry, hdd(0)), ServiceState::Active);
     // It jumps back: silence is still noticed.
     registry.clock -= 24 * 3600 * 1000;
-    registry.seconds(9, &[blocks_beat(1)]);
+    registry.seconds(9, &[blocks_heartbeat(1)]);
     assert_eq!(state(&registry, hdd(0)), ServiceState::Stale);
     assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
 }
@@ -86,20 +87,20 @@ fn manual_state_survives_silence() {
         state: state_by_hand,
     });
     registry.command(&set).unwrap();
-    registry.seconds(9, &[blocks_beat(0)]);
+    registry.seconds(9, &[blocks_heartbeat(0)]);
     assert_eq!(state(&registry, service), ServiceState::Stale);
-    registry.seconds(1, &[blocks_beat(1)]);
+    registry.seconds(1, &[blocks_heartbeat(1)]);
     assert_eq!(state(&registry, service), ServiceState::NoWrite);
 }
 
 #[test]
 fn fenced_disks_take_no_writes() {
     let mut registry = two();
-    let mut beat = blocks_beat(1);
+    let mut beat = blocks_heartbeat(1);
     beat.services[0].fenced = true;
-    registry.seconds(1, &[blocks_beat(0), beat]);
+    registry.seconds(1, &[blocks_heartbeat(0), beat]);
     assert_eq!(state(&registry, hdd(1)), ServiceState::NoWrite);
-    registry.seconds(1, &[blocks_beat(0), blocks_beat(1)]);
+    registry.seconds(1, &[blocks_heartbeat(0), blocks_heartbeat(1)]);
     assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
 }
 
@@ -107,12 +108,12 @@ fn fenced_disks_take_no_writes() {
 fn report_on_a_foreign_disk_is_ignored() {
     let mut registry = two();
     let epoch = registry.epoch();
-    let mut beat = blocks_beat(0);
+    let mut beat = blocks_heartbeat(0);
     beat.services[0].service = hdd(1);
     beat.services[0].fenced = true;
     let stranger = Heartbeat {
         node: blocks(9),
-        ..blocks_beat(1)
+        ..blocks_heartbeat(1)
     };
     registry.seconds(1, &[beat, stranger]);
     assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
@@ -127,7 +128,7 @@ fn leaders_are_hints() {
         registry.register(support::replica_registration(shard_node(index), &[group]));
     }
     let leader = |registry: &Registry| registry.view().map.groups[5].leader;
-    let claims = |index, leads: &[GroupId]| replica_beat(shard_node(index), leads);
+    let claims = |index, leads: &[GroupId]| replica_heartbeat(shard_node(index), leads);
     registry.observe(0, vec![claims(0, &[group]), claims(1, &[])]);
     assert_eq!(leader(&registry), Some(shard_node(0)));
     let epoch = registry.epoch();

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_proto::registry::{
-    DiskPace, Heartbeat, Latency, ReportLatencies, SetServiceState, StateReason,
+    DiskLatencies, Heartbeat, Latency, ReportLatencies, SetServiceState, StateReason,
 };
 use eggs_proto::{BlockServiceId, FailureDomainId, ServiceState, StorageClass};
 use eggs_registry_state::{RegistryCommand, SlowRules, check_health};
 use proptest::prelude::*;
 
-use crate::support::{Registry, blocks, blocks_beat, blocks_registration, hdd};
+use crate::support::{Registry, blocks, blocks_heartbeat, blocks_registration, hdd};
 
 const RULES: SlowRules = SlowRules {
     slow_after_ms: 30_000,
@@ -38,7 +38,7 @@ fn latency(p95_us: u32) -> Latency {
 fn timed(domain: u32, p95_us: u32) -> ReportLatencies {
     ReportLatencies {
         node: blocks(domain),
-        disks: vec![DiskPace {
+        disks: vec![DiskLatencies {
             service: hdd(domain),
             reads: latency(5_000),
             writes: latency(p95_us),
@@ -51,7 +51,7 @@ fn cluster(domains: u32) -> (Registry, Vec<Heartbeat>) {
     for domain in 0..domains {
         registry.register(blocks_registration(domain));
     }
-    let beats: Vec<Heartbeat> = (0..domains).map(blocks_beat).collect();
+    let beats: Vec<Heartbeat> = (0..domains).map(blocks_heartbeat).collect();
     registry.observe(0, beats.clone());
     (registry, beats)
 }
@@ -85,7 +85,9 @@ fn state(registry: &Registry, domain: u32) -> ServiceState {
 
 fn reason(registry: &Registry, domain: u32) -> Option<StateReason> {
     let all = registry.view().disks_after(None).collect::<Vec<_>>();
-    let found = all.iter().find(|disk| disk.pace.service == hdd(domain));
+    let found = all
+        .iter()
+        .find(|disk| disk.latencies.service == hdd(domain));
     found.unwrap().reason
 }
 
@@ -259,7 +261,7 @@ impl Story {
             }
             Event::Rounds(count) => {
                 let beat = |domain: u32| {
-                    let mut beat = blocks_beat(domain);
+                    let mut beat = blocks_heartbeat(domain);
                     beat.services[0].fenced = self.failing.contains(&domain);
                     beat
                 };
@@ -332,7 +334,7 @@ fn latencies_of_a_foreign_disk_are_ignored() {
     let (mut registry, _) = cluster(16);
     let mut foreign = timed(3, 900_000);
     foreign.node = blocks(4);
-    foreign.disks.push(DiskPace {
+    foreign.disks.push(DiskLatencies {
         service: BlockServiceId(999),
         ..foreign.disks[0]
     });
@@ -343,6 +345,6 @@ fn latencies_of_a_foreign_disk_are_ignored() {
     let all = registry.view().disks_after(None).collect::<Vec<_>>();
     assert!(
         all.iter()
-            .all(|disk| disk.pace.writes == Latency::default())
+            .all(|disk| disk.latencies.writes == Latency::default())
     );
 }

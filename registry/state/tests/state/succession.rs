@@ -1,4 +1,4 @@
-//! A process that lost its data directory gets a new identity, and the old one never returns.
+//! A process that lost its data directory gets a new incarnation, and the old one never returns.
 
 use eggs_proto::meta::GroupMembers;
 use eggs_proto::registry::{
@@ -7,7 +7,7 @@ use eggs_proto::registry::{
 use eggs_proto::{GroupId, NodeId, ProcessRole, Refusal};
 use eggs_registry_state::{RegistryCommand, SUCCESSION_PAUSE_MS, check_health};
 
-use crate::support::{Registry, replica_beat, replica_registration, shard_node};
+use crate::support::{Registry, replica_heartbeat, replica_registration, shard_node};
 
 const GROUP: GroupId = GroupId(7);
 const SILENCE_S: u64 = 12;
@@ -17,7 +17,9 @@ fn next(index: u32) -> NodeId {
 }
 
 fn beats(of: &[NodeId]) -> Vec<Heartbeat> {
-    of.iter().map(|node| replica_beat(*node, &[])).collect()
+    of.iter()
+        .map(|node| replica_heartbeat(*node, &[]))
+        .collect()
 }
 
 fn reported(registry: &mut Registry, version: u64, voters: &[NodeId]) {
@@ -199,7 +201,7 @@ fn repeatedly_failing_disk_is_not_rebuilt_endlessly() {
     let third = next(0).successor().unwrap();
     let both = named(third, &[shard_node(0), next(0)]);
     assert_eq!(name_successor(&mut registry, None, 200), both);
-    // The second identity has lost its rights.
+    // The second incarnation has lost its rights.
     assert_eq!(registry.refusal(&ask(Some(10), 100)), Refusal::Exists);
 }
 

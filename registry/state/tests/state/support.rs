@@ -81,7 +81,7 @@ pub fn report(service: BlockServiceId) -> ServiceReport {
     }
 }
 
-pub fn blocks_beat(index: u32) -> Heartbeat {
+pub fn blocks_heartbeat(index: u32) -> Heartbeat {
     Heartbeat {
         node: blocks(index),
         leads: vec![],
@@ -89,7 +89,7 @@ pub fn blocks_beat(index: u32) -> Heartbeat {
     }
 }
 
-pub fn replica_beat(node: NodeId, leads: &[GroupId]) -> Heartbeat {
+pub fn replica_heartbeat(node: NodeId, leads: &[GroupId]) -> Heartbeat {
     Heartbeat {
         node,
         leads: leads.to_vec(),
@@ -120,12 +120,12 @@ impl Registry {
             for node in replicas(role) {
                 registry.register(replica_registration(node, groups));
                 let leads = if node.index() == 0 { groups } else { &[] };
-                beats.push(replica_beat(node, leads));
+                beats.push(replica_heartbeat(node, leads));
             }
         }
         for domain in 0..16 {
             registry.register(blocks_registration(domain));
-            beats.push(blocks_beat(domain));
+            beats.push(blocks_heartbeat(domain));
         }
         registry.observe(0, beats.clone());
         (registry, beats)

@@ -55,7 +55,7 @@ fn fill(cluster: &mut HandCluster) -> Result<BTreeSet<String>> {
             cluster.write_files(dir, 3, FILE_BYTES)?;
         }
         cluster.write_files("/scratch", 1, FILE_BYTES)?;
-        shell(cluster, "eggscli policy set /scratch snapshot --keep 1s")?;
+        shell(cluster, "eggscli policy set /scratch retention --keep 1s")?;
         shell(cluster, "eggscli cp /converted/f0 /converted/copy")?;
         shell(cluster, "cp written/converted/{f0,copy}")?;
         append(cluster, 300_001)?;
@@ -142,7 +142,7 @@ fn start_an_empty_cluster(cluster: &mut HandCluster) -> Result<()> {
 #[test]
 fn restore_finds_content_that_was_moved_converted_and_appended_to() -> Result<()> {
     crate::by_hand::storage_hosts()?.with_logs(|cluster| {
-        let eager = "--balance-every-s 1 --interval-ms 1000 --heal-interval-ms 3000";
+        let eager = "--balance-every-s 1 --interval-ms 1000 --repair-interval-ms 3000";
         cluster.set_options("gc", eager);
         cluster.start_all(4, "20M=1+2")?;
         let old = fill(cluster)?;

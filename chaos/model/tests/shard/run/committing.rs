@@ -20,11 +20,11 @@ impl Run {
         at: &Entry,
         how: ContentWay,
     ) -> (Outcome, Outcome) {
-        let linked = self.model.files.iter();
-        let linked: Vec<_> = linked
-            .filter(|(_, file)| matches!(file, File::Linked(_)))
+        let published = self.model.files.iter();
+        let published: Vec<_> = published
+            .filter(|(_, file)| matches!(file, File::Published(_)))
             .collect();
-        let Some(file) = file.checked_rem(linked.len()).map(|at| *linked[at].0) else {
+        let Some(file) = file.checked_rem(published.len()).map(|at| *published[at].0) else {
             return (Err(Refusal::NotFound), Err(Refusal::NotFound));
         };
         let base = stat(&self.cluster, file).unwrap().content();
@@ -154,7 +154,7 @@ impl Run {
                 if self.model.keeps(at.dir, &content) {
                     self.model.kept(at, file, file, content);
                 } else {
-                    self.model.scrap(file).unwrap();
+                    self.model.abort(file).unwrap();
                     self.destroy(file);
                 }
                 (real, Ok(()))

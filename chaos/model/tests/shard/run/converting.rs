@@ -5,7 +5,7 @@ use crate::cluster::proof_of;
 use crate::compare::{extents, stat};
 use eggs_model::File;
 use eggs_proto::shard::{
-    CertifyExtent, ConvertExtent, CreateWithExtent, NewExtent, NewTransient, ScrapTransient,
+    AbortTransient, CertifyExtent, ConvertExtent, CreateWithExtent, NewExtent, NewTransient,
     StartedFile,
 };
 use eggs_proto::{
@@ -55,7 +55,7 @@ impl Run {
         };
         if real.is_err() {
             let file = scratch;
-            assert_eq!(self.change(ScrapTransient { file, cookie }), Ok(()));
+            assert_eq!(self.change(AbortTransient { file, cookie }), Ok(()));
             self.destroy(scratch);
         }
         let after = Attributes {
@@ -66,11 +66,11 @@ impl Run {
         (real, expected)
     }
 
-    /// All extents of linked files with the same blocks.
+    /// All extents of published files with the same blocks.
     fn sharers_of(&self, wanted: &Extent) -> Vec<(InodeId, Extent)> {
-        let linked = self.model.files.iter();
-        let linked = linked.filter(|(_, file)| matches!(file, File::Linked(_)));
-        linked
+        let published = self.model.files.iter();
+        let published = published.filter(|(_, file)| matches!(file, File::Published(_)));
+        published
             .flat_map(|(id, _)| {
                 extents(&self.cluster, *id)
                     .into_iter()

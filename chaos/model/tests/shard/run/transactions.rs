@@ -4,7 +4,7 @@ use super::{NEW, Outcome, Run};
 use crate::cluster::SHARD;
 use eggs_model::Entry;
 use eggs_proto::shard::{
-    AbandonDirectory, CreateDirectory, DetachDirectory, DirectoryOutcome, LinkDirectory,
+    AbandonDirectory, AttachDirectory, CreateDirectory, DetachDirectory, DirectoryOutcome,
     LockDentry, LockPurpose, LockedDentry, ReleaseAction, ReleaseDentry, Replace, SettleDirectory,
     ShardReply,
 };
@@ -106,20 +106,20 @@ impl Run {
         };
         assert_eq!(self.change(create.clone()), Ok(()));
         assert_eq!(self.change(create), Ok(()));
-        let linked = self.change(LinkDirectory {
+        let published = self.change(AttachDirectory {
             parent: at.dir,
             name: at.name.clone(),
             dir,
             transaction,
         });
-        match &linked {
+        match &published {
             Ok(()) => self.model.made_directory(&at, dir),
             Err(_) => {
                 let abandon = AbandonDirectory { dir, transaction };
                 assert_eq!(self.change(abandon), Ok(()));
             }
         }
-        (linked, expected)
+        (published, expected)
     }
 
     /// As the coordinator removes a directory.

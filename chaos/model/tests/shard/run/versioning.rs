@@ -8,7 +8,7 @@ use super::{Outcome, Run, missing_file};
 
 impl Run {
     pub(super) fn mark_deleted(&mut self, at: &Entry, kind: MarkerKind) -> (Outcome, Outcome) {
-        let real = self.linked(MarkDeleted {
+        let real = self.published(MarkDeleted {
             dir: at.dir,
             name: at.name.clone(),
             expected: None,

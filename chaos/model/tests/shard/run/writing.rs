@@ -6,10 +6,10 @@ use crate::compare::stat;
 use crate::operation::Becomes;
 use eggs_model::{Entry, File, Piece, Target};
 use eggs_proto::shard::{
-    AddExtent, AddHole, AddInline, CertifyExtent, CreateTransient, CreateWithExtent,
-    DestroyTransient, ExtentProofs, JobProgress, KeepAlive, LastContent, NewExtent, NewTransient,
-    Publish, PublishTarget, Replace, ReplaceBlocks, ReserveName, ScrapTransient, ShardChange as C,
-    ShardReply, ShareExtents, StartedFile,
+    AbortTransient, AddExtent, AddHole, AddInline, CertifyExtent, CreateTransient,
+    CreateWithExtent, DestroyTransient, ExtentProofs, JobProgress, KeepAlive, LastContent,
+    NewExtent, NewTransient, Publish, PublishTarget, Replace, ReplaceBlocks, ReserveName,
+    ShardChange as C, ShardReply, ShareExtents, StartedFile,
 };
 use eggs_proto::{Checksum, ExtentLayout, InodeId, StorageClass};
 
@@ -210,7 +210,7 @@ impl Run {
         from: usize,
     ) -> (Outcome, Outcome) {
         let has_blocks = |file: &File| match file {
-            File::Linked(content) => {
+            File::Published(content) => {
                 let mut pieces = content.iter();
                 pieces.any(|piece| matches!(piece, Piece::Blocks { .. }))
             }
@@ -274,12 +274,12 @@ impl Run {
         (real, expected)
     }
 
-    pub(super) fn scrap(
+    pub(super) fn abort(
         &mut self,
         NewTransient { file, cookie }: NewTransient,
     ) -> (Outcome, Outcome) {
-        let expected = self.model.scrap(file);
-        let real = self.change(ScrapTransient { file, cookie });
+        let expected = self.model.abort(file);
+        let real = self.change(AbortTransient { file, cookie });
         if real.is_ok() {
             self.unproved.retain(|at, _| at.0 != file);
             self.destroy(file);

@@ -7,8 +7,8 @@
 //! slowly. So the client bans writes to it for a while after each failure, and twice as long if it
 //! fails again soon.
 //!
-//! **Invariant:** only [`ServiceHealth::mark_healthy`] ends a suspicion. In each pause, exactly one caller
-//! receives the task to probe the service.
+//! **Invariant:** only [`ServiceHealth::mark_healthy`] ends a suspicion. In each pause, exactly one
+//! caller receives the task to probe the service.
 //!
 //! **Invariant:** only a recent failure excludes a service completely. An old one must not cost
 //! redundancy.

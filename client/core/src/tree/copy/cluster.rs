@@ -160,7 +160,7 @@ impl FileCopier<'_> {
             .write_copy(source.inode, &mut writer, &target.name)
             .await;
         if copied.is_err() {
-            let _ = writer.scrap().await; // an abandoned transient file expires anyway
+            let _ = writer.abort().await; // an abandoned transient file expires anyway
         }
         copied.with_path("write", &target.path)
     }

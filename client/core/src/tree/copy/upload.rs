@@ -98,7 +98,7 @@ impl FileCopier<'_> {
             (Ok(_), Some(parts)) => parts.remove_all().await,
             (Ok(_), None) => {}
             // The first error matters. The transient file expires by itself.
-            (Err(_), _) => drop(writer.scrap().await),
+            (Err(_), _) => drop(writer.abort().await),
         }
         written.map_err(|cause| match cause {
             PathCause::Cluster(_) => cause.at_path("write", &target.path),

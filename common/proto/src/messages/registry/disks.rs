@@ -37,7 +37,7 @@ pub struct ReportLatencies {
     /// The process.
     pub node: NodeId,
     /// Its disks.
-    pub disks: Vec<DiskPace>,
+    pub disks: Vec<DiskLatencies>,
 }
 
 /// Reports that a block server knows of damaged blocks. The leader remembers it for a few seconds.
@@ -95,7 +95,7 @@ pub struct Latency {
 
 /// The recent service times of a disk, without queueing and network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskPace {
+pub struct DiskLatencies {
     /// The disk.
     pub service: BlockServiceId,
     /// Reads.
@@ -121,7 +121,7 @@ pub enum StateReason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskCondition {
     /// The disk and its latencies.
-    pub pace: DiskPace,
+    pub latencies: DiskLatencies,
     /// I/O errors since its process started.
     pub io_errors: u64,
     /// Why it is not `active`; `None` if it is.

@@ -165,7 +165,7 @@ define_replies! {
     Certificates(CertificateList),
     Settings(ClusterSettings),
     Work(Vec<WorkStatus>),
-    RateShare(RateLimits),
+    RateAllowance(RateLimits),
     Position(Option<StorePosition>),
     Verdicts(ClaimVerdicts),
     Reviews(Vec<DiskReview>),

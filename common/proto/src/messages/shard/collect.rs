@@ -2,43 +2,43 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::SnapshotKey;
+use super::VersionKey;
 use crate::{BlockId, InodeId, MacTag, ReferenceId};
 
-/// Marks an owned snapshot as being collected, so that undelete refuses it. The collector removes a
-/// marked snapshot under any policy, so this is also how an operator purges one.
+/// Marks an owned version as being collected, so that undelete refuses it. The collector removes a
+/// marked old version under any policy, so this is also how an operator purges one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BeginCollect {
     /// The directory.
     pub dir: InodeId,
-    /// Which snapshot.
-    pub key: SnapshotKey,
-    /// The inode that the snapshot must refer to.
+    /// Which old version.
+    pub key: VersionKey,
+    /// The inode that the old version must refer to.
     pub inode: InodeId,
 }
 
-/// Removes a snapshot dentry. An owned file of this shard becomes an expired transient file; for an
-/// owned inode of another shard see `ScrapForeign`, which must have come first.
+/// Removes an old version. An owned file of this shard becomes an expired transient file; for an
+/// owned inode of another shard see `AbortForeign`, which must have come first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CollectSnapshot {
+pub struct CollectVersion {
     /// The directory.
     pub dir: InodeId,
-    /// Which snapshot.
-    pub key: SnapshotKey,
-    /// The inode that the snapshot must refer to.
+    /// Which old version.
+    pub key: VersionKey,
+    /// The inode that the old version must refer to.
     pub inode: InodeId,
 }
 
-/// Expires a file or symlink because its snapshot on another shard is being collected. Succeeds
+/// Expires a file or symlink because its old version on another shard is being collected. Succeeds
 /// without effect if it no longer exists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ScrapForeign {
+pub struct AbortForeign {
     /// The file.
     pub inode: InodeId,
 }
 
-/// Ends a reference of another shard, whose snapshot is being collected. The file expires with its
-/// last reference. Succeeds without effect if the reference was dropped.
+/// Ends a reference of another shard, whose old version is being collected. The file expires with
+/// its last reference. Succeeds without effect if the reference was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DropReference {
     /// The file or symlink.
@@ -47,7 +47,7 @@ pub struct DropReference {
     pub reference: ReferenceId,
 }
 
-/// Removes a detached directory without dentries and snapshots. Succeeds without effect if it no
+/// Removes a detached directory without dentries and old versions. Succeeds without effect if it no
 /// longer exists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveDirectory {

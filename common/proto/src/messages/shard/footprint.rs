@@ -5,7 +5,7 @@
 //! does not compile until it joins a pattern, or gets an arm in each of these matches.
 
 use super::{PublishTarget, ShardChange as C};
-use crate::audit::ShardRepair;
+use crate::fsck::ShardFix;
 use crate::{InodeId, Name};
 
 /// The pattern of the changes that alter only transient files, which other clients cannot see.
@@ -22,7 +22,7 @@ macro_rules! transient_write {
             | $crate::shard::ShardChange::ReplaceBlocks(_)
             | $crate::shard::ShardChange::CertifyExtent(_)
             | $crate::shard::ShardChange::KeepAlive(_)
-            | $crate::shard::ShardChange::Scrap(_)
+            | $crate::shard::ShardChange::Abort(_)
     };
 }
 
@@ -31,12 +31,12 @@ macro_rules! transient_write {
 macro_rules! housekeeping {
     () => {
         $crate::shard::ShardChange::DestroyTransient(_)
-            | $crate::shard::ShardChange::ScrapForeign(_)
+            | $crate::shard::ShardChange::AbortForeign(_)
             | $crate::shard::ShardChange::DropReference(_)
             | $crate::shard::ShardChange::GarbageErased(_)
             | $crate::shard::ShardChange::AdvanceTime(_)
-            | $crate::shard::ShardChange::BeginHeal(_)
-            | $crate::shard::ShardChange::FinishHeal(_)
+            | $crate::shard::ShardChange::BeginRepair(_)
+            | $crate::shard::ShardChange::FinishRepair(_)
             | $crate::shard::ShardChange::MarkBlocks(_)
             | $crate::shard::ShardChange::AssignToHdd(_)
             | $crate::shard::ShardChange::DiscardUnnamed(_)
@@ -50,7 +50,7 @@ macro_rules! housekeeping {
     };
 }
 
-/// The pattern of the changes by servers that a shard neither audits nor checks against quotas and
+/// The pattern of the changes by servers that a shard neither checks nor checks against quotas and
 /// retention locks. The CDC does that for a transaction as a whole.
 #[macro_export]
 macro_rules! server_change {
@@ -58,7 +58,7 @@ macro_rules! server_change {
         $crate::housekeeping!()
             | $crate::shard::ShardChange::CreateDirectory(_)
             | $crate::shard::ShardChange::AbandonDirectory(_)
-            | $crate::shard::ShardChange::LinkDirectory(_)
+            | $crate::shard::ShardChange::AttachDirectory(_)
             | $crate::shard::ShardChange::LockDentry(_)
             | $crate::shard::ShardChange::ReleaseDentry(_)
             | $crate::shard::ShardChange::DetachDirectory(_)
@@ -70,7 +70,7 @@ macro_rules! server_change {
             | $crate::shard::ShardChange::RemoveDirectory(_)
             | $crate::shard::ShardChange::ConvertExtent(_)
             | $crate::shard::ShardChange::RelinkExtent(_)
-            | $crate::shard::ShardChange::Repair(_)
+            | $crate::shard::ShardChange::Fix(_)
     };
 }
 
@@ -137,9 +137,9 @@ impl C {
             C::MarkDeleted(c) => edits_name(c.dir, &c.name),
             C::DiscardVersion(c) => edits_name(c.dir, &c.name),
             C::LockDentry(c) => edits_name(c.dir, &c.name),
-            C::LinkDirectory(c) => edits_name(c.parent, &c.name),
+            C::AttachDirectory(c) => edits_name(c.parent, &c.name),
             C::Rename(c) => (One(c.dir), None, Entries(c.dir, [&c.source, &c.target])),
-            C::AddName(c) => (
+            C::HardLink(c) => (
                 One(c.dir),
                 Some(c.file),
                 Entries(c.dir, [&c.source, &c.name]),
@@ -179,12 +179,12 @@ impl C {
             C::AddReference(c) => alters_file(c.file),
             C::ConvertExtent(c) => alters_file(c.file),
             C::RelinkExtent(c) => alters_file(c.file),
-            C::Repair(fix) => match fix {
-                ShardRepair::File { file } | ShardRepair::Owners { file, .. } => alters_file(*file),
-                ShardRepair::ServiceIndex { .. } | ShardRepair::DeadlineIndex { .. } => nothing,
+            C::Fix(fix) => match fix {
+                ShardFix::File { file } | ShardFix::Owners { file, .. } => alters_file(*file),
+                ShardFix::ServiceIndex { .. } | ShardFix::DeadlineIndex { .. } => nothing,
                 _other => (Touched::Any, None, Nothing),
             },
-            C::BeginCollect(_) | C::CollectSnapshot(_) => nothing,
+            C::BeginCollect(_) | C::CollectVersion(_) => nothing,
             transient_write!() | housekeeping!() => nothing,
         };
         ChangeFootprint {

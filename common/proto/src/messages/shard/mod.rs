@@ -6,7 +6,6 @@ mod collect;
 mod commit;
 mod draft;
 mod footprint;
-mod heal;
 mod lease;
 mod loan;
 mod lock;
@@ -14,6 +13,7 @@ mod names;
 mod place;
 mod query;
 mod relink;
+mod repair;
 mod reply;
 mod sorted;
 mod totals;
@@ -28,30 +28,30 @@ use crate::{RequestId, ShardId};
 pub use attributes::{ClearPolicy, RemoveXattr, SetAttributes, SetPolicy, SetXattr};
 pub use change::{ChangeRequest, ShardChange};
 pub use collect::{
-    AdvanceTime, BeginCollect, CollectSnapshot, DestroyTransient, DropReference, ErasedBlock,
-    GarbageErased, RemoveDirectory, ScrapForeign,
+    AbortForeign, AdvanceTime, BeginCollect, CollectVersion, DestroyTransient, DropReference,
+    ErasedBlock, GarbageErased, RemoveDirectory,
 };
 pub use commit::{CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, NewContent};
 pub use draft::{DraftFate, DraftTerms, EndDraft, RecallId, RecallRequest, RenewDraft, SaveDraft};
 pub use footprint::{ChangeFootprint, ChangeInput, Touched};
-pub use heal::{
-    AssignToHdd, BeginHeal, ConvertExtent, FileOwners, FileStage, FinishHeal, HealTarget,
-    MarkBlocks,
-};
 pub use lease::{
     AllowLongLeases, Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName, LeasedNames,
 };
 pub use loan::{AppliedBatch, FinishedFile, LentChange, LoanBatch, LoanStage};
 pub use lock::{LockKind, LockRange, LockSpace, SetLocks};
 pub use names::{
-    AddName, CreateSymlink, RenameDentry, Replace, SnapshotKey, UndeleteFile, UnlinkFile,
+    CreateSymlink, HardLink, RenameDentry, Replace, UndeleteFile, UnlinkFile, VersionKey,
 };
 pub use place::{FilePlace, HeldInode, InodeHolder};
 pub use query::{DirectoryCursor, ShardQuery};
 pub use relink::{DiscardUnnamed, FoundContent, RelinkExtent};
+pub use repair::{
+    AssignToHdd, BeginRepair, ConvertExtent, FileOwners, FileStage, FinishRepair, MarkBlocks,
+    RepairTarget,
+};
 pub use reply::{
     ChangeCounts, Dentry, DirectoryInfo, GarbageBlock, JobProgress, ListEntry, LockedDentry,
-    NewDentry, NewTransient, PlacedBlock, ShardReply, SharedExtents, Snapshot, StartedFile,
+    NewDentry, NewTransient, OldVersion, PlacedBlock, ShardReply, SharedExtents, StartedFile,
     TransientInfo, Usage,
 };
 pub use sorted::{NameScope, SortedEntry, SortedListing, SortedPage};
@@ -59,15 +59,15 @@ pub use totals::{
     ReferenceReport, ReportReferences, ReportTrees, SettleReferences, SettleTrees, WatchFiles,
 };
 pub use transaction::{
-    AbandonDirectory, AbandonedStep, AddReference, CreateDirectory, DetachDirectory,
-    DirectoryOutcome, LinkDirectory, LockDentry, LockPurpose, LockVersion, ReleaseAction,
+    AbandonDirectory, AbandonedStep, AddReference, AttachDirectory, CreateDirectory,
+    DetachDirectory, DirectoryOutcome, LockDentry, LockPurpose, LockVersion, ReleaseAction,
     ReleaseDentry, RestoreDentry, ReviveDirectory, SettleAbandoned, SettleDirectory,
 };
-pub use versioning::{DiscardVersion, MarkDeleted, MarkerKind, SnapshotKind};
+pub use versioning::{DiscardVersion, MarkDeleted, MarkerKind, VersionKind};
 pub use write::{
-    AddExtent, AddHole, AddInline, CertifyExtent, CreateFile, CreateTransient, CreateWithExtent,
-    ExtentProofs, GrantedExtent, KeepAlive, LastContent, NewExtent, Publish, PublishTarget,
-    ReplaceBlocks, ReserveFiles, ReserveName, ScrapTransient, ShareExtents,
+    AbortTransient, AddExtent, AddHole, AddInline, CertifyExtent, CreateFile, CreateTransient,
+    CreateWithExtent, ExtentProofs, GrantedExtent, KeepAlive, LastContent, NewExtent, Publish,
+    PublishTarget, ReplaceBlocks, ReserveFiles, ReserveName, ShareExtents,
 };
 
 /// A request and the shard it is for.

@@ -9,7 +9,8 @@ use crate::{InodeId, Name, NameHash, NewAttributes, Time};
 pub enum Replace {
     /// Refuse with `Exists`.
     Never,
-    /// A file or symlink in the way becomes a snapshot; a directory is refused with `IsDirectory`.
+    /// A file or symlink in the way becomes an old version; a directory is refused with
+    /// `IsDirectory`.
     Files,
     /// The two names swap their inodes (renames only).
     Exchange,
@@ -17,7 +18,7 @@ pub enum Replace {
 
 /// Names one old version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct SnapshotKey {
+pub struct VersionKey {
     /// The hash of the name, which is the primary sort key.
     pub hash: NameHash,
     /// The name it had.
@@ -40,7 +41,7 @@ pub struct CreateSymlink {
     pub attributes: NewAttributes,
 }
 
-/// Deletes a file or symlink: its dentry becomes a snapshot.
+/// Deletes a file or symlink: its dentry becomes an old version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnlinkFile {
     /// The directory.
@@ -53,7 +54,7 @@ pub struct UnlinkFile {
 
 /// Gives a file or symlink another name in the directory that has its first one (a hard link).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AddName {
+pub struct HardLink {
     /// The directory, on the shard of the file.
     pub dir: InodeId,
     /// A name that the file has.
@@ -80,15 +81,15 @@ pub struct RenameDentry {
     pub replace: Replace,
 }
 
-/// Brings an old version of a file or symlink back: its owned snapshot becomes a current dentry.
+/// Brings an old version of a file or symlink back: its owned version becomes a current dentry.
 /// Directories need the CDC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UndeleteFile {
     /// The directory.
     pub dir: InodeId,
-    /// Which snapshot.
-    pub key: SnapshotKey,
-    /// The inode that the snapshot must refer to.
+    /// Which old version.
+    pub key: VersionKey,
+    /// The inode that the old version must refer to.
     pub inode: InodeId,
     /// The name it gets, in the same directory.
     pub name: Name,

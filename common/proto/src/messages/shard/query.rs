@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::SnapshotKey;
-use crate::audit::{AuditCursor, TreeCursor};
+use super::VersionKey;
+use crate::fsck::{FsckCursor, TreeCursor};
 use crate::{BlockId, BlockServiceId, Cookie, InodeId, Name, NameHash, Time, XattrName};
 
 /// Position in a directory listing: the next entry is the first one after it.
@@ -54,7 +54,7 @@ pub enum ShardQuery {
         limit: u32,
         /// To read a transient file.
         cookie: Option<Cookie>,
-        /// The version to read; `None` for the current one. Refused with `NoSnapshot` if the file
+        /// The version to read; `None` for the current one. Refused with `NoVersion` if the file
         /// has another one by now, and this one is gone.
         version: Option<InodeId>,
     },
@@ -63,12 +63,12 @@ pub enum ShardQuery {
         /// The directory.
         dir: InodeId,
     },
-    /// Old versions in a directory, in order of (hash, name, time of removal). → `Snapshots`
-    Snapshots {
+    /// Old versions in a directory, in order of (hash, name, time of removal). → `Versions`
+    Versions {
         /// The directory.
         dir: InodeId,
         /// The last entry of the previous page.
-        after: Option<SnapshotKey>,
+        after: Option<VersionKey>,
         /// The maximum number of entries.
         limit: u32,
     },
@@ -131,11 +131,11 @@ pub enum ShardQuery {
         /// The inode.
         inode: InodeId,
     },
-    /// Checks a part of the shard. → `Audit`
-    Audit {
+    /// Checks a part of the shard. → `Fsck`
+    Fsck {
         /// Where to resume; `None` for the beginning.
-        after: Option<AuditCursor>,
-        /// Number of records to check, roughly. At most `AUDIT_RECORDS_MAX`.
+        after: Option<FsckCursor>,
+        /// Number of records to check, roughly. At most `FSCK_RECORDS_MAX`.
         limit: u32,
     },
     /// The totals below a directory. They lag a few seconds per level of directories. → `Tree`
@@ -144,8 +144,8 @@ pub enum ShardQuery {
         dir: InodeId,
     },
     /// The totals that directories of the shard store for their children, and those to be reported.
-    /// → `TreeAudit`
-    AuditTrees {
+    /// → `TreeFsck`
+    FsckTrees {
         /// Where to resume; `None` for the beginning.
         after: Option<TreeCursor>,
         /// Most directories and most children, at most `LIST_ENTRIES_MAX`.
@@ -167,14 +167,14 @@ pub enum ShardQuery {
     },
     /// A page of a directory in the order of names. → `Sorted`
     ListSorted(super::SortedListing),
-    /// Like `VisitDirectories`, only those with snapshots. The others cost nothing. → `Inodes`
-    VisitSnapshotDirectories {
+    /// Like `VisitDirectories`, only those with old versions. The others cost nothing. → `Inodes`
+    VisitVersionDirectories {
         /// The last entry of the previous page.
         after: Option<InodeId>,
         /// The maximum number of entries.
         limit: u32,
-        /// An earlier [`ChangeCounts::snapshots`](super::ChangeCounts::snapshots). The shard lists
-        /// only the directories whose snapshots have changed since, if it still knows them all.
+        /// An earlier [`ChangeCounts::versions`](super::ChangeCounts::versions). The shard lists
+        /// only the directories whose old versions have changed since, if it still knows them all.
         since: Option<u64>,
     },
 }

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AppliedBatch, CommittedFile, FileOwners, Lease, LockRange, RecallId, SnapshotKey, SnapshotKind,
-    SortedPage,
+    AppliedBatch, CommittedFile, FileOwners, Lease, LockRange, RecallId, SortedPage, VersionKey,
+    VersionKind,
 };
-use crate::audit::{AuditPage, TreeAuditPage};
+use crate::fsck::{FsckPage, TreeFsckPage};
 use crate::tree::{TreeReport, TreeTotals};
 use crate::{
     Attributes, BlockFacts, ContentStamp, Cookie, Extent, FileTime, InodeId, MacTag, Name,
@@ -43,9 +43,9 @@ pub enum ShardReply {
     /// The parent, policies and state of a directory.
     Directory(DirectoryInfo),
     /// Old versions.
-    Snapshots {
+    Versions {
         /// In order.
-        snapshots: Vec<Snapshot>,
+        versions: Vec<OldVersion>,
         /// Whether there may be more.
         more: bool,
     },
@@ -82,7 +82,7 @@ pub enum ShardReply {
     /// Blocks were allocated.
     Placed(Vec<PlacedBlock>),
     /// A dentry was made.
-    Linked(NewDentry),
+    Published(NewDentry),
     /// Part of a longer job was done.
     Progress(JobProgress),
     /// A dentry is locked.
@@ -104,13 +104,13 @@ pub enum ShardReply {
     /// Extended attributes.
     Xattrs(Vec<Xattr>),
     /// A part of the shard was checked.
-    Audit(AuditPage),
+    Fsck(FsckPage),
     /// The totals of the tree below a directory.
     Tree(TreeTotals),
     /// For each report, whether the directory has such a child.
     TreesTaken(Vec<bool>),
     /// A part of the sums of directory trees.
-    TreeAudit(TreeAuditPage),
+    TreeFsck(TreeFsckPage),
     /// Extents were appended that another file has, too.
     Shared(SharedExtents),
     /// A lease of a directory; `None` while others change it.
@@ -135,13 +135,13 @@ variants! {
     ShardReply, UnexpectedReply = UnexpectedReply;
     Done
     Attributes(Attributes)
-    Audit(AuditPage)
+    Fsck(FsckPage)
     Committed(CommittedFile)
     Dentry(Dentry)
     DentryLocked(LockedDentry)
     Directory(DirectoryInfo)
     Lent(AppliedBatch)
-    Linked(NewDentry)
+    Published(NewDentry)
     LockConflict(Option<LockRange>)
     Owners(FileOwners)
     Placed(Vec<PlacedBlock>)
@@ -152,7 +152,7 @@ variants! {
     Started(StartedFile)
     Transient(NewTransient)
     Tree(TreeTotals)
-    TreeAudit(TreeAuditPage)
+    TreeFsck(TreeFsckPage)
     TreesTaken(Vec<bool>)
     Usage(Usage)
     Watched(Vec<TreeReport>)
@@ -240,33 +240,33 @@ pub struct DirectoryInfo {
     pub parent: InodeId,
     /// Policies set on the directory itself.
     pub policies: Vec<Policy>,
-    /// Whether it was removed and is now only a snapshot.
+    /// Whether it was removed and is now only an old version.
     pub removed: bool,
-    /// Number of snapshot dentries in it.
-    pub snapshots: u64,
+    /// Number of old versions in it.
+    pub versions: u64,
     /// Whether the directory itself has a retention lock, as far as the server has heard.
     pub has_retention_lock: bool,
 }
 
 /// An old version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Snapshot {
+pub struct OldVersion {
     /// Its name.
-    pub key: SnapshotKey,
+    pub key: VersionKey,
     /// The date at which it was removed or replaced.
     pub removed: Time,
     /// The steady time of the shard at that moment. Its age counts from here.
     pub removed_steady: Time,
     /// The inode that it refers to. No inode has the number of a delete marker.
     pub inode: InodeId,
-    /// Whether collecting this snapshot also deletes the inode.
+    /// Whether collecting this old version also deletes the inode.
     pub owned: bool,
     /// Whether it is being collected.
     pub collecting: bool,
     /// The reference that it holds to a file of another shard with names in several directories.
     pub reference: Option<ReferenceId>,
     /// Whether it is a version, a discarded version or a delete marker.
-    pub kind: SnapshotKind,
+    pub kind: VersionKind,
 }
 
 /// A file being written.
@@ -312,7 +312,7 @@ pub struct PlacedBlock {
 /// Counters of a shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// Published files and symlinks, snapshots included.
+    /// Published files and symlinks, old versions included.
     pub files: u64,
     /// Directories.
     pub directories: u64,
@@ -337,10 +337,10 @@ pub struct Usage {
 /// Numbers of changes since the shard began. The collector looks only at what has changed (ADR 90).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeCounts {
-    /// Snapshots that were added, marked or removed.
-    pub snapshots: u64,
-    /// Snapshot policies that were set or cleared.
-    pub snapshot_policies: u64,
+    /// Old versions that were added, marked or removed.
+    pub versions: u64,
+    /// Retention policies that were set or cleared.
+    pub retention_policies: u64,
     /// Age policies that were set or cleared.
     pub age_policies: u64,
     /// Directories that got another parent, and may inherit other policies.
@@ -352,8 +352,10 @@ impl ChangeCounts {
     #[must_use]
     pub const fn plus(self, other: Self) -> Self {
         Self {
-            snapshots: self.snapshots.wrapping_add(other.snapshots),
-            snapshot_policies: self.snapshot_policies.wrapping_add(other.snapshot_policies),
+            versions: self.versions.wrapping_add(other.versions),
+            retention_policies: self
+                .retention_policies
+                .wrapping_add(other.retention_policies),
             age_policies: self.age_policies.wrapping_add(other.age_policies),
             moves: self.moves.wrapping_add(other.moves),
         }

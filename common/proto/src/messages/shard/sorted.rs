@@ -13,7 +13,7 @@ use crate::{Attributes, InodeId, Name, XattrName};
 pub enum NameScope {
     /// The current names.
     Current,
-    /// Also the names that have a snapshot of a file or symlink, owned or not.
+    /// Also the names that have an old version of a file or symlink, owned or not.
     WithOld,
 }
 
@@ -41,7 +41,7 @@ pub struct SortedListing {
 pub struct SortedEntry {
     /// The name.
     pub name: Name,
-    /// The current dentry; `None` if the sort key has only snapshots. A directory has no
+    /// The current dentry; `None` if the sort key has only old versions. A directory has no
     /// attributes here.
     pub dentry: Option<Dentry>,
     /// The value of the extended attribute, if the dentry is not a directory and has one.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Replace, SnapshotKey};
+use super::{Replace, VersionKey};
 use crate::cdc::{EntryName, RemovalCondition};
 use crate::{InodeId, Name, NewAttributes, TransactionId};
 
@@ -19,7 +19,7 @@ pub struct CreateDirectory {
     pub transaction: TransactionId,
 }
 
-/// Undoes `CreateDirectory` before anything was linked.
+/// Undoes `CreateDirectory` before anything was published.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbandonDirectory {
     /// The directory.
@@ -30,7 +30,7 @@ pub struct AbandonDirectory {
 
 /// Gives a new directory its name in its parent. A repeat succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LinkDirectory {
+pub struct AttachDirectory {
     /// The parent.
     pub parent: InodeId,
     /// The name; must be free.
@@ -97,15 +97,15 @@ pub struct ReleaseDentry {
 pub enum ReleaseAction {
     /// The dentry stays unchanged.
     Keep,
-    /// The name now refers to this inode; the previous inode becomes an owned snapshot.
+    /// The name now refers to this inode; the previous inode becomes an owned version.
     Set {
         /// The inode.
         inode: InodeId,
     },
-    /// The name is removed. It leaves a snapshot that owns nothing, because the inode lives on
+    /// The name is removed. It leaves an old version that owns nothing, because the inode lives on
     /// elsewhere.
     RemoveMoved,
-    /// The name is removed and leaves an owned snapshot.
+    /// The name is removed and leaves an owned version.
     RemoveDeleted,
     /// The free name now refers to a file that has other names. `AddReference` has come first.
     SetLink {
@@ -149,7 +149,7 @@ pub struct SettleDirectory {
 pub enum DirectoryOutcome {
     /// The directory accepts entries again.
     Attached,
-    /// The directory is removed, and remains only as a snapshot.
+    /// The directory is removed, and remains only as an old version.
     Removed,
     /// Attached to another parent. Also sent for a moved directory that was never detached.
     Moved {
@@ -168,7 +168,7 @@ pub struct ReviveDirectory {
     pub transaction: TransactionId,
 }
 
-/// Locks a free name for a directory that is being restored, if its owned snapshot exists and is
+/// Locks a free name for a directory that is being restored, if its owned version exists and is
 /// not being collected. A repeat succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockVersion {
@@ -176,15 +176,15 @@ pub struct LockVersion {
     pub dir: InodeId,
     /// The name it gets.
     pub name: Name,
-    /// Its snapshot, in the same directory.
-    pub key: SnapshotKey,
-    /// The directory that the snapshot must refer to.
+    /// Its old version, in the same directory.
+    pub key: VersionKey,
+    /// The directory that the old version must refer to.
     pub inode: InodeId,
     /// The transaction.
     pub transaction: TransactionId,
 }
 
-/// Gives the locked name to the restored directory, and removes its snapshot. Succeeds without
+/// Gives the locked name to the restored directory, and removes its old version. Succeeds without
 /// effect if the lock was released.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreDentry {
@@ -192,8 +192,8 @@ pub struct RestoreDentry {
     pub dir: InodeId,
     /// The name.
     pub name: Name,
-    /// Its snapshot.
-    pub key: SnapshotKey,
+    /// Its old version.
+    pub key: VersionKey,
     /// The directory.
     pub inode: InodeId,
     /// The transaction.
@@ -229,8 +229,8 @@ pub enum AbandonedStep {
     /// Checks that the draft waits for this place. Refused with `NotFound` or `NotTransient` if it
     /// has ended, and with `Changed` if it has another place or an unexpired deadline.
     Check,
-    /// Turns it into a file that a snapshot of the place owns. The transaction has locked the name
-    /// since before `Check`, so no other transaction can have done so.
+    /// Turns it into a file that an old version of the place owns. The transaction has locked the
+    /// name since before `Check`, so no other transaction can have done so.
     Adopt,
     /// Gives it up, because the directory is gone.
     Expire,

@@ -1,12 +1,12 @@
-//! Delete markers and discarded versions: what the versioning of S3 needs of snapshots.
+//! Delete markers and discarded versions: what the versioning of S3 needs of old versions.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{InodeId, Name, Time};
 
-/// What a snapshot is to the list of versions of its name.
+/// What an old version is to the list of versions of its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum SnapshotKind {
+pub enum VersionKind {
     /// The inode that had the name until it was removed, replaced or moved.
     Version,
     /// A version after [`DiscardVersion`]. The hold of a versioned bucket no longer keeps it.
@@ -17,7 +17,7 @@ pub enum SnapshotKind {
     NullMarker,
 }
 
-impl SnapshotKind {
+impl VersionKind {
     /// Returns true for both kinds of delete markers.
     pub const fn is_marker(self) -> bool {
         match self {
@@ -36,7 +36,7 @@ pub enum MarkerKind {
     Null,
 }
 
-impl From<MarkerKind> for SnapshotKind {
+impl From<MarkerKind> for VersionKind {
     fn from(kind: MarkerKind) -> Self {
         match kind {
             MarkerKind::Numbered => Self::Marker,
@@ -45,7 +45,7 @@ impl From<MarkerKind> for SnapshotKind {
     }
 }
 
-/// Deletes the file of a name, if there is one, and adds a delete marker as the newest snapshot of
+/// Deletes the file of a name, if there is one, and adds a delete marker as the newest version of
 /// the name. A directory, a symlink or a reservation keeps the name. The reply has the number and
 /// the time of the marker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,23 +62,23 @@ pub struct MarkDeleted {
 
 /// Takes the current file, an old version or a delete marker off the list of versions of a name.
 ///
-/// A marker is removed. A file becomes a snapshot of the kind [`SnapshotKind::Discarded`]. If the
-/// entry was the newest listed one, the next one is a version, and the name is free, the shard
+/// A marker is removed. A file becomes an old version of the kind [`VersionKind::Discarded`]. If
+/// the entry was the newest listed one, the next one is a version, and the name is free, the shard
 /// restores that version.
 ///
 /// The list has the current file, the markers, and the restorable files of the kind
-/// [`SnapshotKind::Version`] that once had the name.
+/// [`VersionKind::Version`] that once had the name.
 ///
-/// Refused with `Invalid(List)` if the shard would have to read more than 65,536 snapshots of the
-/// name. It reads the newest ones first.
+/// Refused with `Invalid(List)` if the shard would have to read more than 65,536 old versions of
+/// the name. It reads the newest ones first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiscardVersion {
     /// The directory.
     pub dir: InodeId,
     /// The name.
     pub name: Name,
-    /// The file, or the number of the marker. Refused with `NoSnapshot` if the name has neither.
+    /// The file, or the number of the marker. Refused with `NoVersion` if the name has neither.
     pub inode: InodeId,
-    /// Snapshots that were removed at this time or earlier are not listed.
+    /// Old versions that were removed at this time or earlier are not listed.
     pub since: Time,
 }

@@ -202,7 +202,7 @@ pub struct KeepAlive {
 
 /// Aborts a transient file: it expires at once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ScrapTransient {
+pub struct AbortTransient {
     /// The file.
     pub file: InodeId,
     /// Its cookie.
@@ -235,11 +235,11 @@ pub enum PublishTarget {
         dir: InodeId,
         /// The name.
         name: Name,
-        /// What to do if the name is taken. What is replaced becomes a snapshot.
+        /// What to do if the name is taken. What is replaced becomes an old version.
         replace: Replace,
     },
     /// In place of one particular file: refused with `Changed` unless the name refers to `of`,
-    /// which becomes a snapshot.
+    /// which becomes an old version.
     Version {
         /// A directory of the same shard.
         dir: InodeId,
@@ -268,8 +268,8 @@ pub enum LastContent {
 
 /// An extent that a client has written into granted blocks (ADR 86).
 ///
-/// A grant is a transient file whose only extent is [`NewExtent::for_grant`]. The request moves that
-/// extent into its own file, and removes the grant.
+/// A grant is a transient file whose only extent is [`NewExtent::for_grant`]. The request moves
+/// that extent into its own file, and removes the grant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantedExtent {
     /// The grant, on the same shard.

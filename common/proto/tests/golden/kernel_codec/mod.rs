@@ -29,7 +29,7 @@ const SENT: &[(&str, &str)] = &[
     (
         "ShardChange",
         "AddInline AddHole AddExtent ReplaceBlocks CertifyExtent Publish CreateFile Symlink \
-         KeepAlive Scrap Unlink AddName Rename SetAttributes Reserve ReserveName SetXattr \
+         KeepAlive Abort Unlink HardLink Rename SetAttributes Reserve ReserveName SetXattr \
          RemoveXattr SetLocks Commit SaveDraft RenewDraft EndDraft",
     ),
     ("CdcRequest", "Run"),
@@ -45,7 +45,7 @@ const RECEIVED: &[(&str, &str)] = &[
     ("BlockReply", "Written Pages"),
     (
         "ShardReply",
-        "Done Dentry Attributes Listing Target Extents Directory Placed Linked Reserved Xattr \
+        "Done Dentry Attributes Listing Target Extents Directory Placed Published Reserved Xattr \
          Xattrs Committed LockConflict Recall",
     ),
     ("CdcReply", "Done Made"),

@@ -121,9 +121,9 @@ async fn compare_replicas(node: &Arc<NodeInner>, group: &Group) -> Result<(), &'
                         id,
                         right: right.clone(),
                     };
-                    let link = node.peer_links.read_link(voter);
+                    let channel = node.peer_channels.read_channel(voter);
                     // A replica that misses this message gets it after the next comparison.
-                    let _ = link
+                    let _ = channel
                         .call_peer(group.id(), request.encode(), PROPOSE_TIMEOUT)
                         .await;
                 }
@@ -174,8 +174,8 @@ async fn digest_of(
     }
     while is_awaited() {
         let request = PeerRequest::Digest { id }.encode();
-        let link = node.peer_links.read_link(voter);
-        match link.call_peer(group, request, PROPOSE_TIMEOUT).await {
+        let channel = node.peer_channels.read_channel(voter);
+        match channel.call_peer(group, request, PROPOSE_TIMEOUT).await {
             Ok(PeerResponse::Digest(Some(digest))) => return DigestAnswer::Made(digest),
             Ok(PeerResponse::Digest(None)) => tokio::time::sleep(POLL).await,
             // Do not wait for an unreachable replica; compare the others now.

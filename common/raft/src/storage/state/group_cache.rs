@@ -1,8 +1,8 @@
 //! In-memory data of a group: the write buffer and cached rows.
 //!
 //! **Invariant:** each change of a group's rows holds the group's lock. This covers entries
-//! ([`GroupSlot::add_changes`]), writes of the buffer ([`super::StateDb::write_pending`]), and system
-//! entries and checkpoints ([`super::StateDb::write_around`]).
+//! ([`GroupSlot::add_changes`]), writes of the buffer ([`super::StateDb::write_pending`]), and
+//! system entries and checkpoints ([`super::StateDb::write_around`]).
 
 use std::sync::Arc;
 

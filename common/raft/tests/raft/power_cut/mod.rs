@@ -21,7 +21,7 @@ const GROUPS: u16 = 4;
 /// Clients per group.
 const WORKERS: u16 = 4;
 /// After a power cut, replies never arrive.
-const PATIENCE_MS: u64 = 300;
+const TIMEOUT_MS: u64 = 300;
 
 /// The largest acknowledged sum of each group.
 type Acknowledged = [AtomicU64; GROUPS as usize];
@@ -36,7 +36,7 @@ fn start_work(cluster: &Cluster, known: &Arc<Acknowledged>) -> Vec<JoinHandle<()
 /// Increments a counter until a reply is missing.
 async fn work(group: Group, known: Arc<Acknowledged>) {
     let at = usize::from(group.id().0);
-    while let Ok(reply) = group.propose(command("a", None), within(PATIENCE_MS)).await {
+    while let Ok(reply) = group.propose(command("a", None), within(TIMEOUT_MS)).await {
         known[at].fetch_max(sum(&reply), Ordering::SeqCst);
     }
 }

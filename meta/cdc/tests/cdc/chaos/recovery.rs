@@ -1,11 +1,11 @@
 //! After a recovery, each shard and the coordinator stem from another moment of the same history.
-//! The repairs of `fsck` must make them agree, and must destroy no file.
+//! The fixes of `fsck` must make them agree, and must destroy no file.
 
 use std::collections::BTreeMap;
 
 use eggs_cdc::{CdcAnswer, CdcCommand, CdcMachine};
 use eggs_machine::{MemoryStore, Overlay, StateMachine};
-use eggs_proto::audit::{RepairStep, ShardRepair};
+use eggs_proto::fsck::{FixStep, ShardFix};
 use eggs_proto::shard::{
     DirectoryOutcome, ReleaseAction, ReleaseDentry, ReviveDirectory, SettleDirectory, ShardChange,
 };
@@ -67,18 +67,18 @@ fn set_parent(
     known: Option<InodeId>,
     parent: Option<InodeId>,
 ) -> bool {
-    let answer = world.command(&CdcCommand::RepairParent { dir, known, parent });
-    answer == CdcAnswer::Repaired(Ok(()))
+    let answer = world.command(&CdcCommand::FixParent { dir, known, parent });
+    answer == CdcAnswer::Fixed(Ok(()))
 }
 
 /// Takes a step as `eggs_admin::fsck::fix_finding` does. Returns false if it is refused.
-fn take(world: &mut World, step: RepairStep) -> bool {
+fn take(world: &mut World, step: FixStep) -> bool {
     let (shard, change): (_, ShardChange) = match step {
-        RepairStep::Shard(repair) => (repair.shard(), ShardChange::Repair(repair)),
-        RepairStep::Parent { dir, known, parent } => {
+        FixStep::Shard(fix) => (fix.shard(), ShardChange::Fix(fix)),
+        FixStep::Parent { dir, known, parent } => {
             return set_parent(world, dir, known, parent);
         }
-        RepairStep::Adopt {
+        FixStep::Adopt {
             inode,
             parent,
             known,
@@ -87,22 +87,21 @@ fn take(world: &mut World, step: RepairStep) -> bool {
             drop(world.run(mkdir(entry.clone()))); // it may exist
             let dir = world.lookup(&entry).unwrap();
             if let Some(stored) = parent {
-                let repair = ShardRepair::Parent {
+                let fix = ShardFix::Parent {
                     dir: inode,
                     known: stored,
                     parent: dir,
                 };
-                if !set_parent(world, inode, known, Some(dir))
-                    || !take(world, RepairStep::Shard(repair))
+                if !set_parent(world, inode, known, Some(dir)) || !take(world, FixStep::Shard(fix))
                 {
                     return false;
                 }
             }
             let name = Name::new(inode.to_string()).unwrap();
-            let adopt = ShardRepair::Adopt { dir, name, inode };
-            (dir.shard(), ShardChange::Repair(adopt))
+            let adopt = ShardFix::Adopt { dir, name, inode };
+            (dir.shard(), ShardChange::Fix(adopt))
         }
-        RepairStep::Unlock { name, transaction } => {
+        FixStep::Unlock { name, transaction } => {
             let release = ReleaseDentry {
                 dir: name.dir,
                 name: name.name,
@@ -111,7 +110,7 @@ fn take(world: &mut World, step: RepairStep) -> bool {
             };
             (name.dir.shard(), release.into())
         }
-        RepairStep::Unbar { dir, transaction } => {
+        FixStep::Unbar { dir, transaction } => {
             let settle = SettleDirectory {
                 dir,
                 outcome: DirectoryOutcome::Attached,
@@ -119,7 +118,7 @@ fn take(world: &mut World, step: RepairStep) -> bool {
             };
             (dir.shard(), settle.into())
         }
-        RepairStep::Revive { dir } => {
+        FixStep::Revive { dir } => {
             let transaction = TransactionId(0);
             (dir.shard(), ReviveDirectory { dir, transaction }.into())
         }
@@ -127,26 +126,29 @@ fn take(world: &mut World, step: RepairStep) -> bool {
     world.change(shard, change).is_ok()
 }
 
-/// Returns the number of findings that were repaired.
+/// Returns the number of findings that were fixed.
 fn settle(seed: u64) -> usize {
     let mut world = survivors(seed);
-    let files = world.linked_files();
+    let files = world.published_files();
     world.drain();
-    let mut repaired = 0;
+    let mut fixed = 0;
     for _ in 0..ROUNDS_MAX {
-        let before = repaired;
+        let before = fixed;
         for finding in world.suspects() {
-            let mut steps = finding.repair.into_iter().peekable();
+            let mut steps = finding.fix.into_iter().peekable();
             world.tick(1);
-            repaired += usize::from(steps.peek().is_some() && steps.all(|s| take(&mut world, s)));
+            fixed += usize::from(steps.peek().is_some() && steps.all(|s| take(&mut world, s)));
         }
-        if repaired == before {
+        if fixed == before {
             break;
         }
     }
     world.check_consistent(&NAMES.map(|name| at(InodeId::ROOT, name)));
-    assert!(world.linked_files().is_superset(&files), "a file is gone");
-    repaired
+    assert!(
+        world.published_files().is_superset(&files),
+        "a file is gone"
+    );
+    fixed
 }
 
 #[test]
@@ -158,11 +160,11 @@ fn fixes_reconcile_groups_restored_from_different_times() {
     let settled: Vec<_> = seeds
         .map(|seed| (seed, std::panic::catch_unwind(|| settle(seed)).ok()))
         .collect();
-    let failed = settled.iter().filter(|(_, repaired)| repaired.is_none());
+    let failed = settled.iter().filter(|(_, fixed)| fixed.is_none());
     let failed: Vec<u64> = failed.map(|(seed, _)| *seed).collect();
     assert!(
         failed.is_empty(),
         "repeat with EGGS_SEED= one of {failed:?}"
     );
-    assert!(settled.iter().any(|(_, repaired)| *repaired > Some(0)));
+    assert!(settled.iter().any(|(_, fixed)| *fixed > Some(0)));
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
-use eggs_proto::shard::{Replace, SnapshotKey};
+use eggs_proto::shard::{Replace, VersionKey};
 use eggs_proto::{InodeId, Refusal};
 
 /// An action of a client or of the collector.
@@ -22,7 +22,7 @@ pub enum Action {
 /// An old version of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
-    pub key: SnapshotKey,
+    pub key: VersionKey,
     pub inode: InodeId,
 }
 
@@ -245,7 +245,7 @@ impl Model {
         let Version { key: old, inode } = version;
         let was = (entry.dir, old.name.as_bytes().to_vec());
         let (gone, here) = (
-            Err(Refusal::NoSnapshot),
+            Err(Refusal::NoVersion),
             self.removed.contains_key(&(*inode, was.clone())),
         );
         if inode.is_directory() {
@@ -291,7 +291,7 @@ impl Model {
     /// Destroys an old version.
     fn collect(&mut self, was: &EntryName, inode: InodeId) -> Outcome {
         if !self.unbury(&(inode, key(was))) {
-            return Err(Refusal::NoSnapshot);
+            return Err(Refusal::NoVersion);
         }
         self.collected.insert(inode);
         Ok(None)

@@ -1,4 +1,4 @@
-//! Changes attributes of an inode, linked or transient.
+//! Changes attributes of an inode, published or transient.
 
 use eggs_proto::shard::SetAttributes;
 use eggs_proto::{Attributes, Refusal};

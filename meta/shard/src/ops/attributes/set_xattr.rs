@@ -1,4 +1,4 @@
-//! Sets an extended attribute of an inode, linked or transient.
+//! Sets an extended attribute of an inode, published or transient.
 //!
 //! **Invariant:** an inode has at most `XATTRS_MAX` extended attributes, with at most
 //! `XATTRS_BYTES_MAX` bytes of names and values. They are removed with the inode.
@@ -56,7 +56,7 @@ fn check_room(
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{RemoveXattr, ScrapTransient, SetXattr, ShardQuery, ShardReply};
+    use eggs_proto::shard::{AbortTransient, RemoveXattr, SetXattr, ShardQuery, ShardReply};
     use eggs_proto::{ShardId, XATTRS_MAX};
 
     use super::*;
@@ -172,7 +172,7 @@ mod tests {
             DONE
         );
         bench
-            .change(ScrapTransient {
+            .change(AbortTransient {
                 file: file.file,
                 cookie: file.cookie,
             })

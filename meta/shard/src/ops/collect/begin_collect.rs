@@ -1,11 +1,11 @@
-//! Marks an owned snapshot as being collected. After that, undelete refuses it. A repeat succeeds.
+//! Marks an owned version as being collected. After that, undelete refuses it. A repeat succeeds.
 
 use eggs_proto::Refusal;
 use eggs_proto::shard::BeginCollect;
 
-use super::collect_snapshot::find_version;
+use super::collect_version::find_version;
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::records::SnapshotRecord;
+use crate::records::VersionRecord;
 use crate::result::OpResult;
 use crate::state::{OpenDirectory, ShardState};
 
@@ -16,15 +16,15 @@ impl Operation for BeginCollect {
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
         let mut dir = OpenDirectory::open(state, self.dir)?;
-        let snapshot = find_version(state, dir.id, &self.key, self.inode)?;
-        if !snapshot.owned {
-            return Err(Refusal::NoSnapshot.into());
+        let version = find_version(state, dir.id, &self.key, self.inode)?;
+        if !version.owned {
+            return Err(Refusal::NoVersion.into());
         }
-        let marked = SnapshotRecord {
+        let marked = VersionRecord {
             collecting: true,
-            ..snapshot
+            ..version
         };
-        dir.set_snapshot(state, &self.key, Some(marked))?;
+        dir.set_version(state, &self.key, Some(marked))?;
         dir.close_untouched(state)?;
         Ok(())
     }

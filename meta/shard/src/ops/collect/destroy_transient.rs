@@ -98,7 +98,7 @@ fn destroy_tail(state: &mut ShardState<'_>, id: InodeId, file: &mut FileRecord) 
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{NewTransient, ScrapTransient};
+    use eggs_proto::shard::{AbortTransient, NewTransient};
 
     use super::*;
     use crate::testing::{Bench, EXTENT_SIZE, proofs};
@@ -120,7 +120,7 @@ mod tests {
             }
             blocks += placed.len() as u64;
         }
-        bench.change(ScrapTransient { file, cookie }).unwrap();
+        bench.change(AbortTransient { file, cookie }).unwrap();
         assert_eq!(bench.destroy(file), Ok(3));
         let usage = bench.usage();
         assert_eq!(usage.garbage_blocks, blocks);

@@ -1,5 +1,5 @@
-//! Ends the reference of a snapshot of another shard that is being collected. The file expires with
-//! its last reference. A repeat succeeds.
+//! Ends the reference of an old version of another shard that is being collected. The file expires
+//! with its last reference. A repeat succeeds.
 
 use eggs_proto::Refusal;
 use eggs_proto::shard::DropReference;
@@ -36,7 +36,7 @@ impl Operation for DropReference {
                 };
                 state.leave_references(self.file, file, left, "")
             }
-            FileLifecycle::Linked { .. } | FileLifecycle::Transient(_) => Ok(()),
+            FileLifecycle::Published { .. } | FileLifecycle::Transient(_) => Ok(()),
         }
     }
 }

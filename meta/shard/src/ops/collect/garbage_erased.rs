@@ -56,7 +56,7 @@ impl Operation for GarbageErased {
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{
-        ErasedBlock, GarbageBlock, GarbageErased, NewTransient, ScrapTransient, ShardQuery,
+        AbortTransient, ErasedBlock, GarbageBlock, GarbageErased, NewTransient, ShardQuery,
         ShardReply,
     };
     use eggs_proto::{Refusal, Statement};
@@ -82,7 +82,7 @@ mod tests {
         let mut bench = Bench::new();
         let NewTransient { file, cookie } = bench.create_transient();
         bench.add_extent(NewTransient { file, cookie }, 0).unwrap();
-        bench.change(ScrapTransient { file, cookie }).unwrap();
+        bench.change(AbortTransient { file, cookie }).unwrap();
         bench.destroy(file).unwrap();
         let blocks = bench.garbage();
         for block in &blocks {

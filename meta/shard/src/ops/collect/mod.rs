@@ -3,11 +3,11 @@
 //! An expired old version becomes an expired transient file. Destroying that file moves its blocks
 //! to the garbage, where they stay until a block service proves that it has erased them.
 
+mod abort_foreign;
 mod advance_time;
 mod begin_collect;
-pub(super) mod collect_snapshot;
+pub(super) mod collect_version;
 mod destroy_transient;
 mod drop_reference;
 mod garbage_erased;
 mod remove_directory;
-mod scrap_foreign;

@@ -1,4 +1,4 @@
-//! Destroys a removed directory once it has no dentries and no snapshots. A repeat succeeds.
+//! Destroys a removed directory once it has no dentries and no old versions. A repeat succeeds.
 
 use eggs_proto::Refusal;
 use eggs_proto::shard::RemoveDirectory;
@@ -23,7 +23,7 @@ impl Operation for RemoveDirectory {
             DirectoryStatus::Detaching(_) => return Err(Refusal::Locked.into()),
             DirectoryStatus::Removed(_) => {}
         }
-        if record.entries + record.placeholders + record.reserved + record.snapshots > 0 {
+        if record.entries + record.placeholders + record.reserved + record.versions > 0 {
             return Err(Refusal::NotEmpty.into());
         }
         state.remove_inode(self.dir)?;

@@ -1,17 +1,17 @@
 //! Takes a file or a delete marker off the list of versions of a name, and restores the version
 //! that becomes the newest one. `state/version_list.rs` finds both.
 //!
-//! A discarded file stays an owned snapshot, so that a user can restore it. Its age starts anew.
+//! A discarded file stays an owned version, so that a user can restore it. Its age starts anew.
 
-use eggs_proto::shard::{DiscardVersion, SnapshotKey, SnapshotKind};
+use eggs_proto::shard::{DiscardVersion, VersionKey, VersionKind};
 use eggs_proto::{Refusal, Time};
 
-use super::undelete::restore_snapshot;
+use super::undelete::restore_version;
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::ops::collect::collect_snapshot::find_version;
-use crate::records::SnapshotRecord;
+use crate::ops::collect::collect_version::find_version;
+use crate::records::VersionRecord;
 use crate::result::OpResult;
-use crate::state::{DiscardPlan, DiscardTarget, OpenDirectory, ShardState, SnapshotOwnership};
+use crate::state::{DiscardPlan, DiscardTarget, OpenDirectory, ShardState, VersionOwnership};
 
 impl Operation for DiscardVersion {
     type Decision = ();
@@ -30,14 +30,14 @@ impl Operation for DiscardVersion {
             }
             DiscardTarget::Old((key, record)) => {
                 let left = (!record.kind.is_marker()).then(|| as_discarded(record, state));
-                dir.set_snapshot(state, &key, left)?;
+                dir.set_version(state, &key, left)?;
             }
         }
         if let Some((key, record)) = successor
             && dir.occupant(state, &self.name)?.is_none()
         {
             dir.record.check_attached()?;
-            restore_snapshot(state, &mut dir, &key, record, &self.name)?;
+            restore_version(state, &mut dir, &key, record, &self.name)?;
             changes_name = true;
         }
         if changes_name {
@@ -48,30 +48,30 @@ impl Operation for DiscardVersion {
     }
 }
 
-/// Unlinks the current file, and marks its snapshot as discarded.
+/// Unlinks the current file, and marks its old version as discarded.
 fn discard_current(
     state: &mut ShardState<'_>,
     dir: &mut OpenDirectory,
     request: &DiscardVersion,
     search_end: Time,
 ) -> OpResult<()> {
-    let dentry = dir.get(state, &request.name)?.ok_or(Refusal::NoSnapshot)?;
-    dir.move_to_snapshot(state, &request.name, SnapshotOwnership::Owned)?;
-    let key = SnapshotKey {
+    let dentry = dir.get(state, &request.name)?.ok_or(Refusal::NoVersion)?;
+    dir.move_to_version(state, &request.name, VersionOwnership::Owned)?;
+    let key = VersionKey {
         hash: request.name.hash_in(dir.id),
         name: request.name.clone(),
         created: dentry.created,
     };
-    let record = SnapshotRecord {
+    let record = VersionRecord {
         search_end: Some(search_end),
         ..as_discarded(find_version(state, dir.id, &key, request.inode)?, state)
     };
-    dir.set_snapshot(state, &key, Some(record))
+    dir.set_version(state, &key, Some(record))
 }
 
-const fn as_discarded(record: SnapshotRecord, state: &ShardState<'_>) -> SnapshotRecord {
-    SnapshotRecord {
-        kind: SnapshotKind::Discarded,
+const fn as_discarded(record: VersionRecord, state: &ShardState<'_>) -> VersionRecord {
+    VersionRecord {
+        kind: VersionKind::Discarded,
         removed_steady: state.steady,
         ..record
     }
@@ -80,7 +80,7 @@ const fn as_discarded(record: SnapshotRecord, state: &ShardState<'_>) -> Snapsho
 #[cfg(test)]
 mod tests {
     use eggs_proto::InodeId;
-    use eggs_proto::shard::{BeginCollect, Replace, ShardChange, Snapshot, UndeleteFile};
+    use eggs_proto::shard::{BeginCollect, OldVersion, Replace, ShardChange, UndeleteFile};
 
     use super::*;
     use crate::ops::names::mark_deleted::tests::mark;
@@ -106,8 +106,8 @@ mod tests {
         Ok(bench.lookup(ROOT, "a").ok())
     }
 
-    fn snapshot_of(bench: &Bench, inode: InodeId) -> Snapshot {
-        let mut all = bench.snapshots(ROOT).into_iter();
+    fn version_of(bench: &Bench, inode: InodeId) -> OldVersion {
+        let mut all = bench.versions(ROOT).into_iter();
         all.find(|old| old.inode == inode).unwrap()
     }
 
@@ -123,10 +123,10 @@ mod tests {
         assert_eq!(discard(&mut bench, second), Ok(Some(first)));
         assert_eq!(discard(&mut bench, first), Ok(None));
         for inode in [first, third, markers[0]] {
-            assert_eq!(discard(&mut bench, inode), Err(Refusal::NoSnapshot));
+            assert_eq!(discard(&mut bench, inode), Err(Refusal::NoVersion));
         }
-        let kinds = bench.snapshots(ROOT).into_iter().map(|old| old.kind);
-        assert_eq!(kinds.collect::<Vec<_>>(), [SnapshotKind::Discarded; 3]);
+        let kinds = bench.versions(ROOT).into_iter().map(|old| old.kind);
+        assert_eq!(kinds.collect::<Vec<_>>(), [VersionKind::Discarded; 3]);
     }
 
     #[test]
@@ -134,9 +134,9 @@ mod tests {
         let mut bench = Bench::new();
         let [first, second] = [write(&mut bench), write(&mut bench)];
         let marker = mark(&mut bench, None).unwrap();
-        let before = snapshot_of(&bench, second);
+        let before = version_of(&bench, second);
         assert_eq!(discard(&mut bench, second), Ok(None));
-        let after = snapshot_of(&bench, second);
+        let after = version_of(&bench, second);
         assert!(after.removed_steady > before.removed_steady);
         assert_eq!((after.removed, after.owned), (before.removed, true));
         assert_eq!(discard(&mut bench, marker), Ok(Some(first)));
@@ -155,13 +155,13 @@ mod tests {
     fn discard_restores_no_unlisted_version() {
         let mut bench = Bench::new();
         let [first, second, third] = [(); 3].map(|()| write(&mut bench));
-        let since = snapshot_of(&bench, second).removed;
+        let since = version_of(&bench, second).removed;
         let mut other = bench.clone();
         other.change(request(third, since)).unwrap();
         assert_eq!(other.lookup(ROOT, "a"), Err(Refusal::NotFound));
         let begin = BeginCollect {
             dir: ROOT,
-            key: snapshot_of(&bench, second).key,
+            key: version_of(&bench, second).key,
             inode: second,
         };
         bench.serve(begin).unwrap();
@@ -173,12 +173,12 @@ mod tests {
     fn a_search_skips_the_discarded_versions_in_one_step() {
         let mut bench = Bench::new();
         let files = [(); 5].map(|()| write(&mut bench));
-        let oldest = snapshot_of(&bench, files[0]).key.created;
+        let oldest = version_of(&bench, files[0]).key.created;
         for file in files[1..].iter().rev() {
             discard(&mut bench, *file).unwrap();
         }
         let read = crate::state::StateReader::new(ROOT.shard(), &bench.store);
-        let newest = read.snapshot(ROOT, &snapshot_of(&bench, files[1]).key);
+        let newest = read.version(ROOT, &version_of(&bench, files[1]).key);
         let search_end = newest.unwrap().unwrap().search_end;
         assert_eq!(search_end, Some(oldest.plus_ms(1)));
         assert_eq!(bench.lookup(ROOT, "a"), Ok(files[0]));

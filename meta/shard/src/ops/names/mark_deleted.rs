@@ -1,15 +1,15 @@
-//! Deletes the file of a name and adds a delete marker: a snapshot that owns nothing.
+//! Deletes the file of a name and adds a delete marker: an old version that owns nothing.
 //!
 //! The marker has the time of the removal as both of its times. So it follows the removed file in
 //! the order of creation, and the next change of the name has a later time.
 
-use eggs_proto::shard::{MarkDeleted, NewDentry, SnapshotKey};
+use eggs_proto::shard::{MarkDeleted, NewDentry, VersionKey};
 use eggs_proto::{InodeKind, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::records::SnapshotRecord;
+use crate::records::VersionRecord;
 use crate::result::OpResult;
-use crate::state::{NameOccupant, OpenDirectory, ShardState, SnapshotOwnership};
+use crate::state::{NameOccupant, OpenDirectory, ShardState, VersionOwnership};
 
 impl Operation for MarkDeleted {
     type Decision = ();
@@ -33,20 +33,20 @@ impl Operation for MarkDeleted {
         let created = state.next_name_time(self.dir, &self.name)?;
         let unlinks = current.is_some_and(|inode| inode.kind() == InodeKind::File);
         if unlinks {
-            dir.move_to_snapshot(state, &self.name, SnapshotOwnership::Owned)?;
+            dir.move_to_version(state, &self.name, VersionOwnership::Owned)?;
         }
         let inode = state.fresh_inode(InodeKind::File);
-        let marker = SnapshotRecord {
+        let marker = VersionRecord {
             owned: false,
             kind: self.kind.into(),
             ..state.old_version(inode, created)
         };
-        let key = SnapshotKey {
+        let key = VersionKey {
             hash: self.name.hash_in(self.dir),
             name: self.name,
             created,
         };
-        dir.set_snapshot(state, &key, Some(marker))?;
+        dir.set_version(state, &key, Some(marker))?;
         if unlinks {
             dir.close(state)?;
         } else {
@@ -59,7 +59,7 @@ impl Operation for MarkDeleted {
 #[cfg(test)]
 pub(crate) mod tests {
     use eggs_proto::InodeId;
-    use eggs_proto::shard::{MarkerKind, ShardReply, SnapshotKind};
+    use eggs_proto::shard::{MarkerKind, ShardReply, VersionKind};
 
     use super::*;
     use crate::testing::{Bench, ROOT, name};
@@ -73,7 +73,7 @@ pub(crate) mod tests {
             kind: MarkerKind::Numbered,
         };
         match bench.change(change)? {
-            ShardReply::Linked(NewDentry { inode, .. }) => Ok(inode),
+            ShardReply::Published(NewDentry { inode, .. }) => Ok(inode),
             other => panic!("{other:?}"),
         }
     }
@@ -85,15 +85,15 @@ pub(crate) mod tests {
         let marker = mark(&mut bench, Some(file)).unwrap();
         assert_eq!(bench.lookup(ROOT, "a"), Err(Refusal::NotFound));
         assert_eq!(bench.stat(marker), Err(Refusal::NotFound));
-        let snapshots = bench.snapshots(ROOT);
-        let found = snapshots.iter().map(|old| (old.inode, old.kind, old.owned));
+        let versions = bench.versions(ROOT);
+        let found = versions.iter().map(|old| (old.inode, old.kind, old.owned));
         let expected = [
-            (file, SnapshotKind::Version, true),
-            (marker, SnapshotKind::Marker, false),
+            (file, VersionKind::Version, true),
+            (marker, VersionKind::Marker, false),
         ];
         assert_eq!(found.collect::<Vec<_>>(), expected);
-        assert_eq!(snapshots[1].key.created, snapshots[1].removed);
-        assert_eq!(snapshots[1].removed, snapshots[0].removed);
+        assert_eq!(versions[1].key.created, versions[1].removed);
+        assert_eq!(versions[1].removed, versions[0].removed);
         assert_ne!(bench.create_file("a"), marker);
     }
 
@@ -107,7 +107,7 @@ pub(crate) mod tests {
         assert_eq!(mark(&mut bench, Some(other)), Err(Refusal::Changed));
         mark(&mut bench, None).unwrap();
         assert_eq!(bench.lookup(ROOT, "a"), Ok(dir));
-        assert_eq!(bench.snapshots(ROOT).len(), 2);
+        assert_eq!(bench.versions(ROOT).len(), 2);
     }
 
     #[test]
@@ -119,8 +119,8 @@ pub(crate) mod tests {
         written.push(mark(&mut bench, None).unwrap());
         written.push(bench.create_file("a"));
         written.push(mark(&mut bench, None).unwrap());
-        let snapshots = bench.snapshots(ROOT);
-        assert!(snapshots.iter().map(|old| old.inode).eq(written));
-        assert!(snapshots.iter().map(|old| old.removed).is_sorted());
+        let versions = bench.versions(ROOT);
+        assert!(versions.iter().map(|old| old.inode).eq(written));
+        assert!(versions.iter().map(|old| old.removed).is_sorted());
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! One shard decides these changes alone. A file that loses its name becomes an old version.
 
-mod add_name;
 mod discard_version;
+mod hard_link;
 pub(super) mod mark_deleted;
 mod rename;
 mod symlink;

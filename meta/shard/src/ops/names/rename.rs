@@ -1,12 +1,12 @@
-//! Renames within one directory. The source leaves a snapshot that owns nothing. A replaced file
-//! becomes an owned snapshot.
+//! Renames within one directory. The source leaves an old version that owns nothing. A replaced
+//! file becomes an owned version.
 
 use eggs_proto::shard::{RenameDentry, Replace};
 use eggs_proto::{InodeId, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
-use crate::state::{NameOccupant, OpenDirectory, ShardState, SnapshotOwnership};
+use crate::state::{NameOccupant, OpenDirectory, ShardState, VersionOwnership};
 
 impl Operation for RenameDentry {
     type Decision = ();
@@ -30,8 +30,8 @@ impl Operation for RenameDentry {
             }
             (Replace::Exchange, Some(NameOccupant::Inode(_))) => {
                 let (target, _) = dir.get_unlocked(state, &self.target)?;
-                dir.move_to_snapshot(state, &self.source, SnapshotOwnership::Elsewhere)?;
-                dir.move_to_snapshot(state, &self.target, SnapshotOwnership::Elsewhere)?;
+                dir.move_to_version(state, &self.source, VersionOwnership::Elsewhere)?;
+                dir.move_to_version(state, &self.target, VersionOwnership::Elsewhere)?;
                 dir.enter_target(state, &self.source, target.target)?;
             }
             (Replace::Never, Some(_)) => return Err(Refusal::Exists.into()),
@@ -40,11 +40,11 @@ impl Operation for RenameDentry {
             }
             (Replace::Files, Some(NameOccupant::Inode(other))) => {
                 check_kinds(inode, other)?;
-                dir.move_to_snapshot(state, &self.source, SnapshotOwnership::Elsewhere)?;
-                dir.move_to_snapshot(state, &self.target, SnapshotOwnership::Owned)?;
+                dir.move_to_version(state, &self.source, VersionOwnership::Elsewhere)?;
+                dir.move_to_version(state, &self.target, VersionOwnership::Owned)?;
             }
             (Replace::Never, None) | (Replace::Files, None | Some(NameOccupant::Writer)) => {
-                dir.move_to_snapshot(state, &self.source, SnapshotOwnership::Elsewhere)?;
+                dir.move_to_version(state, &self.source, VersionOwnership::Elsewhere)?;
             }
         }
         dir.enter_target(state, &self.target, source.target)?;
@@ -88,11 +88,11 @@ mod tests {
         assert_eq!(bench.lookup(ROOT, "c"), Ok(a));
         assert_eq!(rename(&mut bench, "c", "b", Replace::Files), done);
         assert_eq!(bench.names(ROOT), Ok(vec!["b".to_string()]));
-        let mut owned: Vec<_> = bench.snapshots(ROOT);
-        owned.retain(|snapshot| snapshot.owned);
+        let mut owned: Vec<_> = bench.versions(ROOT);
+        owned.retain(|version| version.owned);
         assert_eq!(owned.len(), 1);
         assert_eq!(owned[0].inode, b);
-        assert_eq!(bench.snapshots(ROOT).len(), 3);
+        assert_eq!(bench.versions(ROOT).len(), 3);
     }
 
     #[test]
@@ -130,7 +130,7 @@ mod tests {
         assert_eq!(rename(&mut bench, "f", "d", Replace::Exchange), done);
         assert_eq!(bench.lookup(ROOT, "d"), Ok(file));
         assert_eq!(bench.lookup(ROOT, "f"), Ok(dir));
-        assert!(bench.snapshots(ROOT).iter().all(|snapshot| !snapshot.owned));
+        assert!(bench.versions(ROOT).iter().all(|version| !version.owned));
         assert_eq!(bench.stat(ROOT).unwrap().size, 2);
     }
 }

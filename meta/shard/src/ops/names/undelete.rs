@@ -1,23 +1,24 @@
-//! Restores an old version of a file or symlink: its owned snapshot becomes a current dentry.
+//! Restores an old version of a file or symlink: its owned version becomes a current dentry.
 //!
 //! **Invariant:** the collector never destroys a restored file. The order of the two decides which
 //! one is refused:
 //!
-//! - For a file of this shard, `CollectSnapshot` removes the snapshot and marks the file in one
+//! - For a file of this shard, `CollectVersion` removes the old version and marks the file in one
 //!   step.
-//! - For a file of another shard, `BeginCollect` marks the snapshot first. The mark is never
+//! - For a file of another shard, `BeginCollect` marks the old version first. The mark is never
 //!   removed.
 //!
-//! A late request finds no snapshot, because a name that is used again has another creation time.
+//! A late request finds no old version, because a name that is used again has another creation
+//! time.
 //!
-//! The number of owners stays the same: first the snapshot owns the file, then the dentry.
+//! The number of owners stays the same: first the old version owns the file, then the dentry.
 
-use eggs_proto::shard::{NewDentry, SnapshotKey, UndeleteFile};
+use eggs_proto::shard::{NewDentry, UndeleteFile, VersionKey};
 use eggs_proto::{InodeId, Name, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::ops::collect::collect_snapshot::find_version;
-use crate::records::SnapshotRecord;
+use crate::ops::collect::collect_version::find_version;
+use crate::records::VersionRecord;
 use crate::result::OpResult;
 use crate::state::{OpenDirectory, ShardState};
 
@@ -28,12 +29,12 @@ impl Operation for UndeleteFile {
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<NewDentry> {
         let mut dir = OpenDirectory::open_attached(state, self.dir)?;
-        let snapshot = check_restorable(state, self.dir, &self.key, self.inode)?;
+        let version = check_restorable(state, self.dir, &self.key, self.inode)?;
         if self.inode.is_directory() {
             return Err(Refusal::NeedsCoordinator.into());
         }
         dir.replace_existing(state, &self.name, self.replace)?;
-        restore_snapshot(state, &mut dir, &self.key, snapshot, &self.name)?;
+        restore_version(state, &mut dir, &self.key, version, &self.name)?;
         dir.close(state)?;
         Ok(NewDentry {
             inode: self.inode,
@@ -42,77 +43,77 @@ impl Operation for UndeleteFile {
     }
 }
 
-/// Turns a restorable snapshot into the dentry of a free name.
-pub(crate) fn restore_snapshot(
+/// Turns a restorable old version into the dentry of a free name.
+pub(crate) fn restore_version(
     state: &mut ShardState<'_>,
     dir: &mut OpenDirectory,
-    key: &SnapshotKey,
-    snapshot: SnapshotRecord,
+    key: &VersionKey,
+    version: VersionRecord,
     name: &Name,
 ) -> OpResult<()> {
-    dir.set_snapshot(state, key, None)?;
-    dir.enter_target(state, name, snapshot.target())?;
-    state.restored_name(snapshot.target())
+    dir.set_version(state, key, None)?;
+    dir.enter_target(state, name, version.target())?;
+    state.restored_name(version.target())
 }
 
-/// Refuses a snapshot that is gone, is being collected, or does not own its inode.
+/// Refuses an old version that is gone, is being collected, or does not own its inode.
 pub(crate) fn check_restorable(
     state: &ShardState<'_>,
     dir: InodeId,
-    key: &SnapshotKey,
+    key: &VersionKey,
     inode: InodeId,
-) -> OpResult<SnapshotRecord> {
-    let snapshot = find_version(state, dir, key, inode)?;
-    if snapshot.owned && !snapshot.collecting {
-        Ok(snapshot)
+) -> OpResult<VersionRecord> {
+    let version = find_version(state, dir, key, inode)?;
+    if version.owned && !version.collecting {
+        Ok(version)
     } else {
-        Err(Refusal::NoSnapshot.into())
+        Err(Refusal::NoVersion.into())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{
-        BeginCollect, CollectSnapshot, RenameDentry, Replace, ShardChange, ShardReply, Snapshot,
+        BeginCollect, CollectVersion, OldVersion, RenameDentry, Replace, ShardChange, ShardReply,
         UndeleteFile, UnlinkFile,
     };
 
     use super::*;
     use crate::testing::{Answer, Bench, ROOT, name};
 
-    fn change(snapshot: &Snapshot, text: &str, replace: Replace) -> ShardChange {
+    fn change(version: &OldVersion, text: &str, replace: Replace) -> ShardChange {
         ShardChange::Undelete(UndeleteFile {
             dir: ROOT,
-            key: snapshot.key.clone(),
-            inode: snapshot.inode,
+            key: version.key.clone(),
+            inode: version.inode,
             name: name(text),
             replace,
         })
     }
 
-    fn unlink(bench: &mut Bench, text: &str) -> Snapshot {
+    fn unlink(bench: &mut Bench, text: &str) -> OldVersion {
         let unlink = UnlinkFile {
             dir: ROOT,
             name: name(text),
             expected: None,
         };
         bench.change(unlink).unwrap();
-        let newest = bench.snapshots(ROOT).into_iter();
-        newest.max_by_key(|snapshot| snapshot.removed).unwrap()
+        let newest = bench.versions(ROOT).into_iter();
+        newest.max_by_key(|version| version.removed).unwrap()
     }
 
-    fn undelete(bench: &mut Bench, snapshot: &Snapshot, text: &str) -> Result<InodeId, Refusal> {
-        match bench.change(change(snapshot, text, Replace::Never))? {
-            ShardReply::Linked(NewDentry { inode, .. }) => Ok(inode),
+    fn undelete(bench: &mut Bench, version: &OldVersion, text: &str) -> Result<InodeId, Refusal> {
+        match bench.change(change(version, text, Replace::Never))? {
+            ShardReply::Published(NewDentry { inode, .. }) => Ok(inode),
             other => panic!("{other:?}"),
         }
     }
 
-    fn collect(bench: &mut Bench, snapshot: &Snapshot) -> Answer {
-        bench.serve(CollectSnapshot {
+    fn collect(bench: &mut Bench, version: &OldVersion) -> Answer {
+        bench.serve(CollectVersion {
             dir: ROOT,
-            key: snapshot.key.clone(),
-            inode: snapshot.inode,
+            key: version.key.clone(),
+            inode: version.inode,
         })
     }
 
@@ -125,9 +126,9 @@ mod tests {
         assert_eq!(undelete(&mut bench, &old, "a"), Ok(file));
         assert_eq!(bench.lookup(ROOT, "a"), Ok(file));
         assert_eq!(bench.stat(file), Ok(before));
-        assert_eq!(bench.snapshots(ROOT), []);
+        assert_eq!(bench.versions(ROOT), []);
         let again = undelete(&mut bench, &old, "b");
-        assert_eq!(again, Err(Refusal::NoSnapshot));
+        assert_eq!(again, Err(Refusal::NoVersion));
         let newer = unlink(&mut bench, "a");
         assert_ne!(newer.key, old.key);
         assert_eq!(undelete(&mut bench, &newer, "b"), Ok(file));
@@ -146,14 +147,14 @@ mod tests {
         assert_eq!(directory, Err(Refusal::IsDirectory));
         bench.change(change(&old, "a", Replace::Files)).unwrap();
         assert_eq!(bench.lookup(ROOT, "a"), Ok(first));
-        let snapshots = bench.snapshots(ROOT);
-        assert_eq!(snapshots.len(), 1);
-        assert!(snapshots[0].owned && snapshots[0].inode == second);
+        let versions = bench.versions(ROOT);
+        assert_eq!(versions.len(), 1);
+        assert!(versions[0].owned && versions[0].inode == second);
     }
 
     #[test]
     fn of_an_undelete_and_a_collection_one_is_refused() {
-        let none = Err(Refusal::NoSnapshot);
+        let none = Err(Refusal::NoVersion);
         let mut bench = Bench::new();
         let file = bench.create_file("a");
         let old = unlink(&mut bench, "a");
@@ -161,7 +162,7 @@ mod tests {
         assert_eq!(undelete(&mut bench, &old, "a"), Ok(file));
         assert_eq!(collect(&mut bench, &old), none);
         assert_eq!(collect(&mut other, &old), Ok(ShardReply::Done));
-        assert_eq!(undelete(&mut other, &old, "a"), Err(Refusal::NoSnapshot));
+        assert_eq!(undelete(&mut other, &old, "a"), Err(Refusal::NoVersion));
         // The same holds for a collection that arrives after the file was deleted again.
         let newer = unlink(&mut bench, "a");
         assert_eq!(collect(&mut bench, &old), none);
@@ -180,7 +181,7 @@ mod tests {
         };
         bench.serve(begin).unwrap();
         let marked = undelete(&mut bench, &old, "a");
-        assert_eq!(marked, Err(Refusal::NoSnapshot));
+        assert_eq!(marked, Err(Refusal::NoVersion));
         bench.create_file("b");
         let rename = RenameDentry {
             dir: ROOT,
@@ -189,9 +190,9 @@ mod tests {
             replace: Replace::Never,
         };
         bench.change(rename).unwrap();
-        let snapshots = bench.snapshots(ROOT).into_iter();
-        let moved = snapshots.max_by_key(|snapshot| snapshot.removed).unwrap();
+        let versions = bench.versions(ROOT).into_iter();
+        let moved = versions.max_by_key(|version| version.removed).unwrap();
         let elsewhere = undelete(&mut bench, &moved, "b");
-        assert_eq!(elsewhere, Err(Refusal::NoSnapshot));
+        assert_eq!(elsewhere, Err(Refusal::NoVersion));
     }
 }

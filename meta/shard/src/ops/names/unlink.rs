@@ -1,4 +1,4 @@
-//! Deletes a file or symlink. Its dentry becomes an owned snapshot.
+//! Deletes a file or symlink. Its dentry becomes an owned version.
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::Refusal;
@@ -6,7 +6,7 @@ use eggs_proto::shard::UnlinkFile;
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
-use crate::state::{OpenDirectory, ShardState, SnapshotOwnership};
+use crate::state::{OpenDirectory, ShardState, VersionOwnership};
 
 impl Operation for UnlinkFile {
     type Decision = ();
@@ -29,11 +29,11 @@ impl Operation for UnlinkFile {
             return Err(Refusal::IsDirectory.into());
         }
         let ownership = if planted(Bug::UnlinkIgnoresOwnership) {
-            SnapshotOwnership::Elsewhere
+            VersionOwnership::Elsewhere
         } else {
-            SnapshotOwnership::Owned
+            VersionOwnership::Owned
         };
-        dir.move_to_snapshot(state, &self.name, ownership)?;
+        dir.move_to_version(state, &self.name, ownership)?;
         dir.close(state)?;
         Ok(())
     }
@@ -56,17 +56,17 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_file_is_an_owned_snapshot() {
+    fn a_deleted_file_is_an_owned_version() {
         let mut bench = Bench::new();
         let file = bench.create_file("a");
         let created = bench.now;
         assert_eq!(unlink(&mut bench, "a", None), Ok(ShardReply::Done));
         assert_eq!(unlink(&mut bench, "a", None), Err(Refusal::NotFound));
-        let snapshots = bench.snapshots(ROOT);
-        assert_eq!(snapshots.len(), 1);
-        assert_eq!(snapshots[0].inode, file);
-        assert_eq!(snapshots[0].key.created, created);
-        assert!(snapshots[0].owned && snapshots[0].removed > created);
+        let versions = bench.versions(ROOT);
+        assert_eq!(versions.len(), 1);
+        assert_eq!(versions[0].inode, file);
+        assert_eq!(versions[0].key.created, created);
+        assert!(versions[0].owned && versions[0].removed > created);
         assert_eq!(bench.stat(ROOT).unwrap().size, 0);
         assert_eq!(bench.stat(file).unwrap().size, 7);
     }

@@ -1,81 +1,12 @@
-//! Repairs what an audit has found. Recomputes derived data, and gives names to inodes without one.
+//! Rebuilding, moving and re-encoding the blocks of published files. Their content stays the same.
 //!
-//! Each repair works on the current state, not on what the audit saw. Its work per request is
-//! limited, so a recount takes several requests. A repeat does no harm.
+//! New blocks belong to a transient file until one change swaps them in. So a crash of the sender
+//! leaves only garbage behind.
 
-mod adopt;
-mod cache_attributes;
-mod dates;
-mod end_name;
-mod owners;
-mod parent;
-mod recount;
-mod references;
-
-use eggs_proto::audit::ShardRepair;
-use eggs_proto::shard::ShardReply;
-use eggs_proto::{InodeId, InvalidArgument, Refusal, SORT_BOUND_BYTES_MAX};
-
-use crate::operation::{Growth, Operation, PeerRole};
-use crate::result::OpReply;
-use crate::state::ShardState;
-
-impl Operation for ShardRepair {
-    type Decision = ();
-    const CALLER: PeerRole = PeerRole::Server;
-    const GROWTH: Growth = Growth::Finishes;
-
-    fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpReply {
-        if self.shard() != state.shard {
-            return Err(Refusal::WrongShard.into());
-        }
-        match self {
-            ShardRepair::Directory { dir } => return recount::count_directory(state, dir),
-            ShardRepair::File { file } => return recount::count_file(state, file),
-            ShardRepair::ServiceIndex { service, file } => {
-                return recount::count_service(state, file, service);
-            }
-            ShardRepair::Recount { from, .. } => return recount::count_shard(state, from),
-            ShardRepair::GoOn { inode } => return recount::continue_recount(state, Some(inode)),
-            ShardRepair::Adopt { dir, name, inode } => {
-                return adopt::adopt_inode(state, dir, &name, inode);
-            }
-            ShardRepair::Parent { dir, known, parent } => {
-                parent::set_parent(state, dir, parent::ParentChange { known, parent })?;
-            }
-            ShardRepair::DeadlineIndex { deadline, file } => {
-                state.rewrite_deadline(deadline, file)?;
-            }
-            ShardRepair::Owners { file, owners } => owners::set_owners(state, file, &owners)?,
-            ShardRepair::ForgetReport { dir, child } => {
-                state.read().directory(dir)?;
-                state.forget_report(dir, child)?;
-            }
-            ShardRepair::EndName { owner, inode, end } => {
-                end_name::apply(state, &owner, inode, end)?;
-            }
-            ShardRepair::References {
-                file,
-                known,
-                foreign,
-            } => references::set_references(state, file, known, &foreign)?,
-            ShardRepair::Carry { dir, name } => cache_attributes::apply(state, dir, &name)?,
-            ShardRepair::InodeDates { inode } => dates::clamp_inode(state, inode)?,
-            ShardRepair::NameDates { dir, name } => return dates::clamp_name(state, dir, &name),
-            ShardRepair::NameIndex { key, .. } => {
-                if key.len() > SORT_BOUND_BYTES_MAX {
-                    return Err(InvalidArgument::List.into());
-                }
-                state.rewrite_name_row(&key)?;
-            }
-            ShardRepair::ReportAgain { dir } => {
-                state.read().directory(dir)?;
-                if dir == InodeId::ROOT {
-                    return Err(InvalidArgument::Kind.into());
-                }
-                state.mark_tree(dir);
-            }
-        }
-        Ok(ShardReply::Done)
-    }
-}
+mod assign_to_hdd;
+mod begin_repair;
+mod convert_extent;
+mod discard_unnamed;
+mod finish_repair;
+mod mark_blocks;
+mod relink_extent;

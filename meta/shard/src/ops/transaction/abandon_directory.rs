@@ -20,7 +20,7 @@ impl Operation for AbandonDirectory {
         if record.made_by != Some(self.transaction) {
             return Err(Refusal::Changed.into());
         }
-        let names = record.entries + record.placeholders + record.reserved + record.snapshots;
+        let names = record.entries + record.placeholders + record.reserved + record.versions;
         if names > 0 || !state.read().drafts(self.dir)?.is_empty() {
             return Err(Refusal::NotEmpty.into());
         }

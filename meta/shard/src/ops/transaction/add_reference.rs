@@ -49,14 +49,14 @@ impl Operation for AddReference {
                 away,
                 names,
             },
-            FileLifecycle::Linked { owners, links } if source_here && owners == links => {
+            FileLifecycle::Published { owners, links } if source_here && owners == links => {
                 References {
                     owners,
                     away: 0,
                     names: links,
                 }
             }
-            FileLifecycle::Linked { owners: 0, .. } if !source_here => {
+            FileLifecycle::Published { owners: 0, .. } if !source_here => {
                 state.put_reference(self.file, ReferenceId::of_source(self.transaction));
                 References {
                     owners: 0,
@@ -65,7 +65,7 @@ impl Operation for AddReference {
                 }
             }
             // A rename across directories has not ended on this shard.
-            FileLifecycle::Linked { .. } => return Err(Refusal::Locked.into()),
+            FileLifecycle::Published { .. } => return Err(Refusal::Locked.into()),
         };
         if known.owners.saturating_add(known.away) >= LINKS_MAX {
             return Err(Refusal::TooManyLinks.into());
@@ -153,7 +153,7 @@ mod tests {
             expected: None,
         };
         bench.change(unlink).unwrap();
-        assert!(bench.snapshots(ROOT)[0].owned);
+        assert!(bench.versions(ROOT)[0].owned);
         assert_eq!(links(&bench, file), 1);
     }
 

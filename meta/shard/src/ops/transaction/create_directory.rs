@@ -36,7 +36,7 @@ impl Operation for CreateDirectory {
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{
-        AbandonDirectory, CreateDirectory, LinkDirectory, Replace, ShardChange, ShardQuery,
+        AbandonDirectory, AttachDirectory, CreateDirectory, Replace, ShardChange, ShardQuery,
         ShardReply,
     };
     use eggs_proto::{InodeId, InodeKind, ShardId, TransactionId};
@@ -54,7 +54,7 @@ mod tests {
     }
 
     fn link(bench: &mut Bench, text: &str, dir: InodeId) -> Answer {
-        bench.serve(LinkDirectory {
+        bench.serve(AttachDirectory {
             parent: ROOT,
             name: name(text),
             dir,
@@ -112,7 +112,7 @@ mod tests {
         let mut bench = Bench::new();
         let dir = directory_id(ShardId(77), 5); // may be on any shard
         let first = link(&mut bench, "d", dir);
-        assert!(matches!(first, Ok(ShardReply::Linked { .. })));
+        assert!(matches!(first, Ok(ShardReply::Published { .. })));
         assert_eq!(link(&mut bench, "d", dir), first);
         let other = directory_id(ShardId(77), 6);
         assert_eq!(link(&mut bench, "d", other), Err(Refusal::Exists));

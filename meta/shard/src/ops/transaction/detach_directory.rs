@@ -55,7 +55,7 @@ impl Operation for DetachDirectory {
 mod tests {
     use eggs_proto::cdc::RemovalCondition;
     use eggs_proto::shard::{
-        CollectSnapshot, DetachDirectory, DirectoryOutcome, LockDentry, LockPurpose, ReleaseDentry,
+        CollectVersion, DetachDirectory, DirectoryOutcome, LockDentry, LockPurpose, ReleaseDentry,
         RemoveDirectory, Replace, SetXattr, SettleDirectory, ShardQuery, ShardReply, UnlinkFile,
     };
     use eggs_proto::{InodeKind, TransactionId, XattrMode, XattrName};
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_directory_stays_until_its_snapshots_are_gone() {
+    fn a_removed_directory_stays_until_its_versions_are_gone() {
         let mut bench = Bench::new();
         let dir = bench.create_directory("d", 1);
         let remove = RemoveDirectory { dir };
@@ -183,14 +183,14 @@ mod tests {
         assert_eq!(detach(&mut bench, dir, T1), Ok(ShardReply::Done));
         assert_eq!(detach(&mut bench, dir, T2), Err(Refusal::NotFound));
         assert_eq!(bench.serve(remove.clone()), Err(Refusal::NotEmpty));
-        let snapshot = bench.snapshots(dir).remove(0);
-        let collect = CollectSnapshot {
+        let version = bench.versions(dir).remove(0);
+        let collect = CollectVersion {
             dir,
-            key: snapshot.key,
-            inode: snapshot.inode,
+            key: version.key,
+            inode: version.inode,
         };
         bench.serve(collect).unwrap();
-        // Normally the name would be a snapshot by now. Here it must be removed before the
+        // Normally the name would be an old version by now. Here it must be removed before the
         // directory.
         let lock = LockDentry {
             dir: ROOT,
@@ -206,10 +206,10 @@ mod tests {
             transaction: T1,
         };
         bench.serve(release).unwrap();
-        let snapshot = bench.snapshots(ROOT).remove(0);
-        let collect = CollectSnapshot {
+        let version = bench.versions(ROOT).remove(0);
+        let collect = CollectVersion {
             dir: ROOT,
-            key: snapshot.key,
+            key: version.key,
             inode: dir,
         };
         assert_eq!(bench.serve(collect.clone()), Err(Refusal::NotEmpty));

@@ -202,7 +202,7 @@ mod tests {
         };
         assert_eq!(bench.serve(keep), Ok(ShardReply::Done));
         assert_eq!(bench.lookup(ROOT, "a"), Err(Refusal::NotFound));
-        assert_eq!(bench.snapshots(ROOT), []);
+        assert_eq!(bench.versions(ROOT), []);
     }
 
     #[test]

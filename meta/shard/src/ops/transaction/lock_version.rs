@@ -1,7 +1,7 @@
-//! Locks a free name for the undelete of a directory whose snapshot is in the same parent. A repeat
-//! by the same transaction succeeds.
+//! Locks a free name for the undelete of a directory whose old version is in the same parent. A
+//! repeat by the same transaction succeeds.
 //!
-//! The coordinator has already barred the directory (`ReviveDirectory`). So its snapshot cannot
+//! The coordinator has already barred the directory (`ReviveDirectory`). So its old version cannot
 //! change until the transaction ends.
 
 use eggs_proto::shard::{LockVersion, LockedDentry};

@@ -5,9 +5,9 @@
 
 mod abandon_directory;
 mod add_reference;
+mod attach_directory;
 mod create_directory;
 mod detach_directory;
-mod link_directory;
 mod lock_dentry;
 mod lock_version;
 mod release_dentry;

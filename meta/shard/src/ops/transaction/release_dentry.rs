@@ -1,17 +1,18 @@
 //! Releases a locked dentry, with or without a change. Succeeds if the transaction does not hold
 //! the lock (any more).
 //!
-//! If the dentry changes, the old inode becomes a snapshot. The snapshot owns an inode that is
-//! replaced. It does not own one that is moved or exchanged, because that inode has another name.
+//! If the dentry changes, the old inode becomes an old version. The old version owns an inode that
+//! is replaced. It does not own one that is moved or exchanged, because that inode has another
+//! name.
 
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::shard::{ReleaseAction, ReleaseDentry, SnapshotKey};
+use eggs_proto::shard::{ReleaseAction, ReleaseDentry, VersionKey};
 use eggs_proto::{InvalidArgument, Name, ReferenceId, TransactionId};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::{DentryRecord, DentryTarget, LockedFor};
 use crate::result::OpResult;
-use crate::state::{OpenDirectory, ShardState, SnapshotOwnership};
+use crate::state::{OpenDirectory, ShardState, VersionOwnership};
 
 impl Operation for ReleaseDentry {
     type Decision = ();
@@ -57,7 +58,7 @@ impl Operation for ReleaseDentry {
                 dir.close(state)?;
             }
             ReleaseAction::RemoveMoved => {
-                remove_name(state, &mut dir, &self.name, SnapshotOwnership::Elsewhere)?;
+                remove_name(state, &mut dir, &self.name, VersionOwnership::Elsewhere)?;
                 dir.close(state)?;
             }
             ReleaseAction::RemoveDeleted => {
@@ -66,12 +67,12 @@ impl Operation for ReleaseDentry {
                 if target != dentry.target {
                     dir.set_dentry(state, &self.name, Some(DentryRecord { target, ..dentry }))?;
                 }
-                remove_name(state, &mut dir, &self.name, SnapshotOwnership::Owned)?;
+                remove_name(state, &mut dir, &self.name, VersionOwnership::Owned)?;
                 dir.close(state)?;
             }
             ReleaseAction::SetLink { file } => {
                 let reference = ReferenceId::of_target(self.transaction);
-                remove_name(state, &mut dir, &self.name, SnapshotOwnership::Owned)?;
+                remove_name(state, &mut dir, &self.name, VersionOwnership::Owned)?;
                 let target = state.take_reference(file, reference)?;
                 dir.enter_target(state, &self.name, target)?;
                 dir.close(state)?;
@@ -87,13 +88,13 @@ impl Operation for ReleaseDentry {
                 let stays = dentry.target != DentryTarget::Placeholder;
                 dir.set_dentry(state, &self.name, stays.then_some(unlocked))?;
                 let now = state.next_name_time(self.dir, &self.name)?;
-                let key = SnapshotKey {
+                let key = VersionKey {
                     hash: self.name.hash_in(self.dir),
                     name: self.name,
                     created: now,
                 };
-                let snapshot = state.old_version(file, now);
-                dir.set_snapshot(state, &key, Some(snapshot))?;
+                let version = state.old_version(file, now);
+                dir.set_version(state, &key, Some(version))?;
                 dir.close_untouched(state)?;
             }
             ReleaseAction::KeepLinked => {
@@ -126,10 +127,10 @@ fn linked_target(
     }
 }
 
-fn ownership_when_set(purpose: LockedFor) -> SnapshotOwnership {
+fn ownership_when_set(purpose: LockedFor) -> VersionOwnership {
     match purpose {
-        LockedFor::Target => SnapshotOwnership::Owned,
-        LockedFor::Source | LockedFor::Exchange => SnapshotOwnership::Elsewhere,
+        LockedFor::Target => VersionOwnership::Owned,
+        LockedFor::Source | LockedFor::Exchange => VersionOwnership::Elsewhere,
     }
 }
 
@@ -137,13 +138,13 @@ fn remove_name(
     state: &mut ShardState<'_>,
     dir: &mut OpenDirectory,
     name: &Name,
-    ownership: SnapshotOwnership,
+    ownership: VersionOwnership,
 ) -> OpResult<()> {
     let inode = dir.get(state, name)?.and_then(|dentry| dentry.inode());
-    dir.move_to_snapshot(state, name, ownership)?;
+    dir.move_to_version(state, name, ownership)?;
     match (ownership, inode) {
-        (SnapshotOwnership::Elsewhere, Some(inode)) => state.remove_owner(inode),
-        (SnapshotOwnership::Elsewhere, None) | (SnapshotOwnership::Owned, _) => Ok(()),
+        (VersionOwnership::Elsewhere, Some(inode)) => state.remove_owner(inode),
+        (VersionOwnership::Elsewhere, None) | (VersionOwnership::Owned, _) => Ok(()),
     }
 }
 
@@ -201,32 +202,32 @@ mod tests {
         release(&mut bench, ROOT, "a", ReleaseAction::RemoveMoved);
         assert_eq!(bench.lookup(dir, "b"), Ok(inode));
         assert_eq!(bench.lookup(ROOT, "a"), Err(Refusal::NotFound));
-        assert!(!bench.snapshots(ROOT)[0].owned);
-        let left = bench.snapshots(dir);
+        assert!(!bench.versions(ROOT)[0].owned);
+        let left = bench.versions(dir);
         assert!(left[0].owned && left[0].inode == replaced);
     }
 
     #[test]
-    fn a_deleted_name_leaves_an_owned_snapshot() {
+    fn a_deleted_name_leaves_an_owned_version() {
         let mut bench = Bench::new();
         let dir = bench.create_directory("d", 1);
         lock_source(&mut bench, ROOT, "d");
         release(&mut bench, ROOT, "d", ReleaseAction::RemoveDeleted);
-        let snapshots = bench.snapshots(ROOT);
-        assert!(snapshots.len() == 1 && snapshots[0].owned && snapshots[0].inode == dir);
+        let versions = bench.versions(ROOT);
+        assert!(versions.len() == 1 && versions[0].owned && versions[0].inode == dir);
     }
 
     /// A rename goes on as a link if its source has other names. Another rename may replace that
     /// source just then, with a file that has none.
     #[test]
-    fn a_rename_by_link_leaves_its_reference_with_the_snapshot() {
+    fn a_rename_by_link_leaves_its_reference_with_the_version() {
         let mut bench = Bench::new();
         let inode = InodeId::new(InodeKind::File, eggs_proto::ShardId(9), 1);
         lock_target(&mut bench, ROOT, "a", Replace::Files);
         release(&mut bench, ROOT, "a", ReleaseAction::Set { inode });
         lock(&mut bench, ROOT, "a", LockPurpose::Link { expected: None });
         release(&mut bench, ROOT, "a", ReleaseAction::RemoveDeleted);
-        let reference = bench.snapshots(ROOT)[0].reference;
+        let reference = bench.versions(ROOT)[0].reference;
         assert_eq!(reference, Some(ReferenceId::of_source(T1)));
     }
 
@@ -242,7 +243,7 @@ mod tests {
         release(&mut bench, ROOT, "a", ReleaseAction::Set { inode: b });
         assert_eq!(bench.lookup(dir, "b"), Ok(a));
         assert_eq!(bench.lookup(ROOT, "a"), Ok(b));
-        assert!(!bench.snapshots(ROOT)[0].owned && !bench.snapshots(dir)[0].owned);
+        assert!(!bench.versions(ROOT)[0].owned && !bench.versions(dir)[0].owned);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Gives a locked name to an undeleted directory and removes its snapshot. Succeeds if the
+//! Gives a locked name to an undeleted directory and removes its old version. Succeeds if the
 //! transaction does not hold the lock (any more).
 
 use eggs_proto::InvalidArgument;
@@ -29,9 +29,9 @@ impl Operation for RestoreDentry {
         if !held {
             return Ok(());
         }
-        let snapshot = state.read().snapshot(dir.id, &self.key)?;
-        if snapshot.is_some_and(|snapshot| snapshot.inode == self.inode) {
-            dir.set_snapshot(state, &self.key, None)?;
+        let version = state.read().version(dir.id, &self.key)?;
+        if version.is_some_and(|version| version.inode == self.inode) {
+            dir.set_version(state, &self.key, None)?;
         }
         dir.enter_inode(state, &self.name, self.inode)?;
         dir.close(state)?;
@@ -43,8 +43,8 @@ impl Operation for RestoreDentry {
 mod tests {
     use eggs_proto::shard::{
         BeginCollect, DetachDirectory, DirectoryOutcome, LockDentry, LockPurpose, LockVersion,
-        LockedDentry, ReleaseAction, ReleaseDentry, RemoveDirectory, RestoreDentry,
-        ReviveDirectory, SetPolicy, SettleDirectory, ShardChange, ShardReply, Snapshot,
+        LockedDentry, OldVersion, ReleaseAction, ReleaseDentry, RemoveDirectory, RestoreDentry,
+        ReviveDirectory, SetPolicy, SettleDirectory, ShardChange, ShardReply,
     };
     use eggs_proto::{InodeId, Policy, Refusal, StripePolicy, TransactionId};
 
@@ -65,28 +65,28 @@ mod tests {
         })
     }
 
-    fn lock(snapshot: &Snapshot, text: &str, transaction: TransactionId) -> ShardChange {
+    fn lock(version: &OldVersion, text: &str, transaction: TransactionId) -> ShardChange {
         ShardChange::LockVersion(LockVersion {
             dir: ROOT,
             name: name(text),
-            key: snapshot.key.clone(),
-            inode: snapshot.inode,
+            key: version.key.clone(),
+            inode: version.inode,
             transaction,
         })
     }
 
-    fn restore(snapshot: &Snapshot, text: &str, transaction: TransactionId) -> ShardChange {
+    fn restore(version: &OldVersion, text: &str, transaction: TransactionId) -> ShardChange {
         ShardChange::RestoreDentry(RestoreDentry {
             dir: ROOT,
             name: name(text),
-            key: snapshot.key.clone(),
-            inode: snapshot.inode,
+            key: version.key.clone(),
+            inode: version.inode,
             transaction,
         })
     }
 
     /// A directory with a policy, removed by transaction T1.
-    fn removed() -> (Bench, InodeId, Snapshot) {
+    fn removed() -> (Bench, InodeId, OldVersion) {
         let mut bench = Bench::new();
         let dir = bench.create_directory("d", 9);
         let policy = Policy::Stripe(StripePolicy {
@@ -116,8 +116,8 @@ mod tests {
         for change in changes {
             bench.serve(change).unwrap();
         }
-        let snapshot = bench.snapshots(ROOT).remove(0);
-        (bench, dir, snapshot)
+        let version = bench.versions(ROOT).remove(0);
+        (bench, dir, version)
     }
 
     #[test]
@@ -139,7 +139,7 @@ mod tests {
             assert_eq!(bench.serve(restore(&old, "e", T2)), DONE);
         }
         assert_eq!(bench.lookup(ROOT, "e"), Ok(dir));
-        assert_eq!(bench.snapshots(ROOT), []);
+        assert_eq!(bench.versions(ROOT), []);
         let file = bench.create_file_as(dir, "f", eggs_proto::shard::Replace::Never);
         assert!(file.is_ok());
         let asked = eggs_proto::shard::ShardQuery::Directory { dir };
@@ -147,7 +147,7 @@ mod tests {
             panic!("not a directory");
         };
         assert_eq!((info.removed, info.policies.len()), (false, 1));
-        assert_eq!(bench.serve(revive(dir, T3)), Err(Refusal::NoSnapshot));
+        assert_eq!(bench.serve(revive(dir, T3)), Err(Refusal::NoVersion));
     }
 
     #[test]
@@ -159,16 +159,16 @@ mod tests {
         assert_eq!(bench.serve(revive(dir, T3)), Err(Refusal::Locked));
         let entry = bench.create_file_as(dir, "f", eggs_proto::shard::Replace::Never);
         assert_eq!(entry, Err(Refusal::Locked));
-        // After the rollback, the snapshot is as before. The same transaction cannot bar the
+        // After the rollback, the old version is as before. The same transaction cannot bar the
         // directory again.
         assert_eq!(
             bench.serve(settle(dir, DirectoryOutcome::Removed, T2)),
             DONE
         );
-        assert_eq!(bench.serve(revive(dir, T2)), Err(Refusal::NoSnapshot));
+        assert_eq!(bench.serve(revive(dir, T2)), Err(Refusal::NoVersion));
         assert_eq!(bench.serve(remove), DONE);
         assert_eq!(bench.serve(revive(dir, T3)), Err(Refusal::NotFound));
-        assert_eq!(bench.snapshots(ROOT), [old]);
+        assert_eq!(bench.versions(ROOT), [old]);
     }
 
     #[test]
@@ -185,7 +185,7 @@ mod tests {
             inode: dir,
         };
         bench.serve(begin).unwrap();
-        assert_eq!(bench.serve(lock(&old, "g", T2)), Err(Refusal::NoSnapshot));
+        assert_eq!(bench.serve(lock(&old, "g", T2)), Err(Refusal::NoVersion));
         // A transaction without the lock has no effect.
         assert_eq!(bench.serve(restore(&old, "e", T2)), DONE);
         assert_eq!(bench.lookup(ROOT, "e"), Err(Refusal::Locked));

@@ -2,10 +2,10 @@
 //! accepts no entries. A repeat by the same transaction succeeds.
 //!
 //! **Invariant:** `RemoveDirectory` refuses a directory that is barred or attached. The collector
-//! removes a directory before its snapshot, so the snapshot stays, too.
+//! removes a directory before its old version, so the old version stays, too.
 //!
-//! `SettleDirectory` ends the bar. `Moved` attaches the directory, and `Removed` makes it a
-//! snapshot again.
+//! `SettleDirectory` ends the bar. `Moved` attaches the directory, and `Removed` makes it an
+//! old version again.
 
 use eggs_proto::Refusal;
 use eggs_proto::shard::ReviveDirectory;
@@ -26,9 +26,9 @@ impl Operation for ReviveDirectory {
             DirectoryStatus::Detaching(by) if by == self.transaction => return Ok(()),
             DirectoryStatus::Detaching(_) => return Err(Refusal::Locked.into()),
             // Another transaction has undeleted it, or this one has rolled back.
-            DirectoryStatus::Attached => return Err(Refusal::NoSnapshot.into()),
+            DirectoryStatus::Attached => return Err(Refusal::NoVersion.into()),
             DirectoryStatus::Removed(by) if by == self.transaction => {
-                return Err(Refusal::NoSnapshot.into());
+                return Err(Refusal::NoVersion.into());
             }
             DirectoryStatus::Removed(_) => {}
         }

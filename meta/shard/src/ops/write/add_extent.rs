@@ -63,7 +63,8 @@ impl Operation for AddExtent {
     }
 }
 
-/// Appends an extent to a file. The caller has run [`check_placement`] and knows that the file has room.
+/// Appends an extent to a file. The caller has run [`check_placement`] and knows that the file has
+/// room.
 pub(crate) fn append_extent(
     state: &mut ShardState<'_>,
     file: &mut OpenTransient,

@@ -11,7 +11,8 @@ use crate::prepare::PrepareContext;
 use crate::result::OpResult;
 use crate::state::{OpenTransient, ShardState, StateReader};
 
-/// The leader's part: checks the proofs. Returns none if [`adopt_granted`] refuses the request anyway.
+/// The leader's part: checks the proofs. Returns none if [`adopt_granted`] refuses the request
+/// anyway.
 pub(super) fn verify_granted(
     read: StateReader<'_>,
     context: &PrepareContext<'_>,

@@ -4,6 +4,7 @@
 //! publishes the file under a name. Until then only the holder of the cookie can use the file. If
 //! the client dies, the file expires and the collector destroys it.
 
+mod abort;
 pub(super) mod add_extent;
 mod add_hole;
 mod add_inline;
@@ -18,5 +19,4 @@ mod publish;
 mod replace_blocks;
 mod reserve;
 mod reserve_name;
-mod scrap;
 mod share_extents;

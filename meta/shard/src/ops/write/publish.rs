@@ -60,7 +60,7 @@ fn enter_name(
 ) -> OpResult<NewDentry> {
     let inode = file.id;
     // This comes first, so that the directory counts the right number of bytes.
-    let cached = file.close_linked(state, content, dir.cache_owner(name))?;
+    let cached = file.close_published(state, content, dir.cache_owner(name))?;
     dir.replace_existing(state, name, replace)?;
     dir.enter_with_cached(state, name, inode, Some(cached))?;
     dir.close(state)?;
@@ -263,14 +263,14 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_file_becomes_an_owned_snapshot_and_a_directory_stays() {
+    fn a_replaced_file_becomes_an_owned_version_and_a_directory_stays() {
         let mut bench = Bench::new();
         let old = bench.create_file("a");
         let file = bench.create_transient();
         bench.link(file, "a").unwrap();
-        let snapshots = bench.snapshots(ROOT);
-        assert_eq!(snapshots.len(), 1);
-        assert!(snapshots[0].owned && snapshots[0].inode == old);
+        let versions = bench.versions(ROOT);
+        assert_eq!(versions.len(), 1);
+        assert!(versions[0].owned && versions[0].inode == old);
         bench.create_directory("d", 1);
         let file = bench.create_transient();
         for (replace, refusal) in [
@@ -342,6 +342,6 @@ mod tests {
         let late = bench.publish_as(second, content(), version("a"));
         assert_eq!(late, Err(Refusal::Changed));
         assert_eq!(bench.lookup(ROOT, "a"), Ok(first.file));
-        assert!(bench.snapshots(ROOT)[0].owned);
+        assert!(bench.versions(ROOT)[0].owned);
     }
 }

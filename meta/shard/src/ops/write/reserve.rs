@@ -12,7 +12,7 @@ use crate::prepare::PrepareContext;
 use crate::result::OpResult;
 use crate::state::{ShardState, StateReader};
 
-/// Attributes until the file is linked.
+/// Attributes until the file is published.
 const ATTRIBUTES: NewAttributes = NewAttributes {
     mode: 0o600,
     uid: 0,

@@ -50,8 +50,8 @@ impl Operation for ReserveName {
 mod tests {
     use eggs_proto::TRANSIENT_MS;
     use eggs_proto::shard::{
-        DetachDirectory, DirectoryOutcome, LockDentry, LockPurpose, LockedDentry, NewTransient,
-        ReleaseAction, ReleaseDentry, RenameDentry, Replace, ReserveName, ScrapTransient,
+        AbortTransient, DetachDirectory, DirectoryOutcome, LockDentry, LockPurpose, LockedDentry,
+        NewTransient, ReleaseAction, ReleaseDentry, RenameDentry, Replace, ReserveName,
         SettleDirectory, ShardChange, ShardReply,
     };
 
@@ -116,11 +116,11 @@ mod tests {
             condition: None,
         };
         assert_eq!(bench.serve(detach.clone()), Err(Refusal::NotEmpty));
-        let scrap = ScrapTransient {
+        let abort = AbortTransient {
             file: file.file,
             cookie: file.cookie,
         };
-        assert_eq!(bench.change(scrap), DONE);
+        assert_eq!(bench.change(abort), DONE);
         assert_eq!(bench.serve(detach), DONE);
         let settle = SettleDirectory {
             dir,

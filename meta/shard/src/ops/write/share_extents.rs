@@ -25,7 +25,7 @@ impl Operation for ShareExtents {
         let is_own_draft = source.draft().is_some()
             && self.from_cookie.is_some()
             && self.from_cookie == source.cookie();
-        let is_readable = source.lifecycle.is_linked() || is_own_draft;
+        let is_readable = source.lifecycle.is_published() || is_own_draft;
         if !is_readable || source.stamp(self.from).version != self.version {
             return Err(Refusal::Changed.into());
         }
@@ -93,7 +93,7 @@ fn is_crowded(read: StateReader<'_>, record: &ExtentRecord) -> Result<bool, Faul
 #[cfg(test)]
 mod tests {
     use eggs_proto::InodeId;
-    use eggs_proto::shard::{CollectSnapshot, NewTransient, ShardChange, ShardReply, UnlinkFile};
+    use eggs_proto::shard::{CollectVersion, NewTransient, ShardChange, ShardReply, UnlinkFile};
 
     use super::*;
     use crate::testing::{Answer, Bench, EXTENT_SIZE, ROOT, name, proofs};
@@ -134,7 +134,7 @@ mod tests {
         extents.into_iter().map(|extent| extent.body).collect()
     }
 
-    /// Unlinks a file and collects the snapshot.
+    /// Unlinks a file and collects the old version.
     fn delete(bench: &mut Bench, text: &str) {
         let unlink = UnlinkFile {
             dir: ROOT,
@@ -142,11 +142,11 @@ mod tests {
             expected: None,
         };
         bench.change(unlink).unwrap();
-        let snapshot = bench.snapshots(ROOT).remove(0);
-        let collect = CollectSnapshot {
+        let version = bench.versions(ROOT).remove(0);
+        let collect = CollectVersion {
             dir: ROOT,
-            key: snapshot.key,
-            inode: snapshot.inode,
+            key: version.key,
+            inode: version.inode,
         };
         assert_eq!(bench.serve(collect), Ok(ShardReply::Done));
     }

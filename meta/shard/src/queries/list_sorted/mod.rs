@@ -21,7 +21,7 @@ use crate::state::{KeyRange, StateReader, visit_range};
 const ENTRY_BYTES: usize = 100;
 /// Most names in a batch. This limits the memory for values that do not fit into the page.
 const BATCH_NAMES_MAX: usize = if cfg!(test) { 3 } else { 256 };
-/// Most further snapshots of a name that a scan steps over. After that, a seek is cheaper.
+/// Most further old versions of a name that a scan steps over. After that, a seek is cheaper.
 const REPEATS_MAX: usize = 16;
 
 /// A sort key in the index.
@@ -90,8 +90,8 @@ fn fill_page(read: StateReader<'_>, listing: &SortedListing) -> OpResult<ReplyPa
     }
 }
 
-/// The lower bound of a listing, without zero bytes. Sort keys have none, but the rows of snapshots
-/// have one after the name.
+/// The lower bound of a listing, without zero bytes. Sort keys have none, but the rows of old
+/// versions have one after the name.
 fn first_bound(listing: &SortedListing) -> Vec<u8> {
     let bound = listing.from.as_slice().max(listing.prefix.as_slice());
     match bound.iter().position(|byte| *byte == 0) {
@@ -114,7 +114,7 @@ fn next_names(
     match listing.scope {
         NameScope::Current => scan(NameSection::Current),
         NameScope::WithOld => {
-            // The sort is stable, so the row of a snapshot stays if a name has both rows.
+            // The sort is stable, so the row of an old version stays if a name has both rows.
             let mut names = scan(NameSection::Old)?;
             names.append(&mut scan(NameSection::Current)?);
             names.sort_by(IndexedName::compare);
@@ -141,7 +141,7 @@ fn scan_section(
         let mut repeats = 0;
         visit_range::<Fault>(read.store, &range, |key, _| {
             let Some((_, name, row)) = keys::parse_name_row(key) else {
-                return Ok(ControlFlow::Continue(())); // an audit reports the row
+                return Ok(ControlFlow::Continue(())); // fsck reports the row
             };
             let found = IndexedName { name, row };
             let repeated = |last: &IndexedName| last.name == found.name;

@@ -1,7 +1,7 @@
 //! Sorted listings, and the index behind them.
 
 use eggs_machine::Store as _;
-use eggs_proto::audit::{FindingCode, RepairStep};
+use eggs_proto::fsck::{FindingCode, FixStep};
 use eggs_proto::shard::{
     LockDentry, LockPurpose, ReleaseAction, ReleaseDentry, Replace, SetXattr, ShardQuery,
     UnlinkFile,
@@ -203,10 +203,10 @@ fn long_bounds_and_missing_directories_are_refused() {
 }
 
 #[test]
-fn missing_and_stray_rows_are_found_and_repaired() {
+fn missing_and_stray_rows_are_found_and_fixed() {
     let mut bench = sample();
     unlink(&mut bench, "c");
-    let created = bench.snapshots(ROOT)[0].key.created;
+    let created = bench.versions(ROOT)[0].key.created;
     let key = |text, row| keys::name_row(ROOT, &name(text), row);
     for missing in [key("b", NameRow::File), key("c", NameRow::Old(created))] {
         bench.store.delete(keys::NAMES, &missing);
@@ -225,10 +225,10 @@ fn missing_and_stray_rows_are_found_and_repaired() {
     assert_eq!(findings.len(), 7);
     for finding in findings {
         assert_eq!(finding.code, FindingCode::NameIndex);
-        let [RepairStep::Shard(repair)] = finding.repair.as_slice() else {
+        let [FixStep::Shard(fix)] = finding.fix.as_slice() else {
             panic!("{finding:?}");
         };
-        bench.while_broken(|bench| bench.repair(repair));
+        bench.while_broken(|bench| bench.fix(fix));
     }
     assert_eq!(check(ShardId(0), &bench.store).unwrap(), []);
     let found = show(&bench, listing("", "", NameScope::WithOld));

@@ -1,8 +1,8 @@
 use eggs_machine::{Store as _, StoreRead as _, Stored, Table, from_bytes, to_bytes};
-use eggs_proto::audit::{FindingCode, RepairStep};
+use eggs_proto::fsck::{FindingCode, FixStep};
 use eggs_proto::shard::{
-    CreateSymlink, LockDentry, LockPurpose, ReleaseAction, ReleaseDentry, RenameDentry, Replace,
-    SetAttributes, SetXattr, ShardChange, ShardQuery, ShardReply, Snapshot, UndeleteFile,
+    CreateSymlink, LockDentry, LockPurpose, OldVersion, ReleaseAction, ReleaseDentry, RenameDentry,
+    Replace, SetAttributes, SetXattr, ShardChange, ShardQuery, ShardReply, UndeleteFile,
     UnlinkFile,
 };
 use eggs_proto::{
@@ -82,10 +82,10 @@ fn rename(bench: &mut Bench, source: &str, target: &str, replace: Replace) {
     bench.change(rename).unwrap();
 }
 
-fn newest_snapshot(bench: &Bench, text: &str) -> Snapshot {
-    let all = bench.snapshots(ROOT).into_iter();
-    let mut named = all.filter(|snapshot| snapshot.owned && snapshot.key.name == name(text));
-    named.next().expect("there is a snapshot")
+fn newest_version(bench: &Bench, text: &str) -> OldVersion {
+    let all = bench.versions(ROOT).into_iter();
+    let mut named = all.filter(|version| version.owned && version.key.name == name(text));
+    named.next().expect("there is a version")
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn every_naming_operation_caches_attributes_in_the_dentry() {
     rename(&mut bench, "small", "moved", Replace::Never);
     rename(&mut bench, "symlink", "d", Replace::Exchange);
     compare(&bench, ROOT, &["moved", "big", "d", "symlink"]);
-    let old = newest_snapshot(&bench, "big");
+    let old = newest_version(&bench, "big");
     let undelete = UndeleteFile {
         dir: ROOT,
         key: old.key,
@@ -274,11 +274,11 @@ fn wrong_cached_attributes_are_found_and_fixed() {
         assert!(!findings.is_empty());
         for finding in findings {
             assert_eq!(finding.code, FindingCode::CarriedAttributes);
-            for step in finding.repair {
-                let RepairStep::Shard(repair) = step else {
+            for step in finding.fix {
+                let FixStep::Shard(fix) = step else {
                     panic!("{step:?}");
                 };
-                bench.while_broken(|bench| bench.repair(&repair));
+                bench.while_broken(|bench| bench.fix(&fix));
             }
         }
         compare(bench, ROOT, &["a", "b"]);

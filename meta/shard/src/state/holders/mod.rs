@@ -3,7 +3,7 @@
 //! A directory of the same shard changes its sums in the same step. A directory of another shard
 //! *watches* the file (`WatchFiles`) and gets reports, as from a child directory.
 //!
-//! **Invariant:** the local holders of a file count exactly the dentries and owned snapshots of
+//! **Invariant:** the local holders of a file count exactly the dentries and owned versions of
 //! this shard that refer to it.
 //!
 //! **Invariant:** a watcher is dropped only after it has refused a report, and only if it has not

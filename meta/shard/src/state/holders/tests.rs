@@ -1,7 +1,7 @@
 //! Totals and quotas follow files that change their size.
 
 use eggs_machine::{MemoryStore, RestoredRow, Store as _};
-use eggs_proto::audit::{FindingCode, ShardRepair};
+use eggs_proto::fsck::{FindingCode, ShardFix};
 use eggs_proto::shard::{
     CommitContent, ContentChange, SettleTrees, ShardQuery, ShardReply, UnlinkFile, WatchFiles,
 };
@@ -150,7 +150,7 @@ fn fsck_finds_and_recount_restores_a_lost_holder() {
         let found = check(SHARD, &bench.store).unwrap();
         let codes: Vec<_> = found.iter().map(|found| found.code).collect();
         assert_eq!(codes, [FindingCode::TreeSums]);
-        bench.repair(&ShardRepair::Directory { dir: ROOT });
+        bench.fix(&ShardFix::Directory { dir: ROOT });
     });
     let before = totals(&bench).current.bytes;
     grow(&mut bench, file, 10);

@@ -1,4 +1,4 @@
-//! Recounts a directory: its dentries, then its snapshots, then its child records.
+//! Recounts a directory: its dentries, then its old versions, then its child records.
 //!
 //! The child records themselves hold the number of names found so far, marked with the start time
 //! of the recount. So numbers from an earlier recount are ignored.
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::RunningRecount;
 use crate::keys;
-use crate::records::{DentryRecord, DentryTarget, InodeRecord, LocalHolder, SnapshotRecord};
+use crate::records::{DentryRecord, DentryTarget, InodeRecord, LocalHolder, VersionRecord};
 use crate::state::trees::{add_multiple, adjust_count};
 use crate::state::{KeyRange, NameCounts, ShardState, TreeChild, TreeRecord, bytes_of, unit_sums};
 
@@ -30,7 +30,7 @@ pub struct DirectoryRecount {
     entries: u64,
     placeholders: u64,
     reserved: u64,
-    snapshots: u64,
+    versions: u64,
     direct: TreeTotals,
     children: TreeTotals,
 }
@@ -40,13 +40,13 @@ pub struct DirectoryRecount {
 pub(crate) enum DirectoryPart {
     /// Dentries.
     Dentries,
-    /// Snapshots.
-    Snapshots,
+    /// Old versions.
+    Versions,
     /// Records of children.
     Children,
 }
 
-/// The effect of a dentry or snapshot on the counts.
+/// The effect of a dentry or old version on the counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CountedEntry {
     /// A dentry that refers to an inode.
@@ -57,9 +57,9 @@ pub(crate) enum CountedEntry {
     Reserved,
     /// A free name without lock or reservation. The recount removes it.
     Nothing,
-    /// A snapshot that owns its inode.
+    /// An old version that owns its inode.
     Owned(InodeId),
-    /// A snapshot that does not own its inode.
+    /// An old version that does not own its inode.
     Trace,
 }
 
@@ -70,7 +70,7 @@ pub(crate) enum CountChange {
     Less,
 }
 
-/// An added or removed dentry or snapshot.
+/// An added or removed dentry or old version.
 #[derive(Clone, Debug)]
 pub(crate) struct NameChange {
     pub(crate) part: DirectoryPart,
@@ -110,10 +110,10 @@ impl From<&DentryRecord> for CountedEntry {
     }
 }
 
-impl From<&SnapshotRecord> for CountedEntry {
-    fn from(snapshot: &SnapshotRecord) -> Self {
-        if snapshot.owned {
-            Self::Owned(snapshot.inode)
+impl From<&VersionRecord> for CountedEntry {
+    fn from(version: &VersionRecord) -> Self {
+        if version.owned {
+            Self::Owned(version.inode)
         } else {
             Self::Trace
         }
@@ -134,7 +134,7 @@ impl DirectoryRecount {
         let prefix = keys::inode(self.dir);
         let table: Table = match self.part {
             DirectoryPart::Dentries => keys::DENTRIES,
-            DirectoryPart::Snapshots => keys::SNAPSHOTS,
+            DirectoryPart::Versions => keys::VERSIONS,
             DirectoryPart::Children => keys::TREE_CHILDREN,
         };
         let from = if self.after.is_empty() {
@@ -169,7 +169,7 @@ impl ShardState<'_> {
             entries: 0,
             placeholders: 0,
             reserved: 0,
-            snapshots: 0,
+            versions: 0,
             direct: TreeTotals::default(),
             children: TreeTotals::default(),
         }));
@@ -268,8 +268,8 @@ impl ShardState<'_> {
                             self.drop_placeholder(&key);
                         }
                     }
-                    DirectoryPart::Snapshots => {
-                        let counted = CountedEntry::from(&from_bytes::<SnapshotRecord>(&value)?);
+                    DirectoryPart::Versions => {
+                        let counted = CountedEntry::from(&from_bytes::<VersionRecord>(&value)?);
                         self.count_name(recount, counted, CountChange::More)?;
                     }
                     DirectoryPart::Children => {
@@ -283,8 +283,8 @@ impl ShardState<'_> {
             }
             recount.after = Vec::new();
             recount.part = match recount.part {
-                DirectoryPart::Dentries => DirectoryPart::Snapshots,
-                DirectoryPart::Snapshots => DirectoryPart::Children,
+                DirectoryPart::Dentries => DirectoryPart::Versions,
+                DirectoryPart::Versions => DirectoryPart::Children,
                 DirectoryPart::Children => break,
             };
         }
@@ -321,7 +321,7 @@ impl ShardState<'_> {
                 return Ok(());
             }
             CountedEntry::Trace => {
-                one_more(&mut recount.snapshots);
+                one_more(&mut recount.versions);
                 return Ok(());
             }
             CountedEntry::Entry(inode) => {
@@ -330,7 +330,7 @@ impl ShardState<'_> {
                 (inode, NameCounts { current, old })
             }
             CountedEntry::Owned(inode) => {
-                one_more(&mut recount.snapshots);
+                one_more(&mut recount.versions);
                 let (current, old) = (0, weight.sign());
                 (inode, NameCounts { current, old })
             }
@@ -404,7 +404,7 @@ impl ShardState<'_> {
         record.entries = recount.entries;
         record.placeholders = recount.placeholders;
         record.reserved = recount.reserved;
-        record.snapshots = recount.snapshots;
+        record.versions = recount.versions;
         self.put_directory(dir, record)?;
         let before = self.read().tree(dir)?;
         let tree = TreeRecord {

@@ -30,7 +30,7 @@ pub(crate) use shard::ShardRecount;
 pub enum RunningRecount {
     /// The whole shard.
     Shard(ShardRecount),
-    /// One directory with its dentries, snapshots and child records.
+    /// One directory with its dentries, old versions and child records.
     Directory(DirectoryRecount),
     /// The extents of a file.
     File(FileRecount),

@@ -2,10 +2,10 @@
 
 use eggs_machine::{Store as _, Table, from_bytes, to_bytes};
 use eggs_machine::{StoreRead as _, Stored};
-use eggs_proto::audit::{RecountFrom, ShardRepair};
+use eggs_proto::fsck::{RecountFrom, ShardFix};
 use eggs_proto::shard::{
-    AbandonDirectory, AddName, CollectSnapshot, CommitContent, ContentChange, CreateDirectory,
-    JobProgress, LinkDirectory, LockDentry, LockPurpose, ReleaseAction, ReleaseDentry,
+    AbandonDirectory, AttachDirectory, CollectVersion, CommitContent, ContentChange,
+    CreateDirectory, HardLink, JobProgress, LockDentry, LockPurpose, ReleaseAction, ReleaseDentry,
     RenameDentry, Replace, ReportTrees, ShardChange, ShardReply, UnlinkFile,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
@@ -83,7 +83,7 @@ impl Crowd {
 
     /// Appends to the file with this name, or else to an old version.
     fn append(&mut self, text: &str) {
-        let old = self.bench.snapshots(ROOT).pop().map(|old| old.inode);
+        let old = self.bench.versions(ROOT).pop().map(|old| old.inode);
         let Some(file) = self.bench.lookup(ROOT, text).ok().or(old) else {
             return;
         };
@@ -101,7 +101,7 @@ impl Crowd {
         let Ok(file) = self.bench.lookup(ROOT, text) else {
             return;
         };
-        let link = AddName {
+        let link = HardLink {
             dir: ROOT,
             source: name(text),
             name: name(&self.text()),
@@ -121,7 +121,7 @@ impl Crowd {
             attributes: crate::testing::NEW,
             transaction,
         };
-        let link = LinkDirectory {
+        let link = AttachDirectory {
             parent: ROOT,
             name: name(text),
             dir,
@@ -166,14 +166,14 @@ impl Crowd {
     }
 
     fn collect(&mut self) {
-        let snapshots = self.bench.snapshots(ROOT);
-        let Some(snapshot) = snapshots.first() else {
+        let versions = self.bench.versions(ROOT);
+        let Some(version) = versions.first() else {
             return;
         };
-        let collect = CollectSnapshot {
+        let collect = CollectVersion {
             dir: ROOT,
-            key: snapshot.key.clone(),
-            inode: snapshot.inode,
+            key: version.key.clone(),
+            inode: version.inode,
         };
         drop(self.bench.serve(collect));
     }
@@ -213,7 +213,7 @@ impl Crowd {
             InodeRecord::Directory(root) => {
                 root.entries += 50;
                 root.placeholders += 51;
-                root.snapshots += 52;
+                root.versions += 52;
             }
             InodeRecord::File(_) => panic!("a file"),
         });
@@ -267,11 +267,11 @@ fn a_directory_in_use_is_counted_exactly() {
         let mut crowd = Crowd::new(seed);
         crowd.damage();
         assert!(!check(SHARD, &crowd.bench.store).unwrap().is_empty());
-        let mut repair = ShardRepair::Directory { dir: ROOT };
+        let mut fix = ShardFix::Directory { dir: ROOT };
         crowd.bench.stay_broken(); // they fail until the recount ends
-        while crowd.bench.serve(ShardChange::Repair(repair.clone())) == UNFINISHED {
+        while crowd.bench.serve(ShardChange::Fix(fix.clone())) == UNFINISHED {
             pieces += 1;
-            repair = repair.continuation().unwrap();
+            fix = fix.continuation().unwrap();
             for _ in 0..crowd.random.below(6) {
                 crowd.act();
             }
@@ -281,7 +281,7 @@ fn a_directory_in_use_is_counted_exactly() {
             crowd.append(&format!("n{n}"));
         }
         let mut left = check(SHARD, &crowd.bench.store).unwrap();
-        left.retain(|found| found.inode == Some(ROOT) && !found.repair.is_empty());
+        left.retain(|found| found.inode == Some(ROOT) && !found.fix.is_empty());
         assert_eq!(left, [], "with seed {seed}");
     }
     assert!(pieces > 200, "only {pieces} pieces");
@@ -311,10 +311,10 @@ fn a_file_in_use_is_counted_exactly() {
     }
     bench.store.put(keys::INODES, &key, &to_bytes(&record));
     bench.stay_broken();
-    let mut repair = ShardRepair::File { file: file.file };
+    let mut fix = ShardFix::File { file: file.file };
     let mut next = 0;
-    while bench.serve(ShardChange::Repair(repair.clone())) == UNFINISHED {
-        repair = repair.continuation().unwrap();
+    while bench.serve(ShardChange::Fix(fix.clone())) == UNFINISHED {
+        fix = fix.continuation().unwrap();
         // One extent that the recount has passed, and one that it has not.
         for at in [next, 39 - next] {
             let offset = at as u64 * crate::testing::EXTENT_SIZE;
@@ -333,19 +333,19 @@ fn a_file_in_use_is_counted_exactly() {
 fn only_one_recount_runs_at_a_time() {
     let mut crowd = Crowd::new(1);
     let bench = &mut crowd.bench;
-    let mut send = |repair| bench.serve(ShardChange::Repair(repair));
-    let directory = ShardRepair::Directory { dir: ROOT };
+    let mut send = |fix| bench.serve(ShardChange::Fix(fix));
+    let directory = ShardFix::Directory { dir: ROOT };
     assert_eq!(send(directory.clone()), UNFINISHED);
     let file = InodeId::new(InodeKind::File, SHARD, 1);
     let changed = Err(Refusal::Changed);
-    assert_eq!(send(ShardRepair::GoOn { inode: file }), changed);
+    assert_eq!(send(ShardFix::GoOn { inode: file }), changed);
     let (shard, from) = (SHARD, RecountFrom::Here);
-    assert_eq!(send(ShardRepair::Recount { shard, from }), changed);
+    assert_eq!(send(ShardFix::Recount { shard, from }), changed);
     let from = RecountFrom::Beginning;
-    assert_eq!(send(ShardRepair::Recount { shard, from }), UNFINISHED);
+    assert_eq!(send(ShardFix::Recount { shard, from }), UNFINISHED);
     assert_eq!(send(directory.continuation().unwrap()), changed);
-    bench.repair(&directory);
-    let nothing = bench.serve(ShardChange::Repair(ShardRepair::GoOn { inode: file }));
+    bench.fix(&directory);
+    let nothing = bench.serve(ShardChange::Fix(ShardFix::GoOn { inode: file }));
     assert_eq!(
         nothing,
         Ok(ShardReply::Progress(JobProgress { finished: true }))

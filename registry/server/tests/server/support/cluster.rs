@@ -7,7 +7,7 @@ use eggs_proto::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 
 const GB: u64 = 1_000_000_000;
 
@@ -116,7 +116,7 @@ pub async fn bind(registry: &ClusterClient, node: NodeId) {
                         node,
                         incarnation: 1,
                     },
-                    PATIENCE,
+                    TIMEOUT,
                 )
                 .await
                 .unwrap();

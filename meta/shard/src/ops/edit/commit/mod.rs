@@ -1,4 +1,4 @@
-//! Changes the content of a linked file or of a draft in one step (ADR 67).
+//! Changes the content of a published file or of a draft in one step (ADR 67).
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::{
@@ -97,7 +97,7 @@ fn open_file(
     let id = commit.file;
     let (before, mut after) = match commit.draft {
         None => {
-            let file = state.read().linked_file(id)?;
+            let file = state.read().published_file(id)?;
             state.outdate_drafts(id)?;
             (file.clone(), file)
         }
@@ -149,7 +149,7 @@ fn old_content(file: &FileRecord, keep: KeepOld, now: Time) -> OldContent {
         KeepOld::Always => true,
         KeepOld::Sometimes => kept.is_none_or(|kept| kept.plus_ms(VERSION_MS_MIN) <= now),
     };
-    if is_due && file.lifecycle.is_linked() {
+    if is_due && file.lifecycle.is_published() {
         OldContent::Kept
     } else {
         OldContent::Dropped

@@ -1,6 +1,6 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    AddHole, AddInline, CollectSnapshot, LastContent, LockDentry, LockPurpose, NewContent,
+    AddHole, AddInline, CollectVersion, LastContent, LockDentry, LockPurpose, NewContent,
     NewTransient, Replace, SetLocks, SetXattr, ShardQuery, ShardReply, ShareExtents, UndeleteFile,
     UnlinkFile,
 };
@@ -73,7 +73,7 @@ fn appends_fill_pages_up_to_the_limit_and_keep_the_version() {
         );
     }
     assert_eq!(bench.append(file, b"x"), Err(Refusal::Unsupported));
-    assert_eq!(bench.snapshots(ROOT), []);
+    assert_eq!(bench.versions(ROOT), []);
 }
 
 #[test]
@@ -221,7 +221,7 @@ fn replace_keeps_the_inode_and_leaves_an_old_version() {
     assert_eq!((listed.inode, listed.created), (file, bench.now));
     assert_eq!(listed.attributes.unwrap().version, version);
     assert_eq!(bench.stat(ROOT), root);
-    let [old] = &bench.snapshots(ROOT)[..] else {
+    let [old] = &bench.versions(ROOT)[..] else {
         panic!("one old version");
     };
     assert_eq!(
@@ -245,13 +245,13 @@ fn replace_keeps_the_inode_and_leaves_an_old_version() {
     );
     let (key, inode) = (old.key.clone(), old.inode);
     bench
-        .serve(CollectSnapshot {
+        .serve(CollectVersion {
             dir: ROOT,
             key,
             inode,
         })
         .unwrap();
-    assert_eq!(bench.read(file, Some(file)), Err(Refusal::NoSnapshot));
+    assert_eq!(bench.read(file, Some(file)), Err(Refusal::NoVersion));
 }
 
 #[test]
@@ -277,14 +277,14 @@ fn unretained_content_is_readable_until_expiry() {
     let file = bench.create_file("a");
     let one = rewrite(&mut bench, file, b"one", KeepOld::Sometimes);
     rewrite(&mut bench, file, b"two", KeepOld::Sometimes);
-    assert_eq!(bench.snapshots(ROOT).len(), 1);
+    assert_eq!(bench.versions(ROOT).len(), 1);
     assert_eq!(bench.read(file, Some(one)).unwrap(), b"one");
     assert_eq!(bench.append(one, b"x"), Err(Refusal::NotFound));
     bench.wait_ms(TRANSIENT_MS.max(VERSION_MS_MIN));
-    assert_eq!(bench.read(file, Some(one)), Err(Refusal::NoSnapshot));
+    assert_eq!(bench.read(file, Some(one)), Err(Refusal::NoVersion));
     rewrite(&mut bench, file, b"", KeepOld::Sometimes);
     rewrite(&mut bench, file, b"three", KeepOld::Always);
-    assert_eq!(bench.snapshots(ROOT).len(), 2, "empty content is not kept");
+    assert_eq!(bench.versions(ROOT).len(), 2, "empty content is not kept");
 }
 
 #[test]
@@ -293,7 +293,7 @@ fn version_is_found_after_restore_and_second_replace() {
     let (file, other) = (bench.create_file("a"), bench.create_file("other"));
     let one = rewrite(&mut bench, file, b"one", KeepOld::Always);
     rewrite(&mut bench, file, b"two", KeepOld::Always);
-    let old = bench.snapshots(ROOT).pop().unwrap();
+    let old = bench.versions(ROOT).pop().unwrap();
     let (key, inode) = (old.key, one);
     let undelete = UndeleteFile {
         dir: ROOT,
@@ -306,7 +306,7 @@ fn version_is_found_after_restore_and_second_replace() {
     let foreign = rewrite(&mut bench, one, b"three", KeepOld::Always);
     assert_eq!(bench.read(file, Some(one)).unwrap(), b"one");
     for (file, version) in [(other, one), (file, other), (file, foreign), (file, ROOT)] {
-        assert_eq!(bench.read(file, Some(version)), Err(Refusal::NoSnapshot));
+        assert_eq!(bench.read(file, Some(version)), Err(Refusal::NoVersion));
     }
 }
 
@@ -323,7 +323,7 @@ fn a_removed_file_can_be_changed() {
         .unwrap();
     bench.append(file, b"!").unwrap();
     rewrite(&mut bench, file, b"new", KeepOld::Always);
-    let old = bench.snapshots(ROOT).pop().unwrap();
+    let old = bench.versions(ROOT).pop().unwrap();
     assert_eq!((old.key.created, old.removed), (bench.now, bench.now));
     assert_eq!(bench.read(old.inode, None).unwrap(), b"content!");
 }
@@ -357,7 +357,7 @@ fn the_place_decides_where_the_old_content_goes() {
         })
         .unwrap();
     assert_eq!(replace_in(&mut bench, ROOT), Err(Refusal::Locked));
-    assert_eq!(bench.snapshots(ROOT), []);
+    assert_eq!(bench.versions(ROOT), []);
 }
 
 #[test]

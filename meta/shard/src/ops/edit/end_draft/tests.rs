@@ -1,10 +1,10 @@
 use eggs_machine::Store as _;
-use eggs_proto::audit::FindingCode;
 use eggs_proto::cdc::EntryName;
+use eggs_proto::fsck::FindingCode;
 use eggs_proto::shard::{
-    BeginHeal, CollectSnapshot, CommitContent, ContentChange, DetachDirectory, DraftAccess,
-    DraftTerms, HealTarget, KeepOld, NewContent, NewTransient, RenewDraft, Replace, ReserveName,
-    SaveDraft, ScrapTransient, ShareExtents, UnlinkFile,
+    AbortTransient, BeginRepair, CollectVersion, CommitContent, ContentChange, DetachDirectory,
+    DraftAccess, DraftTerms, KeepOld, NewContent, NewTransient, RenewDraft, RepairTarget, Replace,
+    ReserveName, SaveDraft, ShareExtents, UnlinkFile,
 };
 use eggs_proto::{Cookie, DRAFT_MS, ExtentBody, InodeId, ShardId, TRANSIENT_MS};
 
@@ -36,7 +36,7 @@ fn owners(bench: &Bench, subject: DraftSubject) -> Vec<u64> {
 }
 
 fn old_content(bench: &Bench) -> Vec<Vec<u8>> {
-    let old = bench.snapshots(ROOT).into_iter();
+    let old = bench.versions(ROOT).into_iter();
     old.map(|old| bench.read(old.inode, None).unwrap())
         .collect()
 }
@@ -74,7 +74,7 @@ fn new_file_is_hidden_until_shown() {
         Some(shown.attributes)
     );
     assert_eq!(bench.read(file, None).unwrap(), b"second!");
-    assert_eq!(bench.snapshots(ROOT), []);
+    assert_eq!(bench.versions(ROOT), []);
     assert_eq!(owners(&bench, DraftSubject::Directory(ROOT)), [0; 0]);
     assert_eq!(
         bench.end(&new, Show, Some(place("a"))),
@@ -134,9 +134,9 @@ fn draft_of_a_removed_file_is_set_aside_or_dropped_if_empty() {
             expected: None,
         })
         .unwrap();
-    let key = bench.snapshots(ROOT).remove(0).key;
+    let key = bench.versions(ROOT).remove(0).key;
     bench
-        .serve(CollectSnapshot {
+        .serve(CollectVersion {
             dir: ROOT,
             key,
             inode,
@@ -181,7 +181,7 @@ fn the_collector_ends_a_draft_as_its_terms_say() {
         assert_eq!(bench.destroy(new.file), Ok(1));
         assert_eq!(bench.read(new.file, None).unwrap(), b"draft");
         assert_eq!(bench.lookup(ROOT, "a") == Ok(new.file), is_shown);
-        assert_eq!(bench.snapshots(ROOT).is_empty(), is_shown);
+        assert_eq!(bench.versions(ROOT).is_empty(), is_shown);
     }
 }
 
@@ -286,7 +286,7 @@ fn saving_new_content_discards_the_previous_content() {
 }
 
 #[test]
-fn a_draft_can_be_shared_and_healed_but_not_written_like_a_transient_file() {
+fn a_draft_can_be_shared_and_repaired_but_not_written_like_a_transient_file() {
     let mut bench = Bench::new();
     let new = bench.block_content();
     bench.save(&new, terms(place("a"), None)).unwrap();
@@ -296,7 +296,7 @@ fn a_draft_can_be_shared_and_healed_but_not_written_like_a_transient_file() {
         Err(Refusal::NotTransient)
     );
     assert_eq!(
-        bench.change(ScrapTransient { file, cookie }),
+        bench.change(AbortTransient { file, cookie }),
         Err(Refusal::NotTransient)
     );
     let copy = bench.create_transient();
@@ -318,14 +318,14 @@ fn a_draft_can_be_shared_and_healed_but_not_written_like_a_transient_file() {
         panic!("no blocks");
     };
     let seen = blocks.iter().map(|block| block.block).collect();
-    let target = HealTarget {
+    let target = RepairTarget {
         file,
         offset: 0,
         indexes: vec![0],
         seen,
     };
     bench
-        .serve(BeginHeal {
+        .serve(BeginRepair {
             target,
             exclude: Vec::new(),
         })

@@ -1,0 +1,522 @@
+//! Results of an online file system check.
+//!
+//! A shard or the CDC checks its own state page by page. The client of the check compares different
+//! shards, using [`Claim`]s, [`PresentInode`]s and parents.
+
+use serde::{Deserialize, Serialize};
+
+use crate::cdc::EntryName;
+use crate::shard::VersionKey;
+use crate::tree::{TreeReport, TreeTotals};
+use crate::{BlockId, BlockServiceId, InodeId, Name, ReferenceId, ShardId, Time, TransactionId};
+
+pub use super::finding_code::FindingCode;
+
+/// Damage with its location and fix.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Finding {
+    /// Kind of damage.
+    pub code: FindingCode,
+    /// The damaged inode.
+    pub inode: Option<InodeId>,
+    /// The damaged name.
+    pub name: Option<EntryName>,
+    /// The damaged block.
+    pub block: Option<BlockId>,
+    /// The damaged block service.
+    pub service: Option<BlockServiceId>,
+    /// Description for people.
+    pub detail: String,
+    /// Steps of the fix, in order. Empty if only a person can fix it.
+    pub fix: Vec<FixStep>,
+}
+
+impl Finding {
+    /// A finding without a location.
+    pub fn new(code: FindingCode, detail: impl Into<String>) -> Self {
+        Self {
+            code,
+            inode: None,
+            name: None,
+            block: None,
+            service: None,
+            detail: detail.into(),
+            fix: Vec::new(),
+        }
+    }
+
+    /// Adds an inode.
+    #[must_use]
+    pub fn with_inode(mut self, inode: InodeId) -> Self {
+        self.inode = Some(inode);
+        self
+    }
+
+    /// Adds a name.
+    #[must_use]
+    pub fn with_name(mut self, dir: InodeId, name: Name) -> Self {
+        self.name = Some(EntryName { dir, name });
+        self
+    }
+
+    /// Adds a block.
+    #[must_use]
+    pub fn with_block(mut self, block: BlockId) -> Self {
+        self.block = Some(block);
+        self
+    }
+
+    /// Adds a service.
+    #[must_use]
+    pub fn with_service(mut self, service: BlockServiceId) -> Self {
+        self.service = Some(service);
+        self
+    }
+
+    /// Adds a step of the fix.
+    #[must_use]
+    pub fn with_fix(mut self, step: FixStep) -> Self {
+        self.fix.push(step);
+        self
+    }
+}
+
+/// A step of a fix.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum FixStep {
+    /// A change by the shard that owns the inode or directory.
+    Shard(ShardFix),
+    /// Sets or removes the parent that the coordinator stores.
+    Parent {
+        /// The directory.
+        dir: InodeId,
+        /// The stored parent. The step has no effect if it has changed.
+        known: Option<InodeId>,
+        /// The correct parent.
+        parent: Option<InodeId>,
+    },
+    /// Gives an inode without a name one in `/lost+found`.
+    Adopt {
+        /// The inode.
+        inode: InodeId,
+        /// The parent that the directory stores.
+        parent: Option<InodeId>,
+        /// The parent that the coordinator stores.
+        known: Option<InodeId>,
+    },
+    /// Releases a lock of a transaction that has ended.
+    Unlock {
+        /// The name.
+        name: EntryName,
+        /// The transaction.
+        transaction: TransactionId,
+    },
+    /// Releases a bar of a transaction that has ended.
+    Unbar {
+        /// The directory.
+        dir: InodeId,
+        /// The transaction.
+        transaction: TransactionId,
+    },
+    /// Takes back the removal of a directory that has neither a name nor an old version.
+    Revive {
+        /// The directory.
+        dir: InodeId,
+    },
+}
+
+/// Rebuilds derived data of one shard, or adds a missing name.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ShardFix {
+    /// Starts to recount the entries of a directory, and drops placeholders without a lock.
+    /// [`Self::GoOn`] continues until the end. Concurrent changes are included. → `Progress`
+    Directory {
+        /// The directory.
+        dir: InodeId,
+    },
+    /// Starts to recount the extents and references of a file, and rewrites its entry in the index
+    /// of deadlines. Continues like [`Self::Directory`]. → `Progress`
+    File {
+        /// The file.
+        file: InodeId,
+    },
+    /// Starts to recount the blocks of a file on a service, for the index. Continues like
+    /// [`Self::Directory`]. → `Progress`
+    ServiceIndex {
+        /// The service.
+        service: BlockServiceId,
+        /// The file.
+        file: InodeId,
+    },
+    /// Rewrites one entry of the index of deadlines. → `Done`
+    DeadlineIndex {
+        /// The deadline in the index.
+        deadline: Time,
+        /// The file.
+        file: InodeId,
+    },
+    /// Sets the number of names that own a file. `owners` are all of them on this shard. Refused
+    /// with `Changed` if one of them does not own it. → `Done`
+    Owners {
+        /// The file.
+        file: InodeId,
+        /// Dentries and old versions of the same shard that own it.
+        owners: Vec<OwnerKey>,
+    },
+    /// Sets the parent that a directory stores. Refused with `Changed` if it stores another one
+    /// than `known`. → `Done`
+    Parent {
+        /// The directory.
+        dir: InodeId,
+        /// The stored parent.
+        known: InodeId,
+        /// The correct parent.
+        parent: InodeId,
+    },
+    /// Adds a name to a published file or a directory without one. → `Published`
+    Adopt {
+        /// The directory of the new name.
+        dir: InodeId,
+        /// The new name. It must be free, or belong to the inode.
+        name: Name,
+        /// The inode.
+        inode: InodeId,
+    },
+    /// Recounts the whole shard, one part per request. The last part replaces the usage counters.
+    /// Concurrent changes are included. → `Progress`
+    Recount {
+        /// The shard.
+        shard: ShardId,
+        /// Whether to start again.
+        from: RecountFrom,
+    },
+    /// Continues to recount a directory or file. Succeeds without a recount in progress. Refused
+    /// with `Changed` during another recount, because a shard runs one at a time. → `Progress`
+    GoOn {
+        /// What is being counted.
+        inode: InodeId,
+    },
+    /// Forgets the version of a child's last report, so that its next report counts. → `Done`
+    ForgetReport {
+        /// The directory that received the report.
+        dir: InodeId,
+        /// The child that sent it.
+        child: InodeId,
+    },
+    /// Makes a directory report to its parent again. → `Done`
+    ReportAgain {
+        /// The directory.
+        dir: InodeId,
+    },
+    /// Copies attributes of a file to its name, if both are on the same shard. → `Done`
+    Carry {
+        /// The directory.
+        dir: InodeId,
+        /// The name in it.
+        name: Name,
+    },
+    /// Ends a name or old version that owns an inode and must not. Destroys no inode. → `Done`
+    EndName {
+        /// The name or old version.
+        owner: OwnerKey,
+        /// Its inode.
+        inode: InodeId,
+        /// What has happened to the inode.
+        end: NameEnd,
+    },
+    /// Sets the [future dates](crate::clock::FutureDates) of an inode to the present. → `Done`
+    InodeDates {
+        /// The inode.
+        inode: InodeId,
+    },
+    /// Moves the future dates of a name and its old versions to the present, and keeps their order.
+    /// A name with many versions takes several requests. → `Progress`
+    NameDates {
+        /// The directory.
+        dir: InodeId,
+        /// The name in it.
+        name: Name,
+    },
+    /// Replaces the references to a file with names in several directories. → `Done`
+    References {
+        /// The file.
+        file: InodeId,
+        /// The number of its references. Refused with `Changed` if it has another number.
+        known: u32,
+        /// The names on other shards that have a reference, in order of these.
+        foreign: Vec<ForeignName>,
+    },
+    /// Adds or removes one row of the index of names, as dentries and old versions demand. → `Done`
+    NameIndex {
+        /// The shard.
+        shard: ShardId,
+        /// The key of the row, from a finding. At most `SORT_BOUND_BYTES_MAX` bytes.
+        key: Vec<u8>,
+    },
+}
+
+impl ShardFix {
+    /// The shard that executes the fix.
+    pub const fn shard(&self) -> ShardId {
+        match self {
+            Self::Directory { dir }
+            | Self::Parent { dir, .. }
+            | Self::Adopt { dir, .. }
+            | Self::ForgetReport { dir, .. }
+            | Self::ReportAgain { dir }
+            | Self::Carry { dir, .. }
+            | Self::NameDates { dir, .. } => dir.shard(),
+            Self::GoOn { inode } | Self::InodeDates { inode } => inode.shard(),
+            Self::EndName { owner, .. } => owner.dir().shard(),
+            Self::File { file }
+            | Self::ServiceIndex { file, .. }
+            | Self::DeadlineIndex { file, .. }
+            | Self::References { file, .. }
+            | Self::Owners { file, .. } => file.shard(),
+            Self::Recount { shard, .. } | Self::NameIndex { shard, .. } => *shard,
+        }
+    }
+}
+
+impl ShardFix {
+    /// The request that continues an unfinished count. `None` if this fix does not count.
+    pub const fn continuation(&self) -> Option<Self> {
+        match self {
+            Self::Directory { dir } => Some(Self::GoOn { inode: *dir }),
+            Self::File { file } | Self::ServiceIndex { file, .. } => {
+                Some(Self::GoOn { inode: *file })
+            }
+            Self::GoOn { inode } => Some(Self::GoOn { inode: *inode }),
+            Self::Recount { shard, .. } => Some(Self::Recount {
+                shard: *shard,
+                from: RecountFrom::Here,
+            }),
+            Self::DeadlineIndex { .. }
+            | Self::Owners { .. }
+            | Self::Parent { .. }
+            | Self::Adopt { .. }
+            | Self::ForgetReport { .. }
+            | Self::ReportAgain { .. }
+            | Self::References { .. }
+            | Self::EndName { .. }
+            | Self::Carry { .. }
+            | Self::InodeDates { .. }
+            | Self::NameIndex { .. }
+            | Self::NameDates { .. } => None,
+        }
+    }
+}
+
+/// A name or old version on another shard than its file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ForeignName {
+    /// Its reference.
+    pub reference: ReferenceId,
+    /// False for an old version.
+    pub is_current: bool,
+}
+
+/// Why a fix ends a name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum NameEnd {
+    /// The inode has another name, or is gone. An old version remains that does not own it.
+    Moved,
+    /// The inode is a removed directory. An old version remains that owns it.
+    Removed,
+}
+
+/// Where a recount starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum RecountFrom {
+    /// At the beginning.
+    Beginning,
+    /// At the end of the last request.
+    Here,
+}
+
+/// Names a dentry or old version.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum OwnerKey {
+    /// A current dentry.
+    Current {
+        /// The name.
+        name: EntryName,
+        /// Creation time of the name.
+        created: Time,
+    },
+    /// An old version.
+    OldVersion {
+        /// The directory.
+        dir: InodeId,
+        /// The old version.
+        key: VersionKey,
+    },
+}
+
+impl OwnerKey {
+    /// The directory of the name.
+    pub const fn dir(&self) -> InodeId {
+        match self {
+            Self::Current { name, .. } => name.dir,
+            Self::OldVersion { dir, .. } => *dir,
+        }
+    }
+
+    /// The name.
+    pub const fn name(&self) -> &Name {
+        match self {
+            Self::Current { name, .. } => &name.name,
+            Self::OldVersion { key, .. } => &key.name,
+        }
+    }
+}
+
+/// The ownership of an inode by a dentry or old version.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Claim {
+    /// The inode.
+    pub inode: InodeId,
+    /// The dentry or old version.
+    pub owner: OwnerKey,
+    /// Whether it owns the inode. If not, the name was moved away, and this is its trace.
+    pub owned: bool,
+    /// Whether the inode may be gone, because the collector is removing both.
+    pub collecting: bool,
+    /// The transaction that has locked the name.
+    pub lock: Option<TransactionId>,
+    /// Its reference, if the inode is a file of another shard with names in several directories.
+    pub reference: Option<ReferenceId>,
+}
+
+impl Claim {
+    /// Returns true for a dentry, and false for an old version.
+    pub const fn is_current(&self) -> bool {
+        match self.owner {
+            OwnerKey::Current { .. } => true,
+            OwnerKey::OldVersion { .. } => false,
+        }
+    }
+}
+
+/// A locked name.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct HeldLock {
+    /// The name.
+    pub name: EntryName,
+    /// The transaction that holds the lock.
+    pub transaction: TransactionId,
+}
+
+/// An inode that needs an owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum PresentInode {
+    /// A published file or symlink.
+    Published {
+        /// Which.
+        inode: InodeId,
+        /// Number of owning names on its shard, according to its counter.
+        owners: u32,
+        /// Number of names in its directory, according to its counter.
+        links: u32,
+    },
+    /// A directory that is part of the tree, or barred.
+    Directory {
+        /// Which.
+        inode: InodeId,
+        /// Its parent.
+        parent: InodeId,
+        /// The transaction that bars it.
+        barred: Option<TransactionId>,
+    },
+    /// A directory that was removed.
+    Removed {
+        /// Which.
+        inode: InodeId,
+    },
+    /// A file or symlink with names in several directories.
+    CrossLinked {
+        /// Which.
+        inode: InodeId,
+        /// Number of owning names on its shard, according to its counter.
+        owners: u32,
+        /// Number of owning names on other shards, according to its counter.
+        away: u32,
+    },
+}
+
+/// Position of fsck. Only the shard that made it can read it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FsckCursor(#[serde(with = "serde_bytes")] pub Vec<u8>);
+
+/// A part of a shard, checked in one consistent view.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FsckPage {
+    /// Certain damage within the shard.
+    pub findings: Vec<Finding>,
+    /// Dentries and old versions.
+    pub claims: Vec<Claim>,
+    /// Inodes.
+    pub inodes: Vec<PresentInode>,
+    /// Locks.
+    pub locks: Vec<HeldLock>,
+    /// Blocks of files.
+    pub blocks: Vec<(BlockId, InodeId)>,
+    /// Where to continue. `None` at the end.
+    pub next: Option<FsckCursor>,
+    /// At the end: whether the shard changed since the first page. Then the sums over all pages
+    /// could not be compared.
+    pub moved: bool,
+}
+
+/// Position of fsck of totals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TreeCursor {
+    /// A directory of the shard.
+    Directory(InodeId),
+    /// The totals that a directory (first) stores for a child (second).
+    Child(InodeId, InodeId),
+}
+
+/// A directory without unreported changes. Its parent has its current totals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportedTree {
+    /// Which.
+    pub dir: InodeId,
+    /// The parent that received the report.
+    pub parent: InodeId,
+    /// The totals below it.
+    pub totals: TreeTotals,
+}
+
+/// A part of the totals on a shard, in one consistent view.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TreeFsckPage {
+    /// Directories without unreported changes.
+    pub reported: Vec<ReportedTree>,
+    /// The totals that directories store for their children.
+    pub known: Vec<TreeReport>,
+    /// Where to continue; `None` at the end.
+    pub next: Option<TreeCursor>,
+}
+
+/// A transaction in progress, with the inodes that it changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunningTransaction {
+    /// Which.
+    pub transaction: TransactionId,
+    /// Inodes that it creates, moves, removes or replaces.
+    pub inodes: Vec<InodeId>,
+}
+
+/// A part of the coordinator's state.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CdcFsckPage {
+    /// What is wrong within the coordinator.
+    pub findings: Vec<Finding>,
+    /// Directories and their parents, in order.
+    pub parents: Vec<(InodeId, InodeId)>,
+    /// All transactions in progress, on each page.
+    pub running: Vec<RunningTransaction>,
+    /// Whether there are more parents.
+    pub more: bool,
+}

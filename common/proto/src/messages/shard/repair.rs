@@ -1,0 +1,111 @@
+//! Rebuilding damaged blocks (ADR 74), and giving extents another scheme or storage class (ADR 75).
+
+use serde::{Deserialize, Serialize};
+
+use crate::cdc::EntryName;
+use crate::{BlockId, BlockServiceId, Cookie, InodeId, MacTag};
+
+/// The blocks of a published file that have to be rebuilt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RepairTarget {
+    /// The file.
+    pub file: InodeId,
+    /// The extent.
+    pub offset: u64,
+    /// Positions in the extent, 1 to `REPAIR_BLOCKS_MAX` different ones.
+    pub indexes: Vec<u8>,
+    /// All blocks of the extent; the change is refused with `Changed` if they have changed.
+    pub seen: Vec<BlockId>,
+}
+
+/// Allocates replacements for missing, lost or damaged blocks of one extent. They belong to a
+/// transient file of their own until `FinishRepair`. Fewer are placed where failure domains ran
+/// out. The reply has the positions in the extent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BeginRepair {
+    /// Which blocks.
+    pub target: RepairTarget,
+    /// Block services that placement must avoid.
+    pub exclude: Vec<BlockServiceId>,
+}
+
+/// Swaps rebuilt blocks into their extent, and moves the old blocks to the garbage.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FinishRepair {
+    /// The transient file of `BeginRepair`; this change removes it.
+    pub scratch: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// Which blocks: the positions as answered by `BeginRepair`.
+    pub target: RepairTarget,
+    /// One for each position; blocks without one stay as they are.
+    pub proofs: Vec<Option<MacTag>>,
+}
+
+/// Gives an extent of a published file the class HDD. Its blocks stay where they are until they are
+/// repaired. Refused with `NoSpace` unless hard disks could take all of them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AssignToHdd {
+    /// The file.
+    pub file: InodeId,
+    /// First byte of the extent.
+    pub offset: u64,
+}
+
+/// Replaces the blocks of one extent of a published file with another encoding of the same bytes.
+/// The file keeps its version and its times. Old blocks that no file keeps go to the garbage.
+///
+/// Refused with `Changed` if the extent has other blocks or another size by now, and with
+/// `NotCertified` unless all new blocks are stored. A refusal leaves the transient file as it was.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConvertExtent {
+    /// The file.
+    pub file: InodeId,
+    /// First byte of the extent.
+    pub offset: u64,
+    /// The blocks that the sender has read, in order.
+    pub seen: Vec<BlockId>,
+    /// The directory whose policies the new encoding follows. Files that share the extent get the
+    /// new blocks too, if they belong to no other directory.
+    pub dir: InodeId,
+    /// A transient file whose only extent is the new encoding. This change removes it.
+    pub scratch: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+}
+
+/// Servers only: records what a check of the blocks of one extent found. The file is published or a
+/// draft. The shard ignores blocks that the extent does not have any more.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MarkBlocks {
+    /// The file.
+    pub file: InodeId,
+    /// First byte of the extent.
+    pub offset: u64,
+    /// Blocks that are corrupt or absent.
+    pub damaged: Vec<BlockId>,
+    /// Blocks that are intact after all.
+    pub intact: Vec<BlockId>,
+}
+
+/// Where the names of a file are.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileOwners {
+    /// Whether the file has a current name.
+    pub stage: FileStage,
+    /// Directories that have a name or an old version of the file, or had one lately.
+    pub dirs: Vec<InodeId>,
+}
+
+/// Whether a file has a current name, as far as its own shard knows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FileStage {
+    /// It has one.
+    Named,
+    /// Only old versions own the file.
+    Removed,
+    /// The file has moved to a directory of another shard. Only that directory knows.
+    Moved,
+    /// The file is a draft for this name.
+    Draft(EntryName),
+}

@@ -1,0 +1,345 @@
+//! Decides which blocks to repair, and whether other disks have space for them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use eggs_machine::bugs::{Bug, planted};
+use eggs_proto::{
+    BlockServiceId, BlockServiceInfo, ClusterMap, Extent, ExtentBlock, ExtentBody, FailureDomainId,
+    REPAIR_BLOCKS_MAX, ServiceState, StorageClass,
+};
+
+/// Silent disks are abandoned only if they are at most one in this many. If more are silent, the
+/// registry is probably cut off. Repair all their blocks would also overload the rest of the
+/// cluster.
+const SILENT_SHARE_MAX: usize = 3;
+/// A decommissioned disk with a more recent report still answers.
+const ANSWERS_MS_MAX: u64 = 30_000;
+/// Most bytes of blocks in memory for one extent, unless a single block is larger.
+const BATCH_BYTES_MAX: u64 = 64 << 20;
+
+/// Services whose blocks have to be repaired elsewhere: decommissioned ones, and those silent for
+/// longer than `grace`.
+pub fn abandoned_services(map: &ClusterMap, grace: Duration) -> BTreeSet<BlockServiceId> {
+    let grace_ms = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
+    let is_silent = |info: &&BlockServiceInfo| {
+        info.state == ServiceState::Stale && map.time.ms_since(info.last_seen) >= grace_ms
+    };
+    let gone = |info: &&BlockServiceInfo| info.state == ServiceState::Decommissioned;
+    let silent: BTreeSet<_> = service_ids(map.services.iter().filter(is_silent));
+    let in_service = map.services.iter().filter(|info| !gone(info)).count();
+    let mut abandoned = service_ids(map.services.iter().filter(gone));
+    if silent.len() * SILENT_SHARE_MAX <= in_service {
+        abandoned.extend(silent);
+    }
+    abandoned
+}
+
+fn service_ids<'a>(infos: impl Iterator<Item = &'a BlockServiceInfo>) -> BTreeSet<BlockServiceId> {
+    infos.map(|info| info.service).collect()
+}
+
+/// Services whose blocks have to be repaired elsewhere.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LostServices {
+    /// Services whose blocks cannot be read. [`BlockServiceId::NOWHERE`] stands for missing and
+    /// damaged blocks.
+    pub gone: BTreeSet<BlockServiceId>,
+    /// Decommissioned services that still answer. Their blocks are less urgent.
+    pub leaving: BTreeSet<BlockServiceId>,
+}
+
+impl LostServices {
+    /// The services that are [`abandoned_services`], and those of missing blocks.
+    pub fn from_map(map: &ClusterMap, grace: Duration) -> Self {
+        let answers = |service: &BlockServiceId| {
+            let info = map.service(*service);
+            info.is_some_and(|info| {
+                info.state == ServiceState::Decommissioned
+                    && map.time.ms_since(info.last_seen) < ANSWERS_MS_MAX
+            })
+        };
+        let (leaving, mut gone): (BTreeSet<_>, BTreeSet<_>) = abandoned_services(map, grace)
+            .into_iter()
+            .partition(answers);
+        gone.insert(BlockServiceId::NOWHERE);
+        Self { gone, leaving }
+    }
+
+    /// Positions of an extent's blocks that are missing or on these services.
+    pub fn blocks_of(&self, extent: &Extent) -> Vec<u8> {
+        let is_lost = |block: &ExtentBlock| {
+            let service = block.repair_list();
+            let overlooked =
+                service == BlockServiceId::NOWHERE && planted(Bug::MissingBlocksNotRepaired);
+            !overlooked && (self.gone.contains(&service) || self.leaving.contains(&service))
+        };
+        let numbered = (0u8..).zip(blocks_of(extent));
+        numbered
+            .filter(|(_, block)| is_lost(block))
+            .map(|(index, _)| index)
+            .collect()
+    }
+
+    /// The first service with lost blocks of an extent, the most urgent one. Shards list a file
+    /// under each of its services.
+    pub fn most_urgent(&self, extent: &Extent, lost: &[u8]) -> Option<BlockServiceId> {
+        repair_lists(extent, lost).min_by_key(|service| (self.leaving.contains(service), *service))
+    }
+
+    /// How many more blocks an extent can lose. `None` if it has lost none.
+    pub fn margin(&self, extent: &Extent) -> Option<u8> {
+        let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
+            return None;
+        };
+        let gone = blocks
+            .iter()
+            .filter(|block| self.gone.contains(&block.repair_list()));
+        let gone = u8::try_from(gone.count()).unwrap_or(u8::MAX);
+        (gone > 0).then(|| layout.scheme.parity.saturating_sub(gone))
+    }
+
+    /// Returns true if an extent lost blocks on several services that are gone.
+    pub fn is_on_several(&self, extent: &Extent, lost: &[u8]) -> bool {
+        let gone = repair_lists(extent, lost).filter(|service| self.gone.contains(service));
+        gone.collect::<BTreeSet<_>>().len() > 1
+    }
+}
+
+fn repair_lists(extent: &Extent, indexes: &[u8]) -> impl Iterator<Item = BlockServiceId> {
+    let numbered = (0u8..).zip(blocks_of(extent));
+    numbered
+        .filter(move |(index, _)| indexes.contains(index))
+        .map(|(_, block)| block.repair_list())
+}
+
+/// The network traffic of repair one extent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RepairTraffic {
+    /// Bytes to read and write, if the blocks have to be decoded.
+    pub bytes: u64,
+    /// What counts against the limit. Extents that lost several blocks, or all their redundancy,
+    /// may use four times the limit.
+    pub charged: u64,
+}
+
+impl RepairTraffic {
+    /// The traffic for so many lost blocks.
+    pub fn for_extent(extent: &Extent, lost: usize) -> Self {
+        let ExtentBody::Blocks { layout, .. } = &extent.body else {
+            return Self::default();
+        };
+        let bytes = layout.block_bytes() * (u64::from(layout.scheme.data) + lost as u64);
+        let is_endangered = lost >= usize::from(layout.scheme.parity).min(2);
+        Self {
+            bytes,
+            charged: if is_endangered { bytes / 4 } else { bytes },
+        }
+    }
+}
+
+/// The blocks of an extent; none if the extent is inline or a hole.
+pub fn blocks_of(extent: &Extent) -> &[ExtentBlock] {
+    match &extent.body {
+        ExtentBody::Blocks { blocks, .. } => blocks,
+        ExtentBody::Inline(_) | ExtentBody::Hole => &[],
+    }
+}
+
+/// Each failure domain in which a disk of this class has the bytes that it needs.
+pub(super) fn free_domains(
+    map: &ClusterMap,
+    class: StorageClass,
+    needs: impl Fn(&BlockServiceInfo) -> u64,
+) -> impl Iterator<Item = FailureDomainId> {
+    let takes = move |info: &&BlockServiceInfo| {
+        info.class == class && info.state.takes_writes() && info.available_bytes >= needs(info)
+    };
+    let mut seen = BTreeSet::new();
+    map.services
+        .iter()
+        .filter(takes)
+        .map(|info| info.domain)
+        .filter(move |domain| seen.insert(*domain))
+}
+
+/// The lost blocks to repair at once: those with space elsewhere, within the limits of a batch. The
+/// shard decides in the end. This check only avoids requests that it would refuse.
+pub fn next_batch(map: &ClusterMap, extent: &Extent, lost: &[u8]) -> Vec<u8> {
+    let ExtentBody::Blocks { class, .. } = &extent.body else {
+        return Vec::new();
+    };
+    let batch = batch_for(map, extent, lost, *class);
+    if !batch.is_empty() || *class == StorageClass::Flash {
+        return batch;
+    }
+    // Blocks that have not reached the hard disks yet may stay on flash.
+    let mut unmoved = on_flash(map, extent);
+    unmoved.retain(|index| lost.contains(index));
+    batch_for(map, extent, &unmoved, StorageClass::Flash)
+}
+
+/// Positions of an extent's blocks on flash.
+pub(super) fn on_flash(map: &ClusterMap, extent: &Extent) -> Vec<u8> {
+    let class = |block: &ExtentBlock| Some(map.service(block.location())?.class);
+    let numbered = (0u8..).zip(blocks_of(extent));
+    numbered
+        .filter_map(|(index, block)| (class(block) == Some(StorageClass::Flash)).then_some(index))
+        .collect()
+}
+
+/// Like [`next_batch`], with disks of one class.
+pub(super) fn batch_for(
+    map: &ClusterMap,
+    extent: &Extent,
+    lost: &[u8],
+    class: StorageClass,
+) -> Vec<u8> {
+    let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
+        return Vec::new();
+    };
+    let kept = (0u8..)
+        .zip(blocks)
+        .filter(|(index, _)| !lost.contains(index));
+    let occupied: BTreeSet<FailureDomainId> = kept
+        .filter_map(|(_, block)| Some(map.service(block.location())?.domain))
+        .collect();
+    let free: BTreeSet<_> = free_domains(map, class, |_| layout.block_bytes())
+        .filter(|domain| !occupied.contains(domain))
+        .take(2 * REPAIR_BLOCKS_MAX) // enough for any batch, and a large cluster has a million disks
+        .collect();
+    let in_memory = BATCH_BYTES_MAX / layout.block_bytes().max(1);
+    let in_memory = usize::try_from(in_memory).unwrap_or(usize::MAX).max(1);
+    let most = free.len().min(in_memory).min(REPAIR_BLOCKS_MAX);
+    // A block may return to its own failure domain, but not move to that of another lost block.
+    let own_is_free = |index: &u8| {
+        let block = blocks.get(usize::from(*index));
+        let own = block.and_then(|block| map.service(block.location()));
+        own.is_some_and(|info| free.contains(&info.domain))
+    };
+    let mut in_order = lost.to_vec();
+    in_order.sort_by_key(|index| !own_is_free(index));
+    in_order.truncate(most);
+    in_order
+}
+
+#[cfg(test)]
+mod tests {
+    use eggs_proto::{
+        BlockId, BlockState, Checksum, ExtentLayout, NodeId, ProcessRole, Scheme, StorageClass,
+        Time,
+    };
+
+    use super::*;
+
+    /// Map with one service in each failure domain, all with recent reports.
+    fn map_of(domains: u32) -> ClusterMap {
+        let service = |number: u32| BlockServiceInfo {
+            service: BlockServiceId(u64::from(number)),
+            node: NodeId::new(ProcessRole::Blocks, number),
+            domain: FailureDomainId(number),
+            class: StorageClass::Flash,
+            state: ServiceState::Active,
+            capacity_bytes: 2 << 40,
+            available_bytes: 1 << 40,
+            used_bytes: 0,
+            blocks: 0,
+            last_seen: Time(1_000_000),
+        };
+        ClusterMap {
+            time: Time(1_000_000),
+            services: (1..=domains).map(service).collect(),
+            ..ClusterMap::default()
+        }
+    }
+
+    fn silence(map: &mut ClusterMap, services: std::ops::RangeInclusive<u64>, ms: u64) {
+        for info in &mut map.services {
+            if services.contains(&info.service.0) {
+                info.state = ServiceState::Stale;
+                info.last_seen = Time(map.time.0 - ms);
+            }
+        }
+    }
+
+    /// 2+2 on services 1 to 4.
+    fn extent() -> Extent {
+        let block = |number: u64| ExtentBlock {
+            block: BlockId(number),
+            service: BlockServiceId(number),
+            checksum: Checksum(0),
+            state: BlockState::Stored,
+        };
+        let scheme = Scheme { data: 2, parity: 2 };
+        Extent {
+            offset: 0,
+            size: 5000,
+            body: ExtentBody::Blocks {
+                class: StorageClass::Flash,
+                layout: ExtentLayout::for_size(5000, scheme, 1 << 20),
+                blocks: (1..=4).map(block).collect(),
+            },
+        }
+    }
+
+    #[test]
+    fn silent_disks_are_given_up_after_a_while_but_never_most_of_them() {
+        let grace = Duration::from_secs(10);
+        let mut map = map_of(9);
+        silence(&mut map, 1..=3, 10_000);
+        let three: BTreeSet<_> = (1..=3).map(BlockServiceId).collect();
+        assert_eq!(abandoned_services(&map, grace), three);
+        silence(&mut map, 3..=3, 9_999);
+        assert_eq!(abandoned_services(&map, grace).len(), 2);
+        silence(&mut map, 1..=4, 60_000);
+        assert_eq!(abandoned_services(&map, grace).len(), 0);
+        map.services[0].state = ServiceState::Decommissioned;
+        assert_eq!(
+            abandoned_services(&map, grace).len(),
+            1,
+            "a person has decided that"
+        );
+    }
+
+    #[test]
+    fn lost_blocks_have_an_order() {
+        let mut extent = extent();
+        let mut map = map_of(9);
+        silence(&mut map, 3..=3, 60_000);
+        map.services[1].state = ServiceState::Decommissioned;
+        let lost = LostServices::from_map(&map, Duration::from_secs(10));
+        let [nowhere, third] = [BlockServiceId::NOWHERE, BlockServiceId(3)];
+        assert_eq!(lost.gone, [nowhere, third].into());
+        assert_eq!(lost.leaving, [BlockServiceId(2)].into());
+        let seen = |extent: &Extent| {
+            let blocks = lost.blocks_of(extent);
+            let several = lost.is_on_several(extent, &blocks);
+            (lost.most_urgent(extent, &blocks), several, blocks)
+        };
+        assert_eq!(seen(&extent), (Some(third), false, vec![1, 2]));
+        if let ExtentBody::Blocks { blocks, .. } = &mut extent.body {
+            blocks[0].state = BlockState::Missing;
+        }
+        assert_eq!(seen(&extent), (Some(nowhere), true, vec![0, 1, 2]));
+        extent.body = ExtentBody::Hole;
+        assert_eq!(seen(&extent), (None, false, vec![]));
+    }
+
+    #[test]
+    fn a_batch_has_room_elsewhere() {
+        let mut map = map_of(6);
+        let on_own_disks = next_batch(&map, &extent(), &[0, 1, 3]);
+        assert_eq!(on_own_disks, [0, 1, 3], "these have only rotted");
+        silence(&mut map, 1..=4, 0);
+        assert_eq!(next_batch(&map, &extent(), &[0, 1, 3]), [0, 1]);
+        map.services[5].available_bytes = 0;
+        assert_eq!(next_batch(&map, &extent(), &[0, 1, 3]), [0]);
+        map.services[4].domain = FailureDomainId(2);
+        assert_eq!(next_batch(&map, &extent(), &[0]), [0; 0]);
+        assert_eq!(
+            next_batch(&map, &extent(), &[1]),
+            [1],
+            "its own domain is free"
+        );
+    }
+}

@@ -1,0 +1,415 @@
+//! Repairs lost blocks in passes over all shards of this collector. Lost blocks are missing or on
+//! abandoned services.
+//!
+//! Extents that lost blocks on several disks come first. The pass finds them in the lists of files
+//! that each shard has for each disk, without reading any other extent. The others follow in
+//! sweeps, by their *margin*: the number of further losses that they survive. Drained disks come
+//! last. If much is lost, a pass ends early. So the next one notices further losses.
+//!
+//! **Invariant:** [`planning`](crate::planning) decides which blocks to repair, and how many at
+//! once. Repair an extent may stop after any request.
+
+use std::cell::{Cell, RefCell};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+
+use eggs_client::ClientError;
+use eggs_proto::{BlockServiceId, Extent, InodeId, LIST_ENTRIES_MAX, Refusal, ShardId};
+use futures::{StreamExt, stream};
+use tokio::sync::mpsc;
+
+use crate::planning::{LostServices, ShardAssignment, next_batch};
+use crate::repair_limits::RepairSlots;
+use crate::repairer::RepairCluster;
+use crate::shard_reader::{InodeList, InodePages, is_outdated, read_extents};
+use crate::stats::RepairStats;
+
+/// Shards that are searched for lost blocks at the same time.
+const SHARDS_PARALLEL: usize = 4;
+/// Files whose extents are read at the same time.
+const FILES_PARALLEL: usize = 32;
+/// Extents that are repaired at the same time, if their disks are not busy.
+const EXTENTS_PARALLEL: usize = 32;
+/// The largest number of files in memory: of one shard, and of those on several lost disks.
+const FILES_MAX: usize = 1 << 20;
+/// A pass ends after this share of the files, within limits, to search again.
+const PASS_SHARE: u64 = 8;
+const PASS_BLOCKS_MIN: u64 = 2048;
+const PASS_BLOCKS_MAX: u64 = 65_536;
+
+/// Where a pass has ended early. The next one need not search for smaller margins again.
+#[derive(Debug, Default)]
+pub struct RepairMemory(Option<(LostServices, ShardAssignment, u8)>);
+
+/// Repairs lost blocks of this collector's files. A disk is lost after it was silent for `grace`.
+pub async fn run_pass(
+    repairer: &impl RepairCluster,
+    grace: Duration,
+    memory: &mut RepairMemory,
+) -> RepairStats {
+    let mut stats = RepairStats::default();
+    let map = match repairer.current_map().await {
+        Ok(map) => map,
+        Err(error) => {
+            stats.record_failure(error);
+            repairer.map()
+        }
+    };
+    let pass = RepairPass {
+        repairer,
+        lost: LostServices::from_map(&map, grace),
+        assignment: repairer.shard_assignment(),
+        slots: RepairSlots::default(),
+        stats: RefCell::new(stats),
+        blocks_max: Cell::new(PASS_BLOCKS_MIN),
+        files_left: Cell::new(0),
+        knows_all_endangered: Cell::new(true),
+        next_margin: Cell::new(None),
+    };
+    let known = memory
+        .0
+        .take()
+        .filter(|(lost, assignment, _)| *lost == pass.lost && *assignment == pass.assignment);
+    let margin = pass.run(known.map_or(0, |(.., margin)| margin)).await;
+    memory.0 = pass
+        .is_over()
+        .then_some((pass.lost, pass.assignment, margin));
+    pass.stats.into_inner()
+}
+
+/// An extent with lost blocks.
+struct LostExtent {
+    file: InodeId,
+    extent: Extent,
+    lost: Vec<u8>,
+    /// Shared by the search of a file and its extents. The last of them counts the file as done,
+    /// unless a later sweep returns to it.
+    is_done: Rc<Cell<bool>>,
+}
+
+/// What to repair of a file.
+#[derive(Clone, Copy)]
+enum RepairScope {
+    /// Extents that lost blocks on several disks.
+    Endangered,
+    /// Other extents whose first lost service is this one. So each one is repaired and counted
+    /// once.
+    First(BlockServiceId, MarginRange),
+}
+
+/// The margins of one sweep, both included.
+#[derive(Clone, Copy)]
+struct MarginRange(u8, u8);
+
+/// One pass over all shards.
+struct RepairPass<'a, H> {
+    repairer: &'a H,
+    lost: LostServices,
+    assignment: ShardAssignment,
+    slots: RepairSlots,
+    stats: RefCell<RepairStats>,
+    /// The pass ends after so many repaired blocks.
+    blocks_max: Cell<u64>,
+    /// Entries in the lists of lost disks that the pass has not looked at.
+    files_left: Cell<u64>,
+    /// Whether all files on several lost disks fitted into memory.
+    knows_all_endangered: Cell<bool>,
+    /// The smallest margin that the current sweep has left to a later one.
+    next_margin: Cell<Option<u8>>,
+}
+
+/// What the shards list under lost disks.
+#[derive(Default)]
+struct LostFiles {
+    /// Shards that answered.
+    shards: Vec<ShardId>,
+    /// Services with files.
+    services: BTreeSet<BlockServiceId>,
+    /// Files on several lost disks, after their number. The most endangered ones come first.
+    endangered: Vec<(Reverse<u32>, InodeId)>,
+}
+
+impl<H: RepairCluster> RepairPass<'_, H> {
+    /// Begins with all margins up to this one. Returns the margin that it has reached.
+    async fn run(&self, margin: u8) -> u8 {
+        let found = self.find_lost_files().await;
+        let listed = self.files_left.get();
+        self.repairer.note_files_left(listed);
+        let files = self.stats.borrow().files;
+        let blocks_max = (files / PASS_SHARE).clamp(PASS_BLOCKS_MIN, PASS_BLOCKS_MAX);
+        self.blocks_max.set(blocks_max);
+        self.repair_found(async |sender| {
+            let files = stream::iter(&found.endangered);
+            files
+                .for_each_concurrent(FILES_PARALLEL, |(_, file)| {
+                    self.search_file(*file, RepairScope::Endangered, &sender)
+                })
+                .await;
+        })
+        .await;
+        let mut margins = MarginRange(0, margin);
+        loop {
+            self.sweep_services(&found.shards, &found.services, margins)
+                .await;
+            match self.next_margin.take() {
+                Some(next) if !self.is_over() => margins = MarginRange(margins.1 + 1, next),
+                Some(_) | None => break,
+            }
+        }
+        self.sweep_services(&found.shards, &self.lost.leaving, MarginRange(0, u8::MAX))
+            .await;
+        let is_over = self.is_over();
+        let mut stats = self.stats.borrow_mut();
+        stats.unfinished = is_over;
+        let stuck = stats.waiting + stats.failures;
+        self.repairer
+            .note_files_left(listed.min(self.files_left.get() + stuck));
+        margins.1
+    }
+
+    async fn sweep_services(
+        &self,
+        shards: &[ShardId],
+        services: &BTreeSet<BlockServiceId>,
+        margins: MarginRange,
+    ) {
+        for service in services {
+            self.repair_found(async |sender| {
+                let search =
+                    |shard: &ShardId| self.search_shard(*shard, *service, margins, &sender);
+                stream::iter(shards)
+                    .for_each_concurrent(SHARDS_PARALLEL, search)
+                    .await;
+            })
+            .await;
+        }
+    }
+
+    fn is_over(&self) -> bool {
+        self.stats.borrow().blocks >= self.blocks_max.get()
+    }
+
+    fn record_failure(&self, error: &ClientError) {
+        self.stats.borrow_mut().record_failure(error);
+    }
+
+    /// Asks all shards which files are on lost disks.
+    async fn find_lost_files(&self) -> LostFiles {
+        let mut all = LostFiles::default();
+        let mut answers = stream::iter(self.assignment.shards())
+            .map(|shard| async move { (shard, self.find_in_shard(shard).await) })
+            .buffer_unordered(SHARDS_PARALLEL);
+        while let Some((shard, answer)) = answers.next().await {
+            let (files, services) = match answer {
+                Ok(found) => found,
+                Err(error) => {
+                    self.record_failure(&error);
+                    continue;
+                }
+            };
+            all.shards.push(shard);
+            all.services.extend(services);
+            self.stats.borrow_mut().files += files.len() as u64;
+            let several = files.into_iter().filter(|(_, disks)| *disks > 1);
+            let endangered = several.map(|(file, disks)| (Reverse(disks), file));
+            all.endangered.extend(endangered);
+            if all.endangered.len() > FILES_MAX {
+                all.endangered.sort_unstable();
+                all.endangered.truncate(FILES_MAX);
+                self.knows_all_endangered.set(false);
+            }
+        }
+        all.endangered.sort_unstable();
+        all
+    }
+
+    /// Counts for each file on how many lost disks it is. Also returns which disks have files.
+    async fn find_in_shard(
+        &self,
+        shard: ShardId,
+    ) -> Result<(BTreeMap<InodeId, u32>, Vec<BlockServiceId>), ClientError> {
+        let mut found: BTreeMap<InodeId, u32> = BTreeMap::new();
+        let mut services = Vec::new();
+        for service in self.lost.gone.iter().chain(&self.lost.leaving) {
+            let mut pages = InodeList::FilesOn(*service).pages(shard, LIST_ENTRIES_MAX);
+            while pages.has_more {
+                let page = self.read_own_files(&mut pages).await?;
+                self.files_left.update(|left| left + page.len() as u64);
+                if self.lost.gone.contains(service) {
+                    services.extend(page.first().map(|_| *service));
+                    for file in &page {
+                        *found.entry(*file).or_default() += 1;
+                    }
+                }
+                if found.len() > FILES_MAX {
+                    self.knows_all_endangered.set(false);
+                    break;
+                }
+            }
+        }
+        Ok((found, services))
+    }
+
+    /// Returns the files of this collector in the next page of a list.
+    async fn read_own_files(&self, pages: &mut InodePages) -> Result<Vec<InodeId>, ClientError> {
+        let mut page = pages.read_next(self.repairer).await?;
+        page.retain(|file| self.assignment.contains(*file));
+        Ok(page)
+    }
+
+    /// Repairs extents while `search` finds them.
+    async fn repair_found(&self, search: impl AsyncFnOnce(mpsc::Sender<LostExtent>)) {
+        if self.is_over() {
+            return;
+        }
+        let (sender, mut receiver) = mpsc::channel(EXTENTS_PARALLEL);
+        let found = stream::poll_fn(|context| receiver.poll_recv(context));
+        let repair = found.for_each_concurrent(EXTENTS_PARALLEL, |found: LostExtent| async move {
+            let (extent, lost) = (&found.extent, &found.lost);
+            let _slots = self.slots.acquire(extent, lost).await;
+            let mut repaired = RepairStats::default();
+            repair_blocks(self.repairer, found.file, extent, lost, &mut repaired).await;
+            *self.stats.borrow_mut() += repaired;
+            self.count_if_done(found.is_done);
+        });
+        futures::join!(search(sender), repair);
+    }
+
+    async fn search_shard(
+        &self,
+        shard: ShardId,
+        service: BlockServiceId,
+        margins: MarginRange,
+        found: &mpsc::Sender<LostExtent>,
+    ) {
+        let mut pages = InodeList::FilesOn(service).pages(shard, LIST_ENTRIES_MAX);
+        while pages.has_more && !self.is_over() {
+            let page = match self.read_own_files(&mut pages).await {
+                Ok(page) => page,
+                Err(error) => return self.record_failure(&error),
+            };
+            // A large file is on few disks, so several files take turns.
+            stream::iter(page.into_iter().take_while(|_| !self.is_over()))
+                .for_each_concurrent(FILES_PARALLEL, |file| {
+                    self.search_file(file, RepairScope::First(service, margins), found)
+                })
+                .await;
+        }
+    }
+
+    async fn search_file(
+        &self,
+        file: InodeId,
+        scope: RepairScope,
+        found: &mpsc::Sender<LostExtent>,
+    ) {
+        let is_done = Rc::new(Cell::new(false));
+        let largest = self.search_extents(file, scope, &is_done, found).await;
+        if let RepairScope::First(_, MarginRange(least, most)) = scope {
+            is_done.set((least..=most).contains(&largest));
+        }
+        self.count_if_done(is_done);
+    }
+
+    fn count_if_done(&self, is_done: Rc<Cell<bool>>) {
+        if Rc::into_inner(is_done).is_some_and(Cell::into_inner) {
+            self.files_left.update(|left| left.saturating_sub(1));
+            // Only the end of the pass knows whether any file is stuck.
+            self.repairer.note_files_left(self.files_left.get().max(1));
+        }
+    }
+
+    /// Returns the largest margin of the file. The sweep for that one is its last.
+    async fn search_extents(
+        &self,
+        file: InodeId,
+        scope: RepairScope,
+        is_done: &Rc<Cell<bool>>,
+        found: &mpsc::Sender<LostExtent>,
+    ) -> u8 {
+        let (mut next, mut largest) = (Some(0), 0);
+        while let Some(offset) = next.filter(|_| !self.is_over()) {
+            let (page, rest) = match read_extents(self.repairer, file, offset).await {
+                Ok(page) => page,
+                Err(error) => {
+                    self.record_failure(&error);
+                    break;
+                }
+            };
+            next = rest;
+            for extent in page {
+                let lost = self.lost.blocks_of(&extent);
+                let margin = self.lost.margin(&extent);
+                largest = largest.max(margin.unwrap_or(0));
+                if let (RepairScope::First(_, MarginRange(_, most)), Some(margin)) = (scope, margin)
+                    && margin > most
+                {
+                    self.next_margin
+                        .update(|next| Some(next.unwrap_or(margin).min(margin)));
+                } else if self.is_due(&extent, &lost, scope) {
+                    let extent = LostExtent {
+                        file,
+                        extent,
+                        lost,
+                        is_done: is_done.clone(),
+                    };
+                    let _open_until_the_end = found.send(extent).await;
+                }
+            }
+        }
+        largest
+    }
+
+    fn is_due(&self, extent: &Extent, lost: &[u8], scope: RepairScope) -> bool {
+        let is_endangered = self.lost.is_on_several(extent, lost);
+        match scope {
+            RepairScope::Endangered => is_endangered,
+            RepairScope::First(service, MarginRange(least, _)) => {
+                let is_known = is_endangered && self.knows_all_endangered.get();
+                let was_tried = self
+                    .lost
+                    .margin(extent)
+                    .is_some_and(|margin| margin < least);
+                !is_known && !was_tried && self.lost.most_urgent(extent, lost) == Some(service)
+            }
+        }
+    }
+}
+
+/// Repairs one batch of an extent's blocks. The next pass repairs the rest.
+pub(crate) async fn repair_blocks(
+    repairer: &impl RepairCluster,
+    file: InodeId,
+    extent: &Extent,
+    lost: &[u8],
+    stats: &mut RepairStats,
+) {
+    let indexes = next_batch(&repairer.map(), extent, lost);
+    let count = |indexes: &[u8]| indexes.len() as u64;
+    if indexes.is_empty() {
+        stats.waiting += count(lost);
+        return;
+    }
+    match repairer.repair_extent(file, extent, &indexes).await {
+        Ok(repaired) => {
+            stats.blocks += repaired.blocks;
+            stats.bytes += repaired.bytes;
+            stats.waiting += count(lost).saturating_sub(repaired.blocks);
+        }
+        Err(ClientError::Refused(refusal)) => match refusal {
+            // The file was deleted or changed, or another collector repaired it.
+            Refusal::Changed | Refusal::NotFound => {}
+            Refusal::NoSpace { .. } => stats.waiting += count(lost),
+            other => stats.record_failure(other),
+        },
+        Err(_) if is_outdated(repairer, file, extent).await => {}
+        Err(ClientError::TooFewBlocks { .. }) => stats.waiting += count(lost),
+        Err(error @ ClientError::Damaged { .. }) => {
+            stats.beyond += 1;
+            stats.record_failure(error);
+        }
+        Err(error) => stats.record_failure(error),
+    }
+}

@@ -1,0 +1,182 @@
+//! The interfaces of repair and scrubbing to the cluster. Tests and the simulation implement them
+//! in memory.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+pub(crate) use eggs_client::BlockCondition;
+use eggs_client::{Client, ClientError, Repaired};
+use eggs_proto::block::{BlockReply, BlockRequest, DamagedBlock};
+use eggs_proto::shard::{MarkBlocks, ShardQuery, ShardReply};
+use eggs_proto::{
+    BlockId, BlockServiceId, ClusterMap, Extent, ExtentBlock, InodeId, NodeId, ShardId,
+};
+
+use crate::control::WorkControl;
+use crate::planning::{RepairTraffic, ShardAssignment, is_shard_of};
+use crate::shard_reader::ShardReader;
+
+/// Timeout of a request, long enough to read and write whole blocks.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for the list of damage. One server that does not answer delays the lists of all.
+const LIST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The interface of repair to the cluster.
+pub trait RepairCluster: ShardReader {
+    /// The cached cluster map. Its times may be old.
+    fn map(&self) -> Arc<ClusterMap>;
+
+    /// The cluster map with current times, which tell how long a disk has been silent.
+    async fn current_map(&self) -> Result<Arc<ClusterMap>, ClientError>;
+
+    /// The files whose lost blocks this collector rebuilds.
+    fn shard_assignment(&self) -> ShardAssignment;
+
+    /// Rebuilds blocks of an extent; see [`Client::repair_extent`].
+    async fn repair_extent(
+        &self,
+        file: InodeId,
+        extent: &Extent,
+        indexes: &[u8],
+    ) -> Result<Repaired, ClientError>;
+
+    /// Learns how many files still have blocks to repair. A file counts once for each lost disk.
+    fn note_files_left(&self, _files: u64) {}
+}
+
+/// The interface of scrubbing to the cluster. It also repairs what it finds.
+pub(crate) trait ScrubCluster: RepairCluster {
+    /// Returns true if this collector works on a shard.
+    fn is_mine(&self, shard: ShardId) -> bool;
+
+    /// Lets the block service read and verify a block.
+    async fn check_block(&self, block: &ExtentBlock, bytes: u64) -> BlockCondition;
+
+    /// Records the results of checks in the metadata.
+    async fn mark_blocks(&self, marks: MarkBlocks) -> Result<(), ClientError>;
+
+    /// See [`Client::report_if_absent`].
+    async fn report_if_absent(&self, _block: &ExtentBlock) -> Result<(), ClientError> {
+        Ok(())
+    }
+
+    /// Returns false while the operator has paused this work. Damage is then only marked.
+    fn may_repair(&self) -> bool {
+        true
+    }
+
+    /// Returns where blocks lie on their disk. Returns no positions if the service cannot tell.
+    async fn locate_blocks(&self, service: BlockServiceId, blocks: Vec<BlockId>) -> Vec<u64>;
+
+    /// Lists confirmed damage on all disks of the process that serves `service`.
+    async fn list_damaged(&self, service: BlockServiceId)
+    -> Result<Vec<DamagedBlock>, ClientError>;
+}
+
+/// The real cluster.
+pub(crate) struct RemoteRepairCluster<'a> {
+    client: Client,
+    /// This collector.
+    node: NodeId,
+    work: &'a WorkControl,
+}
+
+impl<'a> RemoteRepairCluster<'a> {
+    pub fn new(client: &Client, node: NodeId, work: &'a WorkControl) -> Self {
+        Self {
+            client: client.with_timeout(TIMEOUT),
+            node,
+            work,
+        }
+    }
+}
+
+impl ShardReader for RemoteRepairCluster<'_> {
+    async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError> {
+        self.client.shard_query(shard, query).await
+    }
+}
+
+impl RepairCluster for RemoteRepairCluster<'_> {
+    fn map(&self) -> Arc<ClusterMap> {
+        self.client.map()
+    }
+
+    async fn current_map(&self) -> Result<Arc<ClusterMap>, ClientError> {
+        self.client.refresh_silences().await
+    }
+
+    fn shard_assignment(&self) -> ShardAssignment {
+        ShardAssignment::for_collector(&self.client.map(), self.node)
+    }
+
+    async fn repair_extent(
+        &self,
+        file: InodeId,
+        extent: &Extent,
+        indexes: &[u8],
+    ) -> Result<Repaired, ClientError> {
+        let traffic = RepairTraffic::for_extent(extent, indexes.len());
+        self.work.limit.take(traffic.charged).await;
+        let repaired = self.client.repair_extent(file, extent, indexes).await?;
+        self.work.count_bytes(traffic.bytes);
+        Ok(repaired)
+    }
+
+    fn note_files_left(&self, files: u64) {
+        self.work.left.set(files);
+    }
+}
+
+impl ScrubCluster for RemoteRepairCluster<'_> {
+    fn is_mine(&self, shard: ShardId) -> bool {
+        is_shard_of(&self.client.map(), self.node, shard)
+    }
+
+    async fn check_block(&self, block: &ExtentBlock, bytes: u64) -> BlockCondition {
+        self.client.check_block(block, bytes).await
+    }
+
+    async fn mark_blocks(&self, marks: MarkBlocks) -> Result<(), ClientError> {
+        self.client.shard_change(marks.file.shard(), marks).await
+    }
+
+    async fn report_if_absent(&self, block: &ExtentBlock) -> Result<(), ClientError> {
+        self.client.report_if_absent(block).await
+    }
+
+    fn may_repair(&self) -> bool {
+        !self.work.is_paused()
+    }
+
+    async fn locate_blocks(&self, service: BlockServiceId, blocks: Vec<BlockId>) -> Vec<u64> {
+        let request = BlockRequest::Locate { service, blocks };
+        match self
+            .client
+            .block_request(service, request, Bytes::new())
+            .await
+        {
+            Ok((BlockReply::Positions { positions }, _)) => positions,
+            Ok(_) | Err(_) => Vec::new(),
+        }
+    }
+
+    async fn list_damaged(
+        &self,
+        service: BlockServiceId,
+    ) -> Result<Vec<DamagedBlock>, ClientError> {
+        let request = BlockRequest::Damaged { service };
+        match self
+            .client
+            .with_timeout(LIST_TIMEOUT)
+            .block_request(service, request, Bytes::new())
+            .await?
+        {
+            (BlockReply::Damaged { blocks }, _) => Ok(blocks),
+            _ => Err(ClientError::Protocol {
+                what: format!("block service {service}"),
+            }),
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! Checks the invariants that involve several pages, shards, or the coordinator.
+//!
+//! Each shard and the CDC check page by page what they can see alone (`meta/shard/src/invariants/`,
+//! `meta/cdc/src/invariants.rs`). They also list names, inodes, locks and parents. This crate joins
+//! these lists: first within one shard ([`ShardJoin`]), then across the cluster ([`Join`]).
+//!
+//! The pages of a cluster in use come from different moments. So a join only finds *suspects*. It
+//! skips inodes of running transactions. A suspect is confirmed if several checks find exactly the
+//! same evidence ([`Suspects`]). The evidence contains creation times and the old versions that a
+//! rename leaves, so each rename changes it.
+//!
+//! **Invariant:** checks of a sound cluster never confirm a suspect, even while it is in use. There
+//! is one exception: a file is renamed between all checks, and the collector removes each of its
+//! old versions at once.
+//!
+//! The joins merge sorted streams (ADR 91), so only the findings have to fit into memory. The crate
+//! opens nothing itself: `eggs-client` fetches the pages, and provides the [`ScratchSpace`].
+
+mod join;
+mod loops;
+mod merge_sort;
+mod names;
+mod shard_join;
+mod suspects;
+
+pub use join::Join;
+pub use merge_sort::{RunFile, ScratchSpace};
+pub use shard_join::ShardJoin;
+pub use suspects::{LOOKS, Suspects};
+
+#[cfg(test)]
+mod tests;

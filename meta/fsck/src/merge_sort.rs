@@ -1,0 +1,185 @@
+//! An external merge sort (Knuth, TAOCP 3, section 5.4): sorted runs in files, merged in levels.
+//!
+//! **Invariant:** memory holds one run, and one buffer for each file. The number of files grows
+//! with the logarithm of the number of records.
+//! **Invariant:** records with equal keys keep their order.
+
+use std::io::{self, BufRead as _, BufReader, BufWriter, Cursor, Read, Seek, Write};
+
+use eggs_proto::{decode, encode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// Records that are sorted in memory.
+const RUN_RECORDS: usize = if cfg!(test) { 3 } else { 1 << 17 };
+/// Runs of one level that are merged into one of the next.
+const FAN_IN: usize = if cfg!(test) { 2 } else { 16 };
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// A temporary file for a sorted run.
+pub trait RunFile: Read + Write + Seek + Send {}
+impl<T: Read + Write + Seek + Send> RunFile for T {}
+
+/// Creates the temporary files of fsck. Small checks need none.
+#[derive(Clone, Copy)]
+pub struct ScratchSpace(pub fn() -> io::Result<Box<dyn RunFile>>);
+
+impl ScratchSpace {
+    /// Keeps all runs in memory.
+    pub const MEMORY: Self = Self(|| Ok(Box::new(Cursor::new(Vec::new()))));
+}
+
+pub(crate) trait Record: Serialize + DeserializeOwned + Send + 'static {}
+impl<T: Serialize + DeserializeOwned + Send + 'static> Record for T {}
+
+type SortedRun<K, V> = Box<dyn Iterator<Item = io::Result<(K, V)>> + Send>;
+
+pub(crate) struct MergeSort<K, V> {
+    space: ScratchSpace,
+    unsorted: Vec<(K, V)>,
+    /// The oldest first, each after its level.
+    runs: Vec<(u32, SortedRun<K, V>)>,
+}
+
+impl<K: Record + Ord + Copy, V: Record> MergeSort<K, V> {
+    pub(crate) const fn new(space: ScratchSpace) -> Self {
+        Self {
+            space,
+            unsorted: Vec::new(),
+            runs: Vec::new(),
+        }
+    }
+
+    pub(crate) fn push(&mut self, key: K, value: V) -> io::Result<()> {
+        self.unsorted.push((key, value));
+        if self.unsorted.len() < RUN_RECORDS {
+            return Ok(());
+        }
+        let (mut level, mut run) = (0, self.sort_in_memory());
+        loop {
+            self.runs.push((level, write_run(self.space, run)?));
+            let first = self.runs.partition_point(|(other, _)| *other > level);
+            if self.runs.len() - first < FAN_IN {
+                return Ok(());
+            }
+            run = Box::new(MergedRuns::new(self.runs.split_off(first))?);
+            level += 1;
+        }
+    }
+
+    /// Returns all records in the order of their keys.
+    pub(crate) fn finish(mut self) -> io::Result<MergedRuns<K, V>> {
+        let last = self.sort_in_memory();
+        self.runs.push((0, last));
+        MergedRuns::new(self.runs)
+    }
+
+    fn sort_in_memory(&mut self) -> SortedRun<K, V> {
+        self.unsorted.sort_by_key(|(key, _)| *key);
+        Box::new(std::mem::take(&mut self.unsorted).into_iter().map(Ok))
+    }
+}
+
+/// Writes records to a new file, and returns its reader.
+fn write_run<K: Record, V: Record>(
+    space: ScratchSpace,
+    records: SortedRun<K, V>,
+) -> io::Result<SortedRun<K, V>> {
+    let mut file = BufWriter::with_capacity(BUFFER_BYTES, (space.0)()?);
+    for record in records {
+        let bytes = encode(&record?);
+        let length = u16::try_from(bytes.len()).map_err(io::Error::other)?;
+        file.write_all(&length.to_le_bytes())?;
+        file.write_all(&bytes)?;
+    }
+    let mut file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
+    file.rewind()?;
+    let (mut file, mut bytes) = (BufReader::with_capacity(BUFFER_BYTES, file), Vec::new());
+    let mut read_record = move || -> io::Result<Option<(K, V)>> {
+        if file.fill_buf()?.is_empty() {
+            return Ok(None);
+        }
+        let mut length = [0; 2];
+        file.read_exact(&mut length)?;
+        bytes.resize(usize::from(u16::from_le_bytes(length)), 0);
+        file.read_exact(&mut bytes)?;
+        let damaged = |_| io::Error::new(io::ErrorKind::InvalidData, "a file is damaged");
+        decode(&bytes).map(Some).map_err(damaged)
+    };
+    Ok(Box::new(std::iter::from_fn(move || {
+        read_record().transpose()
+    })))
+}
+
+/// Several runs as one. They are few, so a search of their first records replaces a heap.
+pub(crate) struct MergedRuns<K, V> {
+    firsts: Vec<Option<(K, V)>>,
+    rests: Vec<SortedRun<K, V>>,
+}
+
+impl<K: Ord + Copy, V> MergedRuns<K, V> {
+    fn new(runs: Vec<(u32, SortedRun<K, V>)>) -> io::Result<Self> {
+        let mut rests: Vec<_> = runs.into_iter().map(|(_, run)| run).collect();
+        let firsts = rests.iter_mut().map(|run| run.next().transpose());
+        let firsts = firsts.collect::<io::Result<_>>()?;
+        Ok(Self { firsts, rests })
+    }
+
+    /// The smallest key, and the oldest run that has it.
+    fn smallest_key(&self) -> Option<(K, usize)> {
+        let numbered = self.firsts.iter().enumerate();
+        numbered
+            .filter_map(|(at, first)| Some((first.as_ref()?.0, at)))
+            .min()
+    }
+
+    /// Returns the smallest key with all of its values.
+    pub(crate) fn next_group(&mut self) -> io::Result<Option<(K, Vec<V>)>> {
+        let Some((key, _)) = self.smallest_key() else {
+            return Ok(None);
+        };
+        let mut values = Vec::new();
+        while let Some((_, at)) = self.smallest_key().filter(|(next, _)| *next == key) {
+            values.extend(self.advance_run(at)?.map(|(_, value)| value));
+        }
+        Ok(Some((key, values)))
+    }
+
+    fn advance_run(&mut self, at: usize) -> io::Result<Option<(K, V)>> {
+        let next = self.rests[at].next().transpose()?;
+        Ok(std::mem::replace(&mut self.firsts[at], next))
+    }
+}
+
+impl<K: Ord + Copy, V> Iterator for MergedRuns<K, V> {
+    type Item = io::Result<(K, V)>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let (_, at) = self.smallest_key()?;
+        self.advance_run(at).transpose()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_records_are_sorted_stably_in_few_files() {
+        let mut records: Vec<(u32, u32)> = (0..1000).map(|n| (n * 7919 % 101, n)).collect();
+        let mut sort = MergeSort::new(ScratchSpace::MEMORY);
+        for (key, value) in &records {
+            sort.push(*key, *value).unwrap();
+            assert!(sort.unsorted.len() < RUN_RECORDS && sort.runs.len() <= 9);
+        }
+        records.sort_unstable();
+        let sorted: io::Result<Vec<_>> = sort.finish().unwrap().collect();
+        assert_eq!(sorted.unwrap(), records);
+    }
+
+    #[test]
+    fn a_full_disk_is_an_error() {
+        let mut sort = MergeSort::new(ScratchSpace(|| Ok(Box::new(Cursor::new([0; 4])))));
+        assert!((0..3u32).try_for_each(|n| sort.push(n, n)).is_err());
+    }
+}
