@@ -275,7 +275,7 @@ def backup_old(cluster):
     yield
     cluster.set_faults(*REGISTRIES)
     wait_for('the step back', lambda: 'code="DATES_IN_FUTURE"} 1' in registry_metrics('shuckle0'))
-    cluster.cli('clock', 'repair', '--apply')
+    cluster.cli('clock', 'fix', '--apply')
 
 
 @fires('ProcessRestarts')

@@ -149,8 +149,8 @@ impl GroupWriter<'_> {
         &self,
         image: &'i BackupImage,
     ) -> AdminResult<Vec<&'i GroupImage>> {
-        let is_restored = |image: &&GroupImage| image.group != GroupId::REGISTRY.0;
-        let mut states = stream::iter(image.groups.iter().filter(is_restored))
+        let needs_rows = |image: &&GroupImage| image.group != GroupId::REGISTRY.0;
+        let mut states = stream::iter(image.groups.iter().filter(needs_rows))
             .map(|image| async move { (image, self.send_step(image, RestoreStep::Look).await) })
             .buffered(GROUPS_AT_ONCE);
         let mut unrestored = Vec::new();

@@ -138,10 +138,10 @@ impl Display for VerifyReport {
         for group in &self.differs {
             writeln!(f, "{group} differs from the cluster at the same log index")?;
         }
-        let state = if self.sound { "whole" } else { "NOT whole" };
+        let state = if self.sound { "intact" } else { "NOT intact" };
         writeln!(
             f,
-            "image {} is {state}: {} groups; {} unchanged since and the same",
+            "image {} is {state}: {} groups; {} are unchanged and match the cluster",
             self.image, self.groups, self.unchanged
         )
     }

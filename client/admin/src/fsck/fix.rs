@@ -49,7 +49,7 @@ async fn apply_step(client: &Client, step: &FixStep) -> Result<(), ClientError> 
             };
             client.shard_change(dir.shard(), release).await.map(drop)
         }
-        // No transaction has the number 0. The next fsck finds its bar, and ends it.
+        // No transaction has the number 0. The next fsck releases its directory lock.
         FixStep::Revive { dir } => {
             let transaction = TransactionId(0);
             let revive = ReviveDirectory { dir, transaction };

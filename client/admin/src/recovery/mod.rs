@@ -111,7 +111,7 @@ impl QuorumRecovery {
             .announce_founding(plan.founding, block_servers.collect());
         let silent = announced.await;
         settle::await_leaders(session, plan).await?;
-        narrate(&format!("{} groups are founded anew", plan.groups.len()));
+        narrate(&format!("{} groups are rebuilt", plan.groups.len()));
         if !silent.is_empty() {
             let names = show_list(&silent);
             narrate(&format!("block servers that do not answer: {names}"));

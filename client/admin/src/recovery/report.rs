@@ -56,10 +56,10 @@ impl RecoveryReport {
             let last = own.clone().filter_map(last_change).max();
             let last = last.map_or_else(|| "not in its log".into(), show_log);
             let groups = show_groups(&Vec::from_iter(own.map(|new| new.group)));
-            summary += &format!("{founder} founds {groups} anew; its last change: {last}\n");
+            summary += &format!("{founder} rebuilds {groups}; its last change: {last}\n");
         }
         summary += "may be missing: changes that had not reached these survivors, even \
-            acknowledged ones. That is all after the times above, and more in a group whose \
+            acknowledged ones. These are all changes after the times above, and more where a \
             survivor lagged\n";
         let groups = plan.groups.iter().map(|new| RecoveredGroup {
             group: new.group.to_string(),

@@ -113,7 +113,10 @@ impl Display for ComparisonReport {
             writeln!(f, "replace it (`eggscli meta replace`)")?;
         }
         for SuspectReplica { group, node, .. } in &self.silent {
-            writeln!(f, "{group} on {node} made no digest")?;
+            writeln!(
+                f,
+                "{group} on {node} was not compared: it sent no digest in time"
+            )?;
         }
         for SkippedGroup { group, why } in &self.refused {
             writeln!(f, "{group} was not compared: {why}")?;

@@ -10,7 +10,7 @@ use eggs_proto::meta::MetaRequest;
 use eggs_proto::recovery::LostProcess;
 use eggs_proto::registry::{ListLostProcesses, RetireNode};
 use eggs_proto::{CallError, GroupId, NodeId, Refusal};
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::placement::{
     GroupVoters, find_crowded_voter, find_neighbor, node_hosts, plan_balance, voters_on_map,
@@ -34,6 +34,22 @@ pub enum HostCrowding {
     Refused,
     /// Make the change anyway.
     Allowed,
+}
+
+/// A process that leaves the cluster, and its successor.
+#[derive(Clone, Copy, Debug)]
+pub struct ProcessReplacement {
+    /// The process that is retired.
+    pub from: NodeId,
+    /// The process that takes over its replicas.
+    pub to: NodeId,
+}
+
+/// What happens to the other groups after the change of one group has failed.
+#[derive(Clone, Copy)]
+enum AfterFailure {
+    Continue,
+    Stop,
 }
 
 /// Moves one replica of a group to another process.
@@ -63,8 +79,7 @@ pub async fn move_replica(
 /// `Rejected` if `crowding` forbids a move. After `Incomplete`, a retry continues.
 pub async fn replace_process(
     session: &AdminSession,
-    from: NodeId,
-    to: NodeId,
+    ProcessReplacement { from, to }: ProcessReplacement,
     crowding: HostCrowding,
 ) -> AdminResult<ChangeReceipt> {
     let client = &session.client;
@@ -185,7 +200,7 @@ async fn run_moves(
         }
     }
     let advance = async |step| session.client.cluster().advance_move(step, &[]).await;
-    change_groups(session, moves, advance).await
+    change_groups(session, moves, AfterFailure::Continue, advance).await
 }
 
 /// Makes `to` a voter in the groups from which a recovery has removed a lost process.
@@ -206,14 +221,16 @@ async fn add_voter(
         }
     }
     let advance = async |step: Move| cluster.advance_addition(step.group, to).await;
-    change_groups(session, &moves, advance).await.map(drop)
+    // All groups wait for the same process, so each of them would run into the same timeout.
+    let added = change_groups(session, &moves, AfterFailure::Stop, advance);
+    added.await.map(drop)
 }
 
-/// Calls `advance` for each move until it is done. Returns how many groups have changed. A group
-/// that fails does not stop the others.
+/// Calls `advance` for each move until it is done. Returns how many groups have changed.
 async fn change_groups(
     session: &AdminSession,
     moves: &[Move],
+    after_failure: AfterFailure,
     advance: impl AsyncFn(Move) -> Result<MoveProgress, GroupError>,
 ) -> AdminResult<usize> {
     let progress = (session.begin_step)(ProgressStep::Groups(moves.len()));
@@ -236,8 +253,11 @@ async fn change_groups(
         }
     });
     let changes = changes.buffer_unordered(MOVES_IN_FLIGHT);
-    let results: Vec<_> = changes.inspect(|_| progress.advance(1)).collect().await;
-    results.into_iter().sum()
+    let changes = changes.inspect(|_| progress.advance(1));
+    match after_failure {
+        AfterFailure::Continue => changes.collect::<Vec<_>>().await.into_iter().sum(),
+        AfterFailure::Stop => Ok(changes.try_collect::<Vec<usize>>().await?.iter().sum()),
+    }
 }
 
 async fn retire_process(client: &Client, node: NodeId) -> AdminResult<()> {

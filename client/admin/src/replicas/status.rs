@@ -218,7 +218,7 @@ impl Display for ReplicaReport {
         }
         match degraded.count() {
             0 => Ok(()),
-            more => writeln!(f, "and {more} more that are not whole"),
+            more => writeln!(f, "and {more} more degraded groups"),
         }
     }
 }

@@ -197,7 +197,9 @@ impl ReplicaVerb {
                 replicas::move_replica(admin, Move { group, from, to }, crowding(&route)).await
             }
             Self::Replace(route) => {
-                replicas::replace_process(admin, route.from, route.to, crowding(&route)).await
+                let RouteArgs { from, to, .. } = route;
+                let replacement = replicas::ProcessReplacement { from, to };
+                replicas::replace_process(admin, replacement, crowding(&route)).await
             }
             Self::Balance { apply, .. } => replicas::balance_replicas(admin, run_mode(apply)).await,
         };
