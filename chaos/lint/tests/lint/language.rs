@@ -1,4 +1,4 @@
-//! Measures the language of the code: names of types, subjects of comments, and length of lines.
+//! Measures the language of the code: names, subjects of comments, and length of lines.
 //!
 //! `docs/develop/style.md` explains the rules. A failure lists the worst files or lines.
 
@@ -11,7 +11,7 @@ use anyhow::Result;
 use crate::layout::{CODE, sources};
 use crate::root;
 
-/// Types with a name of one word, in percent of all types.
+/// Types or functions with a name of one word, in percent of all.
 const ONE_WORD_PERCENT_MAX: usize = 30;
 /// Types that may share a name.
 const TYPES_PER_NAME_MAX: usize = 3;
@@ -90,6 +90,12 @@ fn is_one_word(name: &str) -> bool {
         .any(|(a, b)| !a.is_uppercase() && b.is_uppercase())
 }
 
+/// The name of the function that a line declares.
+fn function_name(line: &str) -> Option<&str> {
+    let (_, rest) = line.split_once("fn ").filter(|_| comment(line).is_none())?;
+    rest.split(['(', '<']).next()
+}
+
 /// The text of a comment line.
 fn comment(line: &str) -> Option<&str> {
     let text = line.trim_start().strip_prefix("//")?;
@@ -119,6 +125,42 @@ fn types_have_descriptive_names() -> Result<()> {
         })
         .collect();
     assert!(shared.is_empty(), "many types share a name: {shared:#?}");
+    Ok(())
+}
+
+#[test]
+fn most_shipped_functions_name_their_object() -> Result<()> {
+    let files = production()?;
+    let shipped = files.iter().filter(|(path, _)| !path.starts_with("chaos"));
+    let lines = shipped.flat_map(|(_, text)| text.lines());
+    let names: Vec<&str> = lines.filter_map(function_name).collect();
+    let one_word = names.iter().filter(|name| !name.contains('_')).count();
+    let all = names.len();
+    println!("{one_word} of {all} functions have a name of one word");
+    assert!(
+        one_word * 100 <= all * ONE_WORD_PERCENT_MAX,
+        "{one_word} of {all} functions have a name of one word: use a verb and its object"
+    );
+    Ok(())
+}
+
+#[test]
+fn test_names_have_no_vague_subject() -> Result<()> {
+    // Only the first word counts: "changes_nothing" is a clear result.
+    let is_vague = |name: &&str| {
+        let subject = name.split('_').next().unwrap_or_default();
+        VAGUE.contains(&subject) || ["what", "it", "they"].contains(&subject)
+    };
+    let mut vague = Vec::new();
+    for part in CODE {
+        for file in sources(&root().join(part))? {
+            let text = fs::read_to_string(&file)?.replace("#[tokio::test", "#[test");
+            let tests = text.split("#[test").skip(1);
+            let names = tests.filter_map(|test| test.lines().find_map(function_name));
+            vague.extend(names.filter(is_vague).map(str::to_owned));
+        }
+    }
+    assert!(vague.is_empty(), "state operation and result: {vague:#?}");
     Ok(())
 }
 

@@ -31,7 +31,7 @@ pub(crate) struct CatArgs {
 }
 
 #[derive(Serialize)]
-struct FileContent {
+struct ContentReport {
     path: String,
     size: usize,
     encoding: &'static str,
@@ -72,7 +72,7 @@ async fn read_content(
     client: &Client,
     file: InodeId,
     path: &OsStr,
-) -> Result<FileContent, VerbFailure> {
+) -> Result<ContentReport, VerbFailure> {
     let path = show_path(path);
     let reader = client.open(file).await.with_path("read", &path)?;
     if reader.size() > JSON_BYTES_MAX {
@@ -82,7 +82,7 @@ async fn read_content(
     let bytes = reader.read_at(0, reader.size() as usize).await;
     let bytes = bytes.with_path("read", &path)?;
     let (encoding, content) = encode_bytes(&bytes);
-    Ok(FileContent {
+    Ok(ContentReport {
         path,
         size: bytes.len(),
         encoding,
