@@ -19,7 +19,7 @@ const DISKS_PARALLEL: usize = 4;
 /// Files per query.
 const PAGE: u32 = 256;
 
-/// Moves this collector's share of the blocks that disks have above the average.
+/// Moves this collector's part of the blocks that disks have above the average.
 pub(crate) async fn run_round(
     client: &Client,
     repairer: &impl ScrubCluster,

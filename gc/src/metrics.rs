@@ -77,7 +77,7 @@ impl GcMetrics {
         self.count_repaired(&stats.repaired);
     }
 
-    /// Adds the statistics of repair reported damage.
+    /// Adds the statistics of repairing reported damage.
     pub fn record_reported(&self, stats: &ScrubStats) {
         self.reported.inc_by(stats.damaged);
         self.damaged.inc_by(stats.damaged);

@@ -7,7 +7,7 @@
 //! last. If much is lost, a pass ends early. So the next one notices further losses.
 //!
 //! **Invariant:** [`planning`](crate::planning) decides which blocks to repair, and how many at
-//! once. Repair an extent may stop after any request.
+//! once. The repair of an extent may stop after any request.
 
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
@@ -34,8 +34,8 @@ const FILES_PARALLEL: usize = 32;
 const EXTENTS_PARALLEL: usize = 32;
 /// The largest number of files in memory: of one shard, and of those on several lost disks.
 const FILES_MAX: usize = 1 << 20;
-/// A pass ends after this share of the files, within limits, to search again.
-const PASS_SHARE: u64 = 8;
+/// A pass ends after this fraction of the files, within limits, to search again.
+const PASS_DIVISOR: u64 = 8;
 const PASS_BLOCKS_MIN: u64 = 2048;
 const PASS_BLOCKS_MAX: u64 = 65_536;
 
@@ -138,7 +138,7 @@ impl<H: RepairCluster> RepairPass<'_, H> {
         let listed = self.files_left.get();
         self.repairer.note_files_left(listed);
         let files = self.stats.borrow().files;
-        let blocks_max = (files / PASS_SHARE).clamp(PASS_BLOCKS_MIN, PASS_BLOCKS_MAX);
+        let blocks_max = (files / PASS_DIVISOR).clamp(PASS_BLOCKS_MIN, PASS_BLOCKS_MAX);
         self.blocks_max.set(blocks_max);
         self.repair_found(async |sender| {
             let files = stream::iter(&found.endangered);

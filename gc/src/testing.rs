@@ -343,7 +343,7 @@ impl TestCluster {
     /// A published file of three blocks.
     pub fn write(&self, dir: InodeId, text: &str) -> InodeId {
         let NewTransient { file, cookie } = self.store(dir);
-        let link = ShardChange::Publish(Publish {
+        let publish = ShardChange::Publish(Publish {
             file,
             cookie,
             content: LastContent::Proofs(Vec::new()),
@@ -355,7 +355,7 @@ impl TestCluster {
             attributes: NEW,
             ctime: None,
         });
-        self.must(dir.shard(), link);
+        self.must(dir.shard(), publish);
         file
     }
 
@@ -475,13 +475,13 @@ impl TestCluster {
             transaction,
         };
         self.must(dir.shard(), create);
-        let link = AttachDirectory {
+        let attach = AttachDirectory {
             parent,
             name: name(text),
             dir,
             transaction,
         };
-        self.must(parent.shard(), link);
+        self.must(parent.shard(), attach);
         dir
     }
 
@@ -589,7 +589,7 @@ impl TestCluster {
     }
 }
 
-/// No blocks are stored here, so repair one only signs the proof.
+/// No blocks are stored here, so repairing one only signs the proof.
 impl RepairCluster for TestCluster {
     fn map(&self) -> Arc<ClusterMap> {
         Arc::new(self.map.borrow().clone())

@@ -141,8 +141,8 @@ impl Model {
         Ok(())
     }
 
-    /// Links a transient file, or changes nothing. If `prove` is set, it first marks all blocks as
-    /// written.
+    /// Publishes a transient file, or changes nothing. If `prove` is set, it first marks all blocks
+    /// as written.
     pub fn publish(
         &mut self,
         file: InodeId,

@@ -158,7 +158,7 @@ impl SimShard {
         reply.map(bytes_of).unwrap_or_default()
     }
 
-    pub fn is_linked(&self, file: InodeId) -> bool {
+    pub fn is_published(&self, file: InodeId) -> bool {
         self.query(PeerRole::Client, &extents(file, None, None))
             .is_ok()
     }

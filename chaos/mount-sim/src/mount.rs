@@ -249,7 +249,7 @@ impl SimMount {
             return Ok(node.clone());
         }
         let current = self.world.stat(self.id, id.0).await?;
-        if self.moved.borrow().contains(&id) || !self.world.shard.borrow().is_linked(id.0) {
+        if self.moved.borrow().contains(&id) || !self.world.shard.borrow().is_published(id.0) {
             return Err(Refusal::NotFound.into());
         }
         let mut state = FileState::new(OpenFile::existing(current.content()), id.0, name);

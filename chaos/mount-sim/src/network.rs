@@ -23,7 +23,7 @@ impl World {
             sequence: self.number(),
         };
         // The mount waits for the answer to an append as long as the shard remembers it.
-        let is_patient = matches!(
+        let may_wait = matches!(
             change,
             ShardChange::Commit(CommitContent {
                 change: ContentChange::Append(_) | ContentChange::Extend { .. },
@@ -48,7 +48,7 @@ impl World {
                 id.sequence = self.number();
                 self.sleep(20).await;
             } else {
-                if !is_patient {
+                if !may_wait {
                     self.maybe_time_out(client)?;
                 }
                 return Ok(expected(reply?));

@@ -35,7 +35,7 @@ pub(crate) async fn announce(client: Client) {
             }
             // Simulated disks have no latency to report.
             AnnounceAction::Heartbeat(HeartbeatExtra::None | HeartbeatExtra::Latencies) => {
-                let heartbeat = client.sim.with(|world| world.beat(node));
+                let heartbeat = client.sim.with(|world| world.heartbeat(node));
                 tell(&client, heartbeat.into_call(None)).await
             }
             AnnounceAction::Pause(pause) => {
@@ -71,7 +71,7 @@ impl World {
     }
 
     /// How a process is.
-    fn beat(&self, node: NodeId) -> Heartbeat {
+    fn heartbeat(&self, node: NodeId) -> Heartbeat {
         let leads = |group: &GroupId| {
             let process = self.processes.get(&node);
             process.is_some_and(|process| process.leads(*group, self.now_us))

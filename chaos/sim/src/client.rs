@@ -28,7 +28,7 @@ const ATTEMPT_US: u64 = 3_000_000;
 const PAUSE_US_MIN: u64 = 5_000;
 const PAUSE_US_MAX: u64 = 100_000;
 
-/// Share of transactions whose client dies soon after the first request, and never repeats it.
+/// Fraction of transactions whose client dies soon after the first request, and never repeats it.
 const GONE_PERMILLE: u64 = 30;
 /// The longest time until then.
 const GONE_US_MAX: u64 = 200_000;

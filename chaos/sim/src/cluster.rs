@@ -96,7 +96,7 @@ impl World {
 
     /// Ends all faults.
     pub fn mend_all(&mut self) {
-        self.network.heal();
+        self.network.reconnect();
         for process in self.processes.values_mut() {
             process.stalled_until_us = 0;
             process.clock_offset_ms = 0;

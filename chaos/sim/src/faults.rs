@@ -154,11 +154,11 @@ impl World {
     /// Cuts off some processes, and perhaps clients.
     fn cut(&mut self, one_way: bool, long_us: u64, random: &mut Random) {
         let number = self.number();
-        let share = random.between(50, 500);
+        let fraction = random.between(50, 500);
         let nodes: Vec<NodeId> = self.processes.keys().copied().collect();
         let clients = (0..8).map(|index| NodeId::new(ProcessRole::Client, index));
         let nodes = nodes.into_iter().chain(clients);
-        let side: BTreeSet<NodeId> = nodes.filter(|_| random.permille(share)).collect();
+        let side: BTreeSet<NodeId> = nodes.filter(|_| random.permille(fraction)).collect();
         self.network.cut(number, side, one_way);
         self.after(long_us, Event::Mend(Mend::Cut(number)));
     }

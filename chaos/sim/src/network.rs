@@ -76,7 +76,7 @@ impl Network {
     }
 
     /// Ends all partitions and message faults.
-    pub fn heal(&mut self) {
+    pub fn reconnect(&mut self) {
         self.cuts.clear();
         self.weather = FAIR;
     }

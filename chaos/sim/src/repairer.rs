@@ -22,7 +22,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(120);
 /// Time between passes while blocks can be repaired.
 const INTERVAL: Duration = Duration::from_secs(15);
 
-/// Share of blocks whose write fails, and of repairers that die before they finish.
+/// Fraction of blocks whose write fails, and of repairers that die before they finish.
 const FAILS_PERMILLE: u64 = 50;
 
 /// Repairs blocks until the process dies.

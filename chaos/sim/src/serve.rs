@@ -295,15 +295,17 @@ impl World {
         self.respond(to, caller, Response::Registry(answer));
     }
 
-    fn receive_heartbeat(&mut self, to: NodeId, beat: Heartbeat) -> CallResult<RegistryReply> {
+    fn receive_heartbeat(&mut self, to: NodeId, heartbeat: Heartbeat) -> CallResult<RegistryReply> {
         let state = &self.group(GroupId::REGISTRY).state;
-        if !eggs_registry_state::is_registered(state, beat.node, &beat.services).unwrap_or(false) {
+        if !eggs_registry_state::is_registered(state, heartbeat.node, &heartbeat.services)
+            .unwrap_or(false)
+        {
             self.coverage
                 .hit("registry: a heartbeat of somebody unknown");
             return Err(Refusal::NotFound.into());
         }
         if let Some(process) = self.processes.get_mut(&to) {
-            process.memory.heard.insert(beat.node, beat);
+            process.memory.heard.insert(heartbeat.node, heartbeat);
         }
         Ok(RegistryReply::Heard(None))
     }

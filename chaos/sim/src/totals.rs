@@ -26,7 +26,7 @@ const LATE_PERMILLE: u64 = 50;
 /// How late.
 const LATE_US_MAX: u64 = 20_000_000;
 
-/// Share of requests that fail although the network works, because a server is overloaded.
+/// Fraction of requests that fail although the network works, because a server is overloaded.
 const FAILS_PERMILLE: u64 = 100;
 
 /// Reports that are sent again: when, to which shard, and what.

@@ -11,7 +11,7 @@ use eggs_proto::{
     StorageClass,
 };
 
-/// A disk gives blocks away if it is fuller than the average by this share of its size.
+/// A disk gives blocks away if it is fuller than the average by this fraction of its size.
 const TOLERANCE: f64 = 0.05;
 
 /// The moves for one storage class.

@@ -1,6 +1,7 @@
 //! Decides what to collect and repair, and when. Pure: no clock, no network.
 
 mod ageing;
+mod assignment;
 mod balancing;
 mod converting;
 mod expiries;
@@ -8,12 +9,12 @@ mod progress;
 mod repair;
 mod reported;
 mod schedule;
-mod sharing;
 mod spreading;
 mod versions;
 mod visit;
 
 pub use ageing::{AgeingStep, SettledShard};
+pub use assignment::{ShardAssignment, is_shard_of};
 pub use balancing::BalancePlan;
 pub use converting::{conversion_backoff, conversion_obstacle, conversion_parts};
 pub use expiries::{
@@ -23,7 +24,6 @@ pub use progress::{ProgressHistory, WorkSample};
 pub use repair::{LostServices, RepairTraffic, abandoned_services, blocks_of, next_batch};
 pub use reported::{RecentAttempts, ReportedExtent, ServerProbes};
 pub use schedule::{PassFacts, PassSchedule};
-pub use sharing::{ShardAssignment, is_shard_of};
 pub use spreading::crowded_block;
 pub use versions::{CollectSteps, DueVersion, VersionPlan};
 pub use visit::{ShardMemory, VisitScope};

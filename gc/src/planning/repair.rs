@@ -10,7 +10,7 @@ use eggs_proto::{
 };
 
 /// Silent disks are abandoned only if they are at most one in this many. If more are silent, the
-/// registry is probably cut off. Repair all their blocks would also overload the rest of the
+/// registry is probably cut off. Repairing all their blocks would also overload the rest of the
 /// cluster.
 const SILENT_SHARE_MAX: usize = 3;
 /// A decommissioned disk with a more recent report still answers.
@@ -113,7 +113,7 @@ fn repair_lists(extent: &Extent, indexes: &[u8]) -> impl Iterator<Item = BlockSe
         .map(|(_, block)| block.repair_list())
 }
 
-/// The network traffic of repair one extent.
+/// The network traffic of repairing one extent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RepairTraffic {
     /// Bytes to read and write, if the blocks have to be decoded.

@@ -1,7 +1,7 @@
 //! Schedules the next pass.
 //!
 //! It begins soon after a productive pass, late in an idle cluster, and at the latest when a
-//! deadline expires. Passes never take more than a fixed share of the time.
+//! deadline expires. Passes never take more than a fixed fraction of the time.
 
 use std::time::Duration;
 

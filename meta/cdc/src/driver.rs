@@ -213,7 +213,7 @@ impl TransactionDriver {
                 (self.task, self.send_pause) = (DriverTask::Send(next), SEND_PAUSE_MIN);
                 return Ok(None);
             }
-            // The link is the commit point of a new directory, and its last step.
+            // Attaching is the commit point of a new directory, and its last step.
             if let ShardChange::AttachDirectory(AttachDirectory { dir, .. }) = step.change {
                 first = Some(DriverAction::Tell(
                     step.request,
@@ -221,7 +221,7 @@ impl TransactionDriver {
                 ));
             }
         }
-        match (&outcome, step.patient_until) {
+        match (&outcome, step.retry_deadline) {
             (StepOutcome::Refused(Refusal::Locked), Some(until)) => {
                 let since = *self.lock_wait.since.get_or_insert(clocks.monotonic);
                 let waited = clocks.monotonic.saturating_sub(since);

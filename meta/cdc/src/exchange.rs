@@ -52,7 +52,11 @@ pub(crate) fn advance(transaction: &Transaction) -> NextAction {
         TransactionStep::SettleMoved { .. } => after_source(source, target),
         TransactionStep::SettleBack { .. } => TransactionStep::SetTarget { inode: source },
         TransactionStep::SetTarget { .. } => TransactionStep::SetSource { inode: target },
-        _set_source => return NextAction::Finish(rollback::decided_outcome(transaction)),
+        TransactionStep::SetSource { .. } => {
+            return NextAction::Finish(rollback::decided_outcome(transaction));
+        }
+        // No other step follows the commit point. Even then, no name may stay locked.
+        _other => return rollback::next_undo(transaction),
     })
 }
 

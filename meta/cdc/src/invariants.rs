@@ -1,4 +1,4 @@
-//! The invariants of the coordinator's state. Checks, tests and simulations check them.
+//! The invariants of the coordinator's state. fsck, tests and simulations check them.
 //!
 //! fsck reads the parents page by page. Each page lists all running transactions, because the
 //! fsck skips the inodes that they change. `eggs-fsck` checks the rules that involve coordinator
@@ -85,7 +85,7 @@ fn describe_transaction(transaction: TransactionId, record: &Transaction) -> Run
     // Only a new directory is named by the step alone.
     let of_step = match record.step {
         TransactionStep::Create { dir }
-        | TransactionStep::Link { dir }
+        | TransactionStep::Attach { dir }
         | TransactionStep::Abandon { dir } => Some(dir),
         _other => None,
     };

@@ -20,7 +20,8 @@
 //! A hard link waits for a locked name on the shard of its file only for a short time, because it
 //! does not lock that name itself.
 //!
-//! Creating a directory needs no lock, because a single shard decides when it links the directory.
+//! Creating a directory needs no lock, because a single shard decides when it attaches the
+//! directory.
 //!
 //! **Invariant:** no transaction waits for a name while it holds a lock on a later name in the
 //! global order. So transactions cannot deadlock.

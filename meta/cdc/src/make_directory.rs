@@ -1,4 +1,4 @@
-//! mkdir: create the inode on its own shard, then link it in its parent. Linking is the commit
+//! mkdir: create the inode on its own shard, then attach it to its parent. Attaching is the commit
 //! point.
 
 use eggs_machine::{Fault, Store};
@@ -16,13 +16,15 @@ pub(crate) fn advance(
             state::remove_parent(store, dir);
             rollback::refuse(transaction, refusal)
         }
-        (TransactionStep::Create { dir }, _) => NextAction::To(TransactionStep::Link { dir }),
-        (TransactionStep::Link { dir }, StepOutcome::Refused(refusal)) => {
+        (TransactionStep::Create { dir }, _) => NextAction::To(TransactionStep::Attach { dir }),
+        (TransactionStep::Attach { dir }, StepOutcome::Refused(refusal)) => {
             state::remove_parent(store, dir);
             transaction.outcome = Some(TransactionOutcome::Refused(refusal));
             NextAction::To(TransactionStep::Abandon { dir })
         }
-        (TransactionStep::Link { dir }, _) => NextAction::Finish(TransactionOutcome::Made { dir }),
+        (TransactionStep::Attach { dir }, _) => {
+            NextAction::Finish(TransactionOutcome::Made { dir })
+        }
         (_, _) => rollback::next_undo(transaction),
     })
 }

@@ -34,7 +34,7 @@ pub struct NextStep {
     pub change: ShardChange,
     /// Until this time, a `Locked` reply leads to another attempt. `None` if `Locked` is a final
     /// refusal.
-    pub patient_until: Option<Time>,
+    pub retry_deadline: Option<Time>,
 }
 
 impl NextStep {
@@ -107,7 +107,7 @@ fn step_of(id: TransactionId, transaction: &Transaction) -> Result<NextStep, Fau
         serial: transaction.serial,
         shard,
         change,
-        patient_until: transaction.retry_deadline(),
+        retry_deadline: transaction.retry_deadline(),
     })
 }
 
@@ -153,7 +153,7 @@ fn step_change(transaction: TransactionId, record: &Transaction) -> Option<(Shar
             });
             (dir.shard(), change)
         }
-        TransactionStep::Link { dir } => {
+        TransactionStep::Attach { dir } => {
             let entry = target?;
             let change = ShardChange::AttachDirectory(AttachDirectory {
                 parent: entry.dir,

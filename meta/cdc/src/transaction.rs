@@ -44,7 +44,7 @@ pub(crate) enum TransactionStep {
     /// Create the inode of a new directory.
     Create { dir: InodeId },
     /// Give the new directory its name. This is the commit point.
-    Link { dir: InodeId },
+    Attach { dir: InodeId },
     /// Undo `Create`.
     Abandon { dir: InodeId },
     /// Lock the old name.
@@ -124,7 +124,7 @@ impl Transaction {
     /// them, and the log need not have that. Returns true if the transaction is at that step.
     pub(crate) fn skip_to(&mut self, serial: u32) -> bool {
         let next = match (self.step, &self.operation) {
-            (TransactionStep::Create { dir }, _) => Some(TransactionStep::Link { dir }),
+            (TransactionStep::Create { dir }, _) => Some(TransactionStep::Attach { dir }),
             (TransactionStep::SettleRemoved { .. }, CdcOperation::RemoveDirectory { .. }) => {
                 Some(TransactionStep::ReleaseDeleted)
             }
@@ -199,7 +199,7 @@ impl TransactionStep {
     pub const fn phase(self) -> TransactionPhase {
         let wait_ms = match self {
             Self::Create { .. } | Self::SettleDraft(_) => None,
-            Self::Link { .. }
+            Self::Attach { .. }
             | Self::LockSource
             | Self::LockTarget { .. }
             | Self::Revive { .. }

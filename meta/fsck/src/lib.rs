@@ -5,12 +5,12 @@
 //! these lists: first within one shard ([`ShardJoin`]), then across the cluster ([`Join`]).
 //!
 //! The pages of a cluster in use come from different moments. So a join only finds *suspects*. It
-//! skips inodes of running transactions. A suspect is confirmed if several checks find exactly the
+//! skips inodes of running transactions. A suspect is confirmed if several runs find exactly the
 //! same evidence ([`Suspects`]). The evidence contains creation times and the old versions that a
 //! rename leaves, so each rename changes it.
 //!
-//! **Invariant:** checks of a sound cluster never confirm a suspect, even while it is in use. There
-//! is one exception: a file is renamed between all checks, and the collector removes each of its
+//! **Invariant:** runs on a sound cluster never confirm a suspect, even while it is in use. There
+//! is one exception: a file is renamed between all runs, and the collector removes each of its
 //! old versions at once.
 //!
 //! The joins merge sorted streams (ADR 91), so only the findings have to fit into memory. The crate

@@ -20,7 +20,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 pub trait RunFile: Read + Write + Seek + Send {}
 impl<T: Read + Write + Seek + Send> RunFile for T {}
 
-/// Creates the temporary files of fsck. Small checks need none.
+/// Creates the temporary files of fsck. Small clusters need none.
 #[derive(Clone, Copy)]
 pub struct ScratchSpace(pub fn() -> io::Result<Box<dyn RunFile>>);
 

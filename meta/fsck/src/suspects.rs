@@ -1,13 +1,13 @@
-//! Confirms suspects by repeated checks.
+//! Confirms suspects by repeated runs of fsck.
 
 use std::collections::BTreeSet;
 
 use eggs_proto::fsck::Finding;
 
-/// The number of checks that must find a suspect.
+/// The number of runs that must find a suspect.
 pub const LOOKS: usize = 3;
 
-/// The suspects that all checks so far have found.
+/// The suspects that all runs so far have found.
 #[derive(Debug, Default)]
 pub struct Suspects {
     looks: usize,

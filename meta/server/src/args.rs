@@ -124,9 +124,9 @@ impl ServerArgs {
 
 /// The default of `--cache-mb`: a part of the machine's memory.
 fn default_cache_mb() -> usize {
-    const SHARE: usize = 96;
+    const MEMORY_DIVISOR: usize = 96;
     let least = Limits::default().block_cache_bytes >> 20;
-    ((eggs_rpc::machine_memory_bytes() >> 20) / SHARE).clamp(least, CACHE_MB_MAX)
+    ((eggs_rpc::machine_memory_bytes() >> 20) / MEMORY_DIVISOR).clamp(least, CACHE_MB_MAX)
 }
 
 fn parse_peer(text: &str) -> Result<(u32, SocketAddr), String> {

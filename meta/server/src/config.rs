@@ -13,7 +13,7 @@ use eggs_rpc::Credentials;
 pub enum InitialMembership {
     /// It is a first member of each group, together with its peers.
     Founder,
-    /// It has no replicas until an operator or a repair moves some to it.
+    /// It has no replicas until an operator or the registry moves some to it.
     Joiner,
 }
 

@@ -65,7 +65,9 @@ fn files(bench: &mut Bench) {
         end: 4096,
     });
     bench.change(share).unwrap();
-    bench.link(NewTransient { file, cookie }, "cut").unwrap();
+    bench
+        .publish_over(NewTransient { file, cookie }, "cut")
+        .unwrap();
     let NewTransient { file, cookie } = bench.create_transient();
     let (offset, size) = (0, 1 << 20);
     let hole = AddHole {
@@ -78,7 +80,9 @@ fn files(bench: &mut Bench) {
     bench
         .add_inline(NewTransient { file, cookie }, size)
         .unwrap();
-    bench.link(NewTransient { file, cookie }, "sparse").unwrap();
+    bench
+        .publish_over(NewTransient { file, cookie }, "sparse")
+        .unwrap();
     for given_up in [false, true] {
         let NewTransient { file, cookie } = bench.create_transient();
         bench.add_extent(NewTransient { file, cookie }, 0).unwrap();

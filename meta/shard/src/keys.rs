@@ -9,8 +9,7 @@
 //! | counters | `journal` | [`JournalHead`](crate::state::JournalHead) |
 //! | inodes | inode | [`InodeRecord`](crate::records::InodeRecord) |
 //! | dentries | directory, hash, name | [`DentryRecord`](crate::records::DentryRecord) |
-//! | old versions | directory, hash, name, 0, created |
-//! [`VersionRecord`](crate::records::VersionRecord) |
+//! | old versions | directory, hash, name, 0, created | `VersionRecord` |
 //! | extents | file, offset | [`ExtentRecord`](crate::records::ExtentRecord) |
 //! | transients | deadline, file | empty |
 //! | garbage | block | [`GarbageRecord`](crate::records::GarbageRecord) |
@@ -45,7 +44,7 @@ pub const COUNTERS: Table = Table(16);
 pub const INODES: Table = Table(17);
 /// Current dentries.
 pub const DENTRIES: Table = Table(18);
-/// Old version dentries.
+/// Old versions.
 pub const VERSIONS: Table = Table(19);
 /// Extents.
 pub const EXTENTS: Table = Table(20);
@@ -288,7 +287,7 @@ pub fn parse_version(key: &[u8]) -> Result<(InodeId, VersionKey), Fault> {
     ))
 }
 
-/// Reads [`name_row`]. Other bytes are no fault, because a repair can remove the row.
+/// Reads [`name_row`]. Other bytes are no fault, because fsck can remove the row.
 pub fn parse_name_row(key: &[u8]) -> Option<(InodeId, Name, NameRow)> {
     let (dir, rest) = key.split_first_chunk::<8>()?;
     let (name, row) = match rest {

@@ -10,7 +10,7 @@
 //!
 //! [`query()`] answers reads.
 //!
-//! **Invariant:** exactly one dentry, current or old version, owns each published file or symlink.
+//! **Invariant:** exactly one dentry or old version owns each published file or symlink.
 //! That dentry may be on another shard.
 //!
 //! **Invariant:** a block is either in an extent of a file or in the garbage. It leaves the garbage

@@ -57,7 +57,7 @@ pub enum Operation {
     Abort {
         file: usize,
     },
-    Link {
+    PublishName {
         file: usize,
         dir: usize,
         name: Name,
@@ -236,7 +236,7 @@ impl Operation {
                 from: usize::from(b),
             },
             3 if b % 2 == 0 => Self::Abort { file },
-            3 | 4 => Self::Link {
+            3 | 4 => Self::PublishName {
                 file,
                 dir: usize::from(b),
                 name: target,
@@ -388,7 +388,7 @@ impl Operation {
             Self::Share { .. } => "share",
             Self::Prove { .. } => "prove",
             Self::Abort { .. } => "abort",
-            Self::Link { .. } => "link",
+            Self::PublishName { .. } => "publish name",
             Self::Create { .. } => "create",
             Self::Symlink { .. } => "symlink",
             Self::Unlink { .. } => "unlink",

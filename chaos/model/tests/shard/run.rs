@@ -152,12 +152,12 @@ impl Run {
             Operation::Share { file, from } => self.share(self.file(*file), *from),
             Operation::Prove { file } => self.prove(self.file(*file)),
             Operation::Abort { file } => self.abort(self.file(*file)),
-            Operation::Link {
+            Operation::PublishName {
                 file,
                 dir,
                 name,
                 replace,
-            } => self.link(self.file(*file), self.entry(*dir, name), *replace),
+            } => self.publish_name(self.file(*file), self.entry(*dir, name), *replace),
             Operation::Create {
                 dir,
                 name,

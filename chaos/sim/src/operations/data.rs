@@ -38,7 +38,7 @@ type Proofs = Vec<Option<MacTag>>;
 
 impl Act {
     async fn change_file(&self, writing: &Writing, change: impl Into<C>) -> Outcome<ShardReply> {
-        // Writers are patient: each change has its own deadline.
+        // Each change of a writer has its own deadline.
         let deadline_us = self.client.deadline(super::TIMEOUT_S);
         let shard = writing.file.shard();
         self.client.change(shard, change, deadline_us).await

@@ -295,7 +295,7 @@ impl World {
         for file in files {
             let owned = owners.contains_key(&file) || leaving.contains(&file);
             if !owned && !transients.contains(&file) {
-                self.violate(|| format!("{file} is linked and nothing owns it"));
+                self.violate(|| format!("{file} is published and nothing owns it"));
             }
         }
     }

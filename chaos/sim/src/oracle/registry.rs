@@ -14,10 +14,15 @@ impl World {
         let Ok(answer) = decode::<RegistryOutcome>(reply) else {
             return self.violate(|| "the registry replied nonsense".into());
         };
+        let kind = if let RegistryCommand::Change(change) = command {
+            label(change)
+        } else {
+            label(command)
+        };
         if let Err(error) = answer {
-            return self.violate(|| format!("the registry answered {error} to {}", label(command)));
+            return self.violate(|| format!("the registry answered {error} to {kind}"));
         }
-        self.coverage.hit(format!("registry: {}", label(command)));
+        self.coverage.hit(format!("registry: {kind}"));
         let heard = &mut self.oracle.heard;
         match command {
             RegistryCommand::Change(RegistryChange::RegisterNode(registration)) => {

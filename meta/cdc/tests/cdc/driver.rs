@@ -110,7 +110,7 @@ fn the_wait_for_a_locked_name_ends_though_the_clock_was_set_back() {
     let event = apply(&mut w, &command);
     let again = next(&w, &mut driver, event, 4);
     assert!(matches!(again, DriverAction::Ask(_)), "{again:?}");
-    let until = w.pending()[0].patient_until.unwrap();
+    let until = w.pending()[0].retry_deadline.unwrap();
     let DriverAction::Propose(header, _) = next(&w, &mut driver, locked, LOCK_WAIT_MS) else {
         panic!("the wait goes on")
     };

@@ -334,7 +334,7 @@ fn lock_wait_times_out_with_a_refusal() {
         assert_eq!(outcome, eggs_cdc::StepOutcome::Refused(Refusal::Locked));
         let before = w.now;
         w.report(&step, outcome);
-        assert_eq!(before < step.patient_until.unwrap(), attempt < 2);
+        assert_eq!(before < step.retry_deadline.unwrap(), attempt < 2);
         w.tick(eggs_cdc::LOCK_WAIT_MS / 2 + 10);
     }
     assert_eq!(step(&w), None);
@@ -414,8 +414,8 @@ fn a_file_lives_until_its_last_name_in_any_directory_is_collected() {
                 }
             }
             let limit = 9;
-            let doomed = ShardQuery::VisitTransients { after: None, limit };
-            match w.query(file.shard(), &doomed) {
+            let transient = ShardQuery::VisitTransients { after: None, limit };
+            match w.query(file.shard(), &transient) {
                 Ok(ShardReply::Transients { transients, .. }) => {
                     assert_eq!(transients.len(), 1, "the file expires");
                 }

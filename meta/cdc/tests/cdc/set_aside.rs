@@ -146,9 +146,9 @@ fn only_a_draft_is_set_aside_and_only_under_its_own_name() {
     for wrong in [at(place.dir, "g"), at(other, "f"), at(gone, "f")] {
         assert_eq!(world.run(set_aside(old, wrong)), Err(Refusal::Changed));
     }
-    let linked = world.lookup(&place).unwrap();
+    let published = world.lookup(&place).unwrap();
     for dir in [other, gone] {
-        assert_eq!(world.run(set_aside(linked, at(dir, "f"))), Ok(None));
+        assert_eq!(world.run(set_aside(published, at(dir, "f"))), Ok(None));
     }
     assert_eq!(owned(&world, other), []);
     world.run(set_aside(old, place.clone())).unwrap();

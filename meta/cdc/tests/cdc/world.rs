@@ -262,24 +262,24 @@ impl World {
         found
     }
 
-    /// Files and symlinks that are linked on their shard.
+    /// Files and symlinks that are published on their shard.
     pub fn published_files(&self) -> BTreeSet<InodeId> {
         let mut found = BTreeSet::new();
         for shard in self.shards.keys() {
             let (after, limit) = (None, 4096);
             let all = self.query(*shard, &ShardQuery::VisitFiles { after, limit });
             let after = None;
-            let doomed = self.query(*shard, &ShardQuery::VisitTransients { after, limit });
+            let transient = self.query(*shard, &ShardQuery::VisitTransients { after, limit });
             let (
                 Ok(ShardReply::Inodes { inodes, .. }),
                 Ok(ShardReply::Transients { transients, .. }),
-            ) = (all, doomed)
+            ) = (all, transient)
             else {
                 panic!("not lists of inodes")
             };
             found.extend(inodes);
-            for doomed in transients {
-                found.remove(&doomed.file);
+            for transient in transients {
+                found.remove(&transient.file);
             }
         }
         found

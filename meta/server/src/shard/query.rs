@@ -151,7 +151,7 @@ impl ShardService {
             group.read_local(|store| eggs_shard::answer_query(shard, store, &context, &query))
         });
         read.await
-            .map_err(|_| CallError::Unavailable("the fsck was interrupted".into()))?
+            .map_err(|_| CallError::Unavailable("fsck was interrupted".into()))?
             .map_err(|fault| self.fault.report_fault(&fault))?
             .map_err(CallError::Refused)
     }

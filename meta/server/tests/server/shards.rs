@@ -67,20 +67,20 @@ async fn publish_a_transient_file(c: &mut Cluster) {
         content: b"some bytes".to_vec(),
     };
     assert_eq!(c.change(ROOT, add).await, Ok(ShardReply::Done));
-    let link = ShardChange::Publish(Publish {
+    let publish = ShardChange::Publish(Publish {
         file,
         cookie,
         content: LastContent::Proofs(Vec::new()),
         target: PublishTarget::Name {
             dir: ROOT,
-            name: at(ROOT, "linked").name,
+            name: at(ROOT, "published").name,
             replace: Replace::Never,
         },
         attributes: ATTRIBUTES,
         ctime: None,
     });
-    let linked = c.change(ROOT, link).await.unwrap();
-    assert!(matches!(linked, ShardReply::Published(NewDentry { inode, .. }) if inode == file));
+    let published = c.change(ROOT, publish).await.unwrap();
+    assert!(matches!(published, ShardReply::Published(NewDentry { inode, .. }) if inode == file));
     let query = ShardRequest::query(QueryRoute::Leader, ShardQuery::Stat { inode: file });
     let stat = c.shard(ROOT.shard(), query).await.unwrap();
     assert!(matches!(stat, ShardReply::Attributes(a) if a.size == 10));

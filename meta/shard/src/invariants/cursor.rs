@@ -15,14 +15,14 @@ use crate::state::StateReader;
 /// The position of fsck.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct FsckPosition {
-    /// Log time of the shard's last change when the fsck began.
+    /// Log time of the shard's last change when fsck began.
     pub(super) began: Time,
     /// Sums over all inodes and garbage so far. The next numbers are one above the largest found.
     pub(super) sums: ShardCounters,
     pub(super) at: FsckStage,
 }
 
-/// The next part of the fsck. It reads the tables inode by inode, then the indexes.
+/// The next part of fsck. It reads the tables inode by inode, then the indexes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum FsckStage {
     /// The next inode with any record, from this number on.

@@ -139,7 +139,7 @@ impl FsckWalk<'_> {
             }
         }
         if tally.crowded {
-            return Ok(()); // the fsck checks the whole index later
+            return Ok(()); // fsck checks the whole index later
         }
         for (service, found) in &tally.services {
             let key = keys::service_file(*service, id);

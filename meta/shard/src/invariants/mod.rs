@@ -1,4 +1,4 @@
-//! The invariants of one shard. Checks, property tests and simulations check them.
+//! The invariants of one shard. fsck, property tests and simulations check them.
 //!
 //! The check recomputes all derived data from inodes, dentries and extents, and compares it with
 //! the stored data. fsck reads the state [page by page](page). Each page is a limited amount of

@@ -45,7 +45,7 @@ impl<'a> FsckWalk<'a> {
         }
     }
 
-    /// Continues the fsck until the budget is spent.
+    /// Continues fsck until the budget is spent.
     pub(super) fn run(
         mut self,
         cursor: FsckPosition,

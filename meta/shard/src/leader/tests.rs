@@ -253,9 +253,9 @@ fn the_end_of_a_draft_wakes_its_readers() {
 fn silent_owner_causes_no_wait_until_its_next_poll_or_save() {
     let mut b = DraftBench::new();
     let silent_at = b.now + RECALL;
-    let (impatient, _) = b.lookup();
+    let (cancelled, _) = b.lookup();
     b.now += RECALL / 2;
-    b.leader.finish_request(b.now, impatient, Fate::Dropped);
+    b.leader.finish_request(b.now, cancelled, Fate::Dropped);
     let (mut again, step) = b.lookup();
     assert!(matches!(step, Wait(_, until) if until == silent_at));
     b.now = silent_at;

@@ -1,5 +1,5 @@
 //! Simulates a fleet of ten thousand disks of different size and age. Placement must keep them in
-//! balance, and all hosts must weight in the recovery of a lost one.
+//! balance, and all hosts must take part in the recovery of a lost one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -106,7 +106,7 @@ fn disks_of_all_sizes_and_ages_fill_evenly_and_a_lost_host_is_rebuilt_from_every
     spread(&extents);
 }
 
-/// All kinds of disks must have lost the same weight of their free space.
+/// All kinds of disks must have lost the same fraction of their free space.
 fn balanced(before: &ClusterMap, after: &ClusterMap) {
     let mut by_kind: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     for (old, new) in before.services.iter().zip(&after.services) {
@@ -120,16 +120,16 @@ fn balanced(before: &ClusterMap, after: &ClusterMap) {
             new.service
         );
     }
-    let weight = |(taken, free): &(u64, u64)| *taken as f64 / *free as f64;
+    let used_fraction = |(taken, free): &(u64, u64)| *taken as f64 / *free as f64;
     let all = by_kind
         .values()
         .fold((0, 0), |sum, kind| (sum.0 + kind.0, sum.1 + kind.1));
     assert!(
-        weight(&all) > 0.15,
+        used_fraction(&all) > 0.15,
         "the simulation fills a good part: {by_kind:?}"
     );
     for kind in by_kind.values() {
-        let relative = weight(kind) / weight(&all);
+        let relative = used_fraction(kind) / used_fraction(&all);
         assert!((0.85..1.15).contains(&relative), "{relative}: {by_kind:?}");
     }
 }
@@ -147,7 +147,7 @@ fn spread(extents: &[Vec<BlockServiceId>]) {
             *sources.entry(host).or_default() += usize::from(host != lost);
         }
     }
-    let weight = hit.len() * (SCHEME.blocks() - 1) / (HOSTS as usize - 1);
+    let average = hit.len() * (SCHEME.blocks() - 1) / (HOSTS as usize - 1);
     let most = sources.values().copied().max().unwrap_or(0);
     assert!(
         sources.len() > HOSTS as usize * 9 / 10,
@@ -155,10 +155,11 @@ fn spread(extents: &[Vec<BlockServiceId>]) {
         sources.len()
     );
     assert!(
-        most <= 4 * weight + 4,
-        "one host reads {most}, all on average {weight}"
+        most <= 4 * average + 4,
+        "one host reads {most}, all on average {average}"
     );
-    // Two hosts weight few extents. Losing a second host during recovery affects few of them.
+    // Two hosts have few extents in common. Losing a second host during recovery affects few of
+    // them.
     let both = hit
         .iter()
         .filter(|e| hosts_of(e).contains(&(lost + 1)))
@@ -247,7 +248,7 @@ fn ailing_disks_get_less_and_the_others_stay_in_balance() {
             "hosts are distinct"
         );
     }
-    // The weight of free space that was used: on slow disks, on disks with errors, and on all
+    // The fraction of free space that was used: on slow disks, on disks with errors, and on all
     // others.
     let taken = |kind: &dyn Fn(BlockServiceId) -> bool| {
         let both = before.services.iter().zip(&map.services);

@@ -1,4 +1,4 @@
-//! Returns the totals that directories have reported, and those that their parents know. The fsck
+//! Returns the totals that directories have reported, and those that their parents know. fsck
 //! compares both.
 //!
 //! It leaves out directories whose next report is pending.

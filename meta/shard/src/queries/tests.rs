@@ -112,13 +112,13 @@ fn colliding_names_are_listed_once_under_concurrent_changes() {
 fn entries_of_other_shards_come_without_attributes() {
     let mut bench = Bench::new();
     let dir = directory_id(ShardId(9), 1);
-    let link = AttachDirectory {
+    let attach = AttachDirectory {
         parent: ROOT,
         name: name("d"),
         dir,
         transaction: crate::testing::T1,
     };
-    bench.serve(link).unwrap();
+    bench.serve(attach).unwrap();
     let lookup = ShardQuery::Lookup {
         dir: ROOT,
         name: name("d"),

@@ -69,13 +69,13 @@ mod tests {
             };
             bench.serve(create).unwrap();
         }
-        let link = AttachDirectory {
+        let attach = AttachDirectory {
             parent,
             name: name(text),
             dir,
             transaction,
         };
-        bench.serve(link).unwrap();
+        bench.serve(attach).unwrap();
     }
 
     /// `/a/b`, with a file `f`, a symlink `s` and a directory of another shard `x` in it.

@@ -117,7 +117,9 @@ impl RestoreBench {
 
     fn name(&mut self, file: NewTransient, stream: u64) -> InodeId {
         self.streams.insert(file.file, stream);
-        self.bench.link(file, &file.file.to_string()).unwrap()
+        self.bench
+            .publish_over(file, &file.file.to_string())
+            .unwrap()
     }
 
     /// Makes a file that shares the first bytes of another one.

@@ -12,7 +12,7 @@ use eggs_proto::{
     TAIL_BYTES_MAX, Time,
 };
 
-use super::{KeyRange, ShardState, StateReader, visit_range};
+use super::{FileOffset, KeyRange, ShardState, StateReader, visit_range};
 use crate::keys;
 use crate::records::{ExtentRecord, FileContent, FileRecord, WHOLE_BYTES_MAX};
 use crate::result::OpResult;
@@ -123,7 +123,7 @@ impl ShardState<'_> {
             .last_extents(id, |extent| extent.end() > start)?;
         let freed = self.cut_extents(id, last.clone(), start)?;
         let kept = file.physical_bytes().saturating_sub(freed);
-        let moved = self.move_extents(tail.from, id, start)?;
+        let moved = self.move_extents(tail.from, FileOffset { file: id, start })?;
         let mut new: Vec<Extent> = moved.into_iter().map(|record| record.extent).collect();
         if let FileContent::Whole(bytes) = &tail.content {
             new.push(Extent {

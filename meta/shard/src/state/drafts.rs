@@ -272,7 +272,7 @@ impl ShardState<'_> {
         })
     }
 
-    /// Links an abandoned draft, for an old version on another shard. A repeat succeeds.
+    /// Publishes an abandoned draft, for an old version on another shard. A repeat succeeds.
     pub(crate) fn adopt_abandoned(&mut self, id: InodeId, place: &EntryName) -> OpResult<()> {
         let mut file = self.read().file(id)?;
         if let FileLifecycle::Published { owners: 0, .. } = file.lifecycle {

@@ -13,6 +13,19 @@ use crate::keys;
 use crate::records::{BlockCount, ExtentRecord, FileRecord};
 use crate::result::OpResult;
 
+/// The file that moved extents go to, and the byte at which they begin there.
+#[derive(Clone, Copy)]
+pub(crate) struct FileOffset {
+    pub(crate) file: InodeId,
+    pub(crate) start: u64,
+}
+
+impl FileOffset {
+    pub(crate) const fn start_of(file: InodeId) -> Self {
+        Self { file, start: 0 }
+    }
+}
+
 impl StateReader<'_> {
     /// The extent that begins at an offset.
     pub(crate) fn extent(self, file: InodeId, offset: u64) -> Result<Option<ExtentRecord>, Fault> {
@@ -107,8 +120,7 @@ impl ShardState<'_> {
     pub(crate) fn move_extents(
         &mut self,
         from: InodeId,
-        to: InodeId,
-        start: u64,
+        FileOffset { file: to, start }: FileOffset,
     ) -> OpResult<Vec<ExtentRecord>> {
         let mut records = self.read().all_extents(from)?;
         let mut blocks: BTreeMap<BlockServiceId, i64> = BTreeMap::new();

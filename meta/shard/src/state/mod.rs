@@ -45,7 +45,7 @@ pub(crate) use cached::FormerCacheOwner;
 pub(crate) use content::ArrivingContent;
 pub(crate) use directory::{NameOccupant, OpenDirectory, VersionOwnership};
 pub(crate) use draft_index::{DraftList, draft_listings};
-pub(crate) use extents::block_services;
+pub(crate) use extents::{FileOffset, block_services};
 pub(crate) use forwards::ForwardRecord;
 pub(crate) use holders::{has_reports, totals_of_file};
 pub(crate) use inodes::count_inode;
@@ -59,7 +59,9 @@ pub(crate) use recount::RunningRecount;
 pub(crate) use recount::{RecountPosition, ShardRecount};
 pub(crate) use scan::{KeyRange, visit_range};
 pub(crate) use transient::{OpenTransient, shorten_note};
-pub(crate) use trees::{NameCounts, TreeChild, TreeDirty, TreeRecord, bytes_of, unit_sums};
+pub(crate) use trees::{
+    NameCounts, TreeChild, TreeDirty, TreeRecord, ValueChange, bytes_of, unit_sums,
+};
 pub(crate) use version_list::{DiscardPlan, DiscardTarget};
 pub(crate) use versions::{OldContent, Replacement};
 

@@ -33,6 +33,13 @@ use super::{ShardState, StateReader};
 use crate::keys;
 use crate::records::InodeRecord;
 
+/// A value before and after a change.
+#[derive(Clone, Copy)]
+pub(crate) struct ValueChange<T> {
+    pub(crate) before: T,
+    pub(crate) after: T,
+}
+
 /// The sums of a directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeRecord {
@@ -218,7 +225,13 @@ impl ShardState<'_> {
             tree.direct.current = add_multiple(tree.direct.current, each, change.current);
             tree.direct.old = add_multiple(tree.direct.old, each, change.old);
         }
-        self.put_tree(dir, before, tree)
+        self.put_tree(
+            dir,
+            ValueChange {
+                before,
+                after: tree,
+            },
+        )
     }
 
     fn apply_child_counts(
@@ -246,15 +259,14 @@ impl ShardState<'_> {
         }
         let (before, after) = (before.totals_for(child), record.totals_for(child));
         tree.children = tree.children.minus(before).plus(after);
-        self.recount_child(dir, child, before, after);
+        self.recount_child(dir, child, ValueChange { before, after });
         Ok(())
     }
 
     pub(super) fn put_tree(
         &mut self,
         dir: InodeId,
-        before: TreeRecord,
-        after: TreeRecord,
+        ValueChange { before, after }: ValueChange<TreeRecord>,
     ) -> Result<(), Fault> {
         if before.sums() == after.sums() {
             return Ok(());
@@ -315,9 +327,19 @@ impl ShardState<'_> {
         record.totals = report.totals;
         let adds = record.totals_for(child);
         tree.children = tree.children.minus(adds_before).plus(adds);
-        self.recount_child(parent, child, adds_before, adds);
+        let change = ValueChange {
+            before: adds_before,
+            after: adds,
+        };
+        self.recount_child(parent, child, change);
         self.put(keys::TREE_CHILDREN, &key, &record);
-        self.put_tree(parent, before, tree)?;
+        self.put_tree(
+            parent,
+            ValueChange {
+                before,
+                after: tree,
+            },
+        )?;
         Ok(true)
     }
 

@@ -9,7 +9,7 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::CommittedFile;
 use eggs_proto::{InodeId, InodeKind, Refusal, TRANSIENT_MS, Time};
 
-use super::{ArrivingContent, ShardState, StateReader, shorten_note};
+use super::{ArrivingContent, FileOffset, ShardState, StateReader, shorten_note};
 use crate::records::{ExtentRecord, FileHolders, FileLineage, FileRecord, InodeRecord};
 use crate::result::OpResult;
 
@@ -88,8 +88,8 @@ impl ShardState<'_> {
             lineage.kept = Some(self.steady);
         }
         lineage.shared_bytes = 0;
-        let old_extents = self.move_extents(id, old_id, 0)?;
-        let new_extents = self.move_extents(content.from, id, 0)?;
+        let old_extents = self.move_extents(id, FileOffset::start_of(old_id))?;
+        let new_extents = self.move_extents(content.from, FileOffset::start_of(id))?;
         self.remove_inode(content.from)?;
         after.content = content.content;
         after.lineage = Some(lineage);

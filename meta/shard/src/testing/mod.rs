@@ -356,14 +356,17 @@ impl Bench {
             attributes: NEW,
             transaction: TransactionId(counter),
         };
-        let link = AttachDirectory {
+        let attach = AttachDirectory {
             parent: ROOT,
             name: name(text),
             dir,
             transaction: TransactionId(counter),
         };
         assert_eq!(self.serve(create), Ok(ShardReply::Done));
-        assert!(matches!(self.serve(link), Ok(ShardReply::Published { .. })));
+        assert!(matches!(
+            self.serve(attach),
+            Ok(ShardReply::Published { .. })
+        ));
         dir
     }
 
@@ -381,7 +384,7 @@ impl Bench {
         }
     }
 
-    pub(crate) fn link(
+    pub(crate) fn publish_over(
         &mut self,
         NewTransient { file, cookie }: NewTransient,
         text: &str,
@@ -524,7 +527,7 @@ impl Bench {
             self.certify(file, 0, proofs(&placed, 6)),
             Ok(ShardReply::Done)
         );
-        self.link(file, text).expect("all is certified")
+        self.publish_over(file, text).expect("all is certified")
     }
 
     /// Destroys a transient file, with as many requests as it needs.

@@ -298,7 +298,7 @@ impl Run {
         }
     }
 
-    pub(super) fn link(
+    pub(super) fn publish_name(
         &mut self,
         file: NewTransient,
         at: Entry,

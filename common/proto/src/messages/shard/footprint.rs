@@ -50,7 +50,7 @@ macro_rules! housekeeping {
     };
 }
 
-/// The pattern of the changes by servers that a shard neither checks nor checks against quotas and
+/// The pattern of the changes by servers that a shard neither audits nor checks against quotas and
 /// retention locks. The CDC does that for a transaction as a whole.
 #[macro_export]
 macro_rules! server_change {

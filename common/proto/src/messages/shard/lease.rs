@@ -75,7 +75,7 @@ pub struct LeasedName {
 pub struct LeasedFile {
     /// Its attributes.
     pub attributes: Attributes,
-    /// All its extents, if the client asked for them and they fit into the reply. Fix may move
+    /// All its extents, if the client asked for them and they fit into the reply. Repair may move
     /// their blocks during the lease.
     pub extents: Option<Vec<Extent>>,
 }

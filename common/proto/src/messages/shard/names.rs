@@ -81,7 +81,7 @@ pub struct RenameDentry {
     pub replace: Replace,
 }
 
-/// Brings an old version of a file or symlink back: its owned version becomes a current dentry.
+/// Brings an old version of a file or symlink back: it becomes a dentry again.
 /// Directories need the CDC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UndeleteFile {

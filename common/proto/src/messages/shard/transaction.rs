@@ -19,7 +19,7 @@ pub struct CreateDirectory {
     pub transaction: TransactionId,
 }
 
-/// Undoes `CreateDirectory` before anything was published.
+/// Undoes `CreateDirectory` before the directory was attached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbandonDirectory {
     /// The directory.

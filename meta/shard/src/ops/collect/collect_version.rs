@@ -122,7 +122,7 @@ mod tests {
         let again = collect(&mut bench, &versions[0]);
         assert_eq!(again, Err(Refusal::NoVersion));
         assert_eq!(bench.versions(ROOT), []);
-        let published = bench.link(
+        let published = bench.publish_over(
             NewTransient {
                 file,
                 cookie: Cookie(0),

@@ -10,7 +10,7 @@ use crate::ops::write::last_content::{
 use crate::prepare::PrepareContext;
 use crate::records::{CommonAttributes, FileHolders, FileLifecycle, FileRecord, InodeRecord};
 use crate::result::OpResult;
-use crate::state::{OpenTransient, ShardState, StateReader};
+use crate::state::{FileOffset, OpenTransient, ShardState, StateReader};
 
 impl Operation for SaveDraft {
     type Decision = LastProofs;
@@ -37,7 +37,7 @@ impl Operation for SaveDraft {
                 state.release_extent(id, &record)?;
             }
             open.transient.pending_extents = 0;
-            state.move_extents(new.from, id, 0)?;
+            state.move_extents(new.from, FileOffset::start_of(id))?;
             state.remove_inode(new.from)?;
             new.content
         };

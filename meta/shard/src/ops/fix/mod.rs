@@ -1,6 +1,6 @@
 //! Fixes what fsck has found. Recomputes derived data, and gives names to inodes without one.
 //!
-//! Each fix works on the current state, not on what the fsck saw. Its work per request is
+//! Each fix works on the current state, not on what fsck saw. Its work per request is
 //! limited, so a recount takes several requests. A repeat does no harm.
 
 mod adopt;

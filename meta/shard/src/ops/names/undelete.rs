@@ -1,4 +1,4 @@
-//! Restores an old version of a file or symlink: its owned version becomes a current dentry.
+//! Restores an old version of a file or symlink: it becomes a dentry again.
 //!
 //! **Invariant:** the collector never destroys a restored file. The order of the two decides which
 //! one is refused:

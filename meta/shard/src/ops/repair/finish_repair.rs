@@ -277,7 +277,7 @@ mod tests {
         let file = bench.create_transient();
         let placed = bench.add_extent(file, 0).unwrap();
         bench.certify(file, 0, proofs(&placed, 6)).unwrap();
-        let file = bench.link(file, "a").unwrap();
+        let file = bench.publish_over(file, "a").unwrap();
         assert_eq!(degraded(&bench), [file]);
         bench.map = map_of(6);
         let begun = begin(&mut bench, file, &[5]);

@@ -53,7 +53,7 @@ mod tests {
         })
     }
 
-    fn link(bench: &mut Bench, text: &str, dir: InodeId) -> Answer {
+    fn attach(bench: &mut Bench, text: &str, dir: InodeId) -> Answer {
         bench.serve(AttachDirectory {
             parent: ROOT,
             name: name(text),
@@ -111,11 +111,11 @@ mod tests {
     fn a_directory_gets_its_name_once() {
         let mut bench = Bench::new();
         let dir = directory_id(ShardId(77), 5); // may be on any shard
-        let first = link(&mut bench, "d", dir);
+        let first = attach(&mut bench, "d", dir);
         assert!(matches!(first, Ok(ShardReply::Published { .. })));
-        assert_eq!(link(&mut bench, "d", dir), first);
+        assert_eq!(attach(&mut bench, "d", dir), first);
         let other = directory_id(ShardId(77), 6);
-        assert_eq!(link(&mut bench, "d", other), Err(Refusal::Exists));
+        assert_eq!(attach(&mut bench, "d", other), Err(Refusal::Exists));
         assert_eq!(bench.lookup(ROOT, "d"), Ok(dir));
     }
 

@@ -39,7 +39,7 @@ mod tests {
         assert_eq!(bench.change(abort.clone()), Ok(ShardReply::Done));
         assert_eq!(bench.change(abort), Ok(ShardReply::Done));
         assert_eq!(
-            bench.link(NewTransient { file, cookie }, "a"),
+            bench.publish_over(NewTransient { file, cookie }, "a"),
             Err(Refusal::Expired)
         );
         assert_eq!(bench.destroy(file), Ok(1));

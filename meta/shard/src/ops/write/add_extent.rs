@@ -252,7 +252,7 @@ mod tests {
             panic!("refused");
         };
         bench.certify(file, EXTENT_SIZE, proofs(&next, 6)).unwrap();
-        bench.link(file, "a").unwrap();
+        bench.publish_over(file, "a").unwrap();
         assert_eq!(bench.stat(file.file).unwrap().size, 2 * EXTENT_SIZE);
     }
 

@@ -207,7 +207,7 @@ mod tests {
         assert_eq!(again, Ok(ShardReply::Done));
         let more = bench.certify(file, 0, proofs(&placed, 6));
         assert_eq!(more, Err(Refusal::BadExtent(ExtentProblem::State)));
-        bench.link(file, "a").unwrap();
+        bench.publish_over(file, "a").unwrap();
     }
 
     /// Prepares the change like a leader without any keys.

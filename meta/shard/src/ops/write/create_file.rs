@@ -1,4 +1,4 @@
-//! Creates and links a file with inline content in one step.
+//! Creates and publishes a file with inline content in one step.
 
 use eggs_proto::shard::{CreateFile, NewDentry};
 use eggs_proto::{Extent, ExtentBody, InodeId, InodeKind, Time};

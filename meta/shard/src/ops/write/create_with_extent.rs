@@ -88,11 +88,11 @@ mod tests {
         assert_eq!(bench.stat(file).unwrap().size, EXTENT_SIZE);
         assert_eq!(bench.usage().transients, 1);
         let file = NewTransient { file, cookie };
-        assert_eq!(bench.link(file, "a"), Err(Refusal::NotCertified));
+        assert_eq!(bench.publish_over(file, "a"), Err(Refusal::NotCertified));
         let next = bench.add_extent(file, EXTENT_SIZE).unwrap();
         bench.certify(file, 0, proofs(&blocks, 6)).unwrap();
         bench.certify(file, EXTENT_SIZE, proofs(&next, 6)).unwrap();
-        assert_eq!(bench.link(file, "a"), Ok(file.file));
+        assert_eq!(bench.publish_over(file, "a"), Ok(file.file));
     }
 
     #[test]

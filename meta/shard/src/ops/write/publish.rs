@@ -49,7 +49,7 @@ impl Operation for Publish {
     }
 }
 
-/// Links the file under its own name.
+/// Publishes the file under its own name.
 fn enter_name(
     state: &mut ShardState<'_>,
     file: OpenTransient,
@@ -149,9 +149,9 @@ mod tests {
         let mut bench = Bench::new();
         let file = bench.create_transient();
         assert_eq!(bench.lookup(ROOT, "a"), Err(Refusal::NotFound));
-        assert_eq!(bench.link(file, "a"), Ok(file.file));
+        assert_eq!(bench.publish_over(file, "a"), Ok(file.file));
         assert_eq!(bench.lookup(ROOT, "a"), Ok(file.file));
-        assert_eq!(bench.link(file, "b"), Err(Refusal::NotTransient));
+        assert_eq!(bench.publish_over(file, "b"), Err(Refusal::NotTransient));
         assert_eq!(bench.add_extent(file, 0), Err(Refusal::NotTransient));
         assert_eq!(bench.stat(ROOT).unwrap().size, 1);
     }
@@ -257,9 +257,9 @@ mod tests {
             file: file.file,
             cookie: Cookie(file.cookie.0 ^ 1),
         };
-        assert_eq!(bench.link(forged, "a"), Err(Refusal::BadCookie));
+        assert_eq!(bench.publish_over(forged, "a"), Err(Refusal::BadCookie));
         bench.wait_ms(TRANSIENT_MS);
-        assert_eq!(bench.link(file, "a"), Err(Refusal::Expired));
+        assert_eq!(bench.publish_over(file, "a"), Err(Refusal::Expired));
     }
 
     #[test]
@@ -267,7 +267,7 @@ mod tests {
         let mut bench = Bench::new();
         let old = bench.create_file("a");
         let file = bench.create_transient();
-        bench.link(file, "a").unwrap();
+        bench.publish_over(file, "a").unwrap();
         let versions = bench.versions(ROOT);
         assert_eq!(versions.len(), 1);
         assert!(versions[0].owned && versions[0].inode == old);
@@ -312,7 +312,7 @@ mod tests {
             "it begins when it is published"
         );
         let other = bench.create_transient();
-        bench.link(other, "b").unwrap();
+        bench.publish_over(other, "b").unwrap();
         let stat = bench.stat(other.file).unwrap();
         assert_eq!([stat.mtime, stat.ctime], [FileTime::from(bench.now); 2]);
     }

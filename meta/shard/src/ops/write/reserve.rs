@@ -84,7 +84,9 @@ mod tests {
             bench.add_inline(NewTransient { file, cookie }, 0).unwrap();
         }
         let (file, cookie) = files[1];
-        bench.link(NewTransient { file, cookie }, "a").unwrap();
+        bench
+            .publish_over(NewTransient { file, cookie }, "a")
+            .unwrap();
         assert_eq!(bench.usage().transients, 2);
     }
 

@@ -126,7 +126,7 @@ mod tests {
             bench.certify(file, offset, proofs(&placed, 6)).unwrap();
         }
         bench.add_inline(file, 2 * EXTENT_SIZE).unwrap();
-        bench.link(file, "a").unwrap()
+        bench.publish_over(file, "a").unwrap()
     }
 
     fn bodies(bench: &Bench, file: InodeId) -> Vec<ExtentBody> {
@@ -159,7 +159,7 @@ mod tests {
         let whole = share(&mut bench, new, old, 0, u64::MAX);
         let end = 2 * EXTENT_SIZE + 3;
         assert_eq!(whole, Ok(ShardReply::Shared(SharedExtents { end })));
-        bench.link(new, "b").unwrap();
+        bench.publish_over(new, "b").unwrap();
         assert_eq!(bodies(&bench, new.file), bodies(&bench, old));
         for (text, file, garbage) in [("a", old, 0), ("b", new.file, 12)] {
             delete(&mut bench, text);
@@ -179,7 +179,7 @@ mod tests {
         let end = 4096 * 30;
         let cut = share(&mut bench, new, old, EXTENT_SIZE, end);
         assert_eq!(cut, Ok(ShardReply::Shared(SharedExtents { end })));
-        bench.link(new, "b").unwrap();
+        bench.publish_over(new, "b").unwrap();
         let extents = bench.extents(new.file);
         assert_eq!(extents[0].size, end - EXTENT_SIZE);
         assert_eq!(bodies(&bench, new.file), bodies(&bench, old)[1..2]);

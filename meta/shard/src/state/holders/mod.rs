@@ -16,7 +16,7 @@ use eggs_proto::tree::{FileWatch, TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{InodeId, InodeKind, Time};
 
 use super::trees::{add_multiple, adjust_count};
-use super::{NameCounts, ShardState, TreeDirty, bytes_of};
+use super::{NameCounts, ShardState, TreeDirty, ValueChange, bytes_of};
 use crate::keys;
 use crate::records::{FileHolders, FileRecord, InodeRecord, LocalHolder};
 
@@ -79,7 +79,13 @@ impl ShardState<'_> {
             let before = self.read().tree(holder.dir)?;
             let mut tree = before;
             tree.direct = tree.direct.plus(holder.totals_for(growth));
-            self.put_tree(holder.dir, before, tree)?;
+            self.put_tree(
+                holder.dir,
+                ValueChange {
+                    before,
+                    after: tree,
+                },
+            )?;
             self.recount_growth(holder.dir, id, holder.totals_for(growth));
         }
         if !holders.watchers.is_empty() {

@@ -15,7 +15,9 @@ use super::RunningRecount;
 use crate::keys;
 use crate::records::{DentryRecord, DentryTarget, InodeRecord, LocalHolder, VersionRecord};
 use crate::state::trees::{add_multiple, adjust_count};
-use crate::state::{KeyRange, NameCounts, ShardState, TreeChild, TreeRecord, bytes_of, unit_sums};
+use crate::state::{
+    KeyRange, NameCounts, ShardState, TreeChild, TreeRecord, ValueChange, bytes_of, unit_sums,
+};
 
 /// A running recount of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -206,8 +208,7 @@ impl ShardState<'_> {
         &mut self,
         dir: InodeId,
         child: InodeId,
-        before: TreeTotals,
-        after: TreeTotals,
+        ValueChange { before, after }: ValueChange<TreeTotals>,
     ) {
         if let Some(RunningRecount::Directory(recount)) = &mut self.recount
             && recount.dir == dir
@@ -412,7 +413,13 @@ impl ShardState<'_> {
             children: recount.children,
             ..before
         };
-        self.put_tree(dir, before, tree)?;
+        self.put_tree(
+            dir,
+            ValueChange {
+                before,
+                after: tree,
+            },
+        )?;
         self.mark_tree(dir);
         Ok(())
     }

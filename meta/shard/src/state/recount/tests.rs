@@ -121,7 +121,7 @@ impl Crowd {
             attributes: crate::testing::NEW,
             transaction,
         };
-        let link = AttachDirectory {
+        let attach = AttachDirectory {
             parent: ROOT,
             name: name(text),
             dir,
@@ -129,7 +129,7 @@ impl Crowd {
         };
         self.bench.while_broken(|bench| {
             bench.serve(create).unwrap();
-            if bench.serve(link).is_err() {
+            if bench.serve(attach).is_err() {
                 let abandon = AbandonDirectory { dir, transaction };
                 bench.serve(abandon).unwrap();
             }

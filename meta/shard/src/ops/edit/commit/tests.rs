@@ -110,7 +110,9 @@ fn an_append_continues_a_large_inline_extent_or_a_hole_but_no_blocks() {
                 })
                 .unwrap();
         }
-        bench.link(NewTransient { file, cookie }, "a").unwrap();
+        bench
+            .publish_over(NewTransient { file, cookie }, "a")
+            .unwrap();
         bench.append(file, b"end").unwrap();
         let expected = [vec![0; hole as usize], vec![7; inline], b"end".to_vec()].concat();
         assert_eq!(bench.read(file, None).unwrap(), expected);
@@ -148,7 +150,7 @@ fn extend_discards_only_blocks_that_no_other_file_shares() {
     extend(&mut bench, file, 0, tail).unwrap();
     assert_eq!(bench.garbage(), []);
     bench
-        .link(
+        .publish_over(
             NewTransient {
                 file: copy.file,
                 cookie: copy.cookie,

@@ -292,7 +292,7 @@ fn a_draft_can_be_shared_and_repaired_but_not_written_like_a_transient_file() {
     bench.save(&new, terms(place("a"), None)).unwrap();
     let NewContent { file, cookie, .. } = new;
     assert_eq!(
-        bench.link(NewTransient { file, cookie }, "a"),
+        bench.publish_over(NewTransient { file, cookie }, "a"),
         Err(Refusal::NotTransient)
     );
     assert_eq!(

@@ -49,7 +49,7 @@ impl ShardAssignment {
     /// All files.
     pub const ALL: Self = Self(0..SLICES << 40);
 
-    /// The share of a collector among those that run.
+    /// The assignment of a collector among those that run.
     pub fn for_collector(map: &ClusterMap, collector: NodeId) -> Self {
         let count = running_collectors(map).count() as u64;
         match running_collectors(map).position(|node| node == collector) {
