@@ -15,7 +15,7 @@ use crate::paths;
 use crate::session::DashboardSession;
 
 /// How long to wait for the end of a job before the answer.
-const TIMEOUT: Duration = Duration::from_secs(2);
+const JOB_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Deserialize)]
 pub(crate) struct RestoreRequest {
@@ -53,7 +53,7 @@ pub(crate) async fn restore_version(
     if version.inode.is_directory() {
         let content = restore_content(client.clone(), version.inode, job.clone());
         let mut content = tokio::spawn(content);
-        let _ = tokio::time::timeout(TIMEOUT, &mut content).await;
+        let _ = tokio::time::timeout(JOB_WAIT, &mut content).await;
     } else {
         job.mark_ended();
     }

@@ -17,7 +17,7 @@ use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{OutputFormat, VerbOutput, VerbResult};
 
 /// Most symlinks that are read concurrently.
-const LINKS_IN_FLIGHT: usize = 32;
+const SYMLINKS_IN_FLIGHT: usize = 32;
 
 /// List a directory, or show a file.
 #[derive(Debug, clap::Args)]
@@ -52,7 +52,7 @@ pub(super) async fn run(context: &VerbContext, args: ListArgs) -> VerbResult {
         let inode = InodeReport::fetch(&context.client, attributes).await;
         inode.map(|inode| EntryReport { name, inode })
     });
-    let rows = rows.buffered(LINKS_IN_FLIGHT).try_collect().await;
+    let rows = rows.buffered(SYMLINKS_IN_FLIGHT).try_collect().await;
     let report = TableReport(rows.with_path("list", args.path)?);
     context.format.print(&report)
 }

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::time::SystemTime;
 
 use eggs_admin::format::time::{PointInTime, parse_when, show_log_ms};
-use eggs_client::{Client, ClientError, PathCause, PathContext as _};
+use eggs_client::{Client, ClientError, PathContext as _};
 use eggs_proto::shard::{BeginCollect, OldVersion};
 use eggs_proto::{InodeId, Refusal, Time};
 use serde::Serialize;
@@ -48,7 +48,7 @@ impl fmt::Display for PurgedVersion {
 
 pub(super) async fn run(context: &VerbContext, args: PurgeArgs) -> VerbResult {
     let chosen = choose_versions(&context.client, &args).await;
-    let mut listing = ListingPrinter::new(context.format, VerbOutput::new());
+    let (mut done, mut outcome) = (Vec::new(), Ok(()));
     // The oldest versions come first, so a lock stops only those that it protects.
     for (dir, version) in chosen.with_path("purge", &args.path)? {
         let (key, inode) = (version.key, version.inode);
@@ -56,16 +56,21 @@ pub(super) async fn run(context: &VerbContext, args: PurgeArgs) -> VerbResult {
         if args.apply
             && let Err(error) = context.client.shard_change(dir.shard(), mark).await
         {
-            listing.finish()?;
-            return Err(PathCause::from(error).at_path("purge", args.path).into());
+            outcome = Err(error);
+            break;
         }
-        listing.print_item(&PurgedVersion {
+        done.push(PurgedVersion {
             inode: inode.to_string(),
             removed_ms: version.removed,
             purged: args.apply,
-        })?;
+        });
     }
-    listing.finish()
+    // Printing comes last, because a closed pipe ends the program with success.
+    let mut listing = ListingPrinter::new(context.format, VerbOutput::new());
+    let printed = done.iter().try_for_each(|one| listing.print_item(one));
+    let printed = printed.and_then(|()| listing.finish());
+    outcome.with_path("purge", args.path)?;
+    printed
 }
 
 /// The versions with their directories, the oldest first. There is at least one.

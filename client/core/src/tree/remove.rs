@@ -1,11 +1,15 @@
-//! Recursive removal. It unlinks files level by level from the top, and then removes the
-//! directories from the bottom.
+//! Recursive removal. It descends depth first, into a batch of directories at a time.
+//!
+//! **Invariant:** memory grows with the depth of the tree, not with the number of its entries.
 
 use std::ffi::OsStr;
+use std::mem::take;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use eggs_proto::shard::DirectoryCursor;
 use eggs_proto::{InodeId, Name, Refusal};
+use futures::future::try_join_all;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -15,6 +19,8 @@ use crate::error::ClientError;
 
 /// Most concurrent listings, and most concurrent removals.
 const IN_FLIGHT: usize = 64;
+/// Entries per request. A listing pauses once it has found this many subdirectories.
+const PAGE_ENTRIES: u32 = 512;
 /// How often to empty a tree to which other clients keep adding entries.
 const ROUNDS_MAX: u32 = 3;
 
@@ -39,8 +45,7 @@ pub struct RemovalCounts {
 }
 
 impl Client {
-    /// Removes the directory `inode`, whose name is `top`, with everything below it. Keeps the
-    /// paths of all its directories in memory.
+    /// Removes the directory `inode`, whose name is `top`, with everything below it.
     ///
     /// # Errors
     /// Each failure is passed to `on_failure`, which returns an error to stop the removal. The
@@ -79,51 +84,106 @@ struct TreeRemoval<'a, F> {
     on_failure: F,
 }
 
+/// A directory that is being emptied.
+struct PendingDirectory {
+    entry: EntryPath,
+    inode: InodeId,
+    /// Where its paused listing continues.
+    after: Option<DirectoryCursor>,
+}
+
+/// The known directories at one depth.
+#[derive(Default)]
+struct RemovalLevel {
+    pending: Vec<PendingDirectory>,
+    /// Completely listed directories. They are empty once the level below is done.
+    listed: Vec<EntryPath>,
+}
+
 impl<F: Fn(&Path, ClientError) -> Result<(), ClientError>> TreeRemoval<'_, F> {
-    async fn remove_content(&self, top: EntryPath, inode: InodeId) -> Result<(), ClientError> {
-        let mut levels = Vec::new();
-        let mut level = self.unlink_files(top, inode).await?;
-        while !level.is_empty() {
-            levels.push(level.clone());
-            let below = stream::iter(level).map(|(entry, dir)| self.unlink_files(entry, dir));
-            level = below.buffer_unordered(IN_FLIGHT).try_concat().await?;
-        }
-        while let Some(level) = levels.pop() {
-            let removals = stream::iter(level).map(|(entry, _)| async move {
-                match self.client.remove_directory(entry.dir, &entry.name).await {
-                    // Either a failure below it was reported, or the next round empties it.
-                    Err(ClientError::Refused(Refusal::NotEmpty)) => Ok(()),
-                    removed => self.record_result(&entry, removed),
+    async fn remove_content(&self, entry: EntryPath, inode: InodeId) -> Result<(), ClientError> {
+        let (mut levels, after) = (vec![RemovalLevel::default()], None);
+        levels[0].pending.push(PendingDirectory {
+            entry,
+            inode,
+            after,
+        });
+        while let Some(mut level) = levels.pop() {
+            // The caller removes the top directory.
+            if !levels.is_empty() {
+                self.remove_directories(take(&mut level.listed)).await?;
+            }
+            if level.pending.is_empty() {
+                continue;
+            }
+            let first = level.pending.len().saturating_sub(IN_FLIGHT);
+            let mut batch = level.pending.split_off(first);
+            let found = try_join_all(batch.iter_mut().map(|dir| self.unlink_files(dir))).await?;
+            for dir in batch {
+                match dir.after {
+                    Some(_) => level.pending.push(dir),
+                    None => level.listed.push(dir.entry),
                 }
-            });
-            let removals = removals.buffer_unordered(IN_FLIGHT);
-            removals.try_collect::<()>().await?;
+            }
+            let (pending, listed) = (found.into_iter().flatten().collect(), Vec::new());
+            levels.extend([level, RemovalLevel { pending, listed }]);
         }
         Ok(())
     }
 
-    /// Unlinks the files and symlinks of a directory, and returns its subdirectories.
+    async fn remove_directories(&self, entries: Vec<EntryPath>) -> Result<(), ClientError> {
+        let removals = entries.into_iter().map(|entry| async move {
+            match self.client.remove_directory(entry.dir, &entry.name).await {
+                // Either a failure below it was reported, or the next round empties it.
+                Err(ClientError::Refused(Refusal::NotEmpty)) => Ok(()),
+                removed => self.record_result(&entry, removed),
+            }
+        });
+        try_join_all(removals).await.map(drop)
+    }
+
+    /// Unlinks files and symlinks until the listing ends or pauses. Returns the subdirectories.
     async fn unlink_files(
         &self,
-        parent: EntryPath,
-        dir: InodeId,
-    ) -> Result<Vec<(EntryPath, InodeId)>, ClientError> {
-        let parent = &parent;
-        let removals = self.client.stream_entries(dir).map(|listed| async move {
-            let (name, inode) = match listed {
-                Ok(listed) => (listed.name, listed.dentry.inode),
-                Err(error) => return self.record_result(parent, Err(error)).map(|()| Vec::new()),
+        parent: &mut PendingDirectory,
+    ) -> Result<Vec<PendingDirectory>, ClientError> {
+        let (dir, mut below) = (parent.inode, Vec::new());
+        loop {
+            let listing = self.client.list(dir, parent.after.take(), PAGE_ENTRIES);
+            let page = match listing.await {
+                Ok(page) => page,
+                Err(error) => {
+                    return self
+                        .record_result(&parent.entry, Err(error))
+                        .map(|()| below);
+                }
             };
-            let path = parent.path.join(OsStr::from_bytes(name.as_bytes()));
-            let entry = EntryPath { dir, name, path };
-            if inode.is_directory() {
-                return Ok(vec![(entry, inode)]);
+            parent.after = page.cursor().filter(|_| page.more);
+            let mut files = Vec::new();
+            for listed in page.entries {
+                let (name, inode, after) = (listed.name, listed.dentry.inode, None);
+                let path = parent.entry.path.join(OsStr::from_bytes(name.as_bytes()));
+                let entry = EntryPath { dir, name, path };
+                if inode.is_directory() {
+                    below.push(PendingDirectory {
+                        entry,
+                        inode,
+                        after,
+                    });
+                } else {
+                    files.push(entry);
+                }
             }
-            let _permit = self.permits.acquire().await;
-            self.record_result(&entry, self.client.unlink(dir, &entry.name, None).await)?;
-            Ok(Vec::new())
-        });
-        removals.buffer_unordered(IN_FLIGHT).try_concat().await
+            let removals = stream::iter(files).map(|entry| async move {
+                let _permit = self.permits.acquire().await;
+                self.record_result(&entry, self.client.unlink(dir, &entry.name, None).await)
+            });
+            let removals = removals.buffer_unordered(IN_FLIGHT);
+            removals.try_collect::<()>().await?;
+            if parent.after.is_none() || below.len() >= PAGE_ENTRIES as usize {
+                return Ok(below);
+            }
+        }
     }
 
     fn record_result(

@@ -39,7 +39,7 @@ impl Client {
         }
     }
 
-    /// Streams all old versions of [`Client::versions`]. The stream ends after an error.
+    /// Streams all old versions of [`Client::list_versions`]. The stream ends after an error.
     pub fn stream_old_versions(&self, dir: InodeId) -> ItemStream<'_, OldVersion> {
         join_pages(move |after| async move {
             let page = self.list_versions(dir, after, LIST_ENTRIES_MAX).await?;

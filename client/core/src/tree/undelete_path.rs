@@ -46,10 +46,10 @@ impl Client {
         let old = self.stat(version.inode).await?;
         if old.inode.kind() == InodeKind::Symlink {
             let target = self.read_link(old.inode).await?;
-            let link = self
+            let symlink = self
                 .symlink(dir, name, &target, copy_attributes(&old))
                 .await?;
-            return self.copy_xattrs(&old, link).await;
+            return self.copy_xattrs(&old, symlink).await;
         }
         // The shard checks again, but only after the client has copied all content.
         if replace == Replace::Never && self.lookup(dir, name).await.is_ok() {
@@ -113,8 +113,8 @@ impl Client {
         for xattr in self.xattrs(old.inode).await? {
             writer.set_xattr(xattr).await?;
         }
-        let linked = writer.publish_as(name, replace, AttributeChange::default());
-        Ok(linked.await?.inode)
+        let published = writer.publish_as(name, replace, AttributeChange::default());
+        Ok(published.await?.inode)
     }
 }
 

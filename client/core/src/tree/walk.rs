@@ -70,7 +70,7 @@ impl WalkLevel {
 }
 
 impl Client {
-    /// Starts a recursive walk. Sends no request before the first [`TreeWalk::next_entry`].
+    /// Starts a recursive walk. Sends no request before the first [`TreeWalk::next`].
     pub fn walk_tree(&self, dir: InodeId) -> TreeWalk {
         TreeWalk {
             client: self.clone(),
@@ -113,7 +113,7 @@ impl TreeWalk {
         Ok(None)
     }
 
-    /// Skips the content of the directory that [`TreeWalk::next_entry`] returned last.
+    /// Skips the content of the directory that [`TreeWalk::next`] returned last.
     pub fn skip_directory(&mut self) {
         if self.levels.len() > 1 {
             if let Some(level) = self.levels.last() {

@@ -7,7 +7,7 @@ use eggs_client::{Client, CopyCounts, EntryPath, ExtraEntries, FileCopier, Follo
 use eggs_proto::{Attributes, InodeId};
 use tempfile::TempDir;
 
-use crate::cluster::{Cluster, name};
+use crate::cluster::{Cluster, NEW, name};
 
 /// A local tree `source`, which is uploaded to `/tree` and downloaded to `copy`.
 struct TreeFixture {
@@ -117,18 +117,29 @@ async fn copy_into_itself_skips_the_copy() {
     let counts = copier.copy_tree(top, path, target).await.unwrap();
     assert_eq!((counts.files, counts.directories, counts.failed), (3, 3, 0));
     assert_eq!(tree.stat("/tree/a/inner/a/b/g").await.unwrap().size, 2);
+    let again = copier.copy_tree(top, path, target).await.unwrap();
+    assert_eq!(
+        (again.unchanged, again.directories, again.failed),
+        (3, 0, 0)
+    );
 }
 
 #[tokio::test]
 async fn remove_tree_removes_and_counts_every_entry() {
     let tree = TreeFixture::new().await;
     let inode = tree.stat("/tree").await.unwrap().inode;
+    // With this many subdirectories, the listing pauses once.
+    let wide = tree.stat("/tree/a").await.unwrap().inode;
+    for number in 0..520 {
+        let name = name(&number.to_string());
+        tree.client.make_directory(wide, &name, NEW).await.unwrap();
+    }
     let top = EntryPath {
         dir: InodeId::ROOT,
         name: name("tree"),
         path: "/tree".into(),
     };
     let removal = tree.client.remove_tree(&top, inode, |_, error| Err(error));
-    assert_eq!(removal.await.unwrap().removed, 6);
+    assert_eq!(removal.await.unwrap().removed, 526);
     assert_eq!(tree.stat("/tree").await, None);
 }

@@ -92,6 +92,13 @@ impl CopySide for ClusterEntry<'_> {
         chunks.flat_map(stream::iter)
     }
 
+    async fn find_entry(&self, name: &OsStr) -> SideResult<Self> {
+        let EntryPath { dir, name, path } = self.child(name)?;
+        let dentry = self.copier.client.lookup(dir, &name).await?;
+        let attributes = self.copier.client.dentry_attributes(dentry).await?;
+        Ok(Self::new(self.copier, path, attributes))
+    }
+
     async fn read_link(&self) -> SideResult<PathBuf> {
         let text = self.copier.client.read_link(self.attributes.inode).await?;
         Ok(OsString::from_vec(text).into())

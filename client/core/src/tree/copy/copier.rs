@@ -12,7 +12,8 @@ pub const UPLOAD_PART_BYTES: u64 = 1000 << 20;
 ///
 /// A copy keeps the mode and the modification time, and belongs to the user of this process. The
 /// copy of a tree skips files whose size and modification time match. Repeating it therefore
-/// resumes or updates the copy. It holds the existing entries of one target directory in memory.
+/// resumes or updates the copy. An upload, or a copy that removes extra entries, holds the listing
+/// of one target directory in memory.
 ///
 /// Most local file operations block the calling thread.
 pub struct FileCopier<'a> {

@@ -77,6 +77,12 @@ impl CopySide for LocalEntry {
         stream::iter([entries]).try_flatten()
     }
 
+    async fn find_entry(&self, name: &OsStr) -> SideResult<Self> {
+        let path = self.path.join(name);
+        let state = EntryState::from(&path.symlink_metadata()?);
+        Ok(Self { path, state })
+    }
+
     async fn read_link(&self) -> SideResult<PathBuf> {
         Ok(fs::read_link(&self.path)?)
     }

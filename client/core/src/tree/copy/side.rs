@@ -69,6 +69,9 @@ pub(super) trait CopySide: Clone {
     /// Lists this directory without following symlinks. An unreadable entry does not end the list.
     fn list_entries(&self) -> impl Stream<Item = PathResult<Self>>;
 
+    /// Looks a name up in this directory, without following a symlink.
+    async fn find_entry(&self, name: &OsStr) -> SideResult<Self>;
+
     async fn read_link(&self) -> SideResult<PathBuf>;
 
     /// Creates a subdirectory of this directory.

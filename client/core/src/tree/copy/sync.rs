@@ -4,7 +4,7 @@
 //! any error.
 
 use std::collections::{HashMap, HashSet};
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::DirBuilder;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -43,6 +43,7 @@ impl FileCopier<'_> {
             let uploaded = self.upload_file(source, &target).await?;
             Ok(uploaded.size - uploaded.resumed_bytes)
         });
+        sync.lists_target = true; // an unchanged file then costs no request
         let source = LocalEntry::open(local)?;
         let top = self.provide_top(target, source.state(), &mut sync.counts);
         let top = top.await.with_path("write into", target)?;
@@ -134,6 +135,8 @@ struct TreeSync<'a, S, T, F> {
     copier: &'a FileCopier<'a>,
     /// Copies a regular file into a directory, and returns the number of transferred bytes.
     transfer: F,
+    /// Whether to hold the listing of each target directory, instead of looking each name up.
+    lists_target: bool,
     directories: Vec<(S, T)>,
     files: Vec<QueuedFile<S, T>>,
     counts: CopyCounts,
@@ -151,6 +154,7 @@ impl<'a, S: CopySide, T: CopySide, F: AsyncFn(&S, &T) -> PathResult<u64>> TreeSy
         Self {
             copier,
             transfer,
+            lists_target: copier.extra == ExtraEntries::Remove,
             directories: Vec::new(),
             files: Vec::new(),
             counts: CopyCounts::default(),
@@ -163,9 +167,12 @@ impl<'a, S: CopySide, T: CopySide, F: AsyncFn(&S, &T) -> PathResult<u64>> TreeSy
         target: T,
         is_skipped: impl Fn(&S) -> bool,
     ) -> PathResult<CopyCounts> {
-        self.directories.push((source, target));
+        Box::pin(self.sync_directory(&source, &target, &is_skipped)).await?;
         while let Some((source, target)) = self.directories.pop() {
-            Box::pin(self.sync_directory(&source, &target, &is_skipped)).await?;
+            match Box::pin(self.sync_directory(&source, &target, &is_skipped)).await {
+                Err(error) if error.is_not_found() => {} // removed after its parent was listed
+                synced => synced?,
+            }
         }
         self.copy_queued_files().await;
         Ok(self.counts)
@@ -178,10 +185,12 @@ impl<'a, S: CopySide, T: CopySide, F: AsyncFn(&S, &T) -> PathResult<u64>> TreeSy
         target: &T,
         is_skipped: impl Fn(&S) -> bool,
     ) -> PathResult<()> {
-        let Ok(mut existing) = index_entries(target)
-            .await
-            .map_err(|error| self.report_failure(error))
-        else {
+        let listed = if self.lists_target {
+            index_entries(target).await
+        } else {
+            Ok(HashMap::new())
+        };
+        let Ok(mut existing) = listed.map_err(|error| self.report_failure(error)) else {
             return Ok(());
         };
         let mut extra = HashMap::new();
@@ -205,11 +214,11 @@ impl<'a, S: CopySide, T: CopySide, F: AsyncFn(&S, &T) -> PathResult<u64>> TreeSy
             match entry {
                 Ok(entry) if is_skipped(&entry) => {}
                 Ok(entry) => {
-                    let existing = existing.remove(entry.name());
+                    // The source may have gained the name since its first listing.
+                    let existing = existing.remove(entry.name()).or(extra.remove(entry.name()));
                     self.queue_entry(entry, target, existing).await;
                 }
                 Err(error) if !is_listing_failure(&error, source) => self.report_failure(error),
-                Err(error) if error.is_not_found() => {} // removed after its parent was listed
                 Err(error) => return Err(error),
             }
         }
@@ -236,6 +245,12 @@ impl<'a, S: CopySide, T: CopySide, F: AsyncFn(&S, &T) -> PathResult<u64>> TreeSy
             self.remove_entry(dir, &obstacle).await;
         }
         if state.is_directory() {
+            if !self.lists_target {
+                match find_existing(dir, source.name()).await {
+                    Ok(found) => existing = found,
+                    Err(error) => return self.report_failure(error),
+                }
+            }
             let provided = self.provide_directory(&source, dir, existing).await;
             match provided.with_path("write into", dir.path().join(source.name())) {
                 Ok(target) => self.directories.push((source, target)),
@@ -271,9 +286,13 @@ impl<'a, S: CopySide, T: CopySide, F: AsyncFn(&S, &T) -> PathResult<u64>> TreeSy
     }
 
     async fn copy_queued_files(&mut self) {
-        let (copier, transfer) = (self.copier, &self.transfer);
-        let copies =
-            stream::iter(self.files.drain(..)).map(|file| file.sync_file(copier, transfer));
+        let (copier, transfer, lists_target) = (self.copier, &self.transfer, self.lists_target);
+        let copies = stream::iter(self.files.drain(..)).map(|mut file| async move {
+            if !lists_target {
+                file.existing = find_existing(&file.dir, file.source.name()).await?;
+            }
+            file.sync_file(copier, transfer).await
+        });
         let mut copies = copies.buffer_unordered(IN_FLIGHT);
         while let Some(copied) = copies.next().await {
             match copied.map_err(copier.on_failure) {
@@ -347,6 +366,14 @@ impl<S: CopySide, T: CopySide> QueuedFile<S, T> {
 /// Returns true if the cluster could not list a directory, as opposed to reading one entry.
 fn is_listing_failure(error: &PathError, dir: &impl CopySide) -> bool {
     matches!(error.cause, PathCause::Cluster(_)) && error.path == dir.path()
+}
+
+async fn find_existing<T: CopySide>(dir: &T, name: &OsStr) -> PathResult<Option<T>> {
+    let found = dir.find_entry(name).await;
+    match found.with_path("write", dir.path().join(name)) {
+        Err(error) if error.is_not_found() => Ok(None),
+        found => found.map(Some),
+    }
 }
 
 /// The entries of a target directory by name.
