@@ -114,7 +114,7 @@ fn files() -> Vec<u8> {
         offset: 3,
         size: 8192,
     });
-    let link = C::Publish(Publish {
+    let publish = C::Publish(Publish {
         file,
         cookie,
         content: LastContent::Proofs(Vec::new()),
@@ -126,7 +126,12 @@ fn files() -> Vec<u8> {
         attributes: NEW,
         ctime: None,
     });
-    for change in [inline, hole, C::KeepAlive(KeepAlive { file, cookie }), link] {
+    for change in [
+        inline,
+        hole,
+        C::KeepAlive(KeepAlive { file, cookie }),
+        publish,
+    ] {
         session
             .change(PeerRole::Client, change)
             .expect("it is fine");

@@ -44,7 +44,7 @@ fn command_of(call: RegistryCall) -> Option<(Option<eggs_proto::RequestId>, Regi
             term: 1,
             elapsed_ms: 1000,
             stale_ms: STALE_MS,
-            beats: vec![heartbeat],
+            heartbeats: vec![heartbeat],
         }),
         RegistryRequest::ReportActivity(it) => {
             RegistryCommand::NoteActivity(ClusterActivity::sum_reports([(it.node, &it.report)]))

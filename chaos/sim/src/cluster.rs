@@ -233,7 +233,7 @@ impl World {
             term,
             elapsed_ms: last.map_or(0, |(_, at)| (now_us - at) / 1000),
             stale_ms: STALE_MS,
-            beats: std::mem::take(&mut process.memory.heard)
+            heartbeats: std::mem::take(&mut process.memory.heard)
                 .into_values()
                 .collect(),
         };

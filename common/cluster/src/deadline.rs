@@ -61,8 +61,8 @@ impl Backoff {
 
     /// Sleeps until the next attempt. Returns false if the deadline passes first.
     pub async fn pause(&mut self, deadline: Deadline) -> bool {
-        let share = rand::rng().random_range(0.5..=1.0);
-        let pause = self.next.mul_f64(share);
+        let fraction = rand::rng().random_range(0.5..=1.0);
+        let pause = self.next.mul_f64(fraction);
         self.next = (self.next * 2).min(PAUSE_MAX);
         match deadline.attempt_timeout(pause) {
             Some(pause) => tokio::time::sleep(pause).await,

@@ -92,7 +92,7 @@ pub const REWRITE_BYTES_MAX: u64 = 32 << 20;
 pub const VERSION_MS_MIN: u64 = 60_000;
 /// Most extents that one request shares with another file.
 pub const SHARE_EXTENTS_MAX: usize = 256;
-/// Most files that share an extent. Repair one of its blocks changes all of them at once.
+/// Most files that share an extent. Repairing one of its blocks changes all of them at once.
 pub const SHARERS_MAX: usize = 100;
 /// Most files reserved in one request.
 pub const RESERVE_FILES_MAX: u8 = 64;

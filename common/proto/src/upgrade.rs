@@ -17,7 +17,7 @@ pub struct ProgramVersion {
 }
 
 impl ProgramVersion {
-    /// A process that reported no version. Such programs know only the first level.
+    /// The program of a process that registered without reporting one. It blocks an upgrade.
     pub fn unknown() -> Self {
         let only = FeatureLevel::FIRST;
         Self {

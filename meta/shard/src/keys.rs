@@ -113,7 +113,7 @@ pub const TABLES: &[TableSpec] = &[
     table_spec(LOANS, "loans"),
     table_spec(JOURNAL, "journal"),
     #[cfg(feature = "next-level")]
-    spec(NEXT_LEVEL, "next_level"),
+    table_spec(NEXT_LEVEL, "next_level"),
 ];
 
 const fn table_spec(table: Table, name: &'static str) -> TableSpec {

@@ -1,7 +1,7 @@
 //! The interface of all operations, and how a change finds its own.
 
 use eggs_proto::shard::{ChangeRequest, ShardChange};
-use eggs_proto::{Feature, InvalidArgument, Refusal, shard_changes};
+use eggs_proto::{InvalidArgument, Refusal, shard_changes};
 
 use crate::prepare::PrepareContext;
 use crate::result::{OpReply, OpResult};
@@ -27,11 +27,6 @@ pub(crate) trait Operation: ChangeRequest {
         Self::GROWTH
     }
 
-    /// The feature without which older replicas could not read the request.
-    fn feature(&self) -> Option<Feature> {
-        None
-    }
-
     /// Decides on the leader. Its state may be older than the log, so `apply` checks again.
     fn prepare(&self, _: StateReader<'_>, _: &PrepareContext<'_>) -> OpResult<Self::Decision> {
         Ok(Self::Decision::try_from(LeaderDecision::Nothing)?)
@@ -47,13 +42,6 @@ macro_rules! dispatch {
         pub fn growth(change: &ShardChange) -> Growth {
             match change {
                 $(ShardChange::$kind(request) => request.growth(),)*
-            }
-        }
-
-        /// See [`Operation::feature`].
-        pub(crate) fn feature(change: &ShardChange) -> Option<Feature> {
-            match change {
-                $(ShardChange::$kind(request) => request.feature(),)*
             }
         }
 
@@ -102,7 +90,7 @@ pub(crate) fn apply_command(state: &mut ShardState<'_>, command: ShardCommand) -
         decision => (None, decision),
     };
     #[cfg(feature = "next-level")]
-    let decision = crate::state::next_level::unmark(state, decision);
+    let decision = crate::state::next_level::unmark_decision(state, decision);
     state.check_loan(&command.change, holder)?;
     if let LeaderDecision::Refused(refusal) = decision {
         return Err(refusal.into());

@@ -17,7 +17,7 @@ use eggs_proto::{
     MostFree, Refusal, ServiceKey, ShardId, StorageClass, Time,
 };
 
-use crate::operation::{check_origin, decide, feature};
+use crate::operation::{check_origin, decide};
 use crate::placement::weight::DiskWeights;
 use crate::placement::{PlacementRequest, place_extent};
 use crate::random::PlacementRandom;
@@ -49,8 +49,8 @@ pub struct PrepareContext<'a> {
     pub now: Time,
 }
 
-/// Turns a change into a command. A refusal that is returned directly holds for each retry as well,
-/// until the feature level rises. All other refusals travel in the command.
+/// Turns a change into a command. A refusal that is returned directly holds for each retry as well.
+/// All other refusals travel in the command.
 pub fn prepare_command(
     shard: ShardId,
     store: &dyn StoreRead,
@@ -60,17 +60,13 @@ pub fn prepare_command(
     if let Err(refusal) = check_origin(&change, context.origin) {
         return Ok(Err(refusal));
     }
-    // Not through the log: older replicas would stop at the command.
-    if feature(&change).is_some_and(|needed| !context.map.level.permits(&needed)) {
-        return Ok(Err(Refusal::Unsupported));
-    }
     let read = StateReader::new(shard, store);
     let decision = match split_refusal(decide(&change, read, context))? {
         Ok(decision) => decision,
         Err(refusal) => LeaderDecision::Refused(refusal),
     };
     #[cfg(feature = "next-level")]
-    let decision = crate::state::next_level::mark(context.map.level, decision);
+    let decision = crate::state::next_level::mark_decision(context.map.level, decision);
     Ok(Ok(ShardCommand {
         change,
         origin: context.origin,

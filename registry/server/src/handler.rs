@@ -44,10 +44,10 @@ struct StartedReplica {
 }
 
 /// The founding state of a process, for other processes that found a registry.
-pub(crate) fn standing_of(identity: &ProcessIncarnation) -> Standing {
-    match &identity.binding {
+pub(crate) fn standing_of(incarnation: &ProcessIncarnation) -> Standing {
+    match &incarnation.binding {
         NameBinding::New => Standing::New {
-            incarnation: identity.id,
+            incarnation: incarnation.id,
         },
         NameBinding::Settled { founders } => Standing::Settled {
             founders: founders.clone(),

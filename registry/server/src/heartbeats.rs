@@ -28,14 +28,14 @@ struct HeartbeatBuffer {
 
 impl PendingHeartbeats {
     /// Stores the heartbeat of a registered process.
-    pub(crate) fn store_heartbeat(&self, beat: Heartbeat) {
+    pub(crate) fn store_heartbeat(&self, heartbeat: Heartbeat) {
         let mut buffer = self.buffer.lock();
         let has_changed = buffer
             .last_sent
-            .get(&beat.node)
-            .is_none_or(|last_sent| is_change(last_sent, &beat));
-        buffer.last_sent.insert(beat.node, beat.clone());
-        buffer.waiting.insert(beat.node, beat);
+            .get(&heartbeat.node)
+            .is_none_or(|last_sent| is_change(last_sent, &heartbeat));
+        buffer.last_sent.insert(heartbeat.node, heartbeat.clone());
+        buffer.waiting.insert(heartbeat.node, heartbeat);
         drop(buffer);
         if has_changed {
             self.changed.notify_one();
@@ -53,25 +53,25 @@ impl PendingHeartbeats {
         let waiting = std::mem::take(&mut self.buffer.lock().waiting);
         let mut portions = vec![Vec::new()];
         let mut weight = 0;
-        for beat in waiting.into_values() {
-            let more = 1 + beat.leads.len() + beat.services.len();
+        for heartbeat in waiting.into_values() {
+            let more = 1 + heartbeat.leads.len() + heartbeat.services.len();
             if weight + more > ITEMS_MAX && weight > 0 {
                 portions.push(Vec::new());
                 weight = 0;
             }
             weight += more;
             if let Some(last) = portions.last_mut() {
-                last.push(beat);
+                last.push(heartbeat);
             }
         }
         portions
     }
 
     /// Returns heartbeats that were not proposed. Newer ones take precedence.
-    pub(crate) fn requeue_heartbeats(&self, beats: Vec<Heartbeat>) {
+    pub(crate) fn requeue_heartbeats(&self, heartbeats: Vec<Heartbeat>) {
         let mut buffer = self.buffer.lock();
-        for beat in beats {
-            buffer.waiting.entry(beat.node).or_insert(beat);
+        for heartbeat in heartbeats {
+            buffer.waiting.entry(heartbeat.node).or_insert(heartbeat);
         }
     }
 
@@ -105,7 +105,7 @@ mod tests {
     use eggs_proto::registry::ServiceReport;
     use eggs_proto::{BlockServiceId, GroupId, ProcessRole};
 
-    fn beat(index: u32, available_bytes: u64) -> Heartbeat {
+    fn heartbeat(index: u32, available_bytes: u64) -> Heartbeat {
         Heartbeat {
             node: NodeId::new(ProcessRole::Blocks, index),
             leads: vec![],
@@ -123,37 +123,40 @@ mod tests {
 
     #[test]
     fn only_the_latest_heartbeat_is_kept() {
-        let beats = PendingHeartbeats::default();
-        beats.store_heartbeat(beat(1, 500));
-        beats.store_heartbeat(beat(1, 400));
-        assert_eq!(beats.take_batches(), [[beat(1, 400)]]);
-        assert_eq!(beats.take_batches(), [Vec::new()]);
-        beats.store_heartbeat(beat(1, 300));
-        beats.requeue_heartbeats(vec![beat(1, 400), beat(2, 1)]);
-        assert_eq!(beats.take_batches(), [[beat(1, 300), beat(2, 1)]]);
+        let heartbeats = PendingHeartbeats::default();
+        heartbeats.store_heartbeat(heartbeat(1, 500));
+        heartbeats.store_heartbeat(heartbeat(1, 400));
+        assert_eq!(heartbeats.take_batches(), [[heartbeat(1, 400)]]);
+        assert_eq!(heartbeats.take_batches(), [Vec::new()]);
+        heartbeats.store_heartbeat(heartbeat(1, 300));
+        heartbeats.requeue_heartbeats(vec![heartbeat(1, 400), heartbeat(2, 1)]);
+        assert_eq!(
+            heartbeats.take_batches(),
+            [[heartbeat(1, 300), heartbeat(2, 1)]]
+        );
     }
 
     #[test]
     fn many_heartbeats_are_split_into_batches() {
-        let beats = PendingHeartbeats::default();
+        let heartbeats = PendingHeartbeats::default();
         let heavy = |index| {
-            let mut heavy = beat(index, 1);
+            let mut heavy = heartbeat(index, 1);
             heavy.services = vec![heavy.services[0]; 255];
             heavy
         };
-        (0..100).for_each(|index| beats.store_heartbeat(heavy(index)));
-        let portions = beats.take_batches();
+        (0..100).for_each(|index| heartbeats.store_heartbeat(heavy(index)));
+        let portions = heartbeats.take_batches();
         assert_eq!(portions.len(), 2);
         assert_eq!(portions.iter().map(Vec::len).sum::<usize>(), 100);
     }
 
     #[test]
     fn routine_heartbeat_is_no_change() {
-        assert!(!is_change(&beat(1, 500), &beat(1, 495)));
-        assert!(is_change(&beat(1, 500), &beat(1, 400)));
-        assert!(is_change(&beat(1, 5), &beat(1, 0)));
-        let mut leader = beat(1, 500);
+        assert!(!is_change(&heartbeat(1, 500), &heartbeat(1, 495)));
+        assert!(is_change(&heartbeat(1, 500), &heartbeat(1, 400)));
+        assert!(is_change(&heartbeat(1, 5), &heartbeat(1, 0)));
+        let mut leader = heartbeat(1, 500);
         leader.leads = vec![GroupId(1)];
-        assert!(is_change(&beat(1, 500), &leader));
+        assert!(is_change(&heartbeat(1, 500), &leader));
     }
 }

@@ -12,9 +12,18 @@ const REPLY_KEPT: Duration = Duration::from_millis(500);
 const REPLIES_MAX: usize = 32;
 
 /// An epoch, and the version of the fill levels if the peer follows them.
-pub(crate) type MapVersion = (Epoch, Option<Epoch>);
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct MapVersion {
+    pub epoch: Epoch,
+    pub fills: Option<Epoch>,
+}
+
 /// The version that a peer has, and the current one.
-type VersionStep = (MapVersion, MapVersion);
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct VersionStep {
+    pub known: MapVersion,
+    pub current: MapVersion,
+}
 
 /// The last encoded changes. After a new epoch, all peers ask for the same ones.
 #[derive(Default)]

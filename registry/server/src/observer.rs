@@ -26,7 +26,7 @@ pub(crate) async fn observe_cluster(replica: &Replica, health: &eggs_obs::Health
     loop {
         tokio::select! {
             () = tokio::time::sleep(replica.observe_every) => {}
-            () = replica.beats.wait_for_change() => tokio::time::sleep(BATCH_DELAY).await,
+            () = replica.heartbeats.wait_for_change() => tokio::time::sleep(BATCH_DELAY).await,
         }
         note_state_age(replica, health);
         match replica.group.leader() {
@@ -40,7 +40,7 @@ pub(crate) async fn observe_cluster(replica: &Replica, health: &eggs_obs::Health
                 propose_latencies(replica).await;
             }
         } else {
-            replica.beats.clear();
+            replica.heartbeats.clear();
             replica.latencies.clear();
             last = None;
         }
@@ -75,13 +75,13 @@ async fn propose_heartbeats(
     let term = replica.group.status().term;
     let same_term = last.filter(|last| last.term == term);
     let mut elapsed = same_term.map_or(Duration::ZERO, |last| now - last.at);
-    let mut portions = replica.beats.take_batches().into_iter();
-    while let Some(beats) = portions.next() {
+    let mut portions = replica.heartbeats.take_batches().into_iter();
+    while let Some(heartbeats) = portions.next() {
         let observation = Observation {
             term,
             elapsed_ms: u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
             stale_ms: replica.stale_ms,
-            beats: beats.clone(),
+            heartbeats: heartbeats.clone(),
         };
         elapsed = Duration::ZERO;
         let command = RegistryCommand::Observe(observation);
@@ -91,10 +91,10 @@ async fn propose_heartbeats(
             if matches!(error, CallError::NotLeader { .. }) {
                 return None;
             }
-            replica.beats.requeue_heartbeats(beats);
+            replica.heartbeats.requeue_heartbeats(heartbeats);
             portions
                 .by_ref()
-                .for_each(|left| replica.beats.requeue_heartbeats(left));
+                .for_each(|left| replica.heartbeats.requeue_heartbeats(left));
         }
     }
     Some(LastObservation { term, at: now })

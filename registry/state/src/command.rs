@@ -121,7 +121,34 @@ impl RegistryCommand {
                 | RegistryChange::ClaimName(ClaimName { node, .. })
                 | RegistryChange::ReportProgram(ReportProgram { node, .. }),
             ) => Some(*node),
-            _bounded => None,
+            Self::Change(
+                RegistryChange::DescribeNode(_)
+                | RegistryChange::ReportMetricsAddress(_)
+                | RegistryChange::ClaimLocation(_)
+                | RegistryChange::NameSuccessor(_)
+                | RegistryChange::RetireNode(_)
+                | RegistryChange::ReportReplicas(_)
+                | RegistryChange::ReportSpace(_)
+                | RegistryChange::ReportSchemes(_)
+                | RegistryChange::ReplaceSchemes(_)
+                | RegistryChange::NoteData(_)
+                | RegistryChange::SetServiceState(_)
+                | RegistryChange::NoteReview(_)
+                | RegistryChange::ChangeSetting(_)
+                | RegistryChange::SetQuota(_)
+                | RegistryChange::NoteRecovery(_)
+                | RegistryChange::IssueIdentity(_)
+                | RegistryChange::RenewIdentity(_)
+                | RegistryChange::RevokeIdentity(_)
+                | RegistryChange::ChangeCertificates(_),
+            )
+            | Self::Observe(_)
+            | Self::NoteMembers(_)
+            | Self::NoteLatencies { .. }
+            | Self::RaiseLevel { .. }
+            | Self::NoteActivity(_)
+            | Self::NoteEvents(_)
+            | Self::ChangeGrants(_) => None,
         }
     }
 

@@ -216,10 +216,7 @@ impl UpgradedCluster {
             eventually(BOUND, || {
                 let text = fs::read_to_string(&log)?;
                 let news = text.get(before..).unwrap_or_default();
-                // Version 0.1 meets a disk with packs before it asks for the level.
-                let refuses =
-                    |line: &&str| line.contains("install ") || line.contains("has format version");
-                let told = news.lines().find(refuses);
+                let told = news.lines().find(|line| line.contains("install "));
                 println!(
                     "{name}: {}",
                     told.context("the older program is not refused")?

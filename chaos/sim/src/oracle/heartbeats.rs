@@ -56,7 +56,7 @@ impl Heard {
         }
         self.term = observation.term;
         let mut elsewhere = 0;
-        for beat in &observation.beats {
+        for beat in &observation.heartbeats {
             if let Some(silent_ms) = self.processes.get_mut(&beat.node) {
                 *silent_ms = 0;
             }

@@ -28,7 +28,7 @@ pub async fn report_activity(
             since = Instant::now();
             let request = ReportActivity { node, report };
             if let Err(error) = registry.call_registry(request, ANNOUNCE_TIMEOUT).await {
-                tracing::debug!(%error, "the registry was not told of the activity");
+                tracing::debug!(%error, "cannot report activity to the registry");
             }
         }
     };

@@ -149,12 +149,12 @@ pub async fn announce_process(
                     condition
                         .latencies
                         .retain(|disk| claimer.can_serve(disk.service));
-                    let beat = send_heartbeat(&registry, member.node, condition, extra).await;
-                    if beat.is_ok() && !is_described {
+                    let heartbeat = send_heartbeat(&registry, member.node, condition, extra).await;
+                    if heartbeat.is_ok() && !is_described {
                         is_described = report_metrics_address(&registry, &member).await
                             && describe_process(&registry, &registered, run).await;
                     }
-                    match beat {
+                    match heartbeat {
                         Ok(()) => claim_again(&registry, &mut claimer, &registered).await?,
                         Err(_) => AnnounceEvent::Failed,
                     }
@@ -266,7 +266,7 @@ async fn send_heartbeat(
         // The next report replaces one that a new leader missed.
         let reported = registry.call_registry(ReportLatencies { node, disks }, ANNOUNCE_TIMEOUT);
         if let Err(error) = reported.await {
-            tracing::debug!(%error, "latencies not told");
+            tracing::debug!(%error, "cannot report disk latencies to the registry");
         }
     }
     Ok(())

@@ -7,7 +7,7 @@ use eggs_machine::bugs::{Bug, planted};
 /// Timeout of each request.
 pub const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time between heartbeats.
-const HEARTBEAT: Duration = Duration::from_millis(1000);
+const HEARTBEAT_PERIOD: Duration = Duration::from_millis(1000);
 /// Pause between attempts to register.
 const PAUSE: Duration = Duration::from_millis(500);
 /// Failed heartbeats in a row after which the process registers again.
@@ -92,14 +92,14 @@ impl Announcer {
             (Registration::Done, AnnounceEvent::Resumed) => self.next_heartbeat(),
             (Registration::Done, AnnounceEvent::Accepted) => {
                 self.failed = 0;
-                AnnounceAction::Pause(HEARTBEAT)
+                AnnounceAction::Pause(HEARTBEAT_PERIOD)
             }
             (Registration::Done, AnnounceEvent::Failed) => {
                 self.failed += 1;
                 if self.failed >= FAILED_HEARTBEATS_MAX {
                     self.registration = Registration::Needed;
                 }
-                AnnounceAction::Pause(HEARTBEAT)
+                AnnounceAction::Pause(HEARTBEAT_PERIOD)
             }
         }
     }
@@ -119,7 +119,7 @@ impl Announcer {
 mod tests {
     use super::*;
 
-    const BEAT: AnnounceAction = AnnounceAction::Heartbeat(HeartbeatExtra::None);
+    const HEARTBEAT: AnnounceAction = AnnounceAction::Heartbeat(HeartbeatExtra::None);
 
     #[test]
     fn a_forgotten_process_registers_again() {
@@ -128,18 +128,18 @@ mod tests {
         assert_eq!(next(AnnounceEvent::Resumed), AnnounceAction::Register);
         assert_eq!(next(AnnounceEvent::Failed), AnnounceAction::Pause(PAUSE));
         assert_eq!(next(AnnounceEvent::Resumed), AnnounceAction::Register);
-        assert_eq!(next(AnnounceEvent::Accepted), BEAT);
+        assert_eq!(next(AnnounceEvent::Accepted), HEARTBEAT);
         for accepted in [false, false, true, false, false, false] {
             let event = if accepted {
                 AnnounceEvent::Accepted
             } else {
                 AnnounceEvent::Failed
             };
-            assert_eq!(next(event), AnnounceAction::Pause(HEARTBEAT));
+            assert_eq!(next(event), AnnounceAction::Pause(HEARTBEAT_PERIOD));
             let last = next(AnnounceEvent::Resumed);
-            assert!(matches!(last, BEAT | AnnounceAction::Register));
+            assert!(matches!(last, HEARTBEAT | AnnounceAction::Register));
         }
-        assert_eq!(next(AnnounceEvent::Accepted), BEAT, "it registered");
+        assert_eq!(next(AnnounceEvent::Accepted), HEARTBEAT, "it registered");
     }
 
     #[test]

@@ -468,7 +468,7 @@ pub struct FsckPage {
     pub moved: bool,
 }
 
-/// Position of fsck of totals.
+/// Position of fsck in its check of tree totals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TreeCursor {
     /// A directory of the shard.

@@ -164,7 +164,7 @@ impl Operation for GetRateAllowance {
         let limits = settings.limits_of(name);
         Ok(cx
             .replica
-            .shares
+            .allowances
             .grant_allowance(name, limits, self, Instant::now()))
     }
 }

@@ -7,7 +7,7 @@ use eggs_proto::registry::{GetMap, RegistryReply};
 use eggs_proto::{AccessRight, CallError, CallResult, MapPart, NAMED_ENTRIES_MAX, Quota};
 use eggs_registry_state::{fill_epoch, map_changes, map_version, named_entries};
 
-use crate::map_replies::MapVersion;
+use crate::map_replies::{MapVersion, VersionStep};
 use crate::operation::{Caller, EncodedReply, Operation, RequestContext, check_length};
 use crate::replica::{Replica, unreadable_state};
 
@@ -17,15 +17,15 @@ impl Operation<EncodedReply> for GetMap {
     const IS_FORWARDED: bool = false;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<EncodedReply> {
-        let Self { known, known_fills } = self;
+        let fills = self.known_fills;
         let (replica, identity) = (cx.replica, cx.peer.identity.clone());
         let is_shown = move |quota: &Quota| {
             (identity.as_ref()).is_none_or(|it| it.has_right(quota.dir, AccessRight::Read))
         };
         let group = &replica.group;
         let point = group.wait_readable_anywhere(cx.deadline).await;
-        let changes = group.read_at(point.map_err(read_error)?, |store| match known {
-            Some(known) => encoded_changes(replica, store, (known, known_fills), &is_shown),
+        let changes = group.read_at(point.map_err(read_error)?, |store| match self.known {
+            Some(epoch) => encoded_changes(replica, store, MapVersion { epoch, fills }, &is_shown),
             None => Ok(None),
         });
         let changes = changes.ok_or_else(being_replaced)?;
@@ -55,22 +55,24 @@ fn encoded_changes(
     known: MapVersion,
     is_shown: &impl Fn(&Quota) -> bool,
 ) -> Result<Option<Bytes>, Fault> {
-    let fills = known.1.map(|_| fill_epoch(store)).transpose()?;
-    let current = (map_version(store)?.0, fills);
+    let fills = known.fills.map(|_| fill_epoch(store)).transpose()?;
+    let (epoch, _) = map_version(store)?;
+    let current = MapVersion { epoch, fills };
     if known == current {
         return Ok(Some(encode_reply(RegistryReply::Unchanged)));
     }
-    if let Some(reply) = replica.map_replies.get((known, current)) {
+    let step = VersionStep { known, current };
+    if let Some(reply) = replica.map_replies.get(step) {
         return Ok(Some(reply));
     }
-    let Some(mut changes) = map_changes(store, known.0, known.1)? else {
+    let Some(mut changes) = map_changes(store, known.epoch, known.fills)? else {
         return Ok(None);
     };
     let is_for_all = changes.quotas.is_none();
     (changes.quotas.iter_mut()).for_each(|all| all.retain(is_shown));
     let reply = encode_reply(RegistryReply::MapChanges(changes));
     if is_for_all {
-        replica.map_replies.insert((known, current), reply.clone());
+        replica.map_replies.insert(step, reply.clone());
     }
     Ok(Some(reply))
 }

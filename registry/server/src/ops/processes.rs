@@ -86,7 +86,7 @@ impl Operation for Heartbeat {
         check_length(&self.leads, GROUPS_MAX)?;
         check_length(&self.services, SERVICES_PER_NODE_MAX)?;
         cx.replica.accept_reporter(self.node, &self.services)?;
-        cx.replica.beats.store_heartbeat(self);
+        cx.replica.heartbeats.store_heartbeat(self);
         let deadline = cx.deadline.min(Instant::now() + CONFIRM_TIMEOUT);
         let cx = RequestContext { deadline, ..*cx };
         let epochs = cx.read_state(|store| Ok((map_version(store)?.0, fill_epoch(store)?)));
@@ -146,7 +146,7 @@ impl Operation for NameSuccessor {
                 tracing::warn!(%lost, %node, "a process has lost its directory and is rebuilt under a new name");
             }
             Ok(Succession::Waits(_)) => {}
-            Err(error) => tracing::debug!(%lost, %error, "no new name"),
+            Err(error) => tracing::debug!(%lost, %error, "cannot name a successor"),
         }
         outcome
     }

@@ -58,7 +58,7 @@ async fn add_host(client: &ClusterClient, host: u32) {
         service,
         ..report(host % 10, StorageClass::Hdd)
     });
-    let beat = client.send_heartbeat(
+    let heartbeat = client.send_heartbeat(
         Heartbeat {
             node,
             leads: vec![],
@@ -66,7 +66,7 @@ async fn add_host(client: &ClusterClient, host: u32) {
         },
         TIMEOUT,
     );
-    beat.await.unwrap();
+    heartbeat.await.unwrap();
     let device = |bay: u32| DiskDevice {
         directory: format!("/srv/eggsfs/disks/{bay}"),
         device: format!("/dev/sd{}", char::from(b'a' + bay as u8)),

@@ -25,7 +25,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     let client = replicas.client();
     let (member, condition) = blocks(3);
     let hdd = disk(3, StorageClass::Hdd);
-    let beat = || {
+    let heartbeat = || {
         client.send_heartbeat(
             Heartbeat {
                 node: member.node,
@@ -48,7 +48,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
         }
     };
 
-    let unknown = refusal(beat().await);
+    let unknown = refusal(heartbeat().await);
     assert_eq!(unknown, (Refusal::NotFound), "register first");
     let services = member.services.clone();
     client
@@ -74,7 +74,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
         .await
         .unwrap();
     assert_eq!(state().await.unwrap().1, 0);
-    beat().await.unwrap();
+    heartbeat().await.unwrap();
     replicas
         .status_when(0, "capacity is reported", |status| {
             status["totals"]["capacity_bytes"].as_u64().unwrap() > 0
@@ -105,7 +105,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
             .iter()
             .any(|finding| finding.code == "BLOCK_SERVICE_STALE")
     );
-    beat().await.unwrap();
+    heartbeat().await.unwrap();
     wait_for(ServiceState::Active).await;
     replicas.stop().await;
 }
@@ -138,7 +138,7 @@ async fn clients_see_the_map_and_never_a_key() {
         .unwrap();
     server.call_registry(register.clone(), CALL).await.unwrap();
     server.call_registry(register, CALL).await.unwrap();
-    let beat = client.send_heartbeat(
+    let heartbeat = client.send_heartbeat(
         Heartbeat {
             node: member.node,
             leads: vec![],
@@ -146,7 +146,7 @@ async fn clients_see_the_map_and_never_a_key() {
         },
         CALL,
     );
-    assert_eq!(refusal(beat.await), Refusal::Forbidden);
+    assert_eq!(refusal(heartbeat.await), Refusal::Forbidden);
     let map = client.fetch_map(CALL).await.unwrap();
     let disks: Vec<_> = map.services.iter().map(|info| info.service).collect();
     assert_eq!(

@@ -49,7 +49,7 @@ impl ApplyRequest for NameSuccessor {
         if claim.incarnation == self.incarnation {
             return match chain.last {
                 Some(record) if record.incarnation == self.incarnation => succession_of(tx, &chain),
-                Some(_) | None => Err(Refusal::Exists.into()), // the directory is not self
+                Some(_) | None => Err(Refusal::Exists.into()), // the directory is not lost
             };
         }
         if self.was.is_some_and(|was| was != claim.incarnation) {

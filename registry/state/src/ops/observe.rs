@@ -31,7 +31,7 @@ pub struct Observation {
     /// Silence after which a process or disk is stale, in milliseconds; configured at the leader.
     pub stale_ms: u64,
     /// The last heartbeat of each process since the last observation.
-    pub beats: Vec<Heartbeat>,
+    pub heartbeats: Vec<Heartbeat>,
 }
 
 /// A large cluster stores small changes in the figures of disks this often, in milliseconds.
@@ -47,13 +47,17 @@ pub(crate) fn observe_heartbeats(
     heard: &Observation,
 ) -> Result<(), Fault> {
     advance_time(tx, heard);
-    let beats: LatestHeartbeats<'_> = heard.beats.iter().map(|beat| (beat.node, beat)).collect();
-    for beat in beats.values() {
-        note_process(tx, beat)?;
+    let heartbeats: LatestHeartbeats<'_> = heard
+        .heartbeats
+        .iter()
+        .map(|heartbeat| (heartbeat.node, heartbeat))
+        .collect();
+    for heartbeat in heartbeats.values() {
+        note_process(tx, heartbeat)?;
     }
-    note_leaders(tx, &beats)?;
+    note_leaders(tx, &heartbeats)?;
     if tx.cluster.is_small() || tx.cluster.observed_ms >= tx.cluster.states_valid_ms {
-        decide_states(tx, &beats)?;
+        decide_states(tx, &heartbeats)?;
     }
     Ok(())
 }
@@ -74,18 +78,22 @@ fn advance_time(tx: &mut Transaction<'_>, heard: &Observation) {
     }
 }
 
-fn note_process(tx: &mut Transaction<'_>, beat: &Heartbeat) -> Result<(), Fault> {
-    let Some(mut process) = tables::get::<_, NodeRecord>(tx.store, NODES, beat.node)? else {
+fn note_process(tx: &mut Transaction<'_>, heartbeat: &Heartbeat) -> Result<(), Fault> {
+    let Some(mut process) = tables::get::<_, NodeRecord>(tx.store, NODES, heartbeat.node)? else {
         return Ok(());
     };
     let observed_ms = tx.cluster.observed_ms;
     let stores_figures =
         tx.cluster.is_small() || observed_ms.saturating_sub(process.figures_ms) >= FIGURES_MS;
-    let last_reports: BTreeMap<_, _> = beat.services.iter().map(|it| (it.service, it)).collect();
+    let last_reports: BTreeMap<_, _> = heartbeat
+        .services
+        .iter()
+        .map(|it| (it.service, it))
+        .collect();
     let mut reported = Vec::new();
     for (service, report) in last_reports {
         let known: Option<ServiceRecord> = tables::get(tx.store, SERVICES, service)?;
-        let Some(known) = known.filter(|known| known.node == beat.node) else {
+        let Some(known) = known.filter(|known| known.node == heartbeat.node) else {
             continue;
         };
         reported.push(service);
@@ -105,16 +113,16 @@ fn note_process(tx: &mut Transaction<'_>, beat: &Heartbeat) -> Result<(), Fault>
     if stores_figures {
         process.figures_ms = observed_ms;
     }
-    tables::put(tx.store, NODES, beat.node, &process);
+    tables::put(tx.store, NODES, heartbeat.node, &process);
     Ok(())
 }
 
 /// A leader that claims its group again keeps it. Otherwise the group's first claimant becomes its
 /// leader.
-fn note_leaders(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Result<(), Fault> {
+fn note_leaders(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats<'_>) -> Result<(), Fault> {
     let mut claims: BTreeMap<GroupId, BTreeSet<NodeId>> = BTreeMap::new();
-    for (node, beat) in beats {
-        for group in &beat.leads {
+    for (node, heartbeat) in heartbeats {
+        for group in &heartbeat.leads {
             claims.entry(*group).or_default().insert(*node);
         }
     }
@@ -127,7 +135,7 @@ fn note_leaders(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Resul
             .find(|claimant| record.replicas.contains(claimant));
         let leader = match record.leader {
             Some(leader) if claimants.contains(&leader) => Some(leader),
-            Some(leader) if !beats.contains_key(&leader) => claimed.or(Some(leader)),
+            Some(leader) if !heartbeats.contains_key(&leader) => claimed.or(Some(leader)),
             Some(_) | None => claimed,
         };
         if leader != record.leader {
@@ -147,7 +155,7 @@ fn note_leaders(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Resul
 }
 
 /// Marks silent disks stale, and decides which disks with errors are fenced.
-fn decide_states(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Result<(), Fault> {
+fn decide_states(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats<'_>) -> Result<(), Fault> {
     let mut records = services::list(tx.store)?;
     let latencies: BTreeMap<BlockServiceId, DiskLatency> = records
         .iter()
@@ -160,7 +168,7 @@ fn decide_states(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Resu
     let mut touched = BTreeSet::new();
     let mut silent_ms_max = 0;
     for (id, record) in &mut records {
-        if planted(Bug::BeatCountsForDeadDisks) && beats.contains_key(&record.node) {
+        if planted(Bug::BeatCountsForDeadDisks) && heartbeats.contains_key(&record.node) {
             record.seen_ms = tx.cluster.observed_ms;
         }
         let stale = tx.cluster.is_stale(record.seen_ms);

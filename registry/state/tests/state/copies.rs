@@ -40,12 +40,12 @@ fn ask(registry: &mut Registry, claim: &LocationClaim) -> &'static str {
 /// A healthy cluster in which `blocks1` is at location 1. Returns all heartbeats, and those of
 /// the other processes.
 fn cluster() -> (Registry, Vec<Heartbeat>, Vec<Heartbeat>) {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     assert_eq!(ask(&mut registry, &claim(1, 1)), "granted");
-    registry.seconds(20, &beats);
-    let mut others = beats.clone();
-    others.retain(|beat| beat.node != blocks(1));
-    (registry, beats, others)
+    registry.seconds(20, &heartbeats);
+    let mut others = heartbeats.clone();
+    others.retain(|heartbeat| heartbeat.node != blocks(1));
+    (registry, heartbeats, others)
 }
 
 #[test]
@@ -65,18 +65,18 @@ fn a_restart_is_granted_at_once() {
 #[test]
 fn a_copy_of_a_process_or_disk_is_refused_until_the_original_is_silent() {
     for index in [1, 2] {
-        let (mut registry, beats, others) = cluster();
+        let (mut registry, heartbeats, others) = cluster();
         let mut copy = claim(index, 2);
         (copy.address, copy.has_bound_address) = ("127.0.0.9:1".into(), true);
         assert_eq!(ask(&mut registry, &copy), "waits");
-        registry.seconds(4, &beats);
+        registry.seconds(4, &heartbeats);
         assert_eq!(ask(&mut registry, &copy), "copy");
         assert_eq!(registry.codes(), ["COPY_REFUSED"]);
         assert_eq!(ask(&mut registry, &claim(1, 1)), "granted");
-        registry.seconds(5, &beats);
+        registry.seconds(5, &heartbeats);
         let next_start = ask(&mut registry, &copy);
         assert_eq!(next_start, "waits", "the original may have ended just now");
-        registry.seconds(31, &beats);
+        registry.seconds(31, &heartbeats);
         assert_eq!(registry.codes(), [""; 0]);
         for _ in 0..9 {
             assert_eq!(ask(&mut registry, &copy), "waits");
@@ -93,9 +93,9 @@ fn a_copy_of_a_process_or_disk_is_refused_until_the_original_is_silent() {
 
 #[test]
 fn a_late_heartbeat_does_not_make_a_successor_a_copy() {
-    let (mut registry, beats, others) = cluster();
+    let (mut registry, heartbeats, others) = cluster();
     assert_eq!(ask(&mut registry, &claim(1, 2)), "waits");
-    registry.seconds(2, &beats);
+    registry.seconds(2, &heartbeats);
     for _ in 0..8 {
         registry.seconds(1, &others);
         assert_eq!(ask(&mut registry, &claim(1, 2)), "waits");
@@ -154,11 +154,11 @@ fn a_moved_disk_degrades_health_until_all_shards_are_reviewed_after_its_last_mov
 
 #[test]
 fn a_silent_disk_of_a_running_process_is_missing() {
-    let (mut registry, mut beats, _) = cluster();
-    for beat in &mut beats {
-        beat.services.retain(|report| report.service != hdd(1));
+    let (mut registry, mut heartbeats, _) = cluster();
+    for heartbeat in &mut heartbeats {
+        heartbeat.services.retain(|report| report.service != hdd(1));
     }
-    registry.seconds(9, &beats);
+    registry.seconds(9, &heartbeats);
     assert_eq!(registry.codes(), ["DISK_MISSING"]);
 }
 

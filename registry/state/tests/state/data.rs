@@ -40,21 +40,24 @@ fn counted(shard: u8, unreadable: u32, endangered: u32) -> DataNews {
 }
 
 /// Heartbeats of disks of 1 GiB with so many MiB free.
-fn with_free(beats: &[Heartbeat], mib: u64) -> Vec<Heartbeat> {
-    let mut beats = beats.to_vec();
-    for disk in beats.iter_mut().flat_map(|beat| &mut beat.services) {
+fn with_free(heartbeats: &[Heartbeat], mib: u64) -> Vec<Heartbeat> {
+    let mut heartbeats = heartbeats.to_vec();
+    for disk in heartbeats
+        .iter_mut()
+        .flat_map(|heartbeat| &mut heartbeat.services)
+    {
         (disk.capacity_bytes, disk.available_bytes) = (1 << 30, mib << 20);
     }
-    beats
+    heartbeats
 }
 
 #[test]
 fn a_count_lasts_through_terms_until_the_next_one_of_its_shard() {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     note(&mut registry, counted(1, 0, 5));
     note(&mut registry, counted(9, 2, 1));
     registry.term += 1;
-    registry.seconds(100, &beats);
+    registry.seconds(100, &heartbeats);
     assert_eq!(registry.codes(), ["FILES_UNREADABLE", "FILES_ENDANGERED"]);
     let status = registry.view().data.status;
     assert_eq!((status.unreadable, status.endangered), (2, 6));
@@ -81,10 +84,12 @@ fn a_count_lasts_through_terms_until_the_next_one_of_its_shard() {
 
 #[test]
 fn giving_up_a_silent_disk_does_not_end_the_alarm_before_its_files_are_counted() {
-    let (mut registry, mut beats) = Registry::healthy();
-    let gone = beats.iter_mut().find(|beat| beat.node == blocks(3));
+    let (mut registry, mut heartbeats) = Registry::healthy();
+    let gone = heartbeats
+        .iter_mut()
+        .find(|heartbeat| heartbeat.node == blocks(3));
     gone.unwrap().services.remove(0);
-    registry.seconds(20, &beats);
+    registry.seconds(20, &heartbeats);
     let (service, state) = (hdd(3), ServiceState::Decommissioned);
     let give_up = RegistryCommand::from(SetServiceState { service, state });
     registry.command(&give_up).unwrap();
@@ -102,29 +107,29 @@ fn giving_up_a_silent_disk_does_not_end_the_alarm_before_its_files_are_counted()
 
 #[test]
 fn the_scrub_is_as_old_as_its_oldest_shard() {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     let others = || DataNews::Scrubbed(ShardId::all().skip(1).collect());
     note(&mut registry, others());
     assert_eq!(registry.view().data.status.scrubbed, None);
     note(&mut registry, DataNews::Scrubbed(vec![ShardId(0)]));
     let then = registry.view().map.time;
-    registry.seconds(5, &beats);
+    registry.seconds(5, &heartbeats);
     note(&mut registry, others());
     assert_eq!(registry.view().data.status.scrubbed, Some(then));
 }
 
 #[test]
 fn a_shard_without_a_scrub_for_two_periods_is_a_finding() {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     let is_behind = |registry: &Registry| registry.view().data.scrub_overdue_ms.is_some();
     note(&mut registry, DataNews::ScrubPeriod(Some(3_600_000)));
-    registry.seconds(7000, &beats);
+    registry.seconds(7000, &heartbeats);
     assert!(!is_behind(&registry));
     note(
         &mut registry,
         DataNews::Scrubbed(ShardId::all().skip(1).collect()),
     );
-    registry.seconds(300, &beats);
+    registry.seconds(300, &heartbeats);
     assert!(registry.codes().iter().any(|code| code == "SCRUB_BEHIND"));
     note(&mut registry, DataNews::Scrubbed(vec![ShardId(0)]));
     assert!(!is_behind(&registry));
@@ -132,16 +137,16 @@ fn a_shard_without_a_scrub_for_two_periods_is_a_finding() {
 
 #[test]
 fn disks_that_placement_passes_over_are_full() {
-    let (mut registry, beats) = Registry::healthy();
-    registry.seconds(1, &with_free(&beats, 65));
+    let (mut registry, heartbeats) = Registry::healthy();
+    registry.seconds(1, &with_free(&heartbeats, 65));
     assert_eq!(registry.codes(), NONE);
-    registry.seconds(1, &with_free(&beats, 63));
+    registry.seconds(1, &with_free(&heartbeats, 63));
     assert_eq!(registry.codes(), ["CLUSTER_FULL", "CLUSTER_FULL"]);
 }
 
 #[test]
 fn a_refused_write_counts_until_room_appears_or_for_a_while() {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     let (scheme, block_bytes) = (Scheme { data: 1, parity: 2 }, 20 << 20);
     uses(&mut registry, scheme);
     let refused = RefusedWrite::NoRoom {
@@ -149,15 +154,15 @@ fn a_refused_write_counts_until_room_appears_or_for_a_while() {
         block_bytes,
     };
     note(&mut registry, DataNews::Refused(refused));
-    registry.seconds(60, &with_free(&beats, 83));
+    registry.seconds(60, &with_free(&heartbeats, 83));
     assert_eq!(registry.codes(), ["WRITES_REFUSED"]);
-    registry.seconds(1, &with_free(&beats, 84));
+    registry.seconds(1, &with_free(&heartbeats, 84));
     assert_eq!(registry.codes(), NONE);
 
     note(&mut registry, DataNews::Refused(RefusedWrite::DisksFailed));
-    registry.seconds(19, &beats);
+    registry.seconds(19, &heartbeats);
     assert_eq!(registry.codes(), ["WRITES_REFUSED"]);
-    registry.seconds(1, &beats);
+    registry.seconds(1, &heartbeats);
     assert_eq!(registry.codes(), NONE);
 }
 
@@ -187,15 +192,15 @@ fn the_remedy_does_not_set_a_root_policy_that_fits_already() {
 #[test]
 fn step_back_of_the_date_asks_for_a_fix() {
     const DAY_MS: u64 = 86_400_000;
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     let step = |registry: &mut Registry, days: u64| {
         registry.clock = days * DAY_MS;
-        registry.seconds(1, &beats);
+        registry.seconds(1, &heartbeats);
         registry.codes()
     };
     assert_eq!(step(&mut registry, 9), NONE);
     assert_eq!(step(&mut registry, 5), NONE, "the cluster is new");
-    registry.seconds(10, &beats);
+    registry.seconds(10, &heartbeats);
     assert_eq!(step(&mut registry, 1), ["DATES_IN_FUTURE"]);
     assert_eq!(step(&mut registry, 5), NONE, "the clocks were behind");
     assert_eq!(step(&mut registry, 400), NONE);
@@ -209,13 +214,13 @@ fn step_back_of_the_date_asks_for_a_fix() {
 
 #[test]
 fn a_jump_of_the_date_does_not_change_a_pause() {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     let (kind, ms) = (WorkKind::Collect, 5000);
     let pause = RegistryCommand::from(SettingChange::Pause { kind, ms });
     registry.command(&pause).unwrap();
     for (clock, left_ms) in [(1 << 40, 4000), (1, 3000)] {
         registry.clock = clock;
-        registry.seconds(1, &beats);
+        registry.seconds(1, &heartbeats);
         let until = read_settings(&registry.store).unwrap().work[&kind].paused_until;
         let now = observed_time(&registry.store).unwrap();
         assert_eq!(until.ms_since(now), left_ms);
@@ -234,19 +239,19 @@ fn an_absent_block_begins_one_review_of_its_disk() {
 
 #[test]
 fn a_server_that_does_not_answer_counts_while_collectors_say_so() {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     note(&mut registry, DataNews::Unreachable(vec![blocks(3)]));
-    registry.seconds(19, &beats);
+    registry.seconds(19, &heartbeats);
     assert_eq!(registry.codes(), ["SERVER_UNREACHABLE"]);
-    registry.seconds(1, &beats);
+    registry.seconds(1, &heartbeats);
     assert_eq!(registry.codes(), NONE);
 }
 
 #[test]
 fn a_cluster_in_use_needs_a_collector() {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     uses(&mut registry, Scheme { data: 1, parity: 2 });
-    registry.seconds(120, &beats);
+    registry.seconds(120, &heartbeats);
     assert_eq!(registry.codes(), ["GC_DOWN"]);
 }
 
@@ -264,10 +269,10 @@ fn the_remedy_resumes_a_paused_repair() {
 
 #[test]
 fn a_degraded_write_counts_until_a_collector_has_looked() {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     note(&mut registry, DataNews::DegradedWrite);
-    registry.seconds(19, &beats);
+    registry.seconds(19, &heartbeats);
     assert_eq!(registry.codes(), ["FILES_ENDANGERED"]);
-    registry.seconds(1, &beats);
+    registry.seconds(1, &heartbeats);
     assert_eq!(registry.codes(), NONE);
 }

@@ -53,17 +53,17 @@ pub fn describe(index: u32, run: u64) -> RegistryCommand {
 }
 
 fn noted_cluster() -> (Registry, Vec<Heartbeat>) {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     while !note_events(&mut registry).is_empty() {}
-    (registry, beats)
+    (registry, heartbeats)
 }
 
 #[test]
 fn a_host_that_fails_and_returns_makes_a_few_events() {
-    let (mut registry, beats) = noted_cluster();
+    let (mut registry, heartbeats) = noted_cluster();
     registry.command(&describe(3, 1)).unwrap();
-    let mut others = beats.clone();
-    others.retain(|beat| beat.node != blocks(3));
+    let mut others = heartbeats.clone();
+    others.retain(|heartbeat| heartbeat.node != blocks(3));
     registry.seconds(10, &others);
     expect![[r#"
         blocks3 has stopped reporting
@@ -75,7 +75,7 @@ fn a_host_that_fails_and_returns_makes_a_few_events() {
     assert!(last[0].1.event.detail.contains(" /dev/sda ZL2"), "{last:?}");
     registry.seconds(100, &others);
     assert_eq!(note_events(&mut registry), "", "nothing has changed");
-    registry.seconds(2, &beats);
+    registry.seconds(2, &heartbeats);
     expect![[r#"
         blocks3 is back
         2 disks of blocks3 are now active

@@ -21,18 +21,18 @@ const REQUEST: RequestId = RequestId {
 fn everything() -> Registry {
     let mut registry = Registry::new();
     let groups = [GroupId(0), GroupId(7)];
-    let mut beats = Vec::new();
+    let mut heartbeats = Vec::new();
     for node in replicas(ProcessRole::Shard) {
         registry.register(replica_registration(node, &groups));
         let leads = if node.index() == 1 { &groups[..] } else { &[] };
-        beats.push(replica_heartbeat(node, leads));
+        heartbeats.push(replica_heartbeat(node, leads));
     }
     for domain in 0..2 {
         registry.register(blocks_registration(domain));
-        beats.push(blocks_heartbeat(domain));
+        heartbeats.push(blocks_heartbeat(domain));
     }
-    registry.observe(0, beats.clone());
-    registry.seconds(2, &beats);
+    registry.observe(0, heartbeats.clone());
+    registry.seconds(2, &heartbeats);
     let set = RegistryCommand::from(SetServiceState {
         service: hdd(1),
         state: ServiceState::NoWrite,

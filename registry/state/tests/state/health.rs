@@ -6,8 +6,10 @@ use eggs_registry_state::check_health;
 
 use crate::support::{self, GIB, Registry, blocks, shard_node};
 
-fn without(beats: &[Heartbeat], gone: &[NodeId]) -> Vec<Heartbeat> {
-    let kept = beats.iter().filter(|beat| !gone.contains(&beat.node));
+fn without(heartbeats: &[Heartbeat], gone: &[NodeId]) -> Vec<Heartbeat> {
+    let kept = heartbeats
+        .iter()
+        .filter(|heartbeat| !gone.contains(&heartbeat.node));
     kept.cloned().collect()
 }
 
@@ -27,17 +29,17 @@ fn empty_registry_reports_the_missing_parts() {
 
 #[test]
 fn healthy_cluster_has_no_findings() {
-    let (mut registry, beats) = Registry::healthy();
-    registry.seconds(20, &beats);
+    let (mut registry, heartbeats) = Registry::healthy();
+    registry.seconds(20, &heartbeats);
     assert_eq!(registry.codes(), Vec::<String>::new());
     assert_eq!(severity(&registry), Severity::Ok);
 }
 
 #[test]
 fn dead_disks_raise_findings() {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     let gone: Vec<NodeId> = (0..2).map(blocks).collect();
-    registry.seconds(9, &without(&beats, &gone));
+    registry.seconds(9, &without(&heartbeats, &gone));
     assert_eq!(registry.codes(), ["BLOCK_SERVICE_STALE"]);
     let finding = check_health(&registry.view()).findings.remove(0);
     assert!(
@@ -49,7 +51,7 @@ fn dead_disks_raise_findings() {
     assert_eq!(finding.remedy, "eggsrun --dir DIR start blocks0");
 
     let gone: Vec<NodeId> = (0..4).map(blocks).collect();
-    registry.seconds(9, &without(&beats, &gone));
+    registry.seconds(9, &without(&heartbeats, &gone));
     assert_eq!(
         registry.codes(),
         ["BLOCK_SERVICE_STALE", "FAILURE_DOMAINS_BELOW_SCHEME"]
@@ -57,7 +59,7 @@ fn dead_disks_raise_findings() {
     assert_eq!(severity(&registry), Severity::Degraded);
 
     let gone: Vec<NodeId> = (0..6).map(blocks).collect();
-    registry.seconds(9, &without(&beats, &gone));
+    registry.seconds(9, &without(&heartbeats, &gone));
     assert_eq!(severity(&registry), Severity::Down);
     assert_eq!(
         registry.codes()[..2],
@@ -69,32 +71,38 @@ fn dead_disks_raise_findings() {
 /// count.
 #[test]
 fn data_is_unreadable_when_more_domains_are_silent_than_there_is_parity() {
-    let (mut registry, mut beats) = Registry::healthy();
+    let (mut registry, mut heartbeats) = Registry::healthy();
     let unreadable = |registry: &Registry| registry.codes().contains(&"DATA_UNREADABLE".into());
-    registry.seconds(9, &without(&beats, &[0, 1, 2, 3].map(blocks)));
+    registry.seconds(9, &without(&heartbeats, &[0, 1, 2, 3].map(blocks)));
     assert!(!unreadable(&registry));
-    registry.seconds(9, &without(&beats, &[0, 1, 2, 3, 4].map(blocks)));
+    registry.seconds(9, &without(&heartbeats, &[0, 1, 2, 3, 4].map(blocks)));
     assert!(unreadable(&registry));
-    registry.seconds(1, &beats);
+    registry.seconds(1, &heartbeats);
     assert!(!unreadable(&registry));
 
-    for report in beats.iter_mut().flat_map(|beat| &mut beat.services) {
+    for report in heartbeats
+        .iter_mut()
+        .flat_map(|heartbeat| &mut heartbeat.services)
+    {
         if report.service.0 < 4 {
             report.blocks = 0;
         }
     }
-    registry.seconds(1, &beats);
-    registry.seconds(9, &without(&beats, &[0, 1, 2, 3, 4].map(blocks)));
+    registry.seconds(1, &heartbeats);
+    registry.seconds(9, &without(&heartbeats, &[0, 1, 2, 3, 4].map(blocks)));
     assert!(!unreadable(&registry));
 }
 
 #[test]
 fn disks_that_are_silent_are_not_full() {
-    let (mut registry, mut beats) = Registry::healthy();
-    for report in beats.iter_mut().flat_map(|beat| &mut beat.services) {
+    let (mut registry, mut heartbeats) = Registry::healthy();
+    for report in heartbeats
+        .iter_mut()
+        .flat_map(|heartbeat| &mut heartbeat.services)
+    {
         report.available_bytes = 60 * GIB; // of 1000
     }
-    registry.seconds(9, &without(&beats, &[0, 1, 2, 3].map(blocks)));
+    registry.seconds(9, &without(&heartbeats, &[0, 1, 2, 3].map(blocks)));
     assert_eq!(
         registry.codes(),
         ["BLOCK_SERVICE_STALE", "FAILURE_DOMAINS_BELOW_SCHEME"]
@@ -103,23 +111,23 @@ fn disks_that_are_silent_are_not_full() {
 
 #[test]
 fn dead_replicas_raise_quorum_findings() {
-    let (mut registry, beats) = Registry::healthy();
-    registry.seconds(9, &without(&beats, &[shard_node(2)]));
+    let (mut registry, heartbeats) = Registry::healthy();
+    registry.seconds(9, &without(&heartbeats, &[shard_node(2)]));
     assert_eq!(registry.codes(), ["GROUP_QUORUM_AT_RISK", "NODE_DOWN"]);
     assert_eq!(severity(&registry), Severity::Degraded);
-    registry.seconds(9, &without(&beats, &[shard_node(0)]));
+    registry.seconds(9, &without(&heartbeats, &[shard_node(0)]));
     assert!(registry.codes().contains(&"GROUP_WITHOUT_LEADER".into()));
     assert_eq!(severity(&registry), Severity::Down);
-    registry.seconds(9, &without(&beats, &[shard_node(0), shard_node(1)]));
+    registry.seconds(9, &without(&heartbeats, &[shard_node(0), shard_node(1)]));
     assert!(registry.codes().contains(&"GROUP_WITHOUT_QUORUM".into()));
 }
 
 #[test]
 fn missing_collector_raises_a_finding() {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     let collector = NodeId::new(ProcessRole::Gc, 0);
     registry.register(support::replica_registration(collector, &[]));
-    registry.seconds(9, &beats);
+    registry.seconds(9, &heartbeats);
     assert_eq!(registry.codes(), ["GC_DOWN"]);
     let other = NodeId::new(ProcessRole::Gc, 1);
     registry.register(support::replica_registration(other, &[]));
@@ -128,18 +136,18 @@ fn missing_collector_raises_a_finding() {
 
 #[test]
 fn errors_on_many_disks_trigger_the_fence_guard() {
-    let (mut registry, mut beats) = Registry::healthy();
-    let mut fence = |domains: u32, beats: &mut Vec<Heartbeat>| {
-        for beat in beats.iter_mut() {
-            if beat.node.role() == ProcessRole::Blocks && beat.node.index() < domains {
-                beat.services[0].fenced = true;
+    let (mut registry, mut heartbeats) = Registry::healthy();
+    let mut fence = |domains: u32, heartbeats: &mut Vec<Heartbeat>| {
+        for heartbeat in heartbeats.iter_mut() {
+            if heartbeat.node.role() == ProcessRole::Blocks && heartbeat.node.index() < domains {
+                heartbeat.services[0].fenced = true;
             }
         }
-        registry.seconds(1, beats);
+        registry.seconds(1, heartbeats);
         registry.codes()
     };
-    assert_eq!(fence(2, &mut beats), ["BLOCK_SERVICE_FENCED"]);
-    let codes = fence(5, &mut beats);
+    assert_eq!(fence(2, &mut heartbeats), ["BLOCK_SERVICE_FENCED"]);
+    let codes = fence(5, &mut heartbeats);
     assert!(codes.contains(&"FENCE_GUARD".into()), "{codes:?}");
     let writable = registry
         .view()
@@ -153,32 +161,34 @@ fn errors_on_many_disks_trigger_the_fence_guard() {
 
 #[test]
 fn full_disks_raise_findings() {
-    let (mut registry, mut beats) = Registry::healthy();
-    let mut leave = |disks: usize, available_bytes, beats: &mut Vec<Heartbeat>| {
-        let of_disks = beats.iter_mut().filter(|beat| !beat.services.is_empty());
-        for beat in of_disks.take(disks) {
-            beat.services[0].available_bytes = available_bytes;
+    let (mut registry, mut heartbeats) = Registry::healthy();
+    let mut leave = |disks: usize, available_bytes, heartbeats: &mut Vec<Heartbeat>| {
+        let of_disks = heartbeats
+            .iter_mut()
+            .filter(|heartbeat| !heartbeat.services.is_empty());
+        for heartbeat in of_disks.take(disks) {
+            heartbeat.services[0].available_bytes = available_bytes;
         }
-        registry.seconds(1, beats);
+        registry.seconds(1, heartbeats);
         registry.codes()
     };
-    assert_eq!(leave(1, 40 * GIB, &mut beats), ["DISK_NEARLY_FULL"]);
+    assert_eq!(leave(1, 40 * GIB, &mut heartbeats), ["DISK_NEARLY_FULL"]);
     assert_eq!(
-        leave(16, 40 * GIB, &mut beats),
+        leave(16, 40 * GIB, &mut heartbeats),
         ["DISK_NEARLY_FULL", "CLUSTER_NEARLY_FULL"]
     );
     assert_eq!(
-        leave(16, 0, &mut beats),
+        leave(16, 0, &mut heartbeats),
         ["CLUSTER_FULL", "DISK_NEARLY_FULL"]
     );
 }
 
 #[test]
 fn every_finding_has_a_description_and_a_remedy() {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     registry.seconds(
         9,
-        &without(&beats, &[shard_node(0), shard_node(1), blocks(3)]),
+        &without(&heartbeats, &[shard_node(0), shard_node(1), blocks(3)]),
     );
     let health = check_health(&registry.view());
     assert!(health.findings.len() >= 3);

@@ -13,9 +13,9 @@ const LARGE_HOSTS: u32 = 510;
 fn cluster_of(hosts: u32) -> (Registry, Vec<Heartbeat>) {
     let mut registry = Registry::new();
     (0..hosts).for_each(|host| registry.register(blocks_registration(host)));
-    let beats: Vec<_> = (0..hosts).map(blocks_heartbeat).collect();
-    registry.seconds(2, &beats);
-    (registry, beats)
+    let heartbeats: Vec<_> = (0..hosts).map(blocks_heartbeat).collect();
+    registry.seconds(2, &heartbeats);
+    (registry, heartbeats)
 }
 
 /// Lets the first four hosts fail and return. Returns the state and the silence of their disks
@@ -24,10 +24,10 @@ fn history_of(hosts: u32) -> Vec<Vec<(ServiceState, u64)>> {
     let (mut registry, healthy) = cluster_of(hosts);
     let mut history = Vec::new();
     for second in 0..60 {
-        let mut beats = healthy.clone();
-        beats[0].services[0].fenced = (13..18).contains(&second);
+        let mut heartbeats = healthy.clone();
+        heartbeats[0].services[0].fenced = (13..18).contains(&second);
         if (21..34).contains(&second) {
-            beats[1].services.pop();
+            heartbeats[1].services.pop();
         }
         if second == 42 {
             let mut restarted = blocks_registration(2);
@@ -35,12 +35,12 @@ fn history_of(hosts: u32) -> Vec<Vec<(ServiceState, u64)>> {
             registry.register(restarted);
         }
         if second >= 42 {
-            beats[2].services.pop();
+            heartbeats[2].services.pop();
         }
         if (3..15).contains(&second) {
-            beats.remove(3);
+            heartbeats.remove(3);
         }
-        registry.observe(1000, beats);
+        registry.observe(1000, heartbeats);
         let map = registry.view().map;
         let silent_s = |seen: Time| map.time.ms_since(seen) / 1000;
         let first = map.services.iter().filter(|it| it.service < hdd(4));
@@ -61,15 +61,15 @@ fn disks_change_their_states_at_the_same_moments_as_in_a_small_cluster() {
 
 #[test]
 fn a_heartbeat_writes_one_row_and_small_figures_follow_later() {
-    let (mut registry, mut beats) = cluster_of(LARGE_HOSTS);
-    beats[0].services[0].blocks += 1;
+    let (mut registry, mut heartbeats) = cluster_of(LARGE_HOSTS);
+    heartbeats[0].services[0].blocks += 1;
     let before = dump(&registry.store);
-    registry.observe(1000, vec![beats[0].clone()]);
+    registry.observe(1000, vec![heartbeats[0].clone()]);
     let changed = dump(&registry.store);
     let changed = changed.lines().zip(before.lines()).filter(|(a, b)| a != b);
     // The others are the clock of the log, and the record of the cluster.
     assert!(changed.count() <= 3);
-    registry.seconds(30, &beats);
+    registry.seconds(30, &heartbeats);
     let stored = registry.view().map.service(hdd(0)).unwrap().blocks;
-    assert_eq!(stored, beats[0].services[0].blocks);
+    assert_eq!(stored, heartbeats[0].services[0].blocks);
 }

@@ -31,7 +31,7 @@ fn report() -> impl Strategy<Value = ServiceReport> {
     )
 }
 
-fn beat() -> impl Strategy<Value = Heartbeat> {
+fn heartbeat() -> impl Strategy<Value = Heartbeat> {
     let node = prop_oneof![(0..4u32).prop_map(blocks), (0..4u32).prop_map(shard_node)];
     let leads = proptest::collection::vec((0..3u16).prop_map(GroupId), 0..3);
     (node, leads, proptest::collection::vec(report(), 0..3)).prop_map(|(node, leads, services)| {
@@ -65,16 +65,19 @@ fn command() -> impl Strategy<Value = Vec<u8>> {
             state,
         })
     });
-    let observe = (0..3u64, 0..6000u64, proptest::collection::vec(beat(), 0..4)).prop_map(
-        |(term, elapsed_ms, beats)| {
+    let observe = (
+        0..3u64,
+        0..6000u64,
+        proptest::collection::vec(heartbeat(), 0..4),
+    )
+        .prop_map(|(term, elapsed_ms, heartbeats)| {
             RegistryCommand::Observe(Observation {
                 term,
                 elapsed_ms,
                 stale_ms: 3000,
-                beats,
+                heartbeats,
             })
-        },
-    );
+        });
     let latency = (0..8u64, 0..4u32, 0..4u32).prop_map(|(service, reads, writes)| {
         let latency = |log: u32| Latency {
             count: 20,

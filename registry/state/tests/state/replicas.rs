@@ -23,8 +23,8 @@ fn report(registry: &mut Registry, from: u32, troubles: &[(u32, TroubleKind)]) {
     registry.command(&command).unwrap();
 }
 
-fn without(beats: &[Heartbeat], gone: NodeId) -> Vec<Heartbeat> {
-    let kept = beats.iter().filter(|beat| beat.node != gone);
+fn without(heartbeats: &[Heartbeat], gone: NodeId) -> Vec<Heartbeat> {
+    let kept = heartbeats.iter().filter(|heartbeat| heartbeat.node != gone);
     kept.cloned().collect()
 }
 
@@ -64,13 +64,13 @@ fn a_difference_stays_until_a_leader_finds_the_group_equal() {
 
 #[test]
 fn silence_explains_a_lag_but_ends_no_fork() {
-    let (mut registry, beats) = Registry::healthy();
+    let (mut registry, heartbeats) = Registry::healthy();
     report(&mut registry, 0, &[(2, TroubleKind::Lags)]);
-    registry.seconds(9, &without(&beats, shard_node(2)));
+    registry.seconds(9, &without(&heartbeats, shard_node(2)));
     assert_eq!(registry.codes(), ["GROUP_QUORUM_AT_RISK", "NODE_DOWN"]);
     report(&mut registry, 2, &[(2, TroubleKind::Forked)]);
     assert_eq!(registry.codes()[0], "GROUP_FORKED");
-    registry.seconds(1, &beats);
+    registry.seconds(1, &heartbeats);
     assert_eq!(registry.codes(), ["GROUP_FORKED"]);
 }
 
@@ -84,16 +84,16 @@ fn deposed_leaders_and_former_members_raise_no_alarm() {
 
 #[test]
 fn only_a_failed_handover_is_an_outage() {
-    let (mut registry, mut beats) = Registry::healthy();
+    let (mut registry, mut heartbeats) = Registry::healthy();
     for (from, to) in [(0, 1), (1, 2)] {
-        beats[from].leads.retain(|group| *group != GroupId(7));
-        registry.seconds(4, &beats);
+        heartbeats[from].leads.retain(|group| *group != GroupId(7));
+        registry.seconds(4, &heartbeats);
         assert!(registry.codes().is_empty(), "{:?}", registry.codes());
-        beats[to].leads.push(GroupId(7));
-        registry.seconds(1, &beats);
+        heartbeats[to].leads.push(GroupId(7));
+        registry.seconds(1, &heartbeats);
     }
-    beats[2].leads.clear();
-    registry.seconds(6, &beats);
+    heartbeats[2].leads.clear();
+    registry.seconds(6, &heartbeats);
     assert_eq!(registry.codes(), ["GROUP_WITHOUT_LEADER"]);
 }
 

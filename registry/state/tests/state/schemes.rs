@@ -31,7 +31,7 @@ fn widest(registry: &Registry) -> Vec<String> {
 
 #[test]
 fn small_cluster_is_healthy_with_schemes_that_fit() {
-    let (mut registry, mut beats) = Registry::healthy();
+    let (mut registry, mut heartbeats) = Registry::healthy();
     for domain in 6..16 {
         for service in [hdd(domain).0, hdd(domain).0 + 1] {
             let service = eggs_proto::BlockServiceId(service);
@@ -55,8 +55,8 @@ fn small_cluster_is_healthy_with_schemes_that_fit() {
     registry.command(&note(&in_use)).unwrap();
     assert_eq!(registry.codes(), Vec::<String>::new());
     // And it says so when there is no longer room for that.
-    beats.retain(|beat: &Heartbeat| beat.node != blocks(0));
-    registry.seconds(9, &beats);
+    heartbeats.retain(|heartbeat: &Heartbeat| heartbeat.node != blocks(0));
+    registry.seconds(9, &heartbeats);
     let codes = registry.codes();
     assert!(
         codes.contains(&"FAILURE_DOMAINS_BELOW_SCHEME".into()),
@@ -67,13 +67,13 @@ fn small_cluster_is_healthy_with_schemes_that_fit() {
 /// With four domains left, 2+9 is written degraded, and 4+2 not at all.
 #[test]
 fn the_scheme_that_cannot_be_written_is_named_before_the_widest() {
-    let (mut registry, mut beats) = Registry::healthy();
+    let (mut registry, mut heartbeats) = Registry::healthy();
     let hdd = StorageClass::Hdd;
     registry.command(&note(&[used(hdd, 2, 9)])).unwrap();
-    beats.retain(|beat: &Heartbeat| {
-        beat.node.role() != ProcessRole::Blocks || beat.node.index() < 4
+    heartbeats.retain(|heartbeat: &Heartbeat| {
+        heartbeat.node.role() != ProcessRole::Blocks || heartbeat.node.index() < 4
     });
-    registry.seconds(9, &beats);
+    registry.seconds(9, &heartbeats);
     let reported = |registry: &Registry| {
         let found = check_health(&registry.view()).findings.into_iter();
         let about = |code: &String| code == "FAILURE_DOMAINS_BELOW_SCHEME";
@@ -97,18 +97,18 @@ fn the_scheme_that_cannot_be_written_is_named_before_the_widest() {
 
 #[test]
 fn full_disks_are_reported_even_in_an_unused_class() {
-    let (mut registry, mut beats) = Registry::healthy();
+    let (mut registry, mut heartbeats) = Registry::healthy();
     registry
         .command(&note(&[used(StorageClass::Hdd, 4, 2)]))
         .unwrap();
-    for beat in &mut beats {
-        for report in &mut beat.services {
+    for heartbeat in &mut heartbeats {
+        for report in &mut heartbeat.services {
             if !report.service.0.is_multiple_of(2) {
                 report.available_bytes = 0;
             }
         }
     }
-    registry.seconds(2, &beats);
+    registry.seconds(2, &heartbeats);
     let codes = registry.codes();
     assert!(codes.contains(&"CLUSTER_FULL".into()), "{codes:?}");
 }
@@ -118,16 +118,16 @@ fn full_disks_are_reported_even_in_an_unused_class() {
 #[test]
 fn reports_of_errors_are_honoured_as_far_as_the_parity_in_use_goes() {
     for (data, parity, expected) in [(10, 4, 4), (4, 2, 2), (1, 1, 1)] {
-        let (mut registry, mut beats) = Registry::healthy();
+        let (mut registry, mut heartbeats) = Registry::healthy();
         registry
             .command(&note(&[used(StorageClass::Hdd, data, parity)]))
             .unwrap();
-        for beat in &mut beats {
-            for report in &mut beat.services {
+        for heartbeat in &mut heartbeats {
+            for report in &mut heartbeat.services {
                 report.fenced = report.service.0.is_multiple_of(2) && report.service.0 < 16;
             }
         }
-        registry.seconds(3, &beats);
+        registry.seconds(3, &heartbeats);
         let view = registry.view();
         let states = view.map.services.iter().map(|info| info.state);
         let out = states.filter(|state| *state == ServiceState::NoWrite);
@@ -189,11 +189,12 @@ fn a_policy_that_fits_is_proposed() {
         (10, "64K=1+3,20M=7+3"),
     ] {
         let mut registry = Registry::new();
-        let beats: Vec<Heartbeat> = (0..domains).map(crate::support::blocks_heartbeat).collect();
+        let heartbeats: Vec<Heartbeat> =
+            (0..domains).map(crate::support::blocks_heartbeat).collect();
         for domain in 0..domains {
             registry.register(crate::support::blocks_registration(domain));
         }
-        registry.observe(0, beats);
+        registry.observe(0, heartbeats);
         let findings = check_health(&registry.view()).findings.into_iter();
         let mut remedies = findings
             .filter(|finding| finding.code == "FAILURE_DOMAINS_BELOW_SCHEME")

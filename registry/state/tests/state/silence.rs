@@ -96,9 +96,9 @@ fn manual_state_survives_silence() {
 #[test]
 fn fenced_disks_take_no_writes() {
     let mut registry = two();
-    let mut beat = blocks_heartbeat(1);
-    beat.services[0].fenced = true;
-    registry.seconds(1, &[blocks_heartbeat(0), beat]);
+    let mut heartbeat = blocks_heartbeat(1);
+    heartbeat.services[0].fenced = true;
+    registry.seconds(1, &[blocks_heartbeat(0), heartbeat]);
     assert_eq!(state(&registry, hdd(1)), ServiceState::NoWrite);
     registry.seconds(1, &[blocks_heartbeat(0), blocks_heartbeat(1)]);
     assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
@@ -108,14 +108,14 @@ fn fenced_disks_take_no_writes() {
 fn report_on_a_foreign_disk_is_ignored() {
     let mut registry = two();
     let epoch = registry.epoch();
-    let mut beat = blocks_heartbeat(0);
-    beat.services[0].service = hdd(1);
-    beat.services[0].fenced = true;
+    let mut heartbeat = blocks_heartbeat(0);
+    heartbeat.services[0].service = hdd(1);
+    heartbeat.services[0].fenced = true;
     let stranger = Heartbeat {
         node: blocks(9),
         ..blocks_heartbeat(1)
     };
-    registry.seconds(1, &[beat, stranger]);
+    registry.seconds(1, &[heartbeat, stranger]);
     assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
     assert_eq!(registry.epoch(), epoch);
 }

@@ -51,15 +51,21 @@ fn cluster(domains: u32) -> (Registry, Vec<Heartbeat>) {
     for domain in 0..domains {
         registry.register(blocks_registration(domain));
     }
-    let beats: Vec<Heartbeat> = (0..domains).map(blocks_heartbeat).collect();
-    registry.observe(0, beats.clone());
-    (registry, beats)
+    let heartbeats: Vec<Heartbeat> = (0..domains).map(blocks_heartbeat).collect();
+    registry.observe(0, heartbeats.clone());
+    (registry, heartbeats)
 }
 
 /// Advances time while every disk reports its write latency: `slow_us` for disks in `slow`.
-fn rounds(registry: &mut Registry, beats: &[Heartbeat], slow: &[u32], slow_us: u32, count: u64) {
+fn rounds(
+    registry: &mut Registry,
+    heartbeats: &[Heartbeat],
+    slow: &[u32],
+    slow_us: u32,
+    count: u64,
+) {
     for _ in 0..count {
-        registry.seconds(ROUND_S, beats);
+        registry.seconds(ROUND_S, heartbeats);
         let timed = (0..16)
             .map(|domain| {
                 timed(
@@ -93,11 +99,11 @@ fn reason(registry: &Registry, domain: u32) -> Option<StateReason> {
 
 #[test]
 fn a_slow_disk_is_set_aside_and_taken_back() {
-    let (mut registry, beats) = cluster(16);
-    rounds(&mut registry, &beats, &[3], 900_000, 3);
+    let (mut registry, heartbeats) = cluster(16);
+    rounds(&mut registry, &heartbeats, &[3], 900_000, 3);
     assert_eq!(state(&registry, 3), ServiceState::Active, "not at once");
     let epoch = registry.epoch();
-    rounds(&mut registry, &beats, &[3], 900_000, 2);
+    rounds(&mut registry, &heartbeats, &[3], 900_000, 2);
     assert_eq!(state(&registry, 3), ServiceState::NoWrite);
     assert_eq!(reason(&registry, 3), Some(StateReason::Slow));
     assert!(
@@ -106,14 +112,14 @@ fn a_slow_disk_is_set_aside_and_taken_back() {
     );
     assert!(registry.codes().contains(&"BLOCK_SERVICE_SLOW".to_owned()));
     let settled = registry.epoch();
-    rounds(&mut registry, &beats, &[3], 900_000, 5);
+    rounds(&mut registry, &heartbeats, &[3], 900_000, 5);
     assert_eq!(registry.epoch(), settled, "nothing new");
     // Half of the limit does not yet count as recovered.
-    rounds(&mut registry, &beats, &[3], 130_000, 20);
+    rounds(&mut registry, &heartbeats, &[3], 130_000, 20);
     assert_eq!(state(&registry, 3), ServiceState::NoWrite);
-    rounds(&mut registry, &beats, &[], 0, 6);
+    rounds(&mut registry, &heartbeats, &[], 0, 6);
     assert_eq!(state(&registry, 3), ServiceState::NoWrite, "not at once");
-    rounds(&mut registry, &beats, &[], 0, 2);
+    rounds(&mut registry, &heartbeats, &[], 0, 2);
     assert_eq!(state(&registry, 3), ServiceState::Active);
     assert_eq!(reason(&registry, 3), None);
     assert!(!registry.codes().contains(&"BLOCK_SERVICE_SLOW".to_owned()));
@@ -121,9 +127,9 @@ fn a_slow_disk_is_set_aside_and_taken_back() {
 
 #[test]
 fn uniformly_slow_disks_are_not_marked() {
-    let (mut registry, beats) = cluster(16);
+    let (mut registry, heartbeats) = cluster(16);
     let all: Vec<u32> = (0..16).collect();
-    rounds(&mut registry, &beats, &all, 2_000_000, 10);
+    rounds(&mut registry, &heartbeats, &all, 2_000_000, 10);
     assert!(
         all.iter()
             .all(|domain| state(&registry, *domain) == ServiceState::Active)
@@ -132,9 +138,9 @@ fn uniformly_slow_disks_are_not_marked() {
 
 #[test]
 fn latency_below_the_floor_is_never_slow() {
-    let (mut registry, beats) = cluster(16);
+    let (mut registry, heartbeats) = cluster(16);
     for _ in 0..10 {
-        registry.seconds(ROUND_S, &beats);
+        registry.seconds(ROUND_S, &heartbeats);
         let timed = (0..16).map(|d| timed(d, if d == 3 { 49_000 } else { 100 }));
         let timed = timed.collect();
         registry
@@ -149,15 +155,15 @@ fn latency_below_the_floor_is_never_slow() {
 
 #[test]
 fn disk_without_peers_is_never_slow() {
-    let (mut registry, beats) = cluster(3);
-    rounds(&mut registry, &beats, &[1], 2_000_000, 10);
+    let (mut registry, heartbeats) = cluster(3);
+    rounds(&mut registry, &heartbeats, &[1], 2_000_000, 10);
     assert_eq!(state(&registry, 1), ServiceState::Active);
 }
 
 #[test]
 fn slow_disks_yield_to_errors() {
-    let (mut registry, mut beats) = cluster(16);
-    rounds(&mut registry, &beats, &[1, 2, 3, 4, 5], 900_000, 6);
+    let (mut registry, mut heartbeats) = cluster(16);
+    rounds(&mut registry, &heartbeats, &[1, 2, 3, 4, 5], 900_000, 6);
     let aside = |registry: &Registry| -> Vec<u32> {
         (0..16)
             .filter(|d| reason(registry, *d) == Some(StateReason::Slow))
@@ -165,12 +171,12 @@ fn slow_disks_yield_to_errors() {
     };
     assert_eq!(aside(&registry), [1, 2, 3, 4]);
     assert!(registry.codes().contains(&"SLOW_GUARD".to_owned()));
-    beats[9].services[0].fenced = true;
-    registry.observe(1000, beats.clone());
+    heartbeats[9].services[0].fenced = true;
+    registry.observe(1000, heartbeats.clone());
     assert_eq!(reason(&registry, 9), Some(StateReason::Errors));
     assert_eq!(aside(&registry), [1, 2, 3]);
     // The silence of two disks counts, too.
-    let heard: Vec<Heartbeat> = beats
+    let heard: Vec<Heartbeat> = heartbeats
         .iter()
         .filter(|b| b.node.index() < 14)
         .cloned()
@@ -181,25 +187,25 @@ fn slow_disks_yield_to_errors() {
 
 #[test]
 fn operator_overrides_the_slow_state() {
-    let (mut registry, beats) = cluster(16);
+    let (mut registry, heartbeats) = cluster(16);
     let set = |registry: &mut Registry, state| {
         let service = hdd(3);
         registry
             .command(&RegistryCommand::from(SetServiceState { service, state }))
             .unwrap();
     };
-    rounds(&mut registry, &beats, &[3], 900_000, 5);
+    rounds(&mut registry, &heartbeats, &[3], 900_000, 5);
     assert_eq!(state(&registry, 3), ServiceState::NoWrite);
     set(&mut registry, ServiceState::Active);
     assert_eq!(state(&registry, 3), ServiceState::Active);
-    rounds(&mut registry, &beats, &[3], 900_000, 20);
+    rounds(&mut registry, &heartbeats, &[3], 900_000, 20);
     assert_eq!(state(&registry, 3), ServiceState::Active, "pardoned");
     set(&mut registry, ServiceState::NoRead);
-    rounds(&mut registry, &beats, &[3], 900_000, 400);
+    rounds(&mut registry, &heartbeats, &[3], 900_000, 400);
     assert_eq!(state(&registry, 3), ServiceState::NoRead);
     // A wish for no writes outlives the finding.
     set(&mut registry, ServiceState::NoWrite);
-    rounds(&mut registry, &beats, &[], 0, 100);
+    rounds(&mut registry, &heartbeats, &[], 0, 100);
     assert_eq!(state(&registry, 3), ServiceState::NoWrite);
     assert_eq!(reason(&registry, 3), Some(StateReason::ByHand));
 }
@@ -260,16 +266,16 @@ impl Story {
                 registry.observe(0, vec![]);
             }
             Event::Rounds(count) => {
-                let beat = |domain: u32| {
-                    let mut beat = blocks_heartbeat(domain);
-                    beat.services[0].fenced = self.failing.contains(&domain);
-                    beat
+                let heartbeat = |domain: u32| {
+                    let mut heartbeat = blocks_heartbeat(domain);
+                    heartbeat.services[0].fenced = self.failing.contains(&domain);
+                    heartbeat
                 };
                 let heard = (0..domains).filter(|domain| !self.silent.contains(domain));
-                let beats: Vec<Heartbeat> = heard.map(beat).collect();
+                let heartbeats: Vec<Heartbeat> = heard.map(heartbeat).collect();
                 let slow: Vec<u32> = self.slow.iter().copied().collect();
                 for _ in 0..count {
-                    rounds(registry, &beats, &slow, 900_000, 1);
+                    rounds(registry, &heartbeats, &slow, 900_000, 1);
                     guarded(registry);
                 }
             }

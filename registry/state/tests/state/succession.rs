@@ -16,7 +16,7 @@ fn next(index: u32) -> NodeId {
     shard_node(index).successor().unwrap()
 }
 
-fn beats(of: &[NodeId]) -> Vec<Heartbeat> {
+fn heartbeats(of: &[NodeId]) -> Vec<Heartbeat> {
     of.iter()
         .map(|node| replica_heartbeat(*node, &[]))
         .collect()
@@ -47,7 +47,7 @@ fn three() -> Registry {
         registry.command(&register).unwrap();
     }
     reported(&mut registry, 5, &nodes);
-    registry.seconds(3, &beats(&nodes));
+    registry.seconds(3, &heartbeats(&nodes));
     registry
 }
 
@@ -114,7 +114,7 @@ fn empty_directory_waits_until_the_old_process_is_silent() {
     let mut registry = three();
     let heard = Succession::Waits(SuccessionWait::Heard(shard_node(0)));
     assert_eq!(name_successor(&mut registry, None, 100), heard);
-    let others = beats(&[shard_node(1), shard_node(2)]);
+    let others = heartbeats(&[shard_node(1), shard_node(2)]);
     registry.seconds(SILENCE_S, &others);
     let first = named(next(0), &[shard_node(0)]);
     assert_eq!(name_successor(&mut registry, None, 100), first);
@@ -170,7 +170,7 @@ fn succession_needs_a_majority_and_runs_one_per_group() {
     assert_eq!(name_successor(&mut registry, Some(10), 100), waits);
     let register = RegistryCommand::from(replica_registration(next(1), &[]));
     registry.command(&register).unwrap();
-    registry.seconds(2, &beats(&[shard_node(2), next(1)]));
+    registry.seconds(2, &heartbeats(&[shard_node(2), next(1)]));
     let first = named(next(0), &[shard_node(0)]);
     assert_eq!(name_successor(&mut registry, Some(10), 100), first);
     // A new leader of the registry has to receive heartbeats itself before it counts replicas as
@@ -179,7 +179,7 @@ fn succession_needs_a_majority_and_runs_one_per_group() {
     registry.term += 1;
     registry.observe(0, vec![]);
     assert_eq!(name_successor(&mut registry, Some(10), 100), waits);
-    registry.seconds(2, &beats(&[shard_node(1), shard_node(2)]));
+    registry.seconds(2, &heartbeats(&[shard_node(1), shard_node(2)]));
     assert_eq!(name_successor(&mut registry, Some(10), 100), first);
 }
 
@@ -191,13 +191,13 @@ fn repeatedly_failing_disk_is_not_rebuilt_endlessly() {
     registry.command(&register).unwrap();
     let others = [shard_node(1), shard_node(2)];
     // Meanwhile, the next directory is lost, too.
-    registry.seconds(SILENCE_S, &beats(&others));
+    registry.seconds(SILENCE_S, &heartbeats(&others));
     let too_soon = name_successor(&mut registry, None, 200);
     assert!(matches!(
         too_soon,
         Succession::Waits(SuccessionWait::TooSoon { ms }) if ms < SUCCESSION_PAUSE_MS
     ));
-    registry.seconds(SUCCESSION_PAUSE_MS / 1000, &beats(&others));
+    registry.seconds(SUCCESSION_PAUSE_MS / 1000, &heartbeats(&others));
     let third = next(0).successor().unwrap();
     let both = named(third, &[shard_node(0), next(0)]);
     assert_eq!(name_successor(&mut registry, None, 200), both);
@@ -238,7 +238,7 @@ fn itself(count: u32) -> (Registry, Vec<NodeId>) {
         appears(&mut registry, node);
     }
     members_are(&mut registry, 5, &nodes);
-    registry.seconds(3, &beats(&nodes));
+    registry.seconds(3, &heartbeats(&nodes));
     (registry, nodes)
 }
 
@@ -263,7 +263,7 @@ fn the_registry_names_its_own_processes_one_at_a_time() {
     let (mut registry, nodes) = itself(3);
     let heard = Succession::Waits(SuccessionWait::Heard(shuckle(1)));
     assert_eq!(shuckle_succeeds(&mut registry, 1, (None, 100)), heard);
-    registry.seconds(SILENCE_S, &beats(&[nodes[0], nodes[2]]));
+    registry.seconds(SILENCE_S, &heartbeats(&[nodes[0], nodes[2]]));
     let heir = shuckle(1).successor().unwrap();
     let first = named(heir, &[shuckle(1)]);
     assert_eq!(shuckle_succeeds(&mut registry, 1, (None, 100)), first);
@@ -277,13 +277,13 @@ fn the_registry_names_its_own_processes_one_at_a_time() {
     assert_eq!(shuckle_succeeds(&mut registry, 0, (Some(10), 101)), waits);
     appears(&mut registry, heir);
     members_are(&mut registry, 6, &[nodes[0], nodes[2], heir]);
-    registry.seconds(2, &beats(&[nodes[0], nodes[2], heir]));
+    registry.seconds(2, &heartbeats(&[nodes[0], nodes[2], heir]));
     let second = named(shuckle(0).successor().unwrap(), &[shuckle(0)]);
     assert_eq!(shuckle_succeeds(&mut registry, 0, (Some(10), 101)), second);
     // The same process has to wait before its next succession.
     members_are(&mut registry, 7, &[nodes[2], heir, shuckle(1_000_000)]);
     appears(&mut registry, shuckle(1_000_000));
-    registry.seconds(SILENCE_S, &beats(&[nodes[2], shuckle(1_000_000)]));
+    registry.seconds(SILENCE_S, &heartbeats(&[nodes[2], shuckle(1_000_000)]));
     let again = shuckle_succeeds(&mut registry, 1, (None, 200));
     assert!(
         matches!(
@@ -304,7 +304,7 @@ fn registry_never_gives_up_a_needed_process() {
         no_majority
     );
     let (mut registry, nodes) = itself(3);
-    registry.seconds(SILENCE_S, &beats(&nodes[..1]));
+    registry.seconds(SILENCE_S, &heartbeats(&nodes[..1]));
     assert_eq!(
         shuckle_succeeds(&mut registry, 1, (Some(11), 100)),
         no_majority
@@ -316,7 +316,7 @@ fn registry_never_gives_up_a_needed_process() {
         registry.command(&claim).unwrap();
         appears(&mut registry, node);
     }
-    registry.seconds(3, &beats(&nodes));
+    registry.seconds(3, &heartbeats(&nodes));
     assert_eq!(
         shuckle_succeeds(&mut registry, 1, (Some(11), 100)),
         no_majority

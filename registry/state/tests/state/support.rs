@@ -115,20 +115,20 @@ impl Registry {
             (ProcessRole::Cdc, &[GroupId::CDC]),
             (ProcessRole::Registry, &[GroupId::REGISTRY]),
         ];
-        let mut beats = Vec::new();
+        let mut heartbeats = Vec::new();
         for (role, groups) in roles {
             for node in replicas(role) {
                 registry.register(replica_registration(node, groups));
                 let leads = if node.index() == 0 { groups } else { &[] };
-                beats.push(replica_heartbeat(node, leads));
+                heartbeats.push(replica_heartbeat(node, leads));
             }
         }
         for domain in 0..16 {
             registry.register(blocks_registration(domain));
-            beats.push(blocks_heartbeat(domain));
+            heartbeats.push(blocks_heartbeat(domain));
         }
-        registry.observe(0, beats.clone());
-        (registry, beats)
+        registry.observe(0, heartbeats.clone());
+        (registry, heartbeats)
     }
 
     pub fn apply(&mut self, request: Option<RequestId>, body: Vec<u8>) -> RegistryOutcome {
@@ -158,22 +158,22 @@ impl Registry {
         }
     }
 
-    pub fn observe(&mut self, elapsed_ms: u64, beats: Vec<Heartbeat>) {
+    pub fn observe(&mut self, elapsed_ms: u64, heartbeats: Vec<Heartbeat>) {
         self.clock += elapsed_ms;
         let observation = Observation {
             term: self.term,
             elapsed_ms,
             stale_ms: STALE_MS,
-            beats,
+            heartbeats,
         };
         self.command(&RegistryCommand::Observe(observation))
             .unwrap();
     }
 
-    /// Time goes by while only `beats` are heard, once a second.
-    pub fn seconds(&mut self, seconds: u64, beats: &[Heartbeat]) {
+    /// Time goes by while only `heartbeats` are heard, once a second.
+    pub fn seconds(&mut self, seconds: u64, heartbeats: &[Heartbeat]) {
         for _ in 0..seconds {
-            self.observe(1000, beats.to_vec());
+            self.observe(1000, heartbeats.to_vec());
         }
     }
 
