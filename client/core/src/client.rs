@@ -49,7 +49,7 @@ pub(crate) struct Inner {
     pub(crate) grant_pools: GrantPools,
     /// Memory budget of all writers.
     pub(crate) chunks: Arc<ChunkPool>,
-    /// Memory budget of all readers: one permit for each [`crate::read::SHARE_BYTES`] read ahead.
+    /// Memory budget of all readers: one permit for each [`crate::read::PERMIT_BYTES`] read ahead.
     pub(crate) readers: Arc<Semaphore>,
     pub(crate) buffers: BufferPool,
     pub(crate) runtime: Handle,
@@ -90,7 +90,7 @@ impl Client {
             grant_pools: GrantPools::default(),
             chunks: ChunkPool::new(config.writers_memory_bytes),
             readers: Arc::new(Semaphore::new(
-                config.readers_memory_bytes / crate::read::SHARE_BYTES as usize,
+                config.readers_memory_bytes / crate::read::PERMIT_BYTES as usize,
             )),
             buffers: BufferPool::default(),
             runtime: Handle::current(),
@@ -123,8 +123,8 @@ impl Client {
     /// # async fn probe(client: eggs_client::Client) -> Result<(), eggs_client::ClientError> {
     /// use std::time::Duration;
     ///
-    /// let impatient = client.with_timeout(Duration::from_secs(2));
-    /// impatient.stat(eggs_client::InodeId::ROOT).await?;
+    /// let quick = client.with_timeout(Duration::from_secs(2));
+    /// quick.stat(eggs_client::InodeId::ROOT).await?;
     /// # Ok(())
     /// # }
     /// ```

@@ -24,7 +24,7 @@
 //!
 //! # Write a file
 //!
-//! Append bytes, then link the file. No reader sees it before that. Dropping the writer without
+//! Append bytes, then publish the file. No reader sees it before that. Dropping the writer without
 //! publishing it deletes the data.
 //!
 //! ```no_run
@@ -34,7 +34,8 @@
 //! let attributes = NewAttributes { mode: 0o644, uid: 1000, gid: 1000, mtime: None, atime: None };
 //! let mut writer = client.create(InodeId::ROOT, attributes, "greeting");
 //! writer.write(b"hello").await?;
-//! writer.link(&Name::new(b"greeting")?, Replace::Files, AttributeChange::default()).await?;
+//! let name = Name::new(b"greeting")?;
+//! writer.publish_as(&name, Replace::Files, AttributeChange::default()).await?;
 //! # Ok(())
 //! # }
 //! ```

@@ -108,7 +108,7 @@ impl FilePlaces {
     }
 
     /// Notes the new name of a file with several names.
-    pub(crate) fn learn_linked(&self, operation: &CdcOperation) {
+    pub(crate) fn learn_hard_link(&self, operation: &CdcOperation) {
         if let CdcOperation::Link { file, target, .. } = operation {
             self.put(*file, FilePlace::Name(target.clone()));
         }

@@ -242,8 +242,8 @@ impl FileSystem {
         let (current, keep) = match step {
             FileStep::Append(range, _) => {
                 let bytes = file.content.read(&file.core, range.clone()).await?;
-                let patient = client.with_timeout(APPEND_MAX);
-                return Ok(patient.append_to(target, &bytes).await?);
+                let appender = client.with_timeout(APPEND_MAX);
+                return Ok(appender.append_to(target, &bytes).await?);
             }
             FileStep::Extend(range) => {
                 let bytes = file.content.read(&file.core, range.clone()).await?;

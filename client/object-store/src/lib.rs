@@ -28,7 +28,7 @@
 //! | prefix | directory; one that arose on the way to a key goes away with its last entry |
 //! | ETag and version | inode and size: only an empty inode can get other content |
 //! | attributes | extended attributes, see [`ObjectProperties`] |
-//! | old versions | old versions, kept as the directory's policy says |
+//! | old versions | those of the name, kept as the directory's policy says |
 //!
 //! Symlinks and special files are no objects, and no key leads through a symlink: a program cannot
 //! leave its tree.

@@ -54,7 +54,7 @@ pub struct StartArgs {
     /// this option, an empty replica only copies the state of the surviving ones.
     #[arg(long)]
     pub found_anew: bool,
-    /// Leave the processes running even if the cluster does not serve, so that you can repair it
+    /// Leave the processes running even if the cluster does not serve, so that you can recover it
     /// with `eggscli meta recover` or `replace`. Has no effect on the first start.
     #[arg(long, conflicts_with = "found_anew")]
     pub no_wait: bool,

@@ -51,7 +51,7 @@ pub async fn run_cluster(layout: &ClusterLayout, args: &StartArgs) -> Result<()>
         }
     };
     let outcome = outcome.map_err(|error| match has_run {
-        true => anyhow!("{error:#}. With --no-wait the other processes keep running, for a repair"),
+        true => anyhow!("{error:#}. With --no-wait the other processes keep running, for recovery"),
         false => error,
     });
     progress.finish();

@@ -50,7 +50,7 @@ pub fn prepare_mount_point(path: &Path) -> Result<PathBuf> {
         .with_context(|| format!("resolve the mount point {}", path.display()))
 }
 
-/// The equal share of the file system for each disk directory.
+/// The equal fraction of the file system for each disk directory.
 pub fn disk_capacity(layout: &ClusterLayout, disks: u32) -> Result<u64> {
     let stat = rustix::fs::statvfs(layout.dir())
         .with_context(|| format!("ask for the free space of {}", layout.dir().display()))?;

@@ -46,7 +46,9 @@ pub async fn connect_within(
     let mut config = ClientConfig::from_secret_file(registry, Some(&secret), "eggsrun")?;
     config.timeout = timeout;
     config.connect_timeout = timeout;
-    Client::connect(config).await.context("cannot connect")
+    Client::connect(config)
+        .await
+        .context("cannot connect to the registry")
 }
 
 /// Waits until all shards, the CDC and all available disks serve. Returns how many disks do not.

@@ -72,7 +72,7 @@ impl Client {
             }
         }
         self.add_ancestors(&mut wanted).await?;
-        for (dir, children) in &wanted {
+        for (dir, children) in wanted.iter().filter(|(_, children)| !children.is_empty()) {
             match self.find_names(*dir, children).await {
                 Err(error) if error.is_not_found() => {}
                 in_dir => found.extend(in_dir?),

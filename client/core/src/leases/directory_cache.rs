@@ -27,7 +27,7 @@ const NAMES_PER_QUERY: u64 = 16;
 const MISSES_MIN: u64 = 8;
 /// The same for files that it opens.
 const OPENS_MIN: u64 = 2;
-/// For how long extents are used. Fix moves blocks without waiting for leases.
+/// For how long extents are used. Repair moves blocks without waiting for leases.
 const EXTENTS_FRESH: Duration = Duration::from_secs(10);
 /// The client renews a lease with less remaining time than this.
 const PROLONG: Duration = Duration::from_millis(20);

@@ -75,7 +75,7 @@ impl DirectoryLeases {
     }
 
     /// Drops all cached directories and takes a new client id.
-    fn reset_identity(&self) {
+    fn reset_client_id(&self) {
         let mut state = self.0.lock();
         state.client = unused_number();
         state.cache = DirectoryCache::default();
@@ -169,7 +169,7 @@ impl PendingChange<'_> {
 impl Drop for PendingChange<'_> {
     fn drop(&mut self) {
         if !self.is_over {
-            self.leases.reset_identity();
+            self.leases.reset_client_id();
         }
     }
 }

@@ -38,7 +38,7 @@ impl Client {
             let answer: Result<CdcReply, _> = answer.map_err(ClientError::from);
             under_way.record_outcome(&answer);
             if let (Some(places), Ok(_)) = (&self.inner.places, &answer) {
-                places.learn_linked(&operation);
+                places.learn_hard_link(&operation);
             }
             match answer {
                 Err(ClientError::Refused(Refusal::Locked))

@@ -27,8 +27,8 @@ pub(super) struct BufferLease {
     pool: Option<BufferPool>,
     /// The unused end of the buffer.
     rest: BytesMut,
-    /// Share of the readahead budget.
-    _share: Option<OwnedSemaphorePermit>,
+    /// Its part of the readahead budget.
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 /// Bytes that return their buffer to the pool when the last reference is dropped.
@@ -38,11 +38,11 @@ struct PooledBytes {
 }
 
 impl BufferPool {
-    /// Returns a buffer with a capacity of exactly `len` bytes. The lease holds `share`.
+    /// Returns a buffer with a capacity of exactly `len` bytes. The lease holds `permit`.
     pub(super) fn take_buffer(
         &self,
         len: usize,
-        share: Option<OwnedSemaphorePermit>,
+        permit: Option<OwnedSemaphorePermit>,
     ) -> (BytesMut, BufferLease) {
         let pooled = (POOLED_MIN..=POOLED_MAX).contains(&len);
         let known = if pooled {
@@ -55,7 +55,7 @@ impl BufferPool {
         let lease = BufferLease {
             pool: pooled.then(|| self.clone()),
             rest,
-            _share: share,
+            _permit: permit,
         };
         (memory, lease)
     }
@@ -103,7 +103,7 @@ impl BufferLease {
     /// Converts the buffer to bytes without a copy. It returns to the pool after the last
     /// reference.
     pub(super) fn into_bytes(self, memory: BytesMut) -> Bytes {
-        if self.pool.is_none() && self._share.is_none() {
+        if self.pool.is_none() && self._permit.is_none() {
             return memory.freeze();
         }
         Bytes::from_owner(PooledBytes {

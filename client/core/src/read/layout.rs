@@ -21,7 +21,7 @@ use crate::namespace::ExtentSource;
 
 /// Maximum number of cached extents per open file.
 const EXTENTS_MAX: usize = 4096;
-/// Pause between two refreshes. Repair a reported block takes about as long.
+/// Pause between two refreshes. Repairing a reported block takes about as long.
 const REFRESH_PAUSE: Duration = Duration::from_secs(10);
 /// Time-out of a refresh.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);

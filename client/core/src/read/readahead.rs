@@ -1,7 +1,7 @@
 //! Readahead window: 0 until access is sequential, then twice the bytes read so far, up to a limit.
 //!
 //! What was read ahead is wasted when the reader jumps. So a reader that has left a window behind
-//! gets a much smaller share of its run from then on: a program that loads the tensors of a mapped
+//! gets a much smaller part of its run from then on: a program that loads the tensors of a mapped
 //! file in any order would otherwise fetch each byte three times. But tensors tend to have equal
 //! sizes. So the window reaches at once as far as the shorter of the last two runs did.
 //!

@@ -214,11 +214,11 @@ impl FileReader {
         }
         let inner = &source.client.inner;
         inner.cluster.pace_bytes((end - offset).max(PAGE)).await;
-        let begin = |range: Range<u64>, share| {
+        let begin = |range: Range<u64>, permit| {
             let source = source.clone();
             async move {
                 let deadline = source.client.deadline();
-                source.read_range(range, Some(share), deadline).await
+                source.read_range(range, Some(permit), deadline).await
             }
         };
         let context = ReadaheadContext {
@@ -246,17 +246,17 @@ impl FileReader {
 }
 
 impl FileSource {
-    /// Reads a range within the file. The returned bytes hold `share` until they are dropped.
+    /// Reads a range within the file. The returned bytes hold `permit` until they are dropped.
     async fn read_range(
         &self,
         range: Range<u64>,
-        share: Option<OwnedSemaphorePermit>,
+        permit: Option<OwnedSemaphorePermit>,
         deadline: Deadline,
     ) -> Result<Bytes, ClientError> {
         let start = range.start / PAGE * PAGE;
         let end = page_up(range.end);
         let len = usize::try_from(end - start).unwrap_or(usize::MAX);
-        let (memory, lease) = self.client.inner.buffers.take_buffer(len, share);
+        let (memory, lease) = self.client.inner.buffers.take_buffer(len, permit);
         let filled = self.fill_pages(start..end, memory, deadline).await?;
         let (skip, end) = (range.start - start, range.end - start);
         Ok(lease.into_bytes(filled).slice(skip as usize..end as usize))

@@ -1,6 +1,6 @@
 //! Segments of a file that are being read ahead, each by its own task.
 //!
-//! **Invariant:** segments do not overlap. Each one holds its share of the readahead budget until
+//! **Invariant:** segments do not overlap. Each one holds its part of the readahead budget until
 //! the last reference to its bytes is dropped.
 
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ use super::readahead::{BEHIND, GRAIN, Readahead};
 use crate::error::ClientError;
 
 /// Unit of the readahead budget, in bytes.
-pub(crate) const SHARE_BYTES: u64 = 1 << 20;
+pub(crate) const PERMIT_BYTES: u64 = 1 << 20;
 
 type ReadResult = Result<Bytes, ClientError>;
 type SharedRead = Shared<BoxFuture<'static, ReadResult>>;
@@ -49,7 +49,7 @@ pub(super) struct ReadaheadContext<'a> {
     /// Size of the file, in bytes.
     pub(super) size: u64,
     pub(super) runtime: &'a Handle,
-    /// Readahead budget: one permit per [`SHARE_BYTES`].
+    /// Readahead budget: one permit per [`PERMIT_BYTES`].
     pub(super) memory: &'a Arc<Semaphore>,
     pub(super) layout: &'a FileLayout,
 }
@@ -80,12 +80,12 @@ impl ReadaheadSegments {
         let mut at = ahead.start / GRAIN * GRAIN;
         while let Some(gap) = state.next_gap(at, context.size) {
             let piece = state.next_piece(&gap, &range, ahead.end, context.layout);
-            let Some((piece, share)) = piece.and_then(|piece| take_share(piece, context.memory))
+            let Some((piece, permit)) = piece.and_then(|piece| take_permit(piece, context.memory))
             else {
                 break;
             };
             let (start, end) = (piece.start, piece.end);
-            let task = AbortOnDropHandle::new(context.runtime.spawn(inherit(begin(piece, share))));
+            let task = AbortOnDropHandle::new(context.runtime.spawn(inherit(begin(piece, permit))));
             let arriving = task.map(|joined| joined.map_err(|_| ClientError::shutting_down())?);
             let segment = ReadaheadSegment {
                 end,
@@ -162,18 +162,18 @@ impl SegmentState {
     }
 }
 
-/// Shrinks a range to what the readahead budget allows, and takes its share.
-fn take_share(
+/// Shrinks a range to what the readahead budget allows, and takes its permit.
+fn take_permit(
     mut piece: Range<u64>,
     memory: &Arc<Semaphore>,
 ) -> Option<(Range<u64>, OwnedSemaphorePermit)> {
     loop {
-        let shares = (piece.end - piece.start).div_ceil(SHARE_BYTES);
-        let shares = u32::try_from(shares).unwrap_or(u32::MAX);
-        match memory.clone().try_acquire_many_owned(shares) {
-            Ok(share) => return Some((piece, share)),
-            Err(_) if shares <= 1 => return None,
-            Err(_) => piece.end = piece.start + u64::from(shares / 2) * SHARE_BYTES,
+        let permits = (piece.end - piece.start).div_ceil(PERMIT_BYTES);
+        let permits = u32::try_from(permits).unwrap_or(u32::MAX);
+        match memory.clone().try_acquire_many_owned(permits) {
+            Ok(permit) => return Some((piece, permit)),
+            Err(_) if permits <= 1 => return None,
+            Err(_) => piece.end = piece.start + u64::from(permits / 2) * PERMIT_BYTES,
         }
     }
 }

@@ -7,7 +7,7 @@ use eggs_proto::shard::{
 };
 use eggs_proto::{BlockServiceId, Cookie, Extent, ExtentBody, InodeId, MacTag};
 
-/// What repair an extent restored.
+/// What the repair of an extent has restored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Repaired {
     /// Number of blocks.

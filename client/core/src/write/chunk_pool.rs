@@ -3,7 +3,7 @@
 //! Allocating large buffers anew costs more than filling them, because the kernel clears their
 //! pages. So the pool keeps used chunks.
 //!
-//! **Invariant:** a chunk holds its share of the budget until the last reference to its bytes is
+//! **Invariant:** a chunk holds its part of the budget until the last reference to its bytes is
 //! dropped. That may be a request to a slow server.
 
 use std::sync::Arc;
@@ -40,10 +40,10 @@ pub(super) struct Chunk {
     start: usize,
     len: usize,
     chunks: Arc<ChunkPool>,
-    _share: Option<OwnedSemaphorePermit>,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
-/// A share of the budget.
+/// A part of the budget.
 #[derive(Debug)]
 pub(super) struct BudgetPermit(OwnedSemaphorePermit);
 
@@ -57,14 +57,14 @@ impl ChunkPool {
         })
     }
 
-    /// Waits for a share of the budget. Returns `None` after 200 ms.
+    /// Waits for a part of the budget. Returns `None` after 200 ms.
     pub(super) async fn reserve_budget(&self, chunks: u32) -> Option<BudgetPermit> {
-        let share = self.budget.clone().acquire_many_owned(chunks);
-        timeout(WAIT, share).await.ok()?.ok().map(BudgetPermit)
+        let permit = self.budget.clone().acquire_many_owned(chunks);
+        timeout(WAIT, permit).await.ok()?.ok().map(BudgetPermit)
     }
 
-    /// Returns an empty chunk that holds the share.
-    pub(super) fn empty_chunk(self: &Arc<Self>, share: Option<BudgetPermit>) -> Chunk {
+    /// Returns an empty chunk that holds the permit.
+    pub(super) fn empty_chunk(self: &Arc<Self>, permit: Option<BudgetPermit>) -> Chunk {
         let kept = self.kept.lock().pop();
         let bytes = kept.unwrap_or_else(|| vec![0; ALLOCATED_BYTES].into_boxed_slice());
         Chunk {
@@ -72,7 +72,7 @@ impl ChunkPool {
             bytes,
             len: 0,
             chunks: self.clone(),
-            _share: share.map(|share| share.0),
+            _permit: permit.map(|permit| permit.0),
         }
     }
 
@@ -89,7 +89,7 @@ impl ChunkPool {
             start: 0,
             len,
             chunks: self.clone(),
-            _share: None,
+            _permit: None,
         }
     }
 }
@@ -146,13 +146,13 @@ mod tests {
     #[tokio::test]
     async fn a_share_is_held_until_the_last_bytes_are_gone() {
         let chunks = ChunkPool::new(3 * CHUNK_BYTES);
-        let share = chunks.reserve_budget(2).await;
-        assert!(share.is_some());
+        let permit = chunks.reserve_budget(2).await;
+        assert!(permit.is_some());
         assert!(
             chunks.reserve_budget(2).await.is_none(),
             "more than there is"
         );
-        let mut chunk = chunks.empty_chunk(share);
+        let mut chunk = chunks.empty_chunk(permit);
         assert_eq!(chunk.append(b"1234"), b"");
         let bytes = chunk.freeze();
         let part = bytes.slice(1..3);

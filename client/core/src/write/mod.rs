@@ -4,8 +4,8 @@
 //! extent, asks the shard to place its blocks, and stores up to two extents concurrently.
 //!
 //! The first placement also creates the file. Each later one carries the proofs of an earlier
-//! extent, and the link carries the last ones. So a file costs one metadata request per extent, and
-//! one more.
+//! extent, and publishing carries the last ones. So a file costs one metadata request per extent,
+//! and one more.
 //!
 //! **Invariant:** one task adds the extents of a file, in order.
 //!

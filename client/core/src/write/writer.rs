@@ -30,7 +30,7 @@ const ZEROS: [u8; 4096] = [0; 4096];
 /// # -> Result<(), Box<dyn std::error::Error>> {
 /// let mut writer = client.create(dir, attributes, "copy");
 /// writer.write(b"head").await?;
-/// writer.hole(1 << 20).await?;
+/// writer.write_hole(1 << 20).await?;
 /// assert_eq!(writer.len(), 4 + (1 << 20));
 /// # Ok(())
 /// # }
@@ -303,7 +303,7 @@ impl FileWriter {
                 .reserve_budget(budget_for(self.tail.chunk_count(), &policies))
                 .await
             {
-                Some(share) => self.tail.add_chunk(chunks.empty_chunk(Some(share))),
+                Some(permit) => self.tail.add_chunk(chunks.empty_chunk(Some(permit))),
                 None => self.push_tail().await?,
             }
         }
@@ -379,7 +379,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_of_all_chunks_add_up_to_the_extent_with_its_parity() {
+    fn budgets_of_all_chunks_add_up_to_the_extent_with_its_parity() {
         for (data, parity, expected) in [(10, 4, 112), (4, 4, 160), (1, 4, 80), (5, 0, 80)] {
             let mut policies = PolicySet::default();
             policies.set(Policy::Extent(ExtentPolicy {

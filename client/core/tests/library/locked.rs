@@ -134,15 +134,15 @@ async fn waiting_for_a_locked_name_ends_with_the_time_out() {
     lock(&cluster, ROOT, SOURCE, TransactionId(1000));
     // With slow answers, the deadline would nearly always come during an attempt.
     *cluster.world.delay.lock() = Duration::from_millis(200);
-    let patient = client.with_timeout(Duration::from_secs(6));
+    let waiting = client.with_timeout(Duration::from_secs(6));
     let locked = ClientError::Refused(Refusal::Locked);
     let began = Instant::now();
     let x = name("x");
     let (lookup, list, resolve, unlink) = tokio::join!(
-        patient.lookup(ROOT, &x),
-        patient.list(ROOT, None, 10),
-        patient.resolve("/x", FollowLast::No),
-        patient.unlink(ROOT, &x, None),
+        waiting.lookup(ROOT, &x),
+        waiting.list(ROOT, None, 10),
+        waiting.resolve("/x", FollowLast::No),
+        waiting.unlink(ROOT, &x, None),
     );
     assert_eq!(lookup.unwrap_err(), locked);
     assert_eq!(list.unwrap_err(), locked);
