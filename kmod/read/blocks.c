@@ -21,7 +21,7 @@
  * there is more time.
  */
 #define USUAL_MS 1000
-#define PATIENT_MS 4000
+#define TRY_ALL_MS 4000
 
 /* Pages @first to @end of one block, and their fetch. */
 struct piece {
@@ -36,7 +36,7 @@ struct part {
 	struct eggs_map *map;
 	const struct eggs_extent *extent;
 	const struct eggsfs_sink *sink;
-	bool is_patient;
+	bool tries_all;
 	bool saw_damage;
 	struct piece wanted[EGGS_DATA_BLOCKS_MAX];
 };
@@ -136,7 +136,7 @@ static void end_piece(struct piece *piece)
 static bool begin(struct part *part, u8 index, struct piece *piece, bool is_last_resort)
 {
 	const struct eggs_block *block = &part->extent->blocks[index];
-	unsigned int timeout_ms = part->is_patient ? PATIENT_MS : USUAL_MS;
+	unsigned int timeout_ms = part->tries_all ? TRY_ALL_MS : USUAL_MS;
 	const struct eggs_map_node *node;
 	struct eggs_question question;
 	struct eggs_message message;
@@ -348,7 +348,7 @@ static int rebuild(struct part *part, u8 wanted, u32 first, u32 end)
 			add_source(sources, i, piece);
 	}
 	err = gather(part, wanted, &range, sources, false);
-	if (err == -EIO && part->is_patient) {
+	if (err == -EIO && part->tries_all) {
 		/* Perhaps it was only slow. */
 		if (begin(part, wanted, &range, true))
 			err = finish(part, wanted, &range);
@@ -412,7 +412,7 @@ static void cut(struct part *part, u64 from, u64 to)
 }
 
 int eggsfs_read_blocks(struct eggs_cluster *cluster, const struct eggs_extent *extent, u64 from,
-		       u64 to, const struct eggsfs_sink *sink, bool is_patient, bool *is_degraded)
+		       u64 to, const struct eggsfs_sink *sink, bool tries_all, bool *is_degraded)
 {
 	struct part *part = kzalloc(sizeof(*part), GFP_KERNEL);
 	u32 lost = 0;
@@ -425,7 +425,7 @@ int eggsfs_read_blocks(struct eggs_cluster *cluster, const struct eggs_extent *e
 	part->map = eggs_map_get(cluster);
 	part->extent = extent;
 	part->sink = sink;
-	part->is_patient = is_patient;
+	part->tries_all = tries_all;
 	cut(part, from, to);
 	for (i = 0; i < extent->data; i++)
 		if (part->wanted[i].end)

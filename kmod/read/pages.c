@@ -13,7 +13,7 @@
 
 /* Reads from @pos on, up to the end of an extent or @end. Returns how far it came. */
 static int read_extent(struct inode *inode, const struct eggsfs_sink *sink, u64 pos, u64 end,
-		       bool is_patient, u64 *upto)
+		       bool tries_all, u64 *upto)
 {
 	struct eggsfs_extent *found = eggsfs_find_extent(inode, pos);
 	const struct eggs_extent *extent;
@@ -34,7 +34,7 @@ static int read_extent(struct inode *inode, const struct eggsfs_sink *sink, u64 
 	case EGGS_BLOCKS:
 		err = eggsfs_read_blocks(&eggsfs_of(inode->i_sb)->cluster, extent,
 					 pos - extent->offset, *upto - extent->offset, sink,
-					 is_patient, &is_degraded);
+					 tries_all, &is_degraded);
 		if (is_degraded) {
 			eggsfs_doubt_extent(found);
 			eggs_map_refresh_later(&eggsfs_of(inode->i_sb)->cluster);
@@ -45,7 +45,7 @@ static int read_extent(struct inode *inode, const struct eggsfs_sink *sink, u64 
 	return err;
 }
 
-static int read_pages(struct inode *inode, const struct eggsfs_sink *sink, bool is_patient)
+static int read_pages(struct inode *inode, const struct eggsfs_sink *sink, bool tries_all)
 {
 	u64 end = min_t(u64, sink->pos + (u64)sink->count * PAGE_SIZE, i_size_read(inode));
 	u64 pos = sink->pos;
@@ -56,7 +56,7 @@ static int read_pages(struct inode *inode, const struct eggsfs_sink *sink, bool 
 		u64 upto = end;
 
 		err = read_extent(inode, sink, pos, end, false, &upto);
-		if (err == -EIO && is_patient) {
+		if (err == -EIO && tries_all) {
 			/*
 			 * Blocks may have been moved to other services since they were asked for.
 			 */

@@ -52,10 +52,10 @@ struct eggsfs_sink {
 
 void eggsfs_fill(const struct eggsfs_sink *sink, u64 pos, const u8 *bytes, size_t len);
 /*
- * Reads bytes @from to @to of an extent in blocks. A patient reader also asks services that were
+ * Reads bytes @from to @to of an extent in blocks. With @tries_all, also asks services that were
  * slow, or should not be read from.
  */
 int eggsfs_read_blocks(struct eggs_cluster *cluster, const struct eggs_extent *extent, u64 from,
-		       u64 to, const struct eggsfs_sink *sink, bool is_patient, bool *is_degraded);
+		       u64 to, const struct eggsfs_sink *sink, bool tries_all, bool *is_degraded);
 
 #endif

@@ -39,6 +39,6 @@ check "a mount needs a helper" guest '! mount -i -t eggsfs -o registry=127.0.0.1
 	! mount -i -t eggsfs -o registry=127.0.0.1:10001,helper_fd=1 none /mnt/again'
 check "a mount connects from its own network namespace" guest "$mounter /mnt/again &&
 	unshare --net mkdir /mnt/again/elsewhere && umount /mnt/again"
-check "calls fail without the helper and its shell" guest "cp -p $WORK/cluster/secret/client /mnt/doomed &&
-	$mounter /mnt/again secret_file=/mnt/doomed &&"' kill -9 $(grep -lsxz "/mnt/doome[d]" /proc/[0-9]*/cmdline | cut -d/ -f3) &&
+check "calls fail without the helper and its shell" guest "cp -p $WORK/cluster/secret/client /mnt/killed &&
+	$mounter /mnt/again secret_file=/mnt/killed &&"' kill -9 $(grep -lsxz "/mnt/kille[d]" /proc/[0-9]*/cmdline | cut -d/ -f3) &&
 	mkdir /mnt/again/never 2>&1 | grep "not connected" && busybox umount /mnt/again'

@@ -29,7 +29,7 @@ def killed(cluster, *names):
 
 @contextlib.contextmanager
 def filled(disks, left):
-    """Other files fill the disks until this share of each is left."""
+    """Other files fill the disks until this fraction of each is left."""
     for disk in disks:
         usage = shutil.disk_usage(disk)
         run('fallocate', '--length', str(usage.free - int(usage.total * left)), disk / 'filler')

@@ -8,7 +8,7 @@
 //! **Invariant:** each kind of work has a bounded queue, and the urgent kinds take turns.
 //!
 //! **Invariant:** repair and scrubbing have one thread each, and start a job when the disk is idle.
-//! So a client waits for at most one job of each. On a busy disk they keep a share of the time: see
+//! So a client waits for at most one job of each. On a busy disk they keep a part of the time: see
 //! [`TIMEOUT_FACTOR`].
 //!
 //! **Invariant:** a kind of work without progress for [`STUCK`] refuses new jobs, and cancels
@@ -288,7 +288,7 @@ mod tests {
     }
 
     /// Counts the rounds, of 1,000, in which each kind runs. Jobs take one round and never run out.
-    fn shares<const N: usize>(kinds: [WorkKind; N]) -> [usize; N] {
+    fn count_jobs<const N: usize>(kinds: [WorkKind; N]) -> [usize; N] {
         let pool = DiskThreads::new("test".to_owned(), 4);
         let (mut state, mut now, mut rounds) = (pool.0.state.lock(), Instant::now(), [0; KINDS]);
         for _ in 0..1000 {
@@ -306,11 +306,14 @@ mod tests {
     }
 
     #[test]
-    fn repair_and_scrubbing_get_an_idle_disk_and_a_share_of_a_busy_one() {
+    fn repair_and_scrubbing_get_an_idle_disk_and_a_fraction_of_a_busy_one() {
         use WorkKind::{Read, Repair, Scrub, Write};
-        assert_eq!(shares([Read, Write, Repair, Scrub]), [1000, 1000, 250, 50]);
-        assert_eq!(shares([Repair, Scrub]), [1000, 50]);
-        assert_eq!(shares([Scrub]), [1000]);
+        assert_eq!(
+            count_jobs([Read, Write, Repair, Scrub]),
+            [1000, 1000, 250, 50]
+        );
+        assert_eq!(count_jobs([Repair, Scrub]), [1000, 50]);
+        assert_eq!(count_jobs([Scrub]), [1000]);
     }
 
     #[test]

@@ -75,7 +75,7 @@ impl ServedDisks {
                 }
                 (Err(error), Some(note)) if error.is_disk_fault() => {
                     left_out += 1;
-                    tracing::error!(%error, note = %note.display(), "a disk is left out: mount or repair it \
+                    tracing::error!(%error, note = %note.display(), "a disk is left out: mount or fix it \
                         and start eggsblocks again, or delete the file in `note` to initialize an empty disk there");
                 }
                 (Err(error), Some(_) | None) => return Err(error.into()),

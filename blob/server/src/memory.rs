@@ -7,7 +7,7 @@ use crate::memory_budget::MemoryReservation;
 /// Pages with their memory reservation, which ends with the last reference to them.
 struct ReservedPages {
     bytes: Bytes,
-    _share: MemoryReservation,
+    _reservation: MemoryReservation,
 }
 
 impl AsRef<[u8]> for ReservedPages {
@@ -17,10 +17,10 @@ impl AsRef<[u8]> for ReservedPages {
 }
 
 /// Attaches the reservation to pages until they are sent.
-pub(crate) fn with_reservation(bytes: Bytes, share: MemoryReservation) -> Bytes {
+pub(crate) fn with_reservation(bytes: Bytes, reservation: MemoryReservation) -> Bytes {
     Bytes::from_owner(ReservedPages {
         bytes,
-        _share: share,
+        _reservation: reservation,
     })
 }
 

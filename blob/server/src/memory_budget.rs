@@ -110,16 +110,16 @@ impl MemoryBudget {
         service: BlockServiceId,
         bytes: u64,
     ) -> Result<MemoryReservation, Overloaded> {
-        if let Ok(share) = self.try_reserve(service, bytes) {
-            return Ok(share);
+        if let Ok(reservation) = self.try_reserve(service, bytes) {
+            return Ok(reservation);
         }
         let _waiting = self.wait_for(service)?;
         loop {
             let mut freed = std::pin::pin!(self.0.freed.notified());
             // Register before the attempt, so that no release is missed.
             freed.as_mut().enable();
-            if let Ok(share) = self.try_reserve(service, bytes) {
-                return Ok(share);
+            if let Ok(reservation) = self.try_reserve(service, bytes) {
+                return Ok(reservation);
             }
             freed.await;
         }

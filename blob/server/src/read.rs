@@ -52,17 +52,17 @@ impl BlockService {
             pages,
         } = wanted;
         let work = WorkKind::Read.for_role(peer.role);
-        let share = self
+        let reservation = self
             .reserve_memory(peer, work, service, pages, deadline)
             .await?;
         let answer = match self.read_cached(wanted)? {
-            Some(read) => pages_response(read, share),
+            Some(read) => pages_response(read, reservation),
             None => {
                 let pipes = self.pipes.clone();
                 let run = move |disk: &Disk| {
                     Ok(match disk.pin_pages(block, page, pages, &pipes)? {
-                        Some(pinned) => piped_response(pinned, share),
-                        None => pages_response(disk.read(block, page, pages)?, share),
+                        Some(pinned) => piped_response(pinned, reservation),
+                        None => pages_response(disk.read(block, page, pages)?, reservation),
                     })
                 };
                 let served = self.disks.get(service).ok_or(BlockRefusal::WrongService)?;
@@ -152,22 +152,22 @@ impl BlockService {
             }
         };
         match timeout_at(deadline, taking).await {
-            Ok(share) => Ok(share?),
+            Ok(reservation) => Ok(reservation?),
             Err(_) => Err(BlockRefusal::Overloaded),
         }
     }
 }
 
-fn pages_response(read: BlockPages, share: MemoryReservation) -> BlockResponse {
+fn pages_response(read: BlockPages, reservation: MemoryReservation) -> BlockResponse {
     let BlockPages { bytes, checksums } = read;
-    let payload = with_reservation(bytes, share).into();
+    let payload = with_reservation(bytes, reservation).into();
     (BlockReply::Pages { checksums }, payload)
 }
 
 /// Pages in pipes, with their memory reservation.
 struct PinnedPayload {
     pages: PinnedPages,
-    _share: MemoryReservation,
+    _reservation: MemoryReservation,
 }
 
 impl PayloadSource for PinnedPayload {
@@ -184,11 +184,11 @@ impl PayloadSource for PinnedPayload {
     }
 }
 
-fn piped_response(mut pages: PinnedPages, share: MemoryReservation) -> BlockResponse {
+fn piped_response(mut pages: PinnedPages, reservation: MemoryReservation) -> BlockResponse {
     let checksums = std::mem::take(&mut pages.checksums);
     let pinned = PinnedPayload {
         pages,
-        _share: share,
+        _reservation: reservation,
     };
     let payload = Bulk::Source(Box::new(pinned));
     (BlockReply::Pages { checksums }, payload)

@@ -58,7 +58,12 @@ fn check_block(disk: &Disk, block: BlockId) -> CheckResult {
             | BlockRefusal::Damaged
             | BlockRefusal::Unreadable,
         )) => CheckResult::Damaged,
-        Err(_) => CheckResult::Unknown,
+        Err(
+            StoreError::Refused(_)
+            | StoreError::Io { .. }
+            | StoreError::Fenced
+            | StoreError::Missing,
+        ) => CheckResult::Unknown,
     }
 }
 

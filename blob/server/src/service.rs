@@ -263,7 +263,7 @@ impl BlockService {
         // The payload is in memory already. Without this limit, a slow disk would take the memory
         // of the others.
         let work = WorkKind::Write.for_role(peer.role);
-        let share = self.writing.try_reserve(service, bytes)?;
+        let reservation = self.writing.try_reserve(service, bytes)?;
         let of_repair = (work == WorkKind::Repair)
             .then(|| {
                 (self.repair_writing).try_reserve(service, bytes.min(REPAIR_WRITING_BYTES_MAX))
@@ -271,7 +271,7 @@ impl BlockService {
             .transpose()?;
         let date = clock::date_for_certificate(order.expiry, deadline).await;
         let run = move |disk: &Disk| {
-            let _held_until_written = (share, of_repair);
+            let _held_until_written = (reservation, of_repair);
             disk.allow_packs();
             disk.write(&order, &payload, date)
         };

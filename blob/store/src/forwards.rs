@@ -29,7 +29,7 @@ use crate::{Disk, StoreError};
 /// A file gets no further frame from this size on. It is also the limit of one frame.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 /// The log may take this part of the disk.
-const LOG_SHARE: u64 = 1000;
+const LOG_DIVISOR: u64 = 1000;
 /// On small disks it may take this much, in bytes.
 const LOG_BYTES_MIN: u64 = 64 << 20;
 const HEADER_BYTES: usize = 16;
@@ -96,7 +96,7 @@ impl Disk {
         let dir = &self.paths.forwards;
         fs::create_dir_all(dir).map_err(failed)?;
         let files = self.forward_files().map_err(failed)?;
-        let limit = LOG_BYTES_MIN.max(self.usage()?.capacity_bytes / LOG_SHARE);
+        let limit = LOG_BYTES_MIN.max(self.usage()?.capacity_bytes / LOG_DIVISOR);
         let mut newer_bytes = 0;
         for path in files.values().rev() {
             newer_bytes += fs::metadata(path).map_err(failed)?.len();

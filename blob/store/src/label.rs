@@ -1,4 +1,4 @@
-//! The label of a disk: its identity, wherever it is mounted.
+//! The label of a disk: its id and key, wherever it is mounted.
 //!
 //! The label is a JSON file. Only its owner can read it, because it contains the key.
 
@@ -20,7 +20,7 @@ const LABEL_BYTES_MAX: u64 = 64 << 10;
 /// How a disk stores blocks. The number is the format version in the label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskLayout {
-    /// Each block is a file.
+    /// Each block is a file: a new disk, or one whose file system cannot punch holes.
     Files = 1,
     /// Small blocks may be in packs.
     FilesAndPacks = 2,
@@ -36,7 +36,7 @@ impl DiskLayout {
     }
 }
 
-/// The identity of a disk.
+/// What the label says about a disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskLabel {
     /// Id of the disk's block service: random, never zero.

@@ -1,7 +1,7 @@
 //! Files and directories of a disk.
 //!
 //! ```text
-//! label                 the identity of the disk
+//! label                 the id and key of the disk
 //! mark                  random numbers that tell this state of the disk from older ones
 //! blocks/HH/BLOCK       block files, spread by a hash
 //! packs/NUMBER          packs of small blocks

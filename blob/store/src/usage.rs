@@ -16,7 +16,7 @@ use crate::{Disk, OpenError, StoreError};
 /// Space and errors of a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskUsage {
-    /// Bytes of the disk, or of its share of the file system.
+    /// Bytes of the disk, or of its allowance of the file system.
     pub capacity_bytes: u64,
     /// Bytes that can still be written, without the reserve.
     pub available_bytes: u64,
@@ -140,7 +140,7 @@ impl Disk {
     }
 
     /// Bytes that the disk may promise. Disks that share a file system each promise only their
-    /// share of its free space. Otherwise they would promise the same bytes.
+    /// allowance of its free space. Otherwise they would promise the same bytes.
     fn fair_capacity(&self, file_system: &FileSystemSpace) -> u64 {
         let Some(cap) = self.options.capacity_bytes_max else {
             return self.available_bytes(file_system);
@@ -148,9 +148,9 @@ impl Disk {
         let reserve = self.options.reserve_of(file_system.total);
         let free = file_system.free.saturating_sub(reserve);
         let total = u128::from(file_system.total.max(1));
-        let share = u128::from(free) * u128::from(cap.min(file_system.total)) / total;
-        // The share never exceeds `free`.
-        self.available_bytes(file_system).min(share as u64)
+        let allowance = u128::from(free) * u128::from(cap.min(file_system.total)) / total;
+        // The allowance never exceeds `free`.
+        self.available_bytes(file_system).min(allowance as u64)
     }
 
     fn file_system(&self) -> Result<FileSystemSpace, StoreError> {

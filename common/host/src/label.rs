@@ -23,6 +23,8 @@ use serde::{Deserialize, Serialize};
 const LAYOUT: u32 = 6;
 
 const LABEL_FILE: &str = "LABEL";
+/// The label of a metadata server up to layout 5. It is read only to name that layout.
+const FORMER_LABEL_FILE: &str = "label.json";
 
 /// Whether the registry has bound the name of the process to its directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -169,6 +171,10 @@ impl DataDirectory {
         match fs::read(&path) {
             Ok(text) => self.check_label(&path, &text),
             Err(error) if error.kind() == ErrorKind::NotFound => {
+                let former = dir.join(FORMER_LABEL_FILE);
+                if let Ok(text) = fs::read(&former) {
+                    self.check_label(&former, &text)?;
+                }
                 self.check_empty()?;
                 let incarnation = ProcessIncarnation {
                     node: self.process,
@@ -286,20 +292,18 @@ impl DataDirectory {
         };
         let FormatOnly { format, layout } =
             serde_json::from_slice(text).map_err(|_| malformed())?;
-        // Each layout numbers its own levels.
-        if layout.is_none_or(|layout| layout == LAYOUT) && !SUPPORTED_LEVELS.contains(format) {
+        // Each layout has its own fields, and numbers its own levels.
+        if let Some(found) = layout.filter(|layout| *layout != LAYOUT) {
+            let path = self.path.clone();
+            return Err(LabelError::Layout { path, found });
+        }
+        if !SUPPORTED_LEVELS.contains(format) {
             return Err(LabelError::Format {
                 path: self.path.clone(),
                 found: format,
             });
         }
         let label: DirectoryLabel = serde_json::from_slice(text).map_err(|_| malformed())?;
-        if label.layout != LAYOUT {
-            return Err(LabelError::Layout {
-                path: self.path.clone(),
-                found: label.layout,
-            });
-        }
         let node: NodeId = label.node.parse().map_err(|_| malformed())?;
         if node.place() != self.process || label.cluster != self.cluster {
             return Err(LabelError::Owner {
@@ -369,6 +373,19 @@ mod tests {
             directory(ProcessRole::Registry, "registry", Some("eggsfs".into())),
             directory(ProcessRole::Shard, "shard", None),
         ]
+    }
+
+    #[test]
+    fn claim_refuses_layout_5_by_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = [LABEL_FILE, FORMER_LABEL_FILE];
+        for (directory, file) in directories(dir.path()).iter().zip(files) {
+            fs::create_dir(&directory.path).unwrap();
+            let text = r#"{"format":9,"layout":5,"standing":"settled","incarnation":7}"#;
+            fs::write(directory.path.join(file), text).unwrap();
+            let refused = directory.claim_label();
+            assert!(matches!(refused, Err(LabelError::Layout { found: 5, .. })));
+        }
     }
 
     #[test]

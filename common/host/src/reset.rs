@@ -5,7 +5,7 @@
 //! registry has seen a live majority without it.
 
 use std::fs;
-use std::io::{self};
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -77,7 +77,7 @@ declare_bugs! {
     ReaderIgnoresLock,
     /// A directory with entries can be detached.
     DetachIgnoresEntries,
-    /// A link that replaces a file creates an old version that does not own it.
+    /// Publishing over a file creates an old version that does not own it.
     ReplacedFileNotOwned,
     /// The coordinator does not record the new parent of a moved directory.
     ParentNotNoted,
@@ -126,7 +126,7 @@ declare_bugs! {
     DraftNotRecalled,
     /// Blocks become garbage although another file shares them.
     SharedBlocksDiscarded,
-    /// Repair an extent leaves the old blocks in files that share it.
+    /// The repair of an extent leaves the old blocks in files that share it.
     SharersNotRepaired,
     /// A conversion replaces blocks other than those that its sender has read.
     OutdatedConversionAccepted,

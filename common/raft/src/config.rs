@@ -119,7 +119,7 @@ pub struct Limits {
     /// Log size of one group, in bytes, after which it makes a checkpoint and purges its log.
     pub checkpoint_bytes: u64,
     /// Size of all logs together, in bytes, since their last purge. Above it, groups with more than
-    /// their share make a checkpoint and purge. This limits the time of a start, which reads and
+    /// their allowance make a checkpoint and purge. This shortens a start, which reads and
     /// verifies all logs.
     pub logs_bytes: u64,
     /// Log entries that remain after a purge, for followers that are slightly behind.

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-/// Whose share a connection counts against.
+/// Whose allowance a connection counts against.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ConnectionOwner {
     /// A host. [`ConnectionOwner::host`] makes it.
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn busy_connections_give_way_only_until_the_shares_are_even() {
+    fn busy_connections_give_way_only_until_the_owners_are_even() {
         let table = ConnectionTable::new(4);
         let (mut places, mut guards) = (Vec::new(), Vec::new());
         let mut admit_busy = |owner| {

@@ -113,21 +113,21 @@ fn capacity_limit_bounds_the_reported_space() {
     let f = fixture();
     let path = f.dir.path().to_owned();
     drop(f.disk);
-    let share = DiskOptions {
+    let capped = DiskOptions {
         capacity_bytes_max: Some(1 << 20),
         reserve_bytes: Some(0),
         ..DIRECT
     };
-    let disk = Disk::open(&path, &share).unwrap();
+    let disk = Disk::open(&path, &capped).unwrap();
     let usage = disk.usage().unwrap();
     assert_eq!(usage.capacity_bytes, 1 << 20);
-    // Other disks of the file system promise their shares of the same free bytes.
+    // Other disks of the file system promise their allowances of the same free bytes.
     let stat = rustix::fs::statvfs(&path).unwrap();
     let fraction = stat.f_bavail as f64 / stat.f_blocks as f64;
-    let share = (f64::from(1 << 20) * fraction) as u64;
+    let allowance = (f64::from(1 << 20) * fraction) as u64;
     assert!(
-        usage.available_bytes.abs_diff(share) < 1 << 17,
-        "{usage:?} for a share of {share}"
+        usage.available_bytes.abs_diff(allowance) < 1 << 17,
+        "{usage:?} for an allowance of {allowance}"
     );
     check_full(&disk);
 }

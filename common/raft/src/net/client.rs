@@ -58,7 +58,7 @@ impl PeerChannels {
         })
     }
 
-    pub(crate) fn link_to(&self, peer: NodeId) -> PeerChannel {
+    pub(crate) fn channel_to(&self, peer: NodeId) -> PeerChannel {
         self.channel_in(&self.channels, peer)
     }
 
@@ -118,7 +118,7 @@ impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
     type Network = PeerClient;
 
     async fn new_client(&mut self, target: u64, _node: &openraft::EmptyNode) -> PeerClient {
-        let peer = NodeId::from_u64(target).map(|peer| (peer, self.shared.link_to(peer)));
+        let peer = NodeId::from_u64(target).map(|peer| (peer, self.shared.channel_to(peer)));
         PeerClient {
             net: self.clone(),
             target,

@@ -16,7 +16,7 @@ use crate::group::members::LAG_MAX;
 use crate::net::RECEIVER_SILENCE;
 
 /// Kept logs may be as large as one in so many of the free bytes of the disk.
-const FREE_SPACE_SHARE: u64 = 4;
+const FREE_SPACE_DIVISOR: u64 = 4;
 
 /// A follower that gets a checkpoint, or the entries after one.
 #[derive(Clone, Copy, Debug)]
@@ -110,7 +110,7 @@ impl LogBudget {
     pub(crate) fn new(bytes_max: u64, space: &SpaceReport) -> Self {
         Self(match space.level {
             SpaceLevel::Ample if space.capacity_bytes == 0 => bytes_max, // not measured
-            SpaceLevel::Ample => bytes_max.min(space.available_bytes / FREE_SPACE_SHARE),
+            SpaceLevel::Ample => bytes_max.min(space.available_bytes / FREE_SPACE_DIVISOR),
             SpaceLevel::Low | SpaceLevel::Critical => 0,
         })
     }

@@ -120,9 +120,9 @@ impl LogPositions {
 /// Log size in bytes from which a group makes a checkpoint, given the log sizes of all groups.
 fn large_log_bytes(limits: &Limits, logs: impl Iterator<Item = u64>) -> u64 {
     let (count, total) = logs.fold((0, 0), |(count, total), bytes| (count + 1, total + bytes));
-    let share = limits.logs_bytes / u64::max(count, 1);
+    let allowance = limits.logs_bytes / u64::max(count, 1);
     if total > limits.logs_bytes {
-        share.min(limits.checkpoint_bytes)
+        allowance.min(limits.checkpoint_bytes)
     } else {
         limits.checkpoint_bytes
     }
@@ -249,7 +249,7 @@ mod tests {
         let large_log_bytes = |logs: &[u64]| large_log_bytes(&limits, logs.iter().copied());
         assert_eq!(large_log_bytes(&[]), 100);
         assert_eq!(large_log_bytes(&[90, 90, 90, 30]), 100);
-        // Groups above this share cause the excess.
+        // Groups above this allowance cause the excess.
         assert_eq!(large_log_bytes(&[90, 90, 90, 31]), 75);
         assert_eq!(large_log_bytes(&[50; 10]), 30);
         assert_eq!(large_log_bytes(&[400]), 100);

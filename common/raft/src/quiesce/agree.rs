@@ -100,7 +100,7 @@ fn ask_members(
     let request = PeerRequest::Quiesce(request).encode();
     let group = group.id();
     let asking = peers.into_iter().map(|peer| {
-        let channel = node.peer_channels.link_to(peer);
+        let channel = node.peer_channels.channel_to(peer);
         let request = request.clone();
         async move { channel.call_peer(group, request, TIMEOUT).await }
     });

@@ -144,7 +144,7 @@ fn handle_answer(
     node.monitor
         .detector()
         .record_answer(peer, asked, answer.incarnation);
-    node.peer_channels.link_to(peer).note_answer();
+    node.peer_channels.channel_to(peer).note_answer();
     node.space.record_peer(peer, answer.space, Instant::now());
     for (group, term) in claims {
         if answer.disputed.contains(group)

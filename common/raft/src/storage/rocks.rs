@@ -203,7 +203,7 @@ fn family_options(kind: StoreKind, name: &str, limits: &Limits, memory: &SharedM
     let mut options = Options::default();
     if kind == StoreKind::State {
         // Half of the keys that a change reads do not exist. A bloom filter saves their search in
-        // the memtable. Each column family allocates this share of the common buffer at once.
+        // the memtable. Each column family allocates this fraction of the common buffer at once.
         options.set_memtable_prefix_bloom_ratio(0.0025);
         options.set_memtable_whole_key_filtering(true);
     }

@@ -1,7 +1,7 @@
 //! One open connection of a server: a reader, a writer, and a task for each request that blocks.
 //!
 //! **Invariant:** a request holds its slot from before its header is read until its reply is
-//! written. It holds its share of the server's memory until its handler returns.
+//! written. It holds its part of the server's memory until its handler returns.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -25,10 +25,10 @@ impl Proxy {
         let address = listener.local_addr().unwrap();
         let mut tasks = tokio::task::JoinSet::new();
         tasks.spawn(async move {
-            let mut links = tokio::task::JoinSet::new();
+            let mut relays = tokio::task::JoinSet::new();
             while let Ok((mut near, _)) = listener.accept().await {
                 let mut far = TcpStream::connect(server).await.unwrap();
-                links.spawn(async move {
+                relays.spawn(async move {
                     let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
                 });
             }
@@ -300,12 +300,12 @@ async fn stopping_is_bounded() {
 
 #[tokio::test]
 async fn idle_connections_are_closed_by_either_side() {
-    let impatient = ServerLimits {
+    let strict = ServerLimits {
         idle_ms: 20,
         connections: 1,
         ..ServerLimits::default()
     };
-    let server = serve(impatient);
+    let server = serve(strict);
     let (first, second) = (
         client(ClientLimits::default()),
         client(ClientLimits::default()),
@@ -319,11 +319,11 @@ async fn idle_connections_are_closed_by_either_side() {
         connections: 1,
         ..ServerLimits::default()
     });
-    let impatient = client(ClientLimits {
+    let strict = client(ClientLimits {
         idle_ms: 20,
         ..ClientLimits::default()
     });
-    ask(&impatient, server.address, LONG, "echo").await.unwrap();
+    ask(&strict, server.address, LONG, "echo").await.unwrap();
     let other = client(ClientLimits::default());
     while ask(&other, server.address, LONG, "echo").await.is_err() {
         tokio::time::sleep(Duration::from_millis(1)).await;

@@ -17,7 +17,7 @@ use crate::identities::guest;
 const FORWARDED_BYTES: u64 = 40_000;
 
 /// No time-out helps the other clients.
-fn patient_limits() -> ServerLimits {
+fn long_timeouts() -> ServerLimits {
     ServerLimits {
         frame_ms: 3_600_000,
         handshake_ms: 3_600_000,
@@ -57,7 +57,7 @@ async fn large_requests_pass_stalled_guests_and_silent_connections() {
     let server = serve(ServerLimits {
         payload_bytes_in_flight: 8 << 20,
         handshakes: 16,
-        ..patient_limits()
+        ..long_timeouts()
     });
     let (address, mut held) = (server.address, Vec::new());
     for name in ["a", "b", "c", "d"].repeat(2) {
@@ -66,7 +66,7 @@ async fn large_requests_pass_stalled_guests_and_silent_connections() {
     for _ in 0..200 {
         held.push(TcpStream::connect(address).await.unwrap());
     }
-    // Together they exceed the memory, and each exceeds the share of an identity.
+    // Together they exceed the memory, and each exceeds the allowance of an identity.
     let (body, mut calls) = (made(3 << 20), JoinSet::new());
     for other in [
         guest("a"),
@@ -84,7 +84,7 @@ async fn large_requests_pass_stalled_guests_and_silent_connections() {
 async fn unread_replies_delay_only_their_identity() {
     let server = serve(ServerLimits {
         unread_reply_bytes: 1 << 20,
-        ..patient_limits()
+        ..long_timeouts()
     });
     let (address, same, other) = (server.address, guest("a"), guest("b"));
     ask(&same, address, LONG, "echo").await.unwrap();

@@ -16,7 +16,7 @@ use eggs_proto::{GroupId, NodeId};
 use tokio::time::Instant;
 
 use super::comparisons::{DigestAnswer, ReplicaVerdict};
-use super::{DIFFERS, SHARE};
+use super::{DIFFERS, PAUSE_FACTOR};
 use crate::Group;
 use crate::net::{PeerRequest, PeerResponse};
 use crate::node::NodeInner;
@@ -59,7 +59,7 @@ pub(crate) async fn compare_groups(node: Weak<NodeInner>) {
         if let Err(cause) = compare_replicas(&node, &group).await {
             tracing::debug!(group = %group.id(), cause, "the replicas were not compared");
         }
-        pause = pause.max(node.digests.last_duration(group.id()) * SHARE);
+        pause = pause.max(node.digests.last_duration(group.id()) * PAUSE_FACTOR);
         let applied = LogPositions::of_group(&group).applied;
         let at = Instant::now();
         compared.insert(group.id(), LastComparison { at, applied });

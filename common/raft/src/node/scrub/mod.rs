@@ -16,4 +16,4 @@ pub(crate) use comparisons::Comparisons;
 pub(crate) const DIFFERS: &str = "holds other rows than a majority of its group";
 
 /// Scrubbing uses at most one 400th of the time of one core.
-const SHARE: u32 = 400;
+const PAUSE_FACTOR: u32 = 400;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rocksdb::{BlockBasedOptions, Cache, DB, Error, IteratorMode, Options, ReadOptions};
 
-use super::SHARE;
+use super::PAUSE_FACTOR;
 use crate::node::NodeInner;
 
 /// The reader pauses after this many bytes.
@@ -133,7 +133,7 @@ fn read_table(node: &Weak<NodeInner>, db: &DB, name: &str) -> Result<(), ReadSto
         let (key, value) = row.map_err(ReadStop::Failed)?;
         bytes += key.len() + value.len();
         if bytes >= PIECE_BYTES {
-            let pause = began.elapsed() * SHARE;
+            let pause = began.elapsed() * PAUSE_FACTOR;
             if !sleep_while_alive(node, pause) {
                 return Err(ReadStop::Gone);
             }

@@ -3,12 +3,12 @@
 use eggs_proto::registry::SpaceLevel;
 
 /// The reserve, and the threshold for a low disk, are at most one eighth of the disk.
-const RESERVE_SHARE: u64 = 8;
+const RESERVE_DIVISOR: u64 = 8;
 /// A disk is low with less than one fiftieth of its space, within the limits below.
-const LOW_SHARE: u64 = 50;
+const LOW_DIVISOR: u64 = 50;
 const LOW_BYTES_MIN: u64 = 64 << 20;
 const LOW_BYTES_MAX: u64 = 256 << 20;
-const CRITICAL_SHARE: u64 = 32;
+const CRITICAL_DIVISOR: u64 = 32;
 const CRITICAL_BYTES_MAX: u64 = 16 << 20;
 
 /// Space of a disk.
@@ -52,13 +52,13 @@ pub(crate) struct SpaceThresholds {
 
 impl SpaceThresholds {
     pub(crate) fn for_capacity(capacity_bytes: u64, reserve_bytes: u64) -> Self {
-        let share = capacity_bytes / RESERVE_SHARE;
+        let allowance = capacity_bytes / RESERVE_DIVISOR;
         Self {
-            reserve: reserve_bytes.min(share),
-            low: (capacity_bytes / LOW_SHARE)
+            reserve: reserve_bytes.min(allowance),
+            low: (capacity_bytes / LOW_DIVISOR)
                 .clamp(LOW_BYTES_MIN, LOW_BYTES_MAX)
-                .min(share),
-            critical: (capacity_bytes / CRITICAL_SHARE).min(CRITICAL_BYTES_MAX),
+                .min(allowance),
+            critical: (capacity_bytes / CRITICAL_DIVISOR).min(CRITICAL_BYTES_MAX),
         }
     }
 
