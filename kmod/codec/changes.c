@@ -325,9 +325,10 @@ int eggs_get_published_reply(struct eggs_reader *r, enum eggs_inode_kind kind, u
 {
 	struct wire_shard_reply reply;
 
-	if (!EGGS_GET(r, shard_reply, linked, &reply) || eggs_inode_kind(reply.linked.inode) != kind)
+	if (!EGGS_GET(r, shard_reply, published, &reply) ||
+	    eggs_inode_kind(reply.published.inode) != kind)
 		return -EPROTO;
-	*inode = reply.linked.inode;
+	*inode = reply.published.inode;
 	return 0;
 }
 

@@ -23,7 +23,7 @@ static u64 page_end(u64 bytes)
 	return DIV_ROUND_UP_ULL(bytes, PAGE_SIZE);
 }
 
-static void abort(struct eggsfs *fs, const struct eggs_transient *transient);
+static void queue_abort(struct eggsfs *fs, const struct eggs_transient *transient);
 
 int eggsfs_content_begin(struct eggsfs_content *content, struct eggsfs *fs, u64 dir, u64 home)
 {
@@ -61,7 +61,7 @@ int eggsfs_content_reserve(struct eggsfs_content *content)
 	eggs_note_writer(&content->fs->cluster, &transient);
 	kept = eggsfs_private_version(content->fs->sb, &transient, 0);
 	if (IS_ERR(kept)) {
-		abort(content->fs, &transient);
+		queue_abort(content->fs, &transient);
 		return PTR_ERR(kept);
 	}
 	content->transient = transient;
@@ -97,12 +97,12 @@ void eggsfs_content_end(struct eggsfs_content *content)
 	kfree(content->pages);
 	content->pages = NULL;
 	if (content->kept)
-		abort(content->fs, &content->transient);
+		queue_abort(content->fs, &content->transient);
 	iput(content->kept);
 	iput(content->base);
 }
 
-struct abort {
+struct abort_job {
 	struct work_struct work;
 	struct eggsfs *fs;
 	struct eggs_transient transient;
@@ -120,23 +120,23 @@ void eggsfs_abort_now(struct eggsfs *fs, const struct eggs_transient *transient)
 
 static void abort_later(struct work_struct *work)
 {
-	struct abort *abort = container_of(work, struct abort, work);
+	struct abort_job *job = container_of(work, struct abort_job, work);
 
-	eggsfs_abort_now(abort->fs, &abort->transient);
-	kfree(abort);
+	eggsfs_abort_now(job->fs, &job->transient);
+	kfree(job);
 }
 
 /* If this fails, the file expires by itself. */
-static void abort(struct eggsfs *fs, const struct eggs_transient *transient)
+static void queue_abort(struct eggsfs *fs, const struct eggs_transient *transient)
 {
-	struct abort *abort = kmalloc(sizeof(*abort), GFP_KERNEL);
+	struct abort_job *job = kmalloc(sizeof(*job), GFP_KERNEL);
 
-	if (!abort)
+	if (!job)
 		return;
-	INIT_WORK(&abort->work, abort_later);
-	abort->fs = fs;
-	abort->transient = *transient;
-	queue_work(fs->later, &abort->work);
+	INIT_WORK(&job->work, abort_later);
+	job->fs = fs;
+	job->transient = *transient;
+	queue_work(fs->later, &job->work);
 }
 
 static int put_page_at(struct eggsfs_content *content, u64 index, struct page *page)

@@ -1632,7 +1632,7 @@ void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v)
 		wire_get_list_placed_block(r, &v->placed);
 		break;
 	case wire_shard_reply_is_published:
-		wire_get_new_dentry(r, &v->linked);
+		wire_get_new_dentry(r, &v->published);
 		break;
 	case wire_shard_reply_is_reserved:
 		wire_get_list_u64_and_u64(r, &v->reserved);

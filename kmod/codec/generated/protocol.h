@@ -1505,7 +1505,7 @@ struct wire_shard_reply {
 		struct wire_shard_reply_extents extents;
 		struct wire_directory_info directory;
 		struct eggs_list placed;
-		struct wire_new_dentry linked;
+		struct wire_new_dentry published;
 		struct eggs_list reserved;
 		struct eggs_bytes xattr;
 		struct eggs_list xattrs;
