@@ -87,7 +87,7 @@ impl LogWriter {
         if planted(Bug::AcknowledgedBeforeSync) {
             let synced = self.db.flush_wal(true);
             self.outcome = synced.map_err(crate::storage::kv::Error::into_string);
-            self.mark_thread.raise(self.last);
+            self.mark_thread.raise_mark(self.last);
         }
     }
 
