@@ -4,7 +4,7 @@
 TEST_STAGES := deps-test test-programs +check +doc-test unit promise-test
 REST_STAGES := deps-test-all book test-programs \
 	+s3-tools +python-install +checked-programs +kmod-guest cluster-test s3-test wait \
-	+sim-test +sim-bugs +otlp-test python-test kmod-test wait raft-crash
+	+sim-test +sim-bugs +otlp-test +feature-check python-test kmod-test wait raft-crash
 # CI has 90 minutes on two cores. It leaves out these stages, and the slow parts of the kernel client's test.
 SLOW_STAGES := +rocksdb-test fuzz
 CI_KMOD_PARTS := reading names files hosts
@@ -85,6 +85,9 @@ rocksdb-test: deps-test ## tests the stores with RocksDB compiled from its sourc
 
 otlp-test: deps-test ## exports a trace to a collector, with the feature that only `make dist` turns on
 	cargo test --quiet --release --locked -p eggs-rpc --features eggs-trace/otlp --test rpc -- --ignored otlp::export
+
+feature-check: deps-test ## checks that the code of `make upgrade-test` and `make chaos-bugs` compiles
+	cargo check --quiet $(QUICK) --bin eggsbugs --features eggs-harness/bugs,eggs-meta-server/next-level
 
 fuzz-programs: deps
 	@scripts/deps.sh fuzz

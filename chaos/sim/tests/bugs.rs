@@ -101,7 +101,7 @@ bugs! {
     old_totals_taken: OldTotalsTaken, 120;
     moved_totals_forgotten: MovedTotalsForgotten, 120;
     changed_totals_settled: ChangedTotalsSettled, 120;
-    beat_counts_for_dead_disks: BeatCountsForDeadDisks, 120;
+    heartbeat_counts_for_dead_disks: HeartbeatCountsForDeadDisks, 120;
     outage_counts_as_silence: OutageCountsAsSilence, 120;
     service_taken_twice: ServiceTakenTwice, 120;
     last_name_takes_file: LastNameTakesFile, 120;

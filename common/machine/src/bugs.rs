@@ -98,7 +98,7 @@ declare_bugs! {
     /// A report of totals also discards changes made after it.
     ChangedTotalsSettled,
     /// A heartbeat counts for all disks of the process, even for those that it does not report.
-    BeatCountsForDeadDisks,
+    HeartbeatCountsForDeadDisks,
     /// An outage of the registry counts as silence of all processes.
     OutageCountsAsSilence,
     /// Two blocks of an extent may be on one disk.

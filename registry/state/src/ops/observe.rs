@@ -168,7 +168,7 @@ fn decide_states(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats<'_>) ->
     let mut touched = BTreeSet::new();
     let mut silent_ms_max = 0;
     for (id, record) in &mut records {
-        if planted(Bug::BeatCountsForDeadDisks) && heartbeats.contains_key(&record.node) {
+        if planted(Bug::HeartbeatCountsForDeadDisks) && heartbeats.contains_key(&record.node) {
             record.seen_ms = tx.cluster.observed_ms;
         }
         let stale = tx.cluster.is_stale(record.seen_ms);
