@@ -1357,7 +1357,7 @@ void wire_get_option_u32(struct eggs_reader *r, struct wire_option_u32 *v)
 		v->value = eggs_get_int(r, 32);
 }
 
-void wire_get_snapshot_policy(struct eggs_reader *r, struct wire_retention_policy *v)
+void wire_get_retention_policy(struct eggs_reader *r, struct wire_retention_policy *v)
 {
 	wire_get_option_u64(r, &v->keep_ms);
 	wire_get_option_u32(r, &v->keep_versions);
@@ -1438,8 +1438,8 @@ void wire_get_policy(struct eggs_reader *r, struct wire_policy *v)
 {
 	v->kind = eggs_get_int(r, 32);
 	switch (v->kind) {
-	case wire_policy_is_snapshot:
-		wire_get_snapshot_policy(r, &v->snapshot);
+	case wire_policy_is_retention:
+		wire_get_retention_policy(r, &v->retention);
 		break;
 	case wire_policy_is_extent:
 		wire_get_extent_policy(r, &v->extent);
@@ -1484,7 +1484,7 @@ void wire_get_directory_info(struct eggs_reader *r, struct wire_directory_info *
 	v->parent = eggs_get_int(r, 64);
 	wire_get_list_policy(r, &v->policies);
 	v->removed = eggs_get_bool(r);
-	v->snapshots = eggs_get_int(r, 64);
+	v->versions = eggs_get_int(r, 64);
 	v->has_retention_lock = eggs_get_bool(r);
 }
 
@@ -1733,7 +1733,7 @@ int wire_refusal_errno(u32 refusal)
 		return 22;
 	case wire_refusal_is_changed:
 		return 116;
-	case wire_refusal_is_no_snapshot:
+	case wire_refusal_is_no_version:
 		return 2;
 	case wire_refusal_is_no_attribute:
 		return 61;

@@ -358,7 +358,7 @@ enum {
 	wire_shard_query_is_read_link = 3,
 	wire_shard_query_is_extents = 4,
 	wire_shard_query_is_directory = 5,
-	wire_shard_query_is_snapshots = 6,
+	wire_shard_query_is_versions = 6,
 	wire_shard_query_is_visit_transients = 7,
 	wire_shard_query_is_visit_directories = 8,
 	wire_shard_query_is_visit_files = 9,
@@ -368,13 +368,13 @@ enum {
 	wire_shard_query_is_walk = 13,
 	wire_shard_query_is_get_xattr = 14,
 	wire_shard_query_is_list_xattrs = 15,
-	wire_shard_query_is_audit = 16,
+	wire_shard_query_is_fsck = 16,
 	wire_shard_query_is_tree = 17,
-	wire_shard_query_is_audit_trees = 18,
+	wire_shard_query_is_fsck_trees = 18,
 	wire_shard_query_is_test_lock = 19,
 	wire_shard_query_is_owners = 20,
 	wire_shard_query_is_list_sorted = 21,
-	wire_shard_query_is_visit_snapshot_directories = 22,
+	wire_shard_query_is_visit_version_directories = 22,
 };
 
 struct wire_shard_query {
@@ -901,14 +901,14 @@ enum {
 	wire_shard_change_is_set_policy = 15,
 	wire_shard_change_is_clear_policy = 16,
 	wire_shard_change_is_destroy_transient = 17,
-	wire_shard_change_is_collect_snapshot = 18,
+	wire_shard_change_is_collect_version = 18,
 	wire_shard_change_is_begin_collect = 19,
 	wire_shard_change_is_abort_foreign = 20,
 	wire_shard_change_is_remove_directory = 21,
 	wire_shard_change_is_garbage_erased = 22,
 	wire_shard_change_is_create_directory = 23,
 	wire_shard_change_is_abandon_directory = 24,
-	wire_shard_change_is_link_directory = 25,
+	wire_shard_change_is_attach_directory = 25,
 	wire_shard_change_is_lock_dentry = 26,
 	wire_shard_change_is_release_dentry = 27,
 	wire_shard_change_is_detach_directory = 28,
@@ -922,7 +922,7 @@ enum {
 	wire_shard_change_is_reserve_name = 36,
 	wire_shard_change_is_set_xattr = 37,
 	wire_shard_change_is_remove_xattr = 38,
-	wire_shard_change_is_repair = 39,
+	wire_shard_change_is_fix = 39,
 	wire_shard_change_is_report_trees = 40,
 	wire_shard_change_is_settle_trees = 41,
 	wire_shard_change_is_advance_time = 42,
@@ -989,8 +989,8 @@ void wire_put_cdc_request_run(struct eggs_writer *w, const struct wire_cdc_reque
 enum {
 	wire_cdc_request_is_run = 0,
 	wire_cdc_request_is_status = 1,
-	wire_cdc_request_is_audit = 2,
-	wire_cdc_request_is_repair_parent = 3,
+	wire_cdc_request_is_fsck = 2,
+	wire_cdc_request_is_fix_parent = 3,
 };
 
 struct wire_cdc_request {
@@ -1155,7 +1155,7 @@ enum {
 	wire_registry_reply_is_certificates = 12,
 	wire_registry_reply_is_settings = 13,
 	wire_registry_reply_is_work = 14,
-	wire_registry_reply_is_rate_share = 15,
+	wire_registry_reply_is_rate_allowance = 15,
 	wire_registry_reply_is_position = 16,
 	wire_registry_reply_is_verdicts = 17,
 	wire_registry_reply_is_reviews = 18,
@@ -1320,7 +1320,7 @@ struct wire_retention_policy {
 	struct wire_option_u32 keep_versions;
 	bool versioned;
 };
-void wire_get_snapshot_policy(struct eggs_reader *r, struct wire_retention_policy *v);
+void wire_get_retention_policy(struct eggs_reader *r, struct wire_retention_policy *v);
 
 struct wire_extent_row {
 	u64 extent_bytes_max;
@@ -1376,7 +1376,7 @@ struct wire_durability_policy {
 void wire_get_durability_policy(struct eggs_reader *r, struct wire_durability_policy *v);
 
 enum {
-	wire_policy_is_snapshot = 0,
+	wire_policy_is_retention = 0,
 	wire_policy_is_extent = 1,
 	wire_policy_is_class = 2,
 	wire_policy_is_stripe = 3,
@@ -1389,7 +1389,7 @@ enum {
 struct wire_policy {
 	u32 kind;
 	union {
-		struct wire_retention_policy snapshot;
+		struct wire_retention_policy retention;
 		struct wire_extent_policy extent;
 		struct wire_class_policy class;
 		struct wire_stripe_policy stripe;
@@ -1407,7 +1407,7 @@ struct wire_directory_info {
 	u64 parent;
 	struct eggs_list policies;
 	bool removed;
-	u64 snapshots;
+	u64 versions;
 	bool has_retention_lock;
 };
 void wire_get_directory_info(struct eggs_reader *r, struct wire_directory_info *v);
@@ -1465,7 +1465,7 @@ enum {
 	wire_shard_reply_is_target = 4,
 	wire_shard_reply_is_extents = 5,
 	wire_shard_reply_is_directory = 6,
-	wire_shard_reply_is_snapshots = 7,
+	wire_shard_reply_is_versions = 7,
 	wire_shard_reply_is_transients = 8,
 	wire_shard_reply_is_inodes = 9,
 	wire_shard_reply_is_garbage = 10,
@@ -1480,10 +1480,10 @@ enum {
 	wire_shard_reply_is_reserved = 19,
 	wire_shard_reply_is_xattr = 20,
 	wire_shard_reply_is_xattrs = 21,
-	wire_shard_reply_is_audit = 22,
+	wire_shard_reply_is_fsck = 22,
 	wire_shard_reply_is_tree = 23,
 	wire_shard_reply_is_trees_taken = 24,
-	wire_shard_reply_is_tree_audit = 25,
+	wire_shard_reply_is_tree_fsck = 25,
 	wire_shard_reply_is_shared = 26,
 	wire_shard_reply_is_leased = 27,
 	wire_shard_reply_is_committed = 28,
@@ -1520,7 +1520,7 @@ enum {
 	wire_cdc_reply_is_done = 0,
 	wire_cdc_reply_is_made = 1,
 	wire_cdc_reply_is_status = 2,
-	wire_cdc_reply_is_audit = 3,
+	wire_cdc_reply_is_fsck = 3,
 };
 
 struct wire_cdc_reply {
@@ -1596,7 +1596,7 @@ enum {
 	wire_refusal_is_unsupported = 18,
 	wire_refusal_is_bad_policy = 19,
 	wire_refusal_is_changed = 20,
-	wire_refusal_is_no_snapshot = 21,
+	wire_refusal_is_no_version = 21,
 	wire_refusal_is_no_attribute = 22,
 	wire_refusal_is_attributes_full = 23,
 	wire_refusal_is_metadata_full = 24,

@@ -37,7 +37,7 @@ impl CachedAttributes {
     }
 
     /// The same as [`super::InodeRecord::attributes`].
-    pub(crate) fn to_attributes(&self, inode: InodeId) -> Attributes {
+    pub(crate) fn to_attributes(self, inode: InodeId) -> Attributes {
         self.attributes.to_stat(inode, self.size_and_links)
     }
 }
@@ -74,7 +74,7 @@ impl CachedForm {
         }
     }
 
-    pub(super) fn to_attributes(&self, named: Time) -> CachedAttributes {
+    pub(super) fn to_attributes(self, named: Time) -> CachedAttributes {
         let created = FileTime(FileTime::from(named).0.wrapping_add(self.since_named));
         CachedAttributes {
             size_and_links: SizeAndLinks {

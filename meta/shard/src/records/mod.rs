@@ -426,7 +426,7 @@ impl CommonAttributes {
     }
 
     /// The reply to `stat` for an inode with these attributes.
-    fn to_stat(&self, inode: InodeId, size_and_links: SizeAndLinks) -> Attributes {
+    fn to_stat(self, inode: InodeId, size_and_links: SizeAndLinks) -> Attributes {
         let SizeAndLinks {
             size,
             physical_bytes,
