@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use base2histogram::Histogram;
+use histogram::Histogram;
 use eggs_proto::registry::Latency;
 
 /// The window drops the oldest of its slots whenever a new one begins.
@@ -11,7 +11,8 @@ const SLOT: Duration = Duration::from_secs(10);
 
 /// The latencies of one kind of operation on one disk.
 pub(crate) struct LatencyWindow {
-    micros: Histogram,
+    /// A ring, indexed by the number of the slot.
+    micros: [Histogram; SLOTS as usize],
     since: Instant,
     /// Number of the newest slot, counted from `since`.
     slot: u64,
@@ -19,8 +20,10 @@ pub(crate) struct LatencyWindow {
 
 impl LatencyWindow {
     pub(crate) fn new(since: Instant) -> Self {
+        // With 2^4 buckets for each power of two, a percentile is at most 6.25 % too high.
+        let empty = Histogram::new(4, u32::BITS as u8).expect("the range exceeds the precision");
         Self {
-            micros: Histogram::with_slots(SLOTS as usize),
+            micros: std::array::from_fn(|_| empty.clone()),
             since,
             slot: 0,
         }
@@ -29,24 +32,31 @@ impl LatencyWindow {
     /// Records a successful operation that has ended `now`.
     pub(crate) fn record(&mut self, now: Instant, took: Duration) {
         self.advance_to(now);
-        self.micros.record(took.as_micros() as u64);
+        let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX);
+        let slot = &mut self.micros[(self.slot % SLOTS) as usize];
+        slot.increment(micros.into()).expect("each u32 is in range");
     }
 
     pub(crate) fn latency(&mut self, now: Instant) -> Latency {
         self.advance_to(now);
-        let narrow = |value| u32::try_from(value).unwrap_or(u32::MAX);
+        let all = Histogram::checked_sum(&self.micros.each_ref()).expect("all slots are alike");
+        let narrow = |value: u64| u32::try_from(value).unwrap_or(u32::MAX);
+        let micros_at = |quantile| {
+            let bucket = all.quantile_bucket(quantile).expect("it is below 1");
+            bucket.map_or(0, |bucket| narrow(bucket.end()))
+        };
         Latency {
-            count: narrow(self.micros.total()),
-            p50_us: narrow(self.micros.percentile(0.50)),
-            p95_us: narrow(self.micros.percentile(0.95)),
-            p99_us: narrow(self.micros.percentile(0.99)),
+            count: narrow(all.as_slice().iter().sum()),
+            p50_us: micros_at(0.50),
+            p95_us: micros_at(0.95),
+            p99_us: micros_at(0.99),
         }
     }
 
     fn advance_to(&mut self, now: Instant) {
         let slot = now.duration_since(self.since).as_secs() / SLOT.as_secs();
-        for _ in self.slot..slot.min(self.slot + SLOTS) {
-            self.micros.advance(());
+        for begun in self.slot + 1..=slot.min(self.slot + SLOTS) {
+            self.micros[(begun % SLOTS) as usize].reset();
         }
         self.slot = self.slot.max(slot);
     }
@@ -70,7 +80,7 @@ mod tests {
         (0..10).for_each(|_| window.record(at(3), millis(800)));
         let latency = window.latency(at(5));
         assert_eq!(latency.count, 100);
-        assert!((8_750..=11_250).contains(&latency.p50_us), "{latency:?}");
+        assert!((10_000..=10_625).contains(&latency.p50_us), "{latency:?}");
         assert!(
             (800_000..=1_000_000).contains(&latency.p95_us),
             "{latency:?}"
