@@ -4,6 +4,8 @@ pub(crate) mod blocking;
 pub(crate) mod codec;
 pub(crate) mod kv;
 pub(crate) mod log;
+#[cfg(not(feature = "sim"))]
+mod manifest;
 pub(crate) mod rocks;
 pub(crate) mod state;
 pub(crate) mod system_entry;

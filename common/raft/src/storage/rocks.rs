@@ -79,6 +79,10 @@ pub(crate) fn open(
     limits: &Limits,
     memory: &SharedMemory,
 ) -> Result<DB, StartError> {
+    super::manifest::undo_torn_switch(path).map_err(|source| StartError::Io {
+        action: format!("check the manifest in {}", path.display()),
+        source,
+    })?;
     let options = database_options(kind, limits);
     // A new store has no list yet. If a list cannot be read, the next step fails, too.
     let mut unknown = DB::list_cf(&options, path).unwrap_or_default();
