@@ -1,4 +1,4 @@
-# Alerts for EggsFS. docs/operate/alerts.md is made from the annotations: `make reference` writes it anew.
+# Alerts for EggsFS. docs/operate/alerts.md is made from the annotations: `make reference` regenerates it.
 # The registry judges the health of the cluster, and most alerts repeat its findings: docs/operate/health.md.
 groups:
   - name: eggsfs-recorded

@@ -14,7 +14,7 @@ const HEAD: &str = "# Alerts
 The Debian package `eggsfs-server` brings [rules for Prometheus](monitor.md). This page has one section for each alert.
 Commands that begin with `eggscli` work on any server, as root.
 
-Generated from `packages/monitoring/rules.yml`. `make reference` writes it anew.
+Generated from `packages/monitoring/rules.yml`. `make reference` regenerates it.
 ";
 
 fn root() -> PathBuf {

@@ -13,11 +13,11 @@ const CONFIGURATION: &str = "# Configuration
 Every program takes its settings from the command line. This page lists all of them, with their defaults. `[env: NAME]` names an
 environment variable that does the same. Sizes may end with `K`, `M`, `G` or `T`.
 
-Generated from the programs' help by a test. `make reference` writes it anew.
+Generated from the programs' help by a test. `make reference` regenerates it.
 ";
 const COMMANDS: &str = "# Commands of eggscli
 
-`eggscli` works with the files of a cluster and shows how the cluster is. Paths begin at the root of the file system. The options
+`eggscli` works with the files of a cluster and operates the cluster. Paths begin at the root of the file system. The options
 in the first table work with every command.
 
 | exit code | meaning |
@@ -29,7 +29,7 @@ in the first table work with every command.
 | 4 | `status`, `fsck`, `meta status` or `meta verify` found a problem |
 | 5 | the cluster cannot be reached |
 
-Generated from the program's help by a test. `make reference` writes it anew.
+Generated from the program's help by a test. `make reference` regenerates it.
 ";
 /// The default of this option depends on the machine.
 const OF_THE_MACHINE: &str = "`--cache-mb";

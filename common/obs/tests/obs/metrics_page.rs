@@ -13,7 +13,7 @@ Every server and every mount with `--http ADDRESS` serves these metrics at `/met
 [Prometheus](https://prometheus.io/docs/introduction/overview/). Histograms are of seconds.
 [Monitoring](monitor.md) says which ones to watch.
 
-Generated from the metric tables in the code by a test. `make reference` writes it anew.
+Generated from the metric tables in the code by a test. `make reference` regenerates it.
 
 ## All programs
 

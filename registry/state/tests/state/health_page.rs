@@ -16,7 +16,7 @@ them. *Degraded* means that every operation still works. *Down* means that some 
 `eggsrun` started in `DIR`. With the Debian packages, type `systemctl start eggsblocks@3` instead, on the host of the process.
 `disk set`, `disk drain` and `meta` need `--cluster-secret-file FILE`.
 
-Generated from `registry/state/tests/state/health_page.rs`. `make reference` writes it anew.
+Generated from `registry/state/tests/state/health_page.rs`. `make reference` regenerates it.
 ";
 
 /// What an operator needs to know about a code.
