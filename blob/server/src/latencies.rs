@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use histogram::Histogram;
 use eggs_proto::registry::Latency;
+use histogram::Histogram;
 
 /// The window drops the oldest of its slots whenever a new one begins.
 const SLOTS: u64 = 6;

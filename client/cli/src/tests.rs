@@ -98,6 +98,11 @@ fn every_verb_takes_json_and_bad_arguments_are_usage_errors() {
     );
     for bad in [
         &["ln", "a"][..],
+        &["put", "-r", "--delete", "local", ""],
+        &["get", "-r", "--delete", "", "local"],
+        &["sync", "--delete", "eggsfs:/a", ""],
+        &["cp", "-r", "/a", ""],
+        &["mv", "/a", ""],
         &["fly"],
         &["rm"],
         &["--timeout", "0", "ls"],

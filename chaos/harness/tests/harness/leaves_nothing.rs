@@ -20,7 +20,7 @@ fn killing_the_owner_removes_cluster_and_mount() -> Result<()> {
         return Ok(());
     }
     let mut owner = Command::new(std::env::current_exe()?);
-    owner.arg("a_cluster_with_a_mount_goes").env(OWNER, "1");
+    owner.arg("removes_cluster_and_mount").env(OWNER, "1");
     killed(&mut owner, is_mounted_below)
 }
 

@@ -39,11 +39,9 @@ fn a_hard_link_keeps_the_file_after_its_first_name_is_collected() -> Result<()> 
     fs::write(path("a/witness"), content(2))?;
     fs::remove_file(path("a/first"))?;
     fs::remove_file(path("a/witness"))?;
-    until(
-        "only the blocks of the published file are left",
-        BOUND,
-        || cluster.blocks().is_ok_and(|left| left == blocks),
-    )?;
+    until("only the blocks of the linked file are left", BOUND, || {
+        cluster.blocks().is_ok_and(|left| left == blocks)
+    })?;
     let copy = cluster.scratch()?.join("copy");
     cluster.operate(&format!("get /b/second {}", copy.display()))?;
     ensure!(fs::read(copy)? == content(1), "the content has changed");
@@ -119,4 +117,16 @@ fn du_becomes_exact_after_writes_moves_and_removals() -> Result<()> {
         ensure!(du["old_versions"]["bytes"] == 500, "{du}");
         Ok(())
     })
+}
+
+#[test]
+fn rm_and_mv_refuse_paths_that_only_lead_to_a_directory() -> Result<()> {
+    let cluster = TestCluster::start(ClusterOptions::small())?;
+    let script = "set -e; eggscli mkdir /dir; eggscli write /dir/file kept; eggscli ln -s dir /link
+        for line in 'rm -r /link/' 'rm -r /dir/.' 'rm -r /link/./' 'mv /link/ /moved'; do
+            if eggscli $line; then exit 1; fi
+        done
+        eggscli cat /link/file; eggscli rm -r /dir/ /link";
+    cluster.run(script)?.ok()?;
+    Ok(())
 }

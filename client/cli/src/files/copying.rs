@@ -84,7 +84,7 @@ impl<'a> CopyJob<'a> {
         self.context.format.print(&CopySummary { counts, delete })?;
         let sentence = match counts.failed {
             0 => return Ok(ExitStatus::Fine),
-            failed => format!("entries not copied: {failed}; repeat the command to retry them"),
+            failed => format!("entries not copied: {failed}; correct the errors, then retry"),
         };
         Err(VerbFailure::new(ExitStatus::Partly, sentence))
     }

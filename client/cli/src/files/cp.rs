@@ -7,7 +7,7 @@ use eggs_client::{FileCopier, FollowLast};
 use eggs_proto::InodeKind;
 
 use super::copying::{CopyJob, count_bytes};
-use super::paths::{file_name, resolve_target, tree_target};
+use super::paths::{file_name, nonempty_path, resolve_target, tree_target};
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::VerbResult;
@@ -21,9 +21,11 @@ pub(crate) struct CopyArgs {
     #[arg(short, long)]
     recursive: bool,
     /// The file or directory to copy.
+    #[arg(value_parser = nonempty_path())]
     source: OsString,
     /// The target path. If it ends with `/`, or a file is copied to a directory, the copy keeps the
     /// name of the source.
+    #[arg(value_parser = nonempty_path())]
     target: OsString,
 }
 

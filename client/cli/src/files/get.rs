@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::cat::print_content;
 use super::copying::{CopyJob, count_bytes};
-use super::paths::{file_name, resolve_version};
+use super::paths::{file_name, nonempty_path, resolve_version};
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::VerbResult;
@@ -29,6 +29,7 @@ pub(crate) struct GetArgs {
     #[arg(long, value_name = "TIME", value_parser = parse_when)]
     pub(super) version: Option<PointInTime>,
     /// The path in the cluster.
+    #[arg(value_parser = nonempty_path())]
     pub(super) path: OsString,
     /// The local file or directory, or `-` for standard output.
     pub(super) local: PathBuf,

@@ -6,7 +6,7 @@ use eggs_client::{EntryPath, FollowLast, PathContext as _, RenameEntry};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
 
-use super::paths::{file_name, named_entry, resolve_name, resolve_target};
+use super::paths::{file_name, named_entry, nonempty_path, resolve_name, resolve_target};
 use crate::context::{VerbContext, show_path};
 use crate::failure::ExitStatus;
 use crate::output::VerbResult;
@@ -21,8 +21,10 @@ pub(crate) struct MoveArgs {
     #[arg(long)]
     exchange: bool,
     /// The current path.
+    #[arg(value_parser = nonempty_path())]
     source: OsString,
     /// The new path, or a directory to move the source into.
+    #[arg(value_parser = nonempty_path())]
     target: OsString,
 }
 
@@ -30,7 +32,7 @@ pub(super) async fn run(context: &VerbContext, args: MoveArgs) -> VerbResult {
     let (client, from, to) = (&context.client, &args.source, &args.target);
     let paths = format!("{} to {}", show_path(from), show_path(to));
     let found = context.resolve_path(from, FollowLast::No, "move").await?;
-    let EntryPath { dir, name, .. } = named_entry(&found, from, "move")?;
+    let EntryPath { dir, name, .. } = named_entry(client, &found, from, "move").await?;
     let source = EntryName { dir, name };
     let target = if args.exchange {
         resolve_name(client, to).await.with_path("move", &paths)?

@@ -1,10 +1,11 @@
 //! Resolves the paths on a command line, by the rules that several verbs share.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use eggs_admin::format::time::{PointInTime, show_log_ms};
 use eggs_client::{
     Client, ClientError, EntryPath, FollowLast, NewEntry, OptionalResult as _, PathCause,
@@ -15,6 +16,11 @@ use eggs_proto::{InodeKind, Name, Refusal};
 
 use crate::context::{VerbContext, show_path};
 use crate::failure::{ExitStatus, VerbFailure};
+
+/// Refuses an empty argument, so that an unset shell variable does not name the root.
+pub(super) fn nonempty_path() -> impl TypedValueParser<Value = OsString> {
+    PathBufValueParser::new().map(PathBuf::into_os_string)
+}
 
 /// Resolves a target: `path` itself, or `name` within it if it is a directory. `kind` is that of
 /// the source, because only the new path of a directory may end with `/`.
@@ -65,17 +71,31 @@ pub(super) fn file_name(found: &Resolved) -> Option<&OsStr> {
     Some(OsStr::from_bytes(found.name.as_ref()?.as_bytes()))
 }
 
-/// The directory and name of a resolved path. The root and `..` have none.
-pub(super) fn named_entry(
+/// The directory and name of a resolved path, for a verb that removes this name. Like rmdir(2), it
+/// refuses paths that only lead to a directory: the root, `.`, `..` and `SYMLINK/`.
+pub(super) async fn named_entry(
+    client: &Client,
     found: &Resolved,
     path: &OsStr,
     action: &str,
 ) -> Result<EntryPath, VerbFailure> {
-    let Some(name) = found.name.clone() else {
+    let mut trimmed = path.as_bytes();
+    while let Some(shorter) = trimmed.strip_suffix(b"/") {
+        trimmed = shorter;
+    }
+    let Some(name) = found.name.clone().filter(|_| !trimmed.ends_with(b"/.")) else {
         let path = show_path(path);
-        let sentence = format!("cannot {action} {path}: the path is the root or ends with `..`");
+        let sentence = format!("cannot {action} {path}: it is the root, or ends with `.` or `..`");
         return Err(VerbFailure::usage(sentence));
     };
+    if trimmed != path.as_bytes() {
+        let named = client.resolve(trimmed, FollowLast::No).await;
+        if !named.with_path(action, path)?.inode.is_directory() {
+            let path = show_path(path);
+            let sentence = format!("cannot {action} {path}: it is a symlink; omit the last `/`");
+            return Err(VerbFailure::usage(sentence));
+        }
+    }
     let (dir, path) = (found.parent, path.into());
     Ok(EntryPath { dir, name, path })
 }

@@ -10,7 +10,7 @@ use eggs_proto::InodeKind;
 use serde::Serialize;
 
 use super::copying::CopyJob;
-use super::paths::{resolve_target, tree_target};
+use super::paths::{nonempty_path, resolve_target, tree_target};
 use crate::context::{VerbContext, masked_attributes};
 use crate::failure::VerbFailure;
 use crate::output::VerbResult;
@@ -34,6 +34,7 @@ pub(crate) struct PutArgs {
     pub(super) local: PathBuf,
     /// The target path. If it ends with `/`, or a file is copied to a directory, the copy keeps the
     /// name of the source.
+    #[arg(value_parser = nonempty_path())]
     pub(super) path: OsString,
 }
 
@@ -41,6 +42,7 @@ pub(crate) struct PutArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct CopyIntoArgs {
     /// The target path.
+    #[arg(value_parser = nonempty_path())]
     path: OsString,
     /// The local file, or `-` for standard input.
     local: PathBuf,

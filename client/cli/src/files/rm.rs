@@ -62,7 +62,7 @@ async fn remove_path(
         Err(error) if error.is_not_found() && args.force => return Ok(RemovalCounts::default()),
         found => found.with_path("remove", path)?,
     };
-    let top = named_entry(&found, path, "remove")?;
+    let top = named_entry(client, &found, path, "remove").await?;
     if !found.inode.is_directory() {
         let unlinked = client.unlink(top.dir, &top.name, None).await;
         unlinked.with_path("remove", path)?;

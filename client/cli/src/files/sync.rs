@@ -3,6 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 
+use super::paths::nonempty_path;
 use super::{get, put};
 use crate::context::VerbContext;
 use crate::failure::VerbFailure;
@@ -16,8 +17,10 @@ pub(crate) struct SyncArgs {
     #[arg(long)]
     delete: bool,
     /// A local directory, or `eggsfs:PATH`.
+    #[arg(value_parser = nonempty_path())]
     source: OsString,
     /// `eggsfs:PATH`, or a local directory.
+    #[arg(value_parser = nonempty_path())]
     target: OsString,
 }
 
