@@ -49,6 +49,12 @@ fn fork(cluster: &mut HandCluster) -> Result<()> {
     start(cluster, WITH_REGISTRY, &[1, 2])?;
     eventually(BOUND, || cluster.run("eggscli write /later text")?.ok())?;
     ensure!(cluster.check_files("/newer").is_err(), "nothing was lost");
+    // Otherwise host 0 may win some elections, and its history is the running one in those groups.
+    eventually(BOUND, || {
+        let status = cluster.wait_for_status("258 of 258 have a leader")?;
+        ensure!(!status.contains("shards do not answer"), "{status}");
+        Ok(())
+    })?;
     start(cluster, WITH_REGISTRY, &[0])?;
     cluster.follow(PAGE.section("Recognise a fork")?, &[0])?;
     cluster

@@ -77,7 +77,7 @@ pub(super) async fn named_entry(
     client: &Client,
     found: &Resolved,
     path: &OsStr,
-    action: &str,
+    action: &'static str,
 ) -> Result<EntryPath, VerbFailure> {
     let mut trimmed = path.as_bytes();
     while let Some(shorter) = trimmed.strip_suffix(b"/") {
