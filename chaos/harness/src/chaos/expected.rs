@@ -41,7 +41,7 @@ const EXPECTED: &[ExpectedError] = &[
     },
     ExpectedError {
         nemeses: &["fsync", "full", "all"],
-        text: ": fault error=",
+        text: "stopping after a fault error=",
         why: "a metadata process says what it ends of",
     },
     ExpectedError {
