@@ -101,6 +101,13 @@ static inline bool eggsfs_is_fresh(unsigned long since)
 	return time_before(jiffies, since + msecs_to_jiffies(EGGSFS_TTL_MS));
 }
 
+/* Whether the attributes of an inode may be used without asking. */
+static inline bool eggsfs_has_attributes(struct inode *inode)
+{
+	return eggs_is_frozen(inode->i_ino) ||
+	       eggsfs_is_fresh(READ_ONCE(eggsfs_inode_of(inode)->asked));
+}
+
 /* How many changes this mount has begun and ended so far. */
 static inline s64 eggsfs_changes(const struct super_block *sb)
 {

@@ -70,6 +70,15 @@ for part in "$@"; do
         need promtool prometheus
         need_crate pjdfstest 0.2.2
         need_crate fsx 0.3.2
+        # Only conda-forge has SeaweedFS. Without it, the test of mirrors to a bucket says that it was skipped.
+        weed=${EGGSFS_CACHE:-$HOME/.cache/eggsfs}/seaweedfs
+        if [ ! -x "$weed/bin/weed" ] && command -v micromamba >/dev/null; then
+            echo "installing SeaweedFS into $weed"
+            micromamba create -q -y -p "$weed" --override-channels -c conda-forge seaweedfs=4.18 >/dev/null
+        fi
+        ;;
+    rclone)
+        need rclone rclone
         ;;
     book)
         need python3 python3

@@ -87,6 +87,11 @@ impl RemoteCluster {
         Self { client, node }
     }
 
+    /// The client, with a short timeout.
+    pub const fn client(&self) -> &Client {
+        &self.client
+    }
+
     /// Returns true if the service probably answers. This includes disks that the operator has set
     /// aside, and recently seen decommissioned ones, which should end up empty.
     pub fn may_answer(&self, service: BlockServiceId) -> bool {

@@ -1,17 +1,19 @@
 //! `eggsgc`: the garbage collector. It also repairs and scrubs blocks.
 //!
-//! Each pass over all shards has three steps:
+//! Each pass over all shards has four steps:
 //!
-//! 1. Destroy transient files after their deadline. Their blocks become garbage. A draft is shown
+//! 1. Release what deleted and abandoned snapshots hold ([`snapshots`]).
+//! 2. Destroy transient files after their deadline. Their blocks become garbage. A draft is shown
 //!    or set aside instead, usually by a faster loop ([`drafts`]).
-//! 2. Collect old versions that the policy of their directory no longer protects. Their files
+//! 3. Collect old versions that the policy of their directory no longer protects. Their files
 //!    become expired transient files, and their directories are removed.
-//! 3. Erase garbage at the block services, and pass the proofs to the shard.
+//! 4. Erase garbage at the block services, and pass the proofs to the shard.
 //!
 //! Background loops repair blocks that are missing or on lost disks ([`repair`]), repair damage
 //! that clients reported ([`reported`]), and verify every block from time to time ([`scrub`]).
 //! Others even out the disks ([`balance`]) and move old files to HDD ([`ageing`]).
 //! On request, one stores old files as their policies say ([`convert`]).
+//! Another takes and prunes scheduled snapshots ([`scheduler`]).
 //! One more counts the damaged files for the health report ([`census`]).
 //! Operators pause and throttle the others ([`control`]).
 //!
@@ -35,6 +37,7 @@ mod census;
 mod cluster;
 mod control;
 mod convert;
+mod digests;
 mod directories;
 mod drafts;
 mod forwards;
@@ -49,9 +52,11 @@ mod repairer;
 mod reported;
 mod review;
 mod run;
+mod scheduler;
 mod scrub;
 mod shard_reader;
 mod shard_visit;
+mod snapshots;
 mod stats;
 mod transients;
 mod versions;
@@ -71,6 +76,8 @@ mod content_tests;
 mod repair_tests;
 #[cfg(test)]
 mod review_tests;
+#[cfg(test)]
+mod snapshot_tests;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]

@@ -15,6 +15,18 @@ metric_table! {
         files: Counter = "eggs_gc_collected_files_total", "Transient files destroyed";
         versions: Counter = "eggs_gc_collected_versions_total", "Versions collected";
         directories: Counter = "eggs_gc_collected_directories_total", "Removed directories collected";
+        releases: Counter = "eggs_gc_snapshot_releases_total",
+            "Requests that released a part of a deleted or abandoned snapshot";
+        expired_snapshots: Counter = "eggs_gc_expired_snapshots_total",
+            "Unfinished snapshots removed because their client was gone";
+        pub(crate) taken_snapshots: Counter = "eggs_gc_scheduled_snapshots_total",
+            "Snapshots taken for schedules";
+        pub(crate) pruned_snapshots: Counter = "eggs_gc_pruned_snapshots_total",
+            "Scheduled snapshots deleted because newer ones exist";
+        pub(crate) digested_bytes: Counter = "eggs_gc_digested_bytes_total",
+            "Bytes read for the digests of scheduled snapshots";
+        pub(crate) schedule_failures: Counter = "eggs_gc_schedule_failures_total",
+            "Failed attempts to take, digest or prune scheduled snapshots";
         blocks: Counter = "eggs_gc_erased_blocks_total", "Blocks erased";
         bytes: Counter = "eggs_gc_erased_bytes_total", "Bytes of erased blocks";
         failures: Counter = "eggs_gc_failures_total", "Requests that failed";
@@ -90,6 +102,8 @@ impl GcMetrics {
         self.files.inc_by(stats.files);
         self.versions.inc_by(stats.versions);
         self.directories.inc_by(stats.directories);
+        self.releases.inc_by(stats.releases);
+        self.expired_snapshots.inc_by(stats.expired_snapshots);
         self.blocks.inc_by(stats.blocks);
         self.bytes.inc_by(stats.bytes);
         self.failures.inc_by(stats.failures);

@@ -8,9 +8,10 @@ use futures::{StreamExt, stream};
 
 use crate::cluster::Cluster;
 use crate::directories::DirectoryCache;
-use crate::planning::{InheritanceVersion, PassFacts, ShardMemory};
+use crate::planning::{InheritanceVersion, KnownSchedules, PassFacts, ShardMemory};
 use crate::shard_reader::read_usages;
 use crate::shard_visit::{PassContext, visit_shard};
+use crate::snapshots::CatalogCache;
 use crate::stats::PassStats;
 
 /// Shards that are visited at the same time.
@@ -26,6 +27,14 @@ impl Default for PassMemory {
         Self {
             shards: vec![ShardMemory::default(); SHARD_COUNT],
         }
+    }
+}
+
+impl PassMemory {
+    /// The schedules on the shards of this collector, as of the last pass.
+    pub(crate) fn schedules(&self) -> KnownSchedules {
+        let shards = self.shards.iter();
+        (shards.flat_map(|shard| shard.snapshots.schedules.clone())).collect()
     }
 }
 
@@ -69,6 +78,7 @@ pub async fn run_pass(cluster: &impl Cluster, memory: &mut PassMemory) -> PassRe
         inheritance,
         directories: DirectoryCache::new(locks),
         down: Default::default(),
+        catalogs: CatalogCache::new(counts.snapshots),
         cluster_changed: changed,
     };
     let shards = ShardId::all().zip(&usages).zip(&mut memory.shards);

@@ -13,6 +13,7 @@ use eggs_obs::{Health, Metrics};
 use eggs_proto::founding::{Founding, FoundingRule};
 use eggs_proto::work::WorkKind;
 use eggs_rpc::{ClientLimits, Credentials, FoundingGate};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::Args;
@@ -27,8 +28,9 @@ use crate::drafts::draft_loop;
 use crate::forwards::renew_loop;
 use crate::metrics::{GcMetrics, timestamp};
 use crate::pass::{self, PassMemory, PassResult};
-use crate::planning::PassSchedule;
+use crate::planning::{KnownSchedules, PassSchedule};
 use crate::review::review_loop;
+use crate::scheduler::schedule_loop;
 
 /// Time between attempts to connect to the registry.
 const CONNECT_PAUSE: Duration = Duration::from_millis(500);
@@ -82,7 +84,14 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
         let wakeups = Wakeups::default();
         tokio::join!(
             all.report_loop(&client, node, &table),
-            collect.run_pausable(async || collect_loop(&remote, cadence, collect, &table).await),
+            // Schedules delete snapshots and write to shards, so they pause with collection.
+            collect.run_pausable(async || {
+                let (found, schedules) = watch::channel(KnownSchedules::new());
+                tokio::join!(
+                    collect_loop(&remote, cadence, collect, &table, &found),
+                    Box::pin(schedule_loop(&client, &remote, schedules, &table)),
+                );
+            }),
             draft_loop(&remote),
             Box::pin(renew_loop(&client, &remote, &args)),
             convert.run_pausable(async || convert_loop(&client, &args, convert).await),
@@ -157,6 +166,7 @@ async fn collect_loop(
     cadence: PassSchedule,
     work: &WorkControl,
     metrics: &GcMetrics,
+    schedules: &watch::Sender<KnownSchedules>,
 ) {
     let mut memory = PassMemory::default();
     let mut complained = false;
@@ -166,6 +176,10 @@ async fn collect_loop(
             facts,
             is_complete,
         } = pass::run_pass(cluster, &mut memory).await;
+        let found = memory.schedules();
+        if *schedules.borrow() != found {
+            schedules.send_replace(found);
+        }
         metrics.record_pass(&stats);
         work.count_bytes(stats.bytes);
         work.left.set(stats.blocks_left);
@@ -179,6 +193,8 @@ async fn collect_loop(
                 drafts = stats.drafts,
                 versions = stats.versions,
                 directories = stats.directories,
+                releases = stats.releases,
+                expired_snapshots = stats.expired_snapshots,
                 blocks = stats.blocks,
                 bytes = stats.bytes,
                 blocks_left = stats.blocks_left,

@@ -1,8 +1,9 @@
 //! Reads of shards, page by page. Collection, repair and all other work share them.
 
 use eggs_client::ClientError;
-use eggs_proto::shard::{ShardQuery, ShardReply, Usage};
-use eggs_proto::{BlockServiceId, Extent, GroupId, InodeId, ShardId};
+use eggs_proto::shard::{FileOwners, ShardQuery, ShardReply, Usage};
+use eggs_proto::snapshot::SnapshotCatalog;
+use eggs_proto::{BlockServiceId, Extent, GroupId, InodeId, Refusal, ShardId};
 use futures::{StreamExt as _, stream};
 
 use crate::planning::blocks_of;
@@ -42,6 +43,33 @@ pub(crate) async fn read_usages(
     reads.buffer_unordered(USAGE_PARALLEL).collect().await
 }
 
+/// Reads the snapshots and the schedule of a directory. A directory that is gone has none.
+pub(crate) async fn read_catalog(
+    shards: &impl ShardReader,
+    tree: InodeId,
+) -> Result<SnapshotCatalog, ClientError> {
+    let shard = tree.shard();
+    match shards.query(shard, ShardQuery::Catalog { tree }).await {
+        Ok(reply) => reply.try_into().map_err(|_| unexpected_reply(shard)),
+        Err(ClientError::Refused(Refusal::NotFound)) => Ok(SnapshotCatalog::default()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the inode that has the blocks of a file, which differs for a file in a snapshot.
+pub(crate) async fn content_inode(
+    shards: &impl ShardReader,
+    file: InodeId,
+) -> Result<InodeId, ClientError> {
+    if !file.is_frozen() {
+        return Ok(file);
+    }
+    let shard = file.shard();
+    let reply = shards.query(shard, ShardQuery::Owners { file }).await?;
+    let owners: FileOwners = reply.try_into().map_err(|_| unexpected_reply(shard))?;
+    Ok(owners.content)
+}
+
 /// A list of inodes that each shard keeps.
 #[derive(Clone, Copy)]
 pub(crate) enum InodeList {
@@ -49,6 +77,7 @@ pub(crate) enum InodeList {
     FilesOn(BlockServiceId),
     Directories,
     VersionDirectories { since: Option<u64> },
+    Catalogs,
 }
 
 /// A cursor in an [`InodeList`].
@@ -86,6 +115,7 @@ impl InodePages {
                 limit,
             },
             InodeList::Directories => ShardQuery::VisitDirectories { after, limit },
+            InodeList::Catalogs => ShardQuery::VisitCatalogs { after, limit },
             InodeList::VersionDirectories { since } => ShardQuery::VisitVersionDirectories {
                 after,
                 limit,

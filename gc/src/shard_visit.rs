@@ -9,6 +9,7 @@ use crate::directories::DirectoryCache;
 use crate::garbage::SilentServices;
 use crate::planning::{ExpiryFacts, InheritanceVersion, ShardMemory};
 use crate::shard_reader::read_usage;
+use crate::snapshots::{CatalogCache, release_snapshots};
 use crate::stats::PassStats;
 use crate::versions::ExpirySearch;
 use crate::{garbage, transients};
@@ -36,13 +37,14 @@ pub(crate) struct PassContext<'a, C> {
     pub cluster: &'a C,
     pub directories: DirectoryCache,
     pub down: SilentServices,
+    pub catalogs: CatalogCache,
     /// Whether any shard has changed since the last pass.
     pub cluster_changed: bool,
     pub inheritance: InheritanceVersion,
 }
 
-/// Visits one shard. The order matters: old versions leave transient files, and these leave
-/// garbage.
+/// Visits one shard. The order matters: snapshots and old versions leave transient files, and
+/// these leave garbage.
 pub(crate) async fn visit_shard<C: Cluster>(
     shared: &PassContext<'_, C>,
     shard: ShardId,
@@ -61,6 +63,16 @@ pub(crate) async fn visit_shard<C: Cluster>(
     memory.changed = Some(usage.changed);
     memory.unfinished = false;
     let cluster = shared.cluster;
+    let snapshots = &mut memory.snapshots;
+    release_snapshots(
+        cluster,
+        &shared.catalogs,
+        shard,
+        usage,
+        snapshots,
+        &mut stats,
+    )
+    .await;
     let result = async {
         if usage.directories > 0 {
             let search = ExpirySearch {
@@ -73,7 +85,7 @@ pub(crate) async fn visit_shard<C: Cluster>(
         } else {
             memory.expiries = Default::default();
         }
-        if wanted.transients || stats.versions > 0 {
+        if wanted.transients || stats.versions > 0 || stats.releases > 0 {
             transients::destroy_expired(cluster, shard, memory, &mut stats).await?;
         }
         if wanted.garbage || stats.files > 0 {

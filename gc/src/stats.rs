@@ -14,6 +14,10 @@ pub struct PassStats {
     pub versions: u64,
     /// Number of removed directories.
     pub directories: u64,
+    /// Number of requests that released a part of a snapshot.
+    pub releases: u64,
+    /// Number of unfinished snapshots that were removed after their deadline.
+    pub expired_snapshots: u64,
     /// Number of erased blocks.
     pub blocks: u64,
     /// Bytes of erased blocks.
@@ -31,7 +35,8 @@ pub struct PassStats {
 impl PassStats {
     /// Returns true if the pass collected anything.
     pub const fn is_productive(&self) -> bool {
-        self.files + self.drafts + self.versions + self.directories + self.blocks > 0
+        let snapshots = self.releases + self.expired_snapshots;
+        self.files + self.drafts + self.versions + self.directories + self.blocks + snapshots > 0
     }
 
     /// Counts a failure.
@@ -47,6 +52,8 @@ impl AddAssign for PassStats {
         self.drafts += other.drafts;
         self.versions += other.versions;
         self.directories += other.directories;
+        self.releases += other.releases;
+        self.expired_snapshots += other.expired_snapshots;
         self.blocks += other.blocks;
         self.bytes += other.bytes;
         self.blocks_left += other.blocks_left;

@@ -12,12 +12,12 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::forward::ExtentForward;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    AbandonedStep, AddExtent, AttachDirectory, CertifyExtent, CreateDirectory, CreateFile,
-    CreateTransient, DetachDirectory, DirectoryOutcome, GarbageBlock, LastContent, LockDentry,
-    LockPurpose, LockVersion, NewDentry, NewExtent, NewTransient, OldVersion, PlacedBlock, Publish,
-    PublishTarget, ReleaseAction, ReleaseDentry, Replace, RestoreDentry, ReviveDirectory,
-    SetPolicy, SettleAbandoned, SettleDirectory, ShardChange, ShardQuery, ShardReply, UndeleteFile,
-    UnlinkFile, Usage,
+    AbandonedStep, AddExtent, AttachDirectory, CaptureQuery, CaptureReply, CertifyExtent,
+    CreateDirectory, CreateFile, CreateTransient, DetachDirectory, DirectoryOutcome, GarbageBlock,
+    LastContent, LockDentry, LockPurpose, LockVersion, NewDentry, NewExtent, NewTransient,
+    OldVersion, PlacedBlock, Publish, PublishTarget, ReleaseAction, ReleaseDentry, Replace,
+    RestoreDentry, ReviveDirectory, SetPolicy, SettleAbandoned, SettleDirectory, ShardChange,
+    ShardQuery, ShardReply, UndeleteFile, UnlinkFile, Usage,
 };
 use eggs_proto::{
     BlockServiceId, BlockServiceInfo, Checksum, ClusterMap, Cookie, Extent, ExtentBlock,
@@ -227,6 +227,14 @@ impl TestCluster {
             asked,
         )
         .unwrap()
+    }
+
+    /// Reads for a snapshot. Nothing changes meanwhile, so the state needs no pin.
+    pub fn capture(&self, shard: ShardId, query: &CaptureQuery) -> Result<CaptureReply, Refusal> {
+        let store = &self.stores.borrow()[usize::from(shard.0)];
+        let (pinned, current) = (store, store);
+        eggs_shard::answer_capture(shard, eggs_shard::CaptureStates { pinned, current }, query)
+            .unwrap()
     }
 
     fn be_interrupted(&self) {

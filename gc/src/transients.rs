@@ -51,10 +51,11 @@ pub(crate) async fn destroy_expired(
         for result in results {
             match result {
                 Ok(()) => stats.files += 1,
-                // The file was published or saved as a draft, or its deadline was extended.
-                Err(ClientError::Refused(
-                    Refusal::Changed | Refusal::NotTransient | Refusal::NeedsCoordinator,
-                )) => {}
+                // Its deadline was extended, or a snapshot that is being recorded may need it. The
+                // end of that recording need not change this shard.
+                Err(ClientError::Refused(Refusal::Changed)) => memory.unfinished = true,
+                // The file was published or saved as a draft.
+                Err(ClientError::Refused(Refusal::NotTransient | Refusal::NeedsCoordinator)) => {}
                 Err(error) => {
                     memory.unfinished = true;
                     stats.record_failure(error);

@@ -3,7 +3,8 @@
  * Where files are. The mount of an identity tells the shard of a file, which checks the rights.
  *
  * A shard knows the directory of a file, unless the file is transient, has moved to another shard,
- * or has several names. The mount remembers the most recently used of these files.
+ * or has several names, as in several snapshots. The mount remembers the most recently used of
+ * these files.
  */
 #include <linux/slab.h>
 
@@ -68,7 +69,8 @@ void eggs_note_name(struct eggs_cluster *cluster, u64 file, const struct eggs_na
 void eggs_note_dentry(struct eggs_cluster *cluster, const struct eggs_dentry *dentry,
 		      const struct eggs_name *name)
 {
-	if (!dentry->has_attributes || dentry->attributes.links != 1)
+	if (!dentry->has_attributes || dentry->attributes.links != 1 ||
+	    eggs_is_frozen(dentry->inode))
 		eggs_note_name(cluster, dentry->inode, name);
 }
 

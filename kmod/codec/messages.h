@@ -33,9 +33,27 @@
 
 enum eggs_inode_kind { EGGS_DIRECTORY = 1, EGGS_FILE = 2, EGGS_SYMLINK = 3 };
 
+/* The directory .snapshots has no bits of a kind, only the one that marks read-only inodes. */
+static inline bool eggs_is_catalog(u64 inode)
+{
+	return inode >> 50 == 1;
+}
+
 static inline unsigned int eggs_inode_kind(u64 inode)
 {
-	return inode >> 51;
+	return eggs_is_catalog(inode) ? EGGS_DIRECTORY : inode >> 51;
+}
+
+/* Whether it is a directory .snapshots, or below one. */
+static inline bool eggs_is_read_only(u64 inode)
+{
+	return inode >> 50 & 1;
+}
+
+/* Whether it belongs to a snapshot. Then it never changes. */
+static inline bool eggs_is_frozen(u64 inode)
+{
+	return eggs_is_read_only(inode) && !eggs_is_catalog(inode);
 }
 
 static inline u8 eggs_inode_shard(u64 inode)

@@ -67,3 +67,31 @@ changes() {
 	guest "grep -q changed t/small && test -e t/later && ! test -e t/many/name-7"
 }
 check "changes of others are seen" changes
+
+same_snapshot() { # NAME OR DIGEST
+	guest "echo 3 >/proc/sys/vm/drop_caches; ${describe/cd t/cd t/.snapshots/$1}" >"$WORK/found"
+	diff "$WORK/recorded" "$WORK/found"
+}
+take_snapshot() {
+	(cd "$mount" && bash -c "$describe") >"$WORK/recorded"
+	cli snapshot create /t monday | grep -oE '[0-9a-f]{64}' | head -n 1 >"$WORK/digest"
+	echo more >>"$mount/t/random.20000" && rm "$mount/t/random.1000000" && test -s "$WORK/digest"
+}
+check "take a snapshot, and change the tree" take_snapshot
+check "the snapshot has the old tree" same_snapshot monday
+check "its digest leads there, too" same_snapshot "$(cat "$WORK/digest")"
+check "listings hide .snapshots" guest '! ls -a t | grep snapshots && ls t/.snapshots | grep -x monday'
+# shellcheck disable=SC2016 # for the guest's shell
+check "a snapshot refuses each change at once" guest 'cd t/.snapshots/monday && ! test -w small &&
+	for change in ": >>small" ": >new" "mkdir new" "mkdir ../new" "rm small" "rmdir empty" "chmod 0 small" "touch -h link" "truncate -s0 small" \
+		"mv small ../../new" "ln ../../small new" "setfattr -n user.a small" "rmdir ../../.snapshots" "mv ../../.snapshots ../../new"; do
+		bash -c "$change" 2>&1 | grep "Read-only file system" || { echo "not refused: $change"; exit 1; }
+	done && ln small ../../new 2>&1 | grep cross-device'
+# The pause is longer than the time for which the module believes other names and attributes.
+# shellcheck disable=SC2016 # for the guest's shell
+check "a second read of a snapshot asks no server" guest 'cd t/.snapshots/monday &&
+	calls() { grep -ow "calls[ =:]*[0-9]*" /proc/self/mountstats; }
+	reads() { cat small random.5000001 deep/er/still/copy >/dev/null && ! test -e missing; }
+	reads && for attempt in 1 2 3; do sleep 1.1; before=$(calls) && reads && test "$before" = "$(calls)" && exit; done'
+check "a deleted snapshot is gone" eval 'cli snapshot delete /t monday &&
+	guest "timeout 30 sh -c \"while test -e t/.snapshots/monday; do sleep 0.1; done\""'

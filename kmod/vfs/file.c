@@ -108,7 +108,10 @@ static int begin(struct inode *inode, struct file *file)
 		if (err != -ENOENT)
 			return err;
 	}
-	version = ask_current_version(inode);
+	if (eggs_is_frozen(inode->i_ino))
+		version = eggsfs_get_version(inode->i_sb, inode->i_ino, eggsfs_known_stamp(inode));
+	else
+		version = ask_current_version(inode);
 	if (IS_ERR(version))
 		return PTR_ERR(version);
 	ihold(version);
@@ -213,7 +216,7 @@ static struct inode *follow(struct file *file, u64 pos)
 	iput(version);
 	if (READ_ONCE(eggsfs_inode_of(inode)->is_renumbered))
 		return number ? hold_version(file) : ERR_PTR(-ESTALE);
-	if ((moves || pos >= size) && !eggsfs_is_fresh(READ_ONCE(eggsfs_inode_of(inode)->asked)))
+	if ((moves || pos >= size) && !eggsfs_has_attributes(inode))
 		err = eggsfs_refresh(inode);
 	if (err && err != -ESTALE) /* a file that is gone does not grow */
 		return ERR_PTR(err);

@@ -11,6 +11,8 @@
 
 static const struct inode_operations file_inode_operations;
 static const struct inode_operations symlink_inode_operations;
+static const struct inode_operations read_only_dir_inode_operations;
+static const struct inode_operations read_only_file_inode_operations;
 
 static umode_t full_mode(const struct wire_attributes *a)
 {
@@ -28,15 +30,19 @@ static umode_t full_mode(const struct wire_attributes *a)
 
 static void set_up(struct inode *inode, const struct wire_attributes *a)
 {
+	bool is_read_only = eggs_is_read_only(a->inode);
+
 	inode->i_mode = full_mode(a);
 	inode->i_flags |= S_NOATIME | S_NOCMTIME; /* times are those of the servers */
 	switch (inode->i_mode & S_IFMT) {
 	case S_IFDIR:
-		inode->i_op = &eggsfs_dir_inode_operations;
+		inode->i_op = is_read_only ? &read_only_dir_inode_operations :
+					     &eggsfs_dir_inode_operations;
 		inode->i_fop = &eggsfs_dir_operations;
 		break;
 	case S_IFREG:
-		inode->i_op = &file_inode_operations;
+		inode->i_op = is_read_only ? &read_only_file_inode_operations :
+					     &file_inode_operations;
 		inode->i_fop = &eggsfs_file_operations;
 		break;
 	case S_IFLNK:
@@ -147,8 +153,16 @@ static int revalidate(struct inode *dir, struct dentry *dentry, const struct qst
 	return 1;
 }
 
+/* The names in a snapshot never change. But an identity learns from a lookup where a file is. */
+static bool is_lasting(const struct inode *dir, const struct inode *inode)
+{
+	if (!dir || !eggs_is_frozen(dir->i_ino))
+		return false;
+	return !inode || S_ISDIR(inode->i_mode) || !eggsfs_of(dir->i_sb)->cluster.is_restricted;
+}
+
 /* Whether a name may be used without asking. Before one is made, it has to be free for sure. */
-static bool is_known(const struct dentry *dentry, unsigned int flags)
+static bool is_known(const struct inode *dir, const struct dentry *dentry, unsigned int flags)
 {
 	struct inode *inode = d_inode_rcu(dentry);
 
@@ -159,7 +173,7 @@ static bool is_known(const struct dentry *dentry, unsigned int flags)
 		return false;
 	if (flags & LOOKUP_REVAL)
 		return false;
-	return eggsfs_is_fresh(READ_ONCE(dentry->d_time));
+	return is_lasting(dir, inode) || eggsfs_is_fresh(READ_ONCE(dentry->d_time));
 }
 
 #ifdef EGGS_HAVE_REVALIDATE_DIR
@@ -167,7 +181,7 @@ static int eggsfs_revalidate(struct inode *dir, const struct qstr *name, struct 
 			     unsigned int flags)
 {
 	eggsfs_want(dir);
-	if (is_known(dentry, flags))
+	if (is_known(dir, dentry, flags))
 		return 1;
 	return flags & LOOKUP_RCU ? -ECHILD : revalidate(dir, dentry, name);
 }
@@ -181,7 +195,7 @@ static int eggsfs_revalidate(struct dentry *dentry, unsigned int flags)
 
 	if (dir)
 		eggsfs_want(dir);
-	if (is_known(dentry, flags))
+	if (is_known(dir, dentry, flags))
 		return 1;
 	if (flags & LOOKUP_RCU)
 		return -ECHILD;
@@ -199,7 +213,7 @@ static int eggsfs_getattr(eggs_idmap *idmap, const struct path *path, struct kst
 {
 	struct inode *inode = d_inode(path->dentry);
 	struct eggsfs_inode *known = eggsfs_inode_of(inode);
-	bool is_due = !eggsfs_is_fresh(READ_ONCE(known->asked)) || (flags & AT_STATX_FORCE_SYNC);
+	bool is_due = !eggsfs_has_attributes(inode) || (flags & AT_STATX_FORCE_SYNC);
 	int err;
 
 	if (inode->i_nlink && is_due && !eggsfs_draft_stat(inode, NULL) &&
@@ -297,6 +311,27 @@ static const struct inode_operations file_inode_operations = {
 
 static const struct inode_operations symlink_inode_operations = {
 	.get_link = eggsfs_get_link,
+	.setattr = eggsfs_setattr,
+	.getattr = eggsfs_getattr,
+	.listxattr = eggsfs_listxattr,
+};
+
+/* The kernel asks this before it opens a file for writing, or changes a name in a directory. */
+static int refuse_writes(eggs_idmap *idmap, struct inode *inode, int mask)
+{
+	return mask & MAY_WRITE ? -EROFS : generic_permission(idmap, inode, mask);
+}
+
+static const struct inode_operations read_only_dir_inode_operations = {
+	.lookup = eggsfs_lookup,
+	.permission = refuse_writes,
+	.setattr = eggsfs_setattr,
+	.getattr = eggsfs_getattr,
+	.listxattr = eggsfs_listxattr,
+};
+
+static const struct inode_operations read_only_file_inode_operations = {
+	.permission = refuse_writes,
 	.setattr = eggsfs_setattr,
 	.getattr = eggsfs_getattr,
 	.listxattr = eggsfs_listxattr,

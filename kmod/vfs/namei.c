@@ -95,6 +95,8 @@ int eggsfs_rmdir(struct inode *dir, struct dentry *dentry)
 	struct eggs_change *change;
 	int err;
 
+	if (eggs_is_read_only(d_inode(dentry)->i_ino))
+		return -EROFS;
 	if (atomic_read(&eggsfs_inode_of(d_inode(dentry))->drafts))
 		return -ENOTEMPTY;
 	change = eggs_change_new(0);
@@ -180,6 +182,8 @@ int eggsfs_rename(eggs_idmap *idmap, struct inode *from_dir, struct dentry *from
 
 	if (flags & ~(RENAME_NOREPLACE | RENAME_EXCHANGE))
 		return -EINVAL;
+	if (eggs_is_read_only(moved->i_ino) || (replaced && eggs_is_read_only(replaced->i_ino)))
+		return -EROFS;
 	if (flags & RENAME_NOREPLACE)
 		replace = EGGS_REPLACE_NEVER;
 	if (is_exchange)

@@ -36,6 +36,8 @@ int eggsfs_setattr(eggs_idmap *idmap, struct dentry *dentry, struct iattr *attr)
 	struct wire_attributes attributes;
 	int err;
 
+	if (eggs_is_read_only(inode->i_ino))
+		return -EROFS;
 	err = setattr_prepare(idmap, dentry, attr);
 	if (!err && (attr->ia_valid & ATTR_SIZE)) {
 		err = eggsfs_resize(dentry, attr->ia_valid & ATTR_FILE ? attr->ia_file : NULL,

@@ -73,7 +73,7 @@ BOARDS = {
         ("timeseries", "Disks out of order", "short", 12, [("sum(eggs_blocks_fenced_disks{@})", "failed"), ("sum(eggs_blocks_left_out_disks{@})", "missing"), ("max(eggs_registry_slow_services_count{@})", "slow"), ("sum(eggs_blocks_io_errors{@})", "I/O errors")]),
         ("timeseries", "Blocks to be rebuilt", "short", 12, [("sum(eggs_gc_unrepaired_blocks{@})", "lost"), ("sum(eggs_blocks_damaged_blocks{@})", "damaged"), ("sum(eggs_gc_extents_beyond_repair{@})", "extents beyond repair")]),
         ("timeseries", "Work of the collector", "Bps", 12, [rate("eggs_gc_repaired_bytes_total", legend="rebuilt"), rate("eggs_gc_erased_bytes_total", legend="erased"), rate("eggs_gc_scrubbed_bytes_total", legend="verified")]),
-        ("timeseries", "Time since", "s", 12, [("time() - max(eggs_gc_last_pass_timestamp_seconds{@} > 0)", "the last pass of the collector"), ("time() - max(eggs_gc_last_scrub_timestamp_seconds{@} > 0)", "all blocks were verified")]),
+        ("timeseries", "Time since", "s", 12, [("time() - max(eggs_gc_last_pass_timestamp_seconds{@} > 0)", "the last pass of the collector"), ("time() - max(eggs_gc_last_scrub_timestamp_seconds{@} > 0)", "all blocks were verified"), ("max(eggs_registry_mirror_lag_seconds{@})", "the snapshot of the slowest mirror")]),
         *resources('program="eggsblocks"'),
     ],
     "clients": [

@@ -101,6 +101,28 @@ groups:
           command: eggscli gc status
           advice: Lift the pause or the limit. If there is none, add collectors.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsscruboverdue
+      - alert: EggsfsMirrorBehind
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="MIRROR_BEHIND"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A continuous mirror is further behind than it allows.
+          cause: Its process has stopped, its target is full or unreachable, or it is too slow for the changes.
+          effect: If this cluster were lost, the copy at the target would lack the recent changes.
+          command: eggscli mirror status
+          advice: Start the mirror again, or read its errors. `eggscli mirror forget DIR TARGET` retires one that you no longer need.
+          runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsmirrorbehind
+      - alert: EggsfsSnapshotOverdue
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="SNAPSHOT_OVERDUE"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A schedule has missed two snapshots.
+          cause: The collector is down, collection is paused, or the snapshots of the directory fail.
+          effect: No snapshot has the recent changes of that directory.
+          command: eggscli status
+          advice: It names the directory and the next command; see [Background work](background-work.md#snapshots).
+          runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfssnapshotoverdue
 
   - name: eggsfs-metadata
     rules:

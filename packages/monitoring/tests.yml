@@ -97,6 +97,22 @@ tests:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 40m
         exp_samples: [{labels: '{alertname="EggsfsNoLeader"}', value: 9}]
+  - name: EggsfsMirrorBehind
+    interval: 1m
+    input_series:
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="MIRROR_BEHIND"}', values: '0x4 1x19 0x9'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="EggsfsMirrorBehind"}', value: 15}]
+  - name: EggsfsSnapshotOverdue
+    interval: 1m
+    input_series:
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="SNAPSHOT_OVERDUE"}', values: '0x4 1x19 0x9'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="EggsfsSnapshotOverdue"}', value: 15}]
   - name: EggsfsBackupOld
     interval: 1m
     input_series:

@@ -278,6 +278,28 @@ def backup_old(cluster):
     cluster.cli('clock', 'fix', '--apply')
 
 
+@fires('MirrorBehind')
+def mirror_dies(cluster):
+    cluster.cli('mkdir', '/mirrored')
+    mirror = subprocess.Popen([cluster.eggscli, 'mirror', '/mirrored', '/copy', '--every=1h', '--max-lag=5s'], stdout=subprocess.DEVNULL)
+    wait_for('the first report', lambda: 'eggs_registry_mirror_lag_seconds 0.0\n' not in registry_metrics('shuckle0'))
+    mirror.kill()
+    mirror.wait()
+    yield
+    cluster.cli('mirror', 'forget', '/mirrored', '/copy')
+
+
+@fires('SnapshotOverdue')
+def schedule_is_paused(cluster):
+    cluster.cli('mkdir', '/scheduled')
+    cluster.cli('policy', 'set', '/scheduled', 'snapshots', '--every=1s', '--keep=1')
+    wait_for('the first report', lambda: 'state="schedule_current"} 1' in registry_metrics('shuckle0'))
+    cluster.cli('gc', 'pause', 'collect')
+    yield
+    cluster.cli('policy', 'clear', '/scheduled', 'snapshots')
+    cluster.cli('gc', 'resume', 'collect')
+
+
 @fires('ProcessRestarts')
 def process_restarts(cluster):
     for _ in range(4):

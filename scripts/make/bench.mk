@@ -33,6 +33,10 @@ bench-jobs: $(MEASURED) ## whole jobs on the mount, beside MooseFS if it is inst
 bench-repair: $(MEASURED) ## one of 16 disks, rebuilt by 1, 2 and 4 collectors
 	$(BENCH) repair
 
+bench-mirror: $(MEASURED) ## snapshot and mirror of 100,000 files, beside rclone sync; MIRROR="--files 3000" for less
+	@scripts/deps.sh rclone
+	$(BENCH) mirror $(MIRROR)
+
 bench-scale: $(MEASURED) ## registry, shards and collector with 10, 100 and 1,000 hosts; SCALE="--hosts 100" for less
 	$(BENCH) scale $(SCALE)
 

@@ -20,6 +20,7 @@ mod huge;
 mod idle;
 mod limits;
 mod metadata;
+mod mirror;
 mod mount;
 mod mounted;
 mod operations;
@@ -92,6 +93,8 @@ enum BenchCommand {
     Tenants(tenants::TenantsPlan),
     /// How long collectors take to rebuild one of 16 disks.
     Repair(repair::RepairPlan),
+    /// A snapshot and its mirror after 1 % of the files have changed, beside `rclone sync`.
+    Mirror(mirror::MirrorPlan),
     /// What the servers spend on 10, 100 and 1,000 hosts.
     Scale(scale::ScalePlan),
     /// One of the clients of `mount`.
@@ -149,6 +152,7 @@ fn main() -> Result<()> {
         }
         Some(BenchCommand::Failover(plan)) => failover::run(*plan, &runtime, &mut report)?,
         Some(BenchCommand::Repair(plan)) => repair::measure(plan, &runtime, &mut report)?,
+        Some(BenchCommand::Mirror(plan)) => mirror::measure(plan, &runtime, &mut report)?,
         Some(BenchCommand::Scale(plan)) => scale::measure(plan, &runtime, &mut report)?,
         Some(BenchCommand::Tenants(plan)) => {
             tenants::measure(plan, args.seconds, &runtime, &mut report)?

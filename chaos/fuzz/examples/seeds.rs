@@ -394,6 +394,7 @@ fn coordinator() -> Vec<Vec<u8>> {
         CdcOperation::MakeDirectory {
             entry: entry("d"),
             attributes: NEW,
+            shard: None,
         },
         CdcOperation::RemoveDirectory {
             entry: entry("d"),

@@ -454,7 +454,7 @@ fn collect_blocks(dir: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
             .with_context(|| format!("list {}", dir.display()))?
             .path();
         if path.is_dir() {
-            let others = ["gone", "known-disks"];
+            let others = ["gone", "known-disks", "forwards"];
             if path
                 .file_name()
                 .is_none_or(|name| others.iter().all(|other| name != *other))

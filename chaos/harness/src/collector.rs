@@ -12,6 +12,17 @@ pub struct ImpatientCollector(Child);
 impl ImpatientCollector {
     /// Starts `eggsgc` with this number. Dropping it kills the process.
     pub fn start(cluster: &TestCluster, id: u32) -> Result<Self> {
+        Self::start_with(cluster, id, &[])
+    }
+
+    /// Replaces the collector of the cluster by one that also collects and polls without delay.
+    pub fn replace_first(cluster: &TestCluster) -> Result<Self> {
+        cluster.eggsrun(&["kill", "gc0"])?.ok()?;
+        let eager = ["--interval-ms=300", "--report-interval-ms=300"];
+        Self::start_with(cluster, 0, &eager)
+    }
+
+    fn start_with(cluster: &TestCluster, id: u32, options: &[&str]) -> Result<Self> {
         let mut command = cluster.program("eggsgc");
         command
             .arg(format!("--id={id}"))
@@ -26,6 +37,7 @@ impl ImpatientCollector {
                 "--repair-interval-ms=500",
                 "--balance-every-s=3",
             ])
+            .args(options)
             .stdout(Stdio::null())
             .stderr(Stdio::null());
         Ok(Self(command.spawn().context("start eggsgc")?))

@@ -12,6 +12,7 @@ mod directory;
 mod file;
 mod mode;
 mod model;
+mod snapshot;
 mod totals;
 mod versioning;
 
@@ -19,3 +20,4 @@ pub use directory::{Directory, ModelVersion};
 pub use file::{File, Piece};
 pub use mode::Mode;
 pub use model::{Entry, Model, Target};
+pub use snapshot::{InodeCopy, ModelSnapshot};

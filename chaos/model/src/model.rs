@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use eggs_proto::shard::Replace;
+use eggs_proto::snapshot::SnapshotId;
 use eggs_proto::{
     ExtentProblem, InodeId, InvalidArgument, MODE_MASK, Name, Policy, PolicyKind, Refusal,
     XattrMode, XattrName,
 };
 
-use crate::{Directory, File, Mode, ModelVersion, Piece};
+use crate::{Directory, File, Mode, ModelSnapshot, ModelVersion, Piece};
 
 /// A name in a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +42,8 @@ pub struct Model {
     pub modes: BTreeMap<InodeId, Mode>,
     /// Policies set on directories.
     pub policies: BTreeMap<InodeId, BTreeMap<PolicyKind, Policy>>,
+    /// The snapshots of all directories.
+    pub snapshots: BTreeMap<SnapshotId, ModelSnapshot>,
 }
 
 impl Default for Model {
@@ -51,6 +54,7 @@ impl Default for Model {
             xattrs: BTreeMap::new(),
             modes: BTreeMap::new(),
             policies: BTreeMap::new(),
+            snapshots: BTreeMap::new(),
         }
     }
 }
@@ -385,6 +389,9 @@ impl Model {
         let inode = self.named(at)?;
         if !inode.is_directory() {
             return Err(Refusal::NotDirectory);
+        }
+        if self.catalog(inode).next().is_some() {
+            return Err(Refusal::HasSnapshots);
         }
         let removed = self.attached(inode)?;
         if !removed.entries.is_empty() || !removed.reserved.is_empty() {

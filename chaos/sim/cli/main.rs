@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use clap::Parser;
+use eggs_sim::Workload;
 
 /// Simulates clusters in which everything breaks that may break.
 #[derive(Debug, Parser)]
@@ -17,6 +18,9 @@ struct Args {
     /// Run only these items of the seed's plan, separated by commas.
     #[arg(long, value_delimiter = ',', requires = "seed")]
     only: Option<Vec<usize>>,
+    /// What the clients of the seed do. Without --seed, each odd seed has snapshots.
+    #[arg(long, value_enum, default_value_t = Workload::Files, requires = "seed")]
+    workload: Workload,
     /// Print what happened.
     #[arg(long, requires = "seed")]
     verbose: bool,
@@ -51,6 +55,7 @@ fn main() -> ExitCode {
             let config = eggs_sim::Config {
                 seed,
                 seconds: args.seconds,
+                workload: args.workload,
                 only: args
                     .only
                     .map(|only| only.into_iter().collect::<BTreeSet<_>>()),

@@ -39,7 +39,7 @@ pub fn run(args: &Args) -> ExitCode {
             scope.spawn(|| {
                 while !stop.load(Ordering::Relaxed) && Instant::now() < until {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if !simulate_one(&Config::new(seed, args.seconds), &totals) {
+                    if !simulate_one(&Config::of_series(seed, args.seconds), &totals) {
                         stop.store(true, Ordering::Relaxed);
                     }
                 }

@@ -12,8 +12,10 @@ use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::registry::{RegistryCall, RegistryReply, SetServiceState, TypedRequest as _};
 use eggs_proto::shard::{
-    PlacedBlock, QueryRoute, ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest,
+    CaptureQuery, CaptureReply, PlacedBlock, QueryRoute, ShardCall, ShardChange, ShardQuery,
+    ShardReply, ShardRequest,
 };
+use eggs_proto::snapshot::SnapshotId;
 use eggs_proto::{
     BlockServiceId, CallError, GroupId, MacTag, NodeId, Refusal, RequestId, ServiceState, ShardId,
 };
@@ -24,6 +26,8 @@ use crate::sim::Sim;
 
 /// How long one process is waited for.
 const ATTEMPT_US: u64 = 3_000_000;
+/// How often a client asks the process that has a pin.
+const PINNED_ATTEMPTS: usize = 4;
 /// Pauses between attempts: the first and the longest.
 const PAUSE_US_MIN: u64 = 5_000;
 const PAUSE_US_MAX: u64 = 100_000;
@@ -42,6 +46,12 @@ pub enum Failure {
     Block(BlockRefusal),
     /// Nobody answered in time.
     TooLate,
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
 }
 
 /// What an operation comes to.
@@ -213,8 +223,29 @@ impl Client {
             .await?
         {
             Response::Shard(answer) => Ok(answer),
-            Response::Cdc(_) | Response::Registry(_) | Response::Block(_) => Err(Failure::TooLate),
+            Response::Captured(_)
+            | Response::Cdc(_)
+            | Response::Registry(_)
+            | Response::Block(_) => Err(Failure::TooLate),
         }
+    }
+
+    /// Reads the state that a process has pinned for a snapshot.
+    pub async fn read_pinned(
+        &self,
+        node: NodeId,
+        snapshot: SnapshotId,
+        shard: ShardId,
+        query: CaptureQuery,
+    ) -> Outcome<CaptureReply> {
+        let request = Request::Capture(snapshot, shard, query);
+        for _ in 0..PINNED_ATTEMPTS {
+            let answer = self.sim.call(self.node, node, request.clone(), ATTEMPT_US);
+            if let Some(Response::Captured(answer)) = answer.await {
+                return decided(answer);
+            }
+        }
+        Err(Failure::TooLate)
     }
 
     /// Runs a transaction.
@@ -271,7 +302,9 @@ impl Client {
         let request = Request::Registry(request);
         match self.ask(GroupId::REGISTRY, &request, deadline_us).await? {
             Response::Registry(answer) => decided(answer),
-            Response::Shard(_) | Response::Cdc(_) | Response::Block(_) => Err(Failure::TooLate),
+            Response::Shard(_) | Response::Captured(_) | Response::Cdc(_) | Response::Block(_) => {
+                Err(Failure::TooLate)
+            }
         }
     }
 
@@ -288,9 +321,13 @@ impl Client {
         let request = Request::Block(request);
         match self.sim.call(self.node, node, request, ATTEMPT_US).await {
             Some(Response::Block(answer)) => answer.map_err(Failure::Block),
-            Some(Response::Shard(_) | Response::Cdc(_) | Response::Registry(_)) | None => {
-                Err(Failure::TooLate)
-            }
+            Some(
+                Response::Shard(_)
+                | Response::Captured(_)
+                | Response::Cdc(_)
+                | Response::Registry(_),
+            )
+            | None => Err(Failure::TooLate),
         }
     }
 
@@ -311,6 +348,7 @@ impl Client {
 fn error_of(response: &Response) -> Option<CallError> {
     match response {
         Response::Shard(answer) => answer.as_ref().err().cloned(),
+        Response::Captured(answer) => answer.as_ref().err().cloned(),
         Response::Cdc(answer) => answer.as_ref().err().cloned(),
         Response::Registry(answer) => answer.as_ref().err().cloned(),
         Response::Block(_) => None,

@@ -31,6 +31,7 @@ mod message;
 mod network;
 mod operations;
 pub mod oracle;
+mod pins;
 mod plan;
 mod preamble;
 mod process;
@@ -47,6 +48,6 @@ pub mod world;
 
 pub use coverage::Coverage;
 pub use expected::{EXPECTED, RACES, UNREACHABLE_CHANGES, UNREACHABLE_REFUSALS};
-pub use plan::{Config, Fault, Item, Operation, Plan, What};
+pub use plan::{Config, Fault, Item, Operation, Plan, What, Workload};
 pub use run::{Log, Report, record, run};
 pub use shrink::shrink;

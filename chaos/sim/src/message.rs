@@ -4,8 +4,9 @@ use eggs_proto::block::{BlockRequest, BlockResult};
 use eggs_proto::cdc::{CdcReply, CdcRequest};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::registry::{RegistryCall, RegistryReply};
-use eggs_proto::shard::{ShardCall, ShardReply};
-use eggs_proto::{CallResult, GroupId};
+use eggs_proto::shard::{CaptureQuery, CaptureReply, ShardCall, ShardReply};
+use eggs_proto::snapshot::SnapshotId;
+use eggs_proto::{CallResult, GroupId, ShardId};
 
 /// A request.
 #[derive(Clone, Debug)]
@@ -18,6 +19,8 @@ pub enum Request {
         /// Role of the client.
         origin: PeerRole,
     },
+    /// To the process that has pinned a shard for a snapshot.
+    Capture(SnapshotId, ShardId, CaptureQuery),
     /// To the coordinator.
     Cdc(CdcRequest),
     /// To the registry.
@@ -32,6 +35,8 @@ pub enum Request {
 pub enum Response {
     /// Of a shard.
     Shard(CallResult<ShardReply>),
+    /// Of a pinned state.
+    Captured(CallResult<CaptureReply>),
     /// Of the coordinator.
     Cdc(CallResult<CdcReply>),
     /// Of the registry.
@@ -44,13 +49,13 @@ pub enum Response {
 pub type Answer = Option<Response>;
 
 impl Request {
-    /// The receiving group. `None` for a block service.
+    /// The receiving group. `None` for a block service or a pinned state.
     pub const fn group(&self) -> Option<GroupId> {
         match self {
             Self::Shard { call, .. } => Some(GroupId::of_shard(call.shard)),
             Self::Cdc(_) => Some(GroupId::CDC),
             Self::Registry(_) => Some(GroupId::REGISTRY),
-            Self::Block(_) => None,
+            Self::Capture(..) | Self::Block(_) => None,
         }
     }
 
@@ -58,6 +63,7 @@ impl Request {
     pub fn refuse(&self, error: eggs_proto::CallError) -> Response {
         match self {
             Self::Shard { .. } => Response::Shard(Err(error)),
+            Self::Capture(..) => Response::Captured(Err(error)),
             Self::Cdc(_) => Response::Cdc(Err(error)),
             Self::Registry(_) => Response::Registry(Err(error)),
             Self::Block(_) => Response::Block(Err(eggs_proto::block::BlockRefusal::WrongService)),

@@ -16,21 +16,42 @@ pub struct Config {
     pub seed: u64,
     /// Simulated seconds of load.
     pub seconds: u64,
+    /// What the clients do.
+    pub workload: Workload,
     /// Runs only these items of the plan. `None` means all.
     pub only: Option<BTreeSet<usize>>,
     /// Whether to keep the last events as text.
     pub verbose: bool,
 }
 
+/// What the clients of a run do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Workload {
+    /// They change and read files and directories.
+    Files,
+    /// They also take, read and delete snapshots.
+    Snapshots,
+}
+
 impl Config {
-    /// The complete run of a seed.
+    /// The complete run of a seed, without snapshots.
     pub const fn new(seed: u64, seconds: u64) -> Self {
         Self {
             seed,
             seconds,
+            workload: Workload::Files,
             only: None,
             verbose: false,
         }
+    }
+
+    /// A run of a series, in which each odd seed has snapshots.
+    pub const fn of_series(seed: u64, seconds: u64) -> Self {
+        let mut config = Self::new(seed, seconds);
+        if seed % 2 == 1 {
+            config.workload = Workload::Snapshots;
+        }
+        config
     }
 
     /// The command that repeats the run.
@@ -39,6 +60,9 @@ impl Config {
         let mut line = format!(
             "repeat: cargo run --release -p eggs-sim -- --seed {seed:#x} --seconds {seconds}"
         );
+        if self.workload == Workload::Snapshots {
+            line.push_str(" --workload snapshots");
+        }
         if let Some(only) = &self.only {
             let only: Vec<String> = only.iter().map(usize::to_string).collect();
             line.push_str(&format!(" --only {}", only.join(",")));
@@ -89,6 +113,10 @@ pub enum Operation {
     Lock,
     /// Takes a lease of a directory, uses it and renews it.
     Lease,
+    /// Records and publishes a snapshot.
+    TakeSnapshot,
+    ReadSnapshot,
+    DeleteSnapshot,
 }
 
 /// Kinds of fault.
@@ -175,6 +203,12 @@ const OPERATIONS: [(Operation, u64); 25] = [
     (Operation::Lease, 3),
 ];
 
+const SNAPSHOT_OPERATIONS: [(Operation, u64); 3] = [
+    (Operation::TakeSnapshot, 6),
+    (Operation::ReadSnapshot, 6),
+    (Operation::DeleteSnapshot, 1),
+];
+
 const FAULTS: [(Fault, u64); 13] = [
     (Fault::Crash, 20),
     (Fault::CrashCoordinator, 10),
@@ -194,7 +228,7 @@ const FAULTS: [(Fault, u64); 13] = [
 impl Plan {
     /// The plan of a seed. Each seed has its own weights of operations and faults, because a
     /// uniform mix rarely reaches extremes.
-    pub fn new(seed: u64, seconds: u64) -> Self {
+    pub fn new(seed: u64, seconds: u64, workload: Workload) -> Self {
         let mut random = Random::new(seed ^ 0x9147_5a1d_33c0_ffee);
         let operations = prefer(&OPERATIONS.map(|(_, weight)| weight), &mut random);
         let faults = prefer(&FAULTS.map(|(_, weight)| weight), &mut random);
@@ -230,6 +264,9 @@ impl Plan {
             items.push(Item { at_ms, what, dice });
             at_ms += random.below(2 * fault_ms);
         }
+        if workload == Workload::Snapshots {
+            plan_snapshots(&mut items, end_ms, &mut random);
+        }
         items.sort_by_key(|item| item.at_ms);
         Self {
             items,
@@ -237,6 +274,20 @@ impl Plan {
             keep_ms,
             versions_count,
         }
+    }
+}
+
+/// Adds the operations on snapshots. Rare ones outlive old versions, and frequent ones meet.
+fn plan_snapshots(items: &mut Vec<Item>, end_ms: u64, random: &mut Random) {
+    let weights = SNAPSHOT_OPERATIONS.map(|(_, weight)| weight);
+    let operation_ms = random.pick(&[500, 1_500, 4_000]).unwrap_or(1_500);
+    let mut at_ms = 3_000;
+    while at_ms < end_ms {
+        let (operation, _) = SNAPSHOT_OPERATIONS[random.weighted(&weights)];
+        let what = What::Operate(operation);
+        let dice = random.word();
+        items.push(Item { at_ms, what, dice });
+        at_ms += random.below(2 * operation_ms);
     }
 }
 

@@ -113,6 +113,7 @@ impl World {
         let operation = CdcOperation::MakeDirectory {
             entry: EntryName { dir, name },
             attributes: ATTRIBUTES,
+            shard: None,
         };
         self.transaction_command(CdcCommand::Begin { id, operation });
         let Some(transaction) = self.oracle.begun.get(&id).copied() else {

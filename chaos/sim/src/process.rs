@@ -5,11 +5,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use eggs_cdc::DrivenTransactions;
-use eggs_machine::SteadyClock;
+use eggs_machine::{MemoryStore, SteadyClock};
 use eggs_proto::clock::{HostClocks, KeptDate};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::registry::Heartbeat;
 use eggs_proto::shard::ShardCall;
+use eggs_proto::snapshot::SnapshotId;
 use eggs_proto::{
     BlockServiceId, ClusterMap, GroupId, NodeId, RequestId, ServiceKey, ShardId, Time,
 };
@@ -53,6 +54,8 @@ pub struct Memory {
     pub leads: BTreeMap<GroupId, Option<u64>>,
     /// Leases, recalls and waiting requests of shards.
     pub(crate) leaders: BTreeMap<ShardId, LeaderMemory>,
+    /// The states of shards from which clients record snapshots.
+    pub pins: BTreeMap<(SnapshotId, ShardId), MemoryStore>,
     /// The date of the cluster.
     pub date: KeptDate,
     /// The steady time of the groups that it leads.

@@ -12,7 +12,7 @@ use crate::collector::collect_for_ever;
 use crate::coverage::Coverage;
 use crate::driver::drive;
 use crate::group::Group;
-use crate::operations::operate;
+use crate::operations::{delete_all_snapshots, operate};
 use crate::plan::{Config, Operation, Plan, What};
 use crate::random::Random;
 use crate::repairer::repair_for_ever;
@@ -99,7 +99,7 @@ pub struct Log {
 }
 
 fn begin(config: &Config, keep_logs: bool) -> Run {
-    let plan = Plan::new(config.seed, config.seconds);
+    let plan = Plan::new(config.seed, config.seconds, config.workload);
     let mut world = World::new(config.seed, config.verbose);
     world.oracle.keep_ms_min = plan.keep_ms;
     world.oracle.versions_may_count = plan.versions_count;
@@ -162,6 +162,13 @@ impl Run {
         // All leftovers expire now, and the collector must remove them.
         let expired = self.sim.with(|world| world.elapsed_ms()) / 1000 + LIFE_S;
         self.until(expired);
+        // Snapshots have outlived all old versions. Their space must come back, too.
+        self.sim.with(World::check_snapshots);
+        let client = self.clients[0].clone();
+        (self.tasks).spawn(
+            client.node,
+            async move { delete_all_snapshots(&client).await },
+        );
         self.wait_for(World::is_collected, COLLECT_S);
         let ends = |world: &mut World| rests(world) && world.is_collected();
         self.wait_for(ends, REST_S);
@@ -283,6 +290,9 @@ impl Run {
                     | Operation::Draft
                     | Operation::Lock
                     | Operation::Lease
+                    | Operation::TakeSnapshot
+                    | Operation::ReadSnapshot
+                    | Operation::DeleteSnapshot
                     | Operation::Cheat => self.clients[who].clone(),
                 };
                 self.sim.with(|world| world.open_operations += 1);

@@ -42,6 +42,10 @@ impl World {
                 at_us: self.now_us,
                 deadline_us,
             }),
+            Request::Capture(snapshot, shard, query) => {
+                let answer = self.read_pinned(to, snapshot, shard, &query);
+                self.respond(to, caller, Response::Captured(answer));
+            }
             Request::Cdc(request) => self.serve_cdc(caller, to, request),
             Request::Registry(request) => self.serve_registry(caller, to, request),
             Request::Block(request) => self.serve_block(caller, to, request),

@@ -13,7 +13,7 @@ use crate::run::run;
 pub fn shrink(config: &Config, go_on: &mut dyn FnMut() -> bool) -> Option<(Config, String)> {
     let report = run(config);
     let mut wrong = report.wrong?;
-    let plan = Plan::new(config.seed, config.seconds);
+    let plan = Plan::new(config.seed, config.seconds, config.workload);
     let mut kept: Vec<usize> = plan
         .items
         .iter()

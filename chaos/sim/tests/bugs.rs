@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
 use eggs_machine::bugs::{Bug, plant, set_impurity};
-use eggs_sim::{Config, determinism, record, run, shrink};
+use eggs_sim::{Config, Workload, determinism, record, run, shrink};
 
 /// Most seeds tried for each bug. Any change of requests changes which seed meets a rare one.
 const SEEDS: u64 = 40;
@@ -35,14 +35,27 @@ fn impurity_of(bug: Bug) -> fn() -> u64 {
     }
 }
 
+fn workload_of(bug: Bug) -> Workload {
+    match bug {
+        Bug::HeldFileExpires | Bug::HoldStaysWithFile | Bug::SharedEntryReleased => {
+            Workload::Snapshots
+        }
+        _ => Workload::Files,
+    }
+}
+
 /// What the simulation says about a bug, and after how many seeds.
 fn hunt(bug: Bug, seconds: u64) -> Option<(u64, String)> {
     set_impurity(impurity_of(bug));
     plant(Some(bug));
     let caught = (1..=SEEDS).find_map(|seed| {
+        let config = Config {
+            workload: workload_of(bug),
+            ..Config::new(seed, seconds)
+        };
         // A debug assertion may meet the bug before the checks of the simulation do. Such a seed
         // says nothing about them.
-        let report = std::panic::catch_unwind(|| run(&Config::new(seed, seconds))).ok()?;
+        let report = std::panic::catch_unwind(|| run(&config)).ok()?;
         report.wrong.map(|what| (seed, what))
     });
     plant(None);
@@ -125,6 +138,9 @@ bugs! {
     missing_blocks_not_repaired: MissingBlocksNotRepaired, 120;
     silence_in_old_map: SilenceInOldMap, 120;
     old_transactions_dropped: OldTransactionsDropped, 120;
+    held_file_expires: HeldFileExpires, 120;
+    hold_stays_with_file: HoldStaysWithFile, 120;
+    shared_entry_released: SharedEntryReleased, 120;
     hidden_counter_is_seen: HiddenCounter, 60;
     clock_read_is_seen: ClockRead, 60;
     hash_order_is_seen: HashOrder, 60;

@@ -158,7 +158,7 @@ fn advice_for(error: &ClientError) -> &'static str {
             Refusal::Locked => "; try again in a moment",
             Refusal::BadPolicy(_) => "; see `eggscli policy set --help`",
             Refusal::CrossDirectory => {
-                "; files with hard links cannot be exchanged across directories: use separate moves"
+                "; copy a file of a snapshot, and move files with hard links one by one"
             }
             Refusal::NoVersion => "; see `eggscli history`",
             Refusal::Forbidden => "; this needs the cluster secret",
@@ -183,6 +183,14 @@ fn advice_for(error: &ClientError) -> &'static str {
             | Refusal::TooManyLinks
             | Refusal::NoAttribute
             | Refusal::AttributesFull => "",
+            // The refusal names the remedy.
+            Refusal::ReadOnly
+            | Refusal::NoSnapshot
+            | Refusal::SnapshotBusy
+            | Refusal::SnapshotName
+            | Refusal::TooManySnapshots
+            | Refusal::HasSnapshots
+            | Refusal::CatalogHidden => "",
         },
         ClientError::Unreachable { what, .. } | ClientError::Deadline { what } => {
             if what.contains("registry") {
@@ -200,6 +208,7 @@ fn advice_for(error: &ClientError) -> &'static str {
         // The library names the remedy.
         ClientError::TooFewBlocks { .. }
         | ClientError::Damaged { .. }
+        | ClientError::SnapshotDamaged { .. }
         | ClientError::Protocol { .. } => "",
         ClientError::TooManyLinks => "; the path contains a symlink loop",
         ClientError::Name(_) | ClientError::Closed(_) => "",

@@ -50,6 +50,7 @@ pub struct CommandLine {
 enum CliVerb {
     #[command(flatten)]
     Files(FileVerb),
+    Digest(files::digest::LocalDigestArgs),
     #[command(flatten)]
     Operate(OperatorVerb),
     /// Authenticate and open connections for the kernel client. `mount.eggsfs` runs this.
@@ -62,7 +63,7 @@ impl CliVerb {
         match self {
             Self::Files(verb) => verb.secret_use(),
             Self::Operate(verb) => verb.secret_use(),
-            Self::Kernel(_) => SecretUse::Unused,
+            Self::Digest(_) | Self::Kernel(_) => SecretUse::Unused,
         }
     }
 }
@@ -100,6 +101,7 @@ async fn run_verb(command: CommandLine) -> Result<ExitStatus, VerbFailure> {
             let work = async { verb.run(&session.connect().await?).await };
             run_traced(&session, Box::pin(work)).await
         }
+        CliVerb::Digest(args) => files::digest::run(session.options.format(), args).await,
         CliVerb::Operate(verb) => run_traced(&session, Box::pin(verb.run(&session))).await,
         // Not traced: it runs as long as its mount.
         CliVerb::Kernel(verb) => kernel::run(&session.options, &verb).await,

@@ -9,6 +9,9 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 /// Without a terminal, a change of Raft groups prints a line this often.
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How often [`show_while`] draws.
+const TICK_INTERVAL: Duration = Duration::from_millis(200);
+
 struct StepBar {
     bar: ProgressBar,
     /// When the last line was printed; `None` if this step prints no lines.
@@ -79,6 +82,21 @@ pub(crate) fn count_bar(what: &'static str, total: u64) -> ProgressBar {
 /// Shows how many names a search has seen.
 pub(crate) fn search_bar() -> ProgressBar {
     styled_bar(ProgressBar::no_length(), "{human_pos} names in {elapsed}")
+}
+
+/// Awaits work that counts its own progress, and shows what `describe` says about it meanwhile.
+pub(crate) async fn show_while<T>(
+    work: impl Future<Output = T>,
+    describe: impl Fn() -> String,
+) -> T {
+    let bar = styled_bar(ProgressBar::no_length(), "{msg} ({elapsed})");
+    let (mut work, mut ticks) = (std::pin::pin!(work), tokio::time::interval(TICK_INTERVAL));
+    loop {
+        tokio::select! {
+            done = &mut work => return done,
+            _ = ticks.tick() => bar.set_message(describe()),
+        }
+    }
 }
 
 /// Dropping the bar removes it from the terminal.

@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 use crate::cache::ReadCache;
 use crate::config::ClientConfig;
 use crate::error::ClientError;
+use crate::frozen_cache::FrozenCache;
 use crate::health::ServiceHealth;
 use crate::leases::DirectoryLeases;
 use crate::namespace::{BorrowedDirectories, PolicyCache, StatisticsCache};
@@ -54,6 +55,7 @@ pub(crate) struct Inner {
     pub(crate) buffers: BufferPool,
     pub(crate) runtime: Handle,
     pub(crate) leases: DirectoryLeases,
+    pub(crate) frozen: FrozenCache,
     pub(crate) borrowed: BorrowedDirectories,
     pub(crate) start: PathStart,
     /// Only of a restricted client.
@@ -95,6 +97,7 @@ impl Client {
             buffers: BufferPool::default(),
             runtime: Handle::current(),
             leases: DirectoryLeases::new(),
+            frozen: FrozenCache::default(),
             borrowed: BorrowedDirectories::default(),
             start,
             places: config.credentials.identity().map(|_| FilePlaces::default()),

@@ -61,6 +61,12 @@ pub enum ClientError {
         /// The approximate position of the damage, in bytes.
         offset: u64,
     },
+    /// A directory of a snapshot lacks entries.
+    #[error("directory {dir} of a snapshot is damaged; `eggscli fsck` tells more")]
+    SnapshotDamaged {
+        /// The frozen directory.
+        dir: InodeId,
+    },
     /// Too few block services are reachable to read or write the extent.
     #[error(
         "file {file} at byte {offset}: only {found} of the {needed} blocks needed are available; \
@@ -140,9 +146,10 @@ impl ClientError {
             Self::Unreachable { .. } | Self::Deadline { .. } => errno::ETIMEDOUT,
             Self::Unauthorized { .. } => errno::EACCES,
             Self::Protocol { .. } => errno::EPROTO,
-            Self::UnknownService(_) | Self::Damaged { .. } | Self::TooFewBlocks { .. } => {
-                errno::EIO
-            }
+            Self::UnknownService(_)
+            | Self::Damaged { .. }
+            | Self::SnapshotDamaged { .. }
+            | Self::TooFewBlocks { .. } => errno::EIO,
             Self::Name(BadName::TooLong) => errno::ENAMETOOLONG,
             Self::Name(BadName::Empty) => errno::ENOENT,
             Self::Name(BadName::Dots | BadName::Separator) => errno::EINVAL,
@@ -169,6 +176,7 @@ impl ClientError {
             | Self::Unauthorized { .. }
             | Self::Protocol { .. }
             | Self::Damaged { .. }
+            | Self::SnapshotDamaged { .. }
             | Self::Name(_)
             | Self::TooManyLinks
             | Self::Closed(_) => false,

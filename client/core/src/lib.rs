@@ -114,8 +114,10 @@ mod client;
 mod config;
 mod convert;
 pub mod credentials;
+mod cut;
 mod damage;
 mod error;
+mod frozen_cache;
 mod health;
 mod leases;
 mod namespace;
@@ -127,6 +129,7 @@ mod read_from;
 mod repair;
 mod reports;
 mod size;
+pub mod snapshot;
 mod tree;
 mod write;
 
@@ -137,6 +140,7 @@ pub use cache::{CacheError, CacheStatistics, ReadCache};
 pub use client::Client;
 pub use config::ClientConfig;
 pub use convert::{ClassDomains, ConversionBatch, ConversionWalk, OutdatedExtent, OutdatedFile};
+pub use cut::{ConsistentCut, CutPurpose, PinnedGroups};
 pub use damage::{
     BlockCondition, DamageCensus, DamageSearch, DamagedFile, ExtentCheck, FileName, NameKind,
     marks_for,

@@ -1,7 +1,8 @@
 //! Where files are. A restricted client tells the shard of a file, which may not know it (ADR 57).
 //!
 //! A shard knows the directory of a file unless the file has moved there from another shard, or has
-//! names in several directories. So the client remembers only the names of such files.
+//! names in several directories. So the client remembers only the names of such files, and of
+//! frozen files, which several snapshots may share.
 
 use std::collections::HashMap;
 
@@ -44,7 +45,8 @@ impl FilePlaces {
     }
 
     fn put_name(&self, dir: InodeId, name: &Name, dentry: &Dentry) {
-        let is_known_there = dentry.attributes.is_some_and(|known| known.links == 1);
+        let has_one_name = dentry.attributes.is_some_and(|known| known.links == 1);
+        let is_known_there = has_one_name && !dentry.inode.is_frozen();
         if !dentry.inode.is_directory() && !is_known_there {
             let name = name.clone();
             self.put(dentry.inode, FilePlace::Name(EntryName { dir, name }));

@@ -49,7 +49,7 @@ const fn cache_ttl(guaranteed: Duration) -> Duration {
 
 /// How long the kernel may use attributes.
 fn attributes_ttl(fs: &FileSystem, seen: &SeenAttributes) -> Duration {
-    if seen.is_volatile {
+    if seen.is_volatile && !seen.attributes.inode.is_frozen() {
         Duration::ZERO
     } else {
         cache_ttl(fs.cluster.attributes_ttl(&seen.attributes))

@@ -152,6 +152,15 @@ impl Cluster {
         }
     }
 
+    /// Refuses if an inode belongs to a snapshot, or is a directory `.snapshots`. The shard would
+    /// refuse too, but for a file only when it is closed.
+    pub(crate) fn check_changeable(&self, inode: InodeId) -> FsResult<()> {
+        if self.to_cluster(inode).is_read_only() {
+            return Err(Errno::ROFS);
+        }
+        Ok(())
+    }
+
     /// Refuses if a retention lock forbids changing the content of the files of a directory.
     pub(crate) async fn check_rewritable(&self, dir: InodeId) -> FsResult<()> {
         match self.client.is_retention_locked(self.to_cluster(dir)).await {

@@ -99,6 +99,7 @@ impl From<ClientError> for Errno {
             | ClientError::UnknownService(_)
             | ClientError::Protocol { .. }
             | ClientError::Damaged { .. }
+            | ClientError::SnapshotDamaged { .. }
             | ClientError::TooFewBlocks { .. } => {
                 tracing::warn!(%error, "a request failed");
                 mount_metrics::add_to(|all| &all.failures, 1);

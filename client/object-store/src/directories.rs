@@ -72,6 +72,10 @@ impl ObjectTree {
             false => key.directories().to_vec(),
         };
         if let Some(dir) = self.find_directory(&names).await.map_err(key_error(key))? {
+            // The shard would refuse only the finished object.
+            if dir.is_read_only() {
+                return Err(key_error(key)(Refusal::ReadOnly.into()));
+            }
             return Ok(dir);
         }
         let implicit = NewAttributes {
@@ -199,7 +203,7 @@ impl ObjectTree {
 
     /// Removes the directory that has the name of a key, and the directories in it. Returns false
     /// if the name is no directory. Fails with `InTheWay` if it holds a file, a stored key, a
-    /// version or more than 100,000 directories.
+    /// version, a snapshot or more than 100,000 directories.
     pub(crate) async fn make_room(
         &self,
         dir: InodeId,
@@ -211,6 +215,9 @@ impl ObjectTree {
         };
         if !top.is_directory() {
             return Ok(false);
+        }
+        if top.is_read_only() {
+            return Err(key_error(key)(Refusal::ReadOnly.into()));
         }
         let tree = self.subtree(key).await?;
         let versioning = tree.versioning.or(self.versioning);
@@ -271,7 +278,10 @@ impl ObjectTree {
                 Ok(()) => {}
                 Err(error) if error.is_not_found() => {}
                 Err(ClientError::Refused(
-                    Refusal::NotEmpty | Refusal::NotDirectory | Refusal::Changed,
+                    Refusal::NotEmpty
+                    | Refusal::HasSnapshots
+                    | Refusal::NotDirectory
+                    | Refusal::Changed,
                 )) => {
                     return Ok(false);
                 }

@@ -9,6 +9,7 @@ mod memory;
 mod reader;
 mod session;
 mod signals;
+mod snapshots;
 mod status;
 mod writer;
 

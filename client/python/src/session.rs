@@ -16,6 +16,7 @@ use crate::failure::raise;
 use crate::memory::{Memory, cut};
 use crate::reader::Reader;
 use crate::signals;
+use crate::snapshots::{self, SnapshotRow};
 use crate::status::{Status, status};
 use crate::writer::Writer;
 
@@ -113,6 +114,39 @@ impl Session {
     fn copy(&self, py: Python<'_>, source: Vec<u8>, target: Vec<u8>) -> PyResult<()> {
         self.on(py, &[&source, &target], |client| {
             client.copy(&source, &target)
+        })
+    }
+
+    /// The complete snapshots of a directory, the oldest one first.
+    fn list_snapshots(&self, py: Python<'_>, path: Vec<u8>) -> PyResult<Vec<SnapshotRow>> {
+        self.on(py, &[&path], |client| {
+            client.wait(async |client| snapshots::list_snapshots(client, &path).await)
+        })
+    }
+
+    /// Records a snapshot of a directory, and computes its digest.
+    fn create_snapshot(
+        &self,
+        py: Python<'_>,
+        path: Vec<u8>,
+        name: Vec<u8>,
+    ) -> PyResult<SnapshotRow> {
+        self.on(py, &[&path, &name], |client| {
+            client.wait(async |client| snapshots::create_snapshot(client, &path, &name).await)
+        })
+    }
+
+    /// The snapshot with a name or digest. Computes its digest unless that is known.
+    fn find_snapshot(&self, py: Python<'_>, path: Vec<u8>, name: Vec<u8>) -> PyResult<SnapshotRow> {
+        self.on(py, &[&path, &name], |client| {
+            client.wait(async |client| snapshots::find_snapshot(client, &path, &name).await)
+        })
+    }
+
+    /// Deletes the snapshot with a name or digest.
+    fn delete_snapshot(&self, py: Python<'_>, path: Vec<u8>, name: Vec<u8>) -> PyResult<()> {
+        self.on(py, &[&path, &name], |client| {
+            client.wait(async |client| snapshots::delete_snapshot(client, &path, &name).await)
         })
     }
 

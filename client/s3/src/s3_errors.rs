@@ -2,7 +2,7 @@
 
 use eggs_client::ClientError;
 use eggs_object_store::ObjectError;
-use eggs_proto::errno;
+use eggs_proto::{Refusal, errno};
 use hyper::StatusCode;
 use hyper::header::{HeaderName, HeaderValue};
 use s3s::{S3Error, S3ErrorCode};
@@ -66,6 +66,9 @@ fn failure_code(error: &ClientError) -> S3ErrorCode {
         tracing::warn!(%error, "EggsFS does not answer");
         return S3ErrorCode::SlowDown; // clients try again after a while
     }
+    if *error == ClientError::Refused(Refusal::ReadOnly) {
+        return S3ErrorCode::AccessDenied;
+    }
     match error.errno() {
         errno::ENOSPC => {
             tracing::warn!(%error, "EggsFS is full");
@@ -102,8 +105,6 @@ pub fn bucket_error(error: ObjectError) -> S3Error {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::Refusal;
-
     use super::*;
 
     #[test]

@@ -152,6 +152,12 @@ declare_bugs! {
     ClockRead,
     /// A decision depends on the order of a hash map.
     HashOrder,
+    /// A file expires with its last name or old version, although a snapshot holds it.
+    HeldFileExpires,
+    /// Frozen files keep pointing to a file whose content has been replaced.
+    HoldStaysWithFile,
+    /// Releasing a snapshot removes entries that a later one still has.
+    SharedEntryReleased,
 }
 
 /// Returns true if the bug is planted in this thread.

@@ -16,7 +16,7 @@ const GAP: u64 = 1 << 32;
 /// How many ids of a kind there are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IdSpace {
-    /// 43 bits, as for inodes.
+    /// 42 bits, as for inodes.
     Narrow,
     /// 56 bits or more, as for blocks.
     Wide,
@@ -25,7 +25,7 @@ pub enum IdSpace {
 impl IdSpace {
     const fn ids_per_ms(self) -> u64 {
         match self {
-            Self::Narrow => 8,
+            Self::Narrow => 4,
             Self::Wide => 8192,
         }
     }

@@ -1,4 +1,7 @@
-//! Inode ids: kind in bits 51–52, owning shard in the low byte, a counter between.
+//! Inode ids: kind in bits 51–52, owning shard in the low byte, a counter in bits 8–49.
+//!
+//! Bit 50 marks the read-only inodes of snapshots (ADR 93). With the kind 0, it marks the directory
+//! `.snapshots` of the directory with the same counter.
 //!
 //! **Invariant:** the shard that can answer for an inode is computed from the id alone.
 //!
@@ -12,7 +15,8 @@ use serde::{Deserialize, Serialize};
 use crate::ShardId;
 
 const KIND_SHIFT: u32 = 51;
-const COUNTER_MAX: u64 = (1 << (KIND_SHIFT - 8)) - 1;
+const READ_ONLY: u64 = 1 << 50;
+const COUNTER_MAX: u64 = (READ_ONLY >> 8) - 1;
 
 /// What an inode is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -49,7 +53,7 @@ impl InodeId {
     /// The root directory, on shard 0.
     pub const ROOT: Self = Self(InodeKind::Directory.bits() << KIND_SHIFT);
 
-    /// Builds an id. The counter wraps at 2^43, which no shard reaches.
+    /// Builds an id. The counter wraps at 2^42, which no shard reaches.
     pub const fn new(kind: InodeKind, shard: ShardId, counter: u64) -> Self {
         Self((kind.bits() << KIND_SHIFT) | ((counter & COUNTER_MAX) << 8) | shard.0 as u64)
     }
@@ -57,7 +61,7 @@ impl InodeId {
     /// The kind of the inode.
     pub const fn kind(self) -> InodeKind {
         match self.0 >> KIND_SHIFT {
-            1 => InodeKind::Directory,
+            0 | 1 => InodeKind::Directory,
             2 => InodeKind::File,
             _ => InodeKind::Symlink, // 3: other values are refused by `try_from`
         }
@@ -78,6 +82,37 @@ impl InodeId {
         self.0
     }
 
+    /// The number of a frozen inode with the same kind, counter and shard.
+    #[must_use]
+    pub const fn to_frozen(self) -> Self {
+        Self(self.0 | READ_ONLY)
+    }
+
+    /// Returns true if the inode belongs to a snapshot. It never changes, and its number is never
+    /// used again, so clients may cache it without a lease.
+    pub const fn is_frozen(self) -> bool {
+        self.is_read_only() && self.0 >> KIND_SHIFT != 0
+    }
+
+    /// Returns true if the inode is frozen, or is a directory `.snapshots`.
+    pub const fn is_read_only(self) -> bool {
+        self.0 & READ_ONLY != 0
+    }
+
+    /// The number of the directory `.snapshots` of this directory.
+    #[must_use]
+    pub const fn to_catalog(self) -> Self {
+        Self(self.0 & (READ_ONLY - 1) | READ_ONLY)
+    }
+
+    /// The directory whose snapshots this one lists, if this is a directory `.snapshots`.
+    pub const fn catalog_owner(self) -> Option<Self> {
+        match self.0 >> KIND_SHIFT {
+            0 => Some(Self(self.0 & !READ_ONLY | Self::ROOT.0)),
+            _ => None,
+        }
+    }
+
     /// Whether this is a directory.
     pub fn is_directory(self) -> bool {
         self.kind() == InodeKind::Directory
@@ -88,8 +123,8 @@ impl TryFrom<u64> for InodeId {
     type Error = NotAnInodeId;
 
     fn try_from(raw: u64) -> Result<Self, NotAnInodeId> {
-        match raw >> KIND_SHIFT {
-            1..=3 => Ok(Self(raw)),
+        match raw / READ_ONLY {
+            1..=7 => Ok(Self(raw)),
             _ => Err(NotAnInodeId(raw)),
         }
     }
@@ -125,16 +160,33 @@ mod tests {
 
     #[test]
     fn unknown_kinds_are_refused() {
-        for raw in [0, 1, 1 << 50, 1 << 53, 1 << 61, u64::MAX] {
+        for raw in [0, 1, 1 << 49, 1 << 53, 1 << 61, u64::MAX] {
             assert_eq!(InodeId::try_from(raw), Err(NotAnInodeId(raw)));
         }
     }
 
     #[test]
     fn doubles_hold_every_id() {
-        let largest = InodeId::new(InodeKind::Symlink, ShardId(u8::MAX), u64::MAX).get();
+        let largest = InodeId::new(InodeKind::Symlink, ShardId(u8::MAX), u64::MAX);
+        let largest = largest.to_frozen().get();
         assert_eq!(largest, (1 << 53) - 1);
         assert_eq!(largest as f64 as u64, largest);
+    }
+
+    #[test]
+    fn catalog_is_a_read_only_directory_that_may_change() {
+        let other = InodeId::new(InodeKind::Directory, ShardId(9), 77);
+        for dir in [InodeId::ROOT, other] {
+            let (catalog, frozen) = (dir.to_catalog(), dir.to_frozen());
+            assert_eq!(InodeId::try_from(catalog.get()), Ok(catalog));
+            assert_eq!(
+                (catalog.catalog_owner(), catalog.shard()),
+                (Some(dir), dir.shard())
+            );
+            assert!(catalog.is_directory() && catalog.is_read_only() && !catalog.is_frozen());
+            assert!(frozen.is_directory() && frozen.is_frozen() && !dir.is_read_only());
+            assert_eq!((frozen.catalog_owner(), dir.catalog_owner()), (None, None));
+        }
     }
 
     #[test]

@@ -26,7 +26,8 @@ kinds! {
     ShardQuery:
     Lookup Stat List ReadLink Extents Directory Versions VisitTransients VisitDirectories VisitFiles
     VisitGarbage FilesOnService Usage Walk GetXattr ListXattrs Fsck Tree
-    FsckTrees TestLock Owners ListSorted VisitVersionDirectories
+    FsckTrees TestLock Owners ListSorted VisitVersionDirectories Catalog VisitCatalogs VisitSnapshots
+    DescribeFrozen ListFrozen HeldSpace
 }
 
 kinds! {
@@ -37,7 +38,7 @@ kinds! {
 kinds! {
     MetaRequest:
     Replicas Transfer Change Standing Hold Pin Piece Unpin Restore Digest DigestOf Space
-    Recovery
+    Recovery Capture
 }
 
 kinds! {
@@ -74,5 +75,6 @@ kinds! {
     NotFound Exists NotDirectory IsDirectory NotEmpty WrongShard BadCookie NotTransient Expired BadExtent
     BadProof NotCertified NoSpace Locked NeedsCoordinator Loop Forbidden Invalid Unsupported BadPolicy
     Changed NoVersion NoAttribute AttributesFull MetadataFull CrossDirectory TooManyLinks QuotaExceeded
-    Denied ShortensRetention RetentionLocked CrossesRetention
+    Denied ShortensRetention RetentionLocked CrossesRetention ReadOnly NoSnapshot SnapshotBusy
+    SnapshotName TooManySnapshots HasSnapshots CatalogHidden
 }

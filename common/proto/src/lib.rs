@@ -45,6 +45,7 @@ mod refusal;
 pub mod retention;
 mod scheme;
 pub mod settings;
+pub mod snapshot;
 mod time;
 mod trace;
 pub mod upgrade;

@@ -145,6 +145,27 @@ pub enum Refusal {
     /// A rename or link would cross the border of a retention lock, or lead to less retention.
     #[error("the other directory has a shorter retention or other retention locks")]
     CrossesRetention,
+    /// The inode belongs to a snapshot, or is a directory `.snapshots`.
+    #[error("snapshots are read-only; `eggscli snapshot clone` makes a writable tree")]
+    ReadOnly,
+    /// The snapshot does not exist, or it has expired before it was complete.
+    #[error("no such snapshot; `eggscli snapshot list` shows those that exist")]
+    NoSnapshot,
+    /// Another client records a snapshot of the same directory.
+    #[error("another snapshot of this directory is being recorded; try again")]
+    SnapshotBusy,
+    /// The name could be mistaken for a digest.
+    #[error("a snapshot cannot be named like a digest; choose another name")]
+    SnapshotName,
+    /// The directory has `SNAPSHOTS_MAX` snapshots.
+    #[error("too many snapshots hold this directory or file; delete some")]
+    TooManySnapshots,
+    /// A directory with snapshots cannot be removed or replaced.
+    #[error("the directory has snapshots; delete them with `eggscli snapshot delete`")]
+    HasSnapshots,
+    /// The directory has an ordinary entry `.snapshots`, which would hide its snapshots.
+    #[error("the directory has an entry named .snapshots; rename that first")]
+    CatalogHidden,
 }
 
 /// What is wrong with an extent.
@@ -207,26 +228,28 @@ impl Refusal {
     /// The errno for system calls.
     pub const fn errno(&self) -> i32 {
         match self {
-            Self::NotFound | Self::NoVersion => errno::ENOENT,
-            Self::Exists => errno::EEXIST,
+            Self::NotFound | Self::NoVersion | Self::NoSnapshot => errno::ENOENT,
+            Self::Exists | Self::CatalogHidden => errno::EEXIST,
             Self::NotDirectory => errno::ENOTDIR,
             Self::IsDirectory => errno::EISDIR,
-            Self::NotEmpty => errno::ENOTEMPTY,
+            Self::NotEmpty | Self::HasSnapshots => errno::ENOTEMPTY,
             Self::WrongShard | Self::NeedsCoordinator => errno::EPROTO,
             Self::BadCookie | Self::Forbidden | Self::ShortensRetention | Self::RetentionLocked => {
                 errno::EPERM
             }
-            Self::NotTransient => errno::EROFS,
+            Self::NotTransient | Self::ReadOnly => errno::EROFS,
             Self::Expired | Self::Changed => errno::ESTALE,
             Self::BadExtent(_) | Self::BadProof { .. } | Self::NotCertified => errno::EIO,
             Self::NoSpace { .. } => errno::ENOSPC,
-            Self::Locked => errno::EBUSY,
-            Self::Loop | Self::Invalid(_) | Self::BadPolicy(_) => errno::EINVAL,
+            Self::Locked | Self::SnapshotBusy => errno::EBUSY,
+            Self::Loop | Self::SnapshotName | Self::Invalid(_) | Self::BadPolicy(_) => {
+                errno::EINVAL
+            }
             Self::Unsupported => errno::EOPNOTSUPP,
             Self::NoAttribute => errno::ENODATA,
             Self::AttributesFull | Self::MetadataFull => errno::ENOSPC,
             Self::CrossDirectory | Self::CrossesRetention => errno::EXDEV,
-            Self::TooManyLinks => errno::EMLINK,
+            Self::TooManyLinks | Self::TooManySnapshots => errno::EMLINK,
             Self::QuotaExceeded => errno::EDQUOT,
             Self::Denied(_) => errno::EACCES,
         }

@@ -104,7 +104,7 @@ fn read_config(certificate: &Path, key: &Path) -> io::Result<Arc<ServerConfig>> 
         .map_err(|error| io::Error::other(format!("read the private key {key_name}: {error}")))?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     ServerConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
+        .with_protocol_versions(&[&rustls::version::TLS13])
         .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key))
         .map(Arc::new)
         .map_err(|error| {

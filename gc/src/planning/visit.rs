@@ -5,7 +5,7 @@
 use eggs_proto::shard::{ChangeCounts, Usage};
 use eggs_proto::{BlockId, FileTime, Time};
 
-use super::ExpiryIndex;
+use super::{ExpiryIndex, SnapshotMemory};
 
 /// The collector logs the steady time of a shard with deadlines if it lags by more milliseconds.
 const UNLOGGED_MS_MAX: u64 = 300_000;
@@ -25,6 +25,8 @@ pub struct ShardMemory {
     pub unfinished: bool,
     /// Last garbage block that was tried.
     pub garbage_after: Option<BlockId>,
+    /// Its catalogs, and its parts of snapshots.
+    pub snapshots: SnapshotMemory,
 }
 
 /// The parts of a shard that a pass visits.
@@ -57,13 +59,15 @@ impl ShardMemory {
     /// much.
     pub fn should_log_time(&self, usage: &Usage) -> bool {
         let is_due = |due: Time| usage.logged < due && due <= usage.now;
+        let is_waiting = self.next_due().is_some() || !self.snapshots.schedules.is_empty();
         self.expiries.next_due().is_some_and(is_due)
-            || (self.next_due().is_some() && usage.now.ms_since(usage.logged) > UNLOGGED_MS_MAX)
+            || (is_waiting && usage.now.ms_since(usage.logged) > UNLOGGED_MS_MAX)
     }
 
     /// The next deadline on this shard.
     pub fn next_due(&self) -> Option<Time> {
-        super::versions::earliest(self.next_transient, self.expiries.next_due())
+        let of_files = super::versions::earliest(self.next_transient, self.expiries.next_due());
+        super::versions::earliest(of_files, self.snapshots.next_deadline)
     }
 }
 

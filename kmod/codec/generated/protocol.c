@@ -939,10 +939,18 @@ void wire_put_cdc_request(struct eggs_writer *w, const struct wire_cdc_request *
 	}
 }
 
+void wire_put_option_u8(struct eggs_writer *w, const struct wire_option_u8 *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		eggs_put_u8(w, v->value);
+}
+
 void wire_put_cdc_operation_make_directory(struct eggs_writer *w, const struct wire_cdc_operation_make_directory *v)
 {
 	wire_put_entry_name(w, &v->entry);
 	wire_put_new_attributes(w, &v->attributes);
+	wire_put_option_u8(w, &v->shard);
 }
 
 void wire_put_removal_condition(struct eggs_writer *w, const struct wire_removal_condition *v)
@@ -1755,6 +1763,20 @@ int wire_refusal_errno(u32 refusal)
 		return 1;
 	case wire_refusal_is_crosses_retention:
 		return 18;
+	case wire_refusal_is_read_only:
+		return 30;
+	case wire_refusal_is_no_snapshot:
+		return 2;
+	case wire_refusal_is_snapshot_busy:
+		return 16;
+	case wire_refusal_is_snapshot_name:
+		return 22;
+	case wire_refusal_is_too_many_snapshots:
+		return 31;
+	case wire_refusal_is_has_snapshots:
+		return 39;
+	case wire_refusal_is_catalog_hidden:
+		return 17;
 	default:
 		return EIO;
 	}

@@ -21,7 +21,7 @@
 #define EGGS_DRAFT_RENEW_MS 3000U
 #define EGGS_LOCK_RENEW_MS 10000U
 #define EGGS_LOCK_RANGES_MAX 256U
-#define EGGS_PROTOCOL_VERSION 5U
+#define EGGS_PROTOCOL_VERSION 6U
 
 struct wire_option_u64 {
 	bool is_some;
@@ -92,6 +92,8 @@ enum {
 	wire_registry_request_is_issue_metrics_token = 53,
 	wire_registry_request_is_revoke_metrics_token = 54,
 	wire_registry_request_is_list_metrics_tokens = 55,
+	wire_registry_request_is_report_snapshot_duty = 56,
+	wire_registry_request_is_list_snapshot_duties = 57,
 };
 
 struct wire_registry_request {
@@ -375,6 +377,12 @@ enum {
 	wire_shard_query_is_owners = 20,
 	wire_shard_query_is_list_sorted = 21,
 	wire_shard_query_is_visit_version_directories = 22,
+	wire_shard_query_is_catalog = 23,
+	wire_shard_query_is_visit_catalogs = 24,
+	wire_shard_query_is_visit_snapshots = 25,
+	wire_shard_query_is_describe_frozen = 26,
+	wire_shard_query_is_list_frozen = 27,
+	wire_shard_query_is_held_space = 28,
 };
 
 struct wire_shard_query {
@@ -949,6 +957,13 @@ enum {
 	wire_shard_change_is_discard_version = 63,
 	wire_shard_change_is_loan = 64,
 	wire_shard_change_is_allow_long_leases = 65,
+	wire_shard_change_is_begin_snapshot = 66,
+	wire_shard_change_is_update_snapshot = 67,
+	wire_shard_change_is_schedule_snapshots = 68,
+	wire_shard_change_is_freeze_inodes = 69,
+	wire_shard_change_is_record_entries = 70,
+	wire_shard_change_is_store_digests = 71,
+	wire_shard_change_is_release_snapshot = 72,
 };
 
 struct wire_shard_change {
@@ -1001,9 +1016,16 @@ struct wire_cdc_request {
 };
 void wire_put_cdc_request(struct eggs_writer *w, const struct wire_cdc_request *v);
 
+struct wire_option_u8 {
+	bool is_some;
+	u8 value;
+};
+void wire_put_option_u8(struct eggs_writer *w, const struct wire_option_u8 *v);
+
 struct wire_cdc_operation_make_directory {
 	struct wire_entry_name entry;
 	struct wire_new_attributes attributes;
+	struct wire_option_u8 shard;
 };
 void wire_put_cdc_operation_make_directory(struct eggs_writer *w, const struct wire_cdc_operation_make_directory *v);
 
@@ -1168,6 +1190,7 @@ enum {
 	wire_registry_reply_is_heard = 25,
 	wire_registry_reply_is_map_changes = 26,
 	wire_registry_reply_is_nodes = 27,
+	wire_registry_reply_is_duties = 28,
 };
 
 struct wire_registry_reply {
@@ -1493,6 +1516,13 @@ enum {
 	wire_shard_reply_is_owners = 32,
 	wire_shard_reply_is_sorted = 33,
 	wire_shard_reply_is_lent = 34,
+	wire_shard_reply_is_snapshot = 35,
+	wire_shard_reply_is_frozen = 36,
+	wire_shard_reply_is_catalog = 37,
+	wire_shard_reply_is_snapshots = 38,
+	wire_shard_reply_is_frozen_inodes = 39,
+	wire_shard_reply_is_frozen_entries = 40,
+	wire_shard_reply_is_held_space = 41,
 };
 
 struct wire_shard_reply {
@@ -1607,6 +1637,13 @@ enum {
 	wire_refusal_is_shortens_retention = 29,
 	wire_refusal_is_retention_locked = 30,
 	wire_refusal_is_crosses_retention = 31,
+	wire_refusal_is_read_only = 32,
+	wire_refusal_is_no_snapshot = 33,
+	wire_refusal_is_snapshot_busy = 34,
+	wire_refusal_is_snapshot_name = 35,
+	wire_refusal_is_too_many_snapshots = 36,
+	wire_refusal_is_has_snapshots = 37,
+	wire_refusal_is_catalog_hidden = 38,
 };
 int wire_refusal_errno(u32 refusal);
 

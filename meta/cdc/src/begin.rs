@@ -71,6 +71,9 @@ fn find_refusal(operation: &CdcOperation) -> Option<Refusal> {
             if !inode.is_directory() || *inode == InodeId::ROOT {
                 return Some(Refusal::Invalid(InvalidArgument::Kind));
             }
+            if inode.is_read_only() {
+                return Some(Refusal::ReadOnly);
+            }
             [entry, entry]
         }
         CdcOperation::Link {
@@ -81,11 +84,18 @@ fn find_refusal(operation: &CdcOperation) -> Option<Refusal> {
             if file.is_directory() {
                 return Some(Refusal::IsDirectory);
             }
+            // As between two mounts: programs such as `cp -l` and `git clone` then copy the file.
+            if (file.is_read_only() || source.dir.is_read_only()) && !target.dir.is_read_only() {
+                return Some(Refusal::CrossDirectory);
+            }
             [source, target]
         }
         CdcOperation::SetAside { file, place } => {
             if file.is_directory() {
                 return Some(Refusal::IsDirectory);
+            }
+            if file.is_read_only() {
+                return Some(Refusal::ReadOnly);
             }
             if file.shard() == place.dir.shard() {
                 return Some(Refusal::Invalid(InvalidArgument::Kind));
@@ -93,14 +103,17 @@ fn find_refusal(operation: &CdcOperation) -> Option<Refusal> {
             [place, place]
         }
     };
-    let directories = entries.iter().all(|entry| entry.dir.is_directory());
-    (!directories).then_some(Refusal::NotDirectory)
+    if !entries.iter().all(|entry| entry.dir.is_directory()) {
+        return Some(Refusal::NotDirectory);
+    }
+    let is_read_only = entries.iter().any(|entry| entry.dir.is_read_only());
+    is_read_only.then_some(Refusal::ReadOnly)
 }
 
 fn first_step(store: &mut dyn Store, operation: &CdcOperation) -> Result<TransactionStep, Fault> {
     Ok(match operation {
-        CdcOperation::MakeDirectory { entry, .. } => {
-            let dir = state::new_directory(store)?;
+        CdcOperation::MakeDirectory { entry, shard, .. } => {
+            let dir = state::new_directory(store, *shard)?;
             // This comes before the directory is visible. As soon as it is, clients may move other
             // directories into it.
             state::set_parent(store, dir, entry.dir);

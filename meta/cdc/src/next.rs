@@ -142,7 +142,10 @@ fn step_change(transaction: TransactionId, record: &Transaction) -> Option<(Shar
     };
     Some(match record.step {
         TransactionStep::Create { dir } => {
-            let CdcOperation::MakeDirectory { entry, attributes } = &record.operation else {
+            let CdcOperation::MakeDirectory {
+                entry, attributes, ..
+            } = &record.operation
+            else {
                 return None;
             };
             let change = ShardChange::CreateDirectory(CreateDirectory {

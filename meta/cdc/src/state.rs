@@ -102,10 +102,16 @@ pub(crate) fn end_removal(store: &mut dyn Store, dir: InodeId) -> Result<(), Fau
 }
 
 /// Returns the number of a new directory. New directories go to all shards in turn, beginning with
-/// another shard than that of root.
-pub(crate) fn new_directory(store: &mut dyn Store) -> Result<InodeId, Fault> {
+/// another shard than that of root, unless the client has chosen a shard.
+pub(crate) fn new_directory(
+    store: &mut dyn Store,
+    shard: Option<ShardId>,
+) -> Result<InodeId, Fault> {
     let number = increment_counter(store, keys::NAMED)?;
-    Ok(directory_id(number))
+    Ok(match shard {
+        Some(shard) => InodeId::new(InodeKind::Directory, shard, number),
+        None => directory_id(number),
+    })
 }
 
 /// Because 167 is odd, 256 successive numbers reach each shard once.

@@ -297,12 +297,13 @@ mod tests {
         let make = CdcOperation::MakeDirectory {
             entry: entry(),
             attributes,
+            shard: None,
         };
         check(
             make,
             TransactionStep::Create { dir },
             expect![
-                "01010203008184808080808004016e050607000004008184808080808004018080808080808004010000010000"
+                "01010203008184808080808004016e05060700000004008184808080808004018080808080808004010000010000"
             ],
         );
         let rename = CdcOperation::Rename {

@@ -9,6 +9,7 @@ use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{
     CommitContent, ContentChange, DraftFate, DraftTerms, PublishTarget, ShardChange as C,
+    SnapshotUpdate,
 };
 use eggs_proto::{CallError, CallResult, InodeId, Name, RequestId, server_change, transient_write};
 use eggs_rpc::Peer;
@@ -81,7 +82,14 @@ impl AuditedChange {
             C::RemoveXattr(change) => of_inode("removexattr", change.inode),
             C::SetPolicy(change) => of_inode("setpolicy", change.dir),
             C::ClearPolicy(change) => of_inode("clearpolicy", change.dir),
+            C::BeginSnapshot(snapshot) => named("snapshot", snapshot.tree, &[&snapshot.name]),
+            C::ScheduleSnapshots(change) => of_inode("schedule", change.tree),
+            C::UpdateSnapshot(change) => of_inode("deletesnapshot", change.snapshot.tree)
+                .filter(|_| change.update == SnapshotUpdate::Delete),
             transient_write!()
+            | C::FreezeInodes(_)
+            | C::RecordEntries(_)
+            | C::StoreDigests(_)
             | server_change!()
             | C::ReserveName(_)
             | C::SetLocks(_)

@@ -21,6 +21,7 @@ mod config;
 mod errors;
 mod fault;
 mod gauges;
+mod holds;
 mod incarnation;
 mod launch;
 mod metrics;

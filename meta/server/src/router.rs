@@ -2,14 +2,17 @@
 
 use std::future::Future;
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use eggs_authorize::AuditLog;
 use eggs_cluster::ClusterClient;
 use eggs_host::RecoveryAgent;
+use eggs_proto::credential::CertificateHolder;
 use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{
-    AdmissionVerdict, CallError, CallResult, ClientIdentity, MessageKind, Refusal, decode_request,
+    AdmissionVerdict, CallError, CallResult, ClientIdentity, MessageKind, ProcessRole, Refusal,
+    decode_request,
 };
 use eggs_raft::Node;
 use eggs_rpc::{Answer, Handler, Peer, Reply, Request};
@@ -35,10 +38,13 @@ pub(crate) trait MessageService: Send + Sync + 'static {
     /// The audit log of the process.
     fn audit_log(&self) -> &AuditLog;
 
-    /// Delays new transactions for `ms` milliseconds. Only the coordinator supports it.
-    fn pause_transactions(&self, _node: &Node, _ms: u32) -> CallResult<MetaReply> {
-        Err(CallError::NotHosted)
-    }
+    /// Handles the requests for a cut that concern this service, and passes all others to the node.
+    fn serve_meta(
+        &self,
+        node: &Node,
+        request: MetaRequest,
+        deadline: Instant,
+    ) -> impl Future<Output = CallResult<MetaReply>> + Send;
 }
 
 /// Sends each request to the service for its kind. It exists before the Raft node, so that a port
@@ -68,7 +74,9 @@ impl<S: MessageService> RequestRouter<S> {
             return self.service.serve_message(node, peer, request).await;
         }
         match request.kind {
-            kind if !peer.holder().may_send(kind, node.id().role()) => {
+            kind if !peer.holder().may_send(kind, node.id().role())
+                && !records_snapshot(peer, &request) =>
+            {
                 let error = CallError::Forbidden;
                 self.service.audit_log().log_denial(peer, "Meta", &error);
                 peer.log_violation(&error);
@@ -80,11 +88,13 @@ impl<S: MessageService> RequestRouter<S> {
             }
             MessageKind::Meta => {
                 let answer = match decode_request(&request.body) {
-                    Ok(MetaRequest::Hold { ms }) => self.service.pause_transactions(node, ms),
                     Ok(MetaRequest::Recovery(step)) => {
                         self.recovery.answer_step(Some(node), step).await
                     }
-                    Ok(asked) => node.handle_meta(asked, request.deadline.into_std()).await,
+                    Ok(asked) => {
+                        let deadline = request.deadline.into_std();
+                        Box::pin(self.service.serve_meta(node, asked, deadline)).await
+                    }
                     Err(error) => Err(error),
                 };
                 errors::log_bad_peer(peer, &answer);
@@ -119,6 +129,18 @@ impl<S: MessageService> Handler for RequestRouter<S> {
     fn runs_inline(&self) -> bool {
         true
     }
+}
+
+/// Returns true if the request is part of a snapshot, and the peer may make snapshots.
+fn records_snapshot(peer: &Peer, request: &Request) -> bool {
+    let may_record = match peer.holder() {
+        CertificateHolder::Operator | CertificateHolder::Client(_) => true,
+        holder @ CertificateHolder::Process(_) => holder.process_role() == Some(ProcessRole::Gc),
+        CertificateHolder::Identity(_) | CertificateHolder::Token(_) => false,
+    };
+    may_record
+        && request.kind == MessageKind::Meta
+        && decode_request(&request.body).is_ok_and(|asked: MetaRequest| asked.serves_snapshots())
 }
 
 fn error_reply(error: CallError) -> Reply {

@@ -40,6 +40,7 @@ const RECOUNT_ON: ShardFix = ShardFix::Recount {
 fn everything() -> Bench {
     let mut bench = Bench::new();
     bench.allow_dangling_directories();
+    snapshots(&mut bench);
     files(&mut bench);
     versions(&mut bench);
     directories(&mut bench);
@@ -48,6 +49,13 @@ fn everything() -> Bench {
     let counting = Ok(ShardReply::Progress(JobProgress { finished: false }));
     assert_eq!(bench.serve(fix), counting);
     bench
+}
+
+fn snapshots(bench: &mut Bench) {
+    bench.create_big_file("held");
+    bench.snapshot("first");
+    bench.purge("held");
+    bench.snapshot("second");
 }
 
 fn files(bench: &mut Bench) {

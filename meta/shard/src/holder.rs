@@ -9,7 +9,10 @@ use eggs_machine::{Fault, StoreRead};
 use eggs_proto::shard::{HeldInode, InodeHolder};
 use eggs_proto::{Cookie, InodeId, Name, Ownership, ShardId};
 
+use crate::queries::snapshots::frozen::read_image;
+use crate::records::snapshot::FrozenBody;
 use crate::records::{FileLifecycle, FileRecord, InodeRecord};
+use crate::result::split_refusal;
 use crate::state::StateReader;
 
 /// Finds out what holds an inode of this shard. The cookie is that of a client that writes the
@@ -22,6 +25,7 @@ pub fn inode_holder(
 ) -> Result<HeldInode, Fault> {
     let read = StateReader::new(shard, store);
     let record = match read.check_shard(inode) {
+        Ok(()) if inode.is_read_only() => return read_only_holder(read, inode),
         Ok(()) => read.inode(inode)?,
         Err(_) => None,
     };
@@ -54,6 +58,23 @@ pub fn file_name(
         .map_or(Ok(None), |owner| read.owning_name(owner, inode))
 }
 
+/// A frozen file with a single entry is held by the oldest frozen directory with that entry.
+fn read_only_holder(read: StateReader<'_>, inode: InodeId) -> Result<HeldInode, Fault> {
+    let image = split_refusal(read_image(read, inode))?.ok();
+    let dir = match read.find_frozen(inode)?.map(|record| record.body) {
+        Some(FrozenBody::File {
+            home: Some((series, first)),
+            ..
+        }) => read.copies_from(series, first, 1)?.pop().map(|it| it.1),
+        Some(FrozenBody::File { home: None, .. }) => None,
+        Some(FrozenBody::Directory { .. }) | None => image.as_ref().map(|_| inode),
+    };
+    Ok(HeldInode {
+        holder: dir.map_or(InodeHolder::Unknown, InodeHolder::Directory),
+        ownership: image.map(|image| Ownership::from(&image.attributes)),
+    })
+}
+
 fn holder_of(file: &FileRecord, cookie: Option<Cookie>) -> InodeHolder {
     match (&file.lifecycle, file.cache_owner) {
         (FileLifecycle::Transient(state), _) => match cookie {
@@ -64,9 +85,12 @@ fn holder_of(file: &FileRecord, cookie: Option<Cookie>) -> InodeHolder {
         (FileLifecycle::Published { owners: 1.., .. }, Some(owner)) => {
             InodeHolder::Directory(owner.dir)
         }
-        (FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. }, _) => {
-            InodeHolder::Unknown
-        }
+        (
+            FileLifecycle::Published { .. }
+            | FileLifecycle::CrossLinked { .. }
+            | FileLifecycle::Held { .. },
+            _,
+        ) => InodeHolder::Unknown,
     }
 }
 

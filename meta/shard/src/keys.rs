@@ -29,10 +29,13 @@
 //! | forwards | a fresh block number | [`ForwardRecord`](crate::state::ForwardRecord) |
 //! | names | directory, 0, name, and `/` for a directory | empty |
 //! | names | directory, 1, name, 0, created | empty |
+//! | snapshots | see `keys/snapshot.rs` | |
 //!
 //! **Invariant:** a key parses to the values that it was built from, and no two values share a key.
 //! Names contain no zero byte, so the zero after the name keeps the old versions of a name
 //! together.
+
+pub(crate) mod snapshot;
 
 use eggs_machine::{Fault, Table, TableSpec};
 use eggs_proto::shard::VersionKey;
@@ -82,6 +85,8 @@ pub const NAMES: Table = Table(35);
 pub const LOANS: Table = Table(36);
 /// The directories whose old versions have changed last.
 pub const JOURNAL: Table = Table(37);
+/// Snapshots of trees.
+pub const SNAPSHOTS: Table = Table(38);
 
 /// Written only by the tests of upgrades.
 #[cfg(feature = "next-level")]
@@ -112,6 +117,7 @@ pub const TABLES: &[TableSpec] = &[
     table_spec(NAMES, "names"),
     table_spec(LOANS, "loans"),
     table_spec(JOURNAL, "journal"),
+    table_spec(SNAPSHOTS, "snapshots"),
     #[cfg(feature = "next-level")]
     table_spec(NEXT_LEVEL, "next_level"),
 ];

@@ -11,7 +11,7 @@
 //! [`query()`] answers reads.
 //!
 //! **Invariant:** exactly one dentry or old version owns each published file or symlink.
-//! That dentry may be on another shard.
+//! That dentry may be on another shard. Without one, the file stays only while snapshots hold it.
 //!
 //! **Invariant:** a block is either in an extent of a file or in the garbage. It leaves the garbage
 //! once a block service has proved its erasure.
@@ -56,6 +56,7 @@ pub use machine::ShardMachine;
 pub use operation::growth;
 pub use placement::weight::{DiskWatch, DiskWeight, DiskWeights};
 pub use prepare::{PrepareContext, prepare_command};
+pub use queries::snapshots::capture::{CaptureStates, answer_capture, has_expired_since};
 pub use query::{QueryContext, answer_query, needs_time};
 pub use quota::quota_charge;
 pub use retention::lock_demand;

@@ -5,7 +5,7 @@ use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{ShardQuery as Q, ShardReply};
 use eggs_proto::{BlockServiceId, Refusal, ServiceKey, ShardId, Time};
 
-use crate::queries;
+use crate::queries::{self, snapshots};
 use crate::result::{OpReply, split_refusal};
 use crate::state::StateReader;
 
@@ -42,6 +42,9 @@ pub fn answer_query(
 }
 
 fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpReply {
+    if let Some(subject) = snapshots::read_only_subject(query) {
+        return snapshots::frozen::answer(read, subject, query);
+    }
     match query {
         Q::Lookup { dir, name } => queries::lookup::answer(read, *dir, name),
         Q::Stat { inode } => queries::stat::answer(read, *inode),
@@ -100,5 +103,18 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
         } => queries::test_lock::answer(read, *file, *client, *wanted, context.now),
         Q::Owners { file } => queries::owners::answer(read, *file),
         Q::Usage => queries::usage::answer(read, context.now),
+        Q::Catalog { tree } => {
+            read.directory(*tree)?;
+            Ok(ShardReply::Catalog(read.catalog(*tree)?))
+        }
+        Q::VisitCatalogs { after, limit } => snapshots::visit::list_catalogs(read, *after, *limit),
+        Q::VisitSnapshots { after } => snapshots::visit::list_snapshots(read, *after),
+        Q::DescribeFrozen { inodes } => snapshots::frozen::describe_inodes(read, inodes),
+        Q::ListFrozen {
+            dir,
+            from,
+            unless_in,
+        } => snapshots::listing::list_frozen(read, *dir, from, *unless_in),
+        Q::HeldSpace { after } => snapshots::visit::sum_held(read, *after),
     }
 }

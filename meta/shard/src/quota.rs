@@ -74,6 +74,7 @@ pub fn quota_charge(
         },
         transient_write!()
         | server_change!()
+        | eggs_proto::snapshot_change!()
         | C::ReserveName(_)
         | C::SetLocks(_)
         | C::RenewDraft(_)

@@ -34,6 +34,7 @@ pub(crate) fn is_empty(store: &dyn StoreRead) -> Result<bool, Fault> {
         keys::EXTENTS,
         keys::TRANSIENTS,
         keys::GARBAGE,
+        keys::SNAPSHOTS,
     ];
     for table in tables {
         if !KeyRange::all(table)

@@ -56,6 +56,7 @@ pub fn lock_demand(
         | C::DiscardVersion(_) => None,
         transient_write!()
         | server_change!()
+        | eggs_proto::snapshot_change!()
         | C::ReserveName(_)
         | C::SetLocks(_)
         | C::SetAttributes(_)
@@ -66,7 +67,7 @@ pub fn lock_demand(
     };
     let record = rewritten.map(|file| read.inode(file)).transpose()?;
     Ok(match record.flatten() {
-        Some(InodeRecord::File(file)) if file.lifecycle.is_published() && file.size() > 0 => {
+        Some(InodeRecord::File(file)) if file.lifecycle.is_owned() && file.size() > 0 => {
             let holders = file.directories().collect();
             Some(RetentionDemand::Rewrites { holders })
         }

@@ -8,8 +8,8 @@ use eggs_proto::recovery::RecoveryPlan;
 use eggs_proto::registry::{
     ClaimName, DescribeNode, IssueIdentity, NameSuccessor, RegisterNode, RegistryReply,
     RegistryRequest, RenewIdentity, ReplaceSchemes, ReportLatencies, ReportMetricsAddress,
-    ReportProgram, ReportReplicas, ReportSchemes, ReportSpace, RetireNode, RevokeIdentity,
-    SetQuota, SetServiceState,
+    ReportProgram, ReportReplicas, ReportSchemes, ReportSnapshotDuty, ReportSpace, RetireNode,
+    RevokeIdentity, SetQuota, SetServiceState,
 };
 use eggs_proto::settings::SettingChange;
 use eggs_proto::{FeatureLevel, NodeId};
@@ -78,6 +78,7 @@ define_changes! {
     RenewIdentity(RenewIdentity),
     RevokeIdentity(RevokeIdentity),
     ChangeCertificates(CertificateChange),
+    ReportSnapshotDuty(ReportSnapshotDuty),
 }
 
 /// A command. The position of a variant is its number in the log: append only.
@@ -140,7 +141,8 @@ impl RegistryCommand {
                 | RegistryChange::IssueIdentity(_)
                 | RegistryChange::RenewIdentity(_)
                 | RegistryChange::RevokeIdentity(_)
-                | RegistryChange::ChangeCertificates(_),
+                | RegistryChange::ChangeCertificates(_)
+                | RegistryChange::ReportSnapshotDuty(_),
             )
             | Self::Observe(_)
             | Self::NoteMembers(_)

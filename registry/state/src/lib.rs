@@ -67,7 +67,7 @@ pub use machine::{RegistryMachine, RegistryOutcome};
 pub use map_log::{map_changes, named_entries};
 pub use ops::{GrantChange, dashboard_grant, metrics_tokens};
 pub use ops::{NameContender, is_granted, read_reviews};
-pub use ops::{Observation, read_settings};
+pub use ops::{Observation, read_duties, read_settings};
 pub use ops::{known_certificate, lost_processes, read_certificates, read_revocations};
 pub use replicas::{HANDOVER_MS, ReplicaFacts, replica_report};
 pub use schemes::{ClassNeeds, SchemeNeeds};

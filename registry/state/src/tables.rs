@@ -98,6 +98,8 @@ declare_tables! {
     MAP_LOG = 63, "registry_map_log";
     /// The same for recent versions of the fill levels.
     FILL_LOG = 64, "registry_fill_log";
+    /// Checksum of a schedule or mirror → its last report.
+    DUTIES = 65, "registry_duties";
 }
 
 /// An id that is the key of a table.

@@ -65,6 +65,8 @@ pub struct ClusterView {
     pub last_backup: Option<Time>,
     /// Milliseconds since then. Without a backup, for how long the cluster has run.
     pub backup_age_ms: u64,
+    /// Schedules of snapshots, and continuous mirrors.
+    pub duties: Vec<eggs_proto::registry::DutyStatus>,
 }
 
 impl ClusterView {
@@ -96,6 +98,7 @@ impl ClusterView {
         view.last_backup = crate::read_settings(store)?.last_backup;
         let backup_age_ms = view.last_backup.map(|last| view.map.time.ms_since(last));
         view.backup_age_ms = backup_age_ms.unwrap_or(cluster.observed_ms);
+        view.duties = crate::read_duties(store)?;
         view.demands = schemes::read_demands(store)?;
         view.left_out = crate::lost_processes(store)?;
         let short = tables::list::<NodeId, SpaceRecord>(store, SPACE)?;

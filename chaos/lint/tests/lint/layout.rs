@@ -160,9 +160,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-object-store",
         ],
     ),
+    ("eggs-mirror", &["eggs-proto", "eggs-rpc", "eggs-client"]),
     (
         "eggs-cli",
         &[
+            "eggs-mirror",
             "eggs-obs",
             "eggs-admin",
             "eggs-proto",

@@ -11,7 +11,7 @@ use eggs_proto::{
     encode,
 };
 use eggs_shard::{
-    PrepareContext, QueryContext, ShardMachine, answer_query, invariants, prepare_command,
+    PrepareContext, QueryContext, ShardMachine, TABLES, answer_query, invariants, prepare_command,
     sign_reply,
 };
 
@@ -26,6 +26,8 @@ pub struct Cluster {
     pub log: Vec<Command>,
     /// Kinds of change that were accepted, and how often.
     pub accepted: BTreeMap<&'static str, usize>,
+    /// Whether each change is followed by a check of the whole state.
+    pub checks_invariants: bool,
 }
 
 pub fn key_of(service: BlockServiceId) -> Option<ServiceKey> {
@@ -71,6 +73,7 @@ impl Cluster {
             map: map(),
             log: Vec::new(),
             accepted: BTreeMap::new(),
+            checks_invariants: true,
         }
     }
 
@@ -106,7 +109,9 @@ impl Cluster {
         };
         let applied = apply_entry(&MACHINE, &self.store, &entry).unwrap();
         self.store.commit(&applied.changes);
-        assert_eq!(invariants::check(SHARD, &self.store).unwrap(), []);
+        if self.checks_invariants {
+            assert_eq!(invariants::check(SHARD, &self.store).unwrap(), []);
+        }
         let answer: Result<ShardReply, Refusal> = decode(&applied.replies[0]).unwrap();
         let mut reply = answer?;
         *self.accepted.entry(kind).or_default() += 1;
@@ -128,6 +133,13 @@ impl Cluster {
             Ok(ShardReply::Usage(usage)) => usage,
             other => panic!("{other:?}"),
         }
+    }
+
+    /// The number of rows in the table of snapshots.
+    pub fn snapshot_rows(&self) -> usize {
+        let spec = TABLES.iter().find(|spec| spec.name == "snapshots");
+        let table = spec.unwrap().table;
+        self.store.iter().filter(|(of, ..)| *of == table).count()
     }
 
     pub fn garbage(&self) -> Vec<GarbageBlock> {

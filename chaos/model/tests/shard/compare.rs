@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 
 use eggs_model::{File, Mode, Model, ModelVersion, Piece};
 use eggs_proto::shard::{
-    DirectoryCursor, NameScope, OldVersion, ShardQuery, ShardReply, SortedListing,
+    DirectoryCursor, FileStage, NameScope, OldVersion, ShardQuery, ShardReply, SortedListing,
 };
 use eggs_proto::{Attributes, Extent, ExtentBody, InodeId, Name, Refusal, XattrName};
 
 use crate::cluster::Cluster;
 use crate::run::NEW;
 
-/// `dropped` is the number of inodes with replaced content that is not kept.
-pub fn compare(cluster: &Cluster, model: &Model, dropped: usize) {
+/// `dropped` has the files that only the shard still knows. They expire, or snapshots hold them.
+pub fn compare(cluster: &Cluster, model: &Model, dropped: &[InodeId]) {
     for (id, directory) in &model.directories {
         assert_eq!(list(cluster, *id), directory.entries, "entries of {id}");
         for scope in [NameScope::Current, NameScope::WithOld] {
             let expected: Vec<_> = directory.sort_keys(scope).into_iter().collect();
-            assert_eq!(list_sorted(cluster, model, *id, scope), expected, "{id}");
+            assert_eq!(list_sorted(cluster, *id, scope), expected, "{id}");
         }
         let mut old = directory.old.clone();
         old.sort();
@@ -32,7 +32,7 @@ pub fn compare(cluster: &Cluster, model: &Model, dropped: usize) {
                     policies.map(|policy| (policy.kind(), policy)).collect();
                 let expected = model.policies.get(id).cloned().unwrap_or_default();
                 assert_eq!(found, expected, "policies of {id}");
-                compare_mode(&info.attributes, model, *id);
+                compare_mode(&info.attributes, model.modes.get(id).copied());
             }
             other => panic!("{other:?}"),
         }
@@ -47,17 +47,13 @@ pub fn compare(cluster: &Cluster, model: &Model, dropped: usize) {
     for (id, file) in &model.files {
         compare_file(cluster, *id, file);
         let found = stat(cluster, *id).unwrap();
-        compare_mode(&found, model, *id);
+        compare_mode(&found, model.modes.get(id).copied());
         // A shard knows that a file has no name only if it has the old version itself.
         let links = model.links(*id).max(found.links.min(1) as usize);
         assert_eq!(found.links as usize, links, "names of {id}");
     }
     for inode in model.directories.keys().chain(model.files.keys()) {
-        let answer = cluster.query(&ShardQuery::ListXattrs { inode: *inode });
-        let Ok(ShardReply::Xattrs(all)) = answer else {
-            panic!("{answer:?}");
-        };
-        let found: BTreeMap<_, _> = all.into_iter().map(|one| (one.name, one.value)).collect();
+        let found = xattrs(cluster, *inode);
         let expected = model.xattrs.get(inode).cloned().unwrap_or_default();
         assert_eq!(found, expected, "extended attributes of {inode}");
     }
@@ -65,8 +61,25 @@ pub fn compare(cluster: &Cluster, model: &Model, dropped: usize) {
     let transient = |file: &&File| matches!(file, File::Transient { .. });
     let transients = model.files.values().filter(transient).count() as u64;
     assert_eq!(usage.directories, model.directories.len() as u64);
-    assert_eq!(usage.transients, transients + dropped as u64);
-    assert_eq!(usage.files, model.files.len() as u64 - transients);
+    let held = dropped
+        .iter()
+        .filter(|file| is_held(cluster, **file))
+        .count() as u64;
+    assert_eq!(usage.transients, transients + dropped.len() as u64 - held);
+    assert_eq!(usage.files, model.files.len() as u64 - transients + held);
+}
+
+pub fn xattrs(cluster: &Cluster, inode: InodeId) -> BTreeMap<XattrName, Vec<u8>> {
+    match cluster.query(&ShardQuery::ListXattrs { inode }) {
+        Ok(ShardReply::Xattrs(all)) => all.into_iter().map(|one| (one.name, one.value)).collect(),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Returns true if the shard keeps a file only for snapshots.
+pub fn is_held(cluster: &Cluster, file: InodeId) -> bool {
+    let owners = cluster.query(&ShardQuery::Owners { file });
+    matches!(owners, Ok(ShardReply::Owners(owners)) if owners.stage == FileStage::Held)
 }
 
 /// Compares the totals of all directories. All reports must have arrived. `shared` has the
@@ -94,14 +107,21 @@ pub fn stat(cluster: &Cluster, inode: InodeId) -> Result<Attributes, Refusal> {
         .unwrap())
 }
 
-fn compare_mode(found: &Attributes, model: &Model, inode: InodeId) {
+/// `changed` is the result of `chmod` and `chown`, if there was one.
+pub fn compare_mode(found: &Attributes, changed: Option<Mode>) {
     let made = Mode {
         mode: NEW.mode,
         uid: NEW.uid,
         gid: NEW.gid,
     };
-    let expected = model.modes.get(&inode).copied().unwrap_or(made);
-    let Attributes { mode, uid, gid, .. } = *found;
+    let expected = changed.unwrap_or(made);
+    let Attributes {
+        inode,
+        mode,
+        uid,
+        gid,
+        ..
+    } = *found;
     assert_eq!(Mode { mode, uid, gid }, expected, "mode of {inode}");
 }
 
@@ -119,7 +139,7 @@ fn compare_file(cluster: &Cluster, inode: InodeId, file: &File) {
 }
 
 /// Lists all entries, in pages of two.
-fn list(cluster: &Cluster, dir: InodeId) -> BTreeMap<Name, InodeId> {
+pub fn list(cluster: &Cluster, dir: InodeId) -> BTreeMap<Name, InodeId> {
     let mut entries = BTreeMap::new();
     let mut after = None;
     loop {
@@ -147,15 +167,13 @@ fn list(cluster: &Cluster, dir: InodeId) -> BTreeMap<Name, InodeId> {
 }
 
 /// Lists all sort keys with their inodes, in pages of two. Also compares sizes and values.
-fn list_sorted(
+pub fn list_sorted(
     cluster: &Cluster,
-    model: &Model,
     dir: InodeId,
     scope: NameScope,
 ) -> Vec<(Vec<u8>, Option<InodeId>)> {
-    let used = model.xattrs.values().flat_map(BTreeMap::keys).next();
-    let xattr = used.map_or_else(|| XattrName::new("user.a").unwrap(), Clone::clone);
-    let value_of = |inode| model.xattrs.get(&inode)?.get(&xattr).cloned();
+    let xattr = XattrName::new("a").unwrap();
+    let value_of = |inode| xattrs(cluster, inode).remove(&xattr);
     let (mut keys, mut from) = (Vec::new(), Vec::new());
     loop {
         let answer = cluster.query(&ShardQuery::ListSorted(SortedListing {
@@ -229,7 +247,7 @@ pub fn extents(cluster: &Cluster, file: InodeId) -> Vec<Extent> {
     }
 }
 
-fn pieces(cluster: &Cluster, file: InodeId) -> Vec<Piece> {
+pub fn pieces(cluster: &Cluster, file: InodeId) -> Vec<Piece> {
     let piece = |extent: Extent| match extent.body {
         ExtentBody::Inline(bytes) => Piece::Bytes(bytes),
         ExtentBody::Hole => Piece::Zeros(extent.size),

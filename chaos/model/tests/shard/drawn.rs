@@ -22,6 +22,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "DiscardUnnamed",
         "only after a restore: meta/shard/src/relink",
     ),
+    ("ScheduleSnapshots", "only collectors read a schedule: gc"),
     ("SetLocks", "locks.rs"),
     ("Loan", "only batches of other changes: chaos/mount-sim"),
     ("AllowLongLeases", "only leaders read its record: chaos/sim"),

@@ -7,15 +7,18 @@ mod cluster;
 mod compare;
 mod determinism;
 mod drawn;
+mod frozen;
 mod locks;
 mod operation;
+mod recorder;
 mod run;
 
 use std::collections::BTreeMap;
 
+use eggs_proto::Name;
 use proptest::prelude::{ProptestConfig, any, prop, proptest};
 
-use crate::operation::Operation;
+use crate::operation::{Operation, SnapshotStep};
 use crate::run::Run;
 
 proptest! {
@@ -33,16 +36,70 @@ proptest! {
     }
 
     #[test]
+    fn snapshots_match_the_model(
+        operations in prop::collection::vec(any::<(u8, u8, u8, u8)>(), 1..160)
+    ) {
+        let mut run = Run::new();
+        for numbers in &operations {
+            run.perform(&Operation::with_snapshots(*numbers));
+        }
+        run.delete_everything();
+    }
+
+    #[test]
     fn same_log_gives_the_same_state_in_any_batching(
         operations in prop::collection::vec(any::<(u8, u8, u8, u8)>(), 1..60),
         cuts in prop::collection::vec(1usize..9, 1..9),
     ) {
         let mut run = Run::new();
         for numbers in &operations {
-            run.perform(&Operation::from_numbers(*numbers));
+            run.perform(&Operation::with_snapshots(*numbers));
         }
         determinism::check(run.cluster(), &cuts);
     }
+}
+
+/// A new snapshot takes over the entries that the release of a deleted one has not reached yet.
+#[test]
+fn snapshot_begins_during_a_release() {
+    let name = |text: &str| Name::new(text).unwrap();
+    let (dir, which) = (0, 0);
+    let mut run = Run::new();
+    run.fill_root();
+    for (step, unreleased) in [
+        (
+            SnapshotStep::Take {
+                dir,
+                name: name("a"),
+            },
+            0,
+        ),
+        (SnapshotStep::Delete { which }, 1),
+        (SnapshotStep::Release { which }, 1),
+        (
+            SnapshotStep::Begin {
+                dir,
+                name: name("b"),
+            },
+            1,
+        ),
+        (SnapshotStep::Record { which, requests: 3 }, 1),
+        (SnapshotStep::Release { which }, 0),
+        (SnapshotStep::Finish { which }, 0),
+        (
+            SnapshotStep::Take {
+                dir,
+                name: name("c"),
+            },
+            0,
+        ),
+        (SnapshotStep::Delete { which }, 1),
+        (SnapshotStep::Release { which }, 1),
+    ] {
+        run.perform(&Operation::Snapshot(step));
+        assert_eq!(run.deleted_snapshots().len(), unreleased);
+    }
+    run.release_all_snapshots();
 }
 
 /// The comparison proves little if operations rarely succeed.
@@ -51,13 +108,18 @@ fn most_operations_succeed_sometimes() {
     let mut accepted: BTreeMap<&str, usize> = BTreeMap::new();
     let mut changes: BTreeMap<&str, usize> = BTreeMap::new();
     let mut state = 1u32;
-    for _ in 0..110 {
+    for round in 0..150 {
+        let draw = if round < 110 {
+            Operation::from_numbers
+        } else {
+            Operation::with_snapshots
+        };
         let mut run = Run::new();
         for _ in 0..100 {
             state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
             let mixed = state.wrapping_mul(2_654_435_761).rotate_left(13);
             let [a, b, c, d] = mixed.to_be_bytes();
-            run.perform(&Operation::from_numbers((a, b, c, d)));
+            run.perform(&draw((a, b, c, d)));
         }
         for (label, times) in run.accepted() {
             *accepted.entry(label).or_default() += times;

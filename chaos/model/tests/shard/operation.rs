@@ -153,6 +153,52 @@ pub enum Operation {
         file: usize,
         which: u8,
     },
+    Snapshot(SnapshotStep),
+}
+
+/// An operation on snapshots. `which` is an index into those that it applies to.
+#[derive(Clone, Debug)]
+pub enum SnapshotStep {
+    /// Begins, records and publishes a snapshot.
+    Take {
+        dir: usize,
+        name: Name,
+    },
+    /// Begins a snapshot, and takes its cut.
+    Begin {
+        dir: usize,
+        name: Name,
+    },
+    /// Serves some requests of a recorder.
+    Record {
+        which: usize,
+        requests: usize,
+    },
+    /// Serves all its requests.
+    Finish {
+        which: usize,
+    },
+    /// Lets an unfinished snapshot expire, and begins the next one of its tree.
+    Overtake {
+        which: usize,
+        name: Name,
+    },
+    /// Deletes a snapshot, complete or not.
+    Delete {
+        which: usize,
+    },
+    /// Releases a part of a deleted snapshot.
+    Release {
+        which: usize,
+    },
+    StoreDigest {
+        which: usize,
+    },
+    /// Copies all extents of a frozen file into a transient one.
+    Clone {
+        which: usize,
+        file: usize,
+    },
 }
 
 /// The target of a transient file.
@@ -184,8 +230,8 @@ pub enum ContentWay {
 }
 
 const KINDS: usize = 30;
-/// The two ways to publish and the four ways to commit count separately.
-pub const LABELS: usize = KINDS + 4;
+/// The two ways to publish, the four ways to commit and the steps of snapshots count separately.
+pub const LABELS: usize = KINDS + 4 + 9;
 /// These operations are drawn more often: removing a directory rarely succeeds, and there are
 /// several ways to publish and commit.
 const DRAWS: usize = KINDS + 8;
@@ -367,6 +413,37 @@ impl Operation {
         }
     }
 
+    /// Draws operations on snapshots among the others, and more that make and collect files.
+    pub fn with_snapshots((kind, a, b, c): (u8, u8, u8, u8)) -> Self {
+        let (which, name) = (usize::from(a), name(b));
+        let dir = if c.is_multiple_of(2) { 0 } else { which };
+        Self::Snapshot(
+            match kind.checked_sub(4 * DRAWS as u8).map(|rest| rest % 26) {
+                None => return Self::from_numbers((kind, a, b, c)),
+                Some(0..=2) => SnapshotStep::Take { dir, name },
+                Some(3 | 4) => SnapshotStep::Begin { dir, name },
+                Some(5..=7) => SnapshotStep::Record {
+                    which,
+                    requests: usize::from(b % 3) + 1,
+                },
+                Some(8) => SnapshotStep::Finish { which },
+                Some(9) => SnapshotStep::Overtake { which, name },
+                Some(10 | 11) => SnapshotStep::Delete { which },
+                Some(12..=14) => SnapshotStep::Release { which },
+                Some(15) => SnapshotStep::StoreDigest { which },
+                Some(16) => SnapshotStep::Clone {
+                    which,
+                    file: usize::from(b),
+                },
+                Some(rest) => {
+                    // Create, unlink, start with an extent, publish, collect, append and replace.
+                    let kind = [5, 7, 12, 12, 13, 24, 24, 30, 32][usize::from(rest - 17)];
+                    return Self::from_numbers((kind, a, b, c));
+                }
+            },
+        )
+    }
+
     /// Name of the operation in statistics.
     pub fn label(&self) -> &'static str {
         match self {
@@ -408,6 +485,17 @@ impl Operation {
             Self::Report { .. } => "report",
             Self::Repair { .. } => "repair",
             Self::Convert { .. } => "convert",
+            Self::Snapshot(step) => match step {
+                SnapshotStep::Take { .. } => "take snapshot",
+                SnapshotStep::Begin { .. } => "begin snapshot",
+                SnapshotStep::Record { .. } => "record snapshot",
+                SnapshotStep::Finish { .. } => "finish snapshot",
+                SnapshotStep::Overtake { .. } => "overtake snapshot",
+                SnapshotStep::Delete { .. } => "delete snapshot",
+                SnapshotStep::Release { .. } => "release snapshot",
+                SnapshotStep::StoreDigest { .. } => "store digest",
+                SnapshotStep::Clone { .. } => "clone frozen file",
+            },
         }
     }
 }

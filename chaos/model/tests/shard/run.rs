@@ -4,13 +4,16 @@ mod attributes;
 mod committing;
 mod converting;
 mod repair;
+mod snapshots;
 mod transactions;
 mod versioning;
 mod writing;
 
 use crate::cluster::{Cluster, SHARD, key_of};
 use crate::compare::{compare, versions};
+use crate::frozen::{SnapshotFacts, compare_snapshots};
 use crate::operation::Operation;
+use crate::recorder::Recorder;
 use eggs_model::{Entry, File, Model, Piece};
 use eggs_proto::shard::{
     AbortTransient, BeginCollect, CollectVersion, CreateFile, CreateSymlink, DirectoryOutcome,
@@ -32,6 +35,8 @@ pub const NEW: NewAttributes = NewAttributes {
     atime: None,
 };
 const SCHEME: Scheme = Scheme { data: 2, parity: 2 };
+/// The scheme of converted extents.
+pub const COPIES: Scheme = Scheme { data: 1, parity: 2 };
 
 type Outcome = Result<(), Refusal>;
 
@@ -48,8 +53,15 @@ pub struct Run {
     unproved: BTreeMap<(InodeId, u64), Vec<PlacedBlock>>,
     /// Every block that was ever named; all must be erased in the end.
     placed: BTreeSet<BlockId>,
-    /// Replaced content that is not kept, and has not expired yet.
+    /// Replaced content that is not kept, and collected files. They expire, or snapshots hold them.
     dropped: Vec<InodeId>,
+    /// The number of collected files that were destroyed.
+    destroyed: usize,
+    /// Clients that record snapshots, each with the value of `destroyed` at its cut.
+    recorders: Vec<(Recorder, usize)>,
+    facts: SnapshotFacts,
+    /// The number of unfinished snapshots that have expired.
+    expiries: usize,
     /// Bytes on disks that old versions share with their successors.
     shared: BTreeMap<InodeId, u64>,
     /// Transactions so far; also numbers directories.
@@ -66,6 +78,10 @@ impl Run {
             unproved: BTreeMap::new(),
             placed: BTreeSet::new(),
             dropped: Vec::new(),
+            destroyed: 0,
+            recorders: Vec::new(),
+            facts: SnapshotFacts::new(),
+            expiries: 0,
             shared: BTreeMap::new(),
             transactions: 0,
             accepted: BTreeMap::new(),
@@ -84,7 +100,8 @@ impl Run {
     pub fn perform(&mut self, operation: &Operation) {
         let (real, expected) = self.both(operation);
         assert_eq!(real, expected, "{operation:?}");
-        compare(&self.cluster, &self.model, self.dropped.len());
+        compare(&self.cluster, &self.model, &self.dropped);
+        compare_snapshots(&self.cluster, &self.model, &self.facts);
         if real.is_ok() {
             *self.accepted.entry(operation.label()).or_default() += 1;
         } else {
@@ -207,6 +224,7 @@ impl Run {
             Operation::ClearPolicy { dir, kind } => self.clear_policy(self.dir(*dir), *kind),
             Operation::Repair { file, which } => (self.repair(*file, *which), Ok(())),
             Operation::Convert { file, which } => self.convert(*file, *which),
+            Operation::Snapshot(step) => self.snapshot(step),
             Operation::Report { forgotten } => (self.report(*forgotten), Ok(())),
         }
     }
@@ -451,7 +469,7 @@ impl Run {
             inode: version.inode,
         });
         if real.is_ok() && version.owned && !version.inode.is_directory() {
-            self.destroy(version.inode);
+            self.destroy_collected(version.inode);
         }
         (real, expected)
     }
@@ -463,16 +481,16 @@ impl Run {
             let (real, expected) = self.abort(NewTransient { file, cookie });
             assert_eq!((real, expected), (Ok(()), Ok(())));
         }
+        // Snapshots outlive all files, but keep their directories.
+        self.collect_everything();
+        compare_snapshots(&self.cluster, &self.model, &self.facts);
+        self.release_all_snapshots();
+        self.collect_everything();
         self.cluster.now = self.cluster.now.plus_ms(eggs_proto::TRANSIENT_MS);
         while let Some(file) = self.dropped.pop() {
             self.destroy(file);
         }
-        while self.remove_one() {}
-        while let Some((dir, index)) = self.any_collectable() {
-            let (real, expected) = self.collect(dir, index);
-            assert_eq!((real, expected), (Ok(()), Ok(())));
-        }
-        compare(&self.cluster, &self.model, self.dropped.len());
+        compare(&self.cluster, &self.model, &self.dropped);
         let erased = self.cluster.garbage().into_iter().map(|block| {
             let key = key_of(block.facts.service).unwrap();
             let certificate = block.certificate.unwrap();
@@ -500,6 +518,15 @@ impl Run {
         );
         assert_eq!((usage.bytes, usage.physical_bytes), (0, 0));
         assert_eq!(usage.garbage_blocks, 0);
+    }
+
+    /// Removes all names that can be removed, and collects their old versions.
+    fn collect_everything(&mut self) {
+        while self.remove_one() {}
+        while let Some((dir, index)) = self.any_collectable() {
+            let (real, expected) = self.collect(dir, index);
+            assert_eq!((real, expected), (Ok(()), Ok(())));
+        }
     }
 
     fn any_transient(&self) -> Option<NewTransient> {

@@ -31,7 +31,7 @@ impl Act {
     }
 
     /// Sends what must be refused.
-    async fn refused(&self, dir: InodeId, change: impl Into<C>) {
+    pub(super) async fn refused(&self, dir: InodeId, change: impl Into<C>) {
         let change = change.into();
         let asked = format!("{change:?}");
         let answer = self

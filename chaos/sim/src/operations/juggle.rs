@@ -51,6 +51,7 @@ impl Act {
                     name: any_name(random),
                 },
                 attributes: ATTRIBUTES,
+                shard: None,
             },
         };
         self.client.transact(operation, self.deadline_us).await?;

@@ -11,6 +11,7 @@ mod names;
 mod policies;
 mod reads;
 mod repair;
+mod snapshots;
 mod undelete;
 mod xattrs;
 
@@ -25,6 +26,8 @@ use crate::client::{Client, Failure, Outcome};
 use crate::coverage::label;
 use crate::plan::{NAMES, Operation};
 use crate::random::Random;
+
+pub(crate) use snapshots::delete_all_snapshots;
 
 /// Timeout of most operations, in seconds.
 const TIMEOUT_S: u64 = 40;
@@ -100,6 +103,9 @@ impl Act {
             Operation::Draft => self.draft(random).await,
             Operation::Lock => self.lock(random).await,
             Operation::Lease => self.lease(random).await,
+            Operation::TakeSnapshot => self.take_snapshot(random).await,
+            Operation::ReadSnapshot => self.read_snapshot(random).await,
+            Operation::DeleteSnapshot => self.delete_snapshot(random).await,
         }
     }
 

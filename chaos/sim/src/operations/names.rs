@@ -192,6 +192,7 @@ impl Act {
         let operation = CdcOperation::MakeDirectory {
             entry: self.any_entry(random),
             attributes: ATTRIBUTES,
+            shard: None,
         };
         self.client.transact(operation, self.deadline_us).await?;
         Ok(())

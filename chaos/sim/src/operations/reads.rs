@@ -141,7 +141,6 @@ impl Act {
         last_us
     }
 
-    /// Reads a file: its extents, then enough blocks of each.
     pub(super) async fn read(&self, random: &mut Random) -> Outcome<()> {
         let entry = self.known_entry(random, |inode| !inode.is_directory());
         let (dir, name) = (entry.dir, entry.name);
@@ -149,7 +148,11 @@ impl Act {
         let ShardReply::Dentry(dentry) = reply else {
             return Ok(());
         };
-        let file = dentry.inode;
+        self.read_file(dentry.inode).await
+    }
+
+    /// Reads a file: its extents, then enough blocks of each.
+    pub(super) async fn read_file(&self, file: InodeId) -> Outcome<()> {
         let query = ShardQuery::Extents {
             file,
             offset: 0,

@@ -27,6 +27,22 @@ impl World {
         if self.oracle.checks.is_multiple_of(ACROSS_EVERY) {
             self.check_blocks();
             self.check_registry();
+            let published = self.oracle.published_snapshots();
+            let turn = (self.oracle.checks / ACROSS_EVERY) as usize;
+            if let Some(index) = turn.checked_rem(published.len()) {
+                self.check_snapshot(published[index]);
+            }
+        }
+    }
+
+    /// Reads all published snapshots. Their content must have been repaired like any other.
+    pub fn check_snapshots(&mut self) {
+        let published = self.oracle.published_snapshots();
+        for id in &published {
+            self.check_snapshot(*id);
+        }
+        if !published.is_empty() {
+            self.check_repaired();
         }
     }
 
@@ -126,7 +142,7 @@ impl World {
         }
     }
 
-    fn check_directory(&mut self, dir: InodeId) {
+    pub(super) fn check_directory(&mut self, dir: InodeId) {
         let mut after = None;
         loop {
             let query = ShardQuery::List {
@@ -245,7 +261,7 @@ impl World {
         }
     }
 
-    /// Checks that each file is owned by its names, or by exactly one old version.
+    /// Checks that each file is owned by its names, by exactly one old version, or by snapshots.
     fn check_owners_at_rest(&mut self) {
         let mut owners: BTreeMap<InodeId, u32> = BTreeMap::new();
         for (inode, _) in self.oracle.names.all() {
@@ -294,7 +310,12 @@ impl World {
         let transients = self.transients();
         for file in files {
             let owned = owners.contains_key(&file) || leaving.contains(&file);
-            if !owned && !transients.contains(&file) {
+            if owned || transients.contains(&file) {
+                continue;
+            }
+            if self.is_held(file) && !self.kept_snapshots().is_empty() {
+                self.coverage.hit("only snapshots hold a file");
+            } else {
                 self.violate(|| format!("{file} is published and nothing owns it"));
             }
         }
@@ -332,6 +353,8 @@ impl World {
         self.gather_blocks().garbage == 0
             && self.transients().is_empty()
             && self.all_versions().is_empty()
+            && self.oracle.snapshots.is_empty()
+            && self.kept_snapshots().is_empty()
     }
 
     fn all_versions(&mut self) -> Vec<(InodeId, eggs_proto::shard::OldVersion)> {
@@ -361,6 +384,11 @@ impl World {
         let versions = self.all_versions();
         if !versions.is_empty() {
             self.violate(|| format!("versions for ever: {versions:?}"));
+        }
+        let mut snapshots = self.kept_snapshots();
+        snapshots.extend(self.oracle.snapshots.keys());
+        if !snapshots.is_empty() {
+            self.violate(|| format!("snapshots for ever: {snapshots:?}"));
         }
         let transients = self.transients();
         if !transients.is_empty() {

@@ -198,6 +198,7 @@ impl World {
             Some(old) => old,
             None => self.unknown_file(file)?,
         };
+        self.oracle.follow_content(file, old);
         let shared = self.shared_bytes(file, [replaced, version]);
         self.oracle.shared.remove(&file);
         self.oracle.shared.insert(old, shared);
@@ -258,7 +259,7 @@ impl World {
         Ok(())
     }
 
-    /// Returns true if a file is published, or waits to be set aside on another shard.
+    /// Returns true if a file has an owner, or waits to be set aside on another shard.
     fn is_kept(&mut self, file: InodeId) -> bool {
         let (after, limit) = (None, LIST_ENTRIES_MAX);
         let all = self.peek(file.shard(), &ShardQuery::VisitTransients { after, limit });
@@ -267,7 +268,10 @@ impl World {
         };
         match transients.iter().find(|info| info.file == file) {
             Some(info) => info.draft.is_some(),
-            None => (self.peek(file.shard(), &ShardQuery::Stat { inode: file })).is_ok(),
+            None => {
+                let stat = self.peek(file.shard(), &ShardQuery::Stat { inode: file });
+                stat.is_ok() && !self.is_held(file)
+            }
         }
     }
 }

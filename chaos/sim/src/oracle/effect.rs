@@ -9,7 +9,7 @@ use eggs_proto::shard::{
     RenameDentry, RenewDraft, Replace, ReplaceBlocks, ReserveName, SaveDraft, SetLocks, SetPolicy,
     SetXattr, ShardChange as C, ShareExtents, UndeleteFile, UnlinkFile,
 };
-use eggs_proto::{InodeId, Name, Policy, PolicyKind, XattrMode, XattrName};
+use eggs_proto::{InodeId, Name, Policy, PolicyKind, XattrMode, XattrName, snapshot_change};
 
 use super::Part;
 
@@ -254,6 +254,8 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | C::AllowLongLeases(_)
         | C::SettleAbandoned(_)
         | C::SettleReferences(_)
+        | C::ReleaseSnapshot(_)
+        | snapshot_change!()
         | C::FinishRepair { .. } => OnNames::Nothing,
         C::Fix(_) => return Err("nobody fixes anything here".into()),
         C::Loan(_) => return Err("no simulated client borrows directories".into()),
@@ -313,7 +315,8 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         C::RemoveXattr(RemoveXattr { inode, name }) => OnInodes::RemovesXattr(*inode, name),
         C::SetPolicy(SetPolicy { dir, policy }) => OnInodes::SetsPolicy(*dir, policy),
         C::ClearPolicy(ClearPolicy { dir, kind }) => OnInodes::ClearsPolicy(*dir, *kind),
-        // Names, locks of names, garbage and totals are checked elsewhere; attributes are not.
+        // Names, locks of names, garbage, totals and snapshots are checked elsewhere; attributes
+        // are not.
         C::Symlink { .. }
         | C::Unlink { .. }
         | C::HardLink { .. }
@@ -350,6 +353,8 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::AllowLongLeases(_)
         | C::SettleAbandoned(_)
         | C::SettleReferences(_)
+        | C::ReleaseSnapshot(_)
+        | snapshot_change!()
         | C::AdvanceTime(_) => OnInodes::Nothing,
     }
 }

@@ -135,6 +135,9 @@ impl World {
         if let Some(entry) = self.oracle.names.place(file) {
             return Err(format!("{file} is destroyed and has the name {entry:?}"));
         }
+        if let Some(snapshot) = self.oracle.snapshot_with(file) {
+            return Err(format!("{file} is destroyed, and {snapshot:?} holds it"));
+        }
         if let Some(draft) = self.oracle.drafts.get(&file) {
             if now < draft.deadline {
                 return Err(format!("{file} ends at {now}, before {}", draft.deadline));

@@ -65,7 +65,8 @@ impl World {
             (_, Touched::One(dir)) => vec![dir],
             (_, Touched::None | Touched::Any) => Vec::new(),
         };
-        if dirs.is_empty() || !self.oracle.is_quiet() {
+        // The shard refuses changes of snapshots, and the model has no parents for them.
+        if dirs.iter().all(|dir| dir.is_read_only()) || !self.oracle.is_quiet() {
             return;
         }
         self.coverage.hit("a restricted client made a change");

@@ -13,6 +13,7 @@ mod conversion;
 mod edits;
 mod effect;
 mod files;
+mod frozen;
 mod heartbeats;
 mod leader;
 mod names;
@@ -20,6 +21,7 @@ mod reads;
 mod registry;
 mod repair;
 mod shards;
+mod snapshots;
 mod totals;
 mod transactions;
 mod watch;
@@ -29,6 +31,7 @@ use std::collections::BTreeMap;
 use eggs_cdc::TransactionOutcome;
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{DraftTerms, LockRange};
+use eggs_proto::snapshot::SnapshotId;
 use eggs_proto::{GroupId, InodeId, Policy, PolicyKind, RequestId, Time, TransactionId, XattrName};
 
 pub(crate) use content::Part;
@@ -90,6 +93,8 @@ pub struct Oracle {
     pub(crate) locks: BTreeMap<(InodeId, u64), (Time, Vec<LockRange>)>,
     /// Extended attributes.
     pub(crate) xattrs: BTreeMap<InodeId, BTreeMap<XattrName, Vec<u8>>>,
+    /// The snapshots in all catalogs.
+    pub(crate) snapshots: BTreeMap<SnapshotId, snapshots::KnownSnapshot>,
     /// Policies set on directories.
     pub(crate) policies: BTreeMap<(InodeId, PolicyKind), Policy>,
     /// Whether any policy ever limited the number of versions.

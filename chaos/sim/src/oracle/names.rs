@@ -92,6 +92,15 @@ impl Names {
             .flat_map(|(inode, entries)| entries.iter().map(|entry| (*inode, entry)))
     }
 
+    /// A directory and the inodes of all names below it.
+    pub fn tree(&self, top: InodeId) -> Vec<InodeId> {
+        let below = self.attached(top).into_iter();
+        let below = below.flat_map(|directory| directory.entries.values());
+        let mut inodes: Vec<InodeId> = below.flat_map(|inode| self.tree(*inode)).collect();
+        inodes.push(top);
+        inodes
+    }
+
     /// Adds a name to a file.
     pub fn hard_link(
         &mut self,

@@ -1,5 +1,7 @@
 //! Checks reads when they are served.
 
+use std::collections::BTreeMap;
+
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{DirectoryCursor, ListEntry, ShardQuery, ShardReply};
 use eggs_proto::{InodeId, Name, NameHash, PolicyKind, Refusal, ShardId, XattrName};
@@ -18,9 +20,25 @@ impl World {
         if *answer == Err(Refusal::Locked) {
             return; // says nothing; that it ends is checked at the end
         }
-        let seen = match query {
+        let seen = self.see_frozen_read(query, answer);
+        if let Err(what) = seen.unwrap_or_else(|| self.see_read(query, answer)) {
+            self.violate(|| {
+                format!("shard {shard}: a reader saw that {what} ({query:?} -> {answer:?})")
+            });
+        }
+    }
+
+    fn see_read(
+        &self,
+        query: &ShardQuery,
+        answer: &Result<ShardReply, Refusal>,
+    ) -> Result<(), String> {
+        match query {
             ShardQuery::Lookup { dir, name } => self.see_lookup(*dir, name, answer),
-            ShardQuery::List { dir, after, .. } => self.see_page(*dir, after.as_ref(), answer),
+            ShardQuery::List { dir, after, .. } => {
+                let entries = self.oracle.names.attached(*dir).map(|of| &of.entries);
+                compare_page(*dir, entries, after.as_ref(), answer)
+            }
             ShardQuery::Walk { dir, names } => self.see_walk(*dir, names, answer),
             ShardQuery::Extents {
                 file,
@@ -50,12 +68,13 @@ impl World {
             | ShardQuery::TestLock { .. }
             | ShardQuery::Fsck { .. }
             | ShardQuery::Tree { .. }
+            | ShardQuery::Catalog { .. }
+            | ShardQuery::VisitCatalogs { .. }
+            | ShardQuery::VisitSnapshots { .. }
+            | ShardQuery::DescribeFrozen { .. }
+            | ShardQuery::ListFrozen { .. }
+            | ShardQuery::HeldSpace { .. }
             | ShardQuery::FsckTrees { .. } => Ok(()),
-        };
-        if let Err(what) = seen {
-            self.violate(|| {
-                format!("shard {shard}: a reader saw that {what} ({query:?} -> {answer:?})")
-            });
         }
     }
 
@@ -114,41 +133,6 @@ impl World {
             at = dentry.inode;
         }
         Ok(())
-    }
-
-    fn see_page(
-        &self,
-        dir: InodeId,
-        after: Option<&DirectoryCursor>,
-        answer: &Result<ShardReply, Refusal>,
-    ) -> Result<(), String> {
-        let directory = self.oracle.names.attached(dir);
-        let Ok(ShardReply::Listing { entries, more }) = answer else {
-            return match directory {
-                Some(_) => Err(format!("{dir} cannot be listed")),
-                None => Ok(()),
-            };
-        };
-        let is_after = |(hash, name): &(NameHash, Name)| match after {
-            None => true,
-            Some(cursor) => match &cursor.name {
-                None => *hash >= cursor.hash,
-                Some(last) => (*hash, name) > (cursor.hash, last),
-            },
-        };
-        let all = directory.map(|directory| &directory.entries);
-        let mut expected = all.into_iter().flatten();
-        let mut expected = expected.by_ref().filter(|(key, _)| is_after(key));
-        for ListEntry { hash, name, dentry } in entries {
-            match expected.next() {
-                Some(((h, n), inode)) if (h, n, *inode) == (hash, name, dentry.inode) => {}
-                other => return Err(format!("{dir} holds {name} instead of {other:?}")),
-            }
-        }
-        match expected.next() {
-            Some(missed) if !more => Err(format!("{dir} does not hold {missed:?}")),
-            Some(_) | None => Ok(()),
-        }
     }
 
     fn see_extents(
@@ -240,5 +224,39 @@ impl World {
             return Ok(());
         }
         Err(format!("the policies of {dir} are {:?}", info.policies))
+    }
+}
+
+/// Compares a page of a listing with the entries of a directory, if that exists.
+pub(super) fn compare_page(
+    dir: InodeId,
+    all: Option<&BTreeMap<(NameHash, Name), InodeId>>,
+    after: Option<&DirectoryCursor>,
+    answer: &Result<ShardReply, Refusal>,
+) -> Result<(), String> {
+    let Ok(ShardReply::Listing { entries, more }) = answer else {
+        return match all {
+            Some(_) => Err(format!("{dir} cannot be listed")),
+            None => Ok(()),
+        };
+    };
+    let is_after = |(hash, name): &(NameHash, Name)| match after {
+        None => true,
+        Some(cursor) => match &cursor.name {
+            None => *hash >= cursor.hash,
+            Some(last) => (*hash, name) > (cursor.hash, last),
+        },
+    };
+    let mut expected = all.into_iter().flatten();
+    let mut expected = expected.by_ref().filter(|(key, _)| is_after(key));
+    for ListEntry { hash, name, dentry } in entries {
+        match expected.next() {
+            Some(((h, n), inode)) if (h, n, *inode) == (hash, name, dentry.inode) => {}
+            other => return Err(format!("{dir} holds {name} instead of {other:?}")),
+        }
+    }
+    match expected.next() {
+        Some(missed) if !more => Err(format!("{dir} does not hold {missed:?}")),
+        Some(_) | None => Ok(()),
     }
 }

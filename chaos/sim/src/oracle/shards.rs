@@ -47,7 +47,8 @@ impl World {
                 }),
                 Ok(_),
             ) => self.see_reference(*file, *transaction),
-            _ => Ok(()),
+            (_, Ok(reply)) => self.see_snapshots(change, reply),
+            (_, Err(_)) => Ok(()),
         });
         if let Err(what) = seen {
             self.violate(|| format!("shard {shard}: {what} ({change:?} -> {answer:?})"));

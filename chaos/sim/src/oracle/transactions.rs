@@ -5,7 +5,7 @@ use eggs_proto::cdc::CdcOperation;
 use eggs_proto::shard::{
     DirectoryOutcome, ReleaseAction, ReleaseDentry, SettleDirectory, ShardChange,
 };
-use eggs_proto::{GroupId, InodeId, RequestId, TransactionId};
+use eggs_proto::{GroupId, InodeId, RequestId, TransactionId, snapshot_change};
 
 use super::watch::step_label;
 use super::{Before, Known};
@@ -329,6 +329,8 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::WatchFiles(_)
         | ShardChange::AllowLongLeases(_)
         | ShardChange::SettleReferences(_)
+        | ShardChange::ReleaseSnapshot(_)
+        | snapshot_change!()
         | ShardChange::FinishRepair { .. } => false,
     }
 }

@@ -1,7 +1,7 @@
 //! Seeds: each a cluster with operations and faults of its own. Together more than 10,000 simulated
 //! seconds of them, in parts so that all cores have something to do.
 
-use eggs_sim::{Config, run};
+use eggs_sim::{Config, Workload, run};
 
 /// Simulated seconds of operations and faults of each seed.
 const SECONDS: u64 = 300;
@@ -10,12 +10,18 @@ const SEEDS: u64 = 2;
 
 fn check(part: u64) {
     for seed in part * SEEDS..(part + 1) * SEEDS {
-        let config = Config::new(seed, SECONDS);
+        let config = Config::of_series(seed, SECONDS);
         let report = run(&config);
         if let Some(what) = report.wrong {
             panic!("{what}\n{}", config.repeat());
         }
         assert!(report.acknowledged > 100, "seed {seed} did too little");
+        let published = report.coverage.count("a snapshot was published");
+        assert_eq!(
+            published > 0,
+            config.workload == Workload::Snapshots,
+            "seed {seed}"
+        );
     }
 }
 
@@ -36,11 +42,28 @@ const _: () = assert!(PARTS * SEEDS * SECONDS >= 10_000);
 
 #[test]
 fn same_seed_gives_the_same_history() {
-    let (first, second) = (run(&Config::new(5, 60)), run(&Config::new(5, 60)));
+    let config = Config::of_series(5, 60);
+    let (first, second) = (run(&config), run(&config));
     assert_eq!((first.hash, first.events), (second.hash, second.events));
     assert_eq!(first.coverage, second.coverage);
     let other = run(&Config::new(6, 60));
     assert_ne!(first.hash, other.hash);
+}
+
+/// The checks of snapshots prove little unless the runs reach these states.
+#[test]
+fn snapshots_outlive_files_and_are_released() {
+    let config = Config::of_series(1, 120);
+    let report = run(&config);
+    assert_eq!(report.wrong, None, "{}", config.repeat());
+    let missing = report.coverage.missing(&[
+        "a snapshot was published",
+        "a client read a frozen file",
+        "only snapshots hold a file",
+        "a snapshot was deleted",
+        "accepted ReleaseSnapshot",
+    ]);
+    assert_eq!(missing, [""; 0]);
 }
 
 /// Looking on must not change anything.

@@ -154,7 +154,8 @@ async fn relink_shard(
 }
 
 impl RelinkReport {
-    /// Returns `Partial` if a current file lacks content. Old versions may simply have expired.
+    /// Returns `Partial` if a current file or a snapshot lacks content. Old versions may simply
+    /// have expired.
     pub fn verdict(&self) -> ReportVerdict {
         ReportVerdict::Partial.when(!self.incomplete.iter().all(NamedFile::is_old_version))
     }
@@ -175,6 +176,12 @@ impl Display for RelinkReport {
         }
         if let Some(why) = &self.copy_failure {
             writeln!(f, "a copy failed: {why}; `eggscli meta relink` tries again")?;
+        }
+        if self.incomplete.iter().any(NamedFile::is_in_snapshot) {
+            f.write_str(
+                "some snapshots lack content, probably those that were deleted after the backup; \
+                 `eggscli gc damaged` says what to do\n",
+            )?;
         }
         writeln!(f, "incomplete files: {}", self.incomplete.len())?;
         let paths = BTreeSet::from_iter(self.incomplete.iter().flat_map(NamedFile::show_names));

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eggs_client::{Client, ClientError};
+use eggs_client::{Client, ClientError, ConsistentCut};
 use eggs_proto::block::{BlockReply, BlockRequest};
 use eggs_proto::image::{PieceId, StateKey, for_each_row};
 use eggs_proto::{
@@ -20,7 +20,7 @@ use eggs_shard::relink::{
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
 
-use super::cut::{ATTEMPTS, ConsistentCut, GROUPS_AT_ONCE, RETRY_PAUSE};
+use super::cut::{ATTEMPTS, GROUPS_AT_ONCE, RETRY_PAUSE, fetch_piece, read_cut};
 use crate::error::{AdminError, AdminResult, ErrorContext as _};
 use crate::session::AdminSession;
 
@@ -80,7 +80,7 @@ impl<'a> BlockSearch<'a> {
                 .buffer_unordered(GROUPS_AT_ONCE);
             reads.inspect(|_| progress.advance(1)).try_collect().await
         };
-        ConsistentCut::read_with::<()>(&session.client, read_shards).await?;
+        read_cut::<()>(&session.client, read_shards).await?;
         let forwards = self.read_forwards(&surveys).await?;
         let progress = session.count_items("shards searched", shards.len());
         let mut plans = Vec::new();
@@ -233,7 +233,7 @@ async fn read_shard(
             let key = Vec::new();
             after = StateKey { table, key };
         }
-        let piece = cut.fetch_piece(client, group, Some(after), None).await?;
+        let piece = fetch_piece(client, cut, group, Some(after), None).await?;
         let mut decodes = true;
         let is_whole = for_each_row(&piece.bytes.ok_or_else(unreadable)?, |table, key, value| {
             decodes &= survey.add_row(table, key, value).is_ok();

@@ -6,7 +6,7 @@ use std::num::NonZeroU64;
 use std::path::Path;
 use std::time::Instant;
 
-use eggs_client::Client;
+use eggs_client::{Client, ConsistentCut};
 use eggs_proto::image::{Digester, PieceId, for_each_row};
 use eggs_proto::meta::PinnedGroup;
 use eggs_proto::settings::SettingChange;
@@ -14,7 +14,7 @@ use eggs_proto::{GroupId, ServiceState};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 
-use super::cut::{ConsistentCut, GROUPS_AT_ONCE};
+use super::cut::{GROUPS_AT_ONCE, fetch_piece, read_cut};
 use super::image::{
     BackupImage, DiskImage, FORMAT, GroupImage, StoredPiece, TableImage, cluster_name, show_key,
 };
@@ -87,7 +87,7 @@ pub async fn take_backup(
         let copies = copies.buffered(GROUPS_AT_ONCE);
         copies.inspect(|_| progress.advance(1)).try_collect().await
     };
-    let (groups, stored): (Vec<_>, Vec<_>) = ConsistentCut::read_with(client, copy_groups).await?;
+    let (groups, stored): (Vec<_>, Vec<_>) = read_cut(client, copy_groups).await?;
     // The backup timer may fire while an empty cluster waits for its restore. Its image would be
     // the newest, which a restore takes by default.
     if let Some(before) = &before
@@ -176,7 +176,7 @@ async fn copy_group(
         // A damaged piece is stored again.
         let kept = known.and_then(|id| store.read_piece(id).ok().map(|bytes| (id, bytes)));
         let known = kept.as_ref().map(|(id, _)| *id);
-        let sent = cut.fetch_piece(client, group, after, known).await?;
+        let sent = fetch_piece(client, cut, group, after, known).await?;
         let bytes = match (sent.bytes, kept) {
             (Some(bytes), _) if PieceId::of_bytes(&bytes) == sent.id => {
                 // The last piece of a group is empty and not stored.

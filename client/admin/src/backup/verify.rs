@@ -3,13 +3,13 @@
 use std::fmt::{self, Display};
 use std::path::Path;
 
-use eggs_client::Client;
+use eggs_client::{Client, ConsistentCut};
 use eggs_proto::GroupId;
 use eggs_proto::image::{Digester, for_each_row};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 
-use super::cut::{ConsistentCut, GROUPS_AT_ONCE};
+use super::cut::{GROUPS_AT_ONCE, fetch_piece, read_cut};
 use super::image::{BackupImage, GroupImage, TableImage, cluster_name, show_key};
 use super::store::BackupStore;
 use crate::error::AdminResult;
@@ -57,7 +57,7 @@ pub async fn verify_backup(
         Ok(())
     };
     if cluster_name(client) == image.cluster && problems.is_empty() {
-        ConsistentCut::read_with(client, compare_groups).await?;
+        read_cut(client, compare_groups).await?;
     }
     Ok(VerifyReport {
         image: image.number,
@@ -109,7 +109,7 @@ async fn compare_group(
     loop {
         let piece = pieces.next();
         let known = piece.and_then(|piece| piece.piece_id().ok());
-        let sent = cut.fetch_piece(client, group, after, known).await?;
+        let sent = fetch_piece(client, cut, group, after, known).await?;
         let same = match (piece, &sent.bytes) {
             (Some(piece), None) => piece.until == sent.next.as_ref().map(show_key),
             (None, Some(bytes)) => bytes.is_empty(),

@@ -7,6 +7,7 @@
 mod fix;
 mod pass;
 mod report;
+mod snapshots;
 
 use eggs_client::Client;
 use eggs_proto::ShardId;

@@ -14,6 +14,7 @@ use eggs_proto::{FSCK_RECORDS_MAX, LIST_ENTRIES_MAX, ShardId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 
+use super::snapshots::check_snapshots;
 use crate::error::{AdminResult, ErrorContext as _, reject};
 
 const SHARDS_IN_FLIGHT: usize = 8;
@@ -37,6 +38,7 @@ pub(super) struct CheckedCounts {
     /// Current and old dentries.
     pub(super) names: usize,
     pub(super) blocks: usize,
+    pub(super) snapshots: usize,
     /// The number of passes.
     looks: usize,
 }
@@ -86,6 +88,11 @@ pub(super) async fn check_metadata(
     }
     result.checked.looks = passes;
     result.findings.extend(suspects.confirmed());
+    if only_shard.is_none() {
+        let (snapshots, damaged) = check_snapshots(client).await.context(ACTION)?;
+        result.checked.snapshots = snapshots;
+        result.findings.extend(damaged);
+    }
     Ok(result)
 }
 

@@ -24,6 +24,8 @@ const SUMMARY_FILES_MAX: usize = 5;
 const SUMMARY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of names that [`list_examples`] returns for one file.
 const EXAMPLE_NAMES_MAX: usize = 4;
+/// The kind of a name that is a directory `.snapshots`.
+const IN_SNAPSHOT: &str = "snapshot";
 
 type NamesByFile = BTreeMap<InodeId, Vec<FileName>>;
 
@@ -191,11 +193,20 @@ impl DamageReport {
 
     fn advice(&self) -> Vec<&'static str> {
         let any = |test: fn(&ExtentDamage) -> bool| self.alarms().any(test);
+        let is_lost = |it: &ExtentDamage| {
+            it.damaged_blocks.saturating_add(it.missing_blocks) > it.scheme.parity
+        };
+        let lost = || self.files.iter().filter(|it| is_lost(&it.worst_extent));
         let advice = [
             any(|extent| extent.silent_blocks > 0)
                 .then_some("bring back the silent disks of `eggscli disk list` with their blocks"),
-            any(|it| it.damaged_blocks.saturating_add(it.missing_blocks) > it.scheme.parity)
+            lost()
+                .any(|it| it.raises_alarm && !it.file.has_no_current_name())
                 .then_some("replace unreadable files with copies from elsewhere, or delete them"),
+            lost().any(|it| it.file.is_in_snapshot()).then_some(
+                "`eggscli gc scrub DIR/.snapshots/NAME` checks a snapshot; copy what you need \
+                 from the damaged ones, and then use `eggscli snapshot delete`",
+            ),
             any(|extent| extent.damaged_blocks > 0)
                 .then_some("`eggscli gc scrub /` finds damage that no reader has met yet"),
             any(|extent| extent.repairable)
@@ -329,6 +340,7 @@ impl NamedFile {
                 NameKind::Current => ("current", None),
                 NameKind::Draft => ("draft", None),
                 NameKind::Old(removed) => ("old", Some(removed)),
+                NameKind::Snapshot => (IN_SNAPSHOT, None),
             };
             KnownPath {
                 path: String::from_utf8_lossy(&name.path).into(),
@@ -349,6 +361,17 @@ impl NamedFile {
         !self.names.is_empty() && self.names.iter().all(|name| name.removed_ms.is_some())
     }
 
+    /// Returns true if only old versions and snapshots have the file. Returns false if its names
+    /// are unknown.
+    fn has_no_current_name(&self) -> bool {
+        let is_past = |name: &KnownPath| name.removed_ms.is_some() || name.kind == IN_SNAPSHOT;
+        !self.names.is_empty() && self.names.iter().all(is_past)
+    }
+
+    pub(crate) fn is_in_snapshot(&self) -> bool {
+        self.names.iter().any(|name| name.kind == IN_SNAPSHOT)
+    }
+
     /// Returns one text for each name, or the inode number if the file has none.
     pub(crate) fn show_names(&self) -> Vec<String> {
         let show_name = |name: &KnownPath| {
@@ -356,6 +379,7 @@ impl NamedFile {
             match name.removed_ms {
                 Some(removed) => format!("{path} (old version, removed {})", show_log(removed)),
                 None if name.kind == "draft" => format!("{path} (draft)"),
+                None if name.kind == IN_SNAPSHOT => format!("{path} (held by a snapshot)"),
                 None => path,
             }
         };
@@ -419,10 +443,24 @@ mod tests {
         assert_eq!(Vec::from_iter(report.to_string().lines()), expected);
 
         removed.stage = FileStage::Removed;
+        let mut held = removed.clone();
         let mut files = WorstFiles::new(2);
         files.add_file(removed);
         let report = files.into_report(&names.into());
         assert!(report.advice().is_empty(), "the file is deleted already");
         assert_eq!(report.verdict(), ReportVerdict::Healthy);
+
+        held.stage = FileStage::Held;
+        let mut files = WorstFiles::new(2);
+        files.add_file(held);
+        let (kind, path) = (NameKind::Snapshot, "/d/.snapshots".into());
+        let report = files.into_report(&[(file(2), vec![FileName { kind, path }])].into());
+        assert_eq!(report.verdict(), ReportVerdict::Degraded);
+        let text = report.to_string();
+        assert!(
+            text.contains("/d/.snapshots (held by a snapshot)"),
+            "{text}"
+        );
+        assert!(report.advice()[0].contains("snapshot delete"), "{text}");
     }
 }

@@ -7,4 +7,5 @@ pub mod listing;
 pub mod policy;
 pub mod quota;
 pub mod rows;
+pub mod snapshot;
 pub mod status;

@@ -13,6 +13,7 @@ use serde::{Serialize, Serializer};
 use serde_json::{Value, to_value};
 
 use super::rows::{ReportRow, TableReport};
+use super::snapshot::show_schedule;
 use crate::format::show_printable;
 use crate::format::size::show_size;
 use crate::format::table::TextTable;
@@ -21,6 +22,9 @@ use crate::requests::list_inodes;
 
 /// Most shards that are scanned concurrently.
 const SHARDS_IN_FLIGHT: usize = 32;
+
+/// The name under which the schedule of snapshots appears among the policies.
+pub const SCHEDULE_POLICY: &str = "snapshots";
 
 /// The effective policies of a directory. As JSON, it is an object with one key for each kind.
 pub struct PolicyReport(Vec<EffectivePolicy>);
@@ -37,7 +41,8 @@ struct EffectivePolicy {
     path: Option<String>,
     value: Value,
     /// The form in which the dashboard sets a policy.
-    policy: Policy,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    policy: Option<Policy>,
 }
 
 impl EffectivePolicy {
@@ -63,7 +68,7 @@ impl EffectivePolicy {
             directory: set_on.filter(|at| *at != dir).map(|at| at.to_string()),
             path: None,
             value: value.expect("policies have no maps"),
-            policy,
+            policy: Some(policy),
         }
     }
 }
@@ -78,6 +83,24 @@ impl PolicyReport {
             EffectivePolicy::new(policy, dir, set_on)
         });
         Ok(Self(effective.collect()))
+    }
+
+    /// Adds the schedule of snapshots, if the directory has one. It is never inherited.
+    pub async fn add_schedule(&mut self, client: &Client, dir: InodeId) -> Result<(), ClientError> {
+        if dir.is_read_only() {
+            return Ok(());
+        }
+        let schedule = client.snapshot_catalog(dir).await?.schedule;
+        self.0.extend(schedule.map(|schedule| EffectivePolicy {
+            name: SCHEDULE_POLICY,
+            text: show_schedule(schedule),
+            origin: "set here",
+            directory: None,
+            path: None,
+            value: to_value(schedule).expect("a schedule has no maps"),
+            policy: None,
+        }));
+        Ok(())
     }
 
     /// Adds the paths of the origins that are ancestors of `path`. Others keep only their inode.
@@ -139,7 +162,7 @@ pub async fn list_policies(
     let dirs: Vec<InodeId> = all.keys().copied().collect();
     let mut rows = Vec::new();
     for (dir, path) in client.directory_paths(&dirs).await? {
-        for (kind, text) in all[&dir].iter().map(show_policy) {
+        for (kind, text) in all[&dir].iter().cloned() {
             let path = show_printable(&path);
             rows.push(AssignedPolicy { path, kind, text });
         }
@@ -148,7 +171,8 @@ pub async fn list_policies(
     Ok(TableReport(rows))
 }
 
-type OwnPolicies = BTreeMap<InodeId, Vec<Policy>>;
+/// The names and values of the policies of each directory.
+type OwnPolicies = BTreeMap<InodeId, Vec<(&'static str, String)>>;
 
 async fn scan_shard(client: &Client, shard: ShardId) -> Result<OwnPolicies, ClientError> {
     let query = |after, limit| ShardQuery::VisitDirectories { after, limit };
@@ -156,7 +180,16 @@ async fn scan_shard(client: &Client, shard: ShardId) -> Result<OwnPolicies, Clie
     while let Some(dir) = dirs.try_next().await? {
         let info = client.directory_info(dir).await.if_found()?;
         if let Some(info) = info.filter(|info| !info.policies.is_empty()) {
-            found.insert(dir, info.policies);
+            found.insert(dir, info.policies.iter().map(show_policy).collect());
+        }
+    }
+    let query = |after, limit| ShardQuery::VisitCatalogs { after, limit };
+    let mut trees = list_inodes(client, shard, query);
+    while let Some(tree) = trees.try_next().await? {
+        let catalog = client.snapshot_catalog(tree).await.if_found()?;
+        if let Some(schedule) = catalog.and_then(|catalog| catalog.schedule) {
+            let shown = (SCHEDULE_POLICY, show_schedule(schedule));
+            found.entry(tree).or_default().push(shown);
         }
     }
     Ok(found)

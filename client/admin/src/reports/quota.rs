@@ -2,8 +2,9 @@
 
 use std::fmt::{self, Display};
 
+use eggs_client::{Client, ClientError};
 use eggs_proto::tree::{TreeSums, TreeTotals};
-use eggs_proto::{QuotaCharge, QuotaLimits, QuotaUse};
+use eggs_proto::{Attributes, InodeId, InodeKind, QuotaCharge, QuotaLimits, QuotaUse, Refusal};
 use serde::Serialize;
 
 use super::rows::ReportRow;
@@ -16,37 +17,101 @@ use crate::format::table::TextTable;
 pub struct UsageReport {
     current: TreeSums,
     old_versions: TreeSums,
+    /// The content that only snapshots hold, if it is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    snapshots: Option<TreeSums>,
 }
 
 impl From<TreeTotals> for UsageReport {
     fn from(totals: TreeTotals) -> Self {
-        // Few JSON parsers read more than 64 bits.
-        let clamp = |sums: TreeSums| TreeSums {
-            bytes: saturating_u64(sums.bytes).into(),
-            physical_bytes: saturating_u64(sums.physical_bytes).into(),
-            ..sums
-        };
         Self {
-            current: clamp(totals.current),
-            old_versions: clamp(totals.old),
+            current: clamp_sums(totals.current),
+            old_versions: clamp_sums(totals.old),
+            snapshots: None,
         }
+    }
+}
+
+impl UsageReport {
+    /// Finds the totals of a file or directory. Only unrestricted clients learn what snapshots
+    /// hold, because that asks all shards.
+    pub async fn fetch(client: &Client, of: &Attributes) -> Result<Self, ClientError> {
+        let (dir, mut totals) = (of.inode, TreeTotals::default());
+        if !dir.is_directory() {
+            totals.current = sums_of_file(of);
+            return Ok(totals.into());
+        }
+        match client.tree_totals(dir).await {
+            // Only the root of a snapshot has totals.
+            Err(ClientError::Refused(Refusal::Unsupported)) if dir.is_frozen() => {
+                totals.current = add_up_tree(client, dir).await?;
+            }
+            known => totals = known?,
+        }
+        let mut report = Self::from(totals);
+        if client.identity().is_none() && !dir.is_frozen() {
+            let held = client.held_space(dir.catalog_owner().unwrap_or(dir));
+            report.snapshots = Some(clamp_sums(held.await?));
+        }
+        Ok(report)
+    }
+}
+
+fn sums_of_file(file: &Attributes) -> TreeSums {
+    let has_content = file.inode.kind() == InodeKind::File;
+    TreeSums {
+        files: 1,
+        directories: 0,
+        bytes: if has_content { file.size.into() } else { 0 },
+        physical_bytes: file.physical_bytes.into(),
+    }
+}
+
+async fn add_up_tree(client: &Client, dir: InodeId) -> Result<TreeSums, ClientError> {
+    let (mut sums, mut walk) = (TreeSums::default(), client.walk_tree(dir));
+    while let Some(found) = walk.next().await? {
+        let dentry = found.entry.dentry;
+        if dentry.inode.is_directory() {
+            sums.directories += 1;
+        } else {
+            sums = sums.plus(sums_of_file(&client.dentry_attributes(dentry).await?));
+        }
+    }
+    Ok(sums)
+}
+
+/// Few JSON parsers read more than 64 bits.
+fn clamp_sums(sums: TreeSums) -> TreeSums {
+    TreeSums {
+        bytes: saturating_u64(sums.bytes).into(),
+        physical_bytes: saturating_u64(sums.physical_bytes).into(),
+        ..sums
     }
 }
 
 impl Display for UsageReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let show_sizes = |sums: TreeSums| {
+            [sums.bytes, sums.physical_bytes].map(|bytes| show_size(saturating_u64(bytes)))
+        };
         let (current, old) = (self.current, self.old_versions);
         for (label, sums) in [("current", current), ("old versions", old)] {
-            let bytes = show_size(saturating_u64(sums.bytes));
-            let physical = show_size(saturating_u64(sums.physical_bytes));
+            let [bytes, physical] = show_sizes(sums);
             write!(f, "{label}: {bytes} in {} files and ", sums.files)?;
             writeln!(f, "{} directories, {physical} on disks", sums.directories)?;
+        }
+        if let Some(sums) = self.snapshots.filter(|sums| sums.files > 0) {
+            let ([bytes, physical], files) = (show_sizes(sums), sums.files);
+            writeln!(
+                f,
+                "only in snapshots: {bytes} in {files} files, {physical} on disks"
+            )?;
         }
         Ok(())
     }
 }
 
-fn saturating_u64(bytes: u128) -> u64 {
+pub(super) fn saturating_u64(bytes: u128) -> u64 {
     u64::try_from(bytes).unwrap_or(u64::MAX)
 }
 
@@ -104,7 +169,7 @@ fn show_percent(used: u64, limit: Option<u64>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{InodeId, Quota};
+    use eggs_proto::Quota;
     use serde_json::{Value, json};
 
     use super::*;

@@ -166,6 +166,13 @@ impl OutdatedTotals {
 
 async fn resolve_scope(client: &Client, path: &Path) -> AdminResult<ConversionScope> {
     let found = resolve_path(client, path, "convert").await?;
+    if found.inode.is_read_only() {
+        crate::error::reject!(
+            "cannot convert {}: snapshots have no policies; convert the directory of the \
+             snapshots, whose files share their content",
+            path.display()
+        );
+    }
     let file = Some(found.inode).filter(|inode| !inode.is_directory());
     let dir = file.map_or(found.inode, |_| found.parent);
     Ok(ConversionScope { dir, file })

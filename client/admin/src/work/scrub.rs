@@ -54,6 +54,8 @@ struct RunningScrub<'a> {
     progress: Box<dyn StepProgress>,
     totals: Mutex<ScrubTotals>,
     remaining: Mutex<WorstFiles>,
+    /// The content of the frozen files so far. Many snapshots may hold the same.
+    held: Mutex<BTreeSet<InodeId>>,
 }
 
 /// Scrubs the disk with the id `target`, or else the file or tree with this path. The report lists
@@ -92,6 +94,7 @@ pub async fn scrub_files(
         progress: (session.begin_step)(ProgressStep::Bytes(bytes)),
         totals: Mutex::default(),
         remaining: Mutex::new(WorstFiles::new(limit)),
+        held: Mutex::default(),
     };
     let files = files.try_filter(|file| std::future::ready(file.kind() == InodeKind::File));
     let scrubbed = files.try_for_each_concurrent(FILES_PARALLEL, |file| scrub.scrub_file(file));
@@ -122,6 +125,13 @@ fn files_on(client: &Client, disk: BlockServiceId) -> FileStream<'_> {
 
 impl RunningScrub<'_> {
     async fn scrub_file(&self, file: InodeId) -> Result<(), ClientError> {
+        let is_frozen = file.is_frozen();
+        let Some(file) = self.client.content_inode(file).await? else {
+            return Ok(());
+        };
+        if is_frozen && !self.held.lock().insert(file) {
+            return Ok(());
+        }
         let extents = match self.client.extents(file).await {
             Err(error) if error.is_not_found() => return Ok(()),
             extents => extents?,

@@ -4,13 +4,12 @@ use std::ffi::OsString;
 
 use eggs_admin::reports::quota::UsageReport;
 use eggs_client::{FollowLast, PathContext as _};
-use eggs_proto::tree::TreeTotals;
 
 use crate::context::VerbContext;
 use crate::output::VerbResult;
 
-/// Show the space that current files and old versions use below a path. The totals lag behind
-/// changes by a few seconds.
+/// Show the space that current files and old versions use below a path, and what only snapshots
+/// hold. The totals lag behind changes by a few seconds.
 #[derive(Debug, clap::Args)]
 pub(crate) struct UsageArgs {
     /// The directory or file.
@@ -21,14 +20,6 @@ pub(crate) struct UsageArgs {
 pub(super) async fn run(context: &VerbContext, args: UsageArgs) -> VerbResult {
     let (path, action) = (&args.path, "show the usage of");
     let found = context.resolve_path(path, FollowLast::Yes, action).await?;
-    let mut totals = TreeTotals::default();
-    if found.inode.is_directory() {
-        let below = context.client.tree_totals(found.inode).await;
-        totals = below.with_path(action, path)?;
-    } else {
-        totals.current.files = 1;
-        totals.current.bytes = found.attributes.size.into();
-        totals.current.physical_bytes = found.attributes.physical_bytes.into();
-    }
-    context.format.print(&UsageReport::from(totals))
+    let report = UsageReport::fetch(&context.client, &found.attributes).await;
+    context.format.print(&report.with_path(action, path)?)
 }

@@ -3,6 +3,7 @@
 mod cat;
 mod copying;
 mod cp;
+pub(crate) mod digest;
 mod du;
 mod find;
 mod get;
@@ -18,6 +19,7 @@ mod put;
 mod quota;
 mod retention;
 mod rm;
+mod snapshot;
 mod stat;
 mod sync;
 mod transient_files;
@@ -61,6 +63,8 @@ pub(crate) enum FileVerb {
     Versions(versions::VersionsArgs),
     History(history::HistoryArgs),
     Undelete(undelete::UndeleteArgs),
+    #[command(subcommand)]
+    Snapshot(snapshot::SnapshotVerb),
     Du(du::UsageArgs),
     /// List unpublished files: those being written, drafts, and abandoned ones.
     #[command(alias = "transient_files")]
@@ -102,6 +106,7 @@ impl FileVerb {
             Self::Versions(args) => versions::run(context, args).await,
             Self::History(args) => history::run(context, args).await,
             Self::Undelete(args) => undelete::run(context, args).await,
+            Self::Snapshot(verb) => Box::pin(snapshot::run(context, verb)).await,
             Self::Du(args) => du::run(context, args).await,
             Self::TransientFiles => transient_files::run(context).await,
             Self::CopyInto(args) => put::run(context, args.into()).await,

@@ -1,24 +1,28 @@
 //! The verb `eggscli policy list|get|set|clear`.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use eggs_admin::ErrorContext as _;
 use eggs_admin::format::size::parse_size;
-use eggs_admin::format::time::parse_span;
-use eggs_admin::reports::policy::{PolicyReport, list_policies};
+use eggs_admin::format::time::{parse_span, show_span};
+use eggs_admin::reports::policy::{PolicyReport, SCHEDULE_POLICY, list_policies};
 use eggs_client::PathContext as _;
+use eggs_proto::registry::{DutyKind, ReportSnapshotDuty, SnapshotDuty};
+use eggs_proto::snapshot::{SCHEDULE_MS_MIN, SNAPSHOTS_MAX, SnapshotSchedule};
 use eggs_proto::{
     AgePolicy, ClassPolicy, DurabilityPolicy, EditPolicy, ExtentPolicy, ExtentRow, InlinePolicy,
     Policy, PolicyKind, RetentionPolicy, SHARD_COUNT, Scheme, StripePolicy,
 };
 
+use super::snapshot::resolve_tree;
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::VerbResult;
 use crate::progress::count_bar;
 
-/// Show or change how a directory stores its files, and how long it keeps old versions.
+/// Show or change how a directory stores its files, how long it keeps old versions, and when it
+/// gets snapshots.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum PolicyVerb {
     /// List the policies that are set on any directory. This reads all directories.
@@ -33,7 +37,7 @@ pub(crate) enum PolicyVerb {
         /// The directory.
         path: OsString,
         #[command(subcommand)]
-        policy: PolicyValue,
+        policy: PolicySetting,
     },
     /// Remove a policy from a directory, which then inherits it from its parent. Shortening the
     /// retention needs the cluster secret.
@@ -42,19 +46,27 @@ pub(crate) enum PolicyVerb {
         path: OsString,
         /// The policy to remove. `policy set --help` describes each.
         #[arg(value_parser = one_of(KINDS))]
-        kind: PolicyKind,
+        kind: SettingKind,
     },
 }
 
-const KINDS: &[(&str, PolicyKind)] = &[
-    ("retention", PolicyKind::Retention),
-    ("extent", PolicyKind::Extent),
-    ("class", PolicyKind::Class),
-    ("stripe", PolicyKind::Stripe),
-    ("inline", PolicyKind::Inline),
-    ("hdd", PolicyKind::Age),
-    ("edit", PolicyKind::Edit),
-    ("durability", PolicyKind::Durability),
+/// A policy, or the schedule of snapshots, which the catalog of the directory stores.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SettingKind {
+    Policy(PolicyKind),
+    Schedule,
+}
+
+const KINDS: &[(&str, SettingKind)] = &[
+    ("retention", SettingKind::Policy(PolicyKind::Retention)),
+    ("extent", SettingKind::Policy(PolicyKind::Extent)),
+    ("class", SettingKind::Policy(PolicyKind::Class)),
+    ("stripe", SettingKind::Policy(PolicyKind::Stripe)),
+    ("inline", SettingKind::Policy(PolicyKind::Inline)),
+    ("hdd", SettingKind::Policy(PolicyKind::Age)),
+    ("edit", SettingKind::Policy(PolicyKind::Edit)),
+    ("durability", SettingKind::Policy(PolicyKind::Durability)),
+    (SCHEDULE_POLICY, SettingKind::Schedule),
 ];
 const EDIT_STATES: &[(&str, EditPolicy)] = &[
     ("off", EditPolicy::Off),
@@ -65,6 +77,23 @@ const DURABILITIES: &[(&str, DurabilityPolicy)] = &[
     ("close", DurabilityPolicy::Close),
     ("fsync", DurabilityPolicy::Fsync),
 ];
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum PolicySetting {
+    #[command(flatten)]
+    Policy(PolicyValue),
+    /// Take snapshots of this directory regularly. Subdirectories do not inherit this policy,
+    /// because the snapshots include them.
+    Snapshots {
+        /// The time between two snapshots, such as 15m, 1h or 1d.
+        #[arg(long, value_name = "PERIOD", value_parser = parse_interval)]
+        every: u64,
+        /// How many scheduled snapshots to keep. Other snapshots do not count.
+        #[arg(long, value_name = "COUNT",
+              value_parser = clap::value_parser!(u32).range(1..SNAPSHOTS_MAX as i64))]
+        keep: u32,
+    },
+}
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum PolicyValue {
@@ -131,8 +160,10 @@ type PolicyPeriod = Option<u64>;
 impl PolicyVerb {
     pub(super) const fn changes_retention(&self) -> bool {
         match self {
-            Self::Set { policy, .. } => matches!(policy, PolicyValue::Retention { .. }),
-            Self::Clear { kind, .. } => matches!(kind, PolicyKind::Retention),
+            Self::Set { policy, .. } => {
+                matches!(policy, PolicySetting::Policy(PolicyValue::Retention { .. }))
+            }
+            Self::Clear { kind, .. } => matches!(kind, SettingKind::Policy(PolicyKind::Retention)),
             Self::List | Self::Get { .. } => false,
         }
     }
@@ -151,10 +182,27 @@ pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
             let dir = context.resolve_directory(&path, action).await?;
             let report = PolicyReport::fetch(client, dir.inode).await;
             let mut report = report.with_path(action, &path)?;
+            let added = report.add_schedule(client, dir.inode).await;
+            added.with_path(action, &path)?;
             report.name_origins(client, path.as_ref()).await;
             context.format.print(&report)
         }
-        PolicyVerb::Set { path, policy } => {
+        PolicyVerb::Set {
+            path,
+            policy:
+                PolicySetting::Snapshots {
+                    every: every_ms,
+                    keep,
+                },
+        } => set_schedule(context, &path, Some(SnapshotSchedule { every_ms, keep })).await,
+        PolicyVerb::Clear {
+            path,
+            kind: SettingKind::Schedule,
+        } => set_schedule(context, &path, None).await,
+        PolicyVerb::Set {
+            path,
+            policy: PolicySetting::Policy(policy),
+        } => {
             let policy = Policy::from(policy);
             let invalid = |why| VerbFailure::usage(format!("cannot set this policy: {why}"));
             policy.validate().map_err(invalid)?;
@@ -163,7 +211,10 @@ pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
             set.with_path("set a policy of", path)?;
             Ok(ExitStatus::Fine)
         }
-        PolicyVerb::Clear { path, kind } => {
+        PolicyVerb::Clear {
+            path,
+            kind: SettingKind::Policy(kind),
+        } => {
             let dir = context
                 .resolve_directory(&path, "clear a policy of")
                 .await?;
@@ -172,6 +223,26 @@ pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
             Ok(ExitStatus::Fine)
         }
     }
+}
+
+async fn set_schedule(
+    context: &VerbContext,
+    path: &OsStr,
+    schedule: Option<SnapshotSchedule>,
+) -> VerbResult {
+    let (client, action) = (&context.client, "change the schedule of");
+    let tree = resolve_tree(context, path, action).await?;
+    let set = client.schedule_snapshots(tree, schedule).await;
+    set.with_path(action, path)?;
+    if schedule.is_none() {
+        let kind = DutyKind::Schedule;
+        let (duty, progress) = (SnapshotDuty { tree, kind }, None);
+        // Health stops expecting snapshots. If this request fails, the collector sends it later.
+        let _ = client
+            .call_registry(ReportSnapshotDuty { duty, progress })
+            .await;
+    }
+    Ok(ExitStatus::Fine)
 }
 
 impl From<PolicyValue> for Policy {
@@ -231,6 +302,11 @@ fn parse_period(text: &str) -> Result<PolicyPeriod, String> {
     (text != "forever").then(|| parse_span(text)).transpose()
 }
 
+fn parse_interval(text: &str) -> Result<u64, String> {
+    let ms = Some(parse_span(text)?).filter(|ms| *ms >= SCHEDULE_MS_MIN);
+    ms.ok_or_else(|| format!("the shortest period is {}", show_span(SCHEDULE_MS_MIN)))
+}
+
 fn parse_age(text: &str) -> Result<PolicyPeriod, String> {
     parse_period(if text == "never" { "forever" } else { text })
 }
@@ -258,7 +334,7 @@ mod tests {
     #[test]
     fn clear_accepts_each_name_that_get_prints() {
         for policy in eggs_proto::PolicySet::default().all() {
-            assert!(KINDS.contains(&(show_policy(&policy).0, policy.kind())));
+            assert!(KINDS.contains(&(show_policy(&policy).0, SettingKind::Policy(policy.kind()))));
         }
     }
 

@@ -9,6 +9,7 @@ mod fsck;
 mod gc;
 mod identity;
 mod meta;
+mod mirror;
 mod secret;
 mod status;
 mod upgrade;
@@ -42,6 +43,9 @@ pub(crate) enum OperatorVerb {
     Upgrade(upgrade::UpgradeVerb),
     /// Manage, back up and recover the replicas of the metadata. Needs the cluster secret.
     Meta(meta::MetaArgs),
+    /// Copy snapshots to another cluster or to an S3 bucket, or restore them from a bucket. Sends
+    /// only what the target lacks, and resumes after an interruption.
+    Mirror(Box<mirror::MirrorArgs>),
     /// Print a single-use sign-in code for the dashboard, valid for ten minutes. With the cluster
     /// secret, the session gets operator rights.
     SignIn(dashboard::SignInArgs),
@@ -66,6 +70,7 @@ impl OperatorVerb {
         match self {
             Self::Status
             | Self::Secret(_)
+            | Self::Mirror(_)
             | Self::Fsck(fsck::FsckArgs { fix: false, .. })
             | Self::Disk(disk::DiskVerb::List)
             | Self::Gc(gc::GcVerb::Status | gc::GcVerb::Damaged(_))
@@ -88,10 +93,11 @@ impl OperatorVerb {
     pub(crate) async fn run(self, session: &CommandSession) -> VerbResult {
         let (admin, format) = (session.connect_admin(), session.options.format());
         match self {
-            // These three can work without a leader of the registry.
+            // These four can work without a leader of the registry.
             Self::Secret(verb) => verb.run(&session.options).await,
             Self::Status => status::run(session).await,
             Self::Meta(args) => Box::pin(args.run(session)).await,
+            Self::Mirror(args) => Box::pin(args.run(session)).await,
             Self::Fsck(args) => args.run(&admin.await?.client, format).await,
             Self::Disk(verb) => verb.run(&admin.await?, format).await,
             Self::Gc(verb) => verb.run(&admin.await?, format).await,

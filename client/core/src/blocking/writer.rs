@@ -123,7 +123,7 @@ impl BlockingClient {
     /// Starts a file. A new name gets the owner of this process and the permissions `mode`.
     ///
     /// # Errors
-    /// `IsDirectory`, `Exists` with [`OpenMode::New`]. Also the
+    /// `IsDirectory`, `Exists` with [`OpenMode::New`], `ReadOnly` in a snapshot. Also the
     /// [common errors](crate::blocking#errors). A retry is safe.
     pub fn create(
         &self,
@@ -243,6 +243,9 @@ async fn place_of(client: &Client, path: &[u8]) -> Result<Place, ClientError> {
     };
     if place.old.is_some_and(|old| old.inode.is_directory()) {
         return Err(Refusal::IsDirectory.into());
+    }
+    if place.dir.is_read_only() {
+        return Err(Refusal::ReadOnly.into()); // the shard would refuse only the finished file
     }
     Ok(place)
 }

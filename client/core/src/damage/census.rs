@@ -1,7 +1,7 @@
 //! Counts the damaged files of shards, and tells the registry.
 //!
 //! An old version counts only while repair can help it. So deleting or replacing a lost file ends
-//! its alarm.
+//! its alarm, unless a snapshot holds it.
 //!
 //! **Invariant:** a count stops early only if health has a finding without the rest.
 
@@ -164,6 +164,7 @@ mod tests {
             (FileStage::Removed, None, false),
             (FileStage::Moved, None, false),
             (FileStage::Named, Some(0), true),
+            (FileStage::Held, None, false),
         ];
         for (number, (stage, spare, is_repairable)) in (1..).zip(files) {
             let risk = ExtentRisk {
@@ -185,6 +186,7 @@ mod tests {
             count_file(&mut damage, &found);
         }
         let counts = (damage.unreadable, damage.endangered, damage.old_unreadable);
-        assert_eq!((counts, damage.examples), ((1, 3, 1), vec![file(5)]));
+        assert_eq!(counts, (2, 3, 1));
+        assert_eq!(damage.examples, [file(5), file(7)]);
     }
 }

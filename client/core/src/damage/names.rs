@@ -1,4 +1,5 @@
-//! Finds all paths of files: hard links, old versions, and those below removed directories.
+//! Finds all paths of files: hard links, old versions, snapshots, and those below removed
+//! directories.
 //!
 //! An inode knows its directories, but not its names. So this lists each directory on the way to
 //! the root, once for all files.
@@ -6,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_proto::shard::FileStage;
+use eggs_proto::snapshot::CATALOG_NAME;
 use eggs_proto::{DEPTH_MAX, InodeId, Name, Time};
 use futures::TryStreamExt as _;
 use futures::future::try_join_all;
@@ -35,6 +37,8 @@ pub enum NameKind {
     Draft,
     /// The file is the old version that was removed or replaced at this time.
     Old(Time),
+    /// The path is a directory `.snapshots`. At least one snapshot in it holds the content.
+    Snapshot,
 }
 
 /// Directories, each with the children whose names are wanted.
@@ -54,6 +58,7 @@ impl Client {
     ) -> Result<BTreeMap<InodeId, Vec<FileName>>, ClientError> {
         let mut names: BTreeMap<InodeId, Vec<FileName>> = BTreeMap::new();
         let (mut wanted, mut found) = (WantedNames::new(), Vec::new());
+        let catalog = Name::new(CATALOG_NAME).expect("the constant is a valid name");
         for some in files.chunks(PARALLEL) {
             let mut asked = Vec::new();
             for file in some {
@@ -64,6 +69,10 @@ impl Client {
                 names.insert(*file, Vec::new());
                 for dir in owners.dirs {
                     wanted.entry(dir).or_default().insert(*file);
+                }
+                for tree in owners.trees {
+                    wanted.entry(tree).or_default();
+                    found.push((tree, *file, catalog.clone(), NameKind::Snapshot));
                 }
                 if let FileStage::Draft(place) = owners.stage {
                     wanted.entry(place.dir).or_default();

@@ -32,7 +32,7 @@ const PAGE_MIN: usize = 64;
 pub struct DamagedFile {
     /// The file.
     pub file: InodeId,
-    /// Whether it has a current name.
+    /// Whether it has a current name. An old version that a snapshot holds counts as `Held`.
     pub stage: FileStage,
     /// Its worst extent.
     pub risk: ExtentRisk,
@@ -116,11 +116,26 @@ impl Client {
         };
         Ok(self.fetch_owners(file).await?.map(|owners| DamagedFile {
             file,
-            stage: owners.stage,
+            stage: match owners.stage {
+                FileStage::Removed if !owners.trees.is_empty() => FileStage::Held,
+                stage => stage,
+            },
             risk,
             offset,
             unreadable_bytes,
         }))
+    }
+
+    /// Returns the inode that has the blocks of a file, which differs for a file in a snapshot.
+    /// Repair needs that inode. Returns `None` if the snapshot is gone.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
+    pub async fn content_inode(&self, file: InodeId) -> Result<Option<InodeId>, ClientError> {
+        if !file.is_frozen() {
+            return Ok(Some(file));
+        }
+        Ok(self.fetch_owners(file).await?.map(|owners| owners.content))
     }
 
     /// Returns `None` if the file is gone, or still being written.

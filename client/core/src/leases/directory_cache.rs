@@ -180,6 +180,10 @@ impl CachedDirectory {
     fn name_state(&self, name: &Name) -> NameState {
         match self.names.get(name) {
             _ if self.changing.contains_key(name) => NameState::Unknown,
+            // Leases leave `.snapshots` out, and do not keep it from appearing.
+            entry if name.is_catalog() && entry.is_none_or(|it| it.stands == NameState::Free) => {
+                NameState::Unknown
+            }
             Some(entry) => entry.stands,
             None if self.complete => NameState::Free,
             None => NameState::Unknown,
@@ -486,6 +490,9 @@ impl DirectoryCache {
         let Some(directory) = directory.filter(|dir| dir.has_answered(now, query_stamp)) else {
             return;
         };
+        if name.is_catalog() {
+            return; // listings must not show it
+        }
         let known = directory.names.get(name);
         let is_newer = known.is_some_and(|known| known.ended > query_stamp.0);
         if is_newer || directory.changing.contains_key(name) {

@@ -11,10 +11,23 @@ use super::{DirectoryLeases, boot_time};
 use crate::client::{Client, Inner};
 use crate::raw::QUERY_ATTEMPT;
 
+/// How long callers may cache the names and attributes of a snapshot. Any time would be correct.
+const FROZEN_TTL: Duration = Duration::from_secs(24 * 3600);
+
 impl Client {
     /// Returns for how long a name keeps standing for this inode, or stays free with `None`. Only
-    /// this client can change it sooner. Zero if no lease says so.
+    /// this client can change it sooner. Zero if no lease says so. A snapshot needs no lease.
     pub fn name_ttl(&self, dir: InodeId, name: &Name, inode: Option<InodeId>) -> Duration {
+        if dir.is_frozen() {
+            // A restricted client learns from a lookup where a file is, and may forget that.
+            let is_file = inode.is_some_and(|inode| !inode.is_directory());
+            let needs_place = is_file && self.inner.places.is_some();
+            return if needs_place {
+                Duration::ZERO
+            } else {
+                FROZEN_TTL
+            };
+        }
         let (cache, now) = (&self.inner.leases.0.lock().cache, boot_time());
         match cache.name_state(now, dir, name) {
             NameState::Free if inode.is_none() => cache.lease_left(now, dir),
@@ -24,8 +37,11 @@ impl Client {
     }
 
     /// Returns for how long an inode keeps these attributes. Only this client can change them
-    /// sooner. Zero if no lease says so.
+    /// sooner. Zero if no lease says so. A snapshot needs no lease.
     pub fn attributes_ttl(&self, attributes: &Attributes) -> Duration {
+        if attributes.inode.is_frozen() {
+            return FROZEN_TTL;
+        }
         let (cache, now) = (&self.inner.leases.0.lock().cache, boot_time());
         let is_known = cache.attributes(now, attributes.inode) == Some(*attributes);
         let dir = cache.covering_dir(attributes.inode).filter(|_| is_known);
@@ -34,8 +50,8 @@ impl Client {
 
     /// Lists a whole directory by a lease, for a caller that is going to look its names up.
     ///
-    /// Returns `None` if the directory has more than [`eggs_proto::LEASED_NAMES_MAX`] names or is
-    /// being changed; then use [`Client::list`]. Only some entries have attributes.
+    /// Returns `None` if the directory has more than [`eggs_proto::LEASED_NAMES_MAX`] names, is
+    /// being changed or is read-only; then use [`Client::list`]. Only some entries have attributes.
     pub async fn list_leased(&self, dir: InodeId) -> Option<Vec<ListEntry>> {
         let inner = &self.inner;
         inner
@@ -54,6 +70,9 @@ impl Inner {
         name: &Name,
         deadline: Deadline,
     ) -> Option<Option<Dentry>> {
+        if name.is_catalog() {
+            return None; // no lease covers it, so it does not count as a miss
+        }
         self.ensure_lease(dir, DirectoryUse::Lookup(name), deadline)
             .await;
         let (cache, now) = (&self.leases.0.lock().cache, boot_time());
@@ -135,6 +154,9 @@ impl Inner {
 
     /// Acquires or renews the lease of a directory that the client uses often.
     async fn ensure_lease(&self, dir: InodeId, used: DirectoryUse<'_>, deadline: Deadline) {
+        if dir.is_read_only() {
+            return;
+        }
         let asked = boot_time();
         let (client, recall_owner, wanted) = {
             let mut state = self.leases.0.lock();

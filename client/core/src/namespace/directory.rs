@@ -3,7 +3,7 @@
 use eggs_cluster::Deadline;
 use eggs_proto::cdc::{CdcOperation, EntryName, RemovalCondition};
 use eggs_proto::shard::{DirectoryInfo, ShardQuery};
-use eggs_proto::{InodeId, Name, NewAttributes};
+use eggs_proto::{InodeId, Name, NewAttributes, ShardId};
 
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
@@ -22,8 +22,25 @@ impl Client {
         attributes: NewAttributes,
     ) -> Result<InodeId, ClientError> {
         let name = name.clone();
-        let entry = EntryName { dir, name };
-        let operation = CdcOperation::MakeDirectory { entry, attributes };
+        self.make_directory_on(None, EntryName { dir, name }, attributes)
+            .await
+    }
+
+    /// Like [`Client::make_directory`], on this shard. `None` lets the coordinator choose.
+    ///
+    /// # Errors
+    /// As [`Client::make_directory`], with the same rules for a retry.
+    pub async fn make_directory_on(
+        &self,
+        shard: Option<ShardId>,
+        entry: EntryName,
+        attributes: NewAttributes,
+    ) -> Result<InodeId, ClientError> {
+        let operation = CdcOperation::MakeDirectory {
+            entry,
+            attributes,
+            shard,
+        };
         self.run_transaction(operation).await
     }
 

@@ -38,6 +38,35 @@ impl ExtentSource {
             version: None,
         }
     }
+
+    fn query(self, offset: u64) -> ShardQuery {
+        let file = self.file;
+        // A frozen file has one version, so both forms of the query share their cached answer.
+        let is_implied = |version: &InodeId| file.is_frozen() && *version == file;
+        ShardQuery::Extents {
+            file,
+            offset,
+            limit: EXTENTS_LIMIT,
+            cookie: self.cookie,
+            version: self.version.filter(|version| !is_implied(version)),
+        }
+    }
+
+    fn to_page(self, reply: ShardReply) -> Result<ExtentPage, ClientError> {
+        let ShardReply::Extents {
+            extents,
+            more,
+            content,
+        } = reply
+        else {
+            return Err(unexpected_reply(self.file.shard()));
+        };
+        Ok(ExtentPage {
+            extents,
+            more,
+            content,
+        })
+    }
 }
 
 impl Client {
@@ -68,33 +97,24 @@ impl Client {
 }
 
 impl Inner {
+    /// Asks the shard for the extents from `offset` on.
     pub(crate) async fn fetch_extents(
         &self,
         source: ExtentSource,
         offset: u64,
         deadline: Deadline,
     ) -> Result<ExtentPage, ClientError> {
-        let file = source.file;
-        let query = ShardQuery::Extents {
-            file,
-            offset,
-            limit: EXTENTS_LIMIT,
-            cookie: source.cookie,
-            version: source.version,
-        };
-        let reply = self.query(file.shard(), query, deadline).await?;
-        let ShardReply::Extents {
-            extents,
-            more,
-            content,
-        } = reply
-        else {
-            return Err(unexpected_reply(file.shard()));
-        };
-        Ok(ExtentPage {
-            extents,
-            more,
-            content,
-        })
+        let reply = self.query_and_cache(source.file, source.query(offset), deadline);
+        source.to_page(reply.await?)
+    }
+
+    /// Returns the first extents of a file. Those of a frozen file may be cached, and outdated.
+    pub(crate) async fn first_extents(
+        &self,
+        source: ExtentSource,
+        deadline: Deadline,
+    ) -> Result<ExtentPage, ClientError> {
+        let reply = self.query_cached(source.file, source.query(0), deadline);
+        source.to_page(reply.await?)
     }
 }

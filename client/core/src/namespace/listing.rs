@@ -63,7 +63,7 @@ impl Client {
     ) -> Result<Page, ClientError> {
         let limit = limit.clamp(1, LIST_ENTRIES_MAX);
         let query = ShardQuery::List { dir, after, limit };
-        let reply = self.shard_query(dir.shard(), query).await?;
+        let reply = self.inner.query_cached(dir, query, self.deadline()).await?;
         let ShardReply::Listing { entries, more } = reply else {
             return Err(unexpected_reply(dir.shard()));
         };

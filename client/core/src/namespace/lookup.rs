@@ -70,7 +70,7 @@ impl Inner {
             dir,
             name: name.clone(),
         };
-        let answer: Result<Dentry, _> = self.query(dir.shard(), query, deadline).await;
+        let answer: Result<Dentry, _> = self.query_cached(dir, query, deadline).await;
         if matches!(answer, Ok(_) | Err(ClientError::Refused(Refusal::NotFound))) {
             self.learn_name(dir, name, query_stamp, answer.as_ref().ok());
         }
@@ -89,7 +89,7 @@ impl Inner {
     ) -> Result<Vec<Dentry>, ClientError> {
         let count = names.len();
         let query = ShardQuery::Walk { dir, names };
-        let reply = self.query(dir.shard(), query, deadline).await?;
+        let reply = self.query_cached(dir, query, deadline).await?;
         let ShardReply::Walked { dentries, refusal } = reply else {
             return Err(unexpected_reply(dir.shard()));
         };
@@ -112,7 +112,7 @@ impl Inner {
         }
         let query_stamp = self.query_stamp();
         let query = ShardQuery::Stat { inode };
-        let attributes = self.query(inode.shard(), query, deadline).await?;
+        let attributes = self.query_cached(inode, query, deadline).await?;
         if inode.is_directory() {
             self.learn_attributes(query_stamp, &attributes);
         }

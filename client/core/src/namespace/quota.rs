@@ -6,6 +6,7 @@ use eggs_authorize::{QuotaDemand, QuotaVerdict};
 use eggs_cluster::Deadline;
 use eggs_proto::registry::SetQuota;
 use eggs_proto::shard::ListEntry;
+use eggs_proto::snapshot::CATALOG_NAME;
 use eggs_proto::{DEPTH_MAX, InodeId, Name, QuotaCharge, QuotaLimits, QuotaUse, Refusal};
 
 use crate::client::Client;
@@ -27,12 +28,16 @@ impl Client {
     ///
     /// # Errors
     /// `Forbidden` without the cluster secret, `NotDirectory`, `Invalid` if the cluster has too
-    /// many quotas. Also the [common errors](crate#errors). A retry is safe.
+    /// many quotas, `ReadOnly` in a snapshot. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn set_quota(
         &self,
         dir: InodeId,
         limits: Option<QuotaLimits>,
     ) -> Result<(), ClientError> {
+        if dir.is_read_only() {
+            return Err(Refusal::ReadOnly.into());
+        }
         self.call_registry(SetQuota { dir, limits }).await
     }
 
@@ -77,7 +82,10 @@ impl Client {
                 if let std::collections::btree_map::Entry::Vacant(unknown) = names.entry(parent) {
                     let below = self.list_subdirectories(parent, usize::MAX).await?;
                     let named = |entry: ListEntry| (entry.dentry.inode, entry.name);
-                    unknown.insert(below.into_iter().map(named).collect());
+                    let below = unknown.insert(below.into_iter().map(named).collect());
+                    if !parent.is_read_only() {
+                        below.insert(parent.to_catalog(), Name::new(CATALOG_NAME)?);
+                    }
                 }
                 way.push((parent, at));
                 at = parent;

@@ -23,7 +23,8 @@ impl Client {
     pub async fn list_sorted(&self, mut listing: SortedListing) -> Result<SortedPage, ClientError> {
         loop {
             let query = ShardQuery::ListSorted(listing.clone());
-            let mut page: SortedPage = self.shard_query(listing.dir.shard(), query).await?;
+            let page = self.inner.query_cached(listing.dir, query, self.deadline());
+            let mut page: SortedPage = page.await?;
             let next = page.entries.last().map(SortedEntry::next_from);
             self.describe_files(&mut page.entries, &listing.xattr)
                 .await?;

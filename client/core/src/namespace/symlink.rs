@@ -37,8 +37,8 @@ impl Client {
     /// [common errors](crate#errors). A retry is safe.
     pub async fn read_link(&self, inode: InodeId) -> Result<Vec<u8>, ClientError> {
         let query = ShardQuery::ReadLink { inode };
-        let reply = self.shard_query(inode.shard(), query).await?;
-        let ShardReply::Target(target) = reply else {
+        let reply = self.inner.query_cached(inode, query, self.deadline());
+        let ShardReply::Target(target) = reply.await? else {
             return Err(unexpected_reply(inode.shard()));
         };
         Ok(target)

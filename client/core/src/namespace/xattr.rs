@@ -15,7 +15,8 @@ impl Client {
     pub async fn xattr(&self, inode: InodeId, name: &XattrName) -> Result<Vec<u8>, ClientError> {
         let name = name.clone();
         let query = ShardQuery::GetXattr { inode, name };
-        match self.shard_query(inode.shard(), query).await? {
+        let reply = self.inner.query_cached(inode, query, self.deadline());
+        match reply.await? {
             ShardReply::Xattr(value) => Ok(value),
             _other => Err(unexpected_reply(inode.shard())),
         }
@@ -28,7 +29,7 @@ impl Client {
     /// safe.
     pub async fn xattrs(&self, inode: InodeId) -> Result<Vec<Xattr>, ClientError> {
         let query = ShardQuery::ListXattrs { inode };
-        self.shard_query(inode.shard(), query).await
+        self.inner.query_cached(inode, query, self.deadline()).await
     }
 
     /// Sets an extended attribute of a file, directory or symlink. The file may still be transient.

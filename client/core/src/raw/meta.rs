@@ -1,4 +1,4 @@
-//! Requests about replicas, to one process. They need server credentials.
+//! Requests about replicas, to one process. Most need the cluster secret.
 
 use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::{CallResult, NodeId};

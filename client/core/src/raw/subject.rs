@@ -11,6 +11,8 @@ pub(super) fn subject_of(query: &ShardQuery) -> Option<InodeId> {
         | ShardQuery::Directory { dir }
         | ShardQuery::Versions { dir, .. }
         | ShardQuery::Walk { dir, .. }
+        | ShardQuery::Catalog { tree: dir }
+        | ShardQuery::ListFrozen { dir, .. }
         | ShardQuery::Tree { dir } => Some(*dir),
         ShardQuery::ListSorted(listing) => Some(listing.dir),
         ShardQuery::Stat { inode }
@@ -26,6 +28,10 @@ pub(super) fn subject_of(query: &ShardQuery) -> Option<InodeId> {
         | ShardQuery::VisitFiles { .. }
         | ShardQuery::VisitGarbage { .. }
         | ShardQuery::FilesOnService { .. }
+        | ShardQuery::VisitCatalogs { .. }
+        | ShardQuery::VisitSnapshots { .. }
+        | ShardQuery::DescribeFrozen { .. }
+        | ShardQuery::HeldSpace { .. }
         | ShardQuery::Usage
         | ShardQuery::Fsck { .. }
         | ShardQuery::FsckTrees { .. } => None,

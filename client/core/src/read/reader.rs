@@ -138,7 +138,7 @@ impl Client {
             cookie,
             version,
         };
-        let page = self.inner.fetch_extents(source, 0, self.deadline()).await?;
+        let page = self.inner.first_extents(source, self.deadline()).await?;
         let reader = self.reader_for(file, cookie, page.content);
         reader.source.layout.cache_extents(page.extents);
         Ok(reader)

@@ -49,7 +49,8 @@ impl Client {
     ///
     /// # Errors
     /// Each failure is passed to `on_failure`, which returns an error to stop the removal. The
-    /// failure is `NotEmpty` if other clients keep adding entries. A retry is safe.
+    /// failure is `NotEmpty` if other clients keep adding entries. A directory with snapshots fails
+    /// with `HasSnapshots`, and keeps its entries. A retry is safe.
     pub async fn remove_tree(
         &self,
         top: &EntryPath,
@@ -74,6 +75,17 @@ impl Client {
             }
         }
         Ok(removal.counts.into_inner())
+    }
+
+    /// Refuses a directory that could not be removed even if it were empty.
+    pub(crate) async fn check_removable(&self, dir: InodeId) -> Result<(), ClientError> {
+        if dir.is_read_only() {
+            return Err(Refusal::ReadOnly.into());
+        }
+        match self.snapshot_catalog(dir).await?.published().next() {
+            Some(_) => Err(Refusal::HasSnapshots.into()),
+            None => Ok(()),
+        }
     }
 }
 
@@ -135,7 +147,7 @@ impl<F: Fn(&Path, ClientError) -> Result<(), ClientError>> TreeRemoval<'_, F> {
         let removals = entries.into_iter().map(|entry| async move {
             match self.client.remove_directory(entry.dir, &entry.name).await {
                 // Either a failure below it was reported, or the next round empties it.
-                Err(ClientError::Refused(Refusal::NotEmpty)) => Ok(()),
+                Err(ClientError::Refused(Refusal::NotEmpty | Refusal::HasSnapshots)) => Ok(()),
                 removed => self.record_result(&entry, removed),
             }
         });
@@ -149,7 +161,13 @@ impl<F: Fn(&Path, ClientError) -> Result<(), ClientError>> TreeRemoval<'_, F> {
     ) -> Result<Vec<PendingDirectory>, ClientError> {
         let (dir, mut below) = (parent.inode, Vec::new());
         loop {
-            let listing = self.client.list(dir, parent.after.take(), PAGE_ENTRIES);
+            let after = parent.after.take();
+            let listing = async {
+                if after.is_none() {
+                    self.client.check_removable(dir).await?;
+                }
+                self.client.list(dir, after, PAGE_ENTRIES).await
+            };
             let page = match listing.await {
                 Ok(page) => page,
                 Err(error) => {

@@ -62,6 +62,46 @@ impl FileWriter {
         self.append_range(from, range, SharedKinds::Any).await
     }
 
+    /// Appends a whole file of the same shard, and shares all its extents, whatever their size and
+    /// scheme. Returns how many bytes of blocks it had to copy, because the shard has refused.
+    pub(crate) async fn share_all(&mut self, from: &FileReader) -> Result<u64, ClientError> {
+        let (mut at, mut copied) = (0, 0);
+        while at < from.size() {
+            let shared = self.share_extents(from, at..from.size()).await?;
+            if shared > at {
+                at = shared;
+                continue;
+            }
+            let extent = from.extent_at(at).await?;
+            let end = extent.end().min(from.size());
+            if matches!(extent.body, ExtentBody::Blocks { .. }) {
+                copied += end - at;
+            }
+            self.copy_part(from, &extent, at..end).await?;
+            at = end;
+        }
+        Ok(copied)
+    }
+
+    /// Copies a range within one extent.
+    async fn copy_part(
+        &mut self,
+        from: &FileReader,
+        extent: &Extent,
+        Range { start: mut at, end }: Range<u64>,
+    ) -> Result<(), ClientError> {
+        if matches!(extent.body, ExtentBody::Hole) {
+            return self.write_hole(end - at).await;
+        }
+        while at < end {
+            let len = COPY_BYTES.min(end - at) as usize;
+            let bytes = from.read_at(at, len).await?;
+            self.write(&bytes).await?;
+            at += bytes.len() as u64;
+        }
+        Ok(())
+    }
+
     async fn append_range(
         &mut self,
         from: &FileReader,
@@ -81,16 +121,8 @@ impl FileWriter {
             }
             let extent = from.extent_at(at).await?;
             let end = extent.end().min(range.end);
-            if matches!(extent.body, ExtentBody::Hole) {
-                self.write_hole(end - at).await?;
-                at = end;
-            }
-            while at < end {
-                let len = COPY_BYTES.min(end - at) as usize;
-                let bytes = from.read_at(at, len).await?;
-                self.write(&bytes).await?;
-                at += bytes.len() as u64;
-            }
+            self.copy_part(from, &extent, at..end).await?;
+            at = end;
         }
         Ok(())
     }

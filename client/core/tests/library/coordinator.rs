@@ -63,7 +63,9 @@ impl Run<'_> {
     fn operation(&self, operation: CdcOperation) -> Result<CdcReply, Refusal> {
         let transaction = self.transaction;
         match operation {
-            CdcOperation::MakeDirectory { entry, attributes } => {
+            CdcOperation::MakeDirectory {
+                entry, attributes, ..
+            } => {
                 let number = transaction.0;
                 let dir = InodeId::new(InodeKind::Directory, ShardId((number * 37) as u8), number);
                 let parent = entry.dir;

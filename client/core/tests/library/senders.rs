@@ -87,6 +87,13 @@ const CHANGES: &[(&str, Sender)] = &[
     ("BeginRepair", Library("repair/extent_repair.rs")),
     ("FinishRepair", Library("repair/extent_repair.rs")),
     ("ShareExtents", Library("write/share.rs")),
+    ("BeginSnapshot", Library("snapshot/create.rs")),
+    ("UpdateSnapshot", Library("snapshot/catalog.rs")),
+    ("ScheduleSnapshots", Library("snapshot/catalog.rs")),
+    ("FreezeInodes", Library("snapshot/record.rs")),
+    ("RecordEntries", Library("snapshot/record.rs")),
+    ("StoreDigests", Library("snapshot/digest.rs")),
+    ("ReleaseSnapshot", COLLECTOR),
 ];
 
 const QUERIES: &[(&str, Sender)] = &[
@@ -101,6 +108,12 @@ const QUERIES: &[(&str, Sender)] = &[
     ("VisitDirectories", COLLECTOR),
     ("VisitVersionDirectories", COLLECTOR),
     ("VisitFiles", COLLECTOR),
+    ("VisitCatalogs", COLLECTOR),
+    ("VisitSnapshots", COLLECTOR),
+    ("Catalog", Library("snapshot/catalog.rs")),
+    ("HeldSpace", Library("snapshot/catalog.rs")),
+    ("DescribeFrozen", Library("snapshot/listing.rs")),
+    ("ListFrozen", Library("snapshot/listing.rs")),
     ("VisitGarbage", COLLECTOR),
     ("FilesOnService", Library("damage/search.rs")),
     ("Usage", Library("namespace/statistics.rs")),

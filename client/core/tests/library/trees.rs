@@ -84,6 +84,24 @@ async fn download_removes_permissions_but_adds_none() {
 }
 
 #[tokio::test]
+async fn copies_keep_the_modes_of_read_only_and_sticky_directories() {
+    let mut tree = TreeFixture::new().await;
+    tree.extra = ExtraEntries::Remove;
+    let modes = "test $(stat --printf %a, copy/ro copy/ro/in copy/tmp) = 555,500,1777,";
+    tree.run_shell("cd source; mkdir -p ro/in tmp; chmod 1777 tmp");
+    for file in ["first", "second"] {
+        tree.run_shell(&format!("cd source; chmod -R u+w ro; echo 1 >ro/in/{file}"));
+        tree.run_shell("cd source; chmod 500 ro/in; chmod 555 ro");
+        assert_eq!(tree.upload_and_download().await.map(|it| it.failed), [0, 0]);
+        tree.run_shell(&format!("{modes}; test -f copy/ro/in/{file}"));
+        assert_eq!(tree.stat("/tree/ro/in").await.unwrap().mode, 0o500);
+    }
+    tree.run_shell("chmod -R u+w source/ro; rm -r source/ro");
+    assert_eq!(tree.upload_and_download().await.map(|it| it.failed), [0, 0]);
+    tree.run_shell("test ! -e copy/ro");
+}
+
+#[tokio::test]
 async fn download_never_writes_through_a_symlink() {
     let mut tree = TreeFixture::new().await;
     tree.run_shell("mkdir out; touch out/f; cd copy; rm -r a f; ln -s ../out a; ln -s ../out/f f");

@@ -36,7 +36,7 @@ impl FileSystem {
     /// Returns true if the policy of a directory and the identity of the mount allow a loan.
     pub(crate) async fn may_borrow(&self, dir: InodeId) -> FsResult<bool> {
         let client = &self.cluster.client;
-        if client.identity().is_some() {
+        if client.identity().is_some() || dir.is_read_only() {
             return Ok(false);
         }
         match client.policies(self.cluster.to_cluster(dir)).await {

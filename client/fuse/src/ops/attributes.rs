@@ -29,6 +29,7 @@ impl FileSystem {
         dir: InodeId,
         mode: u32,
     ) -> FsResult<NewAttributes> {
+        self.cluster.check_changeable(dir)?;
         let group = self.groups.find_group(&self.cluster, dir).await?;
         Ok(NewAttributes {
             mode: mode & eggs_proto::MODE_MASK,
@@ -46,6 +47,7 @@ impl FileSystem {
         id: INodeNo,
         change: SetattrRequest,
     ) -> FsResult<SeenAttributes> {
+        self.cluster.check_changeable(to_inode(id)?)?;
         match (change.size, change.handle) {
             (Some(size), Some(handle)) => self.truncate_handle(who, handle, size).await?,
             (Some(size), None) => self.truncate(who, id, size).await?,

@@ -36,6 +36,7 @@ impl FileSystem {
 
     /// Removes an empty directory.
     pub(crate) async fn remove_directory(&self, place: EntryName) -> FsResult<()> {
+        self.check_removable(&place)?;
         self.wait_until_empty(&place).await?;
         self.cluster.remove_directory(&place).await?;
         let removed = self.names.lock().inode_at(&place);

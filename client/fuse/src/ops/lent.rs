@@ -55,6 +55,8 @@ impl FileSystem {
     /// What a name refers to: nothing, or a file with one name that no program here writes.
     /// Returns `None` for anything else.
     async fn plain_name(&self, place: &EntryName) -> Option<Option<InodeId>> {
+        // Another client may take the name `.snapshots` in spite of the loan.
+        (!place.name.is_catalog()).then_some(())?;
         self.check_name_free(place).ok()?;
         let found = match self.loans.lookup_name(place) {
             Some(None) => return Some(None),

@@ -55,6 +55,7 @@ impl FileSystem {
         id: INodeNo,
         target: EntryName,
     ) -> FsResult<SeenAttributes> {
+        self.cluster.check_changeable(target.dir)?;
         self.check_name_free(&target)?;
         if let Some(node) = self.files.get(id) {
             let file = node.lock().await?;
@@ -93,6 +94,7 @@ impl FileSystem {
 
     /// Removes a file or symlink.
     pub(crate) async fn unlink(self: &Arc<Self>, place: EntryName) -> FsResult<()> {
+        self.cluster.check_changeable(place.dir)?;
         self.gates.pending_for(&[place.dir]).wait().await;
         match self.new_file_at(&place).await? {
             Some((node, file)) => self.unlink_new(&node, file).await?,
@@ -116,6 +118,8 @@ impl FileSystem {
         if source == target {
             return Ok(());
         }
+        self.check_removable(source)?;
+        self.cluster.check_changeable(target.dir)?;
         self.gates
             .pending_for(&[source.dir, target.dir])
             .wait()
@@ -212,6 +216,12 @@ impl FileSystem {
         file.was_deferred = false;
         file.core.on_unlink();
         self.settle_file(node, file).await.map(drop)
+    }
+
+    /// Refuses `.snapshots` and all names below it. The kernel has just looked the name up.
+    pub(super) fn check_removable(&self, place: &EntryName) -> FsResult<()> {
+        let known = self.names.lock().inode_at(place);
+        self.cluster.check_changeable(known.unwrap_or(place.dir))
     }
 
     /// Refuses names of files that only this mount knows; the cluster refuses all others.

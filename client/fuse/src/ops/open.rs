@@ -68,6 +68,9 @@ impl FileSystem {
         id: INodeNo,
         flags: i32,
     ) -> FsResult<OpenedFile> {
+        if write_mode(flags).is_some() {
+            self.cluster.check_changeable(to_inode(id)?)?;
+        }
         let (node, handle) = self.add_handle(id, flags)?;
         let opened = match write_mode(flags) {
             None => self.open_to_read(&node).await,
@@ -261,6 +264,7 @@ impl FileSystem {
         flags: i32,
         how: NewFile,
     ) -> FsResult<(SeenAttributes, OpenedFile)> {
+        self.cluster.check_changeable(place.dir)?;
         // Few programs look at the result of `close`, so a full directory already refuses this.
         self.cluster.check_quota(place.dir, 1, 1).await?;
         self.cluster.check_owner(who.uid)?;

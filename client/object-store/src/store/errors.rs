@@ -1,6 +1,6 @@
 //! Errors as the trait has them.
 
-use eggs_client::ClientError;
+use eggs_client::{ClientError, Refusal};
 use object_store::Error;
 
 use crate::ObjectError;
@@ -19,6 +19,10 @@ impl From<ObjectError> for Error {
                 key: path,
                 cause: ClientError::Unauthorized { .. },
             } => Error::Unauthenticated { path, source },
+            ObjectError::Failed {
+                key: path,
+                cause: ClientError::Refused(Refusal::ReadOnly),
+            } => Error::PermissionDenied { path, source },
             ObjectError::InTheWay { .. }
             | ObjectError::Contended { .. }
             | ObjectError::NoTree { .. }

@@ -10,7 +10,8 @@
 
 from ._filesystem import DirEntry, FileSystem, connect
 from ._readers import FileReader, TextReader
+from ._snapshots import Snapshot
 from ._writers import FileWriter, TextWriter
 
-__all__ = ["DirEntry", "FileReader", "FileSystem", "FileWriter", "TextReader", "TextWriter", "connect"]
+__all__ = ["DirEntry", "FileReader", "FileSystem", "FileWriter", "Snapshot", "TextReader", "TextWriter", "connect"]
 __version__ = "0.2.0"

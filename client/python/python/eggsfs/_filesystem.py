@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypeAlias, overload
 
 from . import _native
 from ._readers import BUFFER_BYTES, FileReader, RawReader, TextReader
+from ._snapshots import Snapshot, to_snapshot
 from ._writers import FileWriter, TextWriter
 
 if TYPE_CHECKING:
@@ -79,6 +80,7 @@ class FileSystem:
     - FileNotFoundError, NotADirectoryError: the path cannot be resolved.
     - PermissionError: the identity lacks the right, or its credential has expired or was revoked.
     - OSError with ENOSPC or EDQUOT: the cluster or a quota has no room for a change.
+    - OSError with EROFS: the path of a change is in a snapshot.
     - TimeoutError: the cluster did not answer. A change may have happened, or may still happen.
 
     Retrying a method that only reads is always safe. The others say what a retry after TimeoutError does.
@@ -294,6 +296,32 @@ class FileSystem:
     def readlink(self, path: StrPath) -> str:
         """The target of a symlink. Raises OSError with EINVAL if the path is not a symlink."""
         return os.fsdecode(self._native.read_link(os.fsencode(path)))
+
+    def snapshots(self, directory: StrPath) -> list[Snapshot]:
+        """The snapshots of a directory, the oldest one first."""
+        return [to_snapshot(directory, row) for row in self._native.list_snapshots(os.fsencode(directory))]
+
+    def snapshot(self, directory: StrPath, name: str) -> Snapshot:
+        """The snapshot with a name or a digest. If it has no digest yet, this reads its new content to compute one.
+
+        Raises FileNotFoundError if there is no such snapshot.
+        """
+        return to_snapshot(directory, self._native.find_snapshot(os.fsencode(directory), os.fsencode(name)))
+
+    def create_snapshot(self, directory: StrPath, name: str) -> Snapshot:
+        """Records a tree at one moment, and reads its new content to compute its digest.
+
+        Raises FileExistsError if a snapshot has the name, and PermissionError for an identity.
+        A retry is safe. If it raises FileExistsError, the first attempt succeeded: continue with `snapshot`.
+        """
+        return to_snapshot(directory, self._native.create_snapshot(os.fsencode(directory), os.fsencode(name)))
+
+    def delete_snapshot(self, directory: StrPath, name: str) -> None:
+        """Deletes a snapshot for good.
+
+        Raises FileNotFoundError if there is no such snapshot. A retry raises it if the first attempt succeeded.
+        """
+        self._native.delete_snapshot(os.fsencode(directory), os.fsencode(name))
 
 
 def parse_mode(mode: str) -> str:

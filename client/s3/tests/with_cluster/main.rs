@@ -12,7 +12,10 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use eggs_client::FollowLast;
+use eggs_client::snapshot::SnapshotProgress;
+use eggs_client::{Client, FollowLast};
+use eggs_proto::shard::BeginSnapshot;
+use eggs_proto::snapshot::SnapshotOrigin;
 use eggs_proto::{InodeId, Name, NewAttributes};
 use small_cluster::SmallCluster;
 
@@ -137,11 +140,26 @@ async fn s3_clients_work_against_a_cluster() {
             .env("S3_CERTIFICATE", cluster.home().join("chain.pem")),
     );
     with_rclone(&cluster, &server);
+    with_snapshots(&client, &server).await;
     // What clients wrote are files, and what they gave up is nowhere.
     let file = client
         .resolve("/s3/rclone/tree/deep/er/b", FollowLast::Yes)
         .await;
     assert_eq!(file.unwrap().attributes.size, 20 << 20);
+}
+
+/// The script has filled the bucket `past`. It goes on when that has snapshots.
+async fn with_snapshots(client: &Client, server: &ServerProcess) {
+    for path in ["/s3/past", "/s3/past/dir"] {
+        let request = BeginSnapshot {
+            tree: client.resolve(path, FollowLast::Yes).await.unwrap().inode,
+            name: Name::new("monday").unwrap(),
+            origin: SnapshotOrigin::Request,
+        };
+        let progress = SnapshotProgress::default();
+        client.create_snapshot(request, &progress).await.unwrap();
+    }
+    server.run(python().arg("snapshots"));
 }
 
 /// A tree with a file in parts goes there, is compared, and comes back.

@@ -3,6 +3,7 @@
 import hashlib
 import http.client
 import os
+import sys
 import threading
 import tomllib
 import urllib.error
@@ -24,7 +25,7 @@ def connect(key, secret=None, endpoint=ENDPOINT):
     return boto3.client(
         "s3",
         endpoint_url=endpoint,
-        verify=os.environ["S3_CERTIFICATE"],
+        verify=os.environ.get("S3_CERTIFICATE"),
         region_name="us-east-1",
         aws_access_key_id=key,
         aws_secret_access_key=secret or KEYS.get(key, "none"),
@@ -295,6 +296,43 @@ def broken():
     refused("NoSuchKey", s3.get_object, **key)
 
 
-for step in (buckets, objects, conditions, listings, copies, two_servers, uploads, versions, signatures, rights, broken):
+def before_snapshots():
+    s3.create_bucket(Bucket="past")
+    s3.put_object(Bucket="past", Key="top", Body=b"old", Metadata={"color": "green"})
+    s3.put_object(Bucket="past", Key="dir/large", Body=bytes(range(256)) * 4096)
+
+
+def snapshots():
+    """The bucket and its directory each have the snapshot `monday` by now."""
+    top = {"Bucket": "past", "Key": ".snapshots/monday/top"}
+
+    def listed(**kwargs):
+        page = s3.list_objects_v2(Bucket="past", **kwargs)
+        return [one["Key"] for one in page.get("Contents", [])] + [one["Prefix"] for one in page.get("CommonPrefixes", [])]
+
+    before = s3.head_object(**top)
+    s3.put_object(Bucket="past", Key="top", Body=b"new")
+    s3.delete_object(Bucket="past", Key="dir/large")
+    assert listed() == listed(Delimiter="/") == ["top"]
+    assert listed(Prefix=".snapshots/", Delimiter="/") == [".snapshots/monday/"]
+    assert listed(Prefix=".snapshots/monday/") == [".snapshots/monday/dir/large", ".snapshots/monday/top"]
+    assert s3.list_objects_v2(Bucket="past", Prefix=top["Key"])["Contents"][0]["ETag"] == before["ETag"]
+    assert body("past", top["Key"], IfMatch=before["ETag"]) == b"old" and before["Metadata"] == {"color": "green"}
+    for key in (".snapshots/monday/dir/large", "dir/.snapshots/monday/large"):
+        assert body("past", key) == bytes(range(256)) * 4096
+    refused("NoSuchKey", body, "past", ".snapshots/sunday/top")
+    for key in (top["Key"], ".snapshots/monday/new/key", ".snapshots/monday/", ".snapshots/new", ".snapshots"):
+        refused("AccessDenied", s3.put_object, Bucket="past", Key=key, Body=b"")
+    refused("AccessDenied", s3.create_multipart_upload, **top)
+    refused("AccessDenied", s3.put_object_tagging, **top, Tagging={"TagSet": [{"Key": "a", "Value": "b"}]})
+    refused("AccessDenied", s3.delete_object, **top)
+    s3.copy_object(Bucket="past", Key="top", CopySource=top)
+    assert body("past", "top") == b"old"
+    s3.delete_object(Bucket="past", Key="top")
+    refused("BucketNotEmpty", s3.delete_bucket, Bucket="past")
+
+
+STEPS = (buckets, objects, conditions, listings, copies, two_servers, uploads, versions, signatures, rights, broken, before_snapshots)
+for step in (snapshots,) if sys.argv[1:] == ["snapshots"] else STEPS:
     step()
     print(f"{step.__name__}: as S3 has it")

@@ -167,6 +167,13 @@ impl<'a> AccessCheck<'a> {
         };
         match (held.holder, self.place) {
             (InodeHolder::Writer, _) => return Ok(()),
+            // Several snapshots may share a file, and their directories may have different modes.
+            (InodeHolder::Directory(dir), Some(FilePlace::Name(entry)))
+                if inode.is_frozen() && matches!(reach(dir), Err(AccessStop::Refuse(_))) =>
+            {
+                reach(entry.dir)?;
+                self.check_place(view, entry, inode, used.right())?;
+            }
             (InodeHolder::Directory(dir), _) => reach(dir)?,
             (InodeHolder::Unknown, Some(FilePlace::Name(entry))) => {
                 reach(entry.dir)?;

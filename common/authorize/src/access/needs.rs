@@ -148,6 +148,9 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         Q::List { dir, .. } | Q::Versions { dir, .. } => to_use_dir(*dir, List),
         // The shard leaves out the values of files that the client may not read.
         Q::ListSorted(listing) => to_use_dir(listing.dir, List),
+        Q::Catalog { tree } => to_use_dir(*tree, List),
+        // They tell extended attributes and digests, whatever the modes of the files are.
+        Q::DescribeFrozen { .. } | Q::ListFrozen { .. } => vec![Unrestricted],
         Q::Directory { dir } => vec![Directory(*dir, Read)],
         // The shard leaves out values of extended attributes that the client may not read.
         Q::Stat { inode } | Q::ReadLink { inode } | Q::ListXattrs { inode } => {
@@ -164,6 +167,9 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         | Q::VisitGarbage { .. }
         | Q::Owners { .. }
         | Q::FilesOnService { .. }
+        | Q::VisitCatalogs { .. }
+        | Q::VisitSnapshots { .. }
+        | Q::HeldSpace { .. }
         | Q::Usage
         | Q::Fsck { .. }
         | Q::FsckTrees { .. } => vec![Unrestricted],
@@ -264,6 +270,8 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         | C::Abort(_) => Vec::new(),
         // Old versions must survive a stolen credential.
         C::SetPolicy(_) | C::ClearPolicy(_) => vec![Unrestricted],
+        // Snapshots must survive that, too. And making one delays all writers of the cluster.
+        eggs_proto::snapshot_change!() => vec![Unrestricted],
         // One denied change would lose all later ones, which programs take for done.
         C::Loan(_) => vec![Unrestricted],
         // Only servers make these changes.
@@ -281,9 +289,9 @@ pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
     };
     let displaced = |entry: &EntryName| to_displace(entry.dir, [&entry.name]);
     match operation {
-        CdcOperation::MakeDirectory { entry, attributes } => {
-            [to_use_dir(entry.dir, Change), vec![Owner(attributes.uid)]].concat()
-        }
+        CdcOperation::MakeDirectory {
+            entry, attributes, ..
+        } => [to_use_dir(entry.dir, Change), vec![Owner(attributes.uid)]].concat(),
         CdcOperation::UndeleteDirectory { entry, inode, .. } => [
             to_use_dir(entry.dir, Change),
             vec![AccessNeed::Restore(entry.dir, *inode)],

@@ -4,7 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::fsck::CdcFsckPage;
 use crate::shard::{Replace, VersionKey};
-use crate::{InodeId, Name, NewAttributes, RequestId, TransactionId, UnexpectedReply, XattrName};
+use crate::{
+    InodeId, Name, NewAttributes, RequestId, ShardId, TransactionId, UnexpectedReply, XattrName,
+};
 
 /// A request to the CDC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +68,9 @@ pub enum CdcOperation {
         entry: EntryName,
         /// Its attributes.
         attributes: NewAttributes,
+        /// Its shard; `None` lets the coordinator choose. Files share extents only within a shard,
+        /// so a clone puts each directory on the shard of its original.
+        shard: Option<ShardId>,
     },
     /// → `Done`
     RemoveDirectory {

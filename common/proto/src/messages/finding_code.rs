@@ -106,4 +106,10 @@ finding_codes! {
     DraftIndex("draft-index") => "other hosts may see a closed file late, or rmdir may be refused",
     /// The index of names lacks a row, or has a stray one.
     NameIndex("name-index") => "listings through S3 may be wrong",
+    /// A snapshot lacks an entry, an inode or content.
+    SnapshotDamaged("snapshot-damaged") =>
+        "a part of a snapshot cannot be read; delete the snapshot, or restore it from a mirror",
+    /// The rows that say what snapshots hold do not match each other.
+    SnapshotIndex("snapshot-index") =>
+        "content of a snapshot may be erased too early, or its space is never freed",
 }

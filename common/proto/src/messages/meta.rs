@@ -1,4 +1,5 @@
-//! Messages about the replicas of Raft groups, to any process that has some. For servers only.
+//! Messages about the replicas of Raft groups, to any process that has some. Only operators and
+//! replicas may send them, except for those that [record a snapshot](MetaRequest::serves_snapshots).
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +8,8 @@ use bytes::Bytes;
 use crate::image::{PieceId, StateKey, TableDigest};
 use crate::recovery::{ProcessSurvey, RecoveryStep};
 use crate::registry::SpaceReport;
-use crate::{GroupId, NodeId};
+use crate::shard::{CaptureQuery, CaptureReply};
+use crate::{GroupId, NodeId, ShardId};
 
 /// A request about replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,9 +36,12 @@ pub enum MetaRequest {
     /// Returns whether a replica has ever run in the process's data directory. A registry process
     /// answers even before its replica has started. → `Standing`
     Standing,
-    /// Quiesces the coordinator: it starts no transaction for `ms`, and completes the running ones.
-    /// Zero resumes it. → `Done`
+    /// Delays the changes of clients that arrive within `ms`. Zero ends this delay. The coordinator
+    /// completes its running transactions meanwhile. A shard server first recalls all drafts and
+    /// loans. → `Holding`
     Hold {
+        /// The pin that the caller is about to take. Holds of several pins are independent.
+        pin: u64,
         /// Milliseconds, at most [`HOLD_MS_MAX`].
         ms: u32,
     },
@@ -90,9 +95,33 @@ pub enum MetaRequest {
     Space,
     /// A step of a recovery from the loss of a quorum.
     Recovery(RecoveryStep),
+    /// Reads the pinned state of a shard for a snapshot. → `Captured`
+    Capture {
+        /// The pin.
+        pin: u64,
+        /// The shard.
+        shard: ShardId,
+        /// The read.
+        query: CaptureQuery,
+    },
 }
 
-/// Longest time for which the coordinator may be held, in milliseconds.
+impl MetaRequest {
+    /// Returns true if a client needs the request to record a snapshot. All peers may send these,
+    /// except restricted clients.
+    pub const fn serves_snapshots(&self) -> bool {
+        matches!(
+            self,
+            Self::Hold { .. } | Self::Pin { .. } | Self::Capture { .. } | Self::Unpin { .. }
+        )
+    }
+}
+
+/// A hold of this many milliseconds only rehearses a cut: the server recalls drafts and loans, but
+/// delays no writer.
+pub const REHEARSAL_MS: u32 = 1;
+
+/// Longest time for which changes may be held, in milliseconds.
 pub const HOLD_MS_MAX: u32 = 30_000;
 
 /// A step of restoring an empty group from a backup.
@@ -262,6 +291,10 @@ pub enum MetaReply {
     Space(SpaceReport),
     /// The replicas that a process can contribute to a recovery.
     Survey(ProcessSurvey),
+    /// The shards that the process leads while it holds changes, each with its term.
+    Holding(Vec<(GroupId, u64)>),
+    /// What a pinned state has.
+    Captured(CaptureReply),
 }
 
 /// Why a step has to wait.

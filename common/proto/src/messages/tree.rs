@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{InodeId, Time};
+use crate::{Attributes, InodeId, InodeKind, Time};
 
 /// Number and size of inodes. Sizes need 128 bits, because each hole can have the maximum file
 /// size.
@@ -30,6 +30,17 @@ pub struct TreeTotals {
 }
 
 impl TreeSums {
+    /// The sums of one inode. Only regular files have bytes.
+    pub fn of_inode(attributes: &Attributes) -> Self {
+        let kind = attributes.inode.kind();
+        Self {
+            files: u64::from(kind != InodeKind::Directory),
+            directories: u64::from(kind == InodeKind::Directory),
+            bytes: u128::from(attributes.size) * u128::from(kind == InodeKind::File),
+            physical_bytes: attributes.physical_bytes.into(),
+        }
+    }
+
     /// Adds modulo 2^n, because intermediate differences may be negative.
     #[must_use]
     pub const fn plus(self, other: Self) -> Self {

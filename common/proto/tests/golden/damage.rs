@@ -75,13 +75,14 @@ fn file_stages_are_pinned() {
         name: name(),
     };
     pin!(
-        FileStage[Named, Removed, Moved, Draft],
-        [FileStage::Named, FileStage::Removed, FileStage::Moved, FileStage::Draft(place)],
+        FileStage[Named, Removed, Moved, Draft, Held],
+        [FileStage::Named, FileStage::Removed, FileStage::Moved, FileStage::Draft(place), FileStage::Held],
         expect![[r#"
             Named 00
             Removed 01
             Moved 02
             Draft 038184808080808004016e
+            Held 04
         "#]]
     );
 }

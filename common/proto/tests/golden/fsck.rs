@@ -65,6 +65,8 @@ fn finding_codes_are_pinned() {
         36 shared-extent
         37 draft-index
         38 name-index
+        39 snapshot-damaged
+        40 snapshot-index
     "#]]
     .assert_eq(&text);
 }

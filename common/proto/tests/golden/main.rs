@@ -33,6 +33,7 @@ mod blocks;
 mod certificates;
 mod damage;
 mod dashboard;
+mod duties;
 mod fsck;
 mod identities;
 mod kernel_codec;
@@ -43,6 +44,7 @@ mod servers;
 mod settings;
 mod shard_replies;
 mod shard_requests;
+mod snapshots;
 mod values;
 
 /// Two digits a byte.

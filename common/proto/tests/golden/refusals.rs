@@ -16,6 +16,8 @@ fn refusals_are_pinned() {
             NeedsCoordinator, Loop, Forbidden, Invalid, Unsupported, BadPolicy, Changed, NoVersion,
             NoAttribute, AttributesFull, MetadataFull, CrossDirectory, TooManyLinks,
             QuotaExceeded, Denied, ShortensRetention, RetentionLocked, CrossesRetention,
+            ReadOnly, NoSnapshot, SnapshotBusy, SnapshotName, TooManySnapshots, HasSnapshots,
+            CatalogHidden,
         ],
         [
             Refusal::NotFound,
@@ -54,6 +56,13 @@ fn refusals_are_pinned() {
             Refusal::ShortensRetention,
             Refusal::RetentionLocked,
             Refusal::CrossesRetention,
+            Refusal::ReadOnly,
+            Refusal::NoSnapshot,
+            Refusal::SnapshotBusy,
+            Refusal::SnapshotName,
+            Refusal::TooManySnapshots,
+            Refusal::HasSnapshots,
+            Refusal::CatalogHidden,
         ],
         expect![[r#"
             NotFound 00
@@ -88,6 +97,13 @@ fn refusals_are_pinned() {
             ShortensRetention 1d
             RetentionLocked 1e
             CrossesRetention 1f
+            ReadOnly 20
+            NoSnapshot 21
+            SnapshotBusy 22
+            SnapshotName 23
+            TooManySnapshots 24
+            HasSnapshots 25
+            CatalogHidden 26
         "#]]
     );
     pin!(

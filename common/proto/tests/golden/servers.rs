@@ -49,7 +49,7 @@ fn cdc_messages_are_pinned() {
     pin!(
         CdcOperation[MakeDirectory, RemoveDirectory, Rename, UndeleteDirectory, Link, SetAside],
         [
-            CdcOperation::MakeDirectory { entry: entry(), attributes: NEW },
+            CdcOperation::MakeDirectory { entry: entry(), attributes: NEW, shard: None },
             CdcOperation::RemoveDirectory { entry: entry(), condition: None },
             CdcOperation::Rename { source: entry(), target: entry(), replace: Replace::Never },
             CdcOperation::UndeleteDirectory { entry: entry(), key: version_key(), inode: DIR },
@@ -57,7 +57,7 @@ fn cdc_messages_are_pinned() {
             CdcOperation::SetAside { file: FILE, place: entry() },
         ],
         expect![[r#"
-            MakeDirectory 008184808080808004016ea4030c0d011b00
+            MakeDirectory 008184808080808004016ea4030c0d011b0000
             RemoveDirectory 018184808080808004016e00
             Rename 028184808080808004016e8184808080808004016e00
             UndeleteDirectory 038184808080808004016e1b016e1c8184808080808004
@@ -129,14 +129,14 @@ fn replica_messages_are_pinned() {
         MetaRequest[
             Replicas, Transfer, Change, Standing, Hold, Pin, Piece, Unpin, Restore, Digest, DigestOf,
             Space,
-            Recovery,
+            Recovery, Capture,
         ],
         [
             MetaRequest::Replicas { group: Some(group) },
             MetaRequest::Transfer { group, to: node },
             MetaRequest::Change { group, change: MemberStep::Settle },
             MetaRequest::Standing,
-            MetaRequest::Hold { ms: 300 },
+            MetaRequest::Hold { pin: 1, ms: 300 },
             MetaRequest::Pin { pin: 300 },
             MetaRequest::Piece {
                 pin: 1,
@@ -150,13 +150,14 @@ fn replica_messages_are_pinned() {
             MetaRequest::DigestOf { group, id: 3 },
             MetaRequest::Space,
             MetaRequest::Recovery(eggs_proto::recovery::RecoveryStep::Survey),
+            MetaRequest::Capture { pin: 1, shard: ShardId(2), query: shard::CaptureQuery::Images(vec![DIR]) },
         ],
         expect![[r#"
             Replicas 000101
             Transfer 01018380808010
             Change 020103
             Standing 03
-            Hold 04ac02
+            Hold 0401ac02
             Pin 05ac02
             Piece 0601010111020102010707070707070707070707070707070707070707070707070707070707070707
             Unpin 0701
@@ -165,6 +166,7 @@ fn replica_messages_are_pinned() {
             DigestOf 0a0103
             Space 0b
             Recovery 0c01
+            Capture 0d010200018184808080808004
         "#]]
     );
     pin!(
@@ -232,7 +234,7 @@ fn replica_messages_are_pinned() {
     };
     pin!(
         MetaReply[Done, Replicas, Waits, Standing, Pinned, Piece, Restoring, Digest, Space,
-            Survey,
+            Survey, Holding, Captured,
         ],
         [
             MetaReply::Done,
@@ -252,6 +254,8 @@ fn replica_messages_are_pinned() {
             })),
             MetaReply::Space(SpaceReport::default()),
             MetaReply::Survey(crate::recovery::survey()),
+            MetaReply::Holding(vec![(group, 2)]),
+            MetaReply::Captured(shard::CaptureReply::Images(Vec::new())),
         ],
         expect![[r#"
             Done 00
@@ -264,6 +268,8 @@ fn replica_messages_are_pinned() {
             Digest 07010401110201
             Space 08000000
             Survey 09010203040105060701080101010101010103613a3100
+            Holding 0a010102
+            Captured 0b0000
         "#]]
     );
     pin!(
@@ -411,7 +417,8 @@ fn registry_messages_are_pinned() {
             ListDamageReporters, GetSettings, ChangeSetting, SetQuota, RaiseLevel, NoteRecovery,
             ListIdentities, IssueIdentity, RenewIdentity, RevokeIdentity, GetRateAllowance,
             ListCertificates, ChangeCertificates, IssueSignInCode, SignIn, SignOut, VerifyToken,
-            IssueMetricsToken, RevokeMetricsToken, ListMetricsTokens,
+            IssueMetricsToken, RevokeMetricsToken, ListMetricsTokens, ReportSnapshotDuty,
+            ListSnapshotDuties,
         ],
         [
             GetMap { known: Some(Epoch(1)), known_fills: None }.into(),
@@ -470,6 +477,8 @@ fn registry_messages_are_pinned() {
             IssueMetricsToken { name: "x".into(), token: code }.into(),
             RevokeMetricsToken("x".into()).into(),
             ListMetricsTokens.into(),
+            crate::duties::report().into(),
+            ListSnapshotDuties.into(),
         ],
         expect![[r#"
             GetMap 00010100
@@ -528,6 +537,8 @@ fn registry_messages_are_pinned() {
             IssueMetricsToken 3501780101010101010101010101010101010101010101010101010101010101010101
             RevokeMetricsToken 360178
             ListMetricsTokens 37
+            ReportSnapshotDuty 38808080808080800401017801022f61020103
+            ListSnapshotDuties 39
         "#]]
     );
     let info = BlockServiceInfo {
@@ -597,7 +608,7 @@ fn registry_messages_are_pinned() {
             LastKnown, LostProcesses,
             Data,
             Clock,
-            Grant, Grants, Heard, MapChanges, Nodes,
+            Grant, Grants, Heard, MapChanges, Nodes, Duties,
         ],
         [
             RegistryReply::Done,
@@ -631,6 +642,7 @@ fn registry_messages_are_pinned() {
             RegistryReply::Heard(Some(HeartbeatAck { epoch: Epoch(1), fill_epoch: Epoch(3), date: eggs_proto::Time(2) })),
             RegistryReply::MapChanges(eggs_proto::MapChanges { epoch: Epoch(1), fill_epoch: Some(Epoch(2)), quotas: Some(Vec::new()), ..Default::default() }),
             RegistryReply::Nodes(vec![node]),
+            RegistryReply::Duties(vec![crate::duties::status()]),
         ],
         expect![[r#"
             Done 00
@@ -661,6 +673,7 @@ fn registry_messages_are_pinned() {
             Heard 1901010302
             MapChanges 1a0101020000000000010001
             Nodes 1b018180808030
+            Duties 1c018080808080808004010178022f61020304
         "#]]
     );
     pin!(

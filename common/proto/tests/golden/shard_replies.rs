@@ -13,6 +13,7 @@ use eggs_proto::tree::TreeTotals;
 use eggs_proto::*;
 use expect_test::expect;
 
+use crate::snapshots::{DIGEST, SCHEDULE, SNAPSHOT, snapshot_info};
 use crate::values::{
     ATTRIBUTES, COOKIE, DENTRY, DIR, FACTS, FILE, ID, LOCK, TAG, extent, name, version_key,
     xattr_name,
@@ -76,6 +77,7 @@ fn shard_replies_are_pinned() {
             retention_policies: 10,
             age_policies: 11,
             moves: 12,
+            snapshots: 13,
         },
     };
     let entry = ListEntry {
@@ -90,6 +92,7 @@ fn shard_replies_are_pinned() {
             Started, Reserved, Xattr, Xattrs, Fsck, Tree, TreesTaken, TreeFsck, Shared, Leased,
             Committed, LockConflict, Recall, Watched,
             Owners, Sorted, Lent,
+            Snapshot, Frozen, Catalog, Snapshots, FrozenInodes, FrozenEntries, HeldSpace,
         ],
         [
             ShardReply::Done,
@@ -132,7 +135,7 @@ fn shard_replies_are_pinned() {
             ShardReply::LockConflict(Some(LOCK)),
             ShardReply::Recall(Some(RecallId(1))),
             ShardReply::Watched(Vec::new()),
-            ShardReply::Owners(shard::FileOwners { stage: shard::FileStage::Moved, dirs: vec![FILE] }),
+            ShardReply::Owners(shard::FileOwners { stage: shard::FileStage::Moved, dirs: vec![FILE], content: FILE, trees: vec![DIR] }),
             ShardReply::Sorted(shard::SortedPage {
                 own: ATTRIBUTES,
                 own_xattr: Some(vec![1]),
@@ -144,6 +147,18 @@ fn shard_replies_are_pinned() {
                 more,
             }),
             ShardReply::Lent(shard::AppliedBatch { times: vec![Time(1)], reserved: 2 }),
+            ShardReply::Snapshot(snapshot_info()),
+            ShardReply::Frozen(vec![FILE]),
+            ShardReply::Catalog(snapshot::SnapshotCatalog { snapshots: vec![snapshot_info()], schedule: Some(SCHEDULE) }),
+            ShardReply::Snapshots(vec![SNAPSHOT]),
+            ShardReply::FrozenInodes(vec![shard::FrozenInode {
+                attributes: ATTRIBUTES, source: FILE, xattrs: Vec::new(), digest: Some(DIGEST),
+            }]),
+            ShardReply::FrozenEntries(shard::FrozenPage {
+                entries: vec![shard::FrozenEntry { name: crate::values::name(), inode: DIR, details: None }],
+                next: Some(vec![1]),
+            }),
+            ShardReply::HeldSpace(shard::HeldSpacePage { trees: vec![(DIR, Default::default())], next: Some((DIR, FILE)) }),
         ],
         expect![[r#"
             Done 00
@@ -157,7 +172,7 @@ fn shard_replies_are_pinned() {
             Transients 0801818680808080800801020178018184808080808004016e0101
             Inodes 0901818680808080800801
             Garbage 0a01090a80200b01000101010181868080808080080101000180200101020302010100018020010405
-            Usage 0b010203040506070610090a0b0c
+            Usage 0b010203040506070610090a0b0c0d
             Transient 0c818680808080800804
             Placed 0d0101090a80200b0208080808080808080808080808080808
             Published 0e818680808080800801
@@ -178,9 +193,16 @@ fn shard_replies_are_pinned() {
             LockConflict 1d0101020301
             Recall 1e0101
             Watched 1f00
-            Owners 2002018186808080808008
+            Owners 20020181868080808080088186808080808008018184808080808004
             Sorted 2181868080808080081112021314152c2e3032818680808080800801010101016e0181868080808080081a0001010201
             Lent 22010102
+            Snapshot 2381848080808080048184808080808006016e020001020301001112010909090909090909090909090909090909090909090909090909090909090909
+            Frozen 24018186808080808008
+            Catalog 250181848080808080048184808080808006016e020001020301001112010909090909090909090909090909090909090909090909090909090909090909010102
+            Snapshots 260181848080808080048184808080808006
+            FrozenInodes 270181868080808080081112021314152c2e30328186808080808008818680808080800800010909090909090909090909090909090909090909090909090909090909090909
+            FrozenEntries 2801016e818480808080800400010101
+            HeldSpace 29018184808080808004000000000181848080808080048186808080808008
         "#]]
     );
 }

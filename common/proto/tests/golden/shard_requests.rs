@@ -22,6 +22,7 @@ use eggs_proto::tree::{FileWatch, TreeReport, TreeSums, TreeTotals};
 use eggs_proto::*;
 use expect_test::expect;
 
+use crate::snapshots::{DIGEST, SCHEDULE, SNAPSHOT, image};
 use crate::values::{
     ATTRIBUTES, BLOCK, CHANGE, COOKIE, DIR, FILE, LAYOUT, LOCK, NEW, SERVICE, TAG, TRANSACTION,
     name, version_key, xattr_name,
@@ -41,6 +42,7 @@ fn shard_queries_are_pinned() {
             VisitDirectories, VisitFiles, VisitGarbage, FilesOnService, Usage, Walk, GetXattr, ListXattrs,
             Fsck, Tree, FsckTrees, TestLock,
             Owners, ListSorted, VisitVersionDirectories,
+            Catalog, VisitCatalogs, VisitSnapshots, DescribeFrozen, ListFrozen, HeldSpace,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
@@ -73,6 +75,12 @@ fn shard_queries_are_pinned() {
                 limit,
             }),
             ShardQuery::VisitVersionDirectories { after, limit, since: Some(3) },
+            ShardQuery::Catalog { tree: DIR },
+            ShardQuery::VisitCatalogs { after, limit },
+            ShardQuery::VisitSnapshots { after: Some(SNAPSHOT) },
+            ShardQuery::DescribeFrozen { inodes: vec![FILE] },
+            ShardQuery::ListFrozen { dir: DIR, from: vec![1], unless_in: Some(DIR) },
+            ShardQuery::HeldSpace { after: Some((DIR, FILE)) },
         ],
         expect![[r#"
             Lookup 008184808080808004016e
@@ -98,6 +106,12 @@ fn shard_queries_are_pinned() {
             Owners 148186808080808008
             ListSorted 158184808080808004010101020103752e7801
             VisitVersionDirectories 1600010103
+            Catalog 178184808080808004
+            VisitCatalogs 180001
+            VisitSnapshots 190181848080808080048184808080808006
+            DescribeFrozen 1a018186808080808008
+            ListFrozen 1b81848080808080040101018184808080808004
+            HeldSpace 1c0181848080808080048186808080808008
         "#]]
     );
 }
@@ -210,6 +224,8 @@ fn shard_changes_are_pinned() {
             MarkBlocks,
             RelinkExtent, DiscardUnnamed, MarkDeleted, DiscardVersion, Loan,
             AllowLongLeases,
+            BeginSnapshot, UpdateSnapshot, ScheduleSnapshots, FreezeInodes, RecordEntries,
+            StoreDigests, ReleaseSnapshot,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -330,6 +346,15 @@ fn shard_changes_are_pinned() {
                 changes: vec![eggs_proto::shard::LentChange::Rename { source: name(), target: name(), inode: FILE }],
             }),
             ShardChange::AllowLongLeases(eggs_proto::shard::AllowLongLeases { dir }),
+            shard::BeginSnapshot { tree: dir, name: name(), origin: snapshot::SnapshotOrigin::Schedule }.into(),
+            shard::UpdateSnapshot { snapshot: SNAPSHOT, update: shard::SnapshotUpdate::Delete }.into(),
+            shard::ScheduleSnapshots { tree: dir, schedule: Some(SCHEDULE) }.into(),
+            shard::FreezeInodes { snapshot: SNAPSHOT, inodes: vec![(dir, image())] }.into(),
+            shard::RecordEntries {
+                entries: vec![shard::RecordedEntry { dir, name: name(), target: shard::EntryTarget::Gone }],
+            }.into(),
+            shard::StoreDigests { digests: vec![(file, DIGEST)] }.into(),
+            shard::ReleaseSnapshot { snapshot: SNAPSHOT }.into(),
         ],
         expect![[r#"
             CreateTransient 008184808080808004a4030c0d011b000178
@@ -398,6 +423,13 @@ fn shard_changes_are_pinned() {
             DiscardVersion 3f8184808080808004016e818680808080800801
             Loan 40818480808080800408020102016e016e8186808080808008
             AllowLongLeases 418184808080808004
+            BeginSnapshot 428184808080808004016e01
+            UpdateSnapshot 438184808080808004818480808080800602
+            ScheduleSnapshots 448184808080808004010102
+            FreezeInodes 458184808080808004818480808080800601818480808080800481868080808080081112021314152c2e303281868080808080080103752e780101
+            RecordEntries 46018184808080808004016e00
+            StoreDigests 470181868080808080080909090909090909090909090909090909090909090909090909090909090909
+            ReleaseSnapshot 4881848080808080048184808080808006
         "#]]
     );
 }

@@ -39,18 +39,17 @@ impl Node {
                 Ok(MetaReply::Standing(Standing::Settled { founders }))
             }
             MetaRequest::Space => Ok(MetaReply::Space(self.space())),
-            // Only the CDC process holds transactions, and the host of the node does recoveries.
-            MetaRequest::Hold { .. } | MetaRequest::Recovery(_) => Err(CallError::NotHosted),
+            // The servers of shards and of the CDC serve cuts, and the host of the node recoveries.
+            MetaRequest::Hold { .. } | MetaRequest::Capture { .. } | MetaRequest::Recovery(_) => {
+                Err(CallError::NotHosted)
+            }
             MetaRequest::Pin { pin } => self.pin_groups(pin, deadline).await,
             MetaRequest::Piece {
                 pin,
                 group,
                 after,
                 known,
-            } => {
-                let piece = self.shared.pins.read_piece(pin, group, after, known);
-                piece.await.map(MetaReply::Piece)
-            }
+            } => self.read_piece(pin, group, after, known).await,
             MetaRequest::Unpin { pin } => {
                 self.shared.pins.unpin(pin);
                 Ok(MetaReply::Done)

@@ -1,7 +1,7 @@
 //! Tests each operation alone: its effect and its refusals.
 
-use eggs_cdc::CdcAnswer;
-use eggs_proto::cdc::EntryName;
+use eggs_cdc::{CdcAnswer, TransactionOutcome};
+use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
     AbortForeign, BeginCollect, CollectVersion, DropReference, Replace, ShardChange, ShardQuery,
     ShardReply,
@@ -9,7 +9,7 @@ use eggs_proto::shard::{
 use eggs_proto::{InodeId, REPLY_MS, Refusal};
 
 use crate::world::model::Version;
-use crate::world::{World, at, link, mkdir, rename, rmdir, undelete};
+use crate::world::{World, at, link, mkdir, rename, rmdir, set_aside, undelete};
 
 const ROOT: InodeId = InodeId::ROOT;
 const FILES: Replace = Replace::Files;
@@ -41,6 +41,66 @@ fn directories_are_made_where_there_is_room() {
     w.run(rmdir(at(ROOT, "c"))).unwrap();
     assert_eq!(w.run(mkdir(at(c, "x"))), Err(Refusal::NotFound));
     check(&w);
+}
+
+#[test]
+fn mkdir_uses_the_shard_that_the_client_has_chosen() {
+    let (mut w, [a, b, _]) = tree();
+    let mut made = vec![a, b];
+    for (name, chosen) in [("x", a), ("y", a), ("z", b), ("0", ROOT)] {
+        let mut operation = mkdir(at(b, name));
+        if let CdcOperation::MakeDirectory { shard, .. } = &mut operation {
+            *shard = Some(chosen.shard());
+        }
+        let dir = w.run(operation).unwrap().unwrap();
+        assert_eq!(
+            (dir.shard(), w.lookup(&at(b, name))),
+            (chosen.shard(), Ok(dir))
+        );
+        assert!(!made.contains(&dir));
+        made.push(dir);
+    }
+    check(&w);
+}
+
+#[test]
+fn read_only_inodes_are_refused_before_a_transaction_begins() {
+    let (mut w, [a, b, c]) = tree();
+    let file = w.lookup(&at(a, "file")).unwrap();
+    let (named, free) = (at(a, "file"), at(c, "x"));
+    w.run(rmdir(at(a, "b"))).unwrap();
+    let removed = CdcOperation::UndeleteDirectory {
+        entry: at(a, "b"),
+        key: w.versions(a).remove(0).key,
+        inode: b.to_frozen(),
+    };
+    let mut cases = vec![
+        (removed, Refusal::ReadOnly),
+        (set_aside(file.to_frozen(), free.clone()), Refusal::ReadOnly),
+    ];
+    for dir in [a.to_frozen(), a.to_catalog()] {
+        let inside = || at(dir, "file");
+        let changes = [
+            mkdir(inside()),
+            rmdir(inside()),
+            rename(inside(), free.clone(), FILES),
+            rename(named.clone(), inside(), FILES),
+            link(file, named.clone(), inside()),
+            link(file.to_frozen(), inside(), at(dir, "x")),
+        ];
+        cases.extend(changes.map(|change| (change, Refusal::ReadOnly)));
+        let outwards = link(file.to_frozen(), inside(), free.clone());
+        cases.push((outwards, Refusal::CrossDirectory));
+    }
+    for (operation, refusal) in cases {
+        let (request, outcome) = (w.next_id(), TransactionOutcome::Refused(refusal));
+        let answer = w.begin(request, operation.clone());
+        assert_eq!(
+            answer,
+            CdcAnswer::Finished { request, outcome },
+            "{operation:?}"
+        );
+    }
 }
 
 #[test]

@@ -457,6 +457,7 @@ pub fn mkdir(entry: EntryName) -> CdcOperation {
     CdcOperation::MakeDirectory {
         entry,
         attributes: ATTRIBUTES,
+        shard: None,
     }
 }
 

@@ -6,7 +6,6 @@
 //! all transactions in the state.
 
 mod driver;
-mod pause;
 mod service;
 mod steps;
 mod waiters;
@@ -19,12 +18,12 @@ use eggs_cdc::{CDC_TABLES, CdcMachine};
 use eggs_proto::{GroupId, ProcessRole};
 use eggs_raft::GroupSpec;
 
+use crate::holds::ChangeHolds;
 use crate::launch::{ProcessParts, ProgramSpec};
 use crate::metrics::CdcMetrics;
 use crate::router::RequestRouter;
 use crate::{RunningServer, ServerConfig};
 use driver::TransactionService;
-use pause::TransactionPause;
 use service::CdcService;
 use steps::ShardCaller;
 use waiters::OutcomeWaiters;
@@ -45,7 +44,7 @@ pub async fn start_cdc(config: ServerConfig) -> anyhow::Result<RunningServer> {
         driver: driver.clone(),
         metrics,
         fault: parts.fault.clone(),
-        pause: TransactionPause::default(),
+        holds: ChangeHolds::default(),
         quotas: QuotaWatch::new(parts.host.cluster.clone()),
         retention: RetentionWatch::new(parts.host.cluster.clone()),
         access: AccessWatch::new(parts.host.cluster.clone()),

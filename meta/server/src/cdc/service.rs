@@ -11,7 +11,7 @@ use eggs_host::{propose_error, read_error};
 use eggs_machine::Command;
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::meta::MetaReply;
+use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::retention::RetentionDemand;
 use eggs_proto::{
     CallError, CallResult, ClientIdentity, GroupId, MessageKind, Refusal, RequestId, decode_request,
@@ -22,10 +22,10 @@ use eggs_shard::leader::{Admission, admit_change};
 use eggs_trace::name_request;
 
 use super::driver::TransactionService;
-use super::pause::{PauseGate, TransactionPause};
 use crate::audited_change::AuditedChange;
 use crate::errors::{self, require_leader};
 use crate::fault::FaultBox;
+use crate::holds::ChangeHolds;
 use crate::metrics::CdcMetrics;
 use crate::router::MessageService;
 
@@ -35,7 +35,7 @@ pub(super) struct CdcService {
     pub metrics: CdcMetrics,
     pub meter: ActivityMeter,
     pub fault: FaultBox,
-    pub pause: TransactionPause,
+    pub holds: ChangeHolds,
     pub quotas: QuotaWatch,
     pub retention: RetentionWatch,
     pub access: AccessWatch,
@@ -73,11 +73,17 @@ impl MessageService for CdcService {
         &self.access.audit
     }
 
-    fn pause_transactions(&self, node: &Node, ms: u32) -> CallResult<MetaReply> {
-        let group = node.group(GroupId::CDC).ok_or(CallError::NotHosted)?;
-        require_leader(&group)?;
-        self.pause.set_duration(ms);
-        Ok(MetaReply::Done)
+    async fn serve_meta(
+        &self,
+        node: &Node,
+        request: MetaRequest,
+        deadline: Instant,
+    ) -> CallResult<MetaReply> {
+        let MetaRequest::Hold { pin, ms } = request else {
+            return node.handle_meta(request, deadline).await;
+        };
+        self.holds.set_hold(pin, ms)?;
+        Ok(MetaReply::Holding(Vec::new()))
     }
 }
 
@@ -170,9 +176,7 @@ impl CdcService {
             }
             None => None,
         };
-        if self.pause.wait_for_end(deadline).await == PauseGate::Shut {
-            return Err(CallError::Deadline);
-        }
+        self.holds.wait_for_end(deadline).await?;
         let quota = match QuotaDemand::of_transaction(&operation) {
             Some(demand) => self.quotas.check_demand(demand).await,
             None => QuotaVerdict::Fits,

@@ -71,7 +71,9 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
     match query {
         Q::Extents { file, .. } => Some(("read", *file)),
         Q::ReadLink { inode } => Some(("readlink", *inode)),
-        Q::List { dir, .. } | Q::Versions { dir, .. } => Some(("list", *dir)),
+        Q::List { dir, .. } | Q::Versions { dir, .. } | Q::ListFrozen { dir, .. } => {
+            Some(("list", *dir))
+        }
         Q::ListSorted(listing) => Some(("list", listing.dir)),
         Q::Lookup { .. }
         | Q::Stat { .. }
@@ -82,6 +84,11 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::FilesOnService { .. }
+        | Q::Catalog { .. }
+        | Q::VisitCatalogs { .. }
+        | Q::VisitSnapshots { .. }
+        | Q::DescribeFrozen { .. }
+        | Q::HeldSpace { .. }
         | Q::Usage
         | Q::Walk { .. }
         | Q::GetXattr { .. }

@@ -6,13 +6,14 @@ use eggs_host::read_error;
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::{CallResult, ShardId, Time};
-use eggs_raft::Group;
+use eggs_raft::{Group, Node};
 use eggs_shard::leader::ShardView;
 
 use crate::fault::FaultBox;
 
 /// The replica that a request has reached, the role of its sender, and its deadline.
 pub(super) struct RequestContext<'a> {
+    pub node: &'a Node,
     pub group: Group,
     pub shard: ShardId,
     pub fault: &'a FaultBox,

@@ -25,6 +25,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use super::context::RequestContext;
+use super::cut::check_unpinned;
 use super::service::ShardService;
 use crate::errors::require_leader;
 
@@ -141,6 +142,7 @@ impl ShardService {
     ) -> CallResult<ShardReply> {
         let group = &call.group;
         require_leader(group)?;
+        let _is_awaited = self.gate.admit_change(&change, call.deadline).await?;
         if !group.has_applied_own_term() {
             // A new leader may not have applied all drafts yet.
             Box::pin(call.ready_to_read()).await?;
@@ -153,6 +155,7 @@ impl ShardService {
         {
             return Err(Refusal::Unsupported.into());
         }
+        check_unpinned(call, &change)?;
         let (steady, since) = (group.clock().steady, group.leads_since());
         let pending = call.read_state(|store| {
             PendingRequest::for_change(call.shard_view(store, steady), since, client, &change)

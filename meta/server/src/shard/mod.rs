@@ -5,6 +5,7 @@ mod audit;
 mod audited_read;
 mod change;
 mod context;
+mod cut;
 mod data_news;
 mod disk_weights;
 mod leader;
@@ -26,6 +27,7 @@ use crate::launch::{ProcessParts, ProgramSpec};
 use crate::metrics::ShardMetrics;
 use crate::router::RequestRouter;
 use crate::{RunningServer, ServerConfig};
+use cut::CutGate;
 use data_news::DataReporter;
 use disk_weights::CurrentWeights;
 use leader::ShardLeaders;
@@ -49,6 +51,7 @@ pub async fn start_shard(config: ServerConfig) -> anyhow::Result<RunningServer> 
         retention: RetentionWatch::new(parts.host.cluster.clone()),
         access: AccessWatch::new(parts.host.cluster.clone()),
         leaders: ShardLeaders::default(),
+        gate: CutGate::default(),
     };
     let groups = ShardId::all().map(|shard| GroupSpec {
         group: GroupId::of_shard(shard),

@@ -7,6 +7,7 @@ use eggs_authorize::access::AccessWatch;
 use eggs_authorize::{AuditLog, QuotaWatch, RetentionWatch};
 use eggs_cluster::ClusterClient;
 use eggs_proto::hello::PeerRole;
+use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::shard::{LeaseDetail, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, decode_request};
 use eggs_raft::Node;
@@ -14,6 +15,7 @@ use eggs_rpc::{ActivityMeter, MetadataOperation, Peer, Reply, Request};
 use eggs_trace::name_request;
 
 use super::context::RequestContext;
+use super::cut::CutGate;
 use super::data_news::DataReporter;
 use super::disk_weights::CurrentWeights;
 use super::leader::ShardLeaders;
@@ -46,6 +48,8 @@ pub(super) struct ShardService {
     pub access: AccessWatch,
     /// Directory leases and recalls of drafts.
     pub leaders: ShardLeaders,
+    /// Holds changes while a client takes a cut.
+    pub gate: CutGate,
 }
 
 impl MessageService for ShardService {
@@ -64,6 +68,21 @@ impl MessageService for ShardService {
     fn audit_log(&self) -> &AuditLog {
         &self.access.audit
     }
+
+    async fn serve_meta(
+        &self,
+        node: &Node,
+        request: MetaRequest,
+        deadline: Instant,
+    ) -> CallResult<MetaReply> {
+        match request {
+            MetaRequest::Hold { pin, ms } => self.hold_shards(node, pin, ms, deadline).await,
+            MetaRequest::Capture { pin, shard, query } => {
+                self.read_capture(node, pin, (shard, query), deadline).await
+            }
+            other => node.handle_meta(other, deadline).await,
+        }
+    }
 }
 
 impl ShardService {
@@ -77,6 +96,7 @@ impl ShardService {
         let ShardCall { shard, request } = decode_request(&sent.body)?;
         let group = node.group(GroupId::of_shard(shard));
         let call = &RequestContext {
+            node,
             group: group.ok_or(CallError::NotHosted)?,
             shard,
             fault: &self.fault,

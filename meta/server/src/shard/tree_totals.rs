@@ -118,6 +118,7 @@ impl TreeReporter {
         let group = self.node.group(GroupId::of_shard(shard));
         if let Some(group) = group.filter(Group::is_leader) {
             let call = RequestContext {
+                node: &self.node,
                 group,
                 shard,
                 fault: &service.fault,

@@ -334,7 +334,11 @@ impl Cluster {
 
     pub async fn mkdir(&mut self, entry: EntryName) -> Result<InodeId, Refusal> {
         let attributes = ATTRIBUTES;
-        let operation = CdcOperation::MakeDirectory { entry, attributes };
+        let operation = CdcOperation::MakeDirectory {
+            entry,
+            attributes,
+            shard: None,
+        };
         match self.run(operation).await? {
             CdcReply::Made(dir) => Ok(dir),
             other => panic!("{other:?}"),

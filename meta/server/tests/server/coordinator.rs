@@ -93,7 +93,11 @@ async fn many_at_once(c: &mut Cluster) {
     let all = ids.into_iter().enumerate().map(|(n, id)| async move {
         let entry = at(ROOT, &format!("many{n}"));
         let attributes = ATTRIBUTES;
-        let operation = CdcOperation::MakeDirectory { entry, attributes };
+        let operation = CdcOperation::MakeDirectory {
+            entry,
+            attributes,
+            shard: None,
+        };
         c.run_as(id, operation).await
     });
     for made in futures::future::join_all(all).await {

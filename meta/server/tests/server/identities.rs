@@ -311,6 +311,7 @@ fn transactions(own: InodeId, other: InodeId, file: InodeId) -> Vec<CdcOperation
         CdcOperation::MakeDirectory {
             entry: at(other, "d"),
             attributes: ATTRIBUTES,
+            shard: None,
         },
         CdcOperation::RemoveDirectory {
             entry: at(other, "d"),

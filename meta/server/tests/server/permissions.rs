@@ -50,7 +50,11 @@ async fn mkdir(
 ) -> Result<InodeId, Refusal> {
     let entry = at(parent, name);
     match c
-        .run(CdcOperation::MakeDirectory { entry, attributes })
+        .run(CdcOperation::MakeDirectory {
+            entry,
+            attributes,
+            shard: None,
+        })
         .await?
     {
         CdcReply::Made(dir) => Ok(dir),

@@ -2,6 +2,7 @@
 
 mod generator;
 mod relink;
+mod snapshots;
 mod versions;
 
 use std::collections::BTreeMap;
@@ -27,11 +28,16 @@ use crate::{ShardCommand, ShardMachine};
 use generator::ChangeGenerator;
 
 fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
-    let (inode, dir, limit) = (
+    let (mut inode, mut dir, limit) = (
         generator.inode(),
         generator.dir(),
         generator.number() as u32,
     );
+    if generator.below(4) == 0 {
+        snapshots::ask_about_snapshots(generator, bench);
+        inode = snapshots::read_only_inode(generator, bench);
+        dir = snapshots::read_only_inode(generator, bench);
+    }
     let (hash, name) = (NameHash(generator.number()), Some(generator.name()));
     let queries = [
         Q::Lookup {
@@ -254,6 +260,13 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
             for &(file, cookie) in reserved {
                 files.push(NewTransient { file, cookie });
             }
+        }
+        if generator.below(4) == 0 {
+            let change = snapshots::draw(&mut generator, &bench);
+            if bench.serve(change.clone()).is_ok() {
+                *accepted.entry(change.kind()).or_insert(0) += 1;
+            }
+            seen = check_touched(&change, Touched::None, &seen, &bench);
         }
         ask_everything(&bench, &mut generator);
     }

@@ -41,6 +41,8 @@ pub(super) enum FsckStage {
     Drafts { from: Vec<u8> },
     /// The index of names.
     Names { from: Vec<u8> },
+    /// The snapshots, with the balance of references to frozen files so far.
+    Snapshots { from: Vec<u8>, unclaimed: i64 },
     /// fsck is complete.
     End,
 }

@@ -31,6 +31,7 @@ impl FsckWalk<'_> {
                         .with_inode(id),
                 );
             }
+            self.check_held(id, record)?;
             self.page.inodes.extend(present_inode(id, record));
         }
         self.continue_inode(InodeProgress {
@@ -155,7 +156,9 @@ impl FsckWalk<'_> {
         let counted = match record {
             Some(InodeRecord::File(file)) => match file.lifecycle {
                 FileLifecycle::CrossLinked { away, .. } => u64::from(away),
-                FileLifecycle::Published { .. } | FileLifecycle::Transient(_) => 0,
+                FileLifecycle::Published { .. }
+                | FileLifecycle::Transient(_)
+                | FileLifecycle::Held { .. } => 0,
             },
             Some(InodeRecord::Directory(_)) | None => 0,
         };
@@ -215,7 +218,7 @@ impl FsckWalk<'_> {
 fn present_inode(inode: InodeId, record: &InodeRecord) -> Option<PresentInode> {
     match record {
         InodeRecord::File(file) => match &file.lifecycle {
-            FileLifecycle::Transient(_) => None,
+            FileLifecycle::Transient(_) | FileLifecycle::Held { .. } => None,
             FileLifecycle::Published { owners, links } => Some(PresentInode::Published {
                 inode,
                 owners: *owners,

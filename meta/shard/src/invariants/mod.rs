@@ -21,6 +21,7 @@ mod indexes;
 mod inode;
 mod name_index;
 mod names;
+mod snapshots;
 mod sums;
 mod tally;
 mod trees;

@@ -37,7 +37,10 @@ impl FsckWalk<'_> {
         })?;
         Ok(match rest {
             Some(from) => FsckStage::Names { from },
-            None => FsckStage::End,
+            None => FsckStage::Snapshots {
+                from: Vec::new(),
+                unclaimed: 0,
+            },
         })
     }
 

@@ -178,7 +178,7 @@ impl FsckWalk<'_> {
         let found = self.read.inode(inode)?;
         let (fine, code) = match &found {
             Some(InodeRecord::File(file)) => {
-                (file.lifecycle.is_published(), FindingCode::NameWithoutFile)
+                (file.lifecycle.is_owned(), FindingCode::NameWithoutFile)
             }
             Some(InodeRecord::Directory(_)) => (true, FindingCode::NameWithoutInode),
             None if inode.is_directory() => (false, FindingCode::NameWithoutInode),

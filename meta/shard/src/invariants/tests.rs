@@ -256,9 +256,7 @@ fn files_are_compared_with_the_references_of_other_shards() {
     for wrong in [0, 1, 3] {
         sample.edit_file(file, |file| match &mut file.lifecycle {
             FileLifecycle::CrossLinked { away, .. } => *away = wrong,
-            FileLifecycle::Published { .. } | FileLifecycle::Transient(_) => {
-                panic!("one directory")
-            }
+            other => panic!("{other:?}"),
         });
         assert_eq!(sample.codes(), [Code::FileOwners], "{wrong}");
         sample.fix();
@@ -299,7 +297,7 @@ fn files_are_compared_with_their_extents() {
     let transient = sample.transient;
     sample.edit_file(transient, |file| match &mut file.lifecycle {
         FileLifecycle::Transient(transient) => transient.pending_extents = 0,
-        FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => panic!("published"),
+        other => panic!("{other:?}"),
     });
     assert_eq!(sample.codes(), [Code::FileCounts]);
     sample.fix();

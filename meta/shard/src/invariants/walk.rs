@@ -62,6 +62,9 @@ impl<'a> FsckWalk<'a> {
                 FsckStage::Sharers { from } => self.check_sharers(from)?,
                 FsckStage::Drafts { from } => self.check_drafts(from)?,
                 FsckStage::Names { from } => self.check_name_index(from)?,
+                FsckStage::Snapshots { from, unclaimed } => {
+                    self.check_snapshots(from, unclaimed, cursor.began)?
+                }
                 FsckStage::End => {
                     self.compare_sums(cursor.began)?;
                     return Ok((self.page, None));

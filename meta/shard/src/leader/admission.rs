@@ -6,7 +6,8 @@
 
 use eggs_proto::hello::PeerRole;
 use eggs_proto::registry::SpaceLevel;
-use eggs_proto::{Growth, Refusal};
+use eggs_proto::shard::{LoanStage, ShardChange as C};
+use eggs_proto::{Growth, Refusal, server_change, snapshot_change, transient_write};
 
 /// The leader's decision about a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +41,37 @@ pub fn admit_change(
         (Growth::Grows, SpaceLevel::Critical, PeerRole::Client) => {
             Admission::RefuseAtOnce(Refusal::MetadataFull)
         }
+    }
+}
+
+/// What a change does while its server holds changes for a cut (ADR 93).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DuringHold {
+    /// It proceeds: no snapshot shows it, or it answers the recall with which the hold begins.
+    Proceeds,
+    /// It waits.
+    Waits,
+    /// It waits. If it began earlier, it ends before that recall, which has to find its draft or
+    /// loan.
+    WaitsOrEndsFirst,
+}
+
+/// Decides whether a change waits for a hold. Steps of transactions do not, because the cut has the
+/// coordinator idle.
+pub fn during_hold(change: &C) -> DuringHold {
+    match change {
+        C::SaveDraft(_) => DuringHold::WaitsOrEndsFirst,
+        C::Loan(batch) if batch.stage == LoanStage::Begin => DuringHold::WaitsOrEndsFirst,
+        C::Loan(_)
+        | C::EndDraft(_)
+        | C::RenewDraft(_)
+        | C::SetLocks(_)
+        | C::BeginCollect(_)
+        | C::CollectVersion(_)
+        | server_change!()
+        | transient_write!()
+        | snapshot_change!() => DuringHold::Proceeds,
+        _visible => DuringHold::Waits,
     }
 }
 

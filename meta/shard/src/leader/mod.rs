@@ -46,7 +46,7 @@ use eggs_proto::shard::{
 };
 use eggs_proto::{FileTime, InodeId, LONG_LEASE_MS, RECALL_MS, Refusal, ShardId, Time};
 
-pub use admission::{Admission, admit_change};
+pub use admission::{Admission, DuringHold, admit_change, during_hold};
 pub use grant::LEASE_MAX;
 use grant::{LONG_LEASE, LONG_LEASE_TOLD};
 pub use leases::{Fate, Leases, Reign, Turn};
@@ -206,7 +206,7 @@ impl ShardLeader {
         let read = StateReader::new(self.shard, store);
         let mut owners = draft_owners(self.shard, store, &DraftSubject::Directory(wanted.dir))?;
         owners.extend(read.borrower(wanted.dir, steady)?);
-        if owners.iter().any(|owner| *owner != wanted.client) {
+        if wanted.dir.is_read_only() || owners.iter().any(|owner| *owner != wanted.client) {
             return Ok(Ok(ShardReply::Leased(None)));
         }
         let fresh = self.next_number();

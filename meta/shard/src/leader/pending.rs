@@ -13,8 +13,9 @@ use eggs_proto::{InodeId, Name, ShardId, Time};
 use super::grant::LONG_LEASE;
 use super::recalls::WaitReason;
 use super::{RequestTicket, Turn};
+use crate::keys;
 use crate::loans::excluded_by;
-use crate::state::StateReader;
+use crate::state::{KeyRange, StateReader};
 use crate::{DraftSubject, draft_owners, draft_terms};
 
 /// The state of a shard at the moment when a request arrives.
@@ -121,6 +122,22 @@ impl PendingRequest {
             (_, _) => None,
         };
         let subjects = [subject, loan_subject(view, dir, holder)?];
+        let met = MetDrafts::find(view.shard, view.store, subjects, None)?;
+        Ok((!met.owners.is_empty()).then(|| Self::new(RequestKind::Query, met)))
+    }
+
+    /// A wait for all drafts and loans of a shard before it is pinned. `None` if it has none.
+    pub fn for_pin(view: ShardView<'_>) -> Result<Option<Self>, Fault> {
+        let read = StateReader::new(view.shard, view.store);
+        let list = |table| {
+            KeyRange::all(table).read_rows(view.store, usize::MAX, |key, _| keys::parse_inode(key))
+        };
+        let with_drafts = list(keys::DRAFTS)?.into_iter();
+        let mut subjects = Vec::from_iter(with_drafts.map(|id| Some(DraftSubject::File(id))));
+        for dir in list(keys::LOANS)? {
+            let is_lent = read.borrower(dir, view.steady)?.is_some();
+            subjects.push(is_lent.then_some(DraftSubject::Loan(dir)));
+        }
         let met = MetDrafts::find(view.shard, view.store, subjects, None)?;
         Ok((!met.owners.is_empty()).then(|| Self::new(RequestKind::Query, met)))
     }
@@ -303,6 +320,12 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
         | Q::VisitGarbage { .. }
         | Q::Owners { .. }
         | Q::FilesOnService { .. }
+        | Q::Catalog { .. }
+        | Q::VisitCatalogs { .. }
+        | Q::VisitSnapshots { .. }
+        | Q::DescribeFrozen { .. }
+        | Q::ListFrozen { .. }
+        | Q::HeldSpace { .. }
         | Q::Fsck { .. }
         | Q::FsckTrees { .. } => None,
     }

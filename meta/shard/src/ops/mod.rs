@@ -8,6 +8,7 @@ mod exclusion;
 mod fix;
 mod names;
 mod repair;
+mod snapshot;
 mod totals;
 mod transaction;
 mod write;

@@ -4,6 +4,8 @@ use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::{Dentry, ShardReply};
 use eggs_proto::{InodeId, Name, Refusal};
 
+use super::snapshots::catalog::catalog_dentry;
+use super::snapshots::frozen;
 use crate::records::DentryRecord;
 use crate::result::{OpReply, OpResult};
 use crate::state::StateReader;
@@ -14,8 +16,14 @@ pub(crate) fn answer(read: StateReader<'_>, dir: InodeId, name: &Name) -> OpRepl
 
 /// The dentry of a name. Refuses names that a transaction has locked.
 pub(crate) fn find_dentry(read: StateReader<'_>, dir: InodeId, name: &Name) -> OpResult<Dentry> {
+    if dir.is_read_only() {
+        return frozen::find_dentry(read, dir, name);
+    }
     read.directory(dir)?;
-    let record = read.dentry(dir, name)?.ok_or(Refusal::NotFound)?;
+    let record = match read.dentry(dir, name)? {
+        None if name.is_catalog() => return catalog_dentry(read, dir),
+        found => found.ok_or(Refusal::NotFound)?,
+    };
     let inode = match record.inode() {
         Some(inode) if planted(Bug::ReaderIgnoresLock) => inode,
         Some(_) | None => record.visible_inode()?.ok_or(Refusal::NotFound)?,

@@ -11,6 +11,7 @@ pub(crate) mod lookup;
 pub(crate) mod owners;
 pub(crate) mod page;
 pub(crate) mod read_link;
+pub(crate) mod snapshots;
 pub(crate) mod stat;
 pub(crate) mod test_lock;
 pub(crate) mod tree;

@@ -1,5 +1,7 @@
 //! Returns the directories of a published file, or the place of a draft.
 
+use std::collections::BTreeSet;
+
 use eggs_proto::shard::{FileOwners, FileStage, ShardReply};
 use eggs_proto::{InodeId, Refusal};
 
@@ -8,11 +10,15 @@ use crate::result::OpReply;
 use crate::state::StateReader;
 
 pub(crate) fn answer(read: StateReader<'_>, id: InodeId) -> OpReply {
-    let file = read.file(id)?;
+    let (content, file) = match id.is_frozen() {
+        true => read.frozen_content(id).map(|(id, file, _)| (id, file))?,
+        false => (id, read.file(id)?),
+    };
     let stage = match file.lifecycle {
         FileLifecycle::Transient(_) => {
             FileStage::Draft(file.draft().ok_or(Refusal::NotFound)?.place.clone())
         }
+        FileLifecycle::Held { .. } => FileStage::Held,
         FileLifecycle::Published { owners: 0, .. } => FileStage::Moved,
         FileLifecycle::CrossLinked { names: 0, .. } => FileStage::Removed,
         FileLifecycle::Published { .. } if file.is_removed() => FileStage::Removed,
@@ -20,5 +26,11 @@ pub(crate) fn answer(read: StateReader<'_>, id: InodeId) -> OpReply {
     };
     let local = file.holders.local.iter().map(|holder| holder.dir);
     let dirs = local.chain(file.holders.watchers.iter().copied()).collect();
-    Ok(ShardReply::Owners(FileOwners { stage, dirs }))
+    let trees = BTreeSet::from_iter(read.holds(content)?.iter().map(|hold| hold.tree));
+    Ok(ShardReply::Owners(FileOwners {
+        stage,
+        dirs,
+        content,
+        trees: trees.into_iter().collect(),
+    }))
 }

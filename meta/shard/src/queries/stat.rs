@@ -14,7 +14,7 @@ pub(crate) fn answer(read: StateReader<'_>, inode: InodeId) -> OpReply {
     read.check_shard(inode)?;
     let record = read.inode(inode)?.ok_or(Refusal::NotFound)?;
     let mut attributes = record.attributes(inode);
-    if matches!(&record, InodeRecord::File(file) if file.is_removed()) {
+    if matches!(&record, InodeRecord::File(file) if file.is_removed() || file.lifecycle.is_held()) {
         attributes.links = 0;
     }
     Ok(ShardReply::Attributes(attributes))

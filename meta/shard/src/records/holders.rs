@@ -88,7 +88,7 @@ impl FileRecord {
         let is_away = match self.lifecycle {
             FileLifecycle::Published { owners, .. } => owners == 0,
             FileLifecycle::CrossLinked { away, names, .. } => away > 0 && names > 0,
-            FileLifecycle::Transient(_) => false,
+            FileLifecycle::Transient(_) | FileLifecycle::Held { .. } => false,
         };
         let watcher = self.holders.watchers.last().filter(|_| is_away);
         named.map(|holder| holder.dir).or(watcher.copied())

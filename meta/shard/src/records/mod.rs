@@ -13,6 +13,7 @@ use eggs_machine::Stored;
 mod cached_attributes;
 mod holders;
 mod lineage;
+pub(crate) mod snapshot;
 mod version;
 
 pub use cached_attributes::CacheOwner;
@@ -105,6 +106,11 @@ pub enum FileLifecycle {
         /// The number of names on all shards, as far as this shard knows. It may be 0.
         names: u32,
     },
+    /// Only snapshots hold the file. It expires with the last of them.
+    Held {
+        /// The directory whose snapshots count its space.
+        tree: InodeId,
+    },
 }
 
 impl FileLifecycle {
@@ -114,12 +120,22 @@ impl FileLifecycle {
         links: 1,
     };
 
-    /// Returns true if the file has a name, or an old version that owns it.
+    /// Returns true if a name, an old version or a snapshot keeps the file.
     pub(crate) const fn is_published(&self) -> bool {
         match self {
             Self::Transient(_) => false,
-            Self::Published { .. } | Self::CrossLinked { .. } => true,
+            Self::Published { .. } | Self::CrossLinked { .. } | Self::Held { .. } => true,
         }
+    }
+
+    /// Returns true if only snapshots keep the file.
+    pub(crate) const fn is_held(&self) -> bool {
+        matches!(self, Self::Held { .. })
+    }
+
+    /// Returns true if the file has a name, or an old version that owns it.
+    pub(crate) const fn is_owned(&self) -> bool {
+        self.is_published() && !self.is_held()
     }
 }
 
@@ -540,7 +556,7 @@ impl FileRecord {
     /// The number of names of the file. It is 1 for a transient file, as after publication.
     pub(crate) const fn links(&self) -> u32 {
         match self.lifecycle {
-            FileLifecycle::Transient(_) => 1,
+            FileLifecycle::Transient(_) | FileLifecycle::Held { .. } => 1,
             FileLifecycle::Published { links, .. } => links,
             FileLifecycle::CrossLinked { names: 0, .. } => 1,
             FileLifecycle::CrossLinked { names, .. } => names,
@@ -551,7 +567,9 @@ impl FileRecord {
     pub(crate) fn deadline(&self) -> Option<Time> {
         match &self.lifecycle {
             FileLifecycle::Transient(transient) => Some(transient.deadline),
-            FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => None,
+            FileLifecycle::Published { .. }
+            | FileLifecycle::CrossLinked { .. }
+            | FileLifecycle::Held { .. } => None,
         }
     }
 
@@ -559,7 +577,9 @@ impl FileRecord {
     pub(crate) fn draft(&self) -> Option<&DraftTerms> {
         match &self.lifecycle {
             FileLifecycle::Transient(transient) => transient.draft.as_deref(),
-            FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => None,
+            FileLifecycle::Published { .. }
+            | FileLifecycle::CrossLinked { .. }
+            | FileLifecycle::Held { .. } => None,
         }
     }
 
@@ -567,7 +587,9 @@ impl FileRecord {
     pub(crate) const fn cookie(&self) -> Option<Cookie> {
         match &self.lifecycle {
             FileLifecycle::Transient(transient) => transient.cookie,
-            FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => None,
+            FileLifecycle::Published { .. }
+            | FileLifecycle::CrossLinked { .. }
+            | FileLifecycle::Held { .. } => None,
         }
     }
 
@@ -575,17 +597,19 @@ impl FileRecord {
     pub(crate) fn to_stat(&self, id: InodeId) -> Attributes {
         self.attributes.to_stat(id, self.size_and_links())
     }
+}
 
-    /// Turns the file into a transient one that no client may change.
-    pub(crate) fn expire(&mut self, deadline: Time, note: String) {
-        self.lifecycle = FileLifecycle::Transient(TransientState {
+impl TransientState {
+    /// The state of a file that waits for its destruction. No client may change it.
+    pub(crate) const fn expired(deadline: Time, note: String) -> Self {
+        Self {
             deadline,
             cookie: None,
             note,
             pending_extents: 0,
             reserves: None,
             draft: None,
-        });
+        }
     }
 }
 

@@ -318,7 +318,8 @@ impl OpenDirectory {
         name: &Name,
     ) -> OpResult<Option<NameOccupant>> {
         let Some(known) = self.get(state, name)? else {
-            return Ok(None);
+            let hides = name.is_catalog() && !state.read().catalog(self.id)?.snapshots.is_empty();
+            return Ok(hides.then_some(NameOccupant::Inode(self.id.to_catalog())));
         };
         match (known.visible_inode()?, known.target) {
             (Some(inode), _) => Ok(Some(NameOccupant::Inode(inode))),

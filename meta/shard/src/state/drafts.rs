@@ -20,6 +20,15 @@ use crate::records::{
 };
 use crate::result::OpResult;
 
+/// Refuses a name that cannot get an old version. Its directory may be on another shard.
+pub(crate) fn check_place(place: &EntryName) -> Result<(), Refusal> {
+    match (place.dir.is_directory(), place.dir.is_read_only()) {
+        (false, _) => Err(Refusal::NotDirectory),
+        (true, true) => Err(Refusal::ReadOnly),
+        (true, false) => Ok(()),
+    }
+}
+
 impl StateReader<'_> {
     /// A draft with this cookie, also after its deadline.
     pub(crate) fn draft(self, id: InodeId, cookie: Cookie) -> OpResult<(FileRecord, DraftTerms)> {
@@ -36,9 +45,7 @@ impl StateReader<'_> {
 
     /// Refuses a place or replaced file that a draft cannot have.
     pub(crate) fn check_terms(self, draft: InodeId, terms: &DraftTerms) -> OpResult<()> {
-        if !terms.place.dir.is_directory() {
-            return Err(Refusal::NotDirectory.into());
-        }
+        check_place(&terms.place)?;
         match terms.replaces {
             None => self.directory(terms.place.dir)?.check_attached()?,
             Some(file) => drop(self.published_file(file)?),
@@ -58,7 +65,7 @@ impl StateReader<'_> {
         if id.kind() != InodeKind::File {
             return Err(InvalidArgument::Kind.into());
         }
-        if !file.lifecycle.is_published() {
+        if !file.lifecycle.is_owned() {
             return Err(Refusal::NotFound.into());
         }
         Ok(file)
@@ -133,7 +140,7 @@ impl ShardState<'_> {
         };
         let read = self.read();
         let file = match read.inode(replaced)? {
-            Some(InodeRecord::File(file)) if file.lifecycle.is_published() => file,
+            Some(InodeRecord::File(file)) if file.lifecycle.is_owned() => file,
             Some(InodeRecord::File(_) | InodeRecord::Directory(_)) | None => {
                 return Ok(Some(Refusal::NotFound));
             }
@@ -199,13 +206,12 @@ impl ShardState<'_> {
     fn set_draft_aside(
         &mut self,
         id: InodeId,
-        mut file: FileRecord,
+        file: FileRecord,
         place: &EntryName,
     ) -> OpResult<CommittedFile> {
         let attributes = file.to_stat(id);
         if file.size() == 0 || !self.read().keeps_versions(place.dir)? {
-            file.expire(self.steady, shorten_note(place.name.to_string()));
-            self.put_file(id, file)?;
+            self.give_up_file(id, file, self.steady, shorten_note(place.name.to_string()))?;
             return Ok(CommittedFile {
                 attributes,
                 away: None,
@@ -291,13 +297,12 @@ impl ShardState<'_> {
 
     /// Gives up an abandoned draft whose directory is gone. Other inodes stay as they are.
     pub(crate) fn expire_abandoned(&mut self, id: InodeId) -> OpResult<()> {
-        let Some(InodeRecord::File(mut file)) = self.read().inode(id)? else {
+        let Some(InodeRecord::File(file)) = self.read().inode(id)? else {
             return Ok(());
         };
         if let (Some(terms), None) = (file.draft(), file.cookie()) {
             let note = shorten_note(terms.place.name.to_string());
-            file.expire(self.steady.plus_ms(TRANSIENT_MS), note);
-            self.put_file(id, file)?;
+            self.give_up_file(id, file, self.steady.plus_ms(TRANSIENT_MS), note)?;
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, from_bytes};
+use eggs_proto::snapshot::SnapshotCatalog;
 use eggs_proto::{InodeId, Refusal};
 
 use super::holders::with_stored_holders;
@@ -43,9 +44,18 @@ impl StateReader<'_> {
         }
     }
 
+    /// Refuses inodes of other shards, and those of snapshots.
+    pub(crate) fn check_changeable(self, id: InodeId) -> Result<(), Refusal> {
+        self.check_shard(id)?;
+        match id.is_read_only() {
+            true => Err(Refusal::ReadOnly),
+            false => Ok(()),
+        }
+    }
+
     /// A directory of this shard.
     pub(crate) fn directory(self, id: InodeId) -> OpResult<DirectoryRecord> {
-        self.check_shard(id)?;
+        self.check_changeable(id)?;
         if !id.is_directory() {
             return Err(Refusal::NotDirectory.into());
         }
@@ -58,7 +68,7 @@ impl StateReader<'_> {
 
     /// A file or symlink of this shard.
     pub(crate) fn file(self, id: InodeId) -> OpResult<FileRecord> {
-        self.check_shard(id)?;
+        self.check_changeable(id)?;
         if id.is_directory() {
             return Err(Refusal::IsDirectory.into());
         }
@@ -96,6 +106,7 @@ impl ShardState<'_> {
     ) -> Result<(), Fault> {
         self.write_inode(id, old, record);
         self.list_draft(id, old, Some(record))?;
+        self.list_held(id, old, record);
         self.note_inheritance(old, record)?;
         self.update_holders(id, old, record)?;
         self.update_cached(id, old, record)
@@ -125,7 +136,7 @@ impl ShardState<'_> {
         self.put_inode(id, &InodeRecord::Directory(record))
     }
 
-    /// Removes an inode and its extended attributes.
+    /// Removes an inode and its extended attributes, and the loan and schedule of a directory.
     pub(crate) fn remove_inode(&mut self, id: InodeId) -> Result<(), Fault> {
         let old = self.read().inode(id)?;
         self.account_inode(id, old.as_ref(), None);
@@ -133,6 +144,9 @@ impl ShardState<'_> {
         self.remove_xattrs(id)?;
         if id.is_directory() && self.read().loan(id)?.is_some() {
             self.put_loan(id, None);
+        }
+        if id.is_directory() && self.read().catalog(id)? != SnapshotCatalog::default() {
+            self.put_catalog(id, SnapshotCatalog::default())?;
         }
         self.store.delete(keys::INODES, &keys::inode(id));
         Ok(())
@@ -205,9 +219,9 @@ pub(crate) fn count_inode(counters: &mut ShardCounters, record: &InodeRecord) {
                 FileLifecycle::Transient(_) => {
                     counters.transients = counters.transients.wrapping_add(1)
                 }
-                FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => {
-                    counters.files = counters.files.wrapping_add(1)
-                }
+                FileLifecycle::Published { .. }
+                | FileLifecycle::CrossLinked { .. }
+                | FileLifecycle::Held { .. } => counters.files = counters.files.wrapping_add(1),
             }
             counters.bytes = counters.bytes.wrapping_add(file.content_bytes());
             counters.physical_bytes = counters
@@ -226,9 +240,9 @@ pub(crate) fn uncount_inode(counters: &mut ShardCounters, record: &InodeRecord) 
                 FileLifecycle::Transient(_) => {
                     counters.transients = counters.transients.wrapping_sub(1)
                 }
-                FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => {
-                    counters.files = counters.files.wrapping_sub(1)
-                }
+                FileLifecycle::Published { .. }
+                | FileLifecycle::CrossLinked { .. }
+                | FileLifecycle::Held { .. } => counters.files = counters.files.wrapping_sub(1),
             }
             counters.bytes = counters.bytes.wrapping_sub(file.content_bytes());
             counters.physical_bytes = counters

@@ -84,6 +84,14 @@ impl ShardState<'_> {
         Ok(())
     }
 
+    /// Notes that a catalog has changed, or that a snapshot has got members on this shard.
+    pub(crate) fn note_snapshot_change(&mut self) -> Result<(), Fault> {
+        let mut head = self.read().journal_head()?;
+        head.counts.snapshots += 1;
+        self.put(keys::COUNTERS, keys::JOURNAL_HEAD, &head);
+        Ok(())
+    }
+
     /// Counts the changes of a directory that give other policies to all directories below it.
     pub(super) fn note_inheritance(
         &mut self,
@@ -99,6 +107,7 @@ impl ShardState<'_> {
             retention_policies: differs(PolicyKind::Retention),
             age_policies: differs(PolicyKind::Age),
             moves: u64::from(old.parent != new.parent),
+            snapshots: 0,
         };
         if changes != ChangeCounts::default() {
             let mut head = self.read().journal_head()?;

@@ -117,10 +117,9 @@ impl ShardState<'_> {
         note: &str,
     ) -> OpResult<()> {
         match left {
-            _ if planted(Bug::FirstReferenceTakesFile) => file.expire(self.steady, String::new()),
-            References {
-                owners: 0, away: 0, ..
-            } => file.expire(self.steady, shorten_note(note.into())),
+            _ if (left.owners, left.away) == (0, 0) || planted(Bug::FirstReferenceTakesFile) => {
+                return Ok(self.give_up_file(id, file, self.steady, shorten_note(note.into()))?);
+            }
             References {
                 owners: 1, away: 0, ..
             } => file.lifecycle = FileLifecycle::NAMED,
@@ -253,7 +252,7 @@ impl ShardState<'_> {
             Some(InodeRecord::File(file)) => match file.lifecycle {
                 FileLifecycle::Published { links, .. } => links > 1,
                 FileLifecycle::CrossLinked { .. } => true, // never cached
-                FileLifecycle::Transient(_) => false,
+                FileLifecycle::Transient(_) | FileLifecycle::Held { .. } => false,
             },
             Some(InodeRecord::Directory(_)) | None => false,
         })
@@ -277,7 +276,9 @@ impl ShardState<'_> {
         let mut file = self.read().file(inode)?;
         let limited = |links: &u32| *links <= LINKS_MAX;
         match &mut file.lifecycle {
-            FileLifecycle::Transient(_) => return Err(Refusal::NotFound.into()), // has no names
+            FileLifecycle::Transient(_) | FileLifecycle::Held { .. } => {
+                return Err(Refusal::NotFound.into()); // it has no names
+            }
             FileLifecycle::Published { owners, links } => {
                 *links = change(*links)
                     .filter(limited)

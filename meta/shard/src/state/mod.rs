@@ -24,6 +24,7 @@ mod recount;
 mod reserved;
 mod scan;
 mod sharers;
+mod snapshots;
 mod transient;
 mod trees;
 mod version_list;
@@ -45,6 +46,7 @@ pub(crate) use cached::FormerCacheOwner;
 pub(crate) use content::ArrivingContent;
 pub(crate) use directory::{NameOccupant, OpenDirectory, VersionOwnership};
 pub(crate) use draft_index::{DraftList, draft_listings};
+pub(crate) use drafts::check_place;
 pub(crate) use extents::{FileOffset, block_services};
 pub(crate) use forwards::ForwardRecord;
 pub(crate) use holders::{has_reports, totals_of_file};
@@ -58,6 +60,7 @@ pub(crate) use recount::RunningRecount;
 #[cfg(test)]
 pub(crate) use recount::{RecountPosition, ShardRecount};
 pub(crate) use scan::{KeyRange, visit_range};
+pub(crate) use snapshots::{FoundEntry, FrozenDirectory, entry_keys, held_sums};
 pub(crate) use transient::{OpenTransient, shorten_note};
 pub(crate) use trees::{
     NameCounts, TreeChild, TreeDirty, TreeRecord, ValueChange, bytes_of, unit_sums,

@@ -91,11 +91,12 @@ impl ShardState<'_> {
         let old_extents = self.move_extents(id, FileOffset::start_of(old_id))?;
         let new_extents = self.move_extents(content.from, FileOffset::start_of(id))?;
         self.remove_inode(content.from)?;
+        self.move_holds(id, old_id)?;
         after.content = content.content;
         after.lineage = Some(lineage);
         let attributes = after.to_stat(id);
         self.put_file(id, after)?;
-        let mut old = FileRecord {
+        let old = FileRecord {
             attributes: before.attributes,
             content: before.content.clone(),
             lifecycle: before.lifecycle.clone(),
@@ -112,8 +113,7 @@ impl ShardState<'_> {
             self.keep_version(old_id, old, place, Some(id))?
         } else {
             let note = shorten_note(place.name.to_string());
-            old.expire(self.steady.plus_ms(TRANSIENT_MS), note);
-            self.put_fresh_inode(old_id, &InodeRecord::File(old));
+            self.give_up_file(old_id, old, self.steady.plus_ms(TRANSIENT_MS), note)?;
             None
         };
         Ok(CommittedFile { attributes, away })

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use eggs_admin::format::disk::show_state;
 use eggs_admin::reports::status::severity_name;
 use eggs_proto::StorageClass;
-use eggs_proto::registry::Severity;
+use eggs_proto::registry::{DutyKind, DutyStatus, Severity};
 use eggs_registry_state::{ClusterTotals, GroupCondition, HEALTH_CODES};
 
 use crate::status::{AppliedState, group_state_name};
@@ -16,6 +16,8 @@ eggs_obs::metric_table! {
         epoch: Gauge = "eggs_registry_map_epoch", "Version of the cluster map";
         age: FloatGauge = "eggs_registry_state_age_seconds", "For how long the applied state has been standing still";
         backup_age: FloatGauge = "eggs_registry_backup_age_seconds", "Time since the last backup of the metadata; without one, for how long the cluster has run";
+        mirror_lag: FloatGauge = "eggs_registry_mirror_lag_seconds", "Age of the newest snapshot that a continuous mirror has sent, for the mirror that is furthest behind; 0 without mirrors";
+        duties: GaugeBy = "eggs_registry_snapshot_duties_count", "Continuous mirrors and schedules of snapshots by state: mirror_current, mirror_late, schedule_current or schedule_late";
         is_leader: Gauge = "eggs_registry_is_leader", "1 if this replica leads";
         severity: Gauge = "eggs_registry_health_severity", "0 ok, 1 degraded, 2 down";
         findings: GaugeBy = "eggs_registry_health_findings", "Findings by severity";
@@ -45,6 +47,7 @@ impl RegistryMetrics {
         self.is_leader.set(i64::from(seen.is_leader));
         self.update_health(seen);
         self.update_data(&seen.shared.view.data.status);
+        self.update_duties(&seen.shared.view.duties);
         self.update_groups(seen);
         let up = seen
             .shared
@@ -76,6 +79,24 @@ impl RegistryMetrics {
         }
         let scrubbed = data.scrubbed.map_or(0, |time| time.0 / 1000);
         self.scrubbed.set(to_gauge(scrubbed));
+    }
+
+    fn update_duties(&self, duties: &[DutyStatus]) {
+        let (schedules, mirrors): (Vec<_>, Vec<_>) = duties
+            .iter()
+            .partition(|status| status.duty.kind == DutyKind::Schedule);
+        let lag_ms = mirrors.iter().map(|status| status.lag_ms).max();
+        self.mirror_lag.set(lag_ms.unwrap_or(0) as f64 / 1000.0);
+        for (all, current_state, late_state) in [
+            (mirrors, "mirror_current", "mirror_late"),
+            (schedules, "schedule_current", "schedule_late"),
+        ] {
+            let late = all.iter().filter(|status| status.is_late()).count();
+            for (state, count) in [(current_state, all.len() - late), (late_state, late)] {
+                let gauge = self.duties.get_or_create(&[("state", state)]);
+                gauge.set(to_gauge(count as u64));
+            }
+        }
     }
 
     fn update_health(&self, seen: &AppliedState) {

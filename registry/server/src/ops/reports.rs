@@ -4,17 +4,18 @@ use std::time::Instant;
 
 use eggs_machine::LogClock;
 use eggs_proto::ProcessRole::{Gc, Shard};
+use eggs_proto::activity::{LABEL_BYTES_MAX, to_label};
 use eggs_proto::clock::ClockSample;
 use eggs_proto::damage::DataNews;
 use eggs_proto::registry::{
-    ClockReading, GetClock, GetStorePosition, ListWork, ReplaceSchemes, ReportActivity,
-    ReportClock, ReportMembers, ReportReplicas, ReportSchemes, ReportSpace, ReportWork,
-    SCHEMES_MAX, SpaceLevel,
+    ClockReading, DutyKind, GetClock, GetStorePosition, ListSnapshotDuties, ListWork,
+    ReplaceSchemes, ReportActivity, ReportClock, ReportMembers, ReportReplicas, ReportSchemes,
+    ReportSnapshotDuty, ReportSpace, ReportWork, SCHEMES_MAX, SpaceLevel,
 };
 use eggs_proto::replicas::TROUBLES_MAX;
 use eggs_proto::{CallError, CallResult, InvalidArgument, Refusal};
 use eggs_registry_state::{
-    GROUPS_MAX, RegistryCommand, is_described, is_news, read_members, replica_report,
+    GROUPS_MAX, RegistryCommand, is_described, is_news, read_duties, read_members, replica_report,
     schemes_need_note, space_of,
 };
 
@@ -153,6 +154,31 @@ impl Operation for DataNews {
             return Ok(());
         }
         cx.propose(self).await
+    }
+}
+
+impl Operation for ReportSnapshotDuty {
+    const CALLER: Caller<Self> = Caller::Unrestricted;
+
+    async fn serve(mut self, cx: &RequestContext<'_>) -> CallResult<()> {
+        // The log gets no long texts.
+        if let Some(progress) = &mut self.progress {
+            progress.path = to_label(&progress.path);
+        }
+        if let DutyKind::Mirror { target } = &self.duty.kind
+            && target.len() > LABEL_BYTES_MAX
+        {
+            return Err(Refusal::Invalid(InvalidArgument::Range).into());
+        }
+        cx.propose_without_id(self.into()).await
+    }
+}
+
+impl Operation for ListSnapshotDuties {
+    const CALLER: Caller<Self> = Caller::Unrestricted;
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        cx.read_state(read_duties).await
     }
 }
 

@@ -205,6 +205,15 @@ pub fn requests_about(node: NodeId) -> Vec<RegistryRequest> {
         .into(),
         RevokeMetricsToken("x".into()).into(),
         ListMetricsTokens.into(),
+        eggs_proto::registry::ReportSnapshotDuty {
+            duty: eggs_proto::registry::SnapshotDuty {
+                tree: eggs_proto::InodeId::ROOT,
+                kind: eggs_proto::registry::DutyKind::Schedule,
+            },
+            progress: None,
+        }
+        .into(),
+        eggs_proto::registry::ListSnapshotDuties.into(),
         eggs_proto::recovery::RecoveryPlan {
             founding: Default::default(),
             time: eggs_proto::Time(0),

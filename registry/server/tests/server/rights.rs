@@ -19,7 +19,7 @@ const RIGHTS: &[(&str, &str)] = &[
     (
         "client, shard, cdc, blocks, gc",
         "GetMap GetMapPart GetLastKnown GetHealth GetDataStatus ListWork GetUpgradeStatus \
-         ListLostProcesses GetClock ListDisks ListReviews",
+         ListLostProcesses GetClock ListDisks ListReviews ReportSnapshotDuty ListSnapshotDuties",
     ),
     ("client", "IssueSignInCode"),
     ("shard, cdc, blocks, gc", "GetSettings ListIdentities"),

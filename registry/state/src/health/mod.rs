@@ -12,6 +12,7 @@ mod capacity;
 mod clocks;
 mod copies;
 mod data;
+mod duties;
 mod groups;
 mod left_out;
 mod processes;
@@ -30,7 +31,7 @@ use eggs_proto::registry::HealthReport;
 use crate::ClusterView;
 
 /// The codes of all findings, those of the server included, in alphabetical order.
-pub const HEALTH_CODES: [&str; 40] = [
+pub const HEALTH_CODES: [&str; 42] = [
     "BACKUP_OLD",
     "BLOCK_SERVICE_FENCED",
     "BLOCK_SERVICE_SLOW",
@@ -58,6 +59,7 @@ pub const HEALTH_CODES: [&str; 40] = [
     "GROUP_WITHOUT_LEADER",
     "GROUP_WITHOUT_QUORUM",
     "METADATA_DISK_FULL",
+    "MIRROR_BEHIND",
     "NODE_DOWN",
     "NO_BLOCK_SERVICES",
     "REGISTRY_OUT_OF_TOUCH",
@@ -69,6 +71,7 @@ pub const HEALTH_CODES: [&str; 40] = [
     "SCRUB_BEHIND",
     "SERVER_UNREACHABLE",
     "SLOW_GUARD",
+    "SNAPSHOT_OVERDUE",
     "STORAGE_CLASS_MISSING",
     "WRITES_REFUSED",
 ];
@@ -88,5 +91,6 @@ pub fn check_health(view: &ClusterView) -> HealthReport {
     clocks::check(view, &mut findings);
     data::check(view, &mut findings);
     backup::check(view, &mut findings);
+    duties::check(view, &mut findings);
     HealthReport::from_findings(findings)
 }

@@ -219,6 +219,13 @@ const CODES: &[Described] = &[
         action: "Delete other files from this disk, or move replicas away: `eggscli meta balance`, then with `--apply`.",
     },
     Described {
+        code: "MIRROR_BEHIND",
+        severity: "degraded",
+        meaning: "The newest snapshot that a continuous mirror has sent is older than the mirror allows. Its process may have stopped.",
+        effect: "Everything works. The copy at the target lacks the changes since that snapshot.",
+        action: "`eggscli mirror status` shows each mirror and its last report. Start it again, or read its errors. If you no longer need it, type `eggscli mirror forget DIR TARGET`.",
+    },
+    Described {
         code: "NODE_DOWN",
         severity: "degraded",
         meaning: "A metadata or registry process has sent no heartbeat for 8 seconds.",
@@ -294,6 +301,13 @@ const CODES: &[Described] = &[
         meaning: "A disk is slow, but too few failure domains would be left without it.",
         effect: "Writes to this disk are slow.",
         action: "First start what is down: `eggscli disk list`. Then check the slow disk with `smartctl`.",
+    },
+    Described {
+        code: "SNAPSHOT_OVERDUE",
+        severity: "degraded",
+        meaning: "A directory with a schedule has had no scheduled snapshot for two periods and a minute.",
+        effect: "Everything works. No snapshot has the changes of that time.",
+        action: "Start the collector, or end the pause of `collect`. Otherwise its log says why [scheduled snapshots](background-work.md#snapshots) fail.",
     },
     Described {
         code: "STORAGE_CLASS_MISSING",

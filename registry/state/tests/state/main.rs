@@ -6,6 +6,7 @@ mod support;
 
 mod copies;
 mod data;
+mod duties;
 mod events;
 mod golden;
 mod grants;

@@ -46,6 +46,27 @@ fn append(cluster: &HandCluster, bytes: usize) -> Result<()> {
     shell(cluster, &line)
 }
 
+/// Makes two snapshots. The content of one will be converted. Only the other holds its content,
+/// which the drain will move.
+fn take_snapshots(cluster: &mut HandCluster) -> Result<()> {
+    cluster.write_files("/held", 2, FILE_BYTES)?;
+    shell(
+        cluster,
+        "eggscli policy set /held retention --keep 0s
+        for dir in /converted /held; do eggscli snapshot create $dir monday; done
+        eggscli rm /held/f0 /held/f1",
+    )?;
+    eventually(BOUND, || shell(cluster, "! eggscli history /held/f0"))
+}
+
+fn check_snapshots(cluster: &HandCluster) -> Result<()> {
+    for (dir, file) in [("converted", "f0"), ("held", "f0"), ("held", "f1")] {
+        let read = format!("eggscli cat /{dir}/.snapshots/monday/{file}");
+        shell(cluster, &format!("{read} | cmp - written/{dir}/{file}"))?;
+    }
+    Ok(())
+}
+
 /// Writes all files, and returns their blocks.
 fn fill(cluster: &mut HandCluster) -> Result<BTreeSet<String>> {
     cluster.start("fuse0", "")?;
@@ -146,6 +167,7 @@ fn restore_finds_content_that_was_moved_converted_and_appended_to() -> Result<()
         cluster.set_options("gc", eager);
         cluster.start_all(4, "20M=1+2")?;
         let old = fill(cluster)?;
+        take_snapshots(cluster)?;
         shell(
             cluster,
             "eggscli mkdir /guarded; eggscli quota set /guarded --files 77
@@ -171,6 +193,7 @@ fn restore_finds_content_that_was_moved_converted_and_appended_to() -> Result<()
         )?;
         let files_are_back = |cluster: &HandCluster| {
             KEPT.iter().try_for_each(|dir| cluster.check_files(dir))?;
+            check_snapshots(cluster)?;
             shell(cluster, "eggscli cat /log | cmp - log-at-backup")
         };
         files_are_back(cluster)?;

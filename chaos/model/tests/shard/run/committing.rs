@@ -57,6 +57,9 @@ impl Run {
                 let page = PAGE_BYTES as u64;
                 let start = (base.size / page).saturating_sub(pages) * page;
                 let expected = self.model.extend(file, start, new);
+                if expected.is_ok() {
+                    self.note_rewritten(base.version, start);
+                }
                 (
                     self.change(commit(ContentChange::Extend {
                         base,
@@ -130,7 +133,7 @@ impl Run {
         }
         self.model.modes.remove(&file);
         self.change(renew).unwrap();
-        compare(&self.cluster, &self.model, self.dropped.len());
+        compare(&self.cluster, &self.model, &self.dropped);
         let new_name = replaces.is_none().then(|| place(at));
         let end = |run: &mut Self| {
             run.change(EndDraft {

@@ -1,6 +1,6 @@
 //! Gives an extent another encoding. Files of the same directory that share it follow.
 
-use super::{NEW, Outcome, Run};
+use super::{COPIES, NEW, Outcome, Run};
 use crate::cluster::proof_of;
 use crate::compare::{extents, stat};
 use eggs_model::File;
@@ -8,11 +8,7 @@ use eggs_proto::shard::{
     AbortTransient, CertifyExtent, ConvertExtent, CreateWithExtent, NewExtent, NewTransient,
     StartedFile,
 };
-use eggs_proto::{
-    Attributes, Checksum, Extent, ExtentLayout, InodeId, Refusal, Scheme, StorageClass,
-};
-
-const COPIES: Scheme = Scheme { data: 1, parity: 2 };
+use eggs_proto::{Attributes, Checksum, Extent, ExtentLayout, InodeId, Refusal, StorageClass};
 
 impl Run {
     /// One conversion in four lacks a block, and one has read other blocks.

@@ -131,6 +131,16 @@ impl CopySide for ClusterEntry<'_> {
         Ok(true)
     }
 
+    async fn close_directory(&self, source: EntryState) -> SideResult<()> {
+        let (client, inode) = (self.copier.client, self.attributes.inode);
+        let change = AttributeChange {
+            mode: Some(source.for_copy().mode),
+            ..AttributeChange::default()
+        };
+        client.set_attributes(inode, change).await?;
+        Ok(())
+    }
+
     async fn unlink_entry(&self, entry: &Self) -> SideResult<()> {
         let (client, expected) = (self.copier.client, Some(entry.attributes.inode));
         let EntryPath { dir, name, .. } = self.child(entry.name())?;

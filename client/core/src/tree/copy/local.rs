@@ -5,13 +5,14 @@
 
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, Metadata, Permissions};
+use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
 use eggs_proto::{FileTime, InodeKind};
 use futures::{Stream, TryStreamExt as _, stream};
 
-use super::side::{CopySide, EntryState, SideResult};
+use super::side::{CopySide, EntryState, OWNER_BITS, SideResult};
 use crate::tree::error::{PathContext as _, PathResult};
 
 #[derive(Clone)]
@@ -47,9 +48,31 @@ impl From<&Metadata> for EntryState {
     }
 }
 
-/// The permissions of a local copy. The owner can always use a directory.
+/// The permissions of a local copy. A program never gets the set-id bits, because the content of
+/// the cluster must not gain the rights of the local user.
 pub(super) fn local_mode(source: EntryState) -> u32 {
-    source.mode & 0o777 | if source.is_directory() { 0o700 } else { 0 }
+    source.mode
+        & if source.is_directory() {
+            0o7777
+        } else {
+            0o1777
+        }
+}
+
+/// Lets the owner change all directories of a tree. Follows no symlink.
+fn open_tree(top: &Path) -> io::Result<()> {
+    let mut left = vec![top.to_owned()];
+    while let Some(dir) = left.pop() {
+        let mode = dir.symlink_metadata()?.mode();
+        if mode & OWNER_BITS != OWNER_BITS {
+            fs::set_permissions(&dir, Permissions::from_mode(mode | OWNER_BITS))?;
+        }
+        for entry in fs::read_dir(dir)? {
+            let entry = entry?;
+            left.extend(entry.file_type()?.is_dir().then(|| entry.path()));
+        }
+    }
+    Ok(())
 }
 
 impl CopySide for LocalEntry {
@@ -98,15 +121,26 @@ impl CopySide for LocalEntry {
         Ok(symlink(text, self.path.join(name))?)
     }
 
-    /// Only removes permissions: the local user may have restricted the copy on purpose.
+    /// Only removes permissions: the local user may have restricted the copy on purpose. But the
+    /// owner gets all permissions of a directory, so that the copy can fill it.
     async fn update_mode(&self, source: EntryState) -> SideResult<bool> {
         let current = fs::symlink_metadata(&self.path)?;
         let excess = current.mode() & !local_mode(source) & 0o777;
-        if excess == 0 || current.is_symlink() {
+        let mode = current.mode() & !excess | if current.is_dir() { OWNER_BITS } else { 0 };
+        if mode == current.mode() || current.is_symlink() {
             return Ok(false);
         }
-        fs::set_permissions(&self.path, Permissions::from_mode(current.mode() ^ excess))?;
+        fs::set_permissions(&self.path, Permissions::from_mode(mode))?;
         Ok(true)
+    }
+
+    async fn close_directory(&self, source: EntryState) -> SideResult<()> {
+        let current = fs::symlink_metadata(&self.path)?;
+        if current.is_dir() {
+            let mode = current.mode() & (source.mode | !OWNER_BITS);
+            fs::set_permissions(&self.path, Permissions::from_mode(mode))?;
+        }
+        Ok(())
     }
 
     async fn unlink_entry(&self, entry: &Self) -> SideResult<()> {
@@ -114,6 +148,12 @@ impl CopySide for LocalEntry {
     }
 
     async fn remove_subtree(&self, entry: &Self) -> SideResult<()> {
-        Ok(fs::remove_dir_all(&entry.path)?)
+        match fs::remove_dir_all(&entry.path) {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                open_tree(&entry.path)?;
+                Ok(fs::remove_dir_all(&entry.path)?)
+            }
+            removed => Ok(removed?),
+        }
     }
 }

@@ -153,7 +153,7 @@ impl PartialFile {
         self.file.sync_all()?;
         // Last, because a later run takes over only a private file.
         self.file
-            .set_permissions(Permissions::from_mode(self.source.mode & 0o777))?;
+            .set_permissions(Permissions::from_mode(self.source.mode & 0o1777))?;
         if !has_name(&self.file, &self.path) {
             self.is_kept = true;
             return Err(io::Error::other(

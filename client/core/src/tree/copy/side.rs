@@ -12,6 +12,9 @@ use crate::tree::error::{PathCause, PathResult};
 const SETUID: u32 = 0o4000;
 const SETGID: u32 = 0o2000;
 
+/// The permissions that the owner needs to fill a directory.
+pub(super) const OWNER_BITS: u32 = 0o700;
+
 pub(super) type SideResult<T> = Result<T, PathCause>;
 
 /// The attributes that a copy compares and transfers.
@@ -29,6 +32,12 @@ pub(super) struct EntryState {
 impl EntryState {
     pub(super) fn is_directory(self) -> bool {
         self.kind == Some(InodeKind::Directory)
+    }
+
+    /// The state of a directory while the copy fills it.
+    pub(super) const fn opened(mut self) -> Self {
+        self.mode |= OWNER_BITS;
+        self
     }
 
     /// The attributes for a copy that this user owns. Another owner's program must not run as this
@@ -83,6 +92,9 @@ pub(super) trait CopySide: Clone {
     /// Applies the permissions of the source, because what has become private must not stay
     /// readable. Returns true if they have changed.
     async fn update_mode(&self, source: EntryState) -> SideResult<bool>;
+
+    /// Takes those permissions from the owner of this directory that the source lacks.
+    async fn close_directory(&self, source: EntryState) -> SideResult<()>;
 
     /// Removes an entry of this directory. Fails for a subdirectory.
     async fn unlink_entry(&self, entry: &Self) -> SideResult<()>;

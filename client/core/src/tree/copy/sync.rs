@@ -19,7 +19,7 @@ use super::copier::{CopyCounts, ExtraEntries, FileCopier};
 use super::download::LocalCopy;
 use super::local::{LocalEntry, local_mode};
 use super::partial_file::partial_name;
-use super::side::{CopySide, EntryState, SideResult};
+use super::side::{CopySide, EntryState, OWNER_BITS, SideResult};
 use super::upload::UploadSource;
 use super::upload_parts::is_part;
 use crate::error::ClientError;
@@ -74,7 +74,7 @@ impl FileCopier<'_> {
         });
         let source = ClusterEntry::new(self, path, source);
         if !local.is_dir() {
-            let mode = local_mode(source.state());
+            let mode = local_mode(source.state().opened());
             let created = DirBuilder::new().mode(mode).create(local);
             created.with_path("create", local)?;
             sync.counts.directories += 1;
@@ -138,6 +138,8 @@ struct TreeSync<'a, S, T, F> {
     /// Whether to hold the listing of each target directory, instead of looking each name up.
     lists_target: bool,
     directories: Vec<(S, T)>,
+    /// Target directories that their owner must not change in the end, parents first.
+    read_only: Vec<(EntryState, T)>,
     files: Vec<QueuedFile<S, T>>,
     counts: CopyCounts,
 }
@@ -156,6 +158,7 @@ impl<'a, S: CopySide, T: CopySide, F: AsyncFn(&S, &T) -> PathResult<u64>> TreeSy
             transfer,
             lists_target: copier.extra == ExtraEntries::Remove,
             directories: Vec::new(),
+            read_only: Vec::new(),
             files: Vec::new(),
             counts: CopyCounts::default(),
         }
@@ -175,6 +178,11 @@ impl<'a, S: CopySide, T: CopySide, F: AsyncFn(&S, &T) -> PathResult<u64>> TreeSy
             }
         }
         self.copy_queued_files().await;
+        while let Some((state, dir)) = self.read_only.pop() {
+            if let Err(error) = dir.close_directory(state).await {
+                self.report_failure(error.at_path("set the mode of", dir.path()));
+            }
+        }
         Ok(self.counts)
     }
 
@@ -253,7 +261,12 @@ impl<'a, S: CopySide, T: CopySide, F: AsyncFn(&S, &T) -> PathResult<u64>> TreeSy
             }
             let provided = self.provide_directory(&source, dir, existing).await;
             match provided.with_path("write into", dir.path().join(source.name())) {
-                Ok(target) => self.directories.push((source, target)),
+                Ok(target) => {
+                    if state.mode & OWNER_BITS != OWNER_BITS {
+                        self.read_only.push((state, target.clone()));
+                    }
+                    self.directories.push((source, target));
+                }
                 Err(error) => self.report_failure(error),
             }
             return;
@@ -274,14 +287,15 @@ impl<'a, S: CopySide, T: CopySide, F: AsyncFn(&S, &T) -> PathResult<u64>> TreeSy
         dir: &T,
         existing: Option<T>,
     ) -> SideResult<T> {
+        let state = source.state().opened();
         let Some(existing) = existing else {
-            let created = dir.make_directory(source.name(), source.state()).await;
+            let created = dir.make_directory(source.name(), state).await;
             return created.inspect(|_| self.counts.directories += 1);
         };
         if !existing.state().is_directory() {
             return Err(PathCause::Local(std::io::ErrorKind::NotADirectory.into()));
         }
-        existing.update_mode(source.state()).await?;
+        existing.update_mode(state).await?;
         Ok(existing)
     }
 

@@ -4,6 +4,7 @@
 
 mod administration;
 mod disks;
+mod duties;
 mod processes;
 mod reports;
 mod status;
@@ -27,6 +28,7 @@ use crate::{
 
 pub use administration::*;
 pub use disks::*;
+pub use duties::*;
 pub use processes::*;
 pub use reports::*;
 pub use status::*;
@@ -115,6 +117,8 @@ macro_rules! registry_requests {
             IssueMetricsToken(IssueMetricsToken) -> DashboardGrant,
             RevokeMetricsToken(RevokeMetricsToken) -> (),
             ListMetricsTokens(ListMetricsTokens) -> Vec<DashboardGrant>,
+            ReportSnapshotDuty(ReportSnapshotDuty) -> (),
+            ListSnapshotDuties(ListSnapshotDuties) -> Vec<DutyStatus>,
         }
     };
 }
@@ -178,4 +182,5 @@ define_replies! {
     Heard(Option<HeartbeatAck>),
     MapChanges(MapChanges),
     Nodes(Vec<NodeId>),
+    Duties(Vec<DutyStatus>),
 }

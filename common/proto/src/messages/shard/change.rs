@@ -16,7 +16,12 @@ use super::{
     SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees, ShardReply, ShareExtents,
     SharedExtents, StartedFile, UndeleteFile, UnlinkFile, WatchFiles,
 };
+use super::{
+    BeginSnapshot, FreezeInodes, RecordEntries, ReleaseSnapshot, ScheduleSnapshots, StoreDigests,
+    UpdateSnapshot,
+};
 use crate::fsck::ShardFix;
+use crate::snapshot::SnapshotInfo;
 use crate::tree::TreeReport;
 use crate::{Attributes, Cookie, InodeId};
 
@@ -99,6 +104,13 @@ macro_rules! shard_changes {
             DiscardVersion(DiscardVersion) -> (),
             Loan(LoanBatch) -> AppliedBatch,
             AllowLongLeases(AllowLongLeases) -> (),
+            BeginSnapshot(BeginSnapshot) -> SnapshotInfo,
+            UpdateSnapshot(UpdateSnapshot) -> (),
+            ScheduleSnapshots(ScheduleSnapshots) -> (),
+            FreezeInodes(FreezeInodes) -> Vec<InodeId>,
+            RecordEntries(RecordEntries) -> (),
+            StoreDigests(StoreDigests) -> (),
+            ReleaseSnapshot(ReleaseSnapshot) -> JobProgress,
         }
     };
 }

@@ -47,6 +47,21 @@ macro_rules! housekeeping {
             | $crate::shard::ShardChange::SettleReferences(_)
             | $crate::shard::ShardChange::AllowLongLeases(_)
             | $crate::shard::ShardChange::SettleAbandoned(_)
+            | $crate::shard::ShardChange::ReleaseSnapshot(_)
+    };
+}
+
+/// The pattern of the changes that make and delete snapshots. They alter no file and no name of the
+/// tree itself.
+#[macro_export]
+macro_rules! snapshot_change {
+    () => {
+        $crate::shard::ShardChange::BeginSnapshot(_)
+            | $crate::shard::ShardChange::UpdateSnapshot(_)
+            | $crate::shard::ShardChange::ScheduleSnapshots(_)
+            | $crate::shard::ShardChange::FreezeInodes(_)
+            | $crate::shard::ShardChange::RecordEntries(_)
+            | $crate::shard::ShardChange::StoreDigests(_)
     };
 }
 
@@ -185,7 +200,7 @@ impl C {
                 _other => (Touched::Any, None, Nothing),
             },
             C::BeginCollect(_) | C::CollectVersion(_) => nothing,
-            transient_write!() | housekeeping!() => nothing,
+            transient_write!() | housekeeping!() | snapshot_change!() => nothing,
         };
         ChangeFootprint {
             touched,

@@ -15,6 +15,7 @@ mod query;
 mod relink;
 mod repair;
 mod reply;
+mod snapshot;
 mod sorted;
 mod totals;
 mod transaction;
@@ -53,6 +54,11 @@ pub use reply::{
     ChangeCounts, Dentry, DirectoryInfo, GarbageBlock, JobProgress, ListEntry, LockedDentry,
     NewDentry, NewTransient, OldVersion, PlacedBlock, ShardReply, SharedExtents, StartedFile,
     TransientInfo, Usage,
+};
+pub use snapshot::{
+    BeginSnapshot, CaptureQuery, CaptureReply, DirectoryDifferences, EntryTarget, FreezeInodes,
+    FrozenEntry, FrozenInode, FrozenPage, HeldSpacePage, InodeImage, RecordEntries, RecordedEntry,
+    ReleaseSnapshot, ScheduleSnapshots, SnapshotUpdate, StoreDigests, UpdateSnapshot,
 };
 pub use sorted::{NameScope, SortedEntry, SortedListing, SortedPage};
 pub use totals::{

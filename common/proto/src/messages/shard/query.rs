@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::VersionKey;
 use crate::fsck::{FsckCursor, TreeCursor};
+use crate::snapshot::SnapshotId;
 use crate::{BlockId, BlockServiceId, Cookie, InodeId, Name, NameHash, Time, XattrName};
 
 /// Position in a directory listing: the next entry is the first one after it.
@@ -176,5 +177,44 @@ pub enum ShardQuery {
         /// An earlier [`ChangeCounts::versions`](super::ChangeCounts::versions). The shard lists
         /// only the directories whose old versions have changed since, if it still knows them all.
         since: Option<u64>,
+    },
+    /// The snapshots and the schedule of a directory. → `Catalog`
+    Catalog {
+        /// The directory.
+        tree: InodeId,
+    },
+    /// Directories of the shard that have snapshots or a schedule, by their ids. → `Inodes`
+    VisitCatalogs {
+        /// The last entry of the previous page.
+        after: Option<InodeId>,
+        /// The maximum number of entries.
+        limit: u32,
+    },
+    /// The snapshots of which this shard keeps a part, deleted or not. The listing has ended if the
+    /// page is empty. → `Snapshots`
+    VisitSnapshots {
+        /// The last entry of the previous page.
+        after: Option<SnapshotId>,
+    },
+    /// The first of these frozen inodes, as many as fit into a reply. → `FrozenInodes`
+    DescribeFrozen {
+        /// At most `FROZEN_BATCH_MAX` inodes.
+        inodes: Vec<InodeId>,
+    },
+    /// A page of a frozen directory, with digests. → `FrozenEntries`
+    ListFrozen {
+        /// The frozen directory.
+        dir: InodeId,
+        /// The smallest sort key that the page may have.
+        #[serde(with = "serde_bytes")]
+        from: Vec<u8>,
+        /// Another frozen directory of this shard. If both are copies of one directory in snapshots
+        /// of one tree, the page leaves out files that were recorded once for both.
+        unless_in: Option<InodeId>,
+    },
+    /// The content on this shard that only snapshots hold. → `HeldSpace`
+    HeldSpace {
+        /// The `next` of the previous page.
+        after: Option<(InodeId, InodeId)>,
     },
 }

@@ -95,6 +95,10 @@ pub struct FileOwners {
     pub stage: FileStage,
     /// Directories that have a name or an old version of the file, or had one lately.
     pub dirs: Vec<InodeId>,
+    /// The inode that has the content. It differs from the file that was named if that is frozen.
+    pub content: InodeId,
+    /// The directories whose snapshots hold the content.
+    pub trees: Vec<InodeId>,
 }
 
 /// Whether a file has a current name, as far as its own shard knows.
@@ -108,4 +112,6 @@ pub enum FileStage {
     Moved,
     /// The file is a draft for this name.
     Draft(EntryName),
+    /// Only snapshots hold the file.
+    Held,
 }

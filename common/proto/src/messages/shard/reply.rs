@@ -3,10 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AppliedBatch, CommittedFile, FileOwners, Lease, LockRange, RecallId, SortedPage, VersionKey,
-    VersionKind,
+    AppliedBatch, CommittedFile, FileOwners, FrozenInode, FrozenPage, HeldSpacePage, Lease,
+    LockRange, RecallId, SortedPage, VersionKey, VersionKind,
 };
 use crate::fsck::{FsckPage, TreeFsckPage};
+use crate::snapshot::{SnapshotCatalog, SnapshotId, SnapshotInfo};
 use crate::tree::{TreeReport, TreeTotals};
 use crate::{
     Attributes, BlockFacts, ContentStamp, Cookie, Extent, FileTime, InodeId, MacTag, Name,
@@ -129,12 +130,33 @@ pub enum ShardReply {
     Sorted(SortedPage),
     /// The changes in a lent directory were applied.
     Lent(AppliedBatch),
+    /// A snapshot has begun.
+    Snapshot(SnapshotInfo),
+    /// Inodes were frozen.
+    Frozen(Vec<InodeId>),
+    /// The snapshots of a directory.
+    Catalog(SnapshotCatalog),
+    /// Snapshots of which the shard keeps a part.
+    Snapshots(Vec<SnapshotId>),
+    /// Frozen inodes.
+    FrozenInodes(Vec<FrozenInode>),
+    /// A page of a frozen directory.
+    FrozenEntries(FrozenPage),
+    /// The space that only snapshots hold.
+    HeldSpace(HeldSpacePage),
 }
 
 variants! {
     ShardReply, UnexpectedReply = UnexpectedReply;
     Done
     Attributes(Attributes)
+    Catalog(SnapshotCatalog)
+    Frozen(Vec<InodeId>)
+    FrozenEntries(FrozenPage)
+    FrozenInodes(Vec<FrozenInode>)
+    HeldSpace(HeldSpacePage)
+    Snapshot(SnapshotInfo)
+    Snapshots(Vec<SnapshotId>)
     Fsck(FsckPage)
     Committed(CommittedFile)
     Dentry(Dentry)
@@ -345,6 +367,8 @@ pub struct ChangeCounts {
     pub age_policies: u64,
     /// Directories that got another parent, and may inherit other policies.
     pub moves: u64,
+    /// Changes of catalogs of snapshots, and requests that froze inodes.
+    pub snapshots: u64,
 }
 
 impl ChangeCounts {
@@ -358,6 +382,7 @@ impl ChangeCounts {
                 .wrapping_add(other.retention_policies),
             age_policies: self.age_policies.wrapping_add(other.age_policies),
             moves: self.moves.wrapping_add(other.moves),
+            snapshots: self.snapshots.wrapping_add(other.snapshots),
         }
     }
 }

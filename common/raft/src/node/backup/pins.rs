@@ -1,4 +1,4 @@
-//! Pinned snapshots of groups, which a backup reads piece by piece.
+//! Pinned snapshots of groups, which backups and snapshots of trees read.
 //!
 //! A thread owns the snapshots of one pin and answers one request after the other. It ends when the
 //! pin is released, or after [`IDLE`] without a request.
@@ -8,31 +8,27 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
-use std::time::Duration;
+use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
+use std::time::{Duration, Instant};
 
 use eggs_machine::Fault;
-use eggs_proto::image::{PieceId, StateKey};
-use eggs_proto::meta::{PinnedGroup, StatePiece};
+use eggs_proto::meta::PinnedGroup;
 use eggs_proto::{CallError, CallResult, GroupId};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::storage::state::{GroupView, StateDb};
 
-/// An unused pin is released after this time.
-const IDLE: Duration = Duration::from_secs(60);
+/// An unused pin is released after this time at the latest.
+pub(super) const IDLE: Duration = Duration::from_secs(60);
 /// Maximum number of pins.
-const PINS_MAX: usize = 4;
+const PINS_MAX: usize = 16;
 /// Maximum number of waiting requests per pin.
-const WAITING_MAX: usize = 16;
+const WAITING_MAX: usize = 256;
 
-struct PieceRequest {
-    group: GroupId,
-    after: Option<StateKey>,
-    known: Option<PieceId>,
-    answer: oneshot::Sender<CallResult<StatePiece>>,
-}
+/// A read of the views of a pin. It sends its result itself, and returns how long the pin waits for
+/// the next read.
+type PinnedRead = Box<dyn FnOnce(&BTreeMap<GroupId, GroupView<'_>>) -> Duration + Send>;
 
 /// The pins of a process.
 #[derive(Default)]
@@ -44,7 +40,8 @@ pub(crate) struct PinnedStates {
 
 struct PinnedState {
     serial: u64,
-    asks: SyncSender<PieceRequest>,
+    asks: SyncSender<PinnedRead>,
+    taken: Instant,
 }
 
 impl PinnedStates {
@@ -55,14 +52,21 @@ impl PinnedStates {
         pin: u64,
         groups: Vec<GroupId>,
     ) -> CallResult<Vec<PinnedGroup>> {
-        let (asks, asked) = sync_channel(WAITING_MAX);
+        let (asks, asked) = sync_channel::<PinnedRead>(WAITING_MAX);
         let serial = self.made.fetch_add(1, Ordering::Relaxed);
         {
             let mut pins = self.kept.lock();
             if pins.len() >= PINS_MAX && !pins.contains_key(&pin) {
                 return Err(CallError::Overloaded);
             }
-            pins.insert(pin, PinnedState { serial, asks });
+            pins.insert(
+                pin,
+                PinnedState {
+                    serial,
+                    asks,
+                    taken: Instant::now(),
+                },
+            );
         }
         let (this, state) = (Arc::clone(self), Arc::clone(state));
         let (held, holds) = oneshot::channel();
@@ -72,7 +76,10 @@ impl PinnedStates {
                 .map(|group| (group, GroupView::capture(&state, group)));
             let views: BTreeMap<_, _> = views.collect();
             let _ = held.send(describe_views(&views)); // the client may have given up
-            serve_pieces(&views, &asked);
+            let mut idle = IDLE;
+            while let Ok(ask) = asked.recv_timeout(idle) {
+                idle = ask(&views);
+            }
             // A newer pin may have the same name.
             let mut pins = this.kept.lock();
             if pins.get(&pin).is_some_and(|known| known.serial == serial) {
@@ -90,23 +97,22 @@ impl PinnedStates {
         }
     }
 
-    /// Reads a piece of a pinned state.
-    pub(crate) async fn read_piece(
+    /// Reads the pinned state of a group. The pin ends unless the next read comes within `idle`.
+    pub(crate) async fn read_view<R: Send + 'static>(
         &self,
         pin: u64,
         group: GroupId,
-        after: Option<StateKey>,
-        known: Option<PieceId>,
-    ) -> CallResult<StatePiece> {
+        idle: Duration,
+        read: impl FnOnce(&GroupView<'_>) -> R + Send + 'static,
+    ) -> CallResult<R> {
         let asks = self.kept.lock().get(&pin).map(|pin| pin.asks.clone());
         let asks = asks.ok_or_else(released_error)?;
         let (answer, answered) = oneshot::channel();
-        let ask = PieceRequest {
-            group,
-            after,
-            known,
-            answer,
-        };
+        let ask: PinnedRead = Box::new(move |views| {
+            let result = views.get(&group).map(read).ok_or(CallError::NotHosted);
+            let _ = answer.send(result); // the client may have given up
+            idle.min(IDLE)
+        });
         match asks.try_send(ask) {
             Ok(()) => {}
             Err(TrySendError::Full(_)) => return Err(CallError::Overloaded),
@@ -114,6 +120,11 @@ impl PinnedStates {
         }
         drop(asks);
         answered.await.unwrap_or_else(|_| Err(released_error()))
+    }
+
+    /// When the oldest pin was taken.
+    pub(crate) fn oldest(&self) -> Option<Instant> {
+        self.kept.lock().values().map(|pin| pin.taken).min()
     }
 
     /// Releases a pin.
@@ -138,20 +149,4 @@ fn describe_views(views: &BTreeMap<GroupId, GroupView<'_>>) -> Result<Vec<Pinned
         });
     }
     Ok(pinned)
-}
-
-fn serve_pieces(views: &BTreeMap<GroupId, GroupView<'_>>, asked: &Receiver<PieceRequest>) {
-    while let Ok(ask) = asked.recv_timeout(IDLE) {
-        let Some(view) = views.get(&ask.group) else {
-            let _ = ask.answer.send(Err(CallError::NotHosted)); // the client may have given up
-            continue;
-        };
-        let piece = view.read_piece(ask.after.as_ref()).map(|(bytes, next)| {
-            let id = PieceId::of_bytes(&bytes);
-            let bytes = (Some(id) != ask.known).then_some(bytes);
-            StatePiece { id, bytes, next }
-        });
-        let piece = piece.map_err(|fault| CallError::Unavailable(fault.to_string()));
-        let _ = ask.answer.send(piece); // the client may have given up
-    }
 }

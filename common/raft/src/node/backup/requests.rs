@@ -2,10 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use eggs_proto::meta::{MetaReply, RestoreState, RestoreStep};
+use eggs_machine::StoreRead;
+use eggs_proto::image::{PieceId, StateKey};
+use eggs_proto::meta::{MetaReply, RestoreState, RestoreStep, StatePiece};
+use eggs_proto::snapshot::RECORDING_MS;
 use eggs_proto::{CallError, CallResult, GroupId};
 use openraft::errors::{ClientWriteError, RaftError};
 
+use super::pins::IDLE;
 use crate::storage::state::{GroupView, restore_state};
 use crate::storage::system_entry::{DigestRange, SystemEntry};
 use crate::{Group, Node, ReadError};
@@ -26,6 +30,41 @@ impl Node {
         let groups = ready.into_iter().flatten().collect();
         let pinned = self.shared.pins.pin_groups(&self.shared.state, pin, groups);
         pinned.await.map(MetaReply::Pinned)
+    }
+
+    /// Runs `read` on the pinned state of a group, in the thread of the pin. The pin now belongs to
+    /// a snapshot, and expires like that: the destruction of files waits for it.
+    pub async fn read_pinned<R: Send + 'static>(
+        &self,
+        pin: u64,
+        group: GroupId,
+        read: impl FnOnce(&dyn StoreRead) -> R + Send + 'static,
+    ) -> CallResult<R> {
+        let (pins, idle) = (&self.shared.pins, Duration::from_millis(RECORDING_MS));
+        pins.read_view(pin, group, idle, |view| read(view)).await
+    }
+
+    /// The time since this process took the oldest of its pins, if it has any.
+    pub fn oldest_pin_age(&self) -> Option<Duration> {
+        self.shared.pins.oldest().map(|taken| taken.elapsed())
+    }
+
+    /// Reads a piece of a pinned state.
+    pub(crate) async fn read_piece(
+        &self,
+        pin: u64,
+        group: GroupId,
+        after: Option<StateKey>,
+        known: Option<PieceId>,
+    ) -> CallResult<MetaReply> {
+        let piece = self.shared.pins.read_view(pin, group, IDLE, move |view| {
+            view.read_piece(after.as_ref()).map(|(bytes, next)| {
+                let id = PieceId::of_bytes(&bytes);
+                let bytes = (Some(id) != known).then_some(bytes);
+                MetaReply::Piece(StatePiece { id, bytes, next })
+            })
+        });
+        (piece.await?).map_err(|fault| CallError::Unavailable(fault.to_string()))
     }
 
     /// Makes all replicas of a group compute a digest.

@@ -13,7 +13,7 @@ impl Operation for RemoveXattr {
     const GROWTH: Growth = Growth::Finishes;
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
-        state.read().check_shard(self.inode)?;
+        state.read().check_changeable(self.inode)?;
         state.read().inode(self.inode)?.ok_or(Refusal::NotFound)?;
         let known = state.read().xattr(self.inode, &self.name)?;
         known.ok_or(Refusal::NoAttribute)?;

@@ -13,7 +13,7 @@ impl Operation for SetAttributes {
     const GROWTH: Growth = Growth::Finishes;
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<Attributes> {
-        state.read().check_shard(self.inode)?;
+        state.read().check_changeable(self.inode)?;
         let mut record = state.read().inode(self.inode)?.ok_or(Refusal::NotFound)?;
         record.common_mut().apply_change(&self.change, state.now)?;
         state.put_inode(self.inode, &record)?;

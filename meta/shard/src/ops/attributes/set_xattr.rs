@@ -20,7 +20,7 @@ impl Operation for SetXattr {
     const GROWTH: Growth = Growth::Grows;
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
-        state.read().check_shard(self.inode)?;
+        state.read().check_changeable(self.inode)?;
         if self.value.len() > XATTR_VALUE_BYTES_MAX {
             return Err(InvalidArgument::Range.into());
         }

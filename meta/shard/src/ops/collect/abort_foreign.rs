@@ -17,16 +17,15 @@ impl Operation for AbortForeign {
     const GROWTH: Growth = Growth::Finishes;
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
-        let mut file = match state.read().file(self.inode) {
+        let file = match state.read().file(self.inode) {
             Err(OpError::Refused(Refusal::NotFound)) => return Ok(()),
             other => other?,
         };
         match file.lifecycle {
             FileLifecycle::Published { owners: 0, .. } => {
-                file.expire(state.steady, String::new());
-                state.put_file(self.inode, file)?;
-                Ok(())
+                Ok(state.give_up_file(self.inode, file, state.steady, String::new())?)
             }
+            FileLifecycle::Held { .. } => Ok(()),
             FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => {
                 Err(Refusal::NoVersion.into())
             }

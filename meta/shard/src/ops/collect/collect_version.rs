@@ -57,7 +57,7 @@ pub(crate) fn find_version(
 /// A rename across directories has two owners after it has set the target and before it removes the
 /// source. The collection then has to wait, because removing the source only subtracts one owner.
 fn release_file(state: &mut ShardState<'_>, key: &VersionKey, inode: InodeId) -> OpResult<()> {
-    let mut file = state.read().file(inode)?;
+    let file = state.read().file(inode)?;
     match file.lifecycle {
         FileLifecycle::CrossLinked {
             owners,
@@ -69,15 +69,15 @@ fn release_file(state: &mut ShardState<'_>, key: &VersionKey, inode: InodeId) ->
                 away,
                 names,
             };
-            return state.leave_references(inode, file, left, &key.name.to_string());
+            state.leave_references(inode, file, left, &key.name.to_string())
         }
-        FileLifecycle::Published { owners, .. } if owners > 1 => return Err(Refusal::Locked.into()),
+        FileLifecycle::Published { owners, .. } if owners > 1 => Err(Refusal::Locked.into()),
         FileLifecycle::Published { .. } => {
-            file.expire(state.steady, shorten_note(key.name.to_string()))
+            let note = shorten_note(key.name.to_string());
+            Ok(state.give_up_file(inode, file, state.steady, note)?)
         }
-        FileLifecycle::Transient(_) => return Ok(()), // already marked for destruction
+        FileLifecycle::Transient(_) | FileLifecycle::Held { .. } => Ok(()), // given up already
     }
-    Ok(state.put_file(inode, file)?)
 }
 
 #[cfg(test)]

@@ -36,7 +36,9 @@ impl Operation for DropReference {
                 };
                 state.leave_references(self.file, file, left, "")
             }
-            FileLifecycle::Published { .. } | FileLifecycle::Transient(_) => Ok(()),
+            FileLifecycle::Published { .. }
+            | FileLifecycle::Transient(_)
+            | FileLifecycle::Held { .. } => Ok(()),
         }
     }
 }

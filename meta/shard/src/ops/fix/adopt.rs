@@ -45,7 +45,8 @@ fn check_nameless(state: &ShardState<'_>, inode: InodeId) -> OpResult<()> {
             FileLifecycle::Published { owners: 0, .. } => Ok(()),
             FileLifecycle::Published { .. }
             | FileLifecycle::CrossLinked { .. }
-            | FileLifecycle::Transient(_) => Err(Refusal::Changed.into()),
+            | FileLifecycle::Transient(_)
+            | FileLifecycle::Held { .. } => Err(Refusal::Changed.into()),
         },
         InodeRecord::Directory(directory) => match directory.status {
             DirectoryStatus::Attached if inode != InodeId::ROOT => Ok(()),

@@ -33,7 +33,9 @@ pub(super) fn set_owners(
             *owners = count;
             *links = names.max(1);
         }
-        FileLifecycle::CrossLinked { .. } | FileLifecycle::Transient(_) => {
+        FileLifecycle::CrossLinked { .. }
+        | FileLifecycle::Transient(_)
+        | FileLifecycle::Held { .. } => {
             return Err(Refusal::Changed.into());
         }
     }

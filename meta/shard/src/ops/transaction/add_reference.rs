@@ -39,7 +39,9 @@ impl Operation for AddReference {
             }
         }
         let known = match file.lifecycle {
-            FileLifecycle::Transient(_) => return Err(Refusal::NotFound.into()),
+            FileLifecycle::Transient(_) | FileLifecycle::Held { .. } => {
+                return Err(Refusal::NotFound.into());
+            }
             FileLifecycle::CrossLinked {
                 owners,
                 away,

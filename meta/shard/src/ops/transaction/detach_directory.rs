@@ -36,6 +36,9 @@ impl Operation for DetachDirectory {
         {
             return Err(Refusal::Changed.into());
         }
+        if !state.read().catalog(self.dir)?.snapshots.is_empty() {
+            return Err(Refusal::HasSnapshots.into());
+        }
         if record.entries + record.reserved > 0 && !planted(Bug::DetachIgnoresEntries) {
             return Err(Refusal::NotEmpty.into());
         }

@@ -35,7 +35,12 @@ impl Operation for LockDentry {
             return Ok(LockedDentry { inode });
         }
         let inode = known.and_then(|dentry| dentry.inode());
-        let reserved = dir.occupant(state, &self.name)? == Some(NameOccupant::Writer);
+        let reserved = match dir.occupant(state, &self.name)? {
+            Some(NameOccupant::Inode(catalog)) if catalog.is_read_only() => {
+                return Err(Refusal::ReadOnly.into());
+            }
+            occupant => occupant == Some(NameOccupant::Writer),
+        };
         let purpose = match self.purpose {
             LockPurpose::Source { expected } | LockPurpose::Link { expected } => {
                 check_source(inode, expected)?

@@ -1,5 +1,5 @@
-//! Appends extents of a published file or a draft to a transient one, without storing their blocks
-//! again. So a new version of a file only stores what has changed, and a copy stores no blocks.
+//! Appends extents of a published file, a frozen file or a draft to a transient one, without storing
+//! their blocks again. So a new version stores only what has changed, and a copy stores no blocks.
 
 use std::ops::ControlFlow;
 
@@ -18,9 +18,15 @@ impl Operation for ShareExtents {
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Grows;
 
-    fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<SharedExtents> {
+    fn apply(mut self, state: &mut ShardState<'_>, (): ()) -> OpResult<SharedExtents> {
         let mut file = OpenTransient::open(state, self.file, self.cookie)?;
         file.check_end(self.offset, 0)?;
+        let mut frozen_size = None;
+        if self.from.is_frozen() && self.version == self.from {
+            let (content, source, size) = state.read().frozen_content(self.from)?;
+            (self.from, self.version) = (content, source.stamp(content).version);
+            (self.end, frozen_size) = (self.end.min(size), Some(size));
+        }
         let source = state.read().file(self.from)?;
         let is_own_draft = source.draft().is_some()
             && self.from_cookie.is_some()
@@ -32,7 +38,7 @@ impl Operation for ShareExtents {
         let mut end = self.start;
         for record in requested_extents(state.read(), &self)? {
             let extent = &record.extent;
-            let may_end = extent.end() <= self.end || may_be_cut(extent, self.end);
+            let may_end = extent.end() <= self.end || may_be_cut(extent, self.end, frozen_size);
             if extent.offset != end || !may_end || is_crowded(state.read(), &record)? {
                 break;
             }
@@ -74,10 +80,12 @@ fn requested_extents(read: StateReader<'_>, request: &ShareExtents) -> OpResult<
 }
 
 /// Returns true if an extent may end at this byte of its file. The next extent must begin at a page
-/// boundary.
-fn may_be_cut(extent: &Extent, end: u64) -> bool {
+/// boundary, but a frozen file has no next extent.
+fn may_be_cut(extent: &Extent, end: u64, frozen_size: Option<u64>) -> bool {
     match extent.body {
-        ExtentBody::Blocks { .. } | ExtentBody::Hole => end.is_multiple_of(PAGE_BYTES as u64),
+        ExtentBody::Blocks { .. } | ExtentBody::Hole => {
+            end.is_multiple_of(PAGE_BYTES as u64) || frozen_size == Some(end)
+        }
         ExtentBody::Inline(_) => false,
     }
 }

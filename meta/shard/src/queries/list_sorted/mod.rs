@@ -92,7 +92,7 @@ fn fill_page(read: StateReader<'_>, listing: &SortedListing) -> OpResult<ReplyPa
 
 /// The lower bound of a listing, without zero bytes. Sort keys have none, but the rows of old
 /// versions have one after the name.
-fn first_bound(listing: &SortedListing) -> Vec<u8> {
+pub(super) fn first_bound(listing: &SortedListing) -> Vec<u8> {
     let bound = listing.from.as_slice().max(listing.prefix.as_slice());
     match bound.iter().position(|byte| *byte == 0) {
         Some(zero) => bound.iter().take(zero).copied().chain([1]).collect(),

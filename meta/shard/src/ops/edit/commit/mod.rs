@@ -15,7 +15,7 @@ use crate::ops::write::last_content::{LastProofs, growth_of, take_content, verif
 use crate::prepare::PrepareContext;
 use crate::records::{FileRecord, InodeRecord};
 use crate::result::OpResult;
-use crate::state::{OldContent, Replacement, ShardState, StateReader};
+use crate::state::{OldContent, Replacement, ShardState, StateReader, check_place};
 
 /// A lock that conflicts with each turn.
 const TURN: LockRange = LockRange::whole(LockSpace::Turn, LockKind::Exclusive);
@@ -65,9 +65,7 @@ impl Operation for CommitContent {
                 keep,
             } => {
                 base.map_or(Ok(()), |base| check_base(id, &before, base))?;
-                if !place.dir.is_directory() {
-                    return Err(Refusal::NotDirectory.into());
-                }
+                check_place(&place)?;
                 let replacement = Replacement {
                     content: take_content(state, content, proved)?,
                     place: &place,

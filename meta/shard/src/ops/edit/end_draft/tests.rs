@@ -347,6 +347,9 @@ fn fsck_finds_missing_and_stale_draft_entries() {
     missing.store.delete(keys::DRAFTS, &keys::inode(ROOT));
     assert_eq!(found(&missing), expected);
     let deadline = bench.now.plus_ms(DRAFT_MS);
-    bench.edit_file(new.file, |file| file.expire(deadline, String::new()));
+    let expired = crate::records::TransientState::expired(deadline, String::new());
+    bench.edit_file(new.file, |file| {
+        file.lifecycle = crate::records::FileLifecycle::Transient(expired);
+    });
     assert_eq!(found(&bench), expected);
 }

@@ -1,0 +1,163 @@
+//! Checks reads of snapshots, and reads whole snapshots from time to time.
+//!
+//! The inodes of a deleted snapshot may give any answer.
+
+use eggs_proto::shard::{FileStage, ShardQuery, ShardReply};
+use eggs_proto::snapshot::SnapshotId;
+use eggs_proto::{
+    Attributes, BlockState, Extent, ExtentBody, InodeId, InodeKind, LIST_ENTRIES_MAX, Refusal,
+};
+
+use super::content::contains;
+use super::reads::compare_page;
+use super::shards::Answer;
+use super::snapshots::KnownInode;
+use crate::world::World;
+
+impl World {
+    /// Checks a read if it is about snapshots. Returns `None` for all other reads.
+    pub(super) fn see_frozen_read(
+        &self,
+        query: &ShardQuery,
+        answer: &Answer,
+    ) -> Option<Result<(), String>> {
+        let (ShardQuery::Lookup { dir: inode, .. }
+        | ShardQuery::List { dir: inode, .. }
+        | ShardQuery::Stat { inode }
+        | ShardQuery::ReadLink { inode }
+        | ShardQuery::ListXattrs { inode }
+        | ShardQuery::Extents { file: inode, .. }) = query
+        else {
+            return None;
+        };
+        if let Some(tree) = inode.catalog_owner() {
+            return Some(self.see_catalog(tree, answer));
+        }
+        if matches!(query, ShardQuery::Lookup { name, .. } if name.is_catalog()) {
+            let published = self.oracle.published_snapshots();
+            let exists = published.iter().any(|id| id.tree == *inode);
+            return Some(match answer {
+                Ok(ShardReply::Dentry(found)) if exists && found.inode == inode.to_catalog() => {
+                    Ok(())
+                }
+                Err(Refusal::NotFound) if !exists => Ok(()),
+                Ok(_) | Err(_) => Err(format!("the snapshots are not {published:?}")),
+            });
+        }
+        inode.is_frozen().then(|| {
+            let snapshots = self.oracle.snapshots.values();
+            let mut copies = snapshots.filter_map(|known| known.inodes.get(inode));
+            copies.try_for_each(|copy| self.see_frozen_inode(copy, query, answer))
+        })
+    }
+
+    /// Checks the first page of `.snapshots`.
+    fn see_catalog(&self, tree: InodeId, answer: &Answer) -> Result<(), String> {
+        let all = self.oracle.snapshots.iter();
+        let published = all.filter(|(id, known)| id.tree == tree && known.is_published);
+        let expected: Vec<_> = published.map(|(id, of)| (&of.name, id.root)).collect();
+        let is_right = match answer {
+            Ok(ShardReply::Listing { entries, more }) => {
+                (entries.iter()).all(|seen| expected.contains(&(&seen.name, seen.dentry.inode)))
+                    && (*more || entries.len() == expected.len())
+            }
+            Ok(_) | Err(_) => expected.is_empty(),
+        };
+        if is_right {
+            return Ok(());
+        }
+        Err(format!("the snapshots of {tree} are not {expected:?}"))
+    }
+
+    fn see_frozen_inode(
+        &self,
+        copy: &KnownInode,
+        query: &ShardQuery,
+        answer: &Answer,
+    ) -> Result<(), String> {
+        let is_right = match (query, answer) {
+            (ShardQuery::List { dir, after, .. }, _) => {
+                return compare_page(*dir, Some(&copy.entries), after.as_ref(), answer);
+            }
+            (_, Ok(ShardReply::Attributes(found))) => {
+                let fixed = |of: &Attributes| (of.size, of.mode, of.uid, of.gid, of.mtime);
+                fixed(found) == fixed(&copy.attributes)
+            }
+            (_, Ok(ShardReply::Target(target))) => target.len() as u64 == copy.attributes.size,
+            (_, Ok(ShardReply::Xattrs(all))) => {
+                (all.iter().map(|one| (&one.name, &one.value))).eq(&copy.xattrs)
+            }
+            (_, Ok(ShardReply::Extents { extents, .. })) => return self.see_content(copy, extents),
+            (_, _) => false,
+        };
+        if is_right {
+            return Ok(());
+        }
+        Err(format!("a frozen inode differs from {copy:?}"))
+    }
+
+    /// The extents must be the beginning of the content, and no collector may erase their blocks.
+    fn see_content(&self, copy: &KnownInode, extents: &[Extent]) -> Result<(), String> {
+        let parts = match copy.content {
+            Some(file) => self.oracle.contents.get(&file),
+            None => Some(&Vec::new()),
+        };
+        let parts = parts.ok_or_else(|| format!("the content of {copy:?} was destroyed"))?;
+        let mut end = 0;
+        for extent in extents {
+            let whole = &super::content::slice(parts, 0..extent.end());
+            if extent.offset != end || !contains(whole, extent) {
+                return Err(format!("a frozen file has {extent:?} instead of {parts:?}"));
+            }
+            end = extent.end();
+            let ExtentBody::Blocks { blocks, .. } = &extent.body else {
+                continue;
+            };
+            for block in blocks.iter().filter(|of| of.state == BlockState::Stored) {
+                let (id, disk) = (&block.block, self.disks.get(&block.service));
+                if !disk.is_some_and(|disk| disk.blocks.contains_key(id) || disk.lost.contains(id))
+                {
+                    return Err(format!("block {id} of a frozen file was erased"));
+                }
+            }
+        }
+        if end == copy.attributes.size {
+            return Ok(());
+        }
+        Err(format!("the extents of {copy:?} end at {end}"))
+    }
+
+    /// Reads all inodes of a published snapshot.
+    pub(super) fn check_snapshot(&mut self, id: SnapshotId) {
+        if self.oracle.names.attached(id.tree).is_none() {
+            self.violate(|| format!("{} is removed, and has a snapshot", id.tree));
+        }
+        let known = self.oracle.snapshots.get(&id).into_iter();
+        let inodes: Vec<InodeId> = known.flat_map(|of| of.inodes.keys().copied()).collect();
+        for inode in inodes {
+            let _checked = self.look(inode.shard(), &ShardQuery::Stat { inode });
+            let _checked = self.look(inode.shard(), &ShardQuery::ListXattrs { inode });
+            let content = match inode.kind() {
+                InodeKind::Directory => {
+                    self.check_directory(inode);
+                    continue;
+                }
+                InodeKind::Symlink => ShardQuery::ReadLink { inode },
+                InodeKind::File => ShardQuery::Extents {
+                    file: inode,
+                    offset: 0,
+                    limit: LIST_ENTRIES_MAX,
+                    cookie: None,
+                    version: None,
+                },
+            };
+            let _checked = self.look(inode.shard(), &content);
+        }
+    }
+
+    /// Returns true if the shard keeps a file only for snapshots.
+    pub(super) fn is_held(&mut self, file: InodeId) -> bool {
+        let owners = self.peek(file.shard(), &ShardQuery::Owners { file });
+        matches!(owners, Ok(ShardReply::Owners(owners)) if owners.stage == FileStage::Held)
+    }
+}

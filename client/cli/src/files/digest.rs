@@ -1,0 +1,59 @@
+//! The verb `eggscli digest`, which needs no cluster.
+
+use std::fmt::{self, Display};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use eggs_admin::format::size::show_size;
+use eggs_client::snapshot::{SnapshotProgress, digest_local};
+use eggs_proto::snapshot::MerkleDigest;
+use serde::Serialize;
+
+use crate::output::{OutputFormat, VerbResult};
+use crate::progress::show_while;
+
+/// Print the digest of a local directory or file. It equals the digest of a snapshot with the same
+/// names, modes and contents. This needs no cluster.
+#[derive(Debug, clap::Args)]
+pub(crate) struct LocalDigestArgs {
+    /// The local directory or file. Symlinks below it are not followed.
+    local: PathBuf,
+}
+
+/// A digest, and how much was read for it.
+#[derive(Serialize)]
+pub(super) struct DigestReport {
+    pub(super) digest: String,
+    pub(super) hashed_files: u64,
+    pub(super) hashed_bytes: u64,
+}
+
+impl DigestReport {
+    pub(super) fn new(digest: MerkleDigest, progress: &SnapshotProgress) -> Self {
+        Self {
+            digest: digest.to_string(),
+            hashed_files: progress.hashed_files.load(Ordering::Relaxed),
+            hashed_bytes: progress.hashed_bytes.load(Ordering::Relaxed),
+        }
+    }
+}
+
+impl Display for DigestReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.digest)
+    }
+}
+
+pub(super) fn show_hashing(progress: &SnapshotProgress) -> String {
+    let files = progress.hashed_files.load(Ordering::Relaxed);
+    let bytes = show_size(progress.hashed_bytes.load(Ordering::Relaxed));
+    format!("digest: read {bytes} in {files} files")
+}
+
+pub(crate) async fn run(format: OutputFormat, args: LocalDigestArgs) -> VerbResult {
+    let progress = Arc::default();
+    let hashing = digest_local(&args.local, &progress);
+    let digest = show_while(hashing, || show_hashing(&progress)).await?;
+    format.print(&DigestReport::new(digest, &progress))
+}

@@ -1,0 +1,270 @@
+//! The subcommands of `mirror`, which look after continuous mirrors and buckets.
+
+use std::fmt::{self, Display};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
+
+use eggs_admin::format::size::show_size;
+use eggs_admin::format::table::TextTable;
+use eggs_admin::format::time::{show_log, show_log_ms, show_span};
+use eggs_admin::format::{show_name, show_printable};
+use eggs_client::{Client, FollowLast};
+use eggs_mirror::{BucketKey, MirrorBucket, TransferState};
+use eggs_proto::Name;
+use eggs_proto::activity::to_label;
+use eggs_proto::registry::{DutyKind, DutyStatus, ListSnapshotDuties, ReportSnapshotDuty};
+use serde::Serialize;
+use serde_json::json;
+
+use super::place::{BucketOptions, MirrorPlace, place_parser};
+use super::progress::MirrorProgress;
+use crate::context::{CommandSession, VerbContext};
+use crate::failure::{ExitStatus, VerbFailure};
+use crate::output::{OutputFormat, VerbResult};
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum MirrorVerb {
+    /// Show the lag of each continuous mirror. Exits with 4 if one is behind.
+    Status,
+    /// Stop watching a continuous mirror that has ended for good. Its snapshots stay.
+    Forget {
+        /// The directory, as `status` shows it.
+        #[arg(value_parser = place_parser())]
+        dir: MirrorPlace,
+        /// The target, as `status` shows it.
+        #[arg(value_parser = place_parser())]
+        target: MirrorPlace,
+    },
+    /// List the snapshots in a bucket. Needs no cluster.
+    List {
+        /// s3://BUCKET/PREFIX.
+        #[arg(value_parser = place_parser())]
+        place: MirrorPlace,
+    },
+    /// Read all snapshots in a bucket, and check their digests. Needs no cluster.
+    Verify {
+        /// s3://BUCKET/PREFIX.
+        #[arg(value_parser = place_parser())]
+        place: MirrorPlace,
+    },
+    /// Delete snapshots in a bucket, and free their space. Stop its mirror first.
+    Delete {
+        /// s3://BUCKET/PREFIX.
+        #[arg(value_parser = place_parser())]
+        place: MirrorPlace,
+        /// The names of the snapshots.
+        #[arg(required = true, value_parser = super::name_parser())]
+        names: Vec<Name>,
+    },
+    /// Write a new key for --key-file. Keep a copy of it outside of the cluster.
+    Keygen {
+        /// A new file.
+        file: PathBuf,
+    },
+}
+
+/// A text for people, and the same facts for programs.
+#[derive(Serialize)]
+#[serde(transparent)]
+struct MirrorReport {
+    facts: serde_json::Value,
+    #[serde(skip)]
+    text: String,
+}
+
+impl Display for MirrorReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl MirrorVerb {
+    pub(super) async fn run(self, session: &CommandSession, options: &BucketOptions) -> VerbResult {
+        let format = session.options.format();
+        let (facts, text) = match self {
+            Self::Status => return show_mirrors(&session.connect().await?).await,
+            Self::List { place } => {
+                return list_bucket(&place.open_bucket(options).await?, format).await;
+            }
+            Self::Verify { place } => {
+                return verify_bucket(&place.open_bucket(options).await?, format).await;
+            }
+            Self::Forget { dir, target } => {
+                forget_mirror(&session.connect().await?.client, &dir, &target).await?;
+                let text = format!("the cluster no longer watches the mirror of {dir} to {target}");
+                (
+                    json!({ "path": dir.to_string(), "target": target.to_string() }),
+                    text,
+                )
+            }
+            Self::Delete { place, names } => {
+                let freed = place
+                    .open_bucket(options)
+                    .await?
+                    .delete_snapshots(&names)
+                    .await?;
+                let names: Vec<_> = names.iter().map(show_name).collect();
+                let text = format!(
+                    "deleted {}, and freed {}",
+                    names.join(", "),
+                    show_size(freed)
+                );
+                (json!({ "deleted": names, "freed_bytes": freed }), text)
+            }
+            Self::Keygen { file } => {
+                BucketKey::create_file(&file)?;
+                let file = file.display().to_string();
+                let text =
+                    format!("wrote {file}; keep a copy elsewhere, because a restore needs it");
+                (json!({ "file": file }), text)
+            }
+        };
+        format.print(&MirrorReport { facts, text })
+    }
+}
+
+/// Each continuous mirror, after its target.
+async fn list_mirrors(client: &Client) -> Result<Vec<(String, DutyStatus)>, VerbFailure> {
+    let duties = client.call_registry(ListSnapshotDuties).await;
+    let duties = duties.map_err(|error| VerbFailure::remote("list", "the mirrors", &error))?;
+    let mirrors = duties
+        .into_iter()
+        .filter_map(|status| match &status.duty.kind {
+            DutyKind::Mirror { target } => Some((target.clone(), status)),
+            DutyKind::Schedule => None,
+        });
+    Ok(mirrors.collect())
+}
+
+async fn show_mirrors(context: &VerbContext) -> VerbResult {
+    let mirrors = list_mirrors(&context.client).await?;
+    let (mut table, mut facts) = (
+        TextTable::new("DIRECTORY|TARGET|>LAG|>ALLOWED|>LAST REPORT|STATE"),
+        Vec::new(),
+    );
+    for (target, status) in &mirrors {
+        let [lag, allowed, silent] = [status.lag_ms, status.allowed_lag_ms, status.silent_ms]
+            .map(|ms| show_span(ms / 1000 * 1000));
+        let state = if status.is_late() { "behind" } else { "ok" };
+        table.add_row(&[
+            &status.path,
+            target,
+            &lag,
+            &allowed,
+            &format!("{silent} ago"),
+            &state,
+        ]);
+        facts.push(json!({
+            "path": status.path, "target": target, "lag_ms": status.lag_ms, "is_behind": status.is_late(),
+            "allowed_lag_ms": status.allowed_lag_ms, "silent_ms": status.silent_ms,
+        }));
+    }
+    let (mut text, mut exit) = (table.to_string(), ExitStatus::Fine);
+    if mirrors.is_empty() {
+        text = "no mirror runs continuously; see --follow and --every".to_owned();
+    } else if mirrors.iter().any(|(_, status)| status.is_late()) {
+        exit = ExitStatus::Degraded;
+        text += "\nA running mirror reports every 10 seconds, and prints its errors. Start a silent one \
+                 again,\nor retire it with `eggscli mirror forget DIRECTORY TARGET`.";
+    }
+    context.format.print_with_status(
+        &MirrorReport {
+            facts: facts.into(),
+            text,
+        },
+        exit,
+    )
+}
+
+async fn forget_mirror(
+    client: &Client,
+    dir: &MirrorPlace,
+    target: &MirrorPlace,
+) -> Result<(), VerbFailure> {
+    let (path, label) = (to_label(&dir.to_string()), to_label(&target.to_string()));
+    // The directory may have another name by now, or be gone.
+    let tree = match dir {
+        MirrorPlace::Directory(path) => client.resolve(path.as_bytes(), FollowLast::Yes).await.ok(),
+        MirrorPlace::Remote { .. } | MirrorPlace::Bucket { .. } => None,
+    };
+    let mut mirrors = list_mirrors(client).await?;
+    mirrors.retain(|(found, status)| {
+        let is_tree = tree
+            .as_ref()
+            .is_some_and(|tree| tree.inode == status.duty.tree);
+        *found == label && (status.path == path || is_tree)
+    });
+    if mirrors.is_empty() {
+        let sentence = format!(
+            "the cluster watches no mirror of {dir} to {target}; see `eggscli mirror status`"
+        );
+        return Err(VerbFailure::new(ExitStatus::Failed, sentence));
+    }
+    for (_, DutyStatus { duty, .. }) in mirrors {
+        let retired = client
+            .call_registry(ReportSnapshotDuty {
+                duty,
+                progress: None,
+            })
+            .await;
+        retired.map_err(|error| VerbFailure::remote("forget", "the mirror", &error))?;
+    }
+    Ok(())
+}
+
+async fn list_bucket(bucket: &MirrorBucket, format: OutputFormat) -> VerbResult {
+    bucket.origin_id()?;
+    let (mut table, mut facts) = (
+        TextTable::new("NAME|CREATED|>FILES|>SIZE|DIGEST"),
+        Vec::new(),
+    );
+    for snapshot in bucket.list_snapshots().await? {
+        let (name, digest) = (
+            show_name(&snapshot.name),
+            snapshot.digest.map(|it| it.to_string()),
+        );
+        let (created, size) = (show_log(snapshot.created), show_size(snapshot.bytes));
+        table.add_row(&[
+            &name,
+            &created,
+            &snapshot.files,
+            &size,
+            &digest.as_deref().unwrap_or("-"),
+        ]);
+        facts.push(json!({
+            "name": name, "created": show_log_ms(snapshot.created), "files": snapshot.files,
+            "bytes": snapshot.bytes, "digest": digest,
+        }));
+    }
+    format.print(&MirrorReport {
+        facts: facts.into(),
+        text: table.to_string(),
+    })
+}
+
+async fn verify_bucket(bucket: &MirrorBucket, format: OutputFormat) -> VerbResult {
+    let transfer = TransferState::new(None);
+    let work = Box::pin(bucket.verify_snapshots(&transfer));
+    let checks = MirrorProgress::new(&transfer).show_during(work).await?;
+    let (mut table, mut facts) = (TextTable::new("NAME|RESULT"), Vec::new());
+    for check in &checks {
+        let (name, damage) = (
+            show_name(&check.name),
+            check.damage.as_ref().map(show_printable),
+        );
+        table.add_row(&[&name, &damage.as_deref().unwrap_or("intact")]);
+        facts.push(json!({ "name": name, "damage": damage }));
+    }
+    let (mut text, mut exit) = (table.to_string(), ExitStatus::Fine);
+    if checks.iter().any(|check| check.damage.is_some()) {
+        exit = ExitStatus::Failed;
+        text += "\nRemove the damaged snapshots with `eggscli mirror delete`, and send them again.";
+    }
+    format.print_with_status(
+        &MirrorReport {
+            facts: facts.into(),
+            text,
+        },
+        exit,
+    )
+}

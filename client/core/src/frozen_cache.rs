@@ -1,0 +1,257 @@
+//! Cache of the replies about the inodes of snapshots (ADR 93).
+//!
+//! A frozen inode never changes, so its entries need no lease and never expire. They remain after
+//! the snapshot is deleted, but no path leads to them: the client never caches `.snapshots`.
+//!
+//! Repair and conversion do change where content is. So only an open uses a cached layout, and
+//! each layout that a reader fetches replaces it.
+
+use std::collections::HashMap;
+
+use eggs_cluster::Deadline;
+use eggs_proto::shard::{Dentry, ShardQuery as Q, ShardReply};
+use eggs_proto::{InodeId, Name, Refusal, decode, encode};
+use parking_lot::Mutex;
+
+use crate::client::Inner;
+use crate::error::ClientError;
+use crate::raw::shard::unexpected_reply;
+
+/// The memory of one generation, in bytes. The cache has two.
+const GENERATION_BYTES_MAX: usize = if cfg!(test) { 4 << 10 } else { 64 << 20 };
+/// Approximate memory of an entry besides its key and value.
+const ENTRY_BYTES: usize = 96;
+
+type ShardAnswer = Result<ShardReply, Refusal>;
+
+/// Encoded answers by their encoded queries. An entry that is used moves to the young generation.
+#[derive(Debug, Default)]
+pub(crate) struct FrozenCache(Mutex<AnswerGenerations>);
+
+#[derive(Debug, Default)]
+struct AnswerGenerations {
+    young: HashMap<Box<[u8]>, Box<[u8]>>,
+    young_bytes: usize,
+    old: HashMap<Box<[u8]>, Box<[u8]>>,
+}
+
+impl AnswerGenerations {
+    fn insert(&mut self, key: Box<[u8]>, value: Box<[u8]>) {
+        let bytes = ENTRY_BYTES + key.len() + value.len();
+        if self.young_bytes + bytes > GENERATION_BYTES_MAX {
+            (self.old, self.young_bytes) = (std::mem::take(&mut self.young), 0);
+        }
+        let key_bytes = key.len();
+        self.young_bytes += bytes;
+        if let Some(replaced) = self.young.insert(key, value) {
+            self.young_bytes -= ENTRY_BYTES + key_bytes + replaced.len();
+        }
+    }
+}
+
+impl FrozenCache {
+    fn get(&self, query: &Q) -> Option<ShardAnswer> {
+        let key = encode(query);
+        let mut all = self.0.lock();
+        if let Some((key, value)) = all.old.remove_entry(key.as_slice())
+            && !all.young.contains_key(&key)
+        {
+            all.insert(key, value);
+        }
+        decode(all.young.get(key.as_slice())?).ok()
+    }
+
+    fn put(&self, query: &Q, answer: Result<&ShardReply, &Refusal>) {
+        let (key, value) = (encode(query), encode(&answer));
+        self.0.lock().insert(key.into(), value.into());
+    }
+
+    fn remove(&self, query: &Q) {
+        let key = encode(query);
+        let mut all = self.0.lock();
+        all.young.remove(key.as_slice());
+        all.old.remove(key.as_slice());
+    }
+
+    /// Returns the cached answer to a query. A walk may end early, as it does on a shard.
+    fn find_answer(&self, query: &Q) -> Option<ShardAnswer> {
+        frozen_subject(query)?;
+        let Q::Walk { dir, names } = query else {
+            return self.get(query);
+        };
+        let (dir, name) = (*dir, names.first()?.clone());
+        Some(match self.get(&Q::Lookup { dir, name })? {
+            Ok(reply) => Ok(ShardReply::Walked {
+                dentries: vec![reply.try_into().ok()?],
+                refusal: None,
+            }),
+            Err(refusal) => Err(refusal),
+        })
+    }
+
+    /// Caches what an answer says about frozen inodes.
+    fn learn_answer(&self, query: &Q, answer: Result<&ShardReply, &Refusal>) {
+        match (query, answer) {
+            (Q::Lookup { dir, name }, Ok(ShardReply::Dentry(dentry))) => {
+                self.learn_dentry(*dir, name, dentry);
+            }
+            (Q::Walk { dir, names }, Ok(ShardReply::Walked { dentries, .. })) => {
+                let mut at = *dir;
+                for (name, dentry) in names.iter().zip(dentries) {
+                    self.learn_dentry(at, name, dentry);
+                    at = dentry.inode;
+                }
+            }
+            _ if frozen_subject(query).is_none() => {}
+            (Q::List { dir, .. }, Ok(ShardReply::Listing { entries, .. })) => {
+                for entry in entries {
+                    self.learn_dentry(*dir, &entry.name, &entry.dentry);
+                }
+                self.put(query, answer);
+            }
+            // A reader fetches a later extent again because its blocks have moved.
+            (Q::Extents { offset: 1.., .. }, _) => {
+                let mut first = query.clone();
+                if let Q::Extents { offset, .. } = &mut first {
+                    *offset = 0;
+                }
+                self.remove(&first);
+            }
+            (_, Ok(_))
+            | (Q::Lookup { .. }, Err(Refusal::NotFound))
+            | (Q::GetXattr { .. }, Err(Refusal::NoAttribute)) => self.put(query, answer),
+            (_, Err(_)) => self.remove(query),
+        }
+    }
+
+    fn learn_dentry(&self, dir: InodeId, name: &Name, dentry: &Dentry) {
+        if dir.is_frozen() {
+            let name = name.clone();
+            self.put(&Q::Lookup { dir, name }, Ok(&ShardReply::Dentry(*dentry)));
+        }
+        let inode = dentry.inode;
+        if let Some(attributes) = dentry.attributes.filter(|_| inode.is_frozen()) {
+            self.put(&Q::Stat { inode }, Ok(&ShardReply::Attributes(attributes)));
+        }
+    }
+}
+
+/// Returns the frozen inode that a query is about, if the cache keeps such answers.
+fn frozen_subject(query: &Q) -> Option<InodeId> {
+    let inode = match query {
+        Q::Lookup { dir, .. } | Q::Walk { dir, .. } | Q::List { dir, .. } => dir,
+        Q::ListSorted(listing) => &listing.dir,
+        Q::Stat { inode } | Q::ReadLink { inode } => inode,
+        Q::GetXattr { inode, .. } | Q::ListXattrs { inode } => inode,
+        Q::Extents { file, .. } => file,
+        _other => return None,
+    };
+    inode.is_frozen().then_some(*inode)
+}
+
+impl Inner {
+    /// Answers a query about an inode from the cache, or else asks its shard.
+    pub(crate) async fn query_cached<T: TryFrom<ShardReply>>(
+        &self,
+        inode: InodeId,
+        query: Q,
+        deadline: Deadline,
+    ) -> Result<T, ClientError> {
+        let Some(answer) = self.frozen.find_answer(&query) else {
+            return self.query_and_cache(inode, query, deadline).await;
+        };
+        let reply = answer?;
+        if let Some(places) = &self.places {
+            places.learn_names(&query, &reply);
+        }
+        (reply.try_into()).map_err(|_| unexpected_reply(inode.shard()))
+    }
+
+    /// Asks the shard of an inode, and caches what it answers about frozen inodes.
+    pub(crate) async fn query_and_cache<T: TryFrom<ShardReply>>(
+        &self,
+        inode: InodeId,
+        query: Q,
+        deadline: Deadline,
+    ) -> Result<T, ClientError> {
+        let copy = inode.is_read_only().then(|| query.clone());
+        let answer = self.query(inode.shard(), query, deadline).await;
+        match (&copy, &answer) {
+            (Some(query), Ok(reply)) => self.frozen.learn_answer(query, Ok(reply)),
+            (Some(query), Err(ClientError::Refused(refusal))) => {
+                self.frozen.learn_answer(query, Err(refusal));
+            }
+            (None, _) | (Some(_), Err(_)) => {}
+        }
+        (answer?.try_into()).map_err(|_| unexpected_reply(inode.shard()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eggs_proto::{InodeKind, ShardId, Time};
+
+    use super::*;
+
+    fn frozen(kind: InodeKind, counter: u64) -> InodeId {
+        InodeId::new(kind, ShardId(1), counter).to_frozen()
+    }
+
+    fn lookup(dir: InodeId, name: impl ToString) -> Q {
+        let name = Name::new(name.to_string()).unwrap();
+        Q::Lookup { dir, name }
+    }
+
+    fn found(inode: InodeId) -> ShardReply {
+        ShardReply::Dentry(Dentry {
+            inode,
+            created: Time(1),
+            attributes: None,
+        })
+    }
+
+    #[test]
+    fn only_names_in_frozen_directories_are_cached() {
+        let (cache, root) = (FrozenCache::default(), frozen(InodeKind::Directory, 1));
+        for dir in [InodeId::ROOT, InodeId::ROOT.to_catalog(), root] {
+            let (taken, free) = (lookup(dir, "a"), lookup(dir, "b"));
+            cache.learn_answer(&taken, Ok(&found(root)));
+            cache.learn_answer(&free, Err(&Refusal::NotFound));
+            let expected = [Ok(found(root)), Err(Refusal::NotFound)];
+            let expected = expected.map(|answer| Some(answer).filter(|_| dir == root));
+            assert_eq!([taken, free].map(|it| cache.find_answer(&it)), expected);
+        }
+    }
+
+    #[test]
+    fn full_cache_drops_the_names_that_are_not_used() {
+        let (cache, dir) = (FrozenCache::default(), frozen(InodeKind::Directory, 1));
+        let reply = found(frozen(InodeKind::File, 2));
+        for number in 0..1000 {
+            cache.learn_answer(&lookup(dir, number), Ok(&reply));
+            assert!(cache.find_answer(&lookup(dir, 0)).is_some());
+        }
+        assert_eq!(cache.find_answer(&lookup(dir, 1)), None);
+        let all = cache.0.lock();
+        assert!((all.young.len() + all.old.len()) * ENTRY_BYTES <= 2 * GENERATION_BYTES_MAX);
+    }
+
+    #[test]
+    fn fetching_a_layout_again_ends_the_cached_one() {
+        let cache = FrozenCache::default();
+        let extents = |offset| Q::Extents {
+            file: frozen(InodeKind::File, 2),
+            offset,
+            limit: 1,
+            cookie: None,
+            version: None,
+        };
+        let reply = ShardReply::Done;
+        for (offset, answer) in [(4096, Ok(&reply)), (0, Err(&Refusal::NotFound))] {
+            cache.learn_answer(&extents(0), Ok(&reply));
+            assert!(cache.find_answer(&extents(0)).is_some());
+            cache.learn_answer(&extents(offset), answer);
+            assert_eq!(cache.find_answer(&extents(0)), None);
+        }
+    }
+}

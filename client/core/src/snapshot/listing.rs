@@ -1,0 +1,105 @@
+//! Reads frozen inodes with their extended attributes and digests.
+
+use std::collections::BTreeMap;
+
+use eggs_proto::shard::{FrozenInode, FrozenPage, ShardQuery};
+use eggs_proto::snapshot::FROZEN_BATCH_MAX;
+use eggs_proto::{InodeId, Name, ShardId};
+
+use super::record::{group_by_shard, run_all};
+use crate::client::Client;
+use crate::error::ClientError;
+use crate::raw::shard::unexpected_reply;
+
+impl Client {
+    /// Describes frozen inodes of any shards, in the order given.
+    ///
+    /// # Errors
+    /// `NotFound` if one is not frozen or its snapshot is gone, and `Denied` for a restricted
+    /// identity. Also the [common errors](crate#errors). A retry is safe.
+    pub async fn describe_frozen(
+        &self,
+        inodes: &[InodeId],
+    ) -> Result<Vec<FrozenInode>, ClientError> {
+        let groups = group_by_shard(inodes.iter().copied().enumerate(), |it| it.1);
+        let described = run_all(groups, |(shard, list)| self.describe_on_shard(shard, list));
+        let by_position = BTreeMap::from_iter(described.await?.into_iter().flatten());
+        Ok(by_position.into_values().collect())
+    }
+
+    /// Describes one frozen inode.
+    pub(super) async fn describe_one(&self, inode: InodeId) -> Result<FrozenInode, ClientError> {
+        let found = self.describe_frozen(&[inode]).await?.pop();
+        found.ok_or_else(|| unexpected_reply(inode.shard()))
+    }
+
+    /// Describes inodes of one shard, each given with its position.
+    async fn describe_on_shard(
+        &self,
+        shard: ShardId,
+        wanted: Vec<(usize, InodeId)>,
+    ) -> Result<Vec<(usize, FrozenInode)>, ClientError> {
+        let mut found = Vec::with_capacity(wanted.len());
+        while let Some(rest @ [_, ..]) = wanted.get(found.len()..) {
+            let inodes = rest.iter().take(FROZEN_BATCH_MAX).map(|it| it.1).collect();
+            let query = ShardQuery::DescribeFrozen { inodes };
+            let page: Vec<FrozenInode> = self.shard_query(shard, query).await?;
+            if page.is_empty() {
+                return Err(unexpected_reply(shard));
+            }
+            found.extend(rest.iter().map(|it| it.0).zip(page));
+        }
+        Ok(found)
+    }
+
+    /// Lists a whole frozen directory in the order of its digest: by name, with a `/` after the
+    /// name of a directory.
+    ///
+    /// # Errors
+    /// [`ClientError::SnapshotDamaged`], and those of [`Client::describe_frozen`].
+    pub async fn list_frozen(&self, dir: InodeId) -> Result<Vec<(Name, FrozenInode)>, ClientError> {
+        self.list_whole(&self.describe_one(dir).await?).await
+    }
+
+    /// Lists a frozen directory, and checks that no entry is missing.
+    pub(super) async fn list_whole(
+        &self,
+        dir: &FrozenInode,
+    ) -> Result<Vec<(Name, FrozenInode)>, ClientError> {
+        let (dir, count) = (dir.attributes.inode, dir.attributes.size);
+        let entries = self.list_unless(dir, None).await?;
+        match entries.len() as u64 == count {
+            true => Ok(entries),
+            false => Err(ClientError::SnapshotDamaged { dir }),
+        }
+    }
+
+    /// Lists a frozen directory without the entries that it shares with another copy.
+    pub(super) async fn list_unless(
+        &self,
+        dir: InodeId,
+        other: Option<InodeId>,
+    ) -> Result<Vec<(Name, FrozenInode)>, ClientError> {
+        let unless_in = other.filter(|other| other.shard() == dir.shard());
+        let (mut entries, mut next) = (Vec::new(), Some(Vec::new()));
+        while let Some(from) = next {
+            let query = ShardQuery::ListFrozen {
+                dir,
+                from,
+                unless_in,
+            };
+            let page: FrozenPage = self.shard_query(dir.shard(), query).await?;
+            entries.extend(page.entries);
+            next = page.next;
+        }
+        let undescribed = entries.iter().filter(|entry| entry.details.is_none());
+        let undescribed: Vec<_> = undescribed.map(|entry| entry.inode).collect();
+        let mut described = self.describe_frozen(&undescribed).await?.into_iter();
+        let complete = entries.into_iter().map(|entry| {
+            let details = entry.details.or_else(|| described.next());
+            Some((entry.name, details?))
+        });
+        let complete: Option<Vec<_>> = complete.collect();
+        complete.ok_or_else(|| unexpected_reply(dir.shard()))
+    }
+}

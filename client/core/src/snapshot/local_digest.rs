@@ -1,0 +1,206 @@
+//! The digest of a tree on a local file system.
+//!
+//! One walk visits the entries in the order of the digest, and other threads hash the files.
+//!
+//! **Invariant:** memory holds only the listings of the directories on the current path.
+
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read as _};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use eggs_proto::snapshot::MerkleDigest;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use rustix::fs::{Mode, OFlags};
+
+use super::{DirectoryHasher, SnapshotProgress, hash_bytes};
+use crate::tree::{PathContext as _, PathError};
+
+/// Most files that are read concurrently.
+const IN_FLIGHT: usize = 32;
+/// Bytes per read.
+const READ_BYTES: u64 = 256 << 10;
+/// Files of `/proc` have no size.
+const READ_BYTES_MIN: u64 = 4 << 10;
+
+struct LocalEntry {
+    path: PathBuf,
+    metadata: Metadata,
+}
+
+/// One step of the walk. `D` is the digest, once it is computed.
+enum WalkStep<D> {
+    /// The entries of a directory follow.
+    Enter,
+    /// An entry that is no directory.
+    Leaf(LocalEntry, D),
+    /// The directory has no more entries.
+    Leave(LocalEntry),
+}
+
+/// A depth-first walk. Each level has a directory, and its remaining entries in reverse order.
+struct LocalWalk {
+    top: Option<LocalEntry>,
+    levels: Vec<(LocalEntry, Vec<LocalEntry>)>,
+}
+
+/// Computes the digest of a local directory or file, as a snapshot of it would have it. Follows no
+/// symlink except `path` itself. Listing directories blocks the calling thread.
+///
+/// # Errors
+/// The first entry that cannot be read.
+pub async fn digest_local(
+    path: &Path,
+    progress: &Arc<SnapshotProgress>,
+) -> Result<MerkleDigest, PathError> {
+    let metadata = path.metadata().with_path("read", path)?;
+    let path = match metadata.is_dir() {
+        true => path.to_owned(),
+        false => path.canonicalize().with_path("read", path)?,
+    };
+    let walk = LocalWalk {
+        top: Some(LocalEntry { path, metadata }),
+        levels: Vec::new(),
+    };
+    let steps = stream::iter(walk).map(|step| hash_step(step, progress.clone()));
+    let (mut steps, mut open) = (steps.buffered(IN_FLIGHT), Vec::new());
+    loop {
+        let step = steps.try_next().await?;
+        let (entry, digest) = match step.expect("the last step is that of the top") {
+            WalkStep::Enter => {
+                open.push(DirectoryHasher::new());
+                continue;
+            }
+            WalkStep::Leaf(entry, digest) => (entry, digest),
+            WalkStep::Leave(entry) => (entry, open.pop().expect("it was entered").finish()),
+        };
+        match open.last_mut() {
+            Some(parent) => parent.add_entry(entry.name(), entry.metadata.mode(), digest),
+            None => return Ok(digest),
+        }
+    }
+}
+
+async fn hash_step(
+    step: Result<WalkStep<()>, PathError>,
+    progress: Arc<SnapshotProgress>,
+) -> Result<WalkStep<MerkleDigest>, PathError> {
+    let entry = match step? {
+        WalkStep::Enter => return Ok(WalkStep::Enter),
+        WalkStep::Leave(entry) => return Ok(WalkStep::Leave(entry)),
+        WalkStep::Leaf(entry, ()) => entry,
+    };
+    let path = entry.path.clone();
+    let hashing = tokio::task::spawn_blocking(move || {
+        let digest = entry.hash_leaf(&progress)?;
+        progress.hashed_files.fetch_add(1, Ordering::Relaxed);
+        Ok(WalkStep::Leaf(entry, digest))
+    });
+    let hashed = hashing
+        .await
+        .unwrap_or_else(|lost| Err(io::Error::from(lost)));
+    hashed.with_path("read", path)
+}
+
+impl Iterator for LocalWalk {
+    type Item = Result<WalkStep<()>, PathError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let next = self.top.take();
+        let Some(entry) = next.or_else(|| self.levels.last_mut()?.1.pop()) else {
+            return self.levels.pop().map(|(dir, _)| Ok(WalkStep::Leave(dir)));
+        };
+        if !entry.metadata.is_dir() {
+            return Some(Ok(WalkStep::Leaf(entry, ())));
+        }
+        Some(entry.list_backwards().map(|entries| {
+            self.levels.push((entry, entries));
+            WalkStep::Enter
+        }))
+    }
+}
+
+impl LocalEntry {
+    fn name(&self) -> &[u8] {
+        self.path.file_name().unwrap_or_default().as_bytes()
+    }
+
+    /// Lists this directory, with the largest sort key first.
+    fn list_backwards(&self) -> Result<Vec<Self>, PathError> {
+        let mut entries = Vec::new();
+        for entry in fs::read_dir(&self.path).with_path("list", &self.path)? {
+            let entry = entry.with_path("list", &self.path)?;
+            let path = entry.path();
+            let metadata = entry.metadata().with_path("read", &path)?;
+            entries.push(Self { path, metadata });
+        }
+        entries.sort_by_cached_key(|entry| {
+            let suffix: &[u8] = if entry.metadata.is_dir() { b"/" } else { b"" };
+            [entry.name(), suffix].concat()
+        });
+        entries.reverse();
+        Ok(entries)
+    }
+
+    fn hash_leaf(&self, progress: &SnapshotProgress) -> io::Result<MerkleDigest> {
+        if self.metadata.is_symlink() {
+            let target = fs::read_link(&self.path)?;
+            return Ok(hash_bytes(target.as_os_str().as_bytes()));
+        }
+        if !self.metadata.is_file() {
+            return Ok(hash_bytes(self.metadata.rdev().to_string().as_bytes()));
+        }
+        // A symlink or a pipe may have taken the name since the listing.
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let mut file = File::from(rustix::fs::open(&self.path, flags, Mode::empty())?);
+        if !file.metadata()?.is_file() {
+            return Err(io::Error::other(
+                "another program has replaced it; try again",
+            ));
+        }
+        let mut buffer = vec![0; self.metadata.len().clamp(READ_BYTES_MIN, READ_BYTES) as usize];
+        let mut hasher = blake3::Hasher::new();
+        loop {
+            let count = match file.read(&mut buffer) {
+                Ok(0) => return Ok(MerkleDigest(hasher.finalize().into())),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                read => read?,
+            };
+            hasher.update(&buffer[..count]);
+            (progress.hashed_bytes).fetch_add(count as u64, Ordering::Relaxed);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn digest_covers_each_kind_of_entry_in_the_order_of_sort_keys() {
+        let top = tempfile::tempdir().unwrap();
+        let script = r"umask 022; mkdir -p a/empty; printf text >a.txt; ln -s a a0; mkfifo pipe
+                       : >$(printf '\377')";
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", script]).current_dir(&top);
+        assert!(shell.status().unwrap().success());
+
+        let (mut inner, mut outer) = (DirectoryHasher::new(), DirectoryHasher::new());
+        inner.add_entry(b"empty", 0o040_755, DirectoryHasher::new().finish());
+        outer.add_entry(b"a.txt", 0o100_644, hash_bytes(b"text"));
+        outer.add_entry(b"a", 0o040_755, inner.finish());
+        outer.add_entry(b"a0", 0o120_777, hash_bytes(b"a"));
+        outer.add_entry(b"pipe", 0o010_644, hash_bytes(b"0"));
+        outer.add_entry(b"\xff", 0o100_644, hash_bytes(b""));
+        let digest = async |name| digest_local(&top.path().join(name), &Arc::default()).await;
+        assert_eq!(digest("").await.unwrap(), outer.finish());
+        assert_eq!(digest("a.txt").await.unwrap(), hash_bytes(b"text"));
+        let missing = digest("missing").await.unwrap_err().to_string();
+        assert!(missing.contains("missing: No such file"), "{missing}");
+    }
+}

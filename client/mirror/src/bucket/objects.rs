@@ -1,0 +1,293 @@
+//! Reads and writes the objects of a bucket.
+//!
+//! **Invariant:** no byte leaves this module before it has matched its keyed hash, except the
+//! marker's. No read takes more memory than its limit, whatever the store sends.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use eggs_proto::Name;
+use eggs_proto::hex::{from_hex, to_hex};
+use eggs_proto::snapshot::MerkleDigest;
+use futures::stream::{self, LocalBoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+use object_store::path::Path;
+use object_store::{GetOptions, ObjectMeta, ObjectStore, PutMode, PutPayload};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::Semaphore;
+
+use super::format::{
+    BlobAddress, PACKS, PackId, RECORD_BYTES_MAX, StoredNode, StoredSegment, decode_manifest,
+    decode_value, encode_value,
+};
+use super::key::{BucketKey, HashPurpose};
+use crate::error::{MirrorError, MirrorResult};
+use crate::node::{ContentChunk, NodePlace, TreeNode};
+
+/// Blobs of one file that are fetched at once.
+const BLOBS_IN_FLIGHT: usize = 4;
+/// The most objects in one folder: 256 TiB in full packs.
+const LISTED_OBJECTS_MAX: usize = 16 << 20;
+/// The chunks of manifests that are read at once. The largest manifest has 64.
+const MANIFEST_CHUNKS_MAX: usize = 64;
+
+/// A prefix of a bucket, and its key.
+pub(crate) struct BucketObjects {
+    store: Arc<dyn ObjectStore>,
+    pub(super) address: String,
+    pub(super) key: BucketKey,
+    manifest_chunks: Semaphore,
+}
+
+pub(super) fn object_path(folder: &str, name: impl AsRef<[u8]>) -> Path {
+    Path::from_iter([folder, &to_hex(name)])
+}
+
+/// The pack that an object in `packs` or `pending` is named for.
+pub(super) fn parse_pack(object: &ObjectMeta) -> Option<PackId> {
+    from_hex(object.location.filename()?)
+}
+
+/// Runs work that takes milliseconds on another thread.
+pub(super) async fn compute_aside<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.expect("the work does not panic")
+}
+
+impl BucketObjects {
+    pub(super) fn new(store: Arc<dyn ObjectStore>, address: String, key: BucketKey) -> Self {
+        let manifest_chunks = Semaphore::new(MANIFEST_CHUNKS_MAX);
+        Self {
+            store,
+            address,
+            key,
+            manifest_chunks,
+        }
+    }
+
+    pub(super) fn show_object(&self, path: &Path) -> String {
+        format!("{}/{path}", self.address)
+    }
+
+    fn request_error(&self, verb: &str, path: &Path, source: object_store::Error) -> MirrorError {
+        MirrorError::Bucket {
+            action: format!("{verb} {}", self.show_object(path)),
+            source: Box::new(source),
+        }
+    }
+
+    pub(super) fn damaged_pack(&self, pack: PackId, problem: &str) -> MirrorError {
+        MirrorError::DamagedData {
+            object: self.show_object(&object_path(PACKS, pack)),
+            problem: problem.to_owned(),
+        }
+    }
+
+    pub(super) async fn is_empty(&self) -> MirrorResult<bool> {
+        let first = self.store.list(None).try_next().await;
+        Ok(first
+            .map_err(|error| self.request_error("list", &Path::ROOT, error))?
+            .is_none())
+    }
+
+    pub(super) async fn list_folder(&self, folder: &str) -> MirrorResult<Vec<ObjectMeta>> {
+        let path = Path::from(folder);
+        let objects = self
+            .store
+            .list(Some(&path))
+            .take(LISTED_OBJECTS_MAX + 1)
+            .try_collect()
+            .await;
+        let objects: Vec<_> = objects.map_err(|error| self.request_error("list", &path, error))?;
+        if objects.len() > LISTED_OBJECTS_MAX {
+            return Err(MirrorError::TooLarge {
+                what: self.show_object(&path),
+                limit: "it has more than 16 million objects; mirror parts of the tree to several prefixes",
+            });
+        }
+        Ok(objects)
+    }
+
+    /// Returns `None` for a missing object. It stops reading soon after `bytes_max`.
+    pub(super) async fn read_object(
+        &self,
+        path: &Path,
+        range: Option<Range<u64>>,
+        bytes_max: u64,
+    ) -> MirrorResult<Option<Bytes>> {
+        let read = async {
+            let options = GetOptions::default().with_range(range);
+            let mut pieces = self.store.get_opts(path, options).await?.into_stream();
+            let mut bytes = Vec::new();
+            while bytes.len() as u64 <= bytes_max
+                && let Some(piece) = pieces.try_next().await?
+            {
+                bytes.extend_from_slice(&piece);
+            }
+            Ok(bytes.into())
+        };
+        match read.await {
+            Ok(bytes) => Ok(Some(bytes)),
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            Err(error) => Err(self.request_error("read", path, error)),
+        }
+    }
+
+    /// Returns false if the mode forbids replacing an object, and there is one.
+    pub(super) async fn write_object(
+        &self,
+        path: &Path,
+        payload: PutPayload,
+        mode: PutMode,
+    ) -> MirrorResult<bool> {
+        let mut written = self
+            .store
+            .put_opts(path, payload.clone(), mode.into())
+            .await;
+        // The operator has turned conditional writes off, because the store lacks them.
+        if let Err(object_store::Error::NotImplemented { .. }) = written {
+            written = self
+                .store
+                .put_opts(path, payload, PutMode::Overwrite.into())
+                .await;
+        }
+        match written {
+            Ok(_) => Ok(true),
+            Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
+            Err(error) => Err(self.request_error("write", path, error)),
+        }
+    }
+
+    pub(super) async fn delete_objects(&self, paths: Vec<Path>) -> MirrorResult<()> {
+        let mut results = self
+            .store
+            .delete_stream(stream::iter(paths).map(Ok).boxed());
+        while let Some(result) = results.next().await {
+            match result {
+                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
+                Err(error) => return Err(self.request_error("delete in", &Path::ROOT, error)),
+            }
+        }
+        Ok(())
+    }
+
+    /// A record is a value after its keyed hash.
+    pub(super) fn seal_record(&self, value: &impl Serialize) -> PutPayload {
+        let bytes = encode_value(value);
+        let hash = self.key.hash_bytes(HashPurpose::Record, &bytes);
+        self.key
+            .seal_bytes([hash.as_bytes().as_slice(), &bytes].concat().into())
+            .into()
+    }
+
+    /// Returns `None` for a missing record, and `Some(None)` for a damaged one.
+    pub(super) async fn read_record<T: DeserializeOwned>(
+        &self,
+        path: &Path,
+    ) -> MirrorResult<Option<Option<T>>> {
+        let unseal = |sealed| {
+            let plain = self.key.unseal_bytes(sealed)?;
+            let (hash, bytes) = plain.split_first_chunk::<32>()?;
+            let is_intact = self.key.hash_bytes(HashPurpose::Record, bytes) == *hash;
+            is_intact.then(|| decode_value(bytes))?
+        };
+        Ok(self
+            .read_object(path, None, RECORD_BYTES_MAX)
+            .await?
+            .map(unseal))
+    }
+
+    async fn read_blob(self: Arc<Self>, blob: BlobAddress) -> MirrorResult<Bytes> {
+        let (path, range) = (object_path(PACKS, blob.pack), blob.start.into()..blob.end());
+        let sealed = match self
+            .read_object(&path, Some(range), blob.stored_bytes.into())
+            .await
+        {
+            Ok(Some(sealed)) => sealed,
+            Ok(None) => return Err(self.damaged_pack(blob.pack, "it is missing")),
+            // Stores report a range beyond the end in several ways.
+            Err(error) => {
+                let head = self
+                    .store
+                    .get_opts(&path, GetOptions::default().with_head(true))
+                    .await;
+                let is_short = head.is_ok_and(|head| head.meta.size < blob.end());
+                return Err(if is_short {
+                    self.damaged_pack(blob.pack, "it is too short")
+                } else {
+                    error
+                });
+            }
+        };
+        compute_aside(move || {
+            let is_intact = |plain: &Bytes| {
+                plain.len() == blob.plain_bytes as usize
+                    && self.key.hash_bytes(HashPurpose::Blob, plain) == blob.hash
+            };
+            let plain = self.key.unseal_bytes(sealed).filter(is_intact);
+            plain.ok_or_else(|| self.damaged_pack(blob.pack, "a part of it has the wrong hash"))
+        })
+        .await
+    }
+
+    pub(crate) fn stream_segments<'a>(
+        self: &'a Arc<Self>,
+        segments: &'a [StoredSegment],
+        range: Range<u64>,
+    ) -> LocalBoxStream<'a, MirrorResult<ContentChunk>> {
+        let Range { start, end } = range;
+        let needed = segments
+            .iter()
+            .filter(move |it| it.end() > start && it.offset < end);
+        // Tasks of their own finish the requests while the caller waits for its throttle.
+        let fetch = move |segment: &'a StoredSegment| async move {
+            let read = tokio::spawn(self.clone().read_blob(segment.blob)).await;
+            let bytes = read.expect("the read does not panic")?;
+            let offset = segment.offset.max(start);
+            let within = |at: u64| (at - segment.offset) as usize;
+            let bytes = bytes.slice(within(offset)..within(segment.end().min(end)));
+            Ok(ContentChunk { offset, bytes })
+        };
+        stream::iter(needed)
+            .map(fetch)
+            .buffered(BLOBS_IN_FLIGHT)
+            .boxed_local()
+    }
+
+    pub(crate) async fn read_manifest(
+        self: &Arc<Self>,
+        segments: &[StoredSegment],
+        digest: MerkleDigest,
+    ) -> MirrorResult<BTreeMap<Name, TreeNode>> {
+        let weight = segments.len().min(MANIFEST_CHUNKS_MAX) as u32;
+        let _permit = self.manifest_chunks.acquire_many(weight).await;
+        let (mut chunks, mut bytes) = (self.stream_segments(segments, 0..u64::MAX), Vec::new());
+        while let Some(chunk) = chunks.try_next().await? {
+            bytes.extend_from_slice(&chunk.bytes);
+        }
+        let manifest = decode_manifest(&bytes, digest).ok_or_else(|| {
+            let pack = segments
+                .first()
+                .map(|first| first.blob.pack)
+                .unwrap_or_default();
+            self.damaged_pack(pack, "it lists a directory wrongly")
+        })?;
+        Ok(manifest
+            .into_iter()
+            .map(|(name, node)| (name, self.to_node(node)))
+            .collect())
+    }
+
+    pub(super) fn to_node(self: &Arc<Self>, stored: StoredNode) -> TreeNode {
+        TreeNode {
+            facts: stored.facts,
+            link_group: stored.link_group,
+            place: NodePlace::Stored(self.clone(), stored.segments),
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! Recording, reading and releasing snapshots (ADR 93).
+//!
+//! Lists have at most [`FROZEN_BATCH_MAX`](crate::snapshot::FROZEN_BATCH_MAX) items.
+
+use serde::{Deserialize, Serialize};
+
+use super::DirectoryCursor;
+use crate::snapshot::{MerkleDigest, SnapshotId, SnapshotOrigin, SnapshotSchedule};
+use crate::tree::TreeSums;
+use crate::{Attributes, InodeId, Name, Xattr};
+
+/// Adds an unfinished snapshot to the catalog of a directory. An expired one gives way.
+///
+/// Refused with `Exists` if a snapshot has the name, with `SnapshotName` if none may have it, with
+/// `CatalogHidden`, with `SnapshotBusy` while another client records one, and with
+/// `TooManySnapshots`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BeginSnapshot {
+    /// The directory.
+    pub tree: InodeId,
+    /// The name of the snapshot.
+    pub name: Name,
+    /// What makes it.
+    pub origin: SnapshotOrigin,
+}
+
+/// Changes a snapshot in its catalog. Refused with `NoSnapshot` if it is gone.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UpdateSnapshot {
+    /// The snapshot.
+    pub snapshot: SnapshotId,
+    /// The change.
+    pub update: SnapshotUpdate,
+}
+
+/// A change of a snapshot in its catalog.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SnapshotUpdate {
+    /// Extends the deadline of an unfinished snapshot.
+    Renew,
+    /// Shows the snapshot, which has these sums.
+    Publish(TreeSums),
+    /// Removes the snapshot. The collector then releases what it holds.
+    Delete,
+    /// Removes the snapshot if it is unfinished and its deadline has passed. Otherwise the change
+    /// is refused with `Changed`.
+    Expire,
+}
+
+/// Sets or clears the schedule of a directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScheduleSnapshots {
+    /// The directory.
+    pub tree: InodeId,
+    /// The schedule.
+    pub schedule: Option<SnapshotSchedule>,
+}
+
+/// An inode as it was at the moment of a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InodeImage {
+    /// Its attributes. They name the inode and its content.
+    pub attributes: Attributes,
+    /// Its extended attributes, in the order of their names.
+    pub xattrs: Vec<Xattr>,
+}
+
+/// Freezes directories of this shard, and files whose names are on other shards. The reply has the
+/// frozen inodes in the same order. Each stays until the snapshot is released.
+///
+/// Refused with `NoVersion` if the content of a file is gone, and with `NoSnapshot` if a later
+/// snapshot of the tree has begun.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FreezeInodes {
+    /// The snapshot.
+    pub snapshot: SnapshotId,
+    /// Each inode, after the frozen directory that names it. For the root, that is the catalog.
+    pub inodes: Vec<(InodeId, InodeImage)>,
+}
+
+/// Records how frozen directories differ from their last snapshots. Refused like [`FreezeInodes`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordEntries {
+    /// The entries.
+    pub entries: Vec<RecordedEntry>,
+}
+
+/// A name in a frozen directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordedEntry {
+    /// The frozen directory.
+    pub dir: InodeId,
+    /// The name.
+    pub name: Name,
+    /// What it refers to. [`EntryTarget::Inode`] names a result of [`FreezeInodes`].
+    pub target: EntryTarget,
+}
+
+/// What a name refers to at the moment of a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EntryTarget {
+    /// The name is gone.
+    Gone,
+    /// A file or symlink on the shard of the directory.
+    File(Box<InodeImage>),
+    /// A directory, or a file of another shard.
+    Inode(InodeId),
+}
+
+/// Stores the digests of frozen inodes. The digest of a root goes to the catalog, too. Refused with
+/// `Changed` if an inode has another digest, and with `NoSnapshot` if it is gone.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoreDigests {
+    /// The inodes and their digests.
+    pub digests: Vec<(InodeId, MerkleDigest)>,
+}
+
+/// Servers only: releases a part of what this shard keeps for a snapshot that is no longer in its
+/// catalog. A repeat succeeds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReleaseSnapshot {
+    /// The snapshot.
+    pub snapshot: SnapshotId,
+}
+
+/// Reads of the pinned state from which a client records a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CaptureQuery {
+    /// The first of these inodes, as many as fit into a reply. → `Images`
+    Images(Vec<InodeId>),
+    /// How a part of a directory differs from its frozen copy. → `Differences`
+    Differences {
+        /// The frozen directory.
+        dir: InodeId,
+        /// The `next` of the previous page.
+        after: Option<DirectoryCursor>,
+    },
+}
+
+/// Answers to a [`CaptureQuery`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CaptureReply {
+    /// The inodes, in the order of the query.
+    Images(Vec<InodeImage>),
+    /// A page of differences.
+    Differences(DirectoryDifferences),
+}
+
+/// How a part of a directory differs from its frozen copy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DirectoryDifferences {
+    /// The names that differ, and all names of directories and of files of other shards.
+    pub entries: Vec<(Name, EntryTarget)>,
+    /// The sums of the files of this shard in that part, changed or not.
+    pub sums: TreeSums,
+    /// Where the next page begins, if there may be one.
+    pub next: Option<DirectoryCursor>,
+}
+
+/// A frozen inode with all that a copy of it needs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FrozenInode {
+    /// Its attributes, with its frozen number.
+    pub attributes: Attributes,
+    /// The inode that it is a copy of. Hard links have the same source.
+    pub source: InodeId,
+    /// Its extended attributes, in the order of their names.
+    pub xattrs: Vec<Xattr>,
+    /// Its digest, once a client has computed it.
+    pub digest: Option<MerkleDigest>,
+}
+
+/// An entry of a frozen directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FrozenEntry {
+    /// The name.
+    pub name: Name,
+    /// The frozen inode.
+    pub inode: InodeId,
+    /// Its details, if it is a file or symlink on the shard of the directory.
+    pub details: Option<FrozenInode>,
+}
+
+/// A page of a frozen directory, in the order of [sort keys](super::SortedListing).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FrozenPage {
+    /// The entries. A page may be empty although another one follows.
+    pub entries: Vec<FrozenEntry>,
+    /// The `from` of the next page, if there may be one.
+    #[serde(with = "serde_bytes")]
+    pub next: Option<Vec<u8>>,
+}
+
+/// A page of the space that only snapshots hold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldSpacePage {
+    /// The sums by the directory with the snapshots. Content that the snapshots of several
+    /// directories hold counts for one of them.
+    pub trees: Vec<(InodeId, TreeSums)>,
+    /// The `after` of the next page, if there may be one.
+    pub next: Option<(InodeId, InodeId)>,
+}

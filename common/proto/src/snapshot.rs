@@ -1,0 +1,185 @@
+//! Snapshots of directory trees, and their digests (ADR 93).
+//!
+//! A snapshot consists of *frozen* inodes. They have numbers of their own, never change, and answer
+//! the same queries as other inodes. The directory whose tree was recorded lists its snapshots in a
+//! *catalog*, which clients see as the hidden directory `.snapshots`.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::hex::{from_hex, to_hex};
+use crate::tree::TreeSums;
+use crate::{InodeId, Name, Time};
+
+/// The name under which a directory with snapshots shows them. Listings leave it out.
+pub const CATALOG_NAME: &str = ".snapshots";
+/// Most snapshots of one directory.
+pub const SNAPSHOTS_MAX: usize = 1024;
+/// An unfinished snapshot that its client does not renew may be removed after this time.
+pub const RECORDING_MS: u64 = 15_000;
+/// Most inodes or entries in one request or reply about snapshots.
+pub const FROZEN_BATCH_MAX: usize = 1024;
+/// The shortest period of a schedule, in milliseconds.
+pub const SCHEDULE_MS_MIN: u64 = 1_000;
+
+impl Name {
+    /// Returns true if this is [`CATALOG_NAME`].
+    pub fn is_catalog(&self) -> bool {
+        self.as_bytes() == CATALOG_NAME.as_bytes()
+    }
+}
+
+/// The BLAKE3 hash of a file, or the root of the Merkle tree of a directory. People see 64
+/// hexadecimal digits. `docs/design/digest.md` defines it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct MerkleDigest(pub [u8; 32]);
+
+/// The text is not a digest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a digest has 64 hexadecimal digits")]
+pub struct NotADigest;
+
+impl MerkleDigest {
+    /// Reads a name that stands for a digest. No snapshot has such a name.
+    pub fn from_name(name: &Name) -> Option<Self> {
+        std::str::from_utf8(name.as_bytes()).ok()?.parse().ok()
+    }
+}
+
+impl FromStr for MerkleDigest {
+    type Err = NotADigest;
+
+    fn from_str(text: &str) -> Result<Self, NotADigest> {
+        from_hex(text).map(Self).ok_or(NotADigest)
+    }
+}
+
+impl fmt::Display for MerkleDigest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&to_hex(self.0))
+    }
+}
+
+impl fmt::Debug for MerkleDigest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// Identifies a snapshot in its cluster, for ever.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct SnapshotId {
+    /// The directory whose tree was recorded. Its shard has the catalog.
+    pub tree: InodeId,
+    /// The frozen copy of that directory. A later snapshot of the tree has a larger number.
+    pub root: InodeId,
+}
+
+/// What has made a snapshot. Schedules and mirrors delete only their own snapshots.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SnapshotOrigin {
+    /// A person or a program.
+    Request,
+    /// The schedule of the directory.
+    Schedule,
+    /// A mirror, to send it or as the copy that it has received.
+    Mirror,
+}
+
+/// Whether clients can see a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SnapshotStage {
+    /// A client records it. `.snapshots` does not show it.
+    Recording {
+        /// The steady time of the catalog's shard from which the snapshot may be removed.
+        deadline: Time,
+    },
+    /// It is complete.
+    Published,
+}
+
+/// One snapshot in a catalog.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotInfo {
+    /// Its identity.
+    pub id: SnapshotId,
+    /// Its name in `.snapshots`.
+    pub name: Name,
+    /// What has made it.
+    pub origin: SnapshotOrigin,
+    /// Whether it is complete.
+    pub stage: SnapshotStage,
+    /// The date at which its recording began. It has all changes acknowledged before.
+    pub created: Time,
+    /// The steady time of the catalog's shard at that moment. Ages count from here.
+    pub created_steady: Time,
+    /// What it contains, without its root. A file counts once for each of its names.
+    pub sums: TreeSums,
+    /// Its digest, once a client has computed it.
+    pub digest: Option<MerkleDigest>,
+}
+
+impl SnapshotInfo {
+    /// Returns true if the snapshot is complete.
+    pub fn is_published(&self) -> bool {
+        self.stage == SnapshotStage::Published
+    }
+}
+
+/// When the collector takes snapshots of a directory, and how many it keeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotSchedule {
+    /// The time between two snapshots, at least [`SCHEDULE_MS_MIN`].
+    pub every_ms: u64,
+    /// The number of scheduled snapshots that stay: at least 1, and less than [`SNAPSHOTS_MAX`].
+    pub keep: u32,
+}
+
+/// The snapshots of one directory.
+///
+/// **Invariant:** the snapshots are in the order of their ids, and only the last one may be
+/// unfinished.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotCatalog {
+    /// The oldest one first.
+    pub snapshots: Vec<SnapshotInfo>,
+    /// The schedule. Subdirectories do not inherit it, because a snapshot includes them.
+    pub schedule: Option<SnapshotSchedule>,
+}
+
+impl SnapshotCatalog {
+    /// The complete snapshots, the oldest one first.
+    pub fn published(&self) -> impl DoubleEndedIterator<Item = &SnapshotInfo> {
+        self.snapshots.iter().filter(|info| info.is_published())
+    }
+
+    /// The complete snapshot with this name, or the oldest one with this digest.
+    pub fn find(&self, name: &Name) -> Option<&SnapshotInfo> {
+        match MerkleDigest::from_name(name) {
+            Some(digest) => self.published().find(|info| info.digest == Some(digest)),
+            None => self.published().find(|info| info.name == *name),
+        }
+    }
+
+    /// Returns true if the snapshot exists, complete or not. Otherwise it never will again.
+    pub fn contains(&self, id: SnapshotId) -> bool {
+        self.snapshots.iter().any(|info| info.id == id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn digest_round_trips_as_a_name() {
+        let digest = MerkleDigest(std::array::from_fn(|at| at as u8 * 7));
+        let name = Name::new(digest.to_string()).unwrap();
+        assert_eq!(MerkleDigest::from_name(&name), Some(digest));
+        for other in ["monday", &"a".repeat(62), &"g".repeat(64)] {
+            assert_eq!(other.parse::<MerkleDigest>(), Err(NotADigest));
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Changes of snapshots in any order, with any inodes, and reads of what they leave.
+
+use eggs_proto::shard::{
+    BeginSnapshot, CaptureQuery, EntryTarget, FreezeInodes, InodeImage, RecordEntries,
+    RecordedEntry, ReleaseSnapshot, ScheduleSnapshots, ShardChange, ShardQuery, SnapshotUpdate,
+    StoreDigests, UpdateSnapshot,
+};
+use eggs_proto::snapshot::{MerkleDigest, SnapshotId, SnapshotOrigin, SnapshotSchedule};
+use eggs_proto::tree::TreeSums;
+use eggs_proto::{InodeId, ShardId};
+
+use super::generator::ChangeGenerator;
+use crate::keys::SNAPSHOTS;
+use crate::keys::snapshot::{SnapshotSection, parse_inodes};
+use crate::state::{KeyRange, StateReader};
+use crate::testing::{Bench, ROOT};
+use crate::{CaptureStates, answer_capture};
+
+/// A frozen inode, a catalog, or a number that looks like one.
+pub(super) fn read_only_inode(dice: &mut ChangeGenerator, bench: &Bench) -> InodeId {
+    let frozen = KeyRange::under(SNAPSHOTS, &SnapshotSection::Frozen.key(&[]));
+    let frozen = frozen.read_rows(&bench.store, 64, |key, _| Ok(parse_inodes::<1>(key)?.0[0]));
+    match (dice.below(8), dice.of(&frozen.unwrap_or_default())) {
+        (0, _) => dice.dir().to_catalog(),
+        (1, _) | (_, None) => dice.inode().to_frozen(),
+        (_, Some(frozen)) => frozen,
+    }
+}
+
+fn any_snapshot(dice: &mut ChangeGenerator, bench: &Bench) -> SnapshotId {
+    let read = StateReader::new(ShardId(0), &bench.store);
+    let listed = read.catalog(ROOT).unwrap_or_default().snapshots;
+    let mut known: Vec<_> = listed.iter().map(|info| info.id).collect();
+    known.extend(read.next_snapshot(None).unwrap_or_default());
+    let (tree, root) = (dice.dir(), read_only_inode(dice, bench));
+    let known = dice.of(&known).filter(|_| dice.below(8) > 0);
+    known.unwrap_or(SnapshotId { tree, root })
+}
+
+fn any_image(dice: &mut ChangeGenerator, bench: &Bench, inode: InodeId) -> Option<InodeImage> {
+    let (mut attributes, xattrs) = (bench.stat(inode).ok()?, Vec::new());
+    if dice.below(8) == 0 {
+        (attributes.size, attributes.version) = (dice.number(), dice.inode());
+    }
+    Some(InodeImage { attributes, xattrs })
+}
+
+pub(super) fn draw(dice: &mut ChangeGenerator, bench: &Bench) -> ShardChange {
+    let (snapshot, frozen) = (any_snapshot(dice, bench), read_only_inode(dice, bench));
+    let (name, inode) = (dice.name(), dice.inode());
+    let tree = if dice.below(4) == 0 { dice.dir() } else { ROOT };
+    match dice.below(12) {
+        0..=1 => {
+            let origin = SnapshotOrigin::Request;
+            BeginSnapshot { tree, name, origin }.into()
+        }
+        2 => {
+            use SnapshotUpdate::{Delete, Expire, Publish, Renew};
+            let updates = [Renew, Publish(TreeSums::default()), Delete, Expire];
+            let update = updates[dice.below(4) as usize];
+            UpdateSnapshot { snapshot, update }.into()
+        }
+        3 => {
+            let (every_ms, keep) = (dice.number(), dice.below(3) as u32);
+            let schedule = (dice.below(2) == 0).then_some(SnapshotSchedule { every_ms, keep });
+            ScheduleSnapshots { tree, schedule }.into()
+        }
+        4..=5 => {
+            let sources = [tree, inode].into_iter().take(1 + dice.below(2) as usize);
+            let images = sources.filter_map(|source| any_image(dice, bench, source));
+            let inodes = images.map(|image| (frozen, image)).collect();
+            FreezeInodes { snapshot, inodes }.into()
+        }
+        6..=9 => {
+            let target = match (dice.below(6), any_image(dice, bench, inode)) {
+                (0, _) => EntryTarget::Inode(frozen),
+                (1, _) | (_, None) => EntryTarget::Gone,
+                (_, Some(image)) => EntryTarget::File(Box::new(image)),
+            };
+            let dir = snapshot.root;
+            let entries = vec![RecordedEntry { dir, name, target }; 1 + dice.below(2) as usize];
+            RecordEntries { entries }.into()
+        }
+        10 => {
+            let digests = vec![(frozen, MerkleDigest([dice.below(2) as u8; 32]))];
+            StoreDigests { digests }.into()
+        }
+        _ => ReleaseSnapshot { snapshot }.into(),
+    }
+}
+
+pub(super) fn ask_about_snapshots(dice: &mut ChangeGenerator, bench: &Bench) {
+    let (dir, other) = (read_only_inode(dice, bench), read_only_inode(dice, bench));
+    let queries = [
+        ShardQuery::Catalog { tree: dice.dir() },
+        ShardQuery::VisitCatalogs {
+            after: Some(other),
+            limit: 1,
+        },
+        ShardQuery::VisitSnapshots {
+            after: Some(any_snapshot(dice, bench)),
+        },
+        ShardQuery::DescribeFrozen {
+            inodes: vec![dir, other],
+        },
+        ShardQuery::ListFrozen {
+            dir,
+            from: vec![dice.number() as u8; dice.below(2) as usize],
+            unless_in: Some(other),
+        },
+        ShardQuery::HeldSpace {
+            after: Some((dir, other)),
+        },
+    ];
+    for query in queries {
+        let _ = bench.query(&query);
+    }
+    let (pinned, current, after) = (&bench.store, &bench.store, None);
+    let query = CaptureQuery::Differences { dir, after };
+    let _ = answer_capture(ShardId(0), CaptureStates { pinned, current }, &query).unwrap();
+}

@@ -1,0 +1,196 @@
+//! Checks the table of snapshots: each row against the rows that it names.
+//!
+//! Entries that lead to other shards are checked by the client, which walks the snapshots.
+
+use eggs_machine::{Fault, from_bytes};
+use eggs_proto::fsck::{Finding, FindingCode};
+use eggs_proto::snapshot::SnapshotId;
+use eggs_proto::{InodeId, Time};
+
+use super::cursor::FsckStage;
+use super::walk::FsckWalk;
+use crate::keys::SNAPSHOTS;
+use crate::keys::snapshot::{self as key, SnapshotSection};
+use crate::records::InodeRecord;
+use crate::records::snapshot::{
+    CatalogRecord, CopyRecord, EntryRecord, FrozenBody, FrozenRecord, HeldSums, HoldList,
+    MemberRecord,
+};
+use crate::state::{FoundEntry, FrozenDirectory, KeyRange, entry_keys, held_sums};
+
+impl FsckWalk<'_> {
+    /// Finds a held file that no snapshot holds, or whose space is not listed.
+    pub(super) fn check_held(&mut self, id: InodeId, record: &InodeRecord) -> Result<(), Fault> {
+        let Some((tree, sums)) = held_sums(record) else {
+            return Ok(());
+        };
+        let is_held = self.read.holds(id)?.iter().any(|hold| hold.tree == tree);
+        self.demand(is_held, id, "no snapshot holds this held file");
+        let listed = self
+            .read
+            .get(SNAPSHOTS, &SnapshotSection::Space.key(&[tree, id]))?;
+        self.demand(listed == Some(sums), id, "its held space is not listed");
+        Ok(())
+    }
+
+    /// `unclaimed` is the number of references that frozen files count, minus those found so far.
+    pub(super) fn check_snapshots(
+        &mut self,
+        from: Vec<u8>,
+        mut unclaimed: i64,
+        began: Time,
+    ) -> Result<FsckStage, Fault> {
+        let range = KeyRange::starting_at(SNAPSHOTS, from);
+        let rest = self.scan_range(&range, |walk, key, value| {
+            walk.spend_budget(0);
+            unclaimed = unclaimed.wrapping_add(walk.check_snapshot_row(key, value)?);
+            Ok(())
+        })?;
+        if let Some(from) = rest {
+            return Ok(FsckStage::Snapshots { from, unclaimed });
+        }
+        if unclaimed != 0 && self.read.counters()?.now == began {
+            let shard = self.read.shard;
+            let detail = format!("frozen files of shard {shard} miscount {unclaimed} references");
+            self.add_finding(Finding::new(FindingCode::SnapshotIndex, detail));
+        }
+        Ok(FsckStage::End)
+    }
+
+    /// Returns the number of references that the row counts, or -1 if it is one.
+    fn check_snapshot_row(&mut self, row: &[u8], value: &[u8]) -> Result<i64, Fault> {
+        let ([id], _) = key::parse_inodes(row)?;
+        match SnapshotSection::of_key(row)? {
+            SnapshotSection::Catalogs => self.check_catalog(id, from_bytes(value)?)?,
+            SnapshotSection::Frozen => return self.check_frozen(id, &from_bytes(value)?),
+            SnapshotSection::Members => {
+                let member: MemberRecord = from_bytes(value)?;
+                if member.unswept.is_none() {
+                    self.demand_frozen(member.frozen)?;
+                }
+                return Ok(-i64::from(!member.frozen.is_directory()));
+            }
+            SnapshotSection::Copies => {
+                let ((series, number), CopyRecord(id)) =
+                    (key::parse_copy(row)?, from_bytes(value)?);
+                let found = self.read.find_frozen(id)?;
+                let found = found.and_then(|record| FrozenDirectory::from_record(&record).ok());
+                let is_copy = found == Some(FrozenDirectory { series, number });
+                self.demand(is_copy, id, "it is listed as the copy of another directory");
+            }
+            section @ (SnapshotSection::Entries | SnapshotSection::Sorted) => {
+                return self.check_entry(section, row, from_bytes(value)?);
+            }
+            SnapshotSection::Holds => {
+                for hold in from_bytes::<HoldList>(value)?.0 {
+                    let body = self.read.find_frozen(hold.frozen)?.map(|it| it.body);
+                    let holds =
+                        matches!(body, Some(FrozenBody::File { content, .. }) if content == id);
+                    self.demand(holds, id, "a frozen file in its list does not hold it");
+                }
+            }
+            SnapshotSection::Space => {
+                let ([tree, id], _) = key::parse_inodes(row)?;
+                let listed: HeldSums = from_bytes(value)?;
+                let held = self.read.inode(id)?.as_ref().and_then(held_sums);
+                self.demand(held == Some((tree, listed)), id, "it is listed as held");
+            }
+        }
+        Ok(0)
+    }
+
+    fn check_catalog(&mut self, tree: InodeId, record: CatalogRecord) -> Result<(), Fault> {
+        let exists = self.read.inode(tree)?.is_some();
+        self.demand(exists, tree, "the directory of this catalog does not exist");
+        let mut published = record.0.published();
+        published.try_for_each(|info| self.demand_frozen(info.id.root))
+    }
+
+    fn check_frozen(&mut self, id: InodeId, record: &FrozenRecord) -> Result<i64, Fault> {
+        let source = record.image.attributes;
+        match record.body {
+            FrozenBody::Directory { snapshot, .. } => {
+                self.check_frozen_directory(id, snapshot, source.inode)?;
+                Ok(0)
+            }
+            FrozenBody::File {
+                content,
+                references,
+                ..
+            } => {
+                let is_whole = matches!(self.read.inode(content)?, Some(InodeRecord::File(file))
+                    if file.size() >= source.size
+                        && (file.lifecycle.is_published() || file.draft().is_some()));
+                if !is_whole {
+                    let detail = format!("its content {content} is gone or about to be erased");
+                    let finding = Finding::new(FindingCode::SnapshotDamaged, detail);
+                    self.add_finding(finding.with_inode(id));
+                }
+                let holds = self.read.holds(content)?;
+                let is_listed = holds.iter().any(|hold| hold.frozen == id);
+                self.demand(is_listed, id, "its content does not list it");
+                Ok(references.into())
+            }
+        }
+    }
+
+    fn check_frozen_directory(
+        &mut self,
+        id: InodeId,
+        snapshot: SnapshotId,
+        source: InodeId,
+    ) -> Result<(), Fault> {
+        let member = self.read.member(snapshot, source)?;
+        let is_member = member.is_some_and(|member| member.frozen == id);
+        let (tree, number) = (snapshot.tree, snapshot.root.counter());
+        let series = key::DirectorySeries { tree, source };
+        let is_copy = self.read.copies_from(series, number, 1)? == [(number, id)];
+        self.demand(is_member && is_copy, id, "its snapshot does not list it");
+        Ok(())
+    }
+
+    /// Compares an entry with its row in the other order.
+    fn check_entry(
+        &mut self,
+        section: SnapshotSection,
+        row: &[u8],
+        record: EntryRecord,
+    ) -> Result<i64, Fault> {
+        let (series, position, first) = key::parse_entry(row)?;
+        let is_hashed = section == SnapshotSection::Entries;
+        let name = match is_hashed {
+            true => key::parse_hashed(position)?.1,
+            false => key::parse_sort_key(position)?,
+        };
+        let [hashed, sorted] = entry_keys(series, &name, FoundEntry { first, record });
+        let (own, other) = match is_hashed {
+            true => (hashed, sorted),
+            false => (sorted, hashed),
+        };
+        let other: Option<EntryRecord> = self.read.get(SNAPSHOTS, &other)?;
+        let is_equal = other.is_some_and(|it| (it.end, it.inode) == (record.end, record.inode));
+        if own != row || !is_equal {
+            let finding = Finding::new(FindingCode::SnapshotDamaged, "its two listings differ");
+            self.add_finding(finding.with_name(series.source, name));
+        }
+        if record.source.is_some() {
+            self.demand_frozen(record.inode)?;
+        }
+        Ok(-i64::from(record.source.is_some()))
+    }
+
+    fn demand_frozen(&mut self, id: InodeId) -> Result<(), Fault> {
+        if self.read.find_frozen(id)?.is_none() {
+            let finding =
+                Finding::new(FindingCode::SnapshotDamaged, "this frozen inode is missing");
+            self.add_finding(finding.with_inode(id));
+        }
+        Ok(())
+    }
+
+    fn demand(&mut self, is_true: bool, id: InodeId, otherwise: &str) {
+        if !is_true {
+            self.add_finding(Finding::new(FindingCode::SnapshotIndex, otherwise).with_inode(id));
+        }
+    }
+}

@@ -1,0 +1,292 @@
+//! Records snapshots of the root directory of one shard. `chaos/model` covers whole trees.
+
+use eggs_machine::{MemoryStore, Store as _};
+use eggs_proto::fsck::FindingCode;
+use eggs_proto::shard::{
+    BeginSnapshot, CaptureQuery, CaptureReply, CollectVersion, DetachDirectory, EntryTarget,
+    FreezeInodes, FrozenInode, JobProgress, KeepOld, RecordEntries, RecordedEntry, ReleaseSnapshot,
+    Replace, SetAttributes, ShardQuery, ShardReply, SnapshotUpdate, StoreDigests, UnlinkFile,
+    UpdateSnapshot,
+};
+use eggs_proto::snapshot::{
+    CATALOG_NAME, MerkleDigest, RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotOrigin,
+};
+use eggs_proto::tree::TreeSums;
+use eggs_proto::{AttributeChange, InodeId, Refusal, ShardId, Time};
+
+use crate::invariants::check;
+use crate::keys::SNAPSHOTS;
+use crate::keys::snapshot::SnapshotSection;
+use crate::state::KeyRange;
+use crate::testing::{Answer, Bench, ROOT, T1, name, place, replace};
+use crate::{CaptureStates, answer_capture, has_expired_since};
+
+impl Bench {
+    fn begin_in(&mut self, tree: InodeId, text: &str) -> Result<SnapshotId, Refusal> {
+        let (name, origin) = (name(text), SnapshotOrigin::Request);
+        let begun = self.change(BeginSnapshot { tree, name, origin })?;
+        Ok(SnapshotInfo::try_from(begun).unwrap().id)
+    }
+
+    fn capture(&self, pinned: &MemoryStore, query: &CaptureQuery) -> Result<CaptureReply, Refusal> {
+        let current = &self.store;
+        answer_capture(ShardId(0), CaptureStates { pinned, current }, query).unwrap()
+    }
+
+    /// Records a directory without subdirectories. Returns the number of changed entries.
+    fn record(&mut self, snapshot: SnapshotId, pinned: &MemoryStore) -> Result<usize, Refusal> {
+        let top = CaptureQuery::Images(vec![snapshot.tree]);
+        let CaptureReply::Images(images) = self.capture(pinned, &top)? else {
+            panic!("no images");
+        };
+        let inodes = images.into_iter().map(|image| (ROOT, image)).collect();
+        self.change(FreezeInodes { snapshot, inodes })?;
+        let (dir, mut after, mut count) = (snapshot.root, None, 0);
+        loop {
+            let query = CaptureQuery::Differences { dir, after };
+            let CaptureReply::Differences(page) = self.capture(pinned, &query)? else {
+                panic!("no differences");
+            };
+            count += page.entries.len();
+            let entry = |(name, target)| RecordedEntry { dir, name, target };
+            let entries = page.entries.into_iter().map(entry).collect();
+            self.change(RecordEntries { entries })?;
+            after = page.next;
+            if after.is_none() {
+                return Ok(count);
+            }
+        }
+    }
+
+    fn update(&mut self, snapshot: SnapshotId, update: SnapshotUpdate) -> Answer {
+        self.change(UpdateSnapshot { snapshot, update })
+    }
+
+    /// Returns the snapshot and the number of changed entries.
+    pub(crate) fn snapshot(&mut self, text: &str) -> (SnapshotId, usize) {
+        let id = self.begin_in(ROOT, text).unwrap();
+        let changed = self.record(id, &self.store.clone()).unwrap();
+        let publish = SnapshotUpdate::Publish(TreeSums::default());
+        self.update(id, publish).unwrap();
+        (id, changed)
+    }
+
+    fn release(&mut self, snapshot: SnapshotId) {
+        let _may_have_expired = self.update(snapshot, SnapshotUpdate::Delete);
+        let finished = ShardReply::Progress(JobProgress { finished: true });
+        while self.serve(ReleaseSnapshot { snapshot }).unwrap() != finished {}
+    }
+
+    /// Removes a name and its old versions.
+    pub(crate) fn purge(&mut self, text: &str) {
+        let (dir, name, expected) = (ROOT, name(text), None);
+        self.change(UnlinkFile {
+            dir,
+            name,
+            expected,
+        })
+        .unwrap();
+        for old in self.versions(ROOT) {
+            let (key, inode) = (old.key, old.inode);
+            self.serve(CollectVersion { dir, key, inode }).unwrap();
+        }
+    }
+
+    fn read_in(&self, snapshot: SnapshotId, text: &str) -> Result<Vec<u8>, Refusal> {
+        self.read(self.lookup(snapshot.root, text)?, None)
+    }
+
+    fn digest_of(&self, inode: InodeId) -> Option<MerkleDigest> {
+        let inodes = vec![inode];
+        let found = self.query(&ShardQuery::DescribeFrozen { inodes }).unwrap();
+        Vec::<FrozenInode>::try_from(found).unwrap()[0].digest
+    }
+
+    fn snapshot_keys(&self) -> Vec<Vec<u8>> {
+        let rows = KeyRange::all(SNAPSHOTS);
+        let keys = rows.read_rows(&self.store, usize::MAX, |key, _| Ok(key.to_vec()));
+        keys.unwrap()
+    }
+}
+
+#[test]
+fn snapshots_keep_each_state_of_a_file_and_record_only_changes() {
+    let mut bench = Bench::new();
+    let names = ["a", "b", "c", "d", "log"];
+    let log = names.map(|text| bench.create_file(text))[4];
+    let mut kept = Vec::new();
+    for round in 0..6u8 {
+        if round == 3 {
+            let content = bench.inline_content(b"new");
+            let change = replace(content, place("log"), KeepOld::Always);
+            bench.commit(log, change).unwrap();
+        }
+        bench.append(log, &[round; 3000]).unwrap();
+        let (id, changed) = bench.snapshot(&format!("s{round}"));
+        assert_eq!(changed, if round == 0 { names.len() } else { 1 });
+        kept.push((id, bench.read(log, None).unwrap()));
+    }
+    bench.purge("log");
+    let last = bench.snapshot("last").0;
+    assert_eq!(bench.names(last.root).unwrap(), names[..4]);
+    while !kept.is_empty() {
+        for (id, bytes) in &kept {
+            assert_eq!(bench.names(id.root).unwrap(), names);
+            assert_eq!(bench.read_in(*id, "log").as_ref(), Ok(bytes));
+        }
+        bench.release(kept.remove(kept.len() / 2).0);
+    }
+    assert_eq!(bench.usage().files, 4);
+}
+
+#[test]
+fn held_file_is_destroyed_only_after_its_last_snapshot() {
+    let mut bench = Bench::new();
+    let file = bench.create_big_file("big");
+    let extents = bench.extents(file);
+    let [first, second] = ["one", "two"].map(|text| bench.snapshot(text).0);
+    bench.purge("big");
+    for snapshot in [first, second] {
+        assert_eq!(bench.destroy(file), Err(Refusal::NotTransient));
+        let frozen = bench.lookup(snapshot.root, "big").unwrap();
+        assert_eq!(bench.extents(frozen), extents);
+        let Ok(ShardReply::HeldSpace(held)) = bench.query(&ShardQuery::HeldSpace { after: None })
+        else {
+            panic!("no held space");
+        };
+        assert_eq!((held.trees[0].0, held.trees[0].1.files), (ROOT, 1));
+        bench.release(snapshot);
+    }
+    bench.destroy(file).unwrap();
+    assert!(!bench.garbage().is_empty());
+    assert_eq!(bench.snapshot_keys(), Vec::<Vec<u8>>::new());
+}
+
+#[test]
+fn file_that_expired_after_the_pin_is_held_unless_it_was_destroyed() {
+    let mut bench = Bench::new();
+    let file = bench.create_big_file("big");
+    let id = bench.begin_in(ROOT, "s").unwrap();
+    let (pinned, pinned_at) = (bench.store.clone(), bench.now);
+    bench.purge("big");
+    let is_awaited = |since: Time| has_expired_since(ShardId(0), &bench.store, file, since);
+    assert!(is_awaited(pinned_at).unwrap() && !is_awaited(bench.now.plus_ms(1)).unwrap());
+    let mut late = bench.clone();
+    late.destroy(file).unwrap();
+    assert_eq!(late.record(id, &pinned), Err(Refusal::NoVersion));
+    assert_eq!(bench.record(id, &pinned), Ok(1));
+    assert_eq!(bench.destroy(file), Err(Refusal::NotTransient));
+}
+
+#[test]
+fn expired_recorder_cannot_change_a_later_snapshot() {
+    let mut bench = Bench::new();
+    bench.create_file("f");
+    let zombie = bench.begin_in(ROOT, "s").unwrap();
+    bench.record(zombie, &bench.store.clone()).unwrap();
+    assert_eq!(bench.begin_in(ROOT, "t"), Err(Refusal::SnapshotBusy));
+    let expire = SnapshotUpdate::Expire;
+    assert_eq!(bench.update(zombie, expire), Err(Refusal::Changed));
+    assert_eq!(bench.lookup(ROOT, CATALOG_NAME), Err(Refusal::NotFound));
+    bench.wait_ms(RECORDING_MS);
+    let (later, changed) = bench.snapshot("s");
+    let (dir, name, target) = (zombie.root, name("f"), EntryTarget::Gone);
+    let entries = vec![RecordedEntry { dir, name, target }];
+    let refused = bench.change(RecordEntries { entries });
+    assert_eq!((changed, refused), (0, Err(Refusal::NoSnapshot)));
+    bench.release(zombie);
+    assert_eq!(bench.names(later.root).unwrap(), ["f"]);
+}
+
+#[test]
+fn digest_is_kept_for_the_same_content_and_finds_its_snapshot() {
+    let mut bench = Bench::new();
+    let inode = bench.create_file("f");
+    let (first, digest) = (bench.snapshot("one").0, MerkleDigest([7; 32]));
+    let digests = vec![
+        (bench.lookup(first.root, "f").unwrap(), digest),
+        (first.root, digest),
+    ];
+    bench.change(StoreDigests { digests }).unwrap();
+    let digests = vec![(first.root, MerkleDigest([8; 32]))];
+    assert_eq!(
+        bench.change(StoreDigests { digests }),
+        Err(Refusal::Changed)
+    );
+    let text = digest.to_string();
+    assert_eq!(bench.lookup(ROOT.to_catalog(), &text), Ok(first.root));
+    assert_eq!(bench.begin_in(ROOT, &text), Err(Refusal::SnapshotName));
+    let change = AttributeChange {
+        mode: Some(0o600),
+        ..AttributeChange::default()
+    };
+    bench.change(SetAttributes { inode, change }).unwrap();
+    let second = bench.snapshot("two").0;
+    bench.append(inode, b"more").unwrap();
+    let third = bench.snapshot("three").0;
+    let digests = [second, third].map(|id| bench.digest_of(bench.lookup(id.root, "f").unwrap()));
+    assert_eq!(digests, [Some(digest), None]);
+}
+
+#[test]
+fn snapshots_are_hidden_and_read_only() {
+    let mut bench = Bench::new();
+    bench.create_file("f");
+    let id = bench.snapshot("s").0;
+    let catalog = bench.lookup(ROOT, CATALOG_NAME).unwrap();
+    assert_eq!(bench.names(ROOT).unwrap(), ["f"]);
+    assert_eq!(bench.names(catalog).unwrap(), ["s"]);
+    assert_eq!(bench.begin_in(ROOT, "s"), Err(Refusal::Exists));
+    let inode = bench.lookup(id.root, "f").unwrap();
+    let change = AttributeChange::default();
+    let refusals = [
+        bench.change(SetAttributes { inode, change }).map(drop),
+        bench.append(inode, b"x").map(drop),
+        bench.create_file_as(id.root, "g", Replace::Never).map(drop),
+        bench.create_file_as(catalog, "g", Replace::Never).map(drop),
+        bench.begin_in(id.root, "t").map(drop),
+    ];
+    assert!(refusals.iter().all(|it| *it == Err(Refusal::ReadOnly)));
+    let hiding = bench.create_file_as(ROOT, CATALOG_NAME, Replace::Files);
+    assert_eq!(hiding, Err(Refusal::IsDirectory));
+    bench.release(id);
+    bench.create_file(CATALOG_NAME);
+    assert_eq!(bench.begin_in(ROOT, "s"), Err(Refusal::CatalogHidden));
+}
+
+#[test]
+fn directory_with_a_snapshot_cannot_be_removed() {
+    let mut bench = Bench::new();
+    let dir = bench.create_directory("d", 50);
+    let id = bench.begin_in(dir, "s").unwrap();
+    let detach = DetachDirectory {
+        transaction: T1,
+        dir,
+        condition: None,
+    };
+    assert_eq!(bench.serve(detach.clone()), Err(Refusal::HasSnapshots));
+    bench.release(id);
+    assert_eq!(bench.serve(detach), Ok(ShardReply::Done));
+}
+
+#[test]
+fn fsck_notices_the_loss_of_any_row_but_a_catalog() {
+    let mut bench = Bench::new();
+    bench.create_big_file("big");
+    bench.create_file("small");
+    bench.snapshot("s");
+    bench.purge("big");
+    let keys = bench.snapshot_keys();
+    assert_eq!(keys.len(), 13);
+    for key in &keys[1..] {
+        let mut damaged = bench.store.clone();
+        damaged.delete(SNAPSHOTS, key);
+        let codes = [FindingCode::SnapshotDamaged, FindingCode::SnapshotIndex];
+        let found = check(ShardId(0), &damaged).unwrap();
+        let section = SnapshotSection::of_key(key).unwrap();
+        assert!(
+            found.iter().any(|it| codes.contains(&it.code)),
+            "{section:?}"
+        );
+    }
+}

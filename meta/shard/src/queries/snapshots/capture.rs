@@ -1,0 +1,204 @@
+//! Reads the pinned state from which a client records a snapshot.
+//!
+//! Dentries and frozen entries have the same order, so one merge finds what differs. The shard
+//! reads no inode of an unchanged file whose dentry caches its attributes.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use eggs_machine::{Fault, StoreRead, from_bytes};
+use eggs_proto::shard::{
+    CaptureQuery, CaptureReply, DirectoryCursor, DirectoryDifferences, EntryTarget, InodeImage,
+};
+use eggs_proto::snapshot::FROZEN_BATCH_MAX;
+use eggs_proto::tree::TreeSums;
+use eggs_proto::{Attributes, InodeId, InvalidArgument, Refusal, ShardId, Time};
+
+use super::image_bytes;
+use super::listing::{continue_if, position_after};
+use crate::keys;
+use crate::keys::snapshot::{self as key, SnapshotSection};
+use crate::queries::page::ReplyPage;
+use crate::records::snapshot::{EntryRecord, is_unchanged};
+use crate::records::{DentryRecord, InodeRecord};
+use crate::result::{OpResult, split_refusal};
+use crate::state::{FrozenDirectory, KeyRange, StateReader, visit_range};
+
+/// Most dentries, and most frozen entries, that one page compares.
+const ROWS_MAX: usize = if cfg!(test) { 2 } else { FROZEN_BATCH_MAX };
+
+/// The two states of a shard that a snapshot compares.
+#[derive(Clone, Copy)]
+pub struct CaptureStates<'a> {
+    /// The state at the moment of the snapshot.
+    pub pinned: &'a dyn StoreRead,
+    /// A state with all changes that the recording client has made so far.
+    pub current: &'a dyn StoreRead,
+}
+
+/// Answers a read of a pinned state.
+pub fn answer_capture(
+    shard: ShardId,
+    states: CaptureStates<'_>,
+    query: &CaptureQuery,
+) -> Result<Result<CaptureReply, Refusal>, Fault> {
+    let pinned = StateReader::new(shard, states.pinned);
+    let current = StateReader::new(shard, states.current);
+    split_refusal(match query {
+        CaptureQuery::Images(inodes) => read_images(pinned, inodes).map(CaptureReply::Images),
+        CaptureQuery::Differences { dir, after } => {
+            compare_directory(pinned, current, *dir, after.as_ref()).map(CaptureReply::Differences)
+        }
+    })
+}
+
+/// Returns true if a file has expired at the steady time `since` or later. A state that was pinned
+/// then may name its content, so the leader delays its destruction.
+pub fn has_expired_since(
+    shard: ShardId,
+    store: &dyn StoreRead,
+    file: InodeId,
+    since: Time,
+) -> Result<bool, Fault> {
+    let Some(InodeRecord::File(file)) = StateReader::new(shard, store).inode(file)? else {
+        return Ok(false);
+    };
+    let has_no_owner = file.cookie().is_none() && file.draft().is_none();
+    Ok(has_no_owner && file.deadline().is_some_and(|deadline| deadline >= since))
+}
+
+fn read_images(pinned: StateReader<'_>, inodes: &[InodeId]) -> OpResult<Vec<InodeImage>> {
+    if inodes.len() > FROZEN_BATCH_MAX {
+        return Err(InvalidArgument::List.into());
+    }
+    let mut page = ReplyPage::new(u32::MAX);
+    for id in inodes {
+        let (attributes, xattrs) = (read_attributes(pinned, *id)?, pinned.xattrs(*id)?);
+        let image = InodeImage { attributes, xattrs };
+        let bytes = image_bytes(&image);
+        if page.add_entry(image, bytes).is_break() {
+            break;
+        }
+    }
+    Ok(page.entries)
+}
+
+fn read_attributes(pinned: StateReader<'_>, id: InodeId) -> OpResult<Attributes> {
+    pinned.check_shard(id)?;
+    Ok(pinned.inode(id)?.ok_or(Refusal::NotFound)?.attributes(id))
+}
+
+/// A name in the pinned directory, in its frozen copy, or in both.
+#[derive(Default)]
+struct NamePair {
+    dentry: Option<DentryRecord>,
+    entry: Option<EntryRecord>,
+}
+
+/// The names of a part of a directory, by position.
+struct NameWindow {
+    names: BTreeMap<Vec<u8>, NamePair>,
+    /// The last position for which both sides are complete; `None` if they are to their ends.
+    end: Option<Vec<u8>>,
+}
+
+fn compare_directory(
+    pinned: StateReader<'_>,
+    current: StateReader<'_>,
+    id: InodeId,
+    after: Option<&DirectoryCursor>,
+) -> OpResult<DirectoryDifferences> {
+    current.check_shard(id)?;
+    let record = current.find_frozen(id)?.ok_or(Refusal::NoSnapshot)?;
+    let dir = FrozenDirectory::from_record(&record)?;
+    let NameWindow { names, mut end } = read_window(pinned, current, dir, &position_after(after))?;
+    let (mut page, mut sums) = (ReplyPage::new(FROZEN_BATCH_MAX as u32), TreeSums::default());
+    let mut last = None;
+    for (position, pair) in names {
+        let (target, added) = compare_name(pinned, pair)?;
+        if let Some(target) = target {
+            let (_, name) = key::parse_hashed(&position)?;
+            let bytes = match &target {
+                EntryTarget::File(image) => image_bytes(image),
+                EntryTarget::Gone | EntryTarget::Inode(_) => size_of::<InodeId>(),
+            };
+            if page
+                .add_entry((name, target), position.len() + bytes)
+                .is_break()
+            {
+                end = last;
+                break;
+            }
+        }
+        (sums, last) = (sums.plus(added), Some(position));
+    }
+    let end = end.as_deref().map(key::parse_hashed).transpose()?;
+    Ok(DirectoryDifferences {
+        entries: page.entries,
+        sums,
+        next: end.map(|(hash, name)| {
+            let name = Some(name);
+            DirectoryCursor { hash, name }
+        }),
+    })
+}
+
+fn read_window(
+    pinned: StateReader<'_>,
+    current: StateReader<'_>,
+    dir: FrozenDirectory,
+    from: &[u8],
+) -> Result<NameWindow, Fault> {
+    let (mut names, mut end) = (BTreeMap::<_, NamePair>::new(), None);
+    let prefix = keys::inode(dir.series.source);
+    let range = KeyRange::with_prefix(keys::DENTRIES, &prefix, [&prefix, from].concat());
+    visit_range::<Fault>(pinned.store, &range, |key, value| {
+        let position = key.get(prefix.len()..).unwrap_or_default();
+        names.entry(position.to_vec()).or_default().dentry = Some(from_bytes(value)?);
+        end = (names.len() == ROWS_MAX).then(|| position.to_vec());
+        Ok(continue_if(end.is_none()))
+    })?;
+    let mut count = 0;
+    current.visit_entries(dir, SnapshotSection::Entries, from, |position, entry| {
+        if end.as_deref().is_some_and(|end| position > end) {
+            return Ok(ControlFlow::Break(()));
+        }
+        match names.get_mut(position) {
+            Some(pair) => pair.entry = Some(entry.record),
+            None => names.entry(position.to_vec()).or_default().entry = Some(entry.record),
+        }
+        count += 1;
+        if count == ROWS_MAX {
+            names.split_off(&key::after_position(position));
+            end = Some(position.to_vec());
+        }
+        Ok(continue_if(count < ROWS_MAX))
+    })?;
+    Ok(NameWindow { names, end })
+}
+
+/// Returns what the client has to record for a name, if anything, and the sums of a local file.
+fn compare_name(
+    pinned: StateReader<'_>,
+    NamePair { dentry, entry }: NamePair,
+) -> OpResult<(Option<EntryTarget>, TreeSums)> {
+    let inode = dentry.map_or(Ok(None), |dentry| dentry.visible_inode())?;
+    let Some(inode) = inode else {
+        return Ok((entry.map(|_| EntryTarget::Gone), TreeSums::default()));
+    };
+    if inode.is_directory() || inode.shard() != pinned.shard {
+        return Ok((Some(EntryTarget::Inode(inode)), TreeSums::default()));
+    }
+    let attributes = match dentry.and_then(|dentry| dentry.cached) {
+        Some(cached) => cached.to_attributes(inode),
+        None => read_attributes(pinned, inode)?,
+    };
+    let sums = TreeSums::of_inode(&attributes);
+    let recorded = entry.and_then(|entry| entry.source);
+    if recorded.is_some_and(|recorded| is_unchanged(&recorded, &attributes)) {
+        return Ok((None, sums));
+    }
+    let xattrs = pinned.xattrs(inode)?;
+    let image = Box::new(InodeImage { attributes, xattrs });
+    Ok((Some(EntryTarget::File(image)), sums))
+}

@@ -1,0 +1,176 @@
+//! Answers the ordinary queries for frozen inodes and for directories `.snapshots`.
+
+use eggs_proto::shard::{
+    Dentry, DirectoryInfo, InodeImage, ShardQuery as Q, ShardReply, SortedPage,
+};
+use eggs_proto::snapshot::FROZEN_BATCH_MAX;
+use eggs_proto::tree::{TreeSums, TreeTotals};
+use eggs_proto::{
+    ContentStamp, ExtentBody, InodeId, InvalidArgument, Name, Refusal, Time, XattrName,
+};
+
+use super::catalog::{catalog_image, find_root, shown_catalog};
+use super::{image_bytes, listing};
+use crate::queries::page::ReplyPage;
+use crate::queries::{extents, read_link};
+use crate::records::snapshot::{EntryRecord, FrozenBody, frozen_attributes};
+use crate::result::{OpReply, OpResult};
+use crate::state::StateReader;
+
+/// Answers a query whose [subject](super::read_only_subject) is `id`.
+pub(crate) fn answer(read: StateReader<'_>, id: InodeId, query: &Q) -> OpReply {
+    let own = || read_image(read, id);
+    let own_directory = || match id.is_directory() {
+        true => own(),
+        false => Err(Refusal::NotDirectory.into()),
+    };
+    Ok(match query {
+        Q::Stat { .. } => ShardReply::Attributes(own()?.attributes),
+        Q::ListXattrs { .. } => ShardReply::Xattrs(own()?.xattrs),
+        Q::GetXattr { name, .. } => {
+            ShardReply::Xattr(take_xattr(own()?, name).ok_or(Refusal::NoAttribute)?)
+        }
+        Q::ReadLink { .. } => read_link::answer(read, read.frozen_content(id)?.0)?,
+        Q::Extents {
+            offset,
+            limit,
+            version,
+            ..
+        } => match version.is_none_or(|version| version == id) {
+            true => list_extents(read, id, *offset, *limit)?,
+            false => return Err(Refusal::NoVersion.into()),
+        },
+        Q::List { after, limit, .. } => listing::list_hashed(read, id, after.as_ref(), *limit)?,
+        Q::ListSorted(wanted) => {
+            let (own, page) = (own_directory()?, listing::list_sorted(read, wanted)?);
+            ShardReply::Sorted(SortedPage {
+                own: own.attributes,
+                own_xattr: take_xattr(own, &wanted.xattr),
+                entries: page.entries,
+                more: page.more,
+            })
+        }
+        Q::Directory { .. } => ShardReply::Directory(DirectoryInfo {
+            attributes: own_directory()?.attributes,
+            parent: find_parent(read, id)?,
+            policies: Vec::new(),
+            removed: false,
+            versions: 0,
+            has_retention_lock: false,
+        }),
+        Q::Versions { .. } => {
+            let (_, versions, more) = (own_directory()?, Vec::new(), false);
+            ShardReply::Versions { versions, more }
+        }
+        Q::Tree { .. } => ShardReply::Tree(TreeTotals {
+            current: sum_tree(read, id)?,
+            old: TreeSums::default(),
+        }),
+        _without_subject => return Err(Refusal::Unsupported.into()),
+    })
+}
+
+/// The attributes of a read-only inode, with its own number.
+pub(crate) fn read_image(read: StateReader<'_>, id: InodeId) -> OpResult<InodeImage> {
+    if let Some(tree) = id.catalog_owner() {
+        return catalog_image(read, tree);
+    }
+    let record = read.frozen(id)?;
+    Ok(InodeImage {
+        attributes: record.to_stat(id),
+        ..record.image
+    })
+}
+
+/// The dentry of a name in a read-only directory.
+pub(crate) fn find_dentry(read: StateReader<'_>, id: InodeId, name: &Name) -> OpResult<Dentry> {
+    if let Some(tree) = id.catalog_owner() {
+        return find_root(read, tree, name);
+    }
+    let dir = read.frozen_directory(id)?;
+    let found = read.last_entry(dir.series, name, dir.number)?;
+    let found = found.filter(|entry| entry.record.is_in(entry.first, dir.number));
+    describe_entry(read, found.ok_or(Refusal::NotFound)?.record)
+}
+
+/// The dentry of an entry, with attributes if its inode is on this shard.
+pub(super) fn describe_entry(read: StateReader<'_>, entry: EntryRecord) -> OpResult<Dentry> {
+    let inode = entry.inode;
+    let source = match entry.source {
+        None if inode.shard() == read.shard => {
+            (read.find_frozen(inode)?).map(|found| found.image.attributes)
+        }
+        known => known,
+    };
+    Ok(Dentry {
+        inode,
+        created: Time(0),
+        attributes: source.map(|source| frozen_attributes(inode, source)),
+    })
+}
+
+/// Answers `DescribeFrozen`.
+pub(crate) fn describe_inodes(read: StateReader<'_>, inodes: &[InodeId]) -> OpReply {
+    if inodes.len() > FROZEN_BATCH_MAX {
+        return Err(InvalidArgument::List.into());
+    }
+    let mut page = ReplyPage::new(u32::MAX);
+    for id in inodes {
+        let record = read.frozen(*id)?;
+        let bytes = image_bytes(&record.image);
+        if page.add_entry(record.into_details(*id), bytes).is_break() {
+            break;
+        }
+    }
+    Ok(ShardReply::FrozenInodes(page.entries))
+}
+
+pub(super) fn take_xattr(image: InodeImage, name: &XattrName) -> Option<Vec<u8>> {
+    let found = image.xattrs.into_iter().find(|xattr| xattr.name == *name);
+    found.map(|xattr| xattr.value)
+}
+
+fn find_parent(read: StateReader<'_>, id: InodeId) -> OpResult<InodeId> {
+    if let Some(tree) = id.catalog_owner() {
+        return Ok(tree);
+    }
+    match read.frozen(id)?.body {
+        FrozenBody::Directory { parent, .. } => Ok(parent),
+        FrozenBody::File { .. } => Err(Refusal::NotDirectory.into()),
+    }
+}
+
+/// The sums of a catalog or of a whole snapshot. Directories within a snapshot have none.
+fn sum_tree(read: StateReader<'_>, id: InodeId) -> OpResult<TreeSums> {
+    let parent = find_parent(read, id)?;
+    let tree = id.catalog_owner().or(parent.catalog_owner());
+    let catalog = shown_catalog(read, tree.ok_or(Refusal::Unsupported)?)?;
+    if id.is_frozen() {
+        let info = catalog.published().find(|info| info.id.root == id);
+        return Ok(info.ok_or(Refusal::NotFound)?.sums);
+    }
+    let roots = TreeSums {
+        directories: catalog.published().count() as u64,
+        ..TreeSums::default()
+    };
+    Ok(catalog.published().fold(roots, |all, it| all.plus(it.sums)))
+}
+
+/// The extents of the content, cut at the frozen size.
+fn list_extents(read: StateReader<'_>, id: InodeId, offset: u64, limit: u32) -> OpReply {
+    let (content, file, size) = read.frozen_content(id)?;
+    let page = extents::read_page(read, content, file, offset, limit)?;
+    let mut extents = page.entries;
+    extents.retain(|extent| extent.offset.max(offset) < size);
+    if let Some(last) = extents.last_mut() {
+        last.size = last.size.min(size - last.offset);
+        if let ExtentBody::Inline(bytes) = &mut last.body {
+            bytes.truncate(last.size as usize);
+        }
+    }
+    Ok(ShardReply::Extents {
+        more: page.more && extents.last().is_some_and(|last| last.end() < size),
+        extents,
+        content: ContentStamp { version: id, size },
+    })
+}

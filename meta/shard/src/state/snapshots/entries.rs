@@ -1,0 +1,233 @@
+//! The entries of frozen directories. The copies of a directory share them: each entry is valid for
+//! a range of snapshots.
+//!
+//! **Invariant:** the ranges of one name do not overlap. Only the newest copy changes entries, and
+//! only at its own number, so no other copy sees a change.
+//!
+//! **Invariant:** each entry is in the range of a copy, unless a release has yet to sweep it.
+
+use std::ops::ControlFlow;
+
+use eggs_machine::bugs::{Bug, planted};
+use eggs_machine::{Fault, ScanDirection, from_bytes};
+use eggs_proto::{InodeId, Name, Refusal};
+
+use crate::keys::SNAPSHOTS;
+use crate::keys::snapshot::{self as key, DirectorySeries, SnapshotSection};
+use crate::records::snapshot::{CopyRecord, EntryRecord, FrozenBody, FrozenRecord};
+use crate::result::OpResult;
+use crate::state::{KeyRange, ShardState, StateReader, visit_range};
+
+/// Most rows of one name that a scan steps over. After that, a seek is cheaper.
+const STEPS_MAX: usize = if cfg!(test) { 1 } else { 16 };
+
+/// A frozen directory, as far as its entries are concerned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FrozenDirectory {
+    pub(crate) series: DirectorySeries,
+    /// The number of its snapshot.
+    pub(crate) number: u64,
+}
+
+/// An entry with the number of its first snapshot.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FoundEntry {
+    pub(crate) first: u64,
+    pub(crate) record: EntryRecord,
+}
+
+impl FrozenDirectory {
+    /// Refuses a frozen file.
+    pub(crate) const fn from_record(record: &FrozenRecord) -> Result<Self, Refusal> {
+        let FrozenBody::Directory { snapshot, .. } = record.body else {
+            return Err(Refusal::NotDirectory);
+        };
+        let (tree, source) = (snapshot.tree, record.image.attributes.inode);
+        Ok(Self {
+            series: DirectorySeries { tree, source },
+            number: snapshot.root.counter(),
+        })
+    }
+}
+
+impl StateReader<'_> {
+    /// A frozen directory of this shard.
+    pub(crate) fn frozen_directory(self, id: InodeId) -> OpResult<FrozenDirectory> {
+        Ok(FrozenDirectory::from_record(&self.frozen(id)?)?)
+    }
+
+    /// The numbers of the last two copies of a directory, the newest one first.
+    pub(crate) fn last_copies(self, series: DirectorySeries) -> Result<Vec<u64>, Fault> {
+        let range = KeyRange {
+            direction: ScanDirection::Backward,
+            ..KeyRange::under(SNAPSHOTS, &series.prefix(SnapshotSection::Copies))
+        };
+        range.read_rows(self.store, 2, |key, _| Ok(key::parse_copy(key)?.1))
+    }
+
+    /// Up to `count` copies of a directory from a number on, with their numbers.
+    pub(crate) fn copies_from(
+        self,
+        series: DirectorySeries,
+        number: u64,
+        count: usize,
+    ) -> Result<Vec<(u64, InodeId)>, Fault> {
+        let prefix = series.prefix(SnapshotSection::Copies);
+        let range = KeyRange::with_prefix(SNAPSHOTS, &prefix, series.copy(number));
+        range.read_rows(self.store, count, |key, value| {
+            Ok((key::parse_copy(key)?.1, from_bytes::<CopyRecord>(value)?.0))
+        })
+    }
+
+    /// The newest entry of a name that began in the snapshot `number` or before. It may have ended.
+    pub(crate) fn last_entry(
+        self,
+        series: DirectorySeries,
+        name: &Name,
+        number: u64,
+    ) -> Result<Option<FoundEntry>, Fault> {
+        let (section, position) = (SnapshotSection::Entries, series.hashed_position(name));
+        let range = KeyRange {
+            until: Some(series.bound(section, &key::after_position(&position))),
+            ..KeyRange::starting_at(SNAPSHOTS, series.entry(section, &position, number))
+        };
+        let mut found = range.read_rows(self.store, 1, |key, value| {
+            let (first, record) = (key::parse_entry(key)?.2, from_bytes(value)?);
+            Ok(FoundEntry { first, record })
+        })?;
+        Ok(found.pop())
+    }
+
+    /// Returns true if a series has no entry from one position to another, both included.
+    pub(crate) fn lacks_entries(
+        self,
+        series: DirectorySeries,
+        [from, to]: [&[u8]; 2],
+    ) -> Result<bool, Fault> {
+        let section = SnapshotSection::Entries;
+        let range = KeyRange {
+            until: Some(series.bound(section, &key::after_position(to))),
+            ..KeyRange::starting_at(SNAPSHOTS, series.bound(section, from))
+        };
+        Ok(range.read_rows(self.store, 1, |_, _| Ok(()))?.is_empty())
+    }
+
+    /// Passes the entries of a frozen directory to `visit` with their positions, in the order of a
+    /// section and from a position on.
+    pub(crate) fn visit_entries(
+        self,
+        FrozenDirectory { series, number }: FrozenDirectory,
+        section: SnapshotSection,
+        from: &[u8],
+        mut visit: impl FnMut(&[u8], FoundEntry) -> Result<ControlFlow<()>, Fault>,
+    ) -> Result<(), Fault> {
+        let (prefix, mut start) = (series.prefix(section), Some(series.bound(section, from)));
+        while let Some(from) = start.take() {
+            let (mut stepped_over, mut steps) = (Vec::new(), 0);
+            let range = KeyRange::with_prefix(SNAPSHOTS, &prefix, from);
+            visit_range(self.store, &range, |key, value| {
+                let (_, position, first) = key::parse_entry(key)?;
+                if first <= number {
+                    let record: EntryRecord = from_bytes(value)?;
+                    if record.is_in(first, number) {
+                        return visit(position, FoundEntry { first, record });
+                    }
+                }
+                if position != stepped_over {
+                    (stepped_over, steps) = (position.to_vec(), 0);
+                }
+                steps += 1;
+                if steps <= STEPS_MAX {
+                    return Ok(ControlFlow::Continue(()));
+                }
+                start = Some(match first > number {
+                    true => series.entry(section, position, number),
+                    false => series.bound(section, &key::after_position(position)),
+                });
+                Ok(ControlFlow::Break(()))
+            })?;
+        }
+        Ok(())
+    }
+}
+
+impl ShardState<'_> {
+    /// Notes or forgets the copy of a directory in one snapshot.
+    pub(crate) fn set_copy(&mut self, dir: FrozenDirectory, frozen: Option<InodeId>) {
+        let record = frozen.map(CopyRecord);
+        self.set_snapshot_row(&dir.series.copy(dir.number), record.as_ref());
+    }
+
+    /// Writes an entry in both orders. It has the reference to a file of this shard.
+    pub(crate) fn put_entry(&mut self, series: DirectorySeries, name: &Name, entry: FoundEntry) {
+        let [hashed, sorted] = entry_keys(series, name, entry);
+        self.put(SNAPSHOTS, &hashed, &entry.record);
+        let source = None;
+        let short = EntryRecord {
+            source,
+            ..entry.record
+        };
+        self.put(SNAPSHOTS, &sorted, &short);
+    }
+
+    /// Removes an entry, and drops its reference.
+    pub(crate) fn remove_entry(
+        &mut self,
+        series: DirectorySeries,
+        name: &Name,
+        entry: FoundEntry,
+    ) -> Result<(), Fault> {
+        for key in entry_keys(series, name, entry) {
+            self.store.delete(SNAPSHOTS, &key);
+        }
+        match entry.record.source {
+            Some(_) => self.release_frozen_file(entry.record.inode),
+            None => Ok(()),
+        }
+    }
+
+    /// Removes the entries that no copy has, from the key `from` on. Each row takes one from
+    /// `budget`. Returns the key to continue from, if the budget has run out.
+    pub(crate) fn sweep_entries(
+        &mut self,
+        series: DirectorySeries,
+        from: Vec<u8>,
+        budget: &mut usize,
+    ) -> Result<Option<Vec<u8>>, Fault> {
+        let mut copies = self.read().copies_from(series, 0, usize::MAX)?;
+        if planted(Bug::SharedEntryReleased) {
+            copies.pop();
+        }
+        let prefix = series.prefix(SnapshotSection::Entries);
+        let range = KeyRange::with_prefix(SNAPSHOTS, &prefix, from);
+        let (mut unused, mut rest) = (Vec::new(), None);
+        visit_range::<Fault>(self.read().store, &range, |key, value| {
+            if *budget == 0 {
+                rest = Some(key.to_vec());
+                return Ok(ControlFlow::Break(()));
+            }
+            *budget -= 1;
+            let (_, position, first) = key::parse_entry(key)?;
+            let record: EntryRecord = from_bytes(value)?;
+            let next = copies.get(copies.partition_point(|(number, _)| *number < first));
+            if !next.is_some_and(|(number, _)| record.is_in(first, *number)) {
+                unused.push((key::parse_hashed(position)?.1, FoundEntry { first, record }));
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+        for (name, entry) in unused {
+            self.remove_entry(series, &name, entry)?;
+        }
+        Ok(rest)
+    }
+}
+
+/// The keys of an entry in the order of hashes and in that of sort keys.
+pub(crate) fn entry_keys(series: DirectorySeries, name: &Name, entry: FoundEntry) -> [Vec<u8>; 2] {
+    let hashed = series.hashed_position(name);
+    let sorted = key::sort_key(name, entry.record.inode);
+    [
+        series.entry(SnapshotSection::Entries, &hashed, entry.first),
+        series.entry(SnapshotSection::Sorted, &sorted, entry.first),
+    ]
+}
