@@ -294,7 +294,7 @@ fn stored_state_loads_and_accepts_changes() {
     };
     let first = bench.apply(&again, 1); // a retry by its number
     assert!(
-        matches!(first, Ok(ShardReply::Published { .. })),
+        matches!(first, Ok(ShardReply::Transient { .. })),
         "{first:?}"
     );
     assert_eq!((bench.now, &bench.store), (now, &before));

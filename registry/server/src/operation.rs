@@ -55,6 +55,8 @@ pub(crate) enum Caller<T> {
     Unrestricted,
     /// Holders of a client secret.
     ClientSecret,
+    /// Holders of a client secret, and every process with this role.
+    ClientSecretOr(ProcessRole),
     /// Restricted clients (ADR 57).
     RestrictedClient,
     /// Every process with one of these roles.
@@ -76,6 +78,7 @@ impl<T> Caller<T> {
             Self::Anyone => role.is_some() || has_client_secret || is_restricted,
             Self::Unrestricted => role.is_some() || has_client_secret,
             Self::ClientSecret => has_client_secret,
+            Self::ClientSecretOr(role) => has_client_secret || has_role(&[role]),
             Self::RestrictedClient => is_restricted,
             Self::Role(roles) => has_role(roles),
             Self::Itself(roles, node) => has_role(roles) && holder.is_process(node(request)),

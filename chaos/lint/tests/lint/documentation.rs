@@ -12,6 +12,7 @@ const WORDS_MAX: &[(&str, usize)] = &[
     ("README.md", 900),
     ("docs/design/decisions/README.md", 2_000),
     ("docs/design/decisions/", 600),
+    ("docs/use/semantics.md", 2_500), // one table row for each promise
     ("docs/", 2_000),
 ];
 /// Fewest words of a decision record.

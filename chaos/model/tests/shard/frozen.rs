@@ -30,6 +30,14 @@ impl CutFacts {
         bytes[8..16].copy_from_slice(&self.attributes.size.to_le_bytes());
         MerkleDigest(bytes)
     }
+
+    /// Returns true if the digest is that of this content. The first content of a file has another
+    /// version when it is restored, and rightly keeps its digest.
+    fn may_have(&self, digest: MerkleDigest) -> bool {
+        let is_first = self.attributes.version == self.attributes.inode;
+        let compared = if is_first { 8.. } else { 0.. };
+        digest.0[compared.clone()] == self.digest().0[compared]
+    }
 }
 
 /// Compares the catalogs of all directories, and all published snapshots.
@@ -126,7 +134,7 @@ fn compare_inode(cluster: &Cluster, inode: InodeId, copy: &InodeCopy, facts: &Cu
             match cluster.query(&ShardQuery::DescribeFrozen { inodes }) {
                 Ok(ShardReply::FrozenInodes(all)) => {
                     assert_eq!(all[0].source, facts.attributes.inode);
-                    assert!(all[0].digest.is_none_or(|digest| digest == facts.digest()));
+                    assert!(all[0].digest.is_none_or(|digest| facts.may_have(digest)));
                 }
                 other => panic!("{other:?}"),
             }

@@ -158,7 +158,7 @@ impl Operation for DataNews {
 }
 
 impl Operation for ReportSnapshotDuty {
-    const CALLER: Caller<Self> = Caller::Unrestricted;
+    const CALLER: Caller<Self> = Caller::ClientSecretOr(eggs_proto::ProcessRole::Gc);
 
     async fn serve(mut self, cx: &RequestContext<'_>) -> CallResult<()> {
         // The log gets no long texts.

@@ -19,8 +19,9 @@ const RIGHTS: &[(&str, &str)] = &[
     (
         "client, shard, cdc, blocks, gc",
         "GetMap GetMapPart GetLastKnown GetHealth GetDataStatus ListWork GetUpgradeStatus \
-         ListLostProcesses GetClock ListDisks ListReviews ReportSnapshotDuty ListSnapshotDuties",
+         ListLostProcesses GetClock ListDisks ListReviews ListSnapshotDuties",
     ),
+    ("client, gc", "ReportSnapshotDuty"),
     ("client", "IssueSignInCode"),
     ("shard, cdc, blocks, gc", "GetSettings ListIdentities"),
     (
