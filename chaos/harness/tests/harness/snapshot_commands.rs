@@ -419,6 +419,11 @@ fn delete_snapshots(shell: &Shell<'_>) -> Result<()> {
         ensure!(usage["snapshots"]["bytes"] == bytes, "{usage}");
         Ok(())
     })?;
+    shell.run(
+        "eggscli mkdir /twins && eggscli snapshot create /twins a && eggscli snapshot create /twins b \
+         && ! eggscli snapshot delete /twins $(eggscli snapshot digest /twins a) \
+         && eggscli snapshot delete /twins a b",
+    )?;
     shell
         .run("eggscli snapshot delete /copy second $(eggscli digest local); eggscli rm -r /copy")?;
     Ok(())

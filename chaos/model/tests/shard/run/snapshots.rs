@@ -204,7 +204,13 @@ impl Run {
         let Some((frozen, facts)) = self.frozen_file(which) else {
             return NOTHING;
         };
-        let digests = vec![(frozen, facts.digest())];
+        // Restored content has inherited the digest of another version. The comparison checks it.
+        let inodes = vec![frozen];
+        let known = match self.cluster.query(&ShardQuery::DescribeFrozen { inodes }) {
+            Ok(ShardReply::FrozenInodes(all)) => all[0].digest,
+            other => panic!("{other:?}"),
+        };
+        let digests = vec![(frozen, known.unwrap_or(facts.digest()))];
         (self.change(StoreDigests { digests }), Ok(()))
     }
 

@@ -69,6 +69,9 @@ async fn delete_snapshots(context: &VerbContext, dir: &OsStr, names: &[Name]) ->
     let mut found = BTreeMap::new();
     for name in names {
         let info = find_snapshot(context, dir, name, "delete").await?;
+        if info.name != *name {
+            check_unique_digest(context, dir, &info).await?;
+        }
         found.insert(info.id, info);
     }
     for (done, info) in found.values().enumerate() {
@@ -88,6 +91,24 @@ async fn delete_snapshots(context: &VerbContext, dir: &OsStr, names: &[Name]) ->
     }
     let deleted = Vec::from_iter(found.values().map(SnapshotReport::from));
     context.format.print_if_json(&deleted)
+}
+
+/// Refuses to pick one of several snapshots with the same digest.
+async fn check_unique_digest(
+    context: &VerbContext,
+    dir: &OsStr,
+    info: &SnapshotInfo,
+) -> VerbResult {
+    let catalog = context.client.snapshot_catalog(info.id.tree).await;
+    let catalog = catalog.with_path("find the snapshots of", Path::new(dir))?;
+    let equal = catalog.published().filter(|it| it.digest == info.digest);
+    let names = Vec::from_iter(equal.map(|it| show_name(&it.name)));
+    if names.len() > 1 {
+        let names = names.join(", ");
+        let sentence = format!("the snapshots {names} have this digest; delete them by name");
+        return Err(VerbFailure::new(ExitStatus::Failed, sentence));
+    }
+    Ok(())
 }
 
 fn snapshot_name() -> impl TypedValueParser<Value = Name> {

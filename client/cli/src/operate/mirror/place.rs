@@ -46,7 +46,8 @@ pub(super) fn place_parser() -> impl TypedValueParser<Value = MirrorPlace> {
 }
 
 fn parse_place(text: &[u8]) -> Result<MirrorPlace, &'static str> {
-    const EXPECTED: &str = "expected a directory, eggsfs://HOST:PORT/DIR or s3://BUCKET/PREFIX";
+    const EXPECTED: &str =
+        "expected /DIR in this cluster, eggsfs://HOST:PORT/DIR or s3://BUCKET/PREFIX";
     let to_path = |bytes: &[u8]| {
         Path::new("/")
             .join(OsStr::from_bytes(bytes))
@@ -58,7 +59,9 @@ fn parse_place(text: &[u8]) -> Result<MirrorPlace, &'static str> {
         .position(|it| it == b"://")
         .filter(|_| text[0] != b'/')
     else {
-        let path = (!text.is_empty()).then(|| to_path(text)).ok_or(EXPECTED)?;
+        // A relative path looks like a local directory, which is no place for a mirror.
+        let path = text.starts_with(b"/").then(|| to_path(text));
+        let path = path.ok_or(EXPECTED)?;
         return Ok(MirrorPlace::Directory(path.into()));
     };
     let mut parts = text[at + 3..].splitn(2, |byte| *byte == b'/');
@@ -190,7 +193,7 @@ mod tests {
     #[test]
     fn places_have_one_spelling() {
         for (text, shown) in [
-            ("data//set/", "/data/set"),
+            ("/data//set/", "/data/set"),
             ("/", "/"),
             ("/s3://a", "/s3:/a"),
             ("s3://bucket/", "s3://bucket"),
@@ -201,6 +204,7 @@ mod tests {
         }
         for bad in [
             "",
+            "./backup",
             "s3://",
             "gs://bucket",
             "eggsfs://a:1",
