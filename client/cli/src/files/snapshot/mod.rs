@@ -98,7 +98,7 @@ async fn check_unique_digest(
     context: &VerbContext,
     dir: &OsStr,
     info: &SnapshotInfo,
-) -> VerbResult {
+) -> Result<(), VerbFailure> {
     let catalog = context.client.snapshot_catalog(info.id.tree).await;
     let catalog = catalog.with_path("find the snapshots of", Path::new(dir))?;
     let equal = catalog.published().filter(|it| it.digest == info.digest);
