@@ -1,5 +1,5 @@
 //! Messages about the replicas of Raft groups, to any process that has some. Only operators and
-//! replicas may send them, except for those that [record a snapshot](MetaRequest::serves_snapshots).
+//! replicas may send them, except those that [record a snapshot](MetaRequest::serves_snapshots).
 
 use serde::{Deserialize, Serialize};
 

@@ -58,7 +58,7 @@ impl Run {
                 let start = (base.size / page).saturating_sub(pages) * page;
                 let expected = self.model.extend(file, start, new);
                 if expected.is_ok() {
-                    self.note_rewritten(base.version, start);
+                    self.note_rewritten(file, start);
                 }
                 (
                     self.change(commit(ContentChange::Extend {

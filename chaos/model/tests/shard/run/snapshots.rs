@@ -249,9 +249,14 @@ impl Run {
     }
 
     /// An `Extend` has written a version anew from `start` on.
-    pub(super) fn note_rewritten(&mut self, version: InodeId, start: u64) {
+    pub(super) fn note_rewritten(&mut self, file: InodeId, start: u64) {
+        let now = stat(&self.cluster, file).unwrap();
+        // Replaced content may be the first version of another inode by now, with the same age.
+        let is_rewritten = |then: &eggs_proto::Attributes| {
+            then.version == now.version || (now.version == file && then.created == now.created)
+        };
         let all = self.facts.values_mut().flat_map(|all| all.values_mut());
-        for facts in all.filter(|facts| facts.attributes.version == version) {
+        for facts in all.filter(|facts| is_rewritten(&facts.attributes)) {
             facts.intact_bytes = facts.intact_bytes.min(start);
         }
     }

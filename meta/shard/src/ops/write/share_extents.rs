@@ -1,4 +1,4 @@
-//! Appends extents of a published file, a frozen file or a draft to a transient one, without storing
+//! Appends extents of a published file, frozen file or draft to a transient one, without storing
 //! their blocks again. So a new version stores only what has changed, and a copy stores no blocks.
 
 use std::ops::ControlFlow;
