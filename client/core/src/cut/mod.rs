@@ -57,7 +57,7 @@ impl CutPurpose {
 /// The pinned state of each group, with its process.
 pub type PinnedGroups = BTreeMap<GroupId, (NodeId, PinnedGroup)>;
 
-/// Pinned states of one moment. A server releases its pin after a minute without a read.
+/// Pinned states of one moment. A server releases an unread pin after a minute at most.
 #[derive(Clone, Debug)]
 pub struct ConsistentCut {
     /// The number by which the servers know the pins.

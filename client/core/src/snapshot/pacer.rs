@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 use crate::client::Client;
 use crate::error::ClientError;
 
-/// Most inodes and entries in all unanswered changes. A server applies them in about 0.1 seconds.
+/// Most inodes and entries in all unanswered changes.
 const ROWS_IN_FLIGHT: usize = 2 * FROZEN_BATCH_MAX;
 
 /// The rows that one recording, or one computation of digests, may still send.
