@@ -16,7 +16,7 @@ use futures::{StreamExt, stream};
 use crate::planning::{RecentAttempts, ReportedExtent};
 use crate::repair::repair_blocks;
 use crate::repairer::{BlockCondition, ScrubCluster};
-use crate::shard_reader::{content_inode, extent_at, is_outdated};
+use crate::shard_reader::{extent_at, is_outdated, locate_byte};
 use crate::stats::ScrubStats;
 
 /// Processes that are asked at the same time.
@@ -78,8 +78,8 @@ async fn repair_reported(repairer: &impl ScrubCluster, reported: &ReportedExtent
         reported.blocks.iter().any(same)
     };
     let mut stats = ScrubStats::default();
-    match content_inode(repairer, reported.file).await {
-        Ok(file) => stats = repair_damaged(repairer, file, reported.offset, is_reported).await,
+    match locate_byte(repairer, reported.file, reported.offset).await {
+        Ok((file, offset)) => stats = repair_damaged(repairer, file, offset, is_reported).await,
         Err(ClientError::Refused(_)) => {} // the snapshot is gone, or the report is false
         Err(error) => stats.repaired.record_failure(error),
     }

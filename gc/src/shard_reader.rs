@@ -56,18 +56,21 @@ pub(crate) async fn read_catalog(
     }
 }
 
-/// Returns the inode that has the blocks of a file, which differs for a file in a snapshot.
-pub(crate) async fn content_inode(
+/// Returns the inode that has a byte of a file, and its offset there. They differ in a snapshot.
+pub(crate) async fn locate_byte(
     shards: &impl ShardReader,
     file: InodeId,
-) -> Result<InodeId, ClientError> {
+    offset: u64,
+) -> Result<(InodeId, u64), ClientError> {
     if !file.is_frozen() {
-        return Ok(file);
+        return Ok((file, offset));
     }
     let shard = file.shard();
     let reply = shards.query(shard, ShardQuery::Owners { file }).await?;
     let owners: FileOwners = reply.try_into().map_err(|_| unexpected_reply(shard))?;
-    Ok(owners.content)
+    let part = owners.content.iter().rfind(|part| part.start <= offset);
+    let part = part.ok_or_else(|| unexpected_reply(shard))?;
+    Ok((part.inode, offset - part.start))
 }
 
 /// A list of inodes that each shard keeps.

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use eggs_client::{AttributeChange, Client, InodeId, Name, Replace, own_attributes};
@@ -16,6 +16,7 @@ use crate::progress::telling;
 use crate::report::BenchReport;
 
 const WRITES_IN_FLIGHT: usize = 64;
+const IDLE_WAIT: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct MirrorPlan {
@@ -54,8 +55,18 @@ pub fn measure(plan: &MirrorPlan, runtime: &Runtime, report: &mut BenchReport) -
     let dirs = runtime.block_on(bench.make_directories(&client))?;
     runtime.block_on(bench.write_files(&client, &dirs, 0))?;
     report.under("all files");
-    let [snapshot, mirror] = bench.time_mirror(0)?;
-    report.add("snapshot create", snapshot, "s");
+    bench.wait_until_idle()?;
+    let mut create = bench.source.program("eggscli");
+    create.args(["snapshot", "create", "--no-digest", "/data", "round-0"]);
+    report.add(
+        "snapshot create --no-digest",
+        time_command(&mut create)?,
+        "s",
+    );
+    let mut digest = bench.source.program("eggscli");
+    digest.args(["snapshot", "digest", "/data", "round-0"]);
+    report.add("snapshot digest", time_command(&mut digest)?, "s");
+    let mirror = time_command(&mut bench.mirror_command())?;
     report.add("mirror", mirror, "s");
     // Through the mounts, the first copy would take far longer than all the rounds.
     eprintln!("making the copy that rclone updates");
@@ -138,21 +149,26 @@ impl MirrorBench<'_> {
     fn wait_until_idle(&self) -> Result<()> {
         eprintln!("waiting until both clusters are idle");
         let both = futures::future::try_join(settled(&self.source), settled(&self.target));
-        self.runtime.block_on(both).map(drop)
+        // The collector may work for minutes, and does so beside both contenders.
+        let waited = (self.runtime).block_on(async { tokio::time::timeout(IDLE_WAIT, both).await });
+        waited.map_or(Ok(()), |settled| settled.map(drop))
     }
 
     /// Returns the seconds of `snapshot create` and of `mirror`.
     fn time_mirror(&self, round: u64) -> Result<[f64; 2]> {
-        let (mut snapshot, mut mirror) = (
-            self.source.program("eggscli"),
-            self.source.program("eggscli"),
-        );
+        let mut snapshot = self.source.program("eggscli");
         snapshot.args(["snapshot", "create", "/data", &format!("round-{round}")]);
+        self.wait_until_idle()?;
+        let mut mirror = self.mirror_command();
+        Ok([time_command(&mut snapshot)?, time_command(&mut mirror)?])
+    }
+
+    fn mirror_command(&self) -> Command {
+        let mut mirror = self.source.program("eggscli");
         let target = format!("eggsfs://{}/mirrored", self.target.registry());
         mirror.args(["mirror", "/data", &target, "--target-secret-file"]);
         mirror.arg(self.target.dir().join("secret/client"));
-        self.wait_until_idle()?;
-        Ok([time_command(&mut snapshot)?, time_command(&mut mirror)?])
+        mirror
     }
 
     fn time_rclone(&self) -> Result<f64> {

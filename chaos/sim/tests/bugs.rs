@@ -37,9 +37,10 @@ fn impurity_of(bug: Bug) -> fn() -> u64 {
 
 fn workload_of(bug: Bug) -> Workload {
     match bug {
-        Bug::HeldFileExpires | Bug::HoldStaysWithFile | Bug::SharedEntryReleased => {
-            Workload::Snapshots
-        }
+        Bug::HeldFileExpires
+        | Bug::HoldStaysWithFile
+        | Bug::SharedEntryReleased
+        | Bug::ExtendRewritesHeld => Workload::Snapshots,
         _ => Workload::Files,
     }
 }
@@ -141,6 +142,7 @@ bugs! {
     held_file_expires: HeldFileExpires, 120;
     hold_stays_with_file: HoldStaysWithFile, 120;
     shared_entry_released: SharedEntryReleased, 120;
+    extend_rewrites_held: ExtendRewritesHeld, 120;
     hidden_counter_is_seen: HiddenCounter, 60;
     clock_read_is_seen: ClockRead, 60;
     hash_order_is_seen: HashOrder, 60;

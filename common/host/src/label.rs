@@ -20,7 +20,7 @@ use eggs_raft::lost_store;
 use serde::{Deserialize, Serialize};
 
 /// The layout of stored values. Unlike a feature level, it has no upgrade.
-const LAYOUT: u32 = 7;
+const LAYOUT: u32 = 8;
 
 const LABEL_FILE: &str = "LABEL";
 /// The label of a metadata server up to layout 5. It is read only to name that layout.

@@ -158,6 +158,8 @@ declare_bugs! {
     HoldStaysWithFile,
     /// Releasing a snapshot removes entries that a later one still has.
     SharedEntryReleased,
+    /// An append stores bytes again that a snapshot holds, and the snapshot shows the new ones.
+    ExtendRewritesHeld,
 }
 
 /// Returns true if the bug is planted in this thread.

@@ -21,7 +21,7 @@
 #define EGGS_DRAFT_RENEW_MS 3000U
 #define EGGS_LOCK_RENEW_MS 10000U
 #define EGGS_LOCK_RANGES_MAX 256U
-#define EGGS_PROTOCOL_VERSION 6U
+#define EGGS_PROTOCOL_VERSION 7U
 
 struct wire_option_u64 {
 	bool is_some;

@@ -113,8 +113,8 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
         Q::ListFrozen {
             dir,
             from,
-            unless_in,
-        } => snapshots::listing::list_frozen(read, *dir, from, *unless_in),
+            selection,
+        } => snapshots::listing::list_frozen(read, *dir, from, *selection),
         Q::HeldSpace { after } => snapshots::visit::sum_held(read, *after),
     }
 }

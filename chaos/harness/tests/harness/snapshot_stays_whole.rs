@@ -137,8 +137,12 @@ impl SnapshotBench {
     fn blocks_of(&self, file: &str) -> Result<Vec<ExtentBlock>> {
         let frozen = self.inode(&format!("{SNAPSHOT}/{file}"))?;
         let extents = self.runtime.block_on(async {
-            let content = self.client.content_inode(frozen).await?;
-            anyhow::Ok(self.client.extents(content.context("content")?).await?)
+            let content = self.client.content_inodes(frozen).await?;
+            anyhow::Ok(
+                self.client
+                    .extents(*content.first().context("content")?)
+                    .await?,
+            )
         })?;
         match extents.into_iter().next().map(|extent| extent.body) {
             Some(ExtentBody::Blocks { blocks, .. }) => Ok(blocks),

@@ -15,7 +15,8 @@ use crate::run::COPIES;
 #[derive(Clone, Copy, Debug)]
 pub struct CutFacts {
     pub attributes: Attributes,
-    /// The bytes that no `Extend` has written anew. The test does not repeat the old bytes there.
+    /// The bytes that no `Extend` has written anew while the snapshot was recorded. The test does
+    /// not repeat the old bytes there.
     pub intact_bytes: u64,
 }
 

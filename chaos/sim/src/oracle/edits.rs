@@ -51,6 +51,7 @@ impl World {
             } => {
                 check_base(Some(*base))?;
                 let tail = self.take(content, now)?;
+                self.oracle.note_displaced(file, *start);
                 let parts = self.oracle.contents.entry(file).or_default();
                 *parts = [slice(parts, 0..*start), tail].concat();
                 Ok(())
@@ -242,10 +243,9 @@ impl World {
         };
         let contents = &self.oracle.contents;
         inodes.retain(|inode| inode.kind() == InodeKind::File && !contents.contains_key(inode));
-        match inodes[..] {
-            [old] => Ok(old),
-            _ => Err(format!("the old content of {beside} is in {inodes:?}")),
-        }
+        // Older ones have extents that appends have displaced from snapshots.
+        let newest = inodes.into_iter().max_by_key(|inode| inode.counter());
+        newest.ok_or_else(|| format!("no inode has the old content of {beside}"))
     }
 
     /// Content must become an old version, unless it is empty or its directory is removed.

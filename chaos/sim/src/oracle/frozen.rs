@@ -8,7 +8,7 @@ use eggs_proto::{
     Attributes, BlockState, Extent, ExtentBody, InodeId, InodeKind, LIST_ENTRIES_MAX, Refusal,
 };
 
-use super::content::contains;
+use super::content::{contains, slice};
 use super::reads::compare_page;
 use super::shards::Answer;
 use super::snapshots::KnownInode;
@@ -98,16 +98,16 @@ impl World {
 
     /// The extents must be the beginning of the content, and no collector may erase their blocks.
     fn see_content(&self, copy: &KnownInode, extents: &[Extent]) -> Result<(), String> {
-        let parts = match copy.content {
-            Some(file) => self.oracle.contents.get(&file),
-            None => Some(&Vec::new()),
-        };
-        let parts = parts.ok_or_else(|| format!("the content of {copy:?} was destroyed"))?;
+        let current = copy.content.and_then(|it| self.oracle.contents.get(&it));
+        let mut states = copy.displaced.clone();
+        states.extend(current.map(|parts| slice(parts, 0..copy.intact_bytes)));
         let mut end = 0;
         for extent in extents {
-            let whole = &super::content::slice(parts, 0..extent.end());
-            if extent.offset != end || !contains(whole, extent) {
-                return Err(format!("a frozen file has {extent:?} instead of {parts:?}"));
+            let has_extent = |parts: &Vec<_>| contains(&slice(parts, 0..extent.end()), extent);
+            if extent.offset != end || !states.iter().any(has_extent) {
+                return Err(format!(
+                    "a frozen file has {extent:?}, not one of {states:?}"
+                ));
             }
             end = extent.end();
             let ExtentBody::Blocks { blocks, .. } = &extent.body else {

@@ -7,7 +7,8 @@ use eggs_proto::snapshot::SnapshotId;
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{Attributes, InodeId, InodeKind, Name, NameHash, ShardId, XattrName};
 
-use super::Oracle;
+use super::content::slice;
+use super::{Oracle, Part};
 use crate::world::World;
 
 /// A snapshot in a catalog.
@@ -29,6 +30,10 @@ pub(crate) struct KnownInode {
     pub entries: BTreeMap<(NameHash, Name), InodeId>,
     /// The inode whose first bytes are those of the file, unless the file is empty.
     pub content: Option<InodeId>,
+    /// How many bytes that inode still has of the file. An `Extend` may have displaced the rest.
+    pub intact_bytes: u64,
+    /// The intact bytes before each such `Extend`.
+    pub displaced: Vec<Vec<Part>>,
 }
 
 impl Oracle {
@@ -48,6 +53,22 @@ impl Oracle {
         };
         let found = self.snapshots.iter().find(|(_, known)| needs_file(known));
         found.map(|(id, _)| *id)
+    }
+
+    /// An `Extend` is about to write a file anew from `start` on. Only a snapshot that is still
+    /// being recorded may get the new bytes.
+    pub(super) fn note_displaced(&mut self, file: InodeId, start: u64) {
+        let parts = self.contents.get(&file).map_or(&[][..], Vec::as_slice);
+        for known in self.snapshots.values_mut() {
+            for inode in known.inodes.values_mut() {
+                if inode.content == Some(file) && start < inode.intact_bytes {
+                    inode.displaced.push(slice(parts, 0..inode.intact_bytes));
+                    if known.is_published {
+                        inode.intact_bytes = start;
+                    }
+                }
+            }
+        }
     }
 
     /// The content of a file was replaced, and the inode `old` has the earlier one.
@@ -77,6 +98,8 @@ impl World {
                 xattrs: oracle.xattrs.get(&inode).cloned().unwrap_or_default(),
                 entries: directory.map(|of| of.entries.clone()).unwrap_or_default(),
                 content: has_content.then_some(inode),
+                intact_bytes: attributes.size,
+                displaced: Vec::new(),
             };
             if let Some(known) = oracle.snapshots.get_mut(&snapshot) {
                 known.inodes.insert(inode, copy);

@@ -125,13 +125,15 @@ fn files_on(client: &Client, disk: BlockServiceId) -> FileStream<'_> {
 
 impl RunningScrub<'_> {
     async fn scrub_file(&self, file: InodeId) -> Result<(), ClientError> {
-        let is_frozen = file.is_frozen();
-        let Some(file) = self.client.content_inode(file).await? else {
-            return Ok(());
-        };
-        if is_frozen && !self.held.lock().insert(file) {
-            return Ok(());
+        for content in self.client.content_inodes(file).await? {
+            if !file.is_frozen() || self.held.lock().insert(content) {
+                self.scrub_content(content).await?;
+            }
         }
+        Ok(())
+    }
+
+    async fn scrub_content(&self, file: InodeId) -> Result<(), ClientError> {
         let extents = match self.client.extents(file).await {
             Err(error) if error.is_not_found() => return Ok(()),
             extents => extents?,

@@ -126,16 +126,17 @@ impl Client {
         }))
     }
 
-    /// Returns the inode that has the blocks of a file, which differs for a file in a snapshot.
-    /// Repair needs that inode. Returns `None` if the snapshot is gone.
+    /// Returns the inodes that have the blocks of a file, which differ from it in a snapshot.
+    /// Repair needs these inodes. The list is empty if the snapshot is gone.
     ///
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
-    pub async fn content_inode(&self, file: InodeId) -> Result<Option<InodeId>, ClientError> {
+    pub async fn content_inodes(&self, file: InodeId) -> Result<Vec<InodeId>, ClientError> {
         if !file.is_frozen() {
-            return Ok(Some(file));
+            return Ok(vec![file]);
         }
-        Ok(self.fetch_owners(file).await?.map(|owners| owners.content))
+        let parts = self.fetch_owners(file).await?.map(|owners| owners.content);
+        Ok(parts.iter().flatten().map(|part| part.inode).collect())
     }
 
     /// Returns `None` if the file is gone, or still being written.

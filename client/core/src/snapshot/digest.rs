@@ -8,13 +8,15 @@ use std::collections::btree_map::Entry;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use eggs_proto::shard::{FrozenInode, StoreDigests};
+use eggs_proto::shard::{EntryDetails, FrozenEntry, FrozenInode, FrozenSelection, StoreDigests};
 use eggs_proto::snapshot::{FROZEN_BATCH_MAX, MerkleDigest};
 use eggs_proto::{InodeId, InodeKind, Name, ShardId, SpecialKind};
 use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::listing::check_complete;
+use super::merkle::kind_mode;
 use super::pacer::RowPacer;
 use super::record::{group_by_shard, run_all};
 use super::{DirectoryHasher, REQUESTS_IN_FLIGHT, SnapshotProgress, full_mode, hash_bytes};
@@ -37,7 +39,7 @@ struct DigestJob {
 
 enum JobResult {
     Hashed(MerkleDigest),
-    Listed(Vec<(Name, FrozenInode)>),
+    Listed(Vec<FrozenEntry>),
 }
 
 /// A directory that waits for the digests of some entries.
@@ -120,7 +122,8 @@ impl Client {
         let attributes = job.inode.attributes;
         let digest = match attributes.inode.kind() {
             InodeKind::Directory => {
-                let entries = self.list_whole(&job.inode).await?;
+                let listed = self.list_selection(attributes.inode, FrozenSelection::Digests);
+                let entries = check_complete(&job.inode, listed.await?)?;
                 return Ok((job, JobResult::Listed(entries)));
             }
             InodeKind::File => Box::pin(self.hash_content(&job.inode, progress)).await?,
@@ -188,7 +191,7 @@ impl DigestWalk {
     fn open_directory(
         &mut self,
         job: &DigestJob,
-        listed: Vec<(Name, FrozenInode)>,
+        listed: Vec<FrozenEntry>,
     ) -> Result<(), ClientError> {
         let dir = job.inode.attributes.inode;
         let Entry::Vacant(place) = self.open.entry(dir) else {
@@ -199,11 +202,20 @@ impl DigestWalk {
             missing: 0,
             slot: job.slot,
         });
-        for (at, (name, inode)) in listed.into_iter().enumerate() {
+        for (at, entry) in listed.into_iter().enumerate() {
+            let inode = match entry.details {
+                EntryDetails::Whole(inode) => *inode,
+                EntryDetails::Hashed { mode, digest } => {
+                    let mode = kind_mode(entry.inode.kind(), mode);
+                    open.entries.push((entry.name, mode, Some(digest)));
+                    continue;
+                }
+                EntryDetails::Elsewhere => return Err(ClientError::SnapshotDamaged { dir }),
+            };
             // An interrupted call may have stored the digest of a directory before those below it.
             let is_file = !inode.attributes.inode.is_directory();
             let digest = inode.digest.filter(|_| is_file);
-            (open.entries).push((name, full_mode(&inode.attributes), digest));
+            (open.entries).push((entry.name, full_mode(&inode.attributes), digest));
             if digest.is_none() {
                 open.missing += 1;
                 let slot = Some((dir, at));

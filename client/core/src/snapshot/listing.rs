@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use eggs_proto::shard::{FrozenInode, FrozenPage, ShardQuery};
+use eggs_proto::shard::{
+    EntryDetails, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection, ShardQuery,
+};
 use eggs_proto::snapshot::FROZEN_BATCH_MAX;
 use eggs_proto::{InodeId, Name, ShardId};
 
@@ -66,12 +68,8 @@ impl Client {
         &self,
         dir: &FrozenInode,
     ) -> Result<Vec<(Name, FrozenInode)>, ClientError> {
-        let (dir, count) = (dir.attributes.inode, dir.attributes.size);
-        let entries = self.list_unless(dir, None).await?;
-        match entries.len() as u64 == count {
-            true => Ok(entries),
-            false => Err(ClientError::SnapshotDamaged { dir }),
-        }
+        let entries = self.list_unless(dir.attributes.inode, None).await?;
+        check_complete(dir, entries)
     }
 
     /// Lists a frozen directory without the entries that it shares with another copy.
@@ -80,26 +78,51 @@ impl Client {
         dir: InodeId,
         other: Option<InodeId>,
     ) -> Result<Vec<(Name, FrozenInode)>, ClientError> {
-        let unless_in = other.filter(|other| other.shard() == dir.shard());
+        let other = other.filter(|other| other.shard() == dir.shard());
+        let selection = other.map_or(FrozenSelection::All, FrozenSelection::UnlessIn);
+        let with_details = |entry: FrozenEntry| match entry.details {
+            EntryDetails::Whole(details) => Ok((entry.name, *details)),
+            EntryDetails::Elsewhere | EntryDetails::Hashed { .. } => {
+                Err(unexpected_reply(dir.shard()))
+            }
+        };
+        let entries = self.list_selection(dir, selection).await?;
+        entries.into_iter().map(with_details).collect()
+    }
+
+    /// Lists a frozen directory, and fetches the details that its shard does not give.
+    pub(super) async fn list_selection(
+        &self,
+        dir: InodeId,
+        selection: FrozenSelection,
+    ) -> Result<Vec<FrozenEntry>, ClientError> {
         let (mut entries, mut next) = (Vec::new(), Some(Vec::new()));
         while let Some(from) = next {
             let query = ShardQuery::ListFrozen {
                 dir,
                 from,
-                unless_in,
+                selection,
             };
             let page: FrozenPage = self.shard_query(dir.shard(), query).await?;
             entries.extend(page.entries);
             next = page.next;
         }
-        let undescribed = entries.iter().filter(|entry| entry.details.is_none());
-        let undescribed: Vec<_> = undescribed.map(|entry| entry.inode).collect();
-        let mut described = self.describe_frozen(&undescribed).await?.into_iter();
-        let complete = entries.into_iter().map(|entry| {
-            let details = entry.details.or_else(|| described.next());
-            Some((entry.name, details?))
-        });
-        let complete: Option<Vec<_>> = complete.collect();
-        complete.ok_or_else(|| unexpected_reply(dir.shard()))
+        let is_elsewhere = |entry: &&mut FrozenEntry| entry.details == EntryDetails::Elsewhere;
+        let elsewhere: Vec<_> = entries.iter_mut().filter(is_elsewhere).collect();
+        let inodes: Vec<_> = elsewhere.iter().map(|entry| entry.inode).collect();
+        let described = self.describe_frozen(&inodes).await?;
+        for (entry, details) in elsewhere.into_iter().zip(described) {
+            entry.details = EntryDetails::Whole(Box::new(details));
+        }
+        Ok(entries)
+    }
+}
+
+/// Refuses a listing that has more or fewer entries than its directory had.
+pub(super) fn check_complete<T>(dir: &FrozenInode, entries: Vec<T>) -> Result<Vec<T>, ClientError> {
+    let (dir, count) = (dir.attributes.inode, dir.attributes.size);
+    match entries.len() as u64 == count {
+        true => Ok(entries),
+        false => Err(ClientError::SnapshotDamaged { dir }),
     }
 }

@@ -46,13 +46,18 @@ impl DirectoryHasher {
 
 /// The mode of an inode with its file type, as in `stat(2)`.
 pub const fn full_mode(attributes: &Attributes) -> u32 {
-    let kind = match attributes.inode.kind() {
+    kind_mode(attributes.inode.kind(), attributes.mode)
+}
+
+/// Adds the file type to the `mode` of the attributes of an inode.
+pub(super) const fn kind_mode(kind: InodeKind, mode: u32) -> u32 {
+    let kind = match kind {
         InodeKind::Directory => DIRECTORY,
         InodeKind::File => REGULAR,
-        InodeKind::Symlink if attributes.mode & SPECIAL_MASK == 0 => SYMLINK,
+        InodeKind::Symlink if mode & SPECIAL_MASK == 0 => SYMLINK,
         InodeKind::Symlink => 0, // a special file
     };
-    kind | attributes.mode
+    kind | mode
 }
 
 /// The digest of a file with this content, or of a symlink with this target.

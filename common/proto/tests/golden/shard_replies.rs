@@ -135,7 +135,7 @@ fn shard_replies_are_pinned() {
             ShardReply::LockConflict(Some(LOCK)),
             ShardReply::Recall(Some(RecallId(1))),
             ShardReply::Watched(Vec::new()),
-            ShardReply::Owners(shard::FileOwners { stage: shard::FileStage::Moved, dirs: vec![FILE], content: FILE, trees: vec![DIR] }),
+            ShardReply::Owners(shard::FileOwners { stage: shard::FileStage::Moved, dirs: vec![FILE], content: vec![shard::ContentPart::whole(FILE)], trees: vec![DIR] }),
             ShardReply::Sorted(shard::SortedPage {
                 own: ATTRIBUTES,
                 own_xattr: Some(vec![1]),
@@ -155,7 +155,7 @@ fn shard_replies_are_pinned() {
                 attributes: ATTRIBUTES, source: FILE, xattrs: Vec::new(), digest: Some(DIGEST),
             }]),
             ShardReply::FrozenEntries(shard::FrozenPage {
-                entries: vec![shard::FrozenEntry { name: crate::values::name(), inode: DIR, details: None }],
+                entries: vec![shard::FrozenEntry { name: crate::values::name(), inode: DIR, details: shard::EntryDetails::Elsewhere }],
                 next: Some(vec![1]),
             }),
             ShardReply::HeldSpace(shard::HeldSpacePage { trees: vec![(DIR, Default::default())], next: Some((DIR, FILE)) }),
@@ -193,7 +193,7 @@ fn shard_replies_are_pinned() {
             LockConflict 1d0101020301
             Recall 1e0101
             Watched 1f00
-            Owners 20020181868080808080088186808080808008018184808080808004
+            Owners 200201818680808080800801008186808080808008018184808080808004
             Sorted 2181868080808080081112021314152c2e3032818680808080800801010101016e0181868080808080081a0001010201
             Lent 22010102
             Snapshot 2381848080808080048184808080808006016e020001020301001112010909090909090909090909090909090909090909090909090909090909090909

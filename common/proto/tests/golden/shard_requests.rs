@@ -79,7 +79,7 @@ fn shard_queries_are_pinned() {
             ShardQuery::VisitCatalogs { after, limit },
             ShardQuery::VisitSnapshots { after: Some(SNAPSHOT) },
             ShardQuery::DescribeFrozen { inodes: vec![FILE] },
-            ShardQuery::ListFrozen { dir: DIR, from: vec![1], unless_in: Some(DIR) },
+            ShardQuery::ListFrozen { dir: DIR, from: vec![1], selection: eggs_proto::shard::FrozenSelection::UnlessIn(DIR) },
             ShardQuery::HeldSpace { after: Some((DIR, FILE)) },
         ],
         expect![[r#"

@@ -47,7 +47,7 @@ pub fn save(content: &NewContent, attributes: NewAttributes, terms: DraftTerms) 
 }
 
 /// Saves a draft of a new file in root. Returns the change that shows it.
-async fn save_new(c: &mut Cluster, place: &EntryName) -> EndDraft {
+pub async fn save_new(c: &mut Cluster, place: &EntryName) -> EndDraft {
     let content = new_content(c, ROOT).await;
     let save = save(&content, ATTRIBUTES, terms(place.clone(), None));
     c.change(ROOT, save).await.unwrap();
@@ -59,7 +59,7 @@ async fn save_new(c: &mut Cluster, place: &EntryName) -> EndDraft {
     }
 }
 
-async fn poll(c: &Cluster, answered: Option<RecallId>) -> Option<RecallId> {
+pub async fn poll(c: &Cluster, answered: Option<RecallId>) -> Option<RecallId> {
     let owner = CLIENT;
     let request = ShardRequest::AwaitRecall(RecallRequest { owner, answered });
     match c.shard(ROOT.shard(), request).await {

@@ -5,6 +5,7 @@
 mod cluster;
 
 mod coordinator;
+mod cuts;
 mod drafts;
 mod identities;
 mod lost_access;

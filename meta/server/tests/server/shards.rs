@@ -14,7 +14,7 @@ use crate::cluster::{ATTRIBUTES, Cluster, at};
 
 const ROOT: InodeId = InodeId::ROOT;
 
-fn create_file(name: &str) -> ShardChange {
+pub fn create_file(name: &str) -> ShardChange {
     ShardChange::CreateFile(CreateFile {
         dir: ROOT,
         name: at(ROOT, name).name,

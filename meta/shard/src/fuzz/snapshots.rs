@@ -106,7 +106,7 @@ pub(super) fn ask_about_snapshots(dice: &mut ChangeGenerator, bench: &Bench) {
         ShardQuery::ListFrozen {
             dir,
             from: vec![dice.number() as u8; dice.below(2) as usize],
-            unless_in: Some(other),
+            selection: eggs_proto::shard::FrozenSelection::UnlessIn(other),
         },
         ShardQuery::HeldSpace {
             after: Some((dir, other)),

@@ -16,7 +16,7 @@ use crate::records::snapshot::{
     CatalogRecord, CopyRecord, EntryRecord, FrozenBody, FrozenRecord, HeldSums, HoldList,
     MemberRecord,
 };
-use crate::state::{FoundEntry, FrozenDirectory, KeyRange, entry_keys, held_sums};
+use crate::state::{FoundEntry, FrozenDirectory, KeyRange, entry_keys, held_sums, part_ranges};
 
 impl FsckWalk<'_> {
     /// Finds a held file that no snapshot holds, or whose space is not listed.
@@ -84,8 +84,8 @@ impl FsckWalk<'_> {
             SnapshotSection::Holds => {
                 for hold in from_bytes::<HoldList>(value)?.0 {
                     let body = self.read.find_frozen(hold.frozen)?.map(|it| it.body);
-                    let holds =
-                        matches!(body, Some(FrozenBody::File { content, .. }) if content == id);
+                    let holds = matches!(body, Some(FrozenBody::File { parts, .. })
+                        if parts.iter().any(|part| part.inode == id));
                     self.demand(holds, id, "a frozen file in its list does not hold it");
                 }
             }
@@ -108,30 +108,37 @@ impl FsckWalk<'_> {
 
     fn check_frozen(&mut self, id: InodeId, record: &FrozenRecord) -> Result<i64, Fault> {
         let source = record.image.attributes;
-        match record.body {
+        match &record.body {
             FrozenBody::Directory { snapshot, .. } => {
-                self.check_frozen_directory(id, snapshot, source.inode)?;
+                self.check_frozen_directory(id, *snapshot, source.inode)?;
                 Ok(0)
             }
             FrozenBody::File {
-                content,
-                references,
-                ..
+                parts, references, ..
             } => {
-                let is_whole = matches!(self.read.inode(content)?, Some(InodeRecord::File(file))
-                    if file.size() >= source.size
-                        && (file.lifecycle.is_published() || file.draft().is_some()));
-                if !is_whole {
-                    let detail = format!("its content {content} is gone or about to be erased");
-                    let finding = Finding::new(FindingCode::SnapshotDamaged, detail);
-                    self.add_finding(finding.with_inode(id));
+                let has_start = parts.first().is_some_and(|first| first.start == 0);
+                self.demand(has_start, id, "it lacks the beginning of its content");
+                for (content, range) in part_ranges(parts, source.size) {
+                    self.check_part(id, content, range.end.saturating_sub(range.start))?;
                 }
-                let holds = self.read.holds(content)?;
-                let is_listed = holds.iter().any(|hold| hold.frozen == id);
-                self.demand(is_listed, id, "its content does not list it");
-                Ok(references.into())
+                Ok((*references).into())
             }
         }
+    }
+
+    /// The frozen file `id` has the first `bytes` of the inode `content`.
+    fn check_part(&mut self, id: InodeId, content: InodeId, bytes: u64) -> Result<(), Fault> {
+        let is_whole = matches!(self.read.inode(content)?, Some(InodeRecord::File(file))
+            if file.size() >= bytes && (file.lifecycle.is_published() || file.draft().is_some()));
+        if !is_whole {
+            let detail = format!("its content {content} is gone or about to be erased");
+            let finding = Finding::new(FindingCode::SnapshotDamaged, detail);
+            self.add_finding(finding.with_inode(id));
+        }
+        let holds = self.read.holds(content)?;
+        let is_listed = (holds.iter()).any(|hold| (hold.frozen, hold.bytes) == (id, bytes));
+        self.demand(is_listed, id, "its content does not list it");
+        Ok(())
     }
 
     fn check_frozen_directory(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use eggs_proto::shard::{FileOwners, FileStage, ShardReply};
+use eggs_proto::shard::{ContentPart, FileOwners, FileStage, ShardReply};
 use eggs_proto::{InodeId, Refusal};
 
 use crate::records::FileLifecycle;
@@ -10,10 +10,12 @@ use crate::result::OpReply;
 use crate::state::StateReader;
 
 pub(crate) fn answer(read: StateReader<'_>, id: InodeId) -> OpReply {
-    let (content, file) = match id.is_frozen() {
-        true => read.frozen_content(id).map(|(id, file, _)| (id, file))?,
-        false => (id, read.file(id)?),
+    let content = match id.is_frozen() {
+        true => read.frozen_parts(id)?.0,
+        false => vec![ContentPart::whole(id)],
     };
+    let first = content.first().ok_or(Refusal::NoVersion)?.inode;
+    let file = read.file(first)?;
     let stage = match file.lifecycle {
         FileLifecycle::Transient(_) => {
             FileStage::Draft(file.draft().ok_or(Refusal::NotFound)?.place.clone())
@@ -26,7 +28,7 @@ pub(crate) fn answer(read: StateReader<'_>, id: InodeId) -> OpReply {
     };
     let local = file.holders.local.iter().map(|holder| holder.dir);
     let dirs = local.chain(file.holders.watchers.iter().copied()).collect();
-    let trees = BTreeSet::from_iter(read.holds(content)?.iter().map(|hold| hold.tree));
+    let trees = BTreeSet::from_iter(read.holds(first)?.iter().map(|hold| hold.tree));
     Ok(ShardReply::Owners(FileOwners {
         stage,
         dirs,

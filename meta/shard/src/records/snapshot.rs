@@ -1,7 +1,7 @@
 //! The values of the table of snapshots (ADR 93).
 
 use eggs_machine::Stored;
-use eggs_proto::shard::{FrozenInode, InodeImage};
+use eggs_proto::shard::{ContentPart, FrozenInode, InodeImage};
 use eggs_proto::snapshot::{MerkleDigest, SnapshotCatalog, SnapshotId};
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{Attributes, InodeId};
@@ -23,7 +23,7 @@ pub(crate) struct FrozenRecord {
 }
 
 /// What only a frozen directory or only a frozen file has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum FrozenBody {
     /// A directory belongs to one snapshot.
     Directory {
@@ -32,8 +32,9 @@ pub(crate) enum FrozenBody {
     },
     /// A file or symlink may belong to several snapshots of one tree.
     File {
-        /// The inode whose first bytes are the content.
-        content: InodeId,
+        /// The inodes whose first bytes are the content, in order. The first part starts at zero,
+        /// and may be empty.
+        parts: Vec<ContentPart>,
         /// The number of entries of this shard and of members that refer to the file.
         references: u32,
         /// The series and the first snapshot of its entry, as long as it has had only that one.
@@ -75,6 +76,8 @@ pub(crate) struct ContentHold {
     pub(crate) frozen: InodeId,
     /// The directory with the snapshots.
     pub(crate) tree: InodeId,
+    /// How many of the inode's first bytes the frozen file has.
+    pub(crate) bytes: u64,
 }
 
 /// The size of a file that only snapshots hold.

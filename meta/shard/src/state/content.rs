@@ -118,9 +118,10 @@ impl ShardState<'_> {
         tail: ArrivingContent,
     ) -> OpResult<FileContent> {
         let size = end_of(start, tail.size())?;
-        let last = self
+        let mut last = self
             .read()
             .last_extents(id, |extent| extent.end() > start)?;
+        self.keep_displaced(id, file, start, &mut last)?;
         let freed = self.cut_extents(id, last.clone(), start)?;
         let kept = file.physical_bytes().saturating_sub(freed);
         let moved = self.move_extents(tail.from, FileOffset { file: id, start })?;

@@ -24,6 +24,22 @@ impl StateReader<'_> {
             Ok(Xattr { name, value })
         })
     }
+
+    /// Returns false only if none of these inodes has an extended attribute. It takes one seek.
+    pub(crate) fn may_have_xattrs(
+        self,
+        inodes: impl Iterator<Item = InodeId>,
+    ) -> Result<bool, Fault> {
+        let prefixes: Vec<_> = inodes.map(keys::inode).collect();
+        let Some((first, last)) = prefixes.iter().min().zip(prefixes.iter().max()) else {
+            return Ok(false);
+        };
+        let range = KeyRange {
+            until: keys::after_prefix(last),
+            ..KeyRange::starting_at(keys::XATTRS, first.to_vec())
+        };
+        Ok(!range.read_rows(self.store, 1, |_, _| Ok(()))?.is_empty())
+    }
 }
 
 impl ShardState<'_> {

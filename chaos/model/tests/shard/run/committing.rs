@@ -60,14 +60,14 @@ impl Run {
                 if expected.is_ok() {
                     self.note_rewritten(file, start);
                 }
-                (
-                    self.change(commit(ContentChange::Extend {
-                        base,
-                        start,
-                        content,
-                    })),
-                    expected,
-                )
+                let real = self.change(commit(ContentChange::Extend {
+                    base,
+                    start,
+                    content,
+                }));
+                // It has the displaced extents that snapshots hold.
+                self.dropped.extend(self.unknown_file());
+                (real, expected)
             }
             ContentWay::Replace => {
                 let (base, place, keep) = (Some(base), place(at), KeepOld::Always);
@@ -188,7 +188,7 @@ impl Run {
         };
         let read = self.cluster.query(&asked);
         assert!(matches!(read, Ok(ShardReply::Extents { extents, .. }) if extents == before));
-        let old = self.unknown_file();
+        let old = self.unknown_file().unwrap();
         assert!(version == file || version == old);
         let is_shared = |old: &&Extent| {
             matches!(old.body, ExtentBody::Blocks { .. })
@@ -212,7 +212,7 @@ impl Run {
     }
 
     /// The inode that the shard has just made for replaced content.
-    fn unknown_file(&self) -> InodeId {
+    fn unknown_file(&self) -> Option<InodeId> {
         let all = self.cluster.query(&ShardQuery::VisitFiles {
             after: None,
             limit: 4096,
@@ -222,7 +222,7 @@ impl Run {
         };
         let is_new =
             |file: &InodeId| !self.model.files.contains_key(file) && !self.dropped.contains(file);
-        inodes.into_iter().find(is_new).unwrap()
+        inodes.into_iter().find(is_new)
     }
 }
 

@@ -238,24 +238,29 @@ impl Run {
             other => panic!("{other:?}"),
         };
         let mut shared = pieces(&self.cluster, from); // each step compares them with the copy
-        if end < shared.iter().map(Piece::size).sum() {
-            // The last inline extent has grown since. The client has to copy its first bytes.
-            assert!(matches!(shared.pop(), Some(Piece::Bytes(_))));
+        // A request ends with a part of the file, or before an inline extent that has grown since.
+        while end < shared.iter().map(Piece::size).sum() {
+            shared.pop();
         }
+        assert_eq!(shared.iter().map(Piece::size).sum::<u64>(), end);
         if let Some(File::Transient { content, .. }) = self.model.files.get_mut(&file) {
             content.extend(shared);
         }
         (Ok(()), Ok(()))
     }
 
-    /// An `Extend` has written a version anew from `start` on.
+    /// An `Extend` has written a version anew from `start` on. Only a snapshot that is still being
+    /// recorded may get the new bytes.
     pub(super) fn note_rewritten(&mut self, file: InodeId, start: u64) {
         let now = stat(&self.cluster, file).unwrap();
         // Replaced content may be the first version of another inode by now, with the same age.
         let is_rewritten = |then: &eggs_proto::Attributes| {
             then.version == now.version || (now.version == file && then.created == now.created)
         };
-        let all = self.facts.values_mut().flat_map(|all| all.values_mut());
+        let snapshots = &self.model.snapshots;
+        let is_open = |id: &SnapshotId| snapshots.get(id).is_some_and(|of| !of.is_published);
+        let open = self.facts.iter_mut().filter(|(id, _)| is_open(id));
+        let all = open.flat_map(|(_, all)| all.values_mut());
         for facts in all.filter(|facts| is_rewritten(&facts.attributes)) {
             facts.intact_bytes = facts.intact_bytes.min(start);
         }

@@ -47,8 +47,8 @@ pub use place::{FilePlace, HeldInode, InodeHolder};
 pub use query::{DirectoryCursor, ShardQuery};
 pub use relink::{DiscardUnnamed, FoundContent, RelinkExtent};
 pub use repair::{
-    AssignToHdd, BeginRepair, ConvertExtent, FileOwners, FileStage, FinishRepair, MarkBlocks,
-    RepairTarget,
+    AssignToHdd, BeginRepair, ContentPart, ConvertExtent, FileOwners, FileStage, FinishRepair,
+    MarkBlocks, RepairTarget,
 };
 pub use reply::{
     ChangeCounts, Dentry, DirectoryInfo, GarbageBlock, JobProgress, ListEntry, LockedDentry,
@@ -56,9 +56,10 @@ pub use reply::{
     TransientInfo, Usage,
 };
 pub use snapshot::{
-    BeginSnapshot, CaptureQuery, CaptureReply, DirectoryDifferences, EntryTarget, FreezeInodes,
-    FrozenEntry, FrozenInode, FrozenPage, HeldSpacePage, InodeImage, RecordEntries, RecordedEntry,
-    ReleaseSnapshot, ScheduleSnapshots, SnapshotUpdate, StoreDigests, UpdateSnapshot,
+    BeginSnapshot, CaptureQuery, CaptureReply, DirectoryDifferences, EntryDetails, EntryTarget,
+    FreezeInodes, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection, HeldSpacePage, InodeImage,
+    RecordEntries, RecordedEntry, ReleaseSnapshot, ScheduleSnapshots, SnapshotUpdate, StoreDigests,
+    UpdateSnapshot,
 };
 pub use sorted::{NameScope, SortedEntry, SortedListing, SortedPage};
 pub use totals::{

@@ -208,9 +208,8 @@ pub enum ShardQuery {
         /// The smallest sort key that the page may have.
         #[serde(with = "serde_bytes")]
         from: Vec<u8>,
-        /// Another frozen directory of this shard. If both are copies of one directory in snapshots
-        /// of one tree, the page leaves out files that were recorded once for both.
-        unless_in: Option<InodeId>,
+        /// What the page has.
+        selection: super::FrozenSelection,
     },
     /// The content on this shard that only snapshots hold. → `HeldSpace`
     HeldSpace {

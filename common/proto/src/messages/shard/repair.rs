@@ -95,10 +95,26 @@ pub struct FileOwners {
     pub stage: FileStage,
     /// Directories that have a name or an old version of the file, or had one lately.
     pub dirs: Vec<InodeId>,
-    /// The inode that has the content. It differs from the file that was named if that is frozen.
-    pub content: InodeId,
+    /// The inodes that have the content, in order. That is the file itself, unless it is frozen.
+    pub content: Vec<ContentPart>,
     /// The directories whose snapshots hold the content.
     pub trees: Vec<InodeId>,
+}
+
+/// An inode that has a part of the content of a file. The part ends where the next one starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ContentPart {
+    /// The offset in the file of the inode's first byte.
+    pub start: u64,
+    /// The inode.
+    pub inode: InodeId,
+}
+
+impl ContentPart {
+    /// The only part of a file whose content is in one inode.
+    pub const fn whole(inode: InodeId) -> Self {
+        Self { start: 0, inode }
+    }
 }
 
 /// Whether a file has a current name, as far as its own shard knows.

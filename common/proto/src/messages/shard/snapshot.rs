@@ -177,8 +177,36 @@ pub struct FrozenEntry {
     pub name: Name,
     /// The frozen inode.
     pub inode: InodeId,
-    /// Its details, if it is a file or symlink on the shard of the directory.
-    pub details: Option<FrozenInode>,
+    /// What the shard of the directory tells about it.
+    pub details: EntryDetails,
+}
+
+/// What a listing of a frozen directory has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FrozenSelection {
+    /// All entries.
+    All,
+    /// If this frozen directory is a copy of the same directory in a snapshot of the same tree, the
+    /// page leaves out files that were recorded once for both. It must be on the same shard.
+    UnlessIn(InodeId),
+    /// All entries, but of a file with a digest only [`EntryDetails::Hashed`].
+    Digests,
+}
+
+/// What a listing tells about a frozen inode.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EntryDetails {
+    /// Nothing: it is a directory, or a file of another shard.
+    Elsewhere,
+    /// All that the digest of its directory needs.
+    Hashed {
+        /// The `mode` of its attributes.
+        mode: u32,
+        /// Its digest.
+        digest: MerkleDigest,
+    },
+    /// Everything.
+    Whole(Box<FrozenInode>),
 }
 
 /// A page of a frozen directory, in the order of [sort keys](super::SortedListing).

@@ -67,27 +67,43 @@ impl PeerSpace {
         nodes.all(|node| self.peer_level(&known, *node, now) == SpaceLevel::Ample)
     }
 
-    /// The space level of a group with these voters.
+    /// The space level of a group with these voters. Silence counts only beside a voter that has
+    /// reported a lack of space: a group whose followers stall lacks a quorum, not space.
     pub(crate) fn group_level<'a>(
         &self,
         voters: impl Iterator<Item = &'a NodeId>,
         now: Instant,
     ) -> SpaceLevel {
         let known = self.known.lock();
-        space_level::majority_level(voters.map(|voter| self.peer_level(&known, *voter, now)))
+        let mut is_any_short = false;
+        let level = space_level::majority_level(voters.map(|voter| {
+            is_any_short |= self.reported_level(&known, *voter) != SpaceLevel::Ample;
+            self.peer_level(&known, *voter, now)
+        }));
+        if is_any_short {
+            level
+        } else {
+            SpaceLevel::Ample
+        }
     }
 
     /// A peer that has never answered does not block its groups. A peer that has stopped answering
     /// does not count towards a majority with space.
     fn peer_level(&self, known: &KnownSpace, node: NodeId, now: Instant) -> SpaceLevel {
+        let level = self.reported_level(known, node);
+        match known.peers.get(&node) {
+            Some(said) if node != self.node && now.duration_since(said.at) > SILENT => {
+                level.max(SpaceLevel::Low)
+            }
+            Some(_) | None => level,
+        }
+    }
+
+    fn reported_level(&self, known: &KnownSpace, node: NodeId) -> SpaceLevel {
         if node == self.node {
             return known.own.level;
         }
-        match known.peers.get(&node) {
-            None => SpaceLevel::Ample,
-            Some(said) if now.duration_since(said.at) > SILENT => said.level.max(SpaceLevel::Low),
-            Some(said) => said.level,
-        }
+        (known.peers.get(&node)).map_or(SpaceLevel::Ample, |said| said.level)
     }
 }
 
@@ -126,5 +142,6 @@ mod tests {
         assert_eq!(of_group(later), SpaceLevel::Low);
         peer_space.set_own(SpaceReport::default());
         assert_eq!(of_group(later), SpaceLevel::Ample);
+        assert_eq!(of_group(later + SILENT), SpaceLevel::Ample);
     }
 }

@@ -3,16 +3,16 @@
 use eggs_machine::{MemoryStore, Store as _};
 use eggs_proto::fsck::FindingCode;
 use eggs_proto::shard::{
-    BeginSnapshot, CaptureQuery, CaptureReply, CollectVersion, DetachDirectory, EntryTarget,
-    FreezeInodes, FrozenInode, JobProgress, KeepOld, RecordEntries, RecordedEntry, ReleaseSnapshot,
-    Replace, SetAttributes, ShardQuery, ShardReply, SnapshotUpdate, StoreDigests, UnlinkFile,
-    UpdateSnapshot,
+    AddInline, BeginSnapshot, CaptureQuery, CaptureReply, CollectVersion, ContentChange,
+    DetachDirectory, EntryTarget, FreezeInodes, FrozenInode, JobProgress, KeepOld, LastContent,
+    RecordEntries, RecordedEntry, ReleaseSnapshot, Replace, SetAttributes, ShardQuery, ShardReply,
+    SnapshotUpdate, StoreDigests, UnlinkFile, UpdateSnapshot,
 };
 use eggs_proto::snapshot::{
     CATALOG_NAME, MerkleDigest, RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotOrigin,
 };
 use eggs_proto::tree::TreeSums;
-use eggs_proto::{AttributeChange, InodeId, Refusal, ShardId, Time};
+use eggs_proto::{AttributeChange, InodeId, PAGE_BYTES, Refusal, ShardId, Time};
 
 use crate::invariants::check;
 use crate::keys::SNAPSHOTS;
@@ -107,6 +107,46 @@ impl Bench {
         let keys = rows.read_rows(&self.store, usize::MAX, |key, _| Ok(key.to_vec()));
         keys.unwrap()
     }
+}
+
+#[test]
+fn an_append_that_rewrites_held_bytes_changes_no_snapshot() {
+    let mut bench = Bench::new();
+    let log = bench.create_file("log");
+    let (mut kept, page) = (Vec::new(), PAGE_BYTES as u64);
+    // The first round displaces bytes in the inode, and the last one the beginning of the file.
+    for (round, start) in (1..).zip([0, 3 * page, 4 * page, page, 0]) {
+        let id = bench.snapshot(&format!("s{round}")).0;
+        kept.push((id, bench.read(log, None).unwrap()));
+        let base = bench.stat(log).unwrap().content();
+        let mut content = bench.inline_content(&[]);
+        content.last = LastContent::Proofs(Vec::new());
+        for offset in (0..base.size - start).step_by(PAGE_BYTES) {
+            let added = bench.change(AddInline {
+                file: content.file,
+                cookie: content.cookie,
+                offset,
+                content: vec![round; PAGE_BYTES],
+            });
+            added.unwrap();
+        }
+        let change = ContentChange::Extend {
+            base,
+            start,
+            content,
+        };
+        bench.commit(log, change).unwrap();
+        bench.append(log, &[100 + round; 8_200]).unwrap();
+        assert_eq!(bench.read(log, None).unwrap()[start as usize], round);
+    }
+    bench.purge("log");
+    while !kept.is_empty() {
+        for (id, bytes) in &kept {
+            assert_eq!(bench.read_in(*id, "log").as_ref(), Ok(bytes));
+        }
+        bench.release(kept.remove(kept.len() / 2).0);
+    }
+    assert_eq!((bench.usage().files, bench.snapshot_keys().len()), (0, 0));
 }
 
 #[test]

@@ -21,11 +21,15 @@ impl Operation for ShareExtents {
     fn apply(mut self, state: &mut ShardState<'_>, (): ()) -> OpResult<SharedExtents> {
         let mut file = OpenTransient::open(state, self.file, self.cookie)?;
         file.check_end(self.offset, 0)?;
-        let mut frozen_size = None;
+        // A request covers one part of a frozen file. The offsets below are those in its inode.
+        let (mut frozen_size, mut part_start) = (None, 0);
         if self.from.is_frozen() && self.version == self.from {
-            let (content, source, size) = state.read().frozen_content(self.from)?;
-            (self.from, self.version) = (content, source.stamp(content).version);
-            (self.end, frozen_size) = (self.end.min(size), Some(size));
+            let part = state.read().part_at(self.from, self.start)?;
+            (self.from, self.version) = (part.inode, part.file.stamp(part.inode).version);
+            part_start = part.range.start;
+            self.start -= part_start;
+            self.end = self.end.min(part.range.end).saturating_sub(part_start);
+            frozen_size = Some(part.frozen_size - part_start);
         }
         let source = state.read().file(self.from)?;
         let is_own_draft = source.draft().is_some()
@@ -58,6 +62,7 @@ impl Operation for ShareExtents {
             return Err(Refusal::Unsupported.into());
         }
         file.close(state)?;
+        let end = part_start + end;
         Ok(SharedExtents { end })
     }
 }

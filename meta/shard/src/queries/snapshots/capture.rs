@@ -3,7 +3,6 @@
 //! Dentries and frozen entries have the same order, so one merge finds what differs. The shard
 //! reads no inode of an unchanged file whose dentry caches its attributes.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, StoreRead, from_bytes};
@@ -89,15 +88,29 @@ fn read_attributes(pinned: StateReader<'_>, id: InodeId) -> OpResult<Attributes>
 }
 
 /// A name in the pinned directory, in its frozen copy, or in both.
-#[derive(Default)]
 struct NamePair {
+    position: Vec<u8>,
     dentry: Option<DentryRecord>,
     entry: Option<EntryRecord>,
 }
 
-/// The names of a part of a directory, by position.
+impl NamePair {
+    fn only_dentry((position, dentry): (Vec<u8>, DentryRecord)) -> Self {
+        Self {
+            position,
+            dentry: Some(dentry),
+            entry: None,
+        }
+    }
+
+    fn source_inode(&self) -> Option<InodeId> {
+        self.dentry?.visible_inode().ok()?
+    }
+}
+
+/// The names of a part of a directory, in the order of their positions.
 struct NameWindow {
-    names: BTreeMap<Vec<u8>, NamePair>,
+    names: Vec<NamePair>,
     /// The last position for which both sides are complete; `None` if they are to their ends.
     end: Option<Vec<u8>>,
 }
@@ -113,11 +126,19 @@ fn compare_directory(
     let dir = FrozenDirectory::from_record(&record)?;
     let NameWindow { names, mut end } = read_window(pinned, current, dir, &position_after(after))?;
     let (mut page, mut sums) = (ReplyPage::new(FROZEN_BATCH_MAX as u32), TreeSums::default());
-    let mut last = None;
-    for (position, pair) in names {
-        let (target, added) = compare_name(pinned, pair)?;
+    // One seek usually shows that no file needs one for its extended attributes.
+    let may_have_xattrs =
+        pinned.may_have_xattrs(names.iter().filter_map(NamePair::source_inode))?;
+    let mut last: Option<&Vec<u8>> = None;
+    for pair @ NamePair { position, .. } in &names {
+        let (mut target, added) = compare_name(pinned, pair)?;
+        if let Some(EntryTarget::File(image)) = &mut target
+            && may_have_xattrs
+        {
+            image.xattrs = pinned.xattrs(image.attributes.inode)?;
+        }
         if let Some(target) = target {
-            let (_, name) = key::parse_hashed(&position)?;
+            let (_, name) = key::parse_hashed(position)?;
             let bytes = match &target {
                 EntryTarget::File(image) => image_bytes(image),
                 EntryTarget::Gone | EntryTarget::Inode(_) => size_of::<InodeId>(),
@@ -126,7 +147,7 @@ fn compare_directory(
                 .add_entry((name, target), position.len() + bytes)
                 .is_break()
             {
-                end = last;
+                end = last.cloned();
                 break;
             }
         }
@@ -149,38 +170,49 @@ fn read_window(
     dir: FrozenDirectory,
     from: &[u8],
 ) -> Result<NameWindow, Fault> {
-    let (mut names, mut end) = (BTreeMap::<_, NamePair>::new(), None);
+    let (mut dentries, mut end) = (Vec::<(Vec<u8>, DentryRecord)>::new(), None);
     let prefix = keys::inode(dir.series.source);
     let range = KeyRange::with_prefix(keys::DENTRIES, &prefix, [&prefix, from].concat());
     visit_range::<Fault>(pinned.store, &range, |key, value| {
         let position = key.get(prefix.len()..).unwrap_or_default();
-        names.entry(position.to_vec()).or_default().dentry = Some(from_bytes(value)?);
-        end = (names.len() == ROWS_MAX).then(|| position.to_vec());
+        dentries.push((position.to_vec(), from_bytes(value)?));
+        end = (dentries.len() == ROWS_MAX).then(|| position.to_vec());
         Ok(continue_if(end.is_none()))
     })?;
-    let mut count = 0;
+    let (mut names, mut count) = (Vec::with_capacity(dentries.len()), 0);
+    let mut dentries = dentries.into_iter().map(NamePair::only_dentry).peekable();
     current.visit_entries(dir, SnapshotSection::Entries, from, |position, entry| {
         if end.as_deref().is_some_and(|end| position > end) {
             return Ok(ControlFlow::Break(()));
         }
-        match names.get_mut(position) {
+        while let Some(pair) = dentries.next_if(|pair| pair.position.as_slice() <= position) {
+            names.push(pair);
+        }
+        match names.last_mut().filter(|pair| pair.position == position) {
             Some(pair) => pair.entry = Some(entry.record),
-            None => names.entry(position.to_vec()).or_default().entry = Some(entry.record),
+            None => names.push(NamePair {
+                position: position.to_vec(),
+                dentry: None,
+                entry: Some(entry.record),
+            }),
         }
         count += 1;
         if count == ROWS_MAX {
-            names.split_off(&key::after_position(position));
             end = Some(position.to_vec());
         }
         Ok(continue_if(count < ROWS_MAX))
     })?;
+    if count < ROWS_MAX {
+        names.extend(dentries);
+    }
     Ok(NameWindow { names, end })
 }
 
-/// Returns what the client has to record for a name, if anything, and the sums of a local file.
+/// Returns what the client has to record for a name, if anything, and the sums of a local file. An
+/// image still lacks its extended attributes.
 fn compare_name(
     pinned: StateReader<'_>,
-    NamePair { dentry, entry }: NamePair,
+    &NamePair { dentry, entry, .. }: &NamePair,
 ) -> OpResult<(Option<EntryTarget>, TreeSums)> {
     let inode = dentry.map_or(Ok(None), |dentry| dentry.visible_inode())?;
     let Some(inode) = inode else {
@@ -198,7 +230,7 @@ fn compare_name(
     if recorded.is_some_and(|recorded| is_unchanged(&recorded, &attributes)) {
         return Ok((None, sums));
     }
-    let xattrs = pinned.xattrs(inode)?;
+    let xattrs = Vec::new();
     let image = Box::new(InodeImage { attributes, xattrs });
     Ok((Some(EntryTarget::File(image)), sums))
 }

@@ -1,5 +1,7 @@
 //! Answers the ordinary queries for frozen inodes and for directories `.snapshots`.
 
+use std::ops::Range;
+
 use eggs_proto::shard::{
     Dentry, DirectoryInfo, InodeImage, ShardQuery as Q, ShardReply, SortedPage,
 };
@@ -30,7 +32,7 @@ pub(crate) fn answer(read: StateReader<'_>, id: InodeId, query: &Q) -> OpReply {
         Q::GetXattr { name, .. } => {
             ShardReply::Xattr(take_xattr(own()?, name).ok_or(Refusal::NoAttribute)?)
         }
-        Q::ReadLink { .. } => read_link::answer(read, read.frozen_content(id)?.0)?,
+        Q::ReadLink { .. } => read_link::answer(read, read.part_at(id, 0)?.inode)?,
         Q::Extents {
             offset,
             limit,
@@ -156,21 +158,35 @@ fn sum_tree(read: StateReader<'_>, id: InodeId) -> OpResult<TreeSums> {
     Ok(catalog.published().fold(roots, |all, it| all.plus(it.sums)))
 }
 
-/// The extents of the content, cut at the frozen size.
-fn list_extents(read: StateReader<'_>, id: InodeId, offset: u64, limit: u32) -> OpReply {
-    let (content, file, size) = read.frozen_content(id)?;
-    let page = extents::read_page(read, content, file, offset, limit)?;
-    let mut extents = page.entries;
-    extents.retain(|extent| extent.offset.max(offset) < size);
-    if let Some(last) = extents.last_mut() {
-        last.size = last.size.min(size - last.offset);
-        if let ExtentBody::Inline(bytes) = &mut last.body {
-            bytes.truncate(last.size as usize);
+/// The extents of the parts from `offset` on, each cut at the end of its part.
+fn list_extents(read: StateReader<'_>, id: InodeId, mut offset: u64, limit: u32) -> OpReply {
+    let mut page = ReplyPage::new(limit);
+    let size = loop {
+        let part = read.part_at(id, offset)?;
+        let (Range { start, end }, size) = (part.range, part.frozen_size);
+        let found = extents::read_page(read, part.inode, part.file, offset - start, limit)?;
+        for mut extent in found.entries {
+            extent.offset += start;
+            if extent.offset.max(offset) >= end {
+                break;
+            }
+            extent.size = extent.size.min(end - extent.offset);
+            if let ExtentBody::Inline(bytes) = &mut extent.body {
+                bytes.truncate(extent.size as usize);
+            }
+            let (next, bytes) = (extent.end(), extents::encoded_bytes(&extent));
+            if page.add_entry(extent, bytes).is_break() {
+                break;
+            }
+            offset = next;
         }
-    }
+        if offset < end || end == size {
+            break size;
+        }
+    };
     Ok(ShardReply::Extents {
-        more: page.more && extents.last().is_some_and(|last| last.end() < size),
-        extents,
+        extents: page.entries,
+        more: offset < size,
         content: ContentStamp { version: id, size },
     })
 }

@@ -4,7 +4,8 @@ use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::shard::{
-    DirectoryCursor, FrozenEntry, FrozenPage, ListEntry, ShardReply, SortedEntry, SortedListing,
+    DirectoryCursor, EntryDetails, FrozenEntry, FrozenPage, FrozenSelection, ListEntry, ShardReply,
+    SortedEntry, SortedListing,
 };
 use eggs_proto::snapshot::FROZEN_BATCH_MAX;
 use eggs_proto::{InodeId, InvalidArgument, Name, Refusal, SORT_BOUND_BYTES_MAX};
@@ -127,13 +128,16 @@ pub(crate) fn list_frozen(
     read: StateReader<'_>,
     id: InodeId,
     from: &[u8],
-    unless_in: Option<InodeId>,
+    selection: FrozenSelection,
 ) -> OpReply {
     if from.len() > SORT_BOUND_BYTES_MAX || from.contains(&0) {
         return Err(InvalidArgument::List.into());
     }
     let dir = read.frozen_directory(id)?;
-    let other = unless_in.map(|id| read.frozen_directory(id)).transpose()?;
+    let other = match selection {
+        FrozenSelection::UnlessIn(other) => Some(read.frozen_directory(other)?),
+        FrozenSelection::All | FrozenSelection::Digests => None,
+    };
     let other = other.filter(|other| other.series == dir.series);
     let is_shared = |FoundEntry { first, record }: FoundEntry| {
         other.is_some_and(|other| record.is_in(first, other.number))
@@ -151,8 +155,23 @@ pub(crate) fn list_frozen(
     })?;
     let mut page = ReplyPage::new(u32::MAX);
     add_details(read, rows, |name, inode, record| {
-        let bytes = name.as_bytes().len() + record.as_ref().map_or(0, |it| image_bytes(&it.image));
-        let details = record.map(|record| record.into_details(inode));
+        let (details, bytes) = match record {
+            None => (EntryDetails::Elsewhere, size_of::<InodeId>()),
+            Some(FrozenRecord {
+                digest: Some(digest),
+                ref image,
+                ..
+            }) if selection == FrozenSelection::Digests => {
+                let mode = image.attributes.mode;
+                (EntryDetails::Hashed { mode, digest }, ENTRY_BYTES)
+            }
+            Some(record) => {
+                let bytes = image_bytes(&record.image);
+                let details = Box::new(record.into_details(inode));
+                (EntryDetails::Whole(details), bytes)
+            }
+        };
+        let bytes = bytes + name.as_bytes().len();
         let entry = FrozenEntry {
             name,
             inode,

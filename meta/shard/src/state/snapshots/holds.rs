@@ -1,26 +1,54 @@
 //! Frozen files, and the content that they hold.
 //!
-//! **Invariant:** a frozen file and the inode with its content name each other. That inode has at
-//! least the frozen size, and does not expire: without an owner, it is [`FileLifecycle::Held`].
+//! **Invariant:** a frozen file and the inodes with its content name each other. Such an inode has
+//! at least the held bytes, and does not expire: without an owner, it is [`FileLifecycle::Held`].
+//!
+//! **Invariant:** no client stores held bytes again. The shard could not compare them (ADR 95).
+
+use std::ops::Range;
 
 use eggs_machine::Fault;
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::shard::InodeImage;
+use eggs_proto::shard::{ContentPart, InodeImage};
 use eggs_proto::snapshot::SNAPSHOTS_MAX;
 use eggs_proto::tree::TreeSums;
-use eggs_proto::{InodeId, Refusal, Time};
+use eggs_proto::{InodeId, InodeKind, Refusal, Time};
 
 use crate::keys::SNAPSHOTS;
 use crate::keys::snapshot::{DirectorySeries, SnapshotSection};
 use crate::records::snapshot::{
     ContentHold, FrozenBody, FrozenRecord, HeldSums, HoldList, is_unchanged,
 };
-use crate::records::{FileLifecycle, FileRecord, InodeRecord, TransientState};
+use crate::records::{
+    ExtentRecord, FileContent, FileHolders, FileLifecycle, FileLineage, FileRecord, InodeRecord,
+    TransientState,
+};
 use crate::result::{OpError, OpResult};
 use crate::state::{ShardState, StateReader, bytes_of};
 
 /// Most frozen files with the content of one inode. A replacement changes all of them at once.
 const HOLDS_MAX: usize = 16 * SNAPSHOTS_MAX;
+/// Most parts of a frozen file. Our clients merge extents so that it gets about ten.
+const PARTS_MAX: usize = 256;
+
+/// The bytes of a frozen file that one inode has.
+pub(crate) struct HeldPart {
+    pub(crate) inode: InodeId,
+    pub(crate) file: FileRecord,
+    /// Where the first bytes of the inode are in the frozen file.
+    pub(crate) range: Range<u64>,
+    /// The size of the frozen file.
+    pub(crate) frozen_size: u64,
+}
+
+/// The parts of a frozen file of `size` bytes, each with its range.
+pub(crate) fn part_ranges(
+    parts: &[ContentPart],
+    size: u64,
+) -> impl Iterator<Item = (InodeId, Range<u64>)> {
+    let ends = parts.iter().skip(1).map(|next| next.start).chain([size]);
+    (parts.iter().zip(ends)).map(|(part, end)| (part.inode, part.start..end))
+}
 
 impl StateReader<'_> {
     /// The frozen files that hold the content of an inode.
@@ -29,20 +57,33 @@ impl StateReader<'_> {
         Ok(stored.map_or_else(Vec::new, |HoldList(holds)| holds))
     }
 
-    /// The inode with the content of a frozen file, and the frozen size in bytes.
-    pub(crate) fn frozen_content(self, id: InodeId) -> OpResult<(InodeId, FileRecord, u64)> {
+    /// The parts of a frozen file, and its size in bytes.
+    pub(crate) fn frozen_parts(self, id: InodeId) -> OpResult<(Vec<ContentPart>, u64)> {
         if id.is_directory() {
             return Err(Refusal::IsDirectory.into());
         }
         let record = self.frozen(id)?;
-        let FrozenBody::File { content, .. } = record.body else {
+        let FrozenBody::File { parts, .. } = record.body else {
             return Err(Fault::Damaged(format!("{id} is stored as a directory")).into());
         };
-        let (file, size) = (self.file(content)?, record.image.attributes.size);
-        if file.size() < size {
+        Ok((parts, record.image.attributes.size))
+    }
+
+    /// The part of a frozen file with the byte at `offset`, or its last part.
+    pub(crate) fn part_at(self, id: InodeId, offset: u64) -> OpResult<HeldPart> {
+        let (parts, frozen_size) = self.frozen_parts(id)?;
+        let begun = part_ranges(&parts, frozen_size).take_while(|(_, it)| it.start <= offset);
+        let (inode, range) = begun.last().ok_or(Refusal::NoVersion)?;
+        let file = self.file(inode)?;
+        if range.start.saturating_add(file.size()) < range.end {
             return Err(Refusal::NoVersion.into()); // fsck reports it
         }
-        Ok((content, file, size))
+        Ok(HeldPart {
+            inode,
+            file,
+            range,
+            frozen_size,
+        })
     }
 
     /// The inode that has the content of an image now.
@@ -80,9 +121,11 @@ impl ShardState<'_> {
     ) -> OpResult<InodeId> {
         let (content, mut file) = self.read().find_content(&image)?;
         let mut holds = self.read().holds(content)?;
-        let own = holds.iter().rfind(|hold| hold.tree == tree);
-        let mut digest = None;
-        for hold in own.into_iter().chain(holds.last()) {
+        let own = holds.iter().rev().filter(|hold| hold.tree == tree);
+        // Between two names of a file, an expired recorder may have frozen another state of it.
+        let own = own.take(if image.attributes.links > 1 { 8 } else { 1 });
+        let (mut digest, bytes) = (None, image.attributes.size);
+        for hold in own.chain(holds.last()) {
             let Some(mut earlier) = self.read().find_frozen(hold.frozen)? else {
                 continue; // fsck reports it
             };
@@ -96,7 +139,7 @@ impl ShardState<'_> {
                 self.set_frozen(hold.frozen, Some(&earlier));
                 return Ok(hold.frozen);
             }
-            let is_same_content = earlier.image.attributes.size == image.attributes.size;
+            let is_same_content = earlier.image.attributes.size == bytes && hold.bytes == bytes;
             digest = digest.or(earlier.digest.filter(|_| is_same_content));
         }
         if holds.len() >= HOLDS_MAX {
@@ -104,7 +147,7 @@ impl ShardState<'_> {
         }
         let frozen = self.fresh_frozen(content.kind());
         let body = FrozenBody::File {
-            content,
+            parts: vec![ContentPart::whole(content)],
             references: 1,
             home,
         };
@@ -114,7 +157,11 @@ impl ShardState<'_> {
             body,
         };
         self.set_frozen(frozen, Some(&record));
-        holds.push(ContentHold { frozen, tree });
+        holds.push(ContentHold {
+            frozen,
+            tree,
+            bytes,
+        });
         self.set_holds(content, holds);
         if file.deadline().is_some() && file.draft().is_none() {
             file.lifecycle = FileLifecycle::Held { tree };
@@ -129,29 +176,28 @@ impl ShardState<'_> {
             return Ok(());
         };
         let FrozenBody::File {
-            content,
-            references,
-            ..
+            parts, references, ..
         } = &mut record.body
         else {
             return Ok(());
         };
-        let content = *content;
         if *references > 1 {
             *references -= 1;
             self.set_frozen(id, Some(&record));
             return Ok(());
         }
         self.set_frozen(id, None);
-        let mut holds = self.read().holds(content)?;
-        holds.retain(|hold| hold.frozen != id);
-        self.set_holds(content, holds);
-        match self.read().inode(content)? {
-            Some(InodeRecord::File(file)) if file.lifecycle.is_held() => {
-                self.give_up_file(content, file, self.steady, String::new())
+        for &ContentPart { inode, .. } in &*parts {
+            let mut holds = self.read().holds(inode)?;
+            holds.retain(|hold| hold.frozen != id);
+            self.set_holds(inode, holds);
+            if let Some(InodeRecord::File(file)) = self.read().inode(inode)?
+                && file.lifecycle.is_held()
+            {
+                self.give_up_file(inode, file, self.steady, String::new())?;
             }
-            Some(InodeRecord::File(_) | InodeRecord::Directory(_)) | None => Ok(()),
         }
+        Ok(())
     }
 
     /// Writes a file that has lost its last owner. It expires at the deadline, unless snapshots
@@ -178,14 +224,96 @@ impl ShardState<'_> {
         }
         for hold in &holds {
             if let Some(mut record) = self.read().find_frozen(hold.frozen)?
-                && let FrozenBody::File { content, .. } = &mut record.body
+                && let FrozenBody::File { parts, .. } = &mut record.body
+                && let Some(part) = parts.iter_mut().find(|part| part.inode == file)
             {
-                *content = old;
+                part.inode = old;
                 self.set_frozen(hold.frozen, Some(&record));
             }
         }
         self.set_holds(file, Vec::new());
         self.set_holds(old, holds);
+        Ok(())
+    }
+
+    /// A client is about to store a file again from `start` on. Gives the held ones among the
+    /// `displaced` extents, which come last first, to a new inode. Their frozen files get it as a
+    /// part.
+    pub(crate) fn keep_displaced(
+        &mut self,
+        id: InodeId,
+        file: &FileRecord,
+        start: u64,
+        displaced: &mut [ExtentRecord],
+    ) -> OpResult<()> {
+        let mut holds = self.read().holds(id)?;
+        let held_end = holds.iter().map(|hold| hold.bytes).max().unwrap_or(0);
+        if held_end <= start || planted(Bug::ExtendRewritesHeld) {
+            return Ok(());
+        }
+        let part = ContentPart {
+            start: displaced.last().map_or(0, |first| first.extent.offset),
+            inode: self.fresh_inode(InodeKind::File),
+        };
+        // A hold stays also without bytes: a further name of the file finds its frozen copy by it.
+        let mut moved = Vec::new();
+        for hold in holds.iter_mut().filter(|hold| hold.bytes > start) {
+            self.insert_part(hold.frozen, id, part)?;
+            let bytes = std::mem::replace(&mut hold.bytes, part.start) - part.start;
+            moved.push(ContentHold { bytes, ..*hold });
+        }
+        self.set_holds(id, holds);
+        self.set_holds(part.inode, moved);
+        let (mut size, mut physical_bytes, mut shared_bytes) = (0, 0, 0);
+        for record in (displaced.iter_mut()).filter(|record| record.extent.offset < held_end) {
+            *record = self.share_extent(id, record.clone())?;
+            let mut copy = record.clone();
+            copy.extent.offset -= part.start;
+            self.put_fresh_extent(part.inode, &copy)?;
+            size += copy.extent.size;
+            physical_bytes += copy.extent.physical_bytes();
+            if record.extent.offset < start {
+                shared_bytes = copy.extent.physical_bytes(); // the file keeps its beginning
+            }
+        }
+        let content = match &file.content {
+            FileContent::Extents { .. } => FileContent::Extents {
+                size,
+                physical_bytes,
+            },
+            FileContent::Whole(_) | FileContent::Target(_) => file.content.clone(),
+        };
+        let kept = FileRecord {
+            content,
+            cache_owner: None,
+            holders: FileHolders::default(),
+            lineage: Some(FileLineage {
+                shared_bytes,
+                ..FileLineage::default()
+            }),
+            ..file.clone()
+        };
+        Ok(self.give_up_file(part.inode, kept, self.steady, String::new())?)
+    }
+
+    /// Gives a frozen file a new part for the bytes of the inode `shortened` from `new.start` on.
+    fn insert_part(
+        &mut self,
+        frozen: InodeId,
+        shortened: InodeId,
+        new: ContentPart,
+    ) -> OpResult<()> {
+        if let Some(mut record) = self.read().find_frozen(frozen)?
+            && let FrozenBody::File { parts, .. } = &mut record.body
+            && let Some(at) = parts.iter().position(|part| part.inode == shortened)
+        {
+            if parts.len() >= PARTS_MAX {
+                return Err(Refusal::TooManySnapshots.into());
+            }
+            let start = parts[at].start + new.start;
+            parts.insert(at + 1, ContentPart { start, ..new });
+            self.set_frozen(frozen, Some(&record));
+        }
         Ok(())
     }
 

@@ -11,7 +11,7 @@ use eggs_proto::snapshot::{SnapshotCatalog, SnapshotId};
 use eggs_proto::{InodeId, InodeKind, Refusal};
 
 pub(crate) use entries::{FoundEntry, FrozenDirectory, entry_keys};
-pub(crate) use holds::held_sums;
+pub(crate) use holds::{held_sums, part_ranges};
 
 use super::{KeyRange, ShardState, StateReader};
 use crate::keys::snapshot::{self as key, SnapshotSection};
