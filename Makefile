@@ -15,7 +15,7 @@ ARGS ?=
 # Always the whole workspace: for some packages, cargo would compile dependencies once more, with other features.
 QUICK := --release --locked --workspace
 RUN_PROGRAMS := eggsshard eggscdc eggsblocks eggsshuckle eggsgc eggscli eggsfuse eggsrun
-PROGRAMS := $(RUN_PROGRAMS) eggss3
+PROGRAMS := $(RUN_PROGRAMS) eggss3 eggscsi
 
 IS_ROOT := $(filter 0,$(shell id -u))
 MAKEFLAGS += --no-print-directory
@@ -39,7 +39,7 @@ run: run-programs #! builds and starts a whole cluster in ~/eggsfs; DIR=... for 
 run-programs: deps ## builds what `make run` starts
 	cargo build $(QUICK) $(addprefix --bin ,$(RUN_PROGRAMS))
 
-build: deps #! builds all programs quickly, also the S3 server
+build: deps #! builds all programs quickly, also the S3 server and the CSI driver
 	cargo build $(QUICK) $(addprefix --bin ,$(PROGRAMS))
 
 tools: deps ## also builds eggstests, eggsbench and the simulator

@@ -9,7 +9,7 @@ out=$(realpath "$2")
 root=$(realpath "$(dirname "$0")/..")
 # The programs of each package, with the sections of their manual pages.
 SERVER='eggsblocks.8 eggscdc.8 eggsgc.8 eggsrun.1 eggsshard.8 eggsshuckle.8'
-CLIENT='eggscli.1 eggsfuse.8 eggss3.8'
+CLIENT='eggscli.1 eggscsi.8 eggsfuse.8 eggss3.8'
 
 for page in $SERVER $CLIENT; do
     if ! [ -x "$programs/${page%.*}" ]; then
@@ -28,7 +28,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT INT TERM
 tree=$work/eggsfs
 mkdir -p "$tree/programs/server" "$tree/programs/client" "$tree/kmod"
-cp -R "$root/packages/debian" "$root/packages/server" "$root/packages/client" "$root/docs" "$root/README.md" "$tree"
+cp -R "$root/packages/debian" "$root/packages/server" "$root/packages/client" "$root/packages/nfs" "$root/docs" "$root/README.md" "$tree"
 mkdir "$tree/server/conf" "$tree/monitoring"
 cp "$root/packages/monitoring/prometheus.yml" "$root/packages/monitoring/rules.yml" "$tree/monitoring"
 python3 "$root/packages/monitoring/boards.py" "$tree/monitoring/grafana"

@@ -34,6 +34,30 @@ need_tool() {
         env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --debug --locked --force --root "$prefix" "$1@$2"
 }
 
+# need_kubernetes: installs the programs of a node into the cache. Debian's are only unpacked, because installing them starts services.
+need_kubernetes() {
+    prefix=${EGGSFS_CACHE:-$HOME/.cache/eggsfs}/kubernetes
+    conda='kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 runc=1.4.1 grpcurl=1.9.3'
+    debian='containerd etcd-server containernetworking-plugins'
+    [ "$(cat "$prefix/installed" 2>/dev/null)" != "$conda $debian" ] || return 0
+    if ! command -v micromamba >/dev/null; then
+        echo "micromamba is missing: install it, because only conda-forge has Kubernetes" >&2
+        exit 1
+    fi
+    echo "installing Kubernetes into $prefix"
+    rm -rf "$prefix"
+    # shellcheck disable=SC2086 # a list of words
+    micromamba create -q -y -p "$prefix" --override-channels -c conda-forge $conda >/dev/null
+    apt-get update -q >/dev/null
+    # shellcheck disable=SC2086
+    (cd "$prefix" && apt-get download -qq -o APT::Sandbox::User=root $debian)
+    for package in "$prefix"/*.deb; do
+        dpkg-deb -x "$package" "$prefix/debian"
+        rm "$package"
+    done
+    echo "$conda $debian" >"$prefix/installed"
+}
+
 for part in "$@"; do
     case $part in
     build)
@@ -111,6 +135,21 @@ for part in "$@"; do
     smp)
         need qemu-system-x86_64 qemu-system-x86
         ;;
+    # The NFS server, and a guest as its client.
+    nfs)
+        need ganesha.nfsd nfs-ganesha
+        need '/usr/lib/*/ganesha/libfsalvfs.so /usr/lib/ganesha/libfsalvfs.so' nfs-ganesha-vfs
+        need mount.nfs nfs-common
+        need rpcbind rpcbind
+        need linux.uml user-mode-linux
+        need insmod kmod
+        need ip iproute2
+        need pgrep procps
+        need git git
+        need sqlite3 sqlite3
+        need python3 python3
+        need_crate fsx 0.3.2
+        ;;
     python)
         python3 -c 'import ensurepip' 2>/dev/null || missing="$missing python3 python3-venv"
         need clang clang
@@ -137,14 +176,25 @@ for part in "$@"; do
         need /usr/lib/python3/dist-packages/torch python3-torch
         need /usr/lib/python3*/ensurepip python3-venv
         ;;
-    # Debian packages, their tests, and images.
+    image)
+        need mmdebstrap mmdebstrap
+        need umoci umoci
+        need python3 python3
+        ;;
+    kubernetes)
+        need ip iproute2
+        need nft nftables
+        need openssl openssl
+        need /usr/share/doc/busybox-static busybox-static
+        need_kubernetes
+        ;;
+    # Debian packages and their tests.
     deb)
         need dpkg-buildpackage dpkg-dev
         need dh debhelper
         need dh_dkms dh-dkms
         need lintian lintian
         need mmdebstrap mmdebstrap
-        need umoci umoci
         need python3 python3
         ;;
     *)
@@ -173,6 +223,10 @@ if [ -n "$missing" ]; then
     # The tests start their own Prometheus.
     case "$missing " in
     *' prometheus '*) [ ! -d /run/systemd/system ] || $sudo systemctl disable -q --now prometheus ;;
+    esac
+    # And their own NFS server.
+    case "$missing " in
+    *' nfs-ganesha '*) [ ! -d /run/systemd/system ] || $sudo systemctl disable -q --now nfs-ganesha ;;
     esac
 fi
 

@@ -75,7 +75,7 @@ compile dist "-Cprofile-use=$(profile)"
 bin=$CARGO_TARGET_DIR/dist/bin
 built=$CARGO_TARGET_DIR/dist/$host/dist
 mkdir -p "$bin/examples"
-for program in shard cdc blocks shuckle gc cli fuse s3 run tests bench; do
+for program in shard cdc blocks shuckle gc cli fuse s3 csi run tests bench; do
     install -m 755 "$built/eggs$program" "$bin"
 done
 install -m 755 "$built/examples/limits" "$bin/examples"

@@ -10,16 +10,31 @@ systemctl enable --now eggs{shuckle,shard,cdc,blocks}@0
 until EGGS_REGISTRY=10.0.0.1:7000 EGGS_SECRET_FILE=/etc/eggsfs/client eggscli ls; do sleep 1; done
 mkdir /data
 '''
+RESTARTS = '''
+mkdir /data/part '/mnt/a-b c'
+mount -t eggsfs eggsfs:/part '/mnt/a-b c'
+unit=$(systemctl list-units --plain --no-legend 'eggsfuse-mnt*' | cut -d' ' -f1)
+exec 3>'/mnt/a-b c/file'
+echo one >&3
+systemctl restart 'eggsfuse-*' 3>&-
+echo two >&3
+exec 3>&- 4<'/mnt/a-b c/file'
+kill -9 "$(systemctl show --value -p MainPID "$unit")"
+cat - /data/part/file <&4
+systemctl stop "$unit"
+test -z "$(grep /mnt/a /proc/self/mountinfo)"
+'''
 # Source, options, exit code, and what the sentence has to say.
 REFUSED = [
-    ('10.0.0.1:7000:/sub', 'rw', 32, 'only the whole file system can be mounted, not /sub'),
+    ('10.0.0.1:7000:/sub', 'rw', 32, 'cannot mount the subdirectory /sub'),
+    ('eggsfs:/sub', 'kernel', 32, 'the kernel module cannot mount only /sub'),
     ('eggsfs', 'speed=high', 1, 'there is no option speed=high'),
     ('eggsfs', 'secret_file=/missing', 32, 'cannot be read from /missing'),
     ('eggsfs', 'secret_file=/etc/eggsfs/cluster.conf', 32, 'chmod 600 /etc/eggsfs/cluster.conf'),
     ('eggsfs', 'kernel', 2, 'install eggsfs-dkms'),
     ('eggsfs', 'kernel,inode32', 1, 'leave --inode32 out'),
     ('eggsfs', 'cache_size=much', 32, "invalid value 'much'"),
-    ('10.0.0.1:1', 'rw', 32, 'cannot be used'),
+    ('10.0.0.1:1', 'rw', 32, 'cannot be reached'),
 ]
 
 
@@ -32,8 +47,11 @@ def mount(hosts):
     assert host.sh('cat /data/file') == 'one\ntwo\n', 'the second line is not appended'
     flags = host.sh('findmnt -no OPTIONS /data').split(',')
     assert {'rw', 'nodev', 'nosuid', 'noexec'} <= set(flags), flags
-    unmount(host)
     told('mounted by an address, with options')
+
+    assert host.sh(RESTARTS) == 'one\ntwo\n' * 2
+    unmount(host)
+    told('a subdirectory stays mounted while systemd restarts eggsfuse')
 
     host.sh('echo "10.0.0.1:7000:/ /data eggsfs ro,nofail 0 0" >>/etc/fstab; mount -a; mount -a')
     assert host.sh('cat /data/file; echo three 2>/dev/null >/data/new || echo refused') == 'one\ntwo\nrefused\n'

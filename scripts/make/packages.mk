@@ -27,8 +27,23 @@ deb-test: deb ## deploys, upgrades, removes and mounts them on hosts in namespac
 	python3 packages/test/lifecycle.py $(DEB) $(CARGO_TARGET_DIR)/deb-hosts
 	python3 packages/test/mounts.py $(DEB) $(CARGO_TARGET_DIR)/deb-hosts
 
-image: deb ## makes an OCI image of the same programs, without a daemon
-	packages/image.sh $(DEB) $(CARGO_TARGET_DIR)/image
+nfs-test: build ## exports a cluster with NFS-Ganesha, and mounts it in a Linux guest; ARGS='locks 4.2' for some cases
+ifneq ($(HAS_GUEST),)
+	@scripts/deps.sh nfs
+	python3 -B packages/test/nfs.py $(BIN) $(ARGS)
+else
+	@$(call skip,needs root and x86-64)
+endif
+
+image: deps $(if $(filter $(DIST),$(PACKED)),dist) ## makes an OCI image of the same programs, without a daemon
+	@scripts/deps.sh image
+	packages/image.sh $(CARGO_TARGET_DIR)/image $(addprefix $(PACKED)/,$(PROGRAMS))
+
+KUBERNETES := $(CARGO_TARGET_DIR)/kubernetes
+kubernetes-test: build ## installs both Helm charts on a Kubernetes node in namespaces, and uses volumes; needs root
+	@scripts/deps.sh image kubernetes
+	image=$$(BASE_CACHE=$(KUBERNETES) packages/image.sh $(KUBERNETES) $(addprefix $(BIN)/,$(PROGRAMS))) && \
+		python3 packages/test/kubernetes.py $$image $(BIN) $(EGGSFS_CACHE)/kubernetes
 
 crates: ## packs the client library and the crates below it for a Rust registry
 	cargo package --locked $(addprefix -p eggs-,proto machine trace rpc cluster authorize erasure fsck client object-store) $(ARGS)

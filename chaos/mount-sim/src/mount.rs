@@ -178,6 +178,11 @@ impl SimMount {
         mount
     }
 
+    /// The first mount has the first number.
+    pub fn is_gateway(&self) -> bool {
+        self.world.plan.gateway && self.id == 1
+    }
+
     pub fn note(&self, line: impl FnOnce() -> String) {
         self.world.note(self.id, line);
     }
@@ -297,6 +302,9 @@ impl SimMount {
             true => Some(WriteAccess::unrestricted(mode)),
             false => WriteAccess::by_policy(self.world.plan.policy, mode, file.core.size()),
         };
+        if self.is_gateway() && !self.world.plan.plants(PlantedBug::ExportOmitted) {
+            file.core.export();
+        }
         file.core
             .on_open(open.facts.handle, access.ok_or(SimError::ReadOnly)?);
         if open.facts.flags.truncates {

@@ -504,6 +504,19 @@ impl Oracle {
         }
     }
 
+    /// An `fsync` on a gateway has succeeded. Other hosts see what was written before it began.
+    pub fn demand_exported(&mut self, file: &OpenFacts, began: u64) {
+        let is_excused = self.moved > 0 || self.sessions[file.session].removed;
+        let hidden = self.writes.iter().find(|(_, write)| {
+            let is_due = write.session == file.session && write.at < began && !write.is_emptied;
+            is_due && write.shown.is_none() && !self.may_be_overwritten(write)
+        });
+        if let Some((value, _)) = hidden.filter(|_| !is_excused) {
+            let text = format!("#{value} is hidden after an fsync on a gateway");
+            self.fail(MountPromise::Whole, text);
+        }
+    }
+
     fn demand_durable(&mut self, shard: &SimShard) {
         let acknowledged = self
             .writes

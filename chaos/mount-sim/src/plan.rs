@@ -22,6 +22,8 @@ pub enum PlantedBug {
     BaseOmitted,
     /// The mount unlocks before it shows its changes.
     UnlockBeforeShowing,
+    /// A gateway does not tell the core that it exports a file.
+    ExportOmitted,
 }
 
 /// What the programs of a run do. The narrower it is, the more the oracle can demand.
@@ -52,6 +54,8 @@ pub(crate) struct RunPlan {
     pub moves: bool,
     /// Whether the second mount runs in a container, where it cannot see processes.
     pub contained: bool,
+    /// Whether the first mount is an NFS gateway.
+    pub gateway: bool,
     /// Whether requests time out, before or after the shard has applied them.
     pub failures: bool,
     /// Whether a mount stands still until its drafts have ended.
@@ -65,7 +69,7 @@ impl RunPlan {
         use {EditPolicy as P, Workload as W};
         let narrow = dice.pick(&[W::Logs, W::Slots, W::Replacements, W::Counters]);
         let workload = dice.pick(&[narrow, narrow, W::Mixed]);
-        Self {
+        let mut plan = Self {
             workload,
             policy: match workload {
                 W::Logs => P::Append,
@@ -80,8 +84,12 @@ impl RunPlan {
             failures: dice.percent(20),
             pause: dice.percent(25),
             crash: dice.percent(15),
+            gateway: false,
             bug,
-        }
+        };
+        let is_whole = matches!(workload, W::Replacements);
+        plan.gateway = plan.policy == P::On && !is_whole && dice.percent(30);
+        plan
     }
 
     pub fn plants(&self, bug: PlantedBug) -> bool {

@@ -60,6 +60,7 @@ fn each_planted_bug_breaks_its_promise() {
         (PlantedBug::PolicyIgnored, MountPromise::Policy),
         (PlantedBug::BaseOmitted, MountPromise::Merged),
         (PlantedBug::UnlockBeforeShowing, MountPromise::Locks),
+        (PlantedBug::ExportOmitted, MountPromise::Whole),
     ] {
         let broken = |seed, bug| {
             simulate(seed, bug, TraceMode::Silent)

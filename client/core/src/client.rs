@@ -74,10 +74,34 @@ impl Client {
     /// `NotFound` if the identity has no root named [`ClientConfig::root`]. Also the
     /// [common errors](crate#errors). A retry is safe.
     pub async fn connect(config: ClientConfig) -> Result<Self, ClientError> {
+        let client = Self::unconnected(config)?;
+        let inner = &client.inner;
+        let timeout = inner.config.connect_timeout;
+        inner.cluster.refresh_map(timeout).await?;
+        client.start_upkeep().await;
+        Ok(client)
+    }
+
+    /// Like [`Client::connect`], but also succeeds if the cluster does not answer. Later calls then
+    /// fetch the cluster map. A mount that has programs waiting does this.
+    ///
+    /// # Errors
+    /// `NotFound` if the identity has no root named [`ClientConfig::root`]. A retry does not help.
+    pub async fn connect_anyway(config: ClientConfig) -> Result<Self, ClientError> {
+        let client = Self::unconnected(config)?;
+        let inner = &client.inner;
+        let timeout = inner.config.connect_timeout;
+        if let Err(error) = inner.cluster.refresh_map(timeout).await {
+            tracing::warn!(%error, "the cluster does not answer; each request tries again");
+        }
+        client.start_upkeep().await;
+        Ok(client)
+    }
+
+    fn unconnected(config: ClientConfig) -> Result<Self, ClientError> {
         let limits = ClientLimits::default();
         let rpc = eggs_rpc::Client::new(config.credentials.clone(), &config.program, limits);
         let timeout = config.timeout;
-        let connect_timeout = config.connect_timeout;
         let cluster = ClusterClient::new(rpc, config.registry.clone());
         let start = PathStart::new(&config.credentials, config.root.as_deref())?;
         let inner = Arc::new_cyclic(|weak_self| Inner {
@@ -106,7 +130,12 @@ impl Client {
             weak_self: weak_self.clone(),
             config,
         });
-        inner.cluster.refresh_map(connect_timeout).await?;
+        Ok(Self { inner, timeout })
+    }
+
+    /// Starts the tasks that renew the credential and follow the limits of an identity.
+    async fn start_upkeep(&self) {
+        let inner = &self.inner;
         // A server process keeps its credential by itself.
         if inner.config.credentials.holder().process_role().is_none() {
             if let Err(error) = inner.cluster.check_in().await {
@@ -117,7 +146,6 @@ impl Client {
         if inner.config.credentials.identity().is_some() {
             inner.cluster.keep_to_limits().await;
         }
-        Ok(Self { inner, timeout })
     }
 
     /// Returns a client with another time-out per call. It shares everything else with this one.

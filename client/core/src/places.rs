@@ -15,6 +15,8 @@ use eggs_proto::shard::{
 use eggs_proto::{Cookie, InodeId, Name};
 use parking_lot::Mutex;
 
+use crate::client::Client;
+
 /// Most files of one generation.
 const GENERATION_MAX: usize = 32_768;
 
@@ -26,6 +28,25 @@ pub(crate) struct FilePlaces(Mutex<PlaceGenerations>);
 struct PlaceGenerations {
     young: HashMap<InodeId, FilePlace>,
     old: HashMap<InodeId, FilePlace>,
+}
+
+impl Client {
+    /// Returns where a restricted client has seen the files that their shards may not find.
+    pub fn file_places(&self) -> Vec<(InodeId, FilePlace)> {
+        let Some(places) = &self.inner.places else {
+            return Vec::new();
+        };
+        let places = places.0.lock();
+        let all = places.old.iter().chain(&places.young);
+        all.map(|(file, place)| (*file, place.clone())).collect()
+    }
+
+    /// Tells a restricted client where an earlier process has seen a file. The shard checks that.
+    pub fn note_file_place(&self, file: InodeId, place: FilePlace) {
+        if let Some(places) = &self.inner.places {
+            places.put(file, place);
+        }
+    }
 }
 
 impl FilePlaces {

@@ -170,6 +170,7 @@ pub(crate) const fn open_flags(kind: OpenedAs) -> FopenFlags {
     match kind {
         OpenedAs::Cached => FopenFlags::FOPEN_KEEP_CACHE.union(FopenFlags::FOPEN_NOFLUSH),
         OpenedAs::CachedWithLocks => FopenFlags::FOPEN_KEEP_CACHE,
+        OpenedAs::CachedAnew => FopenFlags::empty(),
         OpenedAs::Direct => FopenFlags::FOPEN_DIRECT_IO,
     }
 }

@@ -36,17 +36,33 @@ pub(crate) struct FreeSpace {
 /// A cluster.
 ///
 /// The mount calls its root [`InodeId::ROOT`], also if it is another directory because the client
-/// is restricted. This type translates.
+/// is restricted or a subdirectory is mounted. This type translates.
 pub struct Cluster {
     pub(crate) client: Client,
     pub(crate) root: InodeId,
+    is_read_only: bool,
 }
 
 impl Cluster {
-    /// The cluster that a client talks to. Fails if the client has several roots.
-    pub fn new(client: Client) -> Result<Self, ClientError> {
-        let root = client.root()?;
-        Ok(Self { client, root })
+    /// The tree below a directory of the cluster that a client talks to.
+    pub const fn new(client: Client, root: InodeId) -> Self {
+        Self {
+            client,
+            root,
+            is_read_only: root.is_read_only(),
+        }
+    }
+
+    /// Refuses each change.
+    #[must_use]
+    pub const fn read_only(mut self) -> Self {
+        self.is_read_only = true;
+        self
+    }
+
+    /// Returns true for a snapshot, and after [`Cluster::read_only`].
+    pub const fn is_read_only(&self) -> bool {
+        self.is_read_only
     }
 
     /// The inode of the cluster for one of the mount.
@@ -155,7 +171,7 @@ impl Cluster {
     /// Refuses if an inode belongs to a snapshot, or is a directory `.snapshots`. The shard would
     /// refuse too, but for a file only when it is closed.
     pub(crate) fn check_changeable(&self, inode: InodeId) -> FsResult<()> {
-        if self.to_cluster(inode).is_read_only() {
+        if self.is_read_only || inode.is_read_only() {
             return Err(Errno::ROFS);
         }
         Ok(())
@@ -264,7 +280,11 @@ impl Cluster {
         Ok(self.mount_attributes(changed?))
     }
 
+    /// The root of the mount is its own parent.
     pub(crate) async fn parent(&self, dir: InodeId) -> FsResult<InodeId> {
+        if dir == InodeId::ROOT {
+            return Ok(dir);
+        }
         let info = self.client.directory_info(self.to_cluster(dir)).await;
         Ok(self.to_mount(info?.parent))
     }

@@ -23,7 +23,7 @@ const MEMORY_BYTES_MAX: u64 = 1 << 20;
 /// Shortest run of written zeros, aligned to its length, that becomes a hole, in bytes.
 const HOLE_BYTES: u64 = 256 << 10;
 /// Unit of copying, in bytes.
-const COPY_BYTES: u64 = 4 * HOLE_BYTES;
+pub(crate) const COPY_BYTES: u64 = 4 * HOLE_BYTES;
 
 /// The bytes of one open file.
 pub(crate) struct FileContent {
@@ -332,21 +332,17 @@ impl FileContent {
     /// Moves the written bytes to a local file.
     async fn spill_to_disk(&mut self, file: &OpenFile) -> FsResult<()> {
         let spool = SpoolFile::create(self.spool_dir.clone()).await?;
-        let ranges: Vec<_> = file
-            .unsaved()
-            .iter()
-            .flat_map(|new| new.written())
-            .collect();
-        for range in ranges {
-            for start in range.clone().step_by(COPY_BYTES as usize) {
-                let end = range.end.min(start + COPY_BYTES);
-                spool
-                    .write(start, self.written.read(start..end).await?)
-                    .await?;
-            }
+        for piece in file.unsaved_pieces(COPY_BYTES) {
+            let offset = piece.start;
+            spool.write(offset, self.written.read(piece).await?).await?;
         }
-        self.replace_written(WrittenBytes::Spool(spool));
+        self.adopt_spool(spool);
         Ok(())
+    }
+
+    /// From now on, the written bytes are in this local file.
+    pub(crate) fn adopt_spool(&mut self, spool: SpoolFile) {
+        self.replace_written(WrittenBytes::Spool(spool));
     }
 
     /// A new file keeps its inode, although the bytes that have streamed into it are of no use.

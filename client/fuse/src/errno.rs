@@ -52,6 +52,8 @@ impl Errno {
     pub const OPNOTSUPP: Self = Self(libc::EOPNOTSUPP);
     /// The kernel holds an outdated inode and should look the name up again.
     pub const STALE: Self = Self(libc::ESTALE);
+    /// No program gets this: the next daemon answers the request.
+    pub const HANDED_OVER: Self = Self(libc::ERESTART);
 }
 
 impl fmt::Display for Errno {

@@ -1,25 +1,29 @@
 //! The file system behind the mount: what every operation shares.
 
+use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use eggs_proto::InodeId;
-use fuser::{INodeNo, Notifier};
+use fuser::INodeNo;
 use parking_lot::Mutex;
 
 use crate::attr::{short_number, to_node};
 use crate::cluster::Cluster;
+use crate::device::FuseDevice;
 use crate::drafts::RecallListeners;
 use crate::groups::InheritedGroups;
 use crate::handles::HandleTable;
-use crate::kernel_queue::KernelQueue;
+use crate::kernel_link::KernelLink;
 use crate::loans::MountLoans;
 use crate::locks::MountLocks;
 use crate::lookup_cache::LookupCache;
 use crate::names::NameTable;
 use crate::open_files::OpenFiles;
+use crate::ops::StrandedFiles;
 use crate::publish_barrier::PublishBarrier;
+use crate::takeover::{Ledger, MountPause};
 use crate::walk_ahead::WalkAhead;
 
 /// How the mount behaves.
@@ -27,8 +31,12 @@ use crate::walk_ahead::WalkAhead;
 pub struct MountSettings {
     /// Whether programs see inode numbers of 32 bits, which are not unique.
     pub inode32: bool,
+    /// Whether an NFS server exports the mount.
+    pub gateway: bool,
     /// Where changes of large files are kept until they are stored.
     pub spool_dir: Arc<Path>,
+    /// The path of the mounted directory, for messages; empty for the root.
+    pub subdirectory: String,
 }
 
 /// The file system.
@@ -45,7 +53,10 @@ pub struct FileSystem {
     pub(crate) recalls: RecallListeners,
     pub(crate) recent: LookupCache,
     pub(crate) walks: WalkAhead,
-    kernel: OnceLock<(Notifier, KernelQueue)>,
+    pub(crate) stranded: StrandedFiles,
+    pub(crate) ledger: Ledger,
+    pub(crate) pause: MountPause,
+    kernel: OnceLock<Arc<KernelLink>>,
 }
 
 /// The process that makes a request.
@@ -58,21 +69,28 @@ pub(crate) struct Caller {
 }
 
 impl FileSystem {
-    /// A file system without open files.
-    pub fn new(cluster: Cluster, settings: MountSettings) -> Arc<Self> {
+    /// A file system without open files. It continues the handles and locks of the ledger.
+    pub fn new(cluster: Cluster, settings: MountSettings, ledger: Ledger) -> Arc<Self> {
+        let (generation, lock_client) = match ledger.header() {
+            Some(header) => (header.generation, header.lock_client),
+            None => (0, cluster.client.id()),
+        };
         Arc::new(Self {
-            files: OpenFiles::new(cluster.root),
-            locks: MountLocks::new(cluster.client.id()),
+            files: OpenFiles::new(cluster.root, ledger.clone()),
+            locks: MountLocks::new(lock_client),
             cluster,
             settings,
             names: Mutex::default(),
             groups: InheritedGroups::default(),
-            handles: HandleTable::default(),
-            loans: MountLoans::default(),
+            handles: HandleTable::new(generation, ledger.clone()),
+            loans: MountLoans::new(ledger.clone()),
             gates: PublishBarrier::default(),
             recalls: RecallListeners::default(),
             recent: LookupCache::default(),
             walks: WalkAhead::default(),
+            stranded: StrandedFiles::default(),
+            ledger,
+            pause: MountPause::default(),
             kernel: OnceLock::new(),
         })
     }
@@ -87,34 +105,32 @@ impl FileSystem {
     }
 
     /// Connects the file system to the kernel, once it is mounted.
-    pub(crate) fn set_kernel(&self, notifier: Notifier, queue: KernelQueue) {
+    pub(crate) fn set_kernel(&self, device: &FuseDevice, point: &Path) -> io::Result<()> {
         // Set once per mount; a second one would be of the same mount.
-        let _ = self.kernel.set((notifier, queue));
+        let _ = self.kernel.set(KernelLink::new(device, point)?);
+        Ok(())
     }
 
     /// Returns when the mount has read all requests that the kernel has queued so far.
     pub(crate) async fn read_kernel_queue(&self) {
-        if let Some((_, queue)) = self.kernel.get() {
-            queue.read_to_end().await;
+        if let Some(kernel) = self.kernel.get() {
+            kernel.clone().read_queue().await;
         }
     }
 
     /// Makes the kernel drop the pages of a range, or all with an empty one. That waits for the
     /// reads of these pages.
     pub(crate) async fn drop_pages(&self, node: INodeNo, range: Range<u64>) {
-        if let Some((notifier, _)) = self.kernel.get() {
-            // A file has at most 2^60 bytes. The kernel may have forgotten the node.
-            let (offset, len) = (range.start as i64, (range.end - range.start) as i64);
-            let notifier = notifier.clone();
-            let _ =
-                tokio::task::spawn_blocking(move || notifier.inval_inode(node, offset, len)).await;
+        if let Some(kernel) = self.kernel.get() {
+            let _counted = self.pause.page_drops.begin();
+            kernel.clone().drop_pages(node, range).await;
         }
     }
 
     /// Makes the kernel ask for the attributes of a node again. That never waits.
     pub(crate) fn drop_attributes(&self, node: INodeNo) {
-        if let Some((notifier, _)) = self.kernel.get() {
-            let _ = notifier.inval_inode(node, -1, 0);
+        if let Some(kernel) = self.kernel.get() {
+            kernel.drop_attributes(node);
         }
     }
 }

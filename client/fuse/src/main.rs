@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::{CommandFactory as _, Parser};
-use eggs_client::{Client, ClientConfig, ReadCache, ReadFrom, parse_size};
+use eggs_client::{Client, ClientConfig, FollowLast, InodeId, ReadCache, ReadFrom, parse_size};
 use eggs_fuse::cache_metrics::{CacheMetrics, export_cache_metrics};
-use eggs_fuse::mount::{Access, mount};
-use eggs_fuse::{Cluster, FileSystem, MountSettings, mount_metrics};
+use eggs_fuse::mount::{Access, Mount, MountPlan, mount};
+use eggs_fuse::{Cluster, FileSystem, Inheritance, Ledger, MountSettings, mount_metrics};
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
+use sd_notify::NotifyState;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 // What is shipped has no deliberate bugs.
@@ -22,6 +24,10 @@ const _: () = assert!(!eggs_client::BUGS);
 /// How long requests under way may take when asked to stop; a little more than the client's own
 /// bound.
 const STOP_MAX: Duration = Duration::from_secs(35);
+/// The exit code that asks the supervisor for the next daemon: `EX_TEMPFAIL` of sysexits(3).
+const HANDED_OVER: i32 = 75;
+/// The exit code of a panic. The supervisor starts the next daemon, too.
+const CRASHED: i32 = 101;
 
 /// Mount an EggsFS.
 #[derive(Parser)]
@@ -42,6 +48,12 @@ struct Arguments {
     /// Which root of the identity to mount, if it has several
     #[arg(long, value_name = "NAME")]
     root: Option<String>,
+    /// Mount only this directory. `DIR/.snapshots/NAME` mounts a snapshot
+    #[arg(long, value_name = "PATH")]
+    subdirectory: Option<String>,
+    /// Refuse each change
+    #[arg(long)]
+    read_only: bool,
     /// Where to mount: an empty directory
     #[arg(long)]
     mount: PathBuf,
@@ -53,6 +65,9 @@ struct Arguments {
     /// have the same number
     #[arg(long)]
     inode32: bool,
+    /// Mount for an NFS server, as eggsfs-nfs(8) does. Other hosts see a file after each fsync
+    #[arg(long, conflicts_with = "inode32")]
+    gateway: bool,
     /// Allow other users to access the mount. This is the default when root mounts
     #[arg(long)]
     allow_other: bool,
@@ -86,6 +101,16 @@ fn main() -> ExitCode {
 }
 
 async fn serve_mount(arguments: Arguments, stop: CancellationToken) -> anyhow::Result<()> {
+    let leave = signal(SignalKind::user_defined1()).context("listen for SIGUSR1")?;
+    let plan = plan_mount(&arguments)?;
+    let earlier = match Inheritance::receive(&plan)? {
+        Inheritance::Nothing => None,
+        Inheritance::Mount(earlier) => Some(earlier),
+        Inheritance::Unmounted => {
+            tracing::info!("unmounted by another program");
+            return Ok(());
+        }
+    };
     let health = Health::default();
     let metrics = Metrics::new("eggsfuse");
     mount_metrics::register_metrics(&metrics);
@@ -105,64 +130,151 @@ async fn serve_mount(arguments: Arguments, stop: CancellationToken) -> anyhow::R
             cache.clone(),
         ));
     }
-    let Some(client) = connect(&arguments, cache, &stop).await? else {
-        return Ok(());
-    };
-    let settings = MountSettings {
-        inode32: arguments.inode32,
-        spool_dir: Arc::from(arguments.spool_dir.as_path()),
-    };
-    let roots = client.root_names().join(", ");
-    let choose = || format!("choose one of these directories with --root: {roots}");
-    let cluster = Cluster::new(client).with_context(choose)?;
-    let fs = FileSystem::new(cluster, settings);
-    let access = if arguments.allow_other || rustix::process::geteuid().is_root() {
-        Access::All
+    let (config, is_new) = (client_config(&arguments, cache)?, earlier.is_none());
+    let mount = if let Some(earlier) = earlier {
+        // Programs are waiting. Without the cluster, their calls fail after the usual time.
+        let client = Client::connect_anyway(config).await?;
+        let cluster = cluster_at(&arguments, client, earlier.root());
+        let fs = FileSystem::new(cluster, mount_settings(&arguments), earlier.ledger());
+        earlier.take_over(fs, &plan).await?
     } else {
-        Access::Owner
+        let Some(cluster) = stop.run_until_cancelled(connect(&arguments, config)).await else {
+            return Ok(());
+        };
+        // Under the next daemon, an NFS server would not notice that it has lost writes.
+        let ledger = match arguments.gateway {
+            true => Ledger::default(),
+            false => Ledger::for_new_mount().context("create the ledger for the next daemon")?,
+        };
+        let fs = FileSystem::new(cluster?, mount_settings(&arguments), ledger);
+        mount(fs, &plan).await?
     };
-    let mut mount = mount(fs, &arguments.mount, access).await?;
+    if let Err(error) = write_ready_file(&arguments) {
+        if is_new {
+            mount.unmount(STOP_MAX).await;
+            return Err(error);
+        }
+        tracing::warn!("{error:#}");
+    }
+    if let Err(error) = sd_notify::notify(&[NotifyState::Ready]) {
+        tracing::warn!(%error, "cannot tell the supervisor that the mount is ready");
+    }
+    health.set_ready();
+    tracing::info!(point = %plan.point.display(), "mounted");
+    serve_until_end(mount, leave, stop).await;
+    Ok(())
+}
+
+async fn serve_until_end(mut mount: Mount, mut leave: Signal, stop: CancellationToken) {
+    let code = loop {
+        tokio::select! {
+            () = stop.cancelled() => {
+                mount.unmount(STOP_MAX).await;
+                return tracing::info!("unmounted");
+            }
+            ended = mount.wait_unmounted() => {
+                let Err(error) = ended else { break None };
+                tracing::error!(%error, "cannot read the requests of the kernel");
+                break Some(CRASHED);
+            }
+            _ = leave.recv() => {
+                if mount.can_hand_over() {
+                    tracing::info!("handing the mount over to the next daemon");
+                    break mount.hand_over().await.then_some(HANDED_OVER);
+                }
+                tracing::warn!("ignoring SIGUSR1: no supervisor keeps this mount for a next daemon");
+            }
+        }
+    };
+    let Some(code) = code else {
+        tracing::info!("unmounted by another program");
+        return mount.finish(STOP_MAX).await;
+    };
+    eggs_trace::finish_export();
+    std::process::exit(code);
+}
+
+fn write_ready_file(arguments: &Arguments) -> anyhow::Result<()> {
     if let Some(file) = &arguments.ready_file {
         let pid = format!("{}\n", std::process::id());
         std::fs::write(file, pid).with_context(|| format!("write {}", file.display()))?;
     }
-    health.set_ready();
-    tracing::info!(point = %mount.point().display(), "mounted");
-    tokio::select! {
-        () = stop.cancelled() => {
-            mount.unmount(STOP_MAX).await;
-            tracing::info!("unmounted");
-            Ok(())
-        }
-        ended = mount.wait_unmounted() => {
-            tracing::info!("unmounted by another program");
-            mount.store_files(STOP_MAX).await;
-            ended.context("read requests of the kernel")
-        }
+    Ok(())
+}
+
+fn plan_mount(arguments: &Arguments) -> anyhow::Result<MountPlan> {
+    let point = std::path::absolute(&arguments.mount).context("--mount")?;
+    let is_shared = arguments.allow_other || rustix::process::geteuid().is_root();
+    Ok(MountPlan {
+        point: point.components().collect(),
+        access: if is_shared {
+            Access::All
+        } else {
+            Access::Owner
+        },
+        options: format!(
+            "{}\0{}\0{}\0{}",
+            arguments.root.as_deref().unwrap_or_default(),
+            subdirectory_of(arguments),
+            arguments.read_only,
+            arguments.gateway,
+        ),
+    })
+}
+
+/// With a slash before it and none behind it; empty for the root.
+fn subdirectory_of(arguments: &Arguments) -> String {
+    let names = arguments.subdirectory.iter().flat_map(|all| all.split('/'));
+    let names = names.filter(|name| !name.is_empty());
+    names.flat_map(|name| ["/", name]).collect()
+}
+
+fn mount_settings(arguments: &Arguments) -> MountSettings {
+    MountSettings {
+        inode32: arguments.inode32,
+        gateway: arguments.gateway,
+        spool_dir: Arc::from(arguments.spool_dir.as_path()),
+        subdirectory: subdirectory_of(arguments),
     }
 }
 
-/// `None` when asked to stop meanwhile.
-async fn connect(
-    arguments: &Arguments,
-    cache: Option<ReadCache>,
-    stop: &CancellationToken,
-) -> anyhow::Result<Option<Client>> {
-    let Some(first) = arguments.registry.first() else {
-        bail!("--registry needs an address");
-    };
+fn client_config(arguments: &Arguments, cache: Option<ReadCache>) -> anyhow::Result<ClientConfig> {
     let (registry, secret) = (arguments.registry.clone(), arguments.secret_file.as_deref());
     let mut config = ClientConfig::from_secret_file(registry, secret, "eggsfuse")?;
     config.accepts_long_leases = true;
     config.read_from = arguments.read_from;
     config.cache = cache;
     config.root.clone_from(&arguments.root);
-    let connected = tokio::select! {
-        connected = Client::connect(config) => connected,
-        () = stop.cancelled() => return Ok(None),
+    Ok(config)
+}
+
+/// Connects, and finds the directory to mount.
+async fn connect(arguments: &Arguments, config: ClientConfig) -> anyhow::Result<Cluster> {
+    let Some(first) = arguments.registry.first() else {
+        bail!("--registry needs an address");
     };
+    let connected = Client::connect(config).await;
     let client = connected.with_context(|| format!("cannot connect to the cluster at {first}"))?;
-    Ok(Some(client))
+    let roots = client.root_names().join(", ");
+    let choose = || format!("choose one of these directories with --root: {roots}");
+    let mut root = client.root().with_context(choose)?;
+    if let Some(path) = &arguments.subdirectory {
+        let found = client.resolve(format!("{path}/"), FollowLast::Yes).await;
+        root = (found.with_context(|| format!("cannot mount the subdirectory {path}"))?).inode;
+    }
+    let cluster = cluster_at(arguments, client, root);
+    if arguments.gateway && !cluster.is_read_only() {
+        cluster.check_exportable().await?;
+    }
+    Ok(cluster)
+}
+
+fn cluster_at(arguments: &Arguments, client: Client, root: InodeId) -> Cluster {
+    let cluster = Cluster::new(client, root);
+    match arguments.read_only {
+        true => cluster.read_only(),
+        false => cluster,
+    }
 }
 
 fn check_spool(dir: &Path) -> anyhow::Result<()> {

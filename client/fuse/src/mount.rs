@@ -1,31 +1,42 @@
 //! Putting the file system into the directory tree and taking it out again.
 
-use std::ffi::OsString;
 use std::io;
-use std::os::unix::ffi::OsStringExt;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, mpsc};
-use std::thread;
+use std::os::fd::AsFd;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
-use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
-use rustix::mount::{UnmountFlags, unmount};
+use fuser::{Config, MountOption, Session, SessionACL};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio_util::task::TaskTracker;
+use xxhash_rust::xxh64::xxh64;
 
-use crate::adapter::FuseAdapter;
+use crate::adapter::{FuseAdapter, KernelHandshake};
+use crate::device::{DEVICE, FuseDevice, open_device};
 use crate::file_system::FileSystem;
-use crate::kernel_queue::KernelQueue;
+use crate::mount_point::{mounted_at, prepare_mount_point, raise_read_ahead, remove_mount};
+use crate::takeover::{
+    DescriptorStore, KernelOffer, LedgerRecord, LockWaiter, MountHeader, StateFile, serve_device,
+};
 
-/// How long a mount point may take to answer.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
-/// Maximum number of stale mounts that the process removes from its mount point.
-const DEAD_MAX: usize = 16;
-/// How much the kernel reads ahead, in KiB; its own limit for FUSE is 128. A random fault in a
-/// mapping fetches this much, too. The client reads further ahead when a program reads in order.
-const READ_AHEAD_KIB: u32 = 512;
-const DEVICE: &str = "/dev/fuse";
+/// Where and how to mount.
+pub struct MountPlan {
+    /// An absolute path without a trailing slash.
+    pub point: PathBuf,
+    /// Which users may use the mount.
+    pub access: Access,
+    /// The options that decide what is mounted. All daemons of one mount need the same.
+    pub options: String,
+}
+
+impl MountPlan {
+    pub(crate) fn terms(&self) -> u64 {
+        let point = self.point.as_os_str().as_bytes();
+        xxh64(&[point, b"\0", self.options.as_bytes()].concat(), 0)
+    }
+}
 
 /// Which users may use the mount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,62 +80,74 @@ pub enum MountError {
         /// Why.
         source: io::Error,
     },
+    /// The supervisor's descriptor store does not work.
+    #[error("cannot use the descriptor store at $NOTIFY_SOCKET: {0}")]
+    Store(#[source] io::Error),
+    /// The earlier daemon has mounted something else.
+    #[error(
+        "cannot take over a mount with another --mount, --root, --subdirectory, --read-only or --gateway: use the same options, or unmount first"
+    )]
+    OtherTerms,
+    /// The mount still has no daemon.
+    #[error("cannot take over the mount: {0}")]
+    Takeover(#[source] io::Error),
 }
 
 /// A mounted file system.
 pub struct Mount {
     fs: Arc<FileSystem>,
     point: PathBuf,
-    unmounter: SessionUnmounter,
+    /// `major:minor`, which tells it from a later mount at the same place.
+    device: String,
     ended: oneshot::Receiver<io::Result<()>>,
     tasks: TaskTracker,
+    store: DescriptorStore,
+    /// `None` if no daemon can take over.
+    state_file: Option<StateFile>,
 }
 
 /// Mounts. A dead mount of an earlier process at the same place is removed first.
-pub async fn mount(fs: Arc<FileSystem>, point: &Path, access: Access) -> Result<Mount, MountError> {
-    let unusable = |source| MountError::Unusable {
-        point: point.to_owned(),
-        source,
-    };
-    std::fs::File::options()
-        .read(true)
-        .write(true)
-        .open(DEVICE)
-        .map_err(MountError::Device)?;
-    let point = std::path::absolute(point).map_err(unusable)?;
-    prepare_mount_point(&point)?;
-    let runtime = Handle::current();
-    let tasks = TaskTracker::new();
-    let skin = FuseAdapter::new(fs.clone(), runtime.clone(), tasks.clone());
+pub async fn mount(fs: Arc<FileSystem>, plan: &MountPlan) -> Result<Mount, MountError> {
+    open_device().map_err(MountError::Device)?;
+    prepare_mount_point(&plan.point)?;
     let refused = |source| MountError::Refused {
-        point: point.clone(),
+        point: plan.point.clone(),
         source,
     };
-    let mut session = Session::new(skin, &point, &mount_config(access)).map_err(refused)?;
-    let queue = KernelQueue::start(point.clone()).map_err(refused)?;
-    fs.set_kernel(session.notifier(), queue);
-    let unmounter = session.unmount_callable();
-    let (sender, ended) = oneshot::channel();
-    thread::Builder::new()
-        .name("fuse-reader".to_owned())
-        // The receiver may be gone.
-        .spawn(move || drop(sender.send(session.run())))
-        .map_err(refused)?;
-    let mount = Mount {
-        fs: fs.clone(),
-        point: point.clone(),
-        unmounter,
-        ended,
-        tasks,
-    };
+    let handshake = KernelHandshake::default();
+    // Until it is forgotten, dropping this session unmounts.
+    let session = Session::new(
+        handshake.clone(),
+        &plan.point,
+        &mount_config(&fs, plan.access),
+    );
+    let session = session.map_err(refused)?;
+    let device = FuseDevice(session.as_fd().try_clone_to_owned().map_err(refused)?);
+    let offer = handshake.0.get().copied().unwrap_or_default();
+    fs.set_kernel(&device, &plan.point).map_err(refused)?;
+    let mount = Mount::serve(fs.clone(), plan, &device, offer, &[]).map_err(refused)?;
     mount.probe_stat().await.map_err(refused)?;
-    if let Some(found) = mounted_at(&point) {
-        raise_read_ahead(&found.device);
-    }
-    Ok(mount)
+    let number = mounted_at(&plan.point).map_or_else(String::new, |found| found.device);
+    raise_read_ahead(&number);
+    let header = MountHeader {
+        offer,
+        generation: 0,
+        lock_client: fs.locks.client,
+        root: fs.cluster.root,
+        terms: plan.terms(),
+        device: number.clone(),
+    };
+    fs.ledger.put(|| LedgerRecord::Header(header));
+    let state_file = (fs.ledger.header()).map(|_| StateFile::create(&fs.settings.spool_dir));
+    let state_file = state_file.transpose().map_err(refused)?;
+    let mut store = DescriptorStore::default();
+    let kept = store.keep_mount(&device, &fs.ledger, state_file.as_ref());
+    kept.map_err(MountError::Store)?;
+    std::mem::forget(session);
+    Ok(mount.kept_in(store, state_file, number))
 }
 
-fn mount_config(access: Access) -> Config {
+fn mount_config(fs: &FileSystem, access: Access) -> Config {
     let mut config = Config::default();
     config.mount_options = vec![
         MountOption::FSName("eggsfs".to_owned()),
@@ -132,6 +155,9 @@ fn mount_config(access: Access) -> Config {
         MountOption::DefaultPermissions,
         MountOption::NoAtime,
     ];
+    if fs.cluster.is_read_only() {
+        config.mount_options.push(MountOption::RO);
+    }
     config.acl = match access {
         Access::Owner => SessionACL::Owner,
         Access::All => SessionACL::All,
@@ -141,9 +167,65 @@ fn mount_config(access: Access) -> Config {
 }
 
 impl Mount {
-    /// Where it is.
-    pub fn point(&self) -> &Path {
-        &self.point
+    /// Begins to answer the requests of a device.
+    pub(crate) fn serve(
+        fs: Arc<FileSystem>,
+        plan: &MountPlan,
+        device: &FuseDevice,
+        offer: KernelOffer,
+        waiters: &[LockWaiter],
+    ) -> io::Result<Self> {
+        let tasks = TaskTracker::new();
+        let adapter = FuseAdapter::new(fs.clone(), Handle::current(), tasks.clone());
+        let config = mount_config(&fs, plan.access);
+        Ok(Self {
+            ended: serve_device(adapter, config, device, offer, waiters)?,
+            fs,
+            point: plan.point.clone(),
+            device: String::new(),
+            tasks,
+            store: DescriptorStore::default(),
+            state_file: None,
+        })
+    }
+
+    pub(crate) fn kept_in(
+        self,
+        store: DescriptorStore,
+        state_file: Option<StateFile>,
+        device: String,
+    ) -> Self {
+        Self {
+            device,
+            store,
+            state_file,
+            ..self
+        }
+    }
+
+    /// Returns true if a supervisor keeps the mount for the next daemon.
+    pub const fn can_hand_over(&self) -> bool {
+        self.state_file.is_some()
+    }
+
+    /// Stops serving, and leaves the mount to the next daemon. The process has to exit next.
+    /// Returns false if the mount has ended first.
+    pub async fn hand_over(&mut self) -> bool {
+        let Some(state_file) = &mut self.state_file else {
+            return false;
+        };
+        // The thread that reads requests can end only before any file is handed over.
+        let handed = tokio::select! {
+            handed = self.fs.hand_over(&self.tasks, state_file) => handed,
+            Ok(Ok(())) = &mut self.ended => return false,
+        };
+        if let Err(reason) = handed {
+            tracing::warn!(
+                reason,
+                "cannot hand over, so writers of unsaved content get errors"
+            );
+        }
+        true
     }
 
     /// Resolves when the directory is unmounted from outside.
@@ -164,168 +246,30 @@ impl Mount {
         }
     }
 
-    /// Waits for requests, stores open files and ends locks; each at most for `timeout`.
-    pub async fn store_files(&self, timeout: Duration) {
+    /// Waits for requests, stores open files and ends locks; each at most for `timeout`. Then makes
+    /// the supervisor close the connection.
+    pub async fn finish(mut self, timeout: Duration) {
         self.tasks.close();
         let _ = tokio::time::timeout(timeout, self.tasks.wait()).await;
         let stored = tokio::time::timeout(timeout, self.fs.store_open_files()).await;
         if stored.is_err() {
             tracing::warn!("the cluster does not answer: unsynced writes to open files are lost");
         }
+        self.store.remove(|_| true);
         let _ = tokio::time::timeout(timeout, self.fs.unlock_all()).await;
     }
 
     /// Unmounts, lazily if it is in use, and waits at most `timeout` for requests under way.
     pub async fn unmount(mut self, timeout: Duration) {
-        // A request through the same queue: files that were closed before are being shown now.
-        let _ = tokio::time::timeout(Duration::from_secs(1), self.probe_stat()).await;
+        // Files that were closed before are being shown after this.
+        let _ = tokio::time::timeout(Duration::from_secs(1), self.fs.read_kernel_queue()).await;
         self.tasks.close();
         let _ = tokio::time::timeout(timeout, self.tasks.wait()).await;
-        if let Err(error) = self.unmounter.unmount() {
-            tracing::warn!(point = %self.point.display(), %error, "the mount is in use, unmounting lazily");
-            if let Err(error) = unmount(&self.point, UnmountFlags::DETACH) {
-                tracing::warn!(point = %self.point.display(), %error, "cannot unmount; run `umount -l` on the mount point");
-            }
-        } else {
+        let is_other = |found: String| !self.device.is_empty() && found != self.device;
+        let is_there = !mounted_at(&self.point).is_some_and(|found| is_other(found.device));
+        if is_there && remove_mount(&self.point) {
             let _ = tokio::time::timeout(Duration::from_secs(1), self.wait_unmounted()).await;
         }
-        self.store_files(timeout).await;
-    }
-}
-
-/// Makes sure that the mount point is an empty directory without a working mount.
-fn prepare_mount_point(point: &Path) -> Result<(), MountError> {
-    for _ in 0..DEAD_MAX {
-        let path = point.to_owned();
-        match run_with_timeout(move || std::fs::metadata(path)) {
-            None => return Err(MountError::Hung(point.to_owned())),
-            Some(Err(error)) if error.raw_os_error() == Some(libc::ENOTCONN) => {
-                tracing::info!(point = %point.display(), "removing the dead mount of an earlier process");
-                unmount(point, UnmountFlags::DETACH).map_err(|errno| MountError::Refused {
-                    point: point.to_owned(),
-                    source: errno.into(),
-                })?;
-            }
-            Some(_) => break,
-        }
-    }
-    if mounted_at(point).is_some_and(|found| found.kind == "fuse.eggsfs") {
-        return Err(MountError::AlreadyMounted(point.to_owned()));
-    }
-    let unusable = |source| MountError::Unusable {
-        point: point.to_owned(),
-        source,
-    };
-    let mut entries = std::fs::read_dir(point).map_err(unusable)?;
-    match entries.next() {
-        None => Ok(()),
-        Some(_) => Err(MountError::NotEmpty(point.to_owned())),
-    }
-}
-
-/// Runs a call that may hang on a dead mount. After the time-out, abandons its thread.
-fn run_with_timeout<T: Send + 'static>(ask: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    let (sender, receiver) = mpsc::channel();
-    thread::spawn(move || drop(sender.send(ask())));
-    receiver.recv_timeout(ANSWER_MAX).ok()
-}
-
-/// Lets the kernel read ahead further than it does for FUSE; only root may, and reading works
-/// without.
-fn raise_read_ahead(device: &str) {
-    let file = format!("/sys/class/bdi/{device}/read_ahead_kb");
-    if let Err(error) = std::fs::write(&file, READ_AHEAD_KIB.to_string()) {
-        tracing::debug!(%error, file, "readahead stays as it is");
-    }
-}
-
-#[derive(Debug, PartialEq, Eq)]
-struct MountEntry {
-    device: String,
-    kind: String,
-}
-
-/// What is mounted at a place, topmost.
-fn mounted_at(point: &Path) -> Option<MountEntry> {
-    let table = std::fs::read("/proc/self/mountinfo").ok()?;
-    let canonical = point.canonicalize().unwrap_or_else(|_| point.to_owned());
-    find_mount(&table, &canonical)
-}
-
-/// See proc_pid_mountinfo(5).
-fn find_mount(table: &[u8], point: &Path) -> Option<MountEntry> {
-    let text = |field: &[u8]| String::from_utf8_lossy(field).into_owned();
-    let lines = table.split(|byte| *byte == b'\n');
-    let mut matching = lines.filter_map(|line| {
-        let fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
-        let dash = fields.iter().position(|field| *field == b"-")?;
-        let at = unescape_octal(fields.get(4)?);
-        (Path::new(&at) == point).then_some(MountEntry {
-            device: text(fields.get(2)?),
-            kind: text(fields.get(dash + 1)?),
-        })
-    });
-    matching.next_back()
-}
-
-/// Space, tab, newline and backslash are written as `\ooo`.
-fn unescape_octal(field: &[u8]) -> OsString {
-    let mut bytes = Vec::with_capacity(field.len());
-    let mut rest = field;
-    while let [first, tail @ ..] = rest {
-        let octal = tail.get(..3).filter(|_| *first == b'\\');
-        let value = octal
-            .and_then(|digits| std::str::from_utf8(digits).ok())
-            .and_then(|digits| u8::from_str_radix(digits, 8).ok());
-        match value {
-            Some(value) => {
-                bytes.push(value);
-                rest = &tail[3..];
-            }
-            None => {
-                bytes.push(*first);
-                rest = tail;
-            }
-        }
-    }
-    OsString::from_vec(bytes)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::os::unix::ffi::OsStrExt;
-
-    use super::*;
-
-    #[test]
-    fn the_topmost_mount_counts_and_names_are_unescaped() {
-        let table = b"29 1 254:0 / / rw - ext4 /dev/vda rw\n\
-            50 29 0:44 / /mnt/a\\040b rw,nosuid shared:7 - tmpfs none rw\n\
-            51 50 0:45 / /mnt/a\\040b rw,nosuid - fuse.eggsfs eggsfs rw,user_id=0\n";
-        let found = find_mount(table, Path::new("/mnt/a b")).unwrap();
-        assert_eq!((&*found.device, &*found.kind), ("0:45", "fuse.eggsfs"));
-        assert_eq!(find_mount(table, Path::new("/mnt")), None);
-        assert_eq!(unescape_octal(b"a\\134b\\").as_bytes(), b"a\\b\\");
-    }
-
-    #[test]
-    fn a_mount_point_must_be_an_empty_directory() {
-        let dir = tempfile::tempdir().unwrap();
-        assert!(prepare_mount_point(dir.path()).is_ok());
-        std::fs::write(dir.path().join("x"), "x").unwrap();
-        assert!(matches!(
-            prepare_mount_point(dir.path()),
-            Err(MountError::NotEmpty(_))
-        ));
-        let inside = dir.path().join("x");
-        assert!(matches!(
-            prepare_mount_point(&inside),
-            Err(MountError::Unusable { .. })
-        ));
-        let missing = dir.path().join("y");
-        assert!(matches!(
-            prepare_mount_point(&missing),
-            Err(MountError::Unusable { .. })
-        ));
+        self.finish(timeout).await;
     }
 }

@@ -8,12 +8,27 @@ use fuser::{FileHandle, Request};
 use crate::handles::HandleTable;
 use crate::mount_metrics::{self, MountOperation};
 
+/// Marks a request that a crashed daemon has read before: `FUSE_UNIQUE_RESEND`.
+const RESENT: u64 = 1 << 63;
+
+/// Returns true if a second execution could do harm, or fail because of the first one.
+const fn must_happen_once(operation: MountOperation) -> bool {
+    use MountOperation::{
+        Create, Link, Mkdir, Mknod, Removexattr, Rename, Rmdir, Setxattr, Symlink, Unlink, Write,
+    };
+    matches!(operation, Create | Mknod | Mkdir | Symlink | Link)
+        || matches!(operation, Unlink | Rmdir | Rename)
+        || matches!(operation, Write | Setxattr | Removexattr)
+}
+
 /// A request of the kernel. It ends when it is dropped.
 pub(crate) struct MountRequest {
     operation: MountOperation,
     process: u32,
     context: TraceContext,
     began: Instant,
+    /// False if a crashed daemon may have executed it, and it must not be executed again.
+    pub(crate) is_safe: bool,
 }
 
 impl MountRequest {
@@ -28,6 +43,7 @@ impl MountRequest {
             context: TraceContext::sampled(id, MountOperation::LABELS[operation as usize])
                 .for_user(request.uid().unwrap_or(crate::answers::OVERFLOW_ID)),
             began: Instant::now(),
+            is_safe: request.request_id().0 & RESENT == 0 || !must_happen_once(operation),
         }
     }
 

@@ -7,10 +7,12 @@
 //! forgets), so memory is bounded by the kernel's own cache.
 
 use std::collections::HashMap;
+use std::time::Instant;
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::{Attributes, ContentStamp, DEPTH_MAX, InodeId};
 use fuser::INodeNo;
+use serde::{Deserialize, Serialize};
 
 use crate::attr::{SeenAttributes, to_inode, to_node};
 
@@ -18,13 +20,18 @@ use crate::attr::{SeenAttributes, to_inode, to_node};
 const NAMES_MAX: usize = 16;
 
 /// The inodes that the kernel remembers.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct NameTable {
     inodes: HashMap<InodeId, KnownInode>,
     places: HashMap<EntryName, InodeId>,
+    /// Whether a daemon of this mount has crashed. The kernel then remembers more than this table.
+    is_incomplete: bool,
+    /// Until then, the kernel may use such an inode without a lookup.
+    #[serde(skip)]
+    old_names_until: Option<Instant>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct KnownInode {
     /// The latest last.
     places: Vec<EntryName>,
@@ -34,7 +41,7 @@ struct KnownInode {
     removed: bool,
     attributes: Option<Attributes>,
     /// The node that was last open, and the content of its pages if that is known.
-    pages: Option<(INodeNo, Option<ContentStamp>)>,
+    pages: Option<(u64, Option<ContentStamp>)>,
     lookups: u64,
 }
 
@@ -90,13 +97,29 @@ impl NameTable {
         Some(inode)
     }
 
+    /// The table of an earlier daemon is lost. The kernel may use its names until this time.
+    pub(crate) const fn note_crash(&mut self, until: Instant) {
+        (self.is_incomplete, self.old_names_until) = (true, Some(until));
+    }
+
+    /// Returns true if the kernel may have found this node by a name that the table has lost.
+    pub(crate) fn was_forgotten(&self, id: INodeNo) -> bool {
+        let is_recent = |until| Instant::now() < until;
+        self.old_names_until.is_some_and(is_recent) && self.known(id).is_none()
+    }
+
+    /// Returns true if the kernel may have pages of a node that the table does not know of.
+    pub(crate) fn may_have_foreign_pages(&self, id: INodeNo) -> bool {
+        self.is_incomplete && self.known(id).is_none_or(|known| known.pages.is_none())
+    }
+
     /// Notes the content that the pages of a node have from now on, if it is known. Returns true if
     /// the kernel may have pages of other content.
     pub(crate) fn renew_pages(&mut self, id: INodeNo, content: Option<ContentStamp>) -> bool {
         let before = self
             .known_mut(id)
-            .and_then(|known| known.pages.replace((id, content)));
-        before.is_some_and(|before| before != (id, content))
+            .and_then(|known| known.pages.replace((id.0, content)));
+        before.is_some_and(|before| before != (id.0, content))
     }
 
     /// The name under which a node was last seen, also if another inode has it now.

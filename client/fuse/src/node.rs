@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use eggs_client::FileReader;
 use eggs_open_file::OpenFile;
 use eggs_proto::cdc::EntryName;
-use eggs_proto::{Attributes, FileTime};
+use eggs_proto::{Attributes, FileTime, InodeId};
 use fuser::INodeNo;
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
@@ -21,11 +21,15 @@ use crate::drafts::KeptDraft;
 use crate::errno::{Errno, FsResult};
 use crate::loans::{HeldLoan, LentFile};
 use crate::publish_barrier::PublishGate;
+use crate::takeover::{Ledger, LedgerKey, LedgerRecord, NodeRecord};
 use crate::xattrs::Xattrs;
 
 /// How long a request waits for the cluster on behalf of another one; a little more than the
 /// client's own bound.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(35);
+
+/// The next part of a system call that the kernel has split comes within this time.
+const SPLIT_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// An open file.
 pub(crate) struct FileNode {
@@ -41,6 +45,10 @@ pub(crate) struct FileNode {
     pub(crate) is_outdated: AtomicBool,
     /// Held while the kernel drops such pages.
     pub(crate) dropping_pages: tokio::sync::Mutex<()>,
+    /// Whether a crashed daemon may have left pages. Each open drops them, until the first read.
+    pub(crate) has_foreign_pages: AtomicBool,
+    /// Off once the file is closed: another node may have its number then.
+    ledger: Mutex<Ledger>,
 }
 
 /// A copy of the state, as of the end of the last request.
@@ -58,6 +66,8 @@ pub(crate) struct NodeView {
     pub(crate) loan: Option<Arc<HeldLoan>>,
     /// Whether the file is closed, and waits for a batch of that loan.
     pub(crate) is_queued: bool,
+    /// The inode, if its content here was lost with an earlier daemon. The node then has no state.
+    pub(crate) lost: Option<InodeId>,
 }
 
 /// All that the mount knows about an open file.
@@ -95,7 +105,7 @@ pub(crate) struct FileState {
 pub(crate) type LockedFile = tokio::sync::OwnedMappedMutexGuard<Option<FileState>, FileState>;
 
 impl FileNode {
-    pub(crate) fn new(id: INodeNo) -> Self {
+    pub(crate) fn new(id: INodeNo, ledger: Ledger) -> Self {
         Self {
             id,
             view: Mutex::default(),
@@ -103,6 +113,8 @@ impl FileNode {
             is_stalled: tokio::sync::watch::Sender::new(false),
             is_outdated: AtomicBool::new(false),
             dropping_pages: tokio::sync::Mutex::default(),
+            has_foreign_pages: AtomicBool::new(false),
+            ledger: Mutex::new(ledger),
         }
     }
 
@@ -128,9 +140,23 @@ impl FileNode {
         }
     }
 
-    /// Lets other requests see the state.
+    /// The node stays until its handles are released, so that no other open gets its number.
+    pub(crate) fn mark_lost(&self, inode: InodeId) {
+        self.view.lock().lost = Some(inode);
+        let record = || LedgerRecord::Node(self.id.0, NodeRecord::Unsaved(inode, None));
+        self.ledger.lock().put(record);
+    }
+
+    /// The file is closed.
+    pub(crate) fn leave_ledger(&self) {
+        std::mem::take(&mut *self.ledger.lock()).remove(LedgerKey::Node(self.id.0));
+    }
+
+    /// Lets other requests see the state, and the next daemon.
     pub(crate) fn update_view(&self, state: &mut FileState) {
         state.attributes.size = state.core.size();
+        let record = || LedgerRecord::Node(self.id.0, NodeRecord::of_file(state));
+        self.ledger.lock().put(record);
         let mut view = self.view.lock();
         view.attributes = Some(state.attributes);
         view.loan = state.lent.as_ref().map(|lent| lent.loan.clone());
@@ -172,6 +198,11 @@ impl FileState {
     /// Returns true if the cluster has no inode with the attributes of the file.
     pub(crate) fn keeps_attributes(&self) -> bool {
         (self.core.is_new() || self.core.is_nameless()) && self.draft.is_none()
+    }
+
+    /// Returns true if the kernel may be about to send the next part of the last write.
+    pub(crate) fn is_within_write(&self) -> bool {
+        (self.split_write).is_some_and(|at| at.elapsed() < SPLIT_PAUSE_MAX)
     }
 
     /// A program has changed the content now.

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use crate::attr::{NODES_MAX, further_node};
 use crate::node::FileNode;
+use crate::takeover::Ledger;
 
 /// The open files.
 pub(crate) struct OpenFiles(Mutex<FileTables>);
@@ -25,6 +26,7 @@ struct FileTables {
     inodes: HashMap<InodeId, Vec<Arc<FileNode>>>,
     /// By directory.
     new_files: HashMap<InodeId, NewFiles>,
+    ledger: Ledger,
 }
 
 struct UsedNode {
@@ -36,12 +38,13 @@ struct UsedNode {
 
 impl OpenFiles {
     /// No files, of a mount with this root.
-    pub(crate) fn new(root: InodeId) -> Self {
+    pub(crate) fn new(root: InodeId, ledger: Ledger) -> Self {
         Self(Mutex::new(FileTables {
             root,
             nodes: HashMap::new(),
             inodes: HashMap::new(),
             new_files: HashMap::new(),
+            ledger,
         }))
     }
 
@@ -49,7 +52,7 @@ impl OpenFiles {
     pub(crate) fn acquire_node(&self, id: INodeNo, inode: InodeId) -> Arc<FileNode> {
         let tables = &mut *self.0.lock();
         let used = tables.nodes.entry(id).or_insert_with(|| {
-            let node = Arc::new(FileNode::new(id));
+            let node = Arc::new(FileNode::new(id, tables.ledger.clone()));
             tables.inodes.entry(inode).or_default().push(node.clone());
             let users = 0;
             UsedNode { node, inode, users }
@@ -67,6 +70,7 @@ impl OpenFiles {
         used.users -= 1;
         let (is_last, inode) = (used.users == 0, used.inode);
         if is_last {
+            node.leave_ledger();
             tables.nodes.remove(&node.id);
             tables.leave_inode(inode, node.id);
         }

@@ -14,7 +14,18 @@ use crate::errno::{Errno, FsResult};
 #[derive(Clone, Debug)]
 pub struct SpoolFile(Arc<File>);
 
+impl From<File> for SpoolFile {
+    fn from(file: File) -> Self {
+        Self(Arc::new(file))
+    }
+}
+
 impl SpoolFile {
+    /// The file itself.
+    pub fn as_file(&self) -> &File {
+        &self.0
+    }
+
     /// Makes an empty one in `dir`.
     pub async fn create(dir: Arc<Path>) -> FsResult<Self> {
         run_blocking(move || Ok(Self(Arc::new(tempfile::tempfile_in(dir)?)))).await

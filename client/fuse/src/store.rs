@@ -357,7 +357,8 @@ impl FileSystem {
             }
             DraftFate::SetAside if file.core.is_abandoning_draft() && ended.size > 0 => {
                 mount_metrics::add_to(|all| &all.set_aside, 1);
-                let path = self.names.lock().path(&file.place);
+                let inside = self.names.lock().path(&file.place);
+                let path = format!("{}{inside}", self.settings.subdirectory);
                 let replace = if file.core.is_new() { "" } else { " --replace" };
                 tracing::warn!(
                     bytes = ended.size,

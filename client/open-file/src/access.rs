@@ -2,9 +2,10 @@
 //! changed nothing and a commit never fails because of the policy.
 
 use eggs_proto::EditPolicy;
+use serde::{Deserialize, Serialize};
 
 /// How a program has opened a file for writing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WriteMode {
     /// With `O_APPEND`.
     Append,
@@ -15,7 +16,7 @@ pub enum WriteMode {
 }
 
 /// The rights of a handle that writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteAccess {
     /// How it was opened.
     pub mode: WriteMode,

@@ -3,13 +3,15 @@
 use std::ops::Range;
 
 use rangemap::RangeSet;
+use serde::{Deserialize, Serialize};
 
 /// The changes of a file. They can be laid over any content.
 ///
 /// **Invariant:** a byte is the written one if there is one, else that of the base as far as the
 /// file was never cut, else zero.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangedBytes {
+    #[serde(with = "range_list")]
     written: RangeSet<u64>,
     /// The smallest size to which the file was cut.
     cut: Option<u64>,
@@ -81,5 +83,21 @@ impl ChangedBytes {
     pub(crate) fn growth(&self, base_size: u64) -> Option<Range<u64>> {
         let only = self.written.first().filter(|_| self.written.len() == 1)?;
         (self.cut.is_none() && *only == (base_size..self.end)).then(|| only.clone())
+    }
+}
+
+/// Encodes a set as the list of its ranges.
+mod range_list {
+    use serde::{Deserializer, Serializer};
+
+    use super::{Deserialize, Range, RangeSet};
+
+    pub(super) fn serialize<S: Serializer>(set: &RangeSet<u64>, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_seq(Vec::from_iter(set.iter()))
+    }
+
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<RangeSet<u64>, D::Error> {
+        let ranges = Vec::<Range<u64>>::deserialize(from)?.into_iter();
+        Ok(ranges.filter(|range| !range.is_empty()).collect())
     }
 }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use eggs_proto::ContentStamp;
 use eggs_proto::shard::DraftFate;
+use serde::{Deserialize, Serialize};
 
 use crate::access::{WriteAccess, WriteMode};
 use crate::changes::ChangedBytes;
@@ -16,7 +17,7 @@ const WRITERS_MAX: usize = 1024;
 pub(crate) const GROWTH_BYTES: u64 = 16 << 20;
 
 /// A process, as the kernel identifies its table of descriptors. That works in containers, too.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TableOwner(pub u64);
 
 impl TableOwner {
@@ -100,6 +101,9 @@ impl OpenFile {
     /// Comes before [`OpenFile::on_replace`] and [`OpenFile::on_resize`], with the steps in
     /// between. What a `close` or `fsync` has acknowledged does not vanish with the draft.
     pub fn prepare_resize(&mut self, size: u64) {
+        if self.is_exported {
+            self.request_refresh(); // the handle may be much older than the client's open
+        }
         let is_new = self.is_new();
         // Another host may have filled the empty file. Its bytes have to be cut off, too.
         let is_stored = self.naming == FileNaming::Shown && self.draft.is_none();
@@ -117,9 +121,9 @@ impl OpenFile {
     }
 
     /// A process has opened the file with `O_TRUNC`. The new content is hidden until the last
-    /// close, unless a process appends to the file.
+    /// close, unless a process appends to the file or exports it.
     pub fn on_replace(&mut self) {
-        if !self.has_appenders() {
+        if !self.shows_each_store() {
             self.replacement = Some(Replacement {
                 overwrites: true,
                 ..Replacement::default()
@@ -129,6 +133,7 @@ impl OpenFile {
         if self.replacement.is_some() {
             self.writers.clear();
         }
+        self.store_if_exported();
     }
 
     /// Comes before [`OpenFile::on_replace`] if the mount has not followed the file, which now has
@@ -150,6 +155,7 @@ impl OpenFile {
             self.appended = false;
             self.record_change(TableOwner::UNKNOWN, |changes| changes.extend(size));
         }
+        self.store_if_exported();
     }
 
     /// FLUSH. The close of a writer stores. That of a process that has only inherited the
@@ -192,8 +198,7 @@ impl OpenFile {
 
     /// The file does without the loan. What a `close` would have stored is stored now.
     pub fn stop_deferring(&mut self) {
-        let was_closed = (self.replacement.as_ref()).is_some_and(|new| new.closed.is_some());
-        if std::mem::take(&mut self.is_deferred) && was_closed {
+        if std::mem::take(&mut self.is_deferred) && self.is_closed() {
             self.make_durable();
         }
     }

@@ -19,6 +19,7 @@
 mod access;
 mod changes;
 mod events;
+mod export;
 mod loan;
 mod locks;
 mod open_file;

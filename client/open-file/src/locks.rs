@@ -6,9 +6,10 @@
 //! **Invariant:** no two owners have conflicting locks, and those of one owner do not overlap.
 
 use eggs_proto::shard::{LockKind, LockRange};
+use serde::{Deserialize, Serialize};
 
 /// A lock of this mount.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HeldLock {
     /// A process for a record lock of POSIX, otherwise an open file.
     pub owner: u64,
@@ -36,6 +37,16 @@ pub enum LockRequest {
 pub struct FileLocks(Vec<HeldLock>);
 
 impl FileLocks {
+    /// The locks that [`FileLocks::held`] has returned in an earlier daemon.
+    pub const fn resume(held: Vec<HeldLock>) -> Self {
+        Self(held)
+    }
+
+    /// All locks.
+    pub fn held(&self) -> &[HeldLock] {
+        &self.0
+    }
+
     /// A lock of another owner that conflicts with this one.
     pub fn find_conflict(&self, wanted: &HeldLock) -> Option<HeldLock> {
         let mut others = self.0.iter().filter(|held| held.owner != wanted.owner);

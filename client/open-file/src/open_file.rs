@@ -1,9 +1,11 @@
 //! The state of one open file.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use eggs_proto::ContentStamp;
 use eggs_proto::shard::DraftFate;
+use serde::{Deserialize, Serialize};
 
 use crate::access::{WriteAccess, WriteMode};
 use crate::changes::ChangedBytes;
@@ -14,13 +16,15 @@ use crate::replacement::Replacement;
 ///
 /// Its content is a stored *base* with *unsaved* changes on top. The base is the draft if there is
 /// one, and otherwise the file as this mount last saw it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenFile {
     pub(crate) naming: FileNaming,
     /// Whether a new file may not join another one with its name.
     pub(crate) needs_free_name: bool,
     /// Whether a new file is first stored after its last close, with a batch of a loan.
     pub(crate) is_deferred: bool,
+    /// Whether an NFS server writes the file for its clients.
+    pub(crate) is_exported: bool,
     /// `None` until a new file is first stored, and after an empty draft was set aside.
     pub(crate) base: Option<ContentStamp>,
     /// The changes since the base was stored. `None` if there is nothing to store.
@@ -57,7 +61,7 @@ pub enum NewFile {
     Nameless,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum FileNaming {
     /// The cluster knows the file.
     Shown,
@@ -68,7 +72,7 @@ pub(crate) enum FileNaming {
 }
 
 /// What the steps have to achieve. Each goal includes those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum StoreGoal {
     None,
     /// All changes are durable.
@@ -82,7 +86,7 @@ pub(crate) enum StoreGoal {
 }
 
 /// What keeps the mount from going straight to its goal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum WriteConflict {
     /// Another file has the name of the new one.
     NameTaken,
@@ -103,6 +107,7 @@ impl OpenFile {
             naming: FileNaming::Shown,
             needs_free_name: false,
             is_deferred: false,
+            is_exported: false,
             base: Some(content),
             unsaved: None,
             appended: false,
@@ -156,6 +161,16 @@ impl OpenFile {
         self.unsaved.as_ref()
     }
 
+    /// The unsaved ranges in order, cut into pieces of at most `bytes_max`.
+    pub fn unsaved_pieces(&self, bytes_max: u64) -> Vec<Range<u64>> {
+        let ranges = self.unsaved.iter().flat_map(ChangedBytes::written);
+        let pieces = ranges.flat_map(|range| {
+            let starts = range.clone().step_by(bytes_max as usize);
+            starts.map(move |start| start..range.end.min(start + bytes_max))
+        });
+        pieces.collect()
+    }
+
     /// The changes that [`FileStep::Merge`](crate::FileStep::Merge) lays over the current content.
     pub const fn unshown(&self) -> &ChangedBytes {
         &self.unshown
@@ -186,6 +201,27 @@ impl OpenFile {
     /// Returns true while there is a draft.
     pub const fn has_draft(&self) -> bool {
         self.draft.is_some()
+    }
+
+    /// What the shard would do with the draft at its deadline.
+    pub const fn draft_fate(&self) -> Option<DraftFate> {
+        self.draft
+    }
+
+    /// Returns true if a writer has closed the replacement, and no write has followed.
+    pub fn is_closed(&self) -> bool {
+        (self.replacement.as_ref()).is_some_and(|new| new.closed.is_some())
+    }
+
+    /// Returns true if the cluster shows the file, and it is empty there as well as in this mount.
+    pub fn is_empty_here_and_there(&self) -> bool {
+        let is_shown = self.naming == FileNaming::Shown && self.draft.is_none();
+        is_shown && self.base.is_some_and(|base| base.size == 0) && self.size() == 0
+    }
+
+    /// Returns true if this handle is open for writing.
+    pub fn has_handle(&self, handle: u64) -> bool {
+        self.handles.contains_key(&handle)
     }
 
     /// Returns true if the draft is being set aside because its writer has not finished.
@@ -224,9 +260,10 @@ impl OpenFile {
         fixed.min().unwrap_or(0)
     }
 
-    pub(crate) fn has_appenders(&self) -> bool {
+    /// Returns true if no replacement may be hidden, because no last close is going to show it.
+    pub(crate) fn shows_each_store(&self) -> bool {
         let mut handles = self.handles.values();
-        handles.any(|access| access.mode == WriteMode::Append)
+        self.is_exported || handles.any(|access| access.mode == WriteMode::Append)
     }
 
     pub(crate) fn raise_goal(&mut self, goal: StoreGoal) {

@@ -1,9 +1,10 @@
 //! Whether new content deserves to replace a file, judged by how its writers have ended.
 
 use eggs_proto::shard::DraftFate;
+use serde::{Deserialize, Serialize};
 
 /// New content that other hosts do not see before it is complete.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Replacement {
     /// Whether it replaces a file that another host creates meanwhile. If not, the two are merged.
     pub(crate) overwrites: bool,
@@ -15,7 +16,7 @@ pub(crate) struct Replacement {
     pub(crate) redirected: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum CloseKind {
     InPeace,
     Killed,

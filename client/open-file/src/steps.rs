@@ -250,7 +250,7 @@ impl OpenFile {
     /// Further writes are changes like any others. But a file that was shown while it was still
     /// empty has its content ahead of it.
     fn end_replacement(&mut self) {
-        let goes_on = self.size() == 0 && !self.handles.is_empty() && !self.has_appenders();
+        let goes_on = self.size() == 0 && !self.handles.is_empty() && !self.shows_each_store();
         let ended = self.replacement.take();
         self.replacement = ended
             .filter(|old| old.overwrites && goes_on)
@@ -289,6 +289,9 @@ impl OpenFile {
         match (self.handles.is_empty(), self.draft) {
             (true, Some(_)) if is_storing => {
                 (self.unsaved, self.goal) = (None, StoreGoal::SetAside)
+            }
+            (true, None) if self.is_exported && self.naming == FileNaming::Shown => {
+                self.waits = true;
             }
             (true, _) if *step != FileStep::Reload => {
                 self.draft = None; // its deadline ends it

@@ -1,6 +1,6 @@
 //! Single rules. `chaos/mount-sim` tests how they work together.
 
-use eggs_proto::shard::{DraftFate, LockKind, LockRange, LockSpace};
+use eggs_proto::shard::{DraftFate, KeepOld, LockKind, LockRange, LockSpace};
 use eggs_proto::{ContentStamp, EditPolicy, InodeId};
 
 use crate::{
@@ -198,4 +198,46 @@ fn truncation_survives_the_deadline_of_its_empty_draft() {
         (FileStep::EndDraft(Show), empty),
     ];
     run_steps(&mut file, &steps);
+}
+
+fn exported(size: u64) -> OpenFile {
+    let mut file = OpenFile::existing(sized(size));
+    file.export();
+    file.on_open(1, WriteAccess::unrestricted(WriteMode::WriteOnly));
+    file
+}
+
+#[test]
+fn exported_file_commits_a_truncation_at_once_and_writes_at_fsync() {
+    let (mut file, done) = (exported(50), |size| StepOutcome::Done(sized(size)));
+    file.on_replace();
+    run_steps(&mut file, &[(FileStep::Replace(KeepOld::Always), done(0))]);
+    file.on_write(TableOwner(1), WritePosition::At(0), 5);
+    run_steps(&mut file, &[]);
+    file.on_fsync();
+    run_steps(&mut file, &[(FileStep::Extend(0..5), done(5))]);
+}
+
+#[test]
+fn exported_file_is_cut_to_its_old_size_after_another_host_has_appended() {
+    let (mut file, done) = (exported(50), |size| StepOutcome::Done(sized(size)));
+    file.prepare_resize(50);
+    run_steps(&mut file, &[(FileStep::Reload, done(60))]);
+    file.on_resize(1, 50);
+    let cut = FileStep::Replace(KeepOld::Sometimes);
+    run_steps(&mut file, &[(cut, done(50))]);
+}
+
+#[test]
+fn exported_file_keeps_changes_that_its_last_close_could_not_store() {
+    let (mut file, extend) = (exported(50), FileStep::Extend(50..55));
+    file.on_write(TableOwner(1), WritePosition::At(50), 5);
+    file.on_release(1);
+    assert_eq!(file.next_step().as_ref(), Some(&extend));
+    assert!(!file.finish_step(&extend, StepOutcome::Failed));
+    run_steps(&mut file, &[]);
+    assert!(file.has_stranded_changes());
+    file.on_open(2, WriteAccess::unrestricted(WriteMode::WriteOnly));
+    file.on_fsync();
+    run_steps(&mut file, &[(extend, StepOutcome::Done(sized(55)))]);
 }

@@ -18,13 +18,18 @@ pub fn small_cluster(options: ClusterOptions<'_>) -> Result<TestCluster> {
 
 /// Runs a script of `chaos/mount-model` on two mounts, and checks the metadata afterwards.
 pub fn run_on_two_mounts(cluster: &TestCluster, script: &str, args: &[String]) -> Result<()> {
+    let second = ExtraMount::start(cluster, &cluster.dir().join("secret/client"), &[])?;
+    let second_option = [format!("--second={}", second.point().display())];
+    run_script(cluster, script, &[&second_option, args].concat())
+}
+
+/// The same with only the mount of the cluster.
+pub fn run_script(cluster: &TestCluster, script: &str, args: &[String]) -> Result<()> {
     let secrets = cluster.dir().join("secret");
-    let second = ExtraMount::start(cluster, &secrets.join("client"), &[])?;
     let path = format!("{}:{}", program_dir()?.display(), std::env::var("PATH")?);
     let status = Command::new("python3")
         .args(["-B", &format!("{SCRIPTS}/{script}")])
         .arg(format!("--mount={}", cluster.mount().display()))
-        .arg(format!("--second={}", second.point().display()))
         .args(args)
         .env("PATH", path)
         .env("EGGS_REGISTRY", cluster.registry().to_string())

@@ -120,6 +120,7 @@ fn the_page_of_configuration_is_current() -> Result<()> {
         "eggsgc",
         "eggsfuse",
         "eggss3",
+        "eggscsi",
         "eggsrun",
     ] {
         describe(&mut page, &[program], &[])?;

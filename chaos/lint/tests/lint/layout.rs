@@ -162,6 +162,16 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     ("eggs-mirror", &["eggs-proto", "eggs-rpc", "eggs-client"]),
     (
+        "eggs-csi",
+        &[
+            "eggs-proto",
+            "eggs-rpc",
+            "eggs-obs",
+            "eggs-client",
+            "eggs-admin",
+        ],
+    ),
+    (
         "eggs-cli",
         &[
             "eggs-mirror",

@@ -1,8 +1,12 @@
 //! The capabilities and limits that the mount negotiates in FUSE_INIT.
 
-use fuser::{InitFlags, KernelConfig};
+use std::io;
+use std::sync::{Arc, OnceLock};
+
+use fuser::{Filesystem, InitFlags, KernelConfig, Request};
 
 use crate::ops::WRITE_BYTES_MAX;
+use crate::takeover::KernelOffer;
 
 /// Requests that the kernel sends without waiting: readahead and RELEASE. If RELEASE had to queue
 /// for a place, a later request could overtake it.
@@ -10,8 +14,26 @@ const BACKGROUND_MAX: u16 = 4096;
 /// Beyond this many the kernel holds readahead back.
 const CONGESTION: u16 = 64;
 
-/// Asks the kernel for all capabilities that the mount uses.
-pub(super) fn negotiate_capabilities(config: &mut KernelConfig) {
+/// Answers the kernel's FUSE_INIT, and notes what it offers. Each daemon then reads a copy of it.
+#[derive(Clone, Default)]
+pub(crate) struct KernelHandshake(pub(crate) Arc<OnceLock<KernelOffer>>);
+
+impl Filesystem for KernelHandshake {
+    fn init(&mut self, _req: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        let missing = negotiate_capabilities(config);
+        if !missing.is_empty() {
+            tracing::warn!(?missing, "this kernel's FUSE lacks a capability");
+        }
+        self.0.get_or_init(|| KernelOffer {
+            capabilities: config.capabilities().bits(),
+            minor_version: config.kernel_abi().1,
+        });
+        Ok(())
+    }
+}
+
+/// Asks the kernel for all capabilities that the mount uses. Returns those that it lacks.
+pub(super) fn negotiate_capabilities(config: &mut KernelConfig) -> InitFlags {
     let wanted = [
         InitFlags::FUSE_ATOMIC_O_TRUNC,
         InitFlags::FUSE_PARALLEL_DIROPS,
@@ -22,11 +44,7 @@ pub(super) fn negotiate_capabilities(config: &mut KernelConfig) {
         // Linux 6.6; without it, a shared mapping of a file being written fails with ENODEV.
         InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP,
     ];
-    for flag in wanted {
-        if let Err(missing) = config.add_capabilities(flag) {
-            tracing::warn!(?missing, "this kernel's FUSE lacks a capability");
-        }
-    }
+    let refused = wanted.map(|flag| config.add_capabilities(flag).err());
     // A setter that refuses a value returns the nearest one that the kernel allows.
     let _ = config.set_max_write(WRITE_BYTES_MAX);
     if let Err(largest) = config.set_max_readahead(u32::MAX) {
@@ -34,4 +52,5 @@ pub(super) fn negotiate_capabilities(config: &mut KernelConfig) {
     }
     let _ = config.set_max_background(BACKGROUND_MAX);
     let _ = config.set_congestion_threshold(CONGESTION);
+    refused.into_iter().flatten().collect()
 }

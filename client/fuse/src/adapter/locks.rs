@@ -12,6 +12,7 @@ use crate::errno::Errno;
 use crate::mount_metrics::MountOperation;
 use crate::mount_request::MountRequest;
 use crate::ops::lock_request;
+use crate::takeover::LockWaiter;
 
 /// A lock as the kernel describes it, without its kind.
 pub(super) const fn lock_of(
@@ -46,12 +47,17 @@ impl FuseAdapter {
     ) {
         let request = MountRequest::of_file(MountOperation::Lock, req, FileHandle(lock.handle));
         let signal = waits.then(|| self.interrupts.watch_signals(req));
+        let (wanted, number) = (lock_request(lock, kind), req.request_id().0);
         self.answer_inline(request, &[], |fs| async move {
-            let set = async {
-                fs.set_lock(lock.handle, lock_request(lock, kind)?, signal)
-                    .await
-            };
-            answer_empty(reply, set.await);
+            let set = async { fs.set_lock(lock.handle, wanted?, signal).await };
+            match (set.await, wanted) {
+                (Err(Errno::HANDED_OVER), Ok(LockRequest::Take(lock))) => {
+                    let request = number;
+                    fs.pause.waiters.lock().push(LockWaiter { request, lock });
+                    std::mem::forget(reply); // dropping it would answer
+                }
+                (outcome, _) => answer_empty(reply, outcome),
+            }
         });
     }
 

@@ -32,6 +32,7 @@ use crate::directory::DirectoryItem;
 use crate::errno::Errno;
 use crate::file_system::{Caller, FileSystem};
 use crate::interrupts::RequestInterrupts;
+use crate::kernel_link::QUEUE_MARKER;
 use crate::mount_metrics::MountOperation;
 use crate::mount_request::MountRequest;
 use crate::ops::{CopyRequest, SetattrRequest, WriteRequest};
@@ -41,6 +42,7 @@ mod kernel_options;
 mod locks;
 mod tasks;
 
+pub(crate) use kernel_options::KernelHandshake;
 use locks::lock_of;
 
 /// Writes up to this size go into memory in the thread that reads requests, in bytes.
@@ -516,10 +518,9 @@ impl Filesystem for FuseAdapter {
         });
     }
 
-    fn opendir(&self, req: &Request, ino: INodeNo, _flags: OpenFlags, reply: ReplyOpen) {
+    fn opendir(&self, req: &Request, _ino: INodeNo, _flags: OpenFlags, reply: ReplyOpen) {
         let _request = MountRequest::new(MountOperation::Opendir, req);
-        let inode = take!(to_inode(ino), reply);
-        let handle = self.fs.open_directory(inode);
+        let handle = self.fs.handles.number_directory();
         reply.opened(FileHandle(handle), FopenFlags::empty());
     }
 
@@ -535,7 +536,7 @@ impl Filesystem for FuseAdapter {
     ) {
         let request = MountRequest::new(MountOperation::Readdir, req);
         let inode = take!(to_inode(ino), reply);
-        let directory = take!(self.fs.handles.directory(fh.0), reply);
+        let directory = take!(self.fs.open_directory(fh.0, inode), reply);
         self.answer_query(request, req, &[inode], |fs| async move {
             let fits = |item: DirectoryItem<'_>| {
                 let (number, name) = (fs.shown_number(item.inode), OsStr::from_bytes(item.name));
@@ -626,6 +627,10 @@ impl Filesystem for FuseAdapter {
 
     /// Unsupported namespaces cost no request, because the kernel asks for them before each write.
     fn getxattr(&self, req: &Request, ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
+        if name.as_bytes() == QUEUE_MARKER.to_bytes() {
+            reply.error(Errno::NODATA.into());
+            return self.fs.pause.pass_marker();
+        }
         let request = MountRequest::new(MountOperation::Getxattr, req);
         let name = take!(XattrNamespace::readable_name(name.as_bytes()), reply);
         let inode = take!(to_inode(ino), reply);

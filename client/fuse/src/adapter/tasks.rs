@@ -1,4 +1,6 @@
 //! Where requests are worked on: in the thread that reads them, or in tasks.
+//!
+//! A request that is dropped without an answer fails with `EIO`.
 
 use std::sync::Arc;
 
@@ -45,8 +47,10 @@ impl FuseAdapter {
         touched: &[InodeId],
         work: impl FnOnce(Arc<FileSystem>) -> F,
     ) {
-        let task = self.in_order(request, touched, work);
-        self.tasks.spawn_on(task, &self.runtime);
+        if request.is_safe {
+            let task = self.in_order(request, touched, work);
+            self.tasks.spawn_on(task, &self.runtime);
+        }
     }
 
     /// Starts on a request in the thread that reads requests, because waking another thread costs
@@ -57,7 +61,9 @@ impl FuseAdapter {
         touched: &[InodeId],
         work: impl FnOnce(Arc<FileSystem>) -> F,
     ) {
-        self.start_task(self.in_order(request, touched, work));
+        if request.is_safe {
+            self.start_task(self.in_order(request, touched, work));
+        }
     }
 
     /// The same for a request that only reads. It ends when the process that waits for it is

@@ -18,7 +18,17 @@ const LISTEN_AFTER: Duration = Duration::from_millis(20);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 impl FileSystem {
+    /// Keeps a draft that was just saved.
     pub(crate) fn keep_draft(self: &Arc<Self>, draft: SavedDraft) -> KeptDraft {
+        self.renew_after(Duration::from_millis(DRAFT_RENEW_MS), draft)
+    }
+
+    /// Keeps the draft of an earlier daemon.
+    pub(crate) fn resume_draft(self: &Arc<Self>, draft: SavedDraft) -> KeptDraft {
+        self.renew_after(Duration::ZERO, draft)
+    }
+
+    fn renew_after(self: &Arc<Self>, mut pause: Duration, draft: SavedDraft) -> KeptDraft {
         let (file, cookie, owner) = (draft.file, draft.cookie, draft.terms.owner);
         let saved = Arc::new(tokio::sync::Mutex::new(draft));
         let (fs, renewed) = (self.clone(), saved.clone());
@@ -26,7 +36,8 @@ impl FileSystem {
             sleep(LISTEN_AFTER).await;
             let _listener = fs.recall_listener(file.shard(), owner);
             loop {
-                sleep(Duration::from_millis(DRAFT_RENEW_MS)).await;
+                sleep(pause).await;
+                pause = Duration::from_millis(DRAFT_RENEW_MS);
                 let draft = renewed.lock().await;
                 match fs.cluster.client.renew_draft(draft.clone()).await {
                     Ok(()) => {}

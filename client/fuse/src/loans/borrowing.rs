@@ -17,6 +17,7 @@ use crate::attr::to_node;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::mount_metrics;
+use crate::takeover::{LedgerKey, LedgerRecord};
 
 /// Most borrowed directories.
 const LOANS_MAX: usize = 256;
@@ -24,8 +25,6 @@ const LOANS_MAX: usize = 256;
 const GATHER: Duration = Duration::from_millis(30);
 /// The mount returns a directory that it has not changed for this time.
 const IDLE: Duration = Duration::from_millis(500);
-/// Most directories whose losses are remembered one by one.
-const LOSSES_MAX: usize = 4096;
 
 /// The time of a clock that also runs while the machine sleeps, because loans expire then.
 fn boot_time() -> Duration {
@@ -36,7 +35,8 @@ impl FileSystem {
     /// Returns true if the policy of a directory and the identity of the mount allow a loan.
     pub(crate) async fn may_borrow(&self, dir: InodeId) -> FsResult<bool> {
         let client = &self.cluster.client;
-        if client.identity().is_some() || dir.is_read_only() {
+        // NFS promises that each change of a directory is durable.
+        if client.identity().is_some() || dir.is_read_only() || self.settings.gateway {
             return Ok(false);
         }
         match client.policies(self.cluster.to_cluster(dir)).await {
@@ -67,7 +67,7 @@ impl FileSystem {
             return Some(loan.clone());
         }
         let is_shunned = tables.shunned.get(&dir).is_some_and(|until| now < *until);
-        if is_shunned || tables.held.len() >= LOANS_MAX {
+        if is_shunned || tables.is_leaving || tables.held.len() >= LOANS_MAX {
             return None;
         }
         let (inside, holder) = (self.cluster.to_cluster(dir), self.cluster.client.id());
@@ -86,6 +86,7 @@ impl FileSystem {
         });
         let beginning = loan.operations.clone().try_write_owned().ok()?;
         tables.held.insert(dir, loan.clone());
+        self.ledger.put(|| LedgerRecord::Loan(dir));
         let task = (self.clone()).keep_loan(dir, holder, loan.clone(), beginning);
         tokio::spawn(eggs_trace::inherit(task));
         Some(loan)
@@ -104,6 +105,7 @@ impl FileSystem {
             let _listener = self.recall_listener(loan.shard, holder);
             tokio::join!(self.send_batches(dir, &loan), self.finish_loan(dir, &loan));
         }
+        self.ledger.remove(LedgerKey::Loan(dir));
         self.loans.tables.lock().held.remove(&dir);
         self.loans.progress.notify_waiters();
     }
@@ -160,12 +162,7 @@ impl FileSystem {
              new files are kept as old versions if possible: see `eggscli history`",
             path.unwrap_or_default()
         );
-        let mut tables = self.loans.tables.lock();
-        if tables.losses.len() < LOSSES_MAX {
-            tables.losses.insert(dir, errno);
-        } else {
-            tables.has_further_losses = true;
-        }
+        self.loans.record_loss(dir, errno);
     }
 
     /// Waits until the loan is idle or wanted back. Then stops its operations, and lets the new

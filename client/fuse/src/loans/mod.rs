@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::errno::{Errno, FsResult};
+use crate::takeover::{Ledger, LedgerKey, LedgerRecord};
 
 /// Programs block while this many changes are queued. That bounds memory, and the time of a
 /// recall.
@@ -32,13 +33,15 @@ pub(crate) const LENT_OPEN_MAX: usize = 64;
 pub(crate) const LENT_FILE_BYTES_MAX: u64 = 1 << 20;
 /// After a recall or a refusal, the mount does not ask for a directory for this time.
 const SHUNNED: Duration = Duration::from_secs(2);
+/// Most directories whose losses are remembered one by one.
+const LOSSES_MAX: usize = 4096;
 
 /// All loans of a mount.
-#[derive(Default)]
 pub(crate) struct MountLoans {
     tables: Mutex<LoanTables>,
     /// Signals that a batch was answered, or that a loan is gone.
     progress: Notify,
+    ledger: Ledger,
 }
 
 #[derive(Default)]
@@ -49,6 +52,8 @@ struct LoanTables {
     losses: HashMap<InodeId, Errno>,
     /// Set if further directories have. Then `fsync` fails for each one with the policy.
     has_further_losses: bool,
+    /// Set when the daemon is about to hand the mount over.
+    is_leaving: bool,
 }
 
 /// One borrowed directory.
@@ -122,6 +127,14 @@ impl HeldLoan {
 }
 
 impl MountLoans {
+    pub(crate) fn new(ledger: Ledger) -> Self {
+        Self {
+            tables: Mutex::default(),
+            progress: Notify::new(),
+            ledger,
+        }
+    }
+
     fn get(&self, dir: InodeId) -> Option<Arc<HeldLoan>> {
         self.tables.lock().held.get(&dir).cloned()
     }
@@ -158,9 +171,34 @@ impl MountLoans {
         let _told_by_fsync = self.wait_for(&loan, loan.flush_now()).await;
     }
 
+    /// Makes the next `fsync` of a directory fail.
+    pub(crate) fn record_loss(&self, dir: InodeId, errno: Errno) {
+        let mut tables = self.tables.lock();
+        if tables.losses.len() < LOSSES_MAX {
+            self.ledger.put(|| LedgerRecord::Loss(dir, errno.0));
+            tables.losses.insert(dir, errno);
+        } else {
+            drop(tables);
+            self.record_further_losses();
+        }
+    }
+
+    /// Makes `fsync` fail for each directory that the mount may borrow.
+    pub(crate) fn record_further_losses(&self) {
+        self.ledger.put(|| LedgerRecord::FurtherLosses);
+        self.tables.lock().has_further_losses = true;
+    }
+
     /// Returns why a directory has lost changes since the last call, if it has.
     pub(crate) fn take_loss(&self, dir: InodeId) -> Option<Errno> {
-        self.tables.lock().losses.remove(&dir)
+        let mut tables = self.tables.lock();
+        self.ledger.remove(LedgerKey::Loss(dir));
+        tables.losses.remove(&dir)
+    }
+
+    /// From now on, the mount borrows no further directory.
+    pub(crate) fn stop_borrowing(&self) {
+        self.tables.lock().is_leaving = true;
     }
 
     /// Returns true if more directories have lost changes than the mount can remember.

@@ -48,6 +48,7 @@ impl FileSystem {
         change: SetattrRequest,
     ) -> FsResult<SeenAttributes> {
         self.cluster.check_changeable(to_inode(id)?)?;
+        self.refuse_lost(id)?;
         match (change.size, change.handle) {
             (Some(size), Some(handle)) => self.truncate_handle(who, handle, size).await?,
             (Some(size), None) => self.truncate(who, id, size).await?,
@@ -78,7 +79,7 @@ impl FileSystem {
         handle: u64,
         size: u64,
     ) -> FsResult<()> {
-        let node = &self.handles.file(handle)?.node.clone();
+        let node = &self.node_to_change(handle).await?;
         let file = node.lock().await?;
         self.resize(who, node, file, Some(handle), size)
             .await

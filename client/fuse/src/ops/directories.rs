@@ -9,7 +9,6 @@ use crate::attr::{SeenAttributes, to_node};
 use crate::directory::{DirectoryItem, OpenDirectory};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
-use crate::handles::Handle;
 
 impl FileSystem {
     /// Makes a directory.
@@ -83,14 +82,10 @@ impl FileSystem {
             .await
     }
 
-    /// Opens a directory.
-    pub(crate) fn open_directory(&self, dir: InodeId) -> u64 {
-        let parent = self
-            .names
-            .lock()
-            .last_place(to_node(dir))
-            .map_or(dir, |place| place.dir);
-        let directory = Arc::new(OpenDirectory::new(dir, parent));
-        self.handles.add(Handle::Directory(directory))
+    /// The state of an open directory.
+    pub(crate) fn open_directory(&self, handle: u64, dir: InodeId) -> FsResult<Arc<OpenDirectory>> {
+        let place = self.names.lock().last_place(to_node(dir)).map(|at| at.dir);
+        let open = || OpenDirectory::new(dir, place.unwrap_or(dir));
+        self.handles.directory(handle, open)
     }
 }

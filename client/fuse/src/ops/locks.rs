@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_client::ClientError;
-use eggs_open_file::{HeldLock, LockRequest};
+use eggs_open_file::{FileLocks, HeldLock, LockRequest};
 use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks};
 use eggs_proto::{InodeId, LOCK_RENEW_MS, Refusal};
 use tokio_util::task::AbortOnDropHandle;
@@ -18,6 +18,7 @@ use crate::file_system::FileSystem;
 use crate::interrupts::InterruptWatch;
 use crate::locks::LockedRanges;
 use crate::node::FileNode;
+use crate::takeover::{LedgerKey, LedgerRecord};
 
 /// The first pause between two attempts to get a lock that another host has. Pauses double.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
@@ -38,21 +39,26 @@ pub(crate) fn lock_request(mut lock: HeldLock, kind: i32) -> FsResult<LockReques
 }
 
 fn file_of(node: &FileNode) -> FsResult<InodeId> {
-    Ok(node.view.lock().attributes.ok_or(Errno::BADF)?.inode)
+    let view = node.view.lock();
+    let inode = view.attributes.map(|attributes| attributes.inode);
+    inode.or(view.lost).ok_or(Errno::BADF)
 }
 
 impl FileSystem {
-    /// Takes or ends a lock. With `signal`, waits for the lock until that comes.
+    /// Takes or ends a lock. With `signal`, waits for the lock until that comes, or until the next
+    /// daemon has to: [`Errno::HANDED_OVER`].
     pub(crate) async fn set_lock(
         self: &Arc<Self>,
         handle: u64,
         request: LockRequest,
         signal: Option<InterruptWatch>,
     ) -> FsResult<()> {
-        let node = &self.handles.file(handle)?.node.clone();
+        let open = self.handles.any_file(handle)?;
+        let node = &open.node;
         let LockRequest::Take(wanted) = request else {
-            return self.unlock(node, request).await;
+            return self.unlock(node, request).await.and(open.check_intact());
         };
+        open.check_intact()?;
         let mut file = node.lock().await?;
         file.core.prepare_lock();
         drop(self.settle_file(node, file).await?);
@@ -97,6 +103,7 @@ impl FileSystem {
         }
         let (began, mut pause, waits) = (Instant::now(), PAUSE_MIN, signal.is_some());
         eggs_trace::expect_waiting();
+        let _counted = waits.then(|| self.pause.lock_waits.begin());
         let mut signal = pin!(async {
             match signal {
                 Some(signal) => signal.wait().await,
@@ -107,6 +114,7 @@ impl FileSystem {
             tokio::select! {
                 biased;
                 () = &mut signal => return Err(Errno::INTR),
+                () = self.pause.ends_waits.cancelled(), if waits => return Err(Errno::HANDED_OVER),
                 () = self.locks.freed.notified() => {}
                 () = tokio::time::sleep(pause) => pause = PAUSE_MAX.min(2 * pause),
             }
@@ -184,7 +192,7 @@ impl FileSystem {
             return Ok(false);
         };
         let (takes, mut result) = (matches!(request, LockRequest::Take(_)), Ok(true));
-        if held.table.releases_bytes(&next) {
+        if held.table.releases_bytes(&next) && node.view.lock().lost.is_none() {
             let mut open = node.lock().await?;
             open.core.prepare_unlock();
             result = self.settle_file(node, open).await.map(|_| true);
@@ -200,12 +208,40 @@ impl FileSystem {
         if next != held.table && !takes && held.is_lost {
             result = Err(Errno::NOLCK);
         }
+        self.record_locks(file, &held.table, &next);
         held.table = next;
         if held.table.is_empty() {
             (held.renewal, held.is_lost) = (None, false);
         }
         self.locks.freed.notify_waiters();
         result
+    }
+
+    /// Adds the new locks to the ledger first, so that a crash in between ends none too early.
+    fn record_locks(&self, file: InodeId, before: &FileLocks, after: &FileLocks) {
+        let (before, after) = (before.held(), after.held());
+        for added in after.iter().filter(|lock| !before.contains(lock)) {
+            self.ledger.put(|| LedgerRecord::Lock(file, *added));
+        }
+        for ended in before.iter().filter(|lock| !after.contains(lock)) {
+            self.ledger.remove(LedgerKey::Lock(file, *ended));
+        }
+    }
+
+    /// Renews the locks of an earlier daemon. Returns false if they have expired meanwhile.
+    pub(crate) async fn resume_locks(
+        self: &Arc<Self>,
+        file: InodeId,
+        locks: Vec<HeldLock>,
+    ) -> bool {
+        let mut turn = self.locks.lock_file(file).await;
+        let held = &mut *turn.ranges;
+        let renewal = tokio::spawn(self.clone().renew_locks(file));
+        held.table = FileLocks::resume(locks);
+        held.renewal = Some(AbortOnDropHandle::new(renewal));
+        let renewed = self.send_locks(file, held, held.table.ranges()).await;
+        held.is_lost |= renewed == Ok(false);
+        !held.is_lost
     }
 
     async fn send_locks(

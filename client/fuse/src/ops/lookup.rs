@@ -42,7 +42,8 @@ impl FileSystem {
         };
         self.groups.record_directory(&seen.attributes);
         self.names.lock().record_lookup(place, &seen);
-        if !seen.is_volatile {
+        // One thread of an NFS server works for many clients.
+        if !seen.is_volatile && !self.settings.gateway {
             self.recent.put(who.pid, seen.attributes);
         }
         Ok(seen)
@@ -54,11 +55,14 @@ impl FileSystem {
         self: &Arc<Self>,
         current: Attributes,
     ) -> FsResult<SeenAttributes> {
+        if let Some(node) = self.exported_node(to_node(current.inode)) {
+            return self.follow_exported(&node).await;
+        }
         let mut nodes = match current.inode.kind() {
             InodeKind::File => self.files.nodes_of(current.inode),
             InodeKind::Directory | InodeKind::Symlink => Vec::new(),
         };
-        if nodes.is_empty() {
+        if nodes.is_empty() || self.settings.gateway {
             return Ok(SeenAttributes::closed(current));
         }
         nodes.sort_by_cached_key(|node| node.view.lock().writers == 0);
@@ -128,20 +132,25 @@ impl FileSystem {
     }
 
     /// Finds a node again that the kernel, or an NFS client, knows by its number.
-    pub(crate) async fn lookup_node(&self, id: INodeNo) -> FsResult<SeenAttributes> {
+    pub(crate) async fn lookup_node(self: &Arc<Self>, id: INodeNo) -> FsResult<SeenAttributes> {
         let seen = self.getattr(id).await?;
         self.names.lock().add_reference(id);
         Ok(seen)
     }
 
     /// The parent of a directory.
-    pub(crate) async fn lookup_parent(&self, dir: InodeId) -> FsResult<SeenAttributes> {
+    pub(crate) async fn lookup_parent(self: &Arc<Self>, dir: InodeId) -> FsResult<SeenAttributes> {
         self.lookup_node(to_node(self.cluster.parent(dir).await?))
             .await
     }
 
     /// Attributes of a node, perhaps those that the same thread has just been told.
-    pub(crate) async fn getattr_by(&self, who: Caller, id: INodeNo) -> FsResult<SeenAttributes> {
+    pub(crate) async fn getattr_by(
+        self: &Arc<Self>,
+        who: Caller,
+        id: INodeNo,
+    ) -> FsResult<SeenAttributes> {
+        self.refuse_lost(id)?;
         match self
             .recent
             .get(who.pid, to_inode(id)?)
@@ -153,7 +162,10 @@ impl FileSystem {
     }
 
     /// Attributes of a node.
-    pub(crate) async fn getattr(&self, id: INodeNo) -> FsResult<SeenAttributes> {
+    pub(crate) async fn getattr(self: &Arc<Self>, id: INodeNo) -> FsResult<SeenAttributes> {
+        if let Some(node) = self.exported_node(id) {
+            return self.follow_exported(&node).await;
+        }
         let view = self.files.get(id).map(|open| open.view.lock().clone());
         let mut seen = match view.map(|view| (view.attributes, view.stored)) {
             Some((Some(own), None)) => SeenAttributes::open(id, own),

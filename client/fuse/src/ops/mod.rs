@@ -2,6 +2,7 @@
 
 mod attributes;
 mod directories;
+mod gateway;
 mod lent;
 mod locks;
 mod lookup;
@@ -12,6 +13,7 @@ mod write;
 mod xattrs;
 
 pub(crate) use attributes::SetattrRequest;
+pub(crate) use gateway::StrandedFiles;
 pub(crate) use locks::lock_request;
 pub(crate) use open::{OpenedAs, OpenedFile};
 pub(crate) use write::{CopyRequest, WRITE_BYTES_MAX, WriteRequest};

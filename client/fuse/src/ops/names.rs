@@ -57,6 +57,7 @@ impl FileSystem {
     ) -> FsResult<SeenAttributes> {
         self.cluster.check_changeable(target.dir)?;
         self.check_name_free(&target)?;
+        self.refuse_lost(id)?;
         if let Some(node) = self.files.get(id) {
             let file = node.lock().await?;
             if file.core.is_nameless() {
@@ -65,6 +66,9 @@ impl FileSystem {
             self.make_visible(&node, file).await?;
         }
         let source = self.names.lock().place_near(id, target.dir).cloned();
+        if source.is_none() && self.settings.gateway {
+            return Err(Errno::STALE); // the NFS client looks the name up, and tries again
+        }
         let (source, inode) = (source.ok_or(Errno::NOENT)?, self.inode_of(id)?);
         self.loans.drain_directory(source.dir).await;
         self.cluster.hard_link(&source, inode, &target).await?;

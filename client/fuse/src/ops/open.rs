@@ -17,10 +17,9 @@ use crate::cluster::created_attributes;
 use crate::content::FileContent;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
-use crate::handles::{FileHandle, Handle};
+use crate::handles::FileHandle;
 use crate::loans::LentFile;
 use crate::node::{FileNode, FileState, LockedFile, require_loaded};
-use crate::reading::HandleReader;
 
 /// A new file that is still open after this time keeps other hosts from removing its directory.
 const GUARD_AFTER: Duration = Duration::from_secs(1);
@@ -40,6 +39,8 @@ pub(crate) enum OpenedAs {
     Cached,
     /// The same, and the kernel reports each `close`, which ends the record locks of its process.
     CachedWithLocks,
+    /// The same, after the kernel has dropped the pages that it has.
+    CachedAnew,
     /// Being written: each read and write asks the mount.
     Direct,
 }
@@ -71,6 +72,7 @@ impl FileSystem {
         if write_mode(flags).is_some() {
             self.cluster.check_changeable(to_inode(id)?)?;
         }
+        self.refuse_lost(id)?;
         let (node, handle) = self.add_handle(id, flags)?;
         let opened = match write_mode(flags) {
             None => self.open_to_read(&node).await,
@@ -85,18 +87,12 @@ impl FileSystem {
 
     fn add_handle(&self, id: INodeNo, flags: i32) -> FsResult<(Arc<FileNode>, u64)> {
         let node = self.files.acquire_node(id, to_inode(id)?);
-        let writes = write_mode(flags).is_some();
-        let mut view = node.view.lock();
-        view.writers += u32::from(writes);
-        view.readers += u32::from(!writes);
-        drop(view);
-        let handle = FileHandle {
-            node: node.clone(),
-            writes,
-            opener: eggs_trace::current_uid(),
-            reader: HandleReader::default(),
+        let open = FileHandle::new(node.clone(), eggs_trace::current_uid());
+        let open = match write_mode(flags) {
+            Some(_) => open.for_writing(),
+            None => open,
         };
-        Ok((node, self.handles.add(Handle::File(Arc::new(handle)))))
+        Ok((node, self.handles.add_file(open)))
     }
 
     /// The kernel sends no RELEASE after a failed open.
@@ -129,6 +125,8 @@ impl FileSystem {
                     self.cluster.stat(file).await?
                 }
             };
+            let is_foreign = self.names.lock().may_have_foreign_pages(node.id);
+            node.has_foreign_pages.store(is_foreign, Ordering::Release);
             let is_outdated = self.names.lock().renew_pages(node.id, Some(base.content()));
             node.is_outdated.store(is_outdated, Ordering::Release);
             attributes.version = base.content().version;
@@ -146,8 +144,13 @@ impl FileSystem {
         if node.view.lock().attributes.is_none() {
             drop(self.load_node(node).await?);
         }
+        if self.settings.gateway {
+            return Ok(OpenedAs::Direct); // the NFS clients cache
+        }
         self.drop_outdated_pages(node).await;
-        Ok(if self.has_locks(node) {
+        Ok(if node.has_foreign_pages.load(Ordering::Acquire) {
+            OpenedAs::CachedAnew
+        } else if self.has_locks(node) {
             OpenedAs::CachedWithLocks
         } else {
             OpenedAs::Cached
@@ -183,12 +186,17 @@ impl FileSystem {
         if file.core.base_size() > 0 && !file.core.is_new() || mode == WriteMode::Append {
             self.cluster.check_rewritable(file.place.dir).await?;
         }
+        if self.settings.gateway {
+            self.check_exported_write(file.place.dir).await?;
+            file.core.export();
+        }
         let access = if truncates {
             WriteAccess::unrestricted(mode)
         } else {
             self.access_by_policy(&file, mode).await?
         };
         file.core.on_open(handle, access);
+        self.handles.record_access(handle, access);
         if truncates {
             file = self.resize(who, node, file, None, 0).await?;
         }
@@ -225,7 +233,9 @@ impl FileSystem {
         mode: u32,
         flags: i32,
     ) -> FsResult<(SeenAttributes, OpenedFile)> {
-        if write_mode(flags).is_some() {
+        if self.settings.gateway {
+            self.check_exported_write(place.dir).await?;
+        } else if write_mode(flags).is_some() {
             let how = if flags & (libc::O_EXCL | libc::O_TRUNC) == 0 {
                 NewFile::Merging
             } else {
@@ -234,7 +244,12 @@ impl FileSystem {
             return self.create_to_write(who, place, mode, flags, how).await;
         }
         // No descriptor of such a file can fill it. So it appears at once: a lock file, mostly.
+        // An NFS client needs a durable handle for any new file.
         let seen = match self.make_file(who, place.clone(), mode).await {
+            // The kernel looks the other file up, and checks the right to write to it.
+            Err(Errno::EXIST) if flags & libc::O_EXCL == 0 && write_mode(flags).is_some() => {
+                return Err(Errno::STALE);
+            }
             Err(Errno::EXIST) if flags & libc::O_EXCL == 0 => self.lookup(who, place).await?,
             made => made?,
         };
@@ -313,7 +328,9 @@ impl FileSystem {
                 return Err(Errno::STALE); // the kernel looks the other file up
             }
             let mode = write_mode(flags).ok_or(Errno::INVAL)?;
-            file.core.on_open(handle, WriteAccess::unrestricted(mode));
+            let access = WriteAccess::unrestricted(mode);
+            file.core.on_open(handle, access);
+            self.handles.record_access(handle, access);
             Ok(self.settle_file(&node, file).await?.attributes)
         };
         let created = created.await;

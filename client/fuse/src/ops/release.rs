@@ -20,11 +20,11 @@ impl FileSystem {
         handle: u64,
         owner: TableOwner,
     ) -> FsResult<()> {
-        let open = self.handles.file(handle)?;
+        let open = self.handles.any_file(handle)?;
         let stored = if open.writes {
             self.store_at_close(who, &open.node, owner).await
         } else {
-            Ok(())
+            open.check_intact()
         };
         let all = LockRange::whole(LockSpace::Record, LockKind::Exclusive);
         let unlocked = self
@@ -105,7 +105,9 @@ impl FileSystem {
                     }
                     Err(errno) => {
                         unreported.inspect(|dir| self.note_loss(*dir, 1, errno));
-                        mount_metrics::add_to(|all| &all.lost_files, 1);
+                        if !self.settings.gateway || self.keep_stranded(node.id).is_err() {
+                            mount_metrics::add_to(|all| &all.lost_files, 1);
+                        }
                         drop(
                             require_loaded(node.lock_slot().await)
                                 .map(|mut file| file.closing.take()),

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -18,8 +19,6 @@ use crate::node::{FileNode, FileState, LockedFile};
 pub(crate) const WRITE_BYTES_MAX: u32 = 1 << 20;
 /// Appended bytes are stored after this time, so that other hosts can follow the file.
 const APPEND_DELAY: Duration = Duration::from_millis(400);
-/// The next part of a system call that the kernel has split comes within this time.
-const SPLIT_PAUSE_MAX: Duration = Duration::from_secs(1);
 const SET_UID: u32 = 0o4000;
 const SET_GID: u32 = 0o2000;
 const GROUP_EXECUTE: u32 = 0o0010;
@@ -56,7 +55,11 @@ impl FileSystem {
         offset: u64,
         len: u32,
     ) -> FsResult<Bytes> {
-        let open = self.handles.file(handle)?;
+        let open = self.use_handle(handle).await?;
+        (open.node.has_foreign_pages).store(false, Ordering::Release);
+        if self.settings.gateway {
+            self.follow_exported(&open.node).await?;
+        }
         let (node, stored) = (&open.node, open.node.view.lock().stored.clone());
         // The kernel asks for the size before it reads at the end, unless it bypasses its cache.
         let (client, end) = (&self.cluster.client, offset.saturating_add(len.into()));
@@ -99,7 +102,7 @@ impl FileSystem {
         who: Caller,
         mut write: WriteRequest,
     ) -> FsResult<u32> {
-        let node = &self.handles.file(write.handle)?.node.clone();
+        let node = &self.node_to_change(write.handle).await?;
         let len = u32::try_from(write.data.len()).map_err(|_| Errno::INVAL)?;
         let mut file = node.lock().await?;
         if write.owner.is_none() {
@@ -131,11 +134,8 @@ impl FileSystem {
         file.split_write = is_full.then(Instant::now);
         if write.flags & libc::O_DSYNC != 0 {
             file.core.on_fsync();
-        } else if file.core.has_unsaved_appends() && !std::mem::replace(&mut file.stores_soon, true)
-        {
-            tokio::spawn(eggs_trace::inherit(
-                self.clone().store_appends(node.clone()),
-            ));
+        } else {
+            self.store_appends_soon(node, &mut file);
         }
         drop(self.settle_file(node, file).await?);
         mount_metrics::add_to(|all| &all.written_bytes, len as usize);
@@ -186,7 +186,9 @@ impl FileSystem {
             file.attributes.inode,
         );
         let stream = || self.cluster.client.create_content(dir, inode);
-        let stream = (!file.core.is_append(position)).then_some(stream);
+        // A failed stream loses its bytes, and an NFS client would repeat its COMMIT for ever.
+        let may_stream = !file.core.is_append(position) && !self.settings.gateway;
+        let stream = may_stream.then_some(stream);
         let offset = file.core.offset_of(position);
         file.content.write(&file.core, offset, data, stream).await
     }
@@ -217,6 +219,14 @@ impl FileSystem {
         Ok(())
     }
 
+    /// Starts the task that stores appended bytes, if there are any and it does not run.
+    pub(crate) fn store_appends_soon(self: &Arc<Self>, node: &Arc<FileNode>, file: &mut FileState) {
+        if file.core.has_unsaved_appends() && !std::mem::replace(&mut file.stores_soon, true) {
+            let task = self.clone().store_appends(node.clone());
+            tokio::spawn(eggs_trace::inherit(task));
+        }
+    }
+
     /// Stores appended bytes in a moment, between two system calls. After a failure, the next write
     /// tries again and gets the error.
     async fn store_appends(self: Arc<Self>, node: Arc<FileNode>) -> FsResult<()> {
@@ -227,10 +237,7 @@ impl FileSystem {
                 file.stores_soon = false;
                 return Ok(());
             }
-            if file
-                .split_write
-                .is_some_and(|at| at.elapsed() < SPLIT_PAUSE_MAX)
-            {
+            if file.is_within_write() {
                 continue;
             }
             file.core.make_durable();
@@ -288,7 +295,7 @@ impl FileSystem {
         let source = self.handles.file(copy.source)?;
         let stored = source.node.view.lock().stored.clone();
         let source = source.reader.for_content(&*stored.ok_or(Errno::OPNOTSUPP)?);
-        let node = &self.handles.file(copy.target)?.node.clone();
+        let node = &self.node_to_change(copy.target).await?;
         let (offset, mut file) = (copy.target_offset, node.lock().await?);
         file.core.prepare_write(WritePosition::At(offset));
         file = self.settle_file(node, file).await?;
@@ -319,7 +326,7 @@ impl FileSystem {
         end: u64,
         mode: i32,
     ) -> FsResult<()> {
-        let node = &self.handles.file(handle)?.node.clone();
+        let node = &self.node_to_change(handle).await?;
         let file = node.lock().await?;
         match mode {
             0 if end > file.core.size() => self

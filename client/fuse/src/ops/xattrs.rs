@@ -6,6 +6,7 @@ use eggs_proto::{AttributeChange, Xattr, XattrMode, XattrName};
 use fuser::INodeNo;
 
 use super::SetattrRequest;
+use crate::attr::to_inode;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::node::LockedFile;
@@ -37,6 +38,8 @@ impl FileSystem {
         xattr: Xattr,
         mode: XattrMode,
     ) -> FsResult<()> {
+        self.cluster.check_changeable(to_inode(id)?)?;
+        self.refuse_lost(id)?;
         let client = &self.cluster.client;
         match self.keeper_of_xattrs(id).await {
             Some(mut file) => xattrs::set_local(&mut file.xattrs, xattr, mode),
@@ -69,6 +72,8 @@ impl FileSystem {
 
     /// Removes an extended attribute.
     pub(crate) async fn remove_xattr(&self, id: INodeNo, name: &XattrName) -> FsResult<()> {
+        self.cluster.check_changeable(to_inode(id)?)?;
+        self.refuse_lost(id)?;
         let client = &self.cluster.client;
         match self.keeper_of_xattrs(id).await {
             Some(mut file) => file.xattrs.remove(name).map(drop).ok_or(Errno::NODATA),

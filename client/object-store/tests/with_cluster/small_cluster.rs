@@ -81,6 +81,11 @@ impl SmallCluster {
         self.registry
     }
 
+    /// The path of a program that was built with those of the cluster.
+    pub fn program(&self, name: &str) -> PathBuf {
+        self.programs.join(name)
+    }
+
     /// The file with the secret of clients.
     pub fn secret(&self) -> PathBuf {
         self.home().join("cluster/secret/client")
@@ -95,7 +100,7 @@ impl SmallCluster {
     }
 
     fn eggsrun(&self) -> Command {
-        let mut command = Command::new(self.programs.join("eggsrun"));
+        let mut command = Command::new(self.program("eggsrun"));
         command.arg("--dir").arg(self.home().join("cluster"));
         command.env("XDG_CONFIG_HOME", self.home().join("config"));
         command.stdin(Stdio::null());

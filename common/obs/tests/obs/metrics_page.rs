@@ -30,11 +30,12 @@ Generated from the metric tables in the code by a test. `make reference` regener
 /// Where programs have their metric tables.
 const FOLDERS: [&str; 5] = ["registry", "meta", "blob", "gc", "client"];
 /// The programs of a crate, if they are not called like its folder.
-const PROGRAMS: [(&str, &str); 5] = [
+const PROGRAMS: [(&str, &str); 6] = [
     ("registry/server", "eggsshuckle"),
     ("meta/server", "eggsshard and eggscdc"),
     ("blob/server", "eggsblocks"),
     ("gc", "eggsgc"),
+    ("client/csi", "eggscsi"),
     ("client/fuse", "eggsfuse"),
 ];
 

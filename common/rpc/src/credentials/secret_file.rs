@@ -57,7 +57,8 @@ impl CertifiedKey {
         File::open(dir)?.sync_all()
     }
 
-    pub(super) fn to_text(&self) -> String {
+    /// Returns the content of a secret file, private key included.
+    pub fn to_text(&self) -> String {
         let SignedCertificate {
             certificate,
             trust,
@@ -78,7 +79,8 @@ impl CertifiedKey {
         format!("# EggsFS credential: see `eggscli secret show`. Keep it secret.\n{blocks}")
     }
 
-    fn from_text(text: &str) -> Result<Self, BadCredential> {
+    /// Parses the content of a secret file.
+    pub fn from_text(text: &str) -> Result<Self, BadCredential> {
         let blocks = pem::parse_many(text).map_err(|_| BadCredential::Damaged)?;
         let find = |tag| {
             let block = blocks.iter().find(|block| block.tag() == tag);

@@ -1,0 +1,147 @@
+//! The role `mounts`: it runs an `eggsfuse` for each volume that is staged on this host.
+//!
+//! A new process first only holds descriptors. It becomes active when the previous one has handed
+//! its volumes over, or has died.
+
+mod credential;
+mod daemon;
+mod launch;
+mod staging;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Result, anyhow};
+use eggs_client::{Credentials, PeerRole};
+use parking_lot::Mutex;
+use tonic::Request;
+
+use self::daemon::DaemonOrder;
+use self::staging::StagingArea;
+use crate::RoleContext;
+use crate::arguments::MountsOptions;
+use crate::calls::{CallReply, CallRunner};
+use crate::cluster::resolve_registry;
+use crate::descriptors::{DescriptorStore, HolderRole};
+use crate::endpoint::{identity_routes, listen_at, serve_until};
+use crate::host::{HostDirectory, await_lock};
+use crate::metrics::DriverMetrics;
+use crate::spec::node_server::{Node, NodeServer};
+use crate::spec::{
+    NodeStageVolumeRequest, NodeStageVolumeResponse, NodeUnstageVolumeRequest,
+    NodeUnstageVolumeResponse,
+};
+
+const DNS_WAIT_MAX: Duration = Duration::from_secs(1);
+const ALL_ROLES: [HolderRole; 2] = [HolderRole::Node, HolderRole::Mounts];
+
+/// What all volumes of the process share.
+struct MountsContext {
+    options: MountsOptions,
+    host: HostDirectory,
+    store: Arc<DescriptorStore>,
+    metrics: DriverMetrics,
+    registry: Mutex<Vec<SocketAddr>>,
+}
+
+impl MountsContext {
+    /// Falls back to the last addresses, because a takeover must not depend on DNS.
+    async fn registry_addresses(&self) -> Vec<SocketAddr> {
+        let resolving = resolve_registry(&self.options.cluster.registry);
+        if let Ok(Ok(current)) = tokio::time::timeout(DNS_WAIT_MAX, resolving).await {
+            *self.registry.lock() = current;
+        }
+        self.registry.lock().clone()
+    }
+}
+
+pub(crate) async fn run_mounts(options: MountsOptions, role: RoleContext) -> Result<()> {
+    // A process that cannot work must not become ready, or it would replace one that can.
+    if let Some(file) = &options.secret_file {
+        Credentials::from_file(file, PeerRole::Client)?;
+    }
+    launch::check_options(&options.fuse_options).await?;
+    let registry = resolve_registry(&options.cluster.registry).await;
+    let registry = registry.map_err(|error| anyhow!("{}", error.message()))?;
+    let host = HostDirectory::create_below(&options.host.kubelet_dir, &role.driver_name)?;
+    let (held, linger) = (role.metrics.held_volumes.clone(), options.host.linger);
+    let (store, _holder) = DescriptorStore::join_holders(&host, HolderRole::Mounts, held).await?;
+    tokio::spawn(store.clone().keep_copies(options.host.outage));
+    role.health.set_ready();
+    let lock = host.state_path("mounts.lock");
+    if let Some(lock) = role.stop.run_until_cancelled(await_lock(&lock)).await {
+        let _lock = lock?;
+        store.fetch_sets().await;
+        let context = MountsContext {
+            options,
+            host,
+            store: store.clone(),
+            metrics: role.metrics.clone(),
+            registry: Mutex::new(registry),
+        };
+        serve_volumes(Arc::new(context), &role).await?;
+    }
+    if !store.await_heir(&ALL_ROLES, linger).await {
+        tracing::warn!("no other process has come to keep the volumes of this node");
+    }
+    Ok(())
+}
+
+async fn serve_volumes(context: Arc<MountsContext>, role: &RoleContext) -> Result<()> {
+    let socket = context.host.mounts_socket();
+    let (listener, file) = listen_at(&socket)?;
+    let area = Arc::new(StagingArea::resume_volumes(context.clone())?);
+    let service = StagingService(CallRunner::new(area.clone(), role.metrics.clone()));
+    let routes = identity_routes(&role.driver_name).add_service(NodeServer::new(service));
+    tracing::info!(endpoint = %socket.display(), "serving");
+    let end = async {
+        role.stop.cancelled().await;
+        let order = choose_order(&context).await;
+        drop(file);
+        area.end_daemons(order).await;
+    };
+    serve_until(listener, routes, end).await
+}
+
+/// Waits for the next process while the daemons still serve, so that programs pause only briefly.
+async fn choose_order(context: &MountsContext) -> DaemonOrder {
+    let (store, linger) = (&context.store, context.options.host.linger);
+    if store.await_heir(&[HolderRole::Mounts], linger).await
+        || store.await_heir(&ALL_ROLES, Duration::ZERO).await
+    {
+        return DaemonOrder::HandOver;
+    }
+    tracing::warn!("no other process has come to keep the volumes of this node; unmounting them");
+    DaemonOrder::Unmount
+}
+
+/// The two calls of the service `Node` that the role `node` passes on.
+struct StagingService(CallRunner<StagingArea>);
+
+#[tonic::async_trait]
+impl Node for StagingService {
+    async fn node_stage_volume(
+        &self,
+        request: Request<NodeStageVolumeRequest>,
+    ) -> CallReply<NodeStageVolumeResponse> {
+        let request = request.into_inner();
+        let work = async move |area: &StagingArea| {
+            area.stage_volume(&request).await?;
+            Ok(NodeStageVolumeResponse {})
+        };
+        self.0.run_call("NodeStageVolume", work).await
+    }
+
+    async fn node_unstage_volume(
+        &self,
+        request: Request<NodeUnstageVolumeRequest>,
+    ) -> CallReply<NodeUnstageVolumeResponse> {
+        let request = request.into_inner();
+        let work = async move |area: &StagingArea| {
+            area.unstage_volume(&request).await?;
+            Ok(NodeUnstageVolumeResponse {})
+        };
+        self.0.run_call("NodeUnstageVolume", work).await
+    }
+}

@@ -1,0 +1,150 @@
+//! Leaves the mount to the next daemon: finishes the requests under way, and writes the state.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use eggs_proto::shard::DraftFate;
+use tokio::time::{sleep, timeout};
+use tokio_util::task::TaskTracker;
+
+use super::StateFile;
+use super::state::{HandedFile, MountState};
+use crate::content::COPY_BYTES;
+use crate::errno::FsResult;
+use crate::file_system::FileSystem;
+use crate::node::{FileNode, FileState, LockedFile, WAIT_MAX};
+
+/// How often the daemon looks whether its requests have ended.
+const POLL: Duration = Duration::from_millis(2);
+/// If the kernel has been dropping pages for so many polls, it waits for a request in its queue.
+const DROP_POLLS_MAX: u32 = 10;
+
+impl FileSystem {
+    /// Stops serving for good. The process has to exit next. After an error, the next daemon acts
+    /// as after a crash.
+    pub(crate) async fn hand_over(
+        self: &Arc<Self>,
+        tasks: &TaskTracker,
+        state_file: &mut StateFile,
+    ) -> Result<(), String> {
+        // Returning a directory needs the thread that reads requests.
+        self.loans.stop_borrowing();
+        let drained = async {
+            self.loans.return_loans(|_, _| true).await;
+            self.finish_requests(tasks).await;
+        };
+        if timeout(2 * WAIT_MAX, drained).await.is_err() {
+            let _at_least = timeout(WAIT_MAX, self.store_open_files()).await;
+            return Err("requests have not ended, or the mount has left its mount point".into());
+        }
+        let nodes = self.files.all_nodes();
+        let stored = futures::future::join_all(nodes.iter().map(|node| self.store_for_next(node)));
+        let mut files = Vec::new();
+        for (node, file) in nodes.iter().zip(stored.await) {
+            let Ok(mut file) = file else { continue };
+            match describe_file(node, &mut file, state_file).await {
+                Ok(handed) => files.push(handed),
+                Err(errno) => {
+                    tracing::warn!(name = %file.place.name, %errno, "cannot hand unsaved content over, so its writers get an error");
+                }
+            }
+            std::mem::forget(file); // no task may change it any more
+        }
+        let state = MountState {
+            names: std::mem::take(&mut self.names.lock()),
+            places: self.cluster.client.file_places(),
+            files,
+            waiters: self.pause.waiters.lock().clone(),
+        };
+        let saved = state_file.save(&state).await;
+        saved.map_err(|errno| format!("cannot write to --spool-dir: {errno}"))
+    }
+
+    /// Returns when the mount reads no more requests, and has answered all but those for locks.
+    async fn finish_requests(self: &Arc<Self>, tasks: &TaskTracker) {
+        let pause = &self.pause;
+        loop {
+            pause.stop_at_marker();
+            let fs = self.clone();
+            tokio::spawn(async move { fs.read_kernel_queue().await });
+            while !pause.is_stopped() {
+                sleep(POLL).await;
+            }
+            let mut dropping = 0;
+            while dropping < DROP_POLLS_MAX {
+                if tasks.is_empty() {
+                    return;
+                }
+                // Last of all, because this daemon could no longer pass a signal on to them.
+                if tasks.len() <= pause.lock_waits.get() {
+                    pause.ends_waits.cancel();
+                }
+                sleep(POLL).await;
+                dropping = (dropping + 1) * u32::from(pause.page_drops.get() > 0);
+            }
+        }
+    }
+
+    /// Stores what can be stored, so that little is left to copy. A replacement stays hidden.
+    async fn store_for_next(self: &Arc<Self>, node: &Arc<FileNode>) -> FsResult<LockedFile> {
+        let mut file = node.lock().await?;
+        // The parts of one appending system call have to be stored together.
+        if file.core.has_unsaved_appends() && file.is_within_write() {
+            return Ok(file);
+        }
+        file.core.make_durable();
+        let mut file = match self.settle_file(node, file).await {
+            Ok(file) => file,
+            Err(_is_logged) => node.lock().await?,
+        };
+        // However long the pause is, the deadline of the draft must not show half a file.
+        if let Some(draft) = file.draft.as_ref().filter(|_| !file.core.is_closed()) {
+            let _expires_anyway = draft.renew_with(DraftFate::SetAside).await;
+        }
+        if file.core.is_new() && file.draft.is_none() && std::mem::take(&mut file.is_exclusive) {
+            // The reservation of its name cannot be handed over, and would be in its way.
+            file.core.on_missed_reservation();
+            if let Some(unused) = file.content.inode.take() {
+                let _expires_anyway = timeout(WAIT_MAX / 8, unused.abort()).await;
+            }
+        }
+        Ok(file)
+    }
+}
+
+/// Copies the unsaved bytes of a file into the file of the state, and describes the rest.
+async fn describe_file(
+    node: &FileNode,
+    file: &mut FileState,
+    state_file: &mut StateFile,
+) -> FsResult<HandedFile> {
+    let unsaved_at = state_file.end();
+    for piece in file.core.unsaved_pieces(COPY_BYTES) {
+        let bytes = file.content.read(&file.core, piece).await?;
+        state_file.append(bytes).await?;
+    }
+    let draft = match &file.draft {
+        Some(draft) => Some(draft.saved().await),
+        None => None,
+    };
+    let base = file.content.base.as_ref();
+    Ok(HandedFile {
+        node: node.id.0,
+        core: file.core.clone(),
+        attributes: file.attributes,
+        place: file.place.clone(),
+        base: base.map(|base| (base.inode(), base.content())),
+        draft: draft.map(|draft| (draft.file, draft.cookie, draft.terms)),
+        unsaved_at,
+        mtime: file.mtime,
+        xattrs: file.xattrs.clone(),
+        is_exclusive: file.is_exclusive,
+        was_deferred: file.was_deferred,
+        began_by: file.began_by,
+        is_within_write: file.is_within_write(),
+        has_failed: file.has_failed,
+        is_outdated: node.is_outdated.load(Ordering::Acquire)
+            || node.dropping_pages.try_lock().is_err(),
+    })
+}

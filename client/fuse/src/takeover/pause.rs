@@ -1,0 +1,76 @@
+//! Stops the thread that reads requests, so that further ones wait in the kernel.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use parking_lot::{Condvar, Mutex};
+use tokio_util::sync::CancellationToken;
+
+use super::LockWaiter;
+
+/// What the requests of a mount have to know about a handover.
+#[derive(Default)]
+pub(crate) struct MountPause {
+    reading: Mutex<ReadingState>,
+    resumed: Condvar,
+    /// Cancelled when the requests that wait for locks have to leave that to the next daemon.
+    pub(crate) ends_waits: CancellationToken,
+    /// These requests.
+    pub(crate) waiters: Mutex<Vec<LockWaiter>>,
+    /// The requests that still wait for a lock.
+    pub(crate) lock_waits: ActivityCount,
+    /// The notifications that may wait for a request which the mount has not read.
+    pub(crate) page_drops: ActivityCount,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum ReadingState {
+    #[default]
+    Running,
+    StopsAtMarker,
+    Stopped,
+}
+
+/// Counts what is under way.
+#[derive(Default)]
+pub(crate) struct ActivityCount(AtomicUsize);
+
+/// Counts until it is dropped.
+pub(crate) struct CountedActivity<'a>(&'a AtomicUsize);
+
+impl MountPause {
+    /// The thread that reads requests has answered a `QUEUE_MARKER`. It may have to stay here.
+    pub(crate) fn pass_marker(&self) {
+        let mut reading = self.reading.lock();
+        if *reading == ReadingState::StopsAtMarker {
+            *reading = ReadingState::Stopped;
+            (self.resumed).wait_while(&mut reading, |now| *now == ReadingState::Stopped);
+        }
+    }
+
+    /// Lets that thread read up to the next marker, and no further.
+    pub(super) fn stop_at_marker(&self) {
+        *self.reading.lock() = ReadingState::StopsAtMarker;
+        self.resumed.notify_all();
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        *self.reading.lock() == ReadingState::Stopped
+    }
+}
+
+impl ActivityCount {
+    pub(crate) fn begin(&self) -> CountedActivity<'_> {
+        self.0.fetch_add(1, Ordering::SeqCst);
+        CountedActivity(&self.0)
+    }
+
+    pub(super) fn get(&self) -> usize {
+        self.0.load(Ordering::SeqCst)
+    }
+}
+
+impl Drop for CountedActivity<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::SeqCst);
+    }
+}

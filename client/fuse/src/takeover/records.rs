@@ -1,0 +1,167 @@
+//! What the ledger says about a mount, and how an open file is described in it.
+
+use eggs_open_file::{HeldLock, WriteAccess};
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::DraftFate;
+use eggs_proto::{Attributes, ContentStamp, Cookie, InodeId};
+use serde::{Deserialize, Serialize};
+
+use crate::node::FileState;
+
+/// The format of the ledger. A daemon cannot take over a mount with another one, so a change costs
+/// every user an unmount. The capabilities in `kernel_options` are part of it.
+pub(super) const LEDGER_FORMAT: u32 = 1;
+
+/// What the kernel has offered in FUSE_INIT.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KernelOffer {
+    #[serde(with = "postcard::fixint::le")]
+    pub(crate) capabilities: u64,
+    pub(crate) minor_version: u32,
+}
+
+/// What all daemons of one mount share.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MountHeader {
+    pub(crate) offer: KernelOffer,
+    /// Counts the daemons. Each has its own range of handles.
+    pub(crate) generation: u32,
+    /// The number by which the shards know the locks of the mount.
+    pub(crate) lock_client: u64,
+    pub(crate) root: InodeId,
+    /// A hash of the options that decide what is mounted.
+    pub(crate) terms: u64,
+    /// `major:minor` of the file system.
+    pub(crate) device: String,
+}
+
+/// One fact about the mount.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum LedgerRecord {
+    Header(MountHeader),
+    Node(u64, NodeRecord),
+    Handle(u64, HandleRecord),
+    Lock(InodeId, HeldLock),
+    /// The mount has borrowed this directory, and may have changes of it in memory.
+    Loan(InodeId),
+    /// The next `fsync` of this directory fails with this errno.
+    Loss(InodeId, i32),
+    /// More directories have lost changes than the mount remembers.
+    FurtherLosses,
+}
+
+/// What a record is about. A new record replaces the one with its key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum LedgerKey {
+    Header,
+    Node(u64),
+    Handle(u64),
+    Lock(InodeId, HeldLock),
+    Loan(InodeId),
+    Loss(InodeId),
+    FurtherLosses,
+}
+
+impl LedgerRecord {
+    pub(super) const fn key(&self) -> LedgerKey {
+        match *self {
+            Self::Header(_) => LedgerKey::Header,
+            Self::Node(id, _) => LedgerKey::Node(id),
+            Self::Handle(number, _) => LedgerKey::Handle(number),
+            Self::Lock(file, lock) => LedgerKey::Lock(file, lock),
+            Self::Loan(dir) => LedgerKey::Loan(dir),
+            Self::Loss(dir, _) => LedgerKey::Loss(dir),
+            Self::FurtherLosses => LedgerKey::FurtherLosses,
+        }
+    }
+}
+
+/// One open of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct HandleRecord {
+    pub(crate) node: u64,
+    pub(crate) opener: Option<u32>,
+    /// What it is after a crash, unless its node says worse.
+    pub(crate) standing: HandleStanding,
+}
+
+/// What a handle can still do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum HandleStanding {
+    /// All that it was opened for. After a crash, a writer only reads.
+    Usable,
+    /// It wrote for a daemon that has crashed, and lost nothing. Its next use makes it a writer
+    /// again. That use proves that the kernel has got the handle, and is going to release it.
+    Dormant(WriteAccess),
+    /// It has lost content or a lock. Each use fails with `EIO`.
+    Lost,
+}
+
+/// What is left of an open file after a crash.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum NodeRecord {
+    /// The cluster has all that readers have seen.
+    Stored(StoredContent, WritersFate),
+    /// Readers may have seen content that only the daemon had.
+    Unsaved(InodeId, Option<DraftRecord>),
+}
+
+/// An open file whose content the cluster has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredContent {
+    pub(crate) attributes: Attributes,
+    pub(crate) place: EntryName,
+    /// The inode to read from, and what of it.
+    pub(crate) base: (InodeId, ContentStamp),
+}
+
+/// What a crash does to the writers of stored content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum WritersFate {
+    Continue,
+    /// They have begun to replace an empty file, as for a lock. They can close it, but not write.
+    Stop,
+    /// Their last appends are gone.
+    Lose,
+}
+
+/// A draft. After a crash the next daemon ends it, as the shard would at its deadline.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DraftRecord {
+    pub(crate) file: InodeId,
+    pub(crate) cookie: Cookie,
+    pub(crate) place: EntryName,
+    pub(crate) replaces: Option<InodeId>,
+    pub(crate) fate: DraftFate,
+}
+
+impl NodeRecord {
+    /// Describes an open file.
+    pub(crate) fn of_file(file: &FileState) -> Self {
+        let core = &file.core;
+        let writers = if !core.differs_from_cluster() {
+            Some(WritersFate::Continue)
+        } else if core.has_unsaved_appends() && !core.is_replacement() && !core.has_draft() {
+            Some(WritersFate::Lose) // a read stores them first
+        } else {
+            core.is_empty_here_and_there().then_some(WritersFate::Stop)
+        };
+        let Some((writers, base)) = writers.zip(file.content.base.as_ref()) else {
+            let draft = file.draft.as_ref().zip(core.draft_fate());
+            let draft = draft.map(|(draft, fate)| DraftRecord {
+                file: draft.file,
+                cookie: draft.cookie,
+                place: file.place.clone(),
+                replaces: (!core.is_new()).then_some(file.attributes.inode),
+                fate,
+            });
+            return Self::Unsaved(file.attributes.inode, draft);
+        };
+        let content = StoredContent {
+            attributes: file.attributes,
+            place: file.place.clone(),
+            base: (base.inode(), base.content()),
+        };
+        Self::Stored(content, writers)
+    }
+}

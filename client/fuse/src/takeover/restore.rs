@@ -1,0 +1,302 @@
+//! Rebuilds open files, handles and locks from what an earlier daemon has left.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use eggs_client::SavedDraft;
+use eggs_open_file::{HeldLock, OpenFile};
+use eggs_proto::shard::{DraftTerms, FilePlace};
+use eggs_proto::{InodeId, LONG_LEASE_MS};
+use fuser::INodeNo;
+use futures::future::join_all;
+
+use super::records::{DraftRecord, StoredContent, WritersFate};
+use super::state::{HandedFile, MountState};
+use super::{HandleRecord, HandleStanding, LedgerKey, LedgerRecord, NodeRecord, StateFile};
+use crate::attr::{SeenAttributes, to_inode};
+use crate::content::{COPY_BYTES, FileContent};
+use crate::errno::{Errno, FsResult};
+use crate::file_system::FileSystem;
+use crate::handles::FileHandle;
+use crate::mount_metrics;
+use crate::node::{FileNode, FileState};
+use crate::spool::SpoolFile;
+
+/// How long programs wait for the drafts of a crashed daemon to end. Their deadline ends them, too.
+const DRAFTS_WAIT: Duration = Duration::from_secs(5);
+/// After a crash, the kernel uses names that only the earlier daemon knew for at most this time.
+const OLD_NAMES_MAX: Duration = Duration::from_millis(LONG_LEASE_MS);
+
+type NodeHandles = Vec<(u64, HandleRecord)>;
+
+impl FileSystem {
+    /// Continues the ledger, and the state if there is one. No request is being served yet.
+    pub(super) async fn restore(self: &Arc<Self>, state: Option<MountState>, bytes: &StateFile) {
+        let mut nodes = BTreeMap::new();
+        let mut handles = BTreeMap::<u64, NodeHandles>::new();
+        let mut locks = BTreeMap::<InodeId, Vec<HeldLock>>::new();
+        for record in self.ledger.records() {
+            match record {
+                LedgerRecord::Header(_) => {}
+                LedgerRecord::Node(id, node) => drop(nodes.insert(id, node)),
+                LedgerRecord::Handle(number, open) => {
+                    handles.entry(open.node).or_default().push((number, open));
+                }
+                LedgerRecord::Lock(file, lock) => locks.entry(file).or_default().push(lock),
+                LedgerRecord::Loan(dir) => {
+                    self.loans.record_loss(dir, Errno::IO);
+                    self.ledger.remove(LedgerKey::Loan(dir));
+                }
+                LedgerRecord::Loss(dir, errno) => self.loans.record_loss(dir, Errno(errno)),
+                LedgerRecord::FurtherLosses => self.loans.record_further_losses(),
+            }
+        }
+        // These were still being opened.
+        for (_, unfinished) in handles.extract_if(.., |id, _| !nodes.contains_key(id)) {
+            for (number, _) in unfinished {
+                self.ledger.remove(LedgerKey::Handle(number));
+            }
+        }
+        let has_crashed = state.is_none();
+        let mut handed = self.restore_names(state, &nodes);
+        let unlocked = self.restore_locks(locks, &handles).await;
+        let mut drafts = Vec::new();
+        for (id, record) in nodes {
+            let mut open = handles.remove(&id).unwrap_or_default();
+            let mut file = handed.remove(&id);
+            for (number, handle) in open.iter_mut().filter(|(it, _)| unlocked.contains(it)) {
+                handle.standing = HandleStanding::Lost;
+                file.take_if(|file| file.core.has_handle(*number));
+            }
+            let file = match file {
+                Some(file) => self.rebuild_file(file, bytes).await.ok(),
+                None => None,
+            };
+            if let (None, NodeRecord::Unsaved(_, Some(draft))) = (&file, &record) {
+                drafts.push(self.end_left_draft(draft.clone()));
+            }
+            self.restore_node(INodeNo(id), record, file, open).await;
+        }
+        let _continues_by_deadline = tokio::time::timeout(DRAFTS_WAIT, join_all(drafts)).await;
+        if has_crashed {
+            let until = Instant::now() + OLD_NAMES_MAX;
+            self.names.lock().note_crash(until);
+        }
+    }
+
+    /// Returns the open files of the state, by node.
+    fn restore_names(
+        &self,
+        state: Option<MountState>,
+        nodes: &BTreeMap<u64, NodeRecord>,
+    ) -> BTreeMap<u64, HandedFile> {
+        let client = &self.cluster.client;
+        if let Some(state) = state {
+            *self.names.lock() = state.names;
+            for (file, place) in state.places {
+                client.note_file_place(file, place);
+            }
+            return state.files.into_iter().map(|it| (it.node, it)).collect();
+        }
+        for (id, record) in nodes {
+            if let NodeRecord::Stored(content, _) = record {
+                let seen = SeenAttributes::open(INodeNo(*id), content.attributes);
+                let place = FilePlace::Name(self.cluster.cluster_entry(&content.place));
+                client.note_file_place(content.attributes.inode, place);
+                let mut names = self.names.lock();
+                names.record_lookup(content.place.clone(), &seen);
+            }
+        }
+        BTreeMap::new()
+    }
+
+    /// Returns the handles whose locks have expired meanwhile.
+    async fn restore_locks(
+        self: &Arc<Self>,
+        locks: BTreeMap<InodeId, Vec<HeldLock>>,
+        handles: &BTreeMap<u64, NodeHandles>,
+    ) -> BTreeSet<u64> {
+        let open: BTreeSet<u64> = handles.values().flatten().map(|(it, _)| *it).collect();
+        let resumed = locks.into_iter().map(async |(file, mut held)| {
+            for released in held.extract_if(.., |lock| !open.contains(&lock.handle)) {
+                self.ledger.remove(LedgerKey::Lock(file, released));
+            }
+            let is_lost = !self.resume_locks(file, held.clone()).await;
+            let lost = held.into_iter().filter(move |_| is_lost);
+            lost.map(|lock| lock.handle)
+        });
+        join_all(resumed).await.into_iter().flatten().collect()
+    }
+
+    /// Returns the state of a file, and true if the kernel may have pages of other content.
+    async fn rebuild_file(
+        self: &Arc<Self>,
+        handed: HandedFile,
+        bytes: &StateFile,
+    ) -> FsResult<(FileState, bool)> {
+        let mut content = FileContent::new(self.settings.spool_dir.clone());
+        let pieces = handed.core.unsaved_pieces(COPY_BYTES);
+        if !pieces.is_empty() {
+            let spool = SpoolFile::create(self.settings.spool_dir.clone()).await?;
+            let mut offset = handed.unsaved_at;
+            for piece in pieces {
+                let len = piece.end - piece.start;
+                let data = bytes.read(offset, len as usize).await?;
+                spool.write(piece.start, data).await?;
+                offset += len;
+            }
+            content.adopt_spool(spool);
+        }
+        content.base = handed.base.map(|(inode, stamp)| {
+            let draft = handed.draft.as_ref().filter(|(file, ..)| *file == inode);
+            let cookie = draft.map(|(_, cookie, _)| *cookie);
+            self.cluster.client.reader_for(inode, cookie, stamp)
+        });
+        let draft = handed.draft.zip(handed.core.draft_fate());
+        let draft = draft.map(|((file, cookie, mut terms), fate)| {
+            terms.at_deadline = fate;
+            self.resume_draft(SavedDraft {
+                file,
+                cookie,
+                terms,
+            })
+        });
+        let file = FileState {
+            draft,
+            mtime: handed.mtime,
+            xattrs: handed.xattrs,
+            is_exclusive: handed.is_exclusive,
+            was_deferred: handed.was_deferred,
+            began_by: handed.began_by,
+            split_write: handed.is_within_write.then(Instant::now),
+            has_failed: handed.has_failed,
+            ..FileState::new(handed.core, content, handed.attributes, handed.place)
+        };
+        Ok((file, handed.is_outdated))
+    }
+
+    async fn restore_node(
+        self: &Arc<Self>,
+        id: INodeNo,
+        record: NodeRecord,
+        handed: Option<(FileState, bool)>,
+        handles: NodeHandles,
+    ) {
+        if handed.is_none() {
+            self.names.lock().renew_pages(id, None);
+        }
+        let (inode, file, writers) = match (handed, record) {
+            (Some(file), _) => (file.0.attributes.inode, Some(file), WritersFate::Continue),
+            (None, NodeRecord::Stored(content, writers)) => {
+                let inode = content.attributes.inode;
+                (inode, Some((self.stored_file(content), true)), writers)
+            }
+            (None, NodeRecord::Unsaved(inode, _)) => (inode, None, WritersFate::Lose),
+        };
+        let (mut node, mut has_lost) = (None, false);
+        for (number, handle) in handles {
+            let standing = match (handle.standing, writers) {
+                _ if file.is_none() => HandleStanding::Lost,
+                (HandleStanding::Dormant(_), WritersFate::Lose) => HandleStanding::Lost,
+                (HandleStanding::Dormant(_), WritersFate::Stop) => HandleStanding::Usable,
+                (standing, _) => standing,
+            };
+            has_lost |= standing == HandleStanding::Lost && standing != handle.standing;
+            let writes = (file.as_ref()).is_some_and(|(file, _)| file.core.has_handle(number));
+            let open = FileHandle::new(self.files.acquire_node(id, inode), handle.opener);
+            let open = match writes {
+                true => open.for_writing(),
+                false => open.with_standing(standing),
+            };
+            node = Some(open.node.clone());
+            // Before the record of the node, which is about to say that nothing is lost.
+            let record = HandleRecord { standing, ..handle };
+            self.handles.restore_file(number, open, record);
+        }
+        let Some(node) = node else {
+            return self.ledger.remove(LedgerKey::Node(id.0));
+        };
+        if has_lost {
+            mount_metrics::add_to(|all| &all.lost_files, 1);
+            tracing::warn!(file = %inode, "unsaved content is lost, so its programs get an error");
+        }
+        let Some((file, is_outdated)) = file else {
+            return node.mark_lost(inode);
+        };
+        node.is_outdated.store(is_outdated, Ordering::Release);
+        let mut slot = node.lock_slot().await;
+        let file = slot.insert(file);
+        node.update_view(file);
+        if file.core.is_new() {
+            self.files.enter_name(&file.place, &node);
+        }
+        self.store_appends_soon(&node, file);
+    }
+
+    fn stored_file(&self, stored: StoredContent) -> FileState {
+        let (inode, stamp) = stored.base;
+        let mut content = FileContent::new(self.settings.spool_dir.clone());
+        content.base = Some(self.cluster.client.reader_for(inode, None, stamp));
+        let core = OpenFile::existing(stamp);
+        FileState::new(core, content, stored.attributes, stored.place)
+    }
+
+    /// A file that was closed appears now, and no other host waits for the recall of a draft.
+    async fn end_left_draft(&self, left: DraftRecord) {
+        let client = &self.cluster.client;
+        let draft = SavedDraft {
+            file: left.file,
+            cookie: left.cookie,
+            terms: DraftTerms {
+                owner: client.id(),
+                place: self.cluster.cluster_entry(&left.place),
+                replaces: left.replaces,
+                at_deadline: left.fate,
+            },
+        };
+        if let Err(error) = client.end_draft(draft, left.fate).await {
+            tracing::debug!(file = %left.file, %error, "a draft ends by its deadline");
+        }
+    }
+
+    /// Makes the kernel drop the pages that the earlier daemon may have left outdated.
+    pub(super) async fn drop_inherited_pages(self: Arc<Self>) {
+        for node in self.files.all_nodes() {
+            self.drop_outdated_pages(&node).await;
+        }
+    }
+
+    /// Refuses a node whose content or name was lost in a crash. With `ESTALE` the kernel looks the
+    /// path up again, and gets a good node.
+    pub(crate) fn refuse_lost(&self, id: INodeNo) -> FsResult<()> {
+        let is_lost = match self.files.get(id) {
+            Some(node) => node.view.lock().lost.is_some(),
+            None => !to_inode(id)?.is_directory() && self.names.lock().was_forgotten(id),
+        };
+        if is_lost { Err(Errno::STALE) } else { Ok(()) }
+    }
+
+    /// An open file that is about to be read or changed. A dormant writer becomes a writer again.
+    pub(crate) async fn use_handle(self: &Arc<Self>, number: u64) -> FsResult<Arc<FileHandle>> {
+        let open = self.handles.file(number)?;
+        let HandleStanding::Dormant(access) = open.standing else {
+            return Ok(open);
+        };
+        let mut file = open.node.lock().await?;
+        if !file.core.has_handle(number) {
+            file.core.on_open(number, access);
+            let woken = FileHandle::new(open.node.clone(), open.opener).for_writing();
+            self.handles.replace_file(number, woken);
+        }
+        drop(self.settle_file(&open.node, file).await?);
+        self.handles.file(number)
+    }
+
+    /// The node of an open file that is about to be changed.
+    pub(crate) async fn node_to_change(self: &Arc<Self>, number: u64) -> FsResult<Arc<FileNode>> {
+        let open = self.use_handle(number).await?;
+        open.writes.then(|| open.node.clone()).ok_or(Errno::IO)
+    }
+}
