@@ -89,6 +89,32 @@ def closed_file_appears(mount):
 
 
 @check
+def open_replacement_stays_hidden_although_a_child_has_closed_it(mount):
+    here, there = mount.here, mount.there
+    for name in 'open', 'closed':
+        (there / name).write_bytes(b'good')
+    writer, closed = create(here / 'open'), create(here / 'closed')
+    for descriptor in writer, closed:
+        os.write(descriptor, b'new')
+        os.close(os.dup(descriptor))
+    os.close(closed)
+    mount.crash()
+    until('the closed file appears', lambda: (there / 'closed').read_bytes() == b'new')
+    assert (there / 'open').read_bytes() == b'good'
+    fails(errno.EIO, os.close, writer)
+    assert (there / 'open').read_bytes() == b'good'
+
+
+@check
+def name_of_a_lost_exclusive_file_is_free(mount):
+    lock = create(mount.here / 'index.lock', os.O_EXCL)
+    os.write(lock, b'lost')
+    mount.crash()
+    fails(errno.EIO, os.close, lock)
+    os.close(create(mount.there / 'index.lock', os.O_EXCL))
+
+
+@check
 def lent_directory_reports_its_loss_once(mount):
     mount.set_policy('lent', 'durability', 'fsync')
     lent = os.open(mount.here / 'lent', os.O_RDONLY)

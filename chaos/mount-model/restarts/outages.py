@@ -17,6 +17,7 @@ def long_pause_shows_no_half_file_and_reports_lost_locks(mount):
         os.write(writer, b'first')
         os.fsync(writer)
         os.write(writer, b' second')
+    os.close(os.dup(writers[0]))  # as a child of the writer does
     mount.stop(signal.SIGUSR1)
     until('the lock expires', lambda: not is_locked(there / 'lock'), 180)
     assert sorted(os.listdir(there)) == ['lock', 'old'] and (there / 'old').read_bytes() == b'old'

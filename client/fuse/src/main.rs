@@ -49,7 +49,7 @@ struct Arguments {
     #[arg(long, value_name = "NAME")]
     root: Option<String>,
     /// Mount only this directory. `DIR/.snapshots/NAME` mounts a snapshot
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     subdirectory: Option<String>,
     /// Refuse each change
     #[arg(long)]

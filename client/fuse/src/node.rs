@@ -85,6 +85,8 @@ pub(crate) struct FileState {
     pub(crate) xattrs: Xattrs,
     /// Whether a new file has reserved its own name.
     pub(crate) is_exclusive: bool,
+    /// The cookie of the transient file that has reserved the name, for the next daemon.
+    pub(crate) reservation: Option<eggs_proto::Cookie>,
     /// Set while a new file relies on the loan of its directory.
     pub(crate) lent: Option<LentFile>,
     /// Whether a `close` may have succeeded without storing the file, which has no name yet.
@@ -185,6 +187,7 @@ impl FileState {
             mtime: None,
             xattrs: Xattrs::new(),
             is_exclusive: false,
+            reservation: None,
             lent: None,
             was_deferred: false,
             began_by: 0,

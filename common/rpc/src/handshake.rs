@@ -336,8 +336,8 @@ mod tests {
             let own = named("client").current();
             let mut session = TlsSession::new(own.tls.connect(near).await?, &own)?;
             let hello = Hello {
-                version_min: 7,
-                version_max: 9,
+                version_min: 200,
+                version_max: 209,
                 program: "future".into(),
                 founding: None,
             };
@@ -348,7 +348,7 @@ mod tests {
         assert_eq!(welcome.unwrap().version, PROTOCOL_VERSION);
         assert!(matches!(
             accepted,
-            Err(HandshakeError::Version { min: 7, max: 9 })
+            Err(HandshakeError::Version { min: 200, max: 209 })
         ));
     }
 

@@ -111,6 +111,15 @@ impl FileWriter {
         self.client.shard_change(self.dir.shard(), change).await
     }
 
+    /// Returns the cookie of the transient file. With it, another process can abort the file.
+    ///
+    /// # Errors
+    /// As [`FileWriter::reserve_inode`]. A retry is safe.
+    pub async fn cookie(&mut self) -> Result<eggs_proto::Cookie, ClientError> {
+        self.reserve_inode().await?;
+        Ok(self.ensure_uploader().transient().await?.cookie)
+    }
+
     /// Returns true if the whole file fits into the metadata.
     pub(super) async fn fits_inline(&mut self) -> Result<bool, ClientError> {
         if self.len() > self.tail.len() as u64 {

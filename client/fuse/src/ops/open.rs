@@ -302,15 +302,18 @@ impl FileSystem {
         let owes_reservation =
             is_exclusive && lent.as_ref().is_some_and(|it| !it.loan.has_reservations());
         let is_exclusive = is_exclusive && !owes_reservation;
+        let mut reservation = None;
         if is_exclusive {
             self.loans.drain_directory(place.dir).await;
             writer.reserve_name(&place.name).await?;
+            reservation = Some(writer.cookie().await?);
         }
         let (node, handle) = self.add_handle(to_node(attributes.inode), flags)?;
         let mut content = FileContent::new(self.settings.spool_dir.clone());
         content.inode = Some(writer);
         let mut state = FileState::new(OpenFile::new(how), content, attributes, place.clone());
         (state.began_by, state.is_exclusive) = (who.pid, is_exclusive);
+        state.reservation = reservation;
         if let Some(loan) = lent.as_ref().map(|used| used.loan.clone()) {
             loan.apply_change(|_| state.core.defer_store());
             state.was_deferred = true;

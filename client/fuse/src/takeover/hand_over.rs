@@ -99,7 +99,7 @@ impl FileSystem {
             Err(_is_logged) => node.lock().await?,
         };
         // However long the pause is, the deadline of the draft must not show half a file.
-        if let Some(draft) = file.draft.as_ref().filter(|_| !file.core.is_closed()) {
+        if let Some(draft) = &file.draft {
             let _expires_anyway = draft.renew_with(DraftFate::SetAside).await;
         }
         if file.core.is_new() && file.draft.is_none() && std::mem::take(&mut file.is_exclusive) {

@@ -104,6 +104,8 @@ pub(crate) enum NodeRecord {
     Stored(StoredContent, WritersFate),
     /// Readers may have seen content that only the daemon had.
     Unsaved(InodeId, Option<DraftRecord>),
+    /// The same for a new file without a draft, whose transient file has reserved its name.
+    Reserved(InodeId, Cookie),
 }
 
 /// An open file whose content the cluster has.
@@ -125,7 +127,7 @@ pub(crate) enum WritersFate {
     Lose,
 }
 
-/// A draft. After a crash the next daemon ends it, as the shard would at its deadline.
+/// A draft. After a crash the next daemon ends it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DraftRecord {
     pub(crate) file: InodeId,
@@ -155,7 +157,12 @@ impl NodeRecord {
                 replaces: (!core.is_new()).then_some(file.attributes.inode),
                 fate,
             });
-            return Self::Unsaved(file.attributes.inode, draft);
+            return match file.reservation {
+                Some(cookie) if core.is_new() && file.draft.is_none() => {
+                    Self::Reserved(file.attributes.inode, cookie)
+                }
+                Some(_) | None => Self::Unsaved(file.attributes.inode, draft),
+            };
         };
         let content = StoredContent {
             attributes: file.attributes,

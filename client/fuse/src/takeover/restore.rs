@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use eggs_client::SavedDraft;
 use eggs_open_file::{HeldLock, OpenFile};
-use eggs_proto::shard::{DraftTerms, FilePlace};
+use eggs_proto::shard::{AbortTransient, DraftFate, DraftTerms, FilePlace};
 use eggs_proto::{InodeId, LONG_LEASE_MS};
 use fuser::INodeNo;
 use futures::future::join_all;
@@ -62,7 +62,7 @@ impl FileSystem {
         let has_crashed = state.is_none();
         let mut handed = self.restore_names(state, &nodes);
         let unlocked = self.restore_locks(locks, &handles).await;
-        let mut drafts = Vec::new();
+        let mut leftovers = Vec::new();
         for (id, record) in nodes {
             let mut open = handles.remove(&id).unwrap_or_default();
             let mut file = handed.remove(&id);
@@ -74,12 +74,14 @@ impl FileSystem {
                 Some(file) => self.rebuild_file(file, bytes).await.ok(),
                 None => None,
             };
-            if let (None, NodeRecord::Unsaved(_, Some(draft))) = (&file, &record) {
-                drafts.push(self.end_left_draft(draft.clone()));
+            if file.is_none() {
+                let writers = (open.iter()).filter(|(_, it)| it.standing != HandleStanding::Usable);
+                let numbers = writers.map(|(number, _)| *number).collect();
+                leftovers.push(self.end_leftovers(record.clone(), numbers));
             }
             self.restore_node(INodeNo(id), record, file, open).await;
         }
-        let _continues_by_deadline = tokio::time::timeout(DRAFTS_WAIT, join_all(drafts)).await;
+        let _continues_by_deadline = tokio::time::timeout(DRAFTS_WAIT, join_all(leftovers)).await;
         if has_crashed {
             let until = Instant::now() + OLD_NAMES_MAX;
             self.names.lock().note_crash(until);
@@ -193,7 +195,9 @@ impl FileSystem {
                 let inode = content.attributes.inode;
                 (inode, Some((self.stored_file(content), true)), writers)
             }
-            (None, NodeRecord::Unsaved(inode, _)) => (inode, None, WritersFate::Lose),
+            (None, NodeRecord::Unsaved(inode, _) | NodeRecord::Reserved(inode, _)) => {
+                (inode, None, WritersFate::Lose)
+            }
         };
         let (mut node, mut has_lost) = (None, false);
         for (number, handle) in handles {
@@ -241,6 +245,36 @@ impl FileSystem {
         content.base = Some(self.cluster.client.reader_for(inode, None, stamp));
         let core = OpenFile::existing(stamp);
         FileState::new(core, content, stored.attributes, stored.place)
+    }
+
+    /// Ends the draft or the reserved name of a file that had these writers in a crashed daemon.
+    async fn end_leftovers(self: &Arc<Self>, record: NodeRecord, writers: Vec<u64>) {
+        match record {
+            NodeRecord::Stored(..) | NodeRecord::Unsaved(_, None) => {}
+            NodeRecord::Reserved(file, cookie) => {
+                let abort = AbortTransient { file, cookie };
+                let aborted: Result<(), _> =
+                    self.cluster.client.shard_change(file.shard(), abort).await;
+                if let Err(error) = aborted {
+                    tracing::debug!(%file, %error, "a reserved name ends by its deadline");
+                }
+            }
+            NodeRecord::Unsaved(_, Some(left)) if left.replaces.is_none() => {
+                self.end_left_draft(left).await;
+            }
+            // Only the kernel's queue tells whether the last `close` was the end of the file. A
+            // child of the writer closes it, too, and half a file must not replace a whole one.
+            NodeRecord::Unsaved(_, Some(mut left)) => {
+                let fs = self.clone();
+                tokio::spawn(async move {
+                    fs.read_kernel_queue().await;
+                    if writers.iter().any(|it| fs.handles.any_file(*it).is_ok()) {
+                        left.fate = DraftFate::SetAside;
+                    }
+                    fs.end_left_draft(left).await;
+                });
+            }
+        }
     }
 
     /// A file that was closed appears now, and no other host waits for the recall of a draft.
