@@ -216,6 +216,9 @@ impl DaemonSupervisor {
             if had_descriptors && !self.is_serving() {
                 return Ok(());
             }
+        } else if self.current_order() == Some(DaemonOrder::Unmount) {
+            let volume = &self.volume.volume_id;
+            tracing::warn!(volume, %status, "eggsfuse has failed while it unmounted");
         }
         Err(anyhow!("{} ({status})", log.last_line))
     }
