@@ -9,7 +9,6 @@
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::{Xxh64, xxh64};
 
-use crate::page_sums::{GROUP_PAGES, of_group};
 use crate::{BlockId, PAGE_BYTES};
 
 /// XXH64, seed 0, over a whole block including its zero padding.
@@ -31,18 +30,12 @@ impl Checksum {
         Self(xxh64(bytes, page_seed(block, page)))
     }
 
-    /// Checksums of consecutive whole pages of `block`, starting with page `first`. Equals
-    /// [`Checksum::of_page`], but several times as fast. Ignores an incomplete last page.
+    /// Checksums of consecutive whole pages of `block`, starting with page `first`. Ignores an
+    /// incomplete last page.
     pub fn of_pages(block: BlockId, first: u32, bytes: &[u8]) -> impl Iterator<Item = Self> {
-        let whole = bytes.len() / PAGE_BYTES * PAGE_BYTES;
-        let groups = bytes[..whole].chunks(GROUP_PAGES * PAGE_BYTES);
-        groups.enumerate().flat_map(move |(group, pages)| {
-            // No block has more pages than fit in a u32. Larger numbers would only give other
-            // seeds.
-            let number = |at: usize| first.wrapping_add((group * GROUP_PAGES + at) as u32);
-            let sums = of_group(pages, |at| page_seed(block, number(at)));
-            sums.into_iter().take(pages.len() / PAGE_BYTES).map(Self)
-        })
+        // No block has more pages than fit in a u32. Larger numbers would only give other seeds.
+        let pages = bytes.chunks_exact(PAGE_BYTES).enumerate();
+        pages.map(move |(at, page)| Self::of_page(block, first.wrapping_add(at as u32), page))
     }
 }
 
