@@ -194,7 +194,7 @@ impl BlockService {
                 let served = disk(facts.service)?;
                 let damage = served.damage.clone();
                 let job = move |disk: &Disk| {
-                    let proof = disk.erase(&order, clock::earliest_date())?;
+                    let proof = disk.erase(&order)?;
                     damage.forget_block(facts.block);
                     Ok(BlockReply::Erased { proof })
                 };

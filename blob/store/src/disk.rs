@@ -184,12 +184,16 @@ impl Disk {
         self.fenced.load(Ordering::Acquire)
     }
 
-    /// Removes expired tombstones and returns their number.
+    /// Merges expired tombstones into watermarks, and returns their number.
     pub fn sweep_tombstones(&self, now: Time) -> usize {
-        if self.refuse_if_missing().is_err() {
+        if self.check_writable().is_err() {
             return 0;
         }
-        self.tombstones.remove_expired(&self.paths, now)
+        self.merge_tombstones(now).unwrap_or_else(|error| {
+            let service = self.label.service;
+            tracing::warn!(%service, %error, "cannot merge expired tombstones, so they stay");
+            0
+        })
     }
 
     pub(crate) fn directory_of(&self, block: BlockId) -> &BlockDirectory {

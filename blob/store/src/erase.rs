@@ -3,9 +3,8 @@
 use std::fs;
 use std::io;
 
-use eggs_durable::sync_directory;
 use eggs_proto::block::BlockRefusal;
-use eggs_proto::{BlockFacts, BlockId, MacTag, Statement, Time};
+use eggs_proto::{BlockFacts, BlockId, MacTag, Statement, Time, Tombstone};
 
 use crate::tombstones::TombstoneStorage;
 use crate::usage::counted_bytes;
@@ -25,7 +24,7 @@ pub struct EraseOrder {
 impl Disk {
     /// Erases a block and returns the proof. Missing and damaged blocks are accepted, too. The only
     /// space it needs is a tombstone's, which the reserve covers.
-    pub fn erase(&self, order: &EraseOrder, now: Time) -> Result<MacTag, StoreError> {
+    pub fn erase(&self, order: &EraseOrder) -> Result<MacTag, StoreError> {
         let facts = &order.facts;
         if facts.service != self.label.service {
             return Err(BlockRefusal::WrongService.into());
@@ -38,13 +37,10 @@ impl Disk {
         // The tombstone comes first, so a crash never leaves an erased block without one.
         let buried = self
             .tombstones
-            .add_tombstone(&self.paths, facts.block, order.write_expiry, now)
+            .add_tombstone(&self.paths, Tombstone::new(facts.block, order.write_expiry))
             .map_err(|error| self.count_failed_change("make a tombstone", error))?;
         match buried {
-            TombstoneStorage::OnDisk => self
-                .tombstone_sync
-                .sync(|| sync_directory(&self.paths.gone))
-                .map_err(|error| self.fence("sync the directory of tombstones", error))?,
+            TombstoneStorage::OnDisk => self.sync_tombstones()?,
             TombstoneStorage::InMemory => {}
         }
         let names = self.directory_of(facts.block).names.lock();

@@ -7,14 +7,18 @@
 //! packs/NUMBER          packs of small blocks
 //! forwards/NUMBER       where content went that was encoded anew
 //! tmp/                  files being written; emptied at open
-//! gone/BLOCK-TIME       tombstones: the block may not be written again until the time
+//! gone/BLOCK-TIME       tombstones: the block is erased, and its certificates end by the time
+//! gone/upto-BLOCK-TIME  watermarks: the same for all erased blocks of a series up to this one
 //! ```
 //!
 //! `HH`, `BLOCK`, `NUMBER` and `TIME` are hexadecimal with leading zeros.
 
 use std::path::{Path, PathBuf};
 
-use eggs_proto::{BlockId, Time};
+use eggs_proto::{BlockId, Time, Tombstone};
+
+/// Tells the file of a watermark from that of a tombstone.
+pub(crate) const WATERMARK_PREFIX: &str = "upto-";
 
 /// Number of directories that block files are spread over.
 pub(crate) const SLOTS: usize = 256;
@@ -58,8 +62,13 @@ impl DiskPaths {
         self.packs.join(format!("{number:016x}"))
     }
 
-    pub fn tombstone_file(&self, block: BlockId, until: Time) -> PathBuf {
+    pub fn tombstone_file(&self, Tombstone { block, until }: Tombstone) -> PathBuf {
         self.gone.join(format!("{block}-{:016x}", until.0))
+    }
+
+    pub fn watermark_file(&self, Tombstone { block, until }: Tombstone) -> PathBuf {
+        let name = format!("{WATERMARK_PREFIX}{block}-{:016x}", until.0);
+        self.gone.join(name)
     }
 }
 
@@ -81,9 +90,12 @@ pub(crate) fn parse_pack(name: &str) -> Option<u32> {
 }
 
 /// Parses the name of a tombstone.
-pub(crate) fn parse_tombstone(name: &str) -> Option<(BlockId, Time)> {
+pub(crate) fn parse_tombstone(name: &str) -> Option<Tombstone> {
     let (block, until) = name.split_once('-')?;
-    Some((parse_block(block)?, Time(parse_hex(until)?)))
+    Some(Tombstone {
+        block: parse_block(block)?,
+        until: Time(parse_hex(until)?),
+    })
 }
 
 /// Accepts exactly 16 lower-case digits, as this program writes them.
@@ -102,8 +114,9 @@ mod tests {
         let block = BlockId(0x1234_5678_9abc_def0);
         let name = |path: PathBuf| path.file_name().unwrap().to_str().unwrap().to_owned();
         assert_eq!(parse_block(&name(paths.block_file(block))), Some(block));
-        let tombstone = name(paths.tombstone_file(block, Time(77)));
-        assert_eq!(parse_tombstone(&tombstone), Some((block, Time(77))));
+        let tombstone = Tombstone::new(block, Time(77));
+        let file = name(paths.tombstone_file(tombstone));
+        assert_eq!(parse_tombstone(&file), Some(tombstone));
         for bad in ["", "1", "+000000000000001", "000000000000000A", "x"] {
             assert_eq!(parse_block(bad), None, "{bad}");
         }

@@ -83,7 +83,7 @@ impl Disk {
         }
         let is_packed = self.packs.find_block(facts.block).is_some();
         if is_packed || (found == StoredCopy::Missing && self.should_pack(facts.size)) {
-            self.write_packed(facts.block, payload, &trailer)?;
+            self.write_packed(order, payload, &trailer)?;
         } else if found == StoredCopy::Whole {
             // An earlier write may have been interrupted before its name was durable.
             self.sync_slot(facts.block)?;
@@ -91,7 +91,7 @@ impl Disk {
             let length = file_bytes(facts.size);
             let _room = self.reserve_space(length)?;
             let mut temporary = self.write_temporary(facts.block, payload, &trailer)?;
-            self.publish_block(facts.block, &mut temporary, length)?;
+            self.publish_block(order, &mut temporary, length)?;
             self.sync_slot(facts.block)?;
         }
         self.check_writable()?;
@@ -115,9 +115,7 @@ impl Disk {
         if !is_certificate_valid(order.expiry, now) {
             return Err(BlockRefusal::Expired.into());
         }
-        if self.tombstones.contains(facts.block) {
-            return Err(BlockRefusal::WasErased.into());
-        }
+        self.tombstones.check_write(order)?;
         if !is_block_size(facts.size) || payload.len() as u64 != facts.size {
             return Err(BlockRefusal::BadPayload.into());
         }
@@ -183,17 +181,16 @@ impl Disk {
     /// Gives a complete file its final name.
     fn publish_block(
         &self,
-        block: BlockId,
+        order: &WriteOrder,
         temporary: &mut TemporaryFile,
         length: u64,
     ) -> Result<(), StoreError> {
+        let block = order.facts.block;
         let slot = self.directory_of(block);
         let path = self.paths.block_file(block);
         let _names = slot.names.lock();
         // Check again under the lock: the block may have been erased meanwhile.
-        if self.tombstones.contains(block) {
-            return Err(BlockRefusal::WasErased.into());
-        }
+        self.tombstones.check_write(order)?;
         let replaced = fs::metadata(&path).ok().map(|found| found.len());
         fs::rename(&temporary.path, &path).map_err(|error| self.fail_write(error))?;
         temporary.published = true;

@@ -273,14 +273,6 @@ impl World {
             return;
         };
         let answer = disk.serve(request, now);
-        // If all clocks step back, an expired certificate can bring back a block that no file names
-        // (ADR 69). This stands for `eggscli meta sweep`.
-        if let eggs_proto::block::BlockRequest::Write { facts, .. } = request
-            && self.oracle.all_clocks_were_wrong
-            && disk.erased_late.contains(&facts.block)
-        {
-            disk.blocks.remove(&facts.block);
-        }
         if let Err(refusal) = &answer {
             let (asked, refusal) = (
                 crate::coverage::label(request),

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::{
-    BlockFacts, BlockId, BlockServiceId, CLOCK_SKEW_MS_MAX, FailureDomainId, MacTag, NodeId,
-    ServiceKey, Statement, Time, is_certificate_valid,
+    BlockFacts, BlockId, BlockServiceId, ErasedBlocks, FailureDomainId, MacTag, NodeId, ServiceKey,
+    Statement, Time, Tombstone, is_certificate_valid,
 };
 
 /// Capacity of a disk in bytes.
@@ -34,10 +34,8 @@ pub struct Disk {
     pub was_hit: bool,
     /// Whether it is gone for good.
     pub dead: bool,
-    /// Erased blocks, with the time until which they must not be written.
-    pub tombstones: BTreeMap<BlockId, Time>,
-    /// Blocks that were erased without a tombstone, because their certificates had expired.
-    pub erased_late: BTreeSet<BlockId>,
+    /// Its tombstones and watermarks.
+    pub erased: ErasedBlocks,
 }
 
 impl Disk {
@@ -53,8 +51,7 @@ impl Disk {
             lost: BTreeSet::new(),
             was_hit: false,
             dead: false,
-            tombstones: BTreeMap::new(),
-            erased_late: BTreeSet::new(),
+            erased: ErasedBlocks::default(),
         }
     }
 
@@ -119,9 +116,7 @@ impl Disk {
         if !is_certificate_valid(expiry, now) {
             return Err(BlockRefusal::Expired);
         }
-        if self.tombstones.contains_key(&facts.block) {
-            return Err(BlockRefusal::WasErased);
-        }
+        self.erased.check_write(facts.block, expiry)?;
         if self
             .blocks
             .get(&facts.block)
@@ -152,12 +147,14 @@ impl Disk {
         if !self.key.verify(statement, facts, certificate) {
             return Err(BlockRefusal::BadCertificate);
         }
-        let until = write_expiry.plus_ms(CLOCK_SKEW_MS_MAX);
-        if now > until {
-            self.erased_late.insert(facts.block);
-        } else if !planted(Bug::TombstoneForgotten) {
-            let known = self.tombstones.entry(facts.block).or_insert(until);
-            *known = until.max(*known);
+        if !planted(Bug::TombstoneForgotten) {
+            let tombstone = Tombstone::new(facts.block, write_expiry);
+            self.erased.add_tombstone(tombstone);
+        }
+        // A block server sweeps periodically. Here a tombstone goes as early as it may.
+        let watermarks = self.erased.next_watermarks(now);
+        if !watermarks.is_empty() {
+            self.erased.raise_watermarks(&watermarks);
         }
         self.blocks.remove(&facts.block);
         let proof = self.key.sign(Statement::Erased, facts);

@@ -16,7 +16,7 @@ use super::table::{ENTRY_BYTES, FIRST_PAGE, TABLE_BYTES};
 use super::{PACKED_BYTES_MAX, PackPlace};
 use crate::label::{DiskLabel, DiskLayout};
 use crate::shared_sync::SharedSync;
-use crate::{Disk, OpenError, StoreError};
+use crate::{Disk, OpenError, StoreError, WriteOrder};
 
 /// Frees a range of a file.
 pub(super) fn punch_hole(file: &File, offset: u64, bytes: u64) -> rustix::io::Result<()> {
@@ -76,15 +76,14 @@ impl Disk {
     /// Stores a block in a pack, durably.
     pub(crate) fn write_packed(
         &self,
-        block: BlockId,
+        order: &WriteOrder,
         payload: &[u8],
         trailer: &[u8],
     ) -> Result<(), StoreError> {
+        let block = order.facts.block;
         // One write of a block at a time, so that it gets only one place.
         let _names = self.directory_of(block).names.lock();
-        if self.tombstones.contains(block) {
-            return Err(BlockRefusal::WasErased.into());
-        }
+        self.tombstones.check_write(order)?;
         let write = |file: &File, place: PackPlace| {
             file.write_all_at(payload, place.data_offset())?;
             file.write_all_at(&place.encode(block, trailer), place.entry_offset())

@@ -4,7 +4,7 @@ use eggs_block_store::{Disk, EraseOrder, WriteOrder};
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{
     BlockFacts, BlockId, BlockServiceId, CERTIFICATE_MS, CLOCK_SKEW_MS_MAX, Checksum,
-    GRANTED_BLOCK_BYTES_MAX, MacTag, Statement, Time,
+    GRANTED_BLOCK_BYTES_MAX, MacTag, ShardId, Statement, Time,
 };
 
 use crate::common::{NOW, content, fixture, may_erase, may_write, refusal, write};
@@ -127,7 +127,7 @@ fn an_erased_block_cannot_be_replayed() {
     let bytes = content(2, 1);
     let order = write(&f.disk, BLOCK, &bytes);
     let erase = may_erase(&f.disk, &order);
-    let proof = f.disk.erase(&erase, NOW).unwrap();
+    let proof = f.disk.erase(&erase).unwrap();
     assert!(
         f.disk
             .label()
@@ -140,7 +140,7 @@ fn an_erased_block_cannot_be_replayed() {
         refusal(f.disk.write(&order, &bytes, NOW)),
         BlockRefusal::WasErased
     );
-    assert_eq!(f.disk.erase(&erase, NOW).unwrap(), proof);
+    assert_eq!(f.disk.erase(&erase).unwrap(), proof);
 
     let f = f.reopen();
     assert_eq!(
@@ -150,7 +150,7 @@ fn an_erased_block_cannot_be_replayed() {
     let until = order.expiry.plus_ms(CLOCK_SKEW_MS_MAX);
     assert_eq!(f.disk.sweep_tombstones(until), 0);
     assert_eq!(f.disk.sweep_tombstones(until.plus_ms(1)), 1);
-    assert_eq!(f.files_below("gone"), [] as [std::path::PathBuf; 0]);
+    assert_eq!(f.files_below("gone").len(), 1, "only the watermark");
     let late = f.disk.write(&order, &bytes, until.plus_ms(1));
     assert_eq!(refusal(late), BlockRefusal::Expired);
 }
@@ -160,7 +160,7 @@ fn erase_of_an_unwritten_block_prevents_later_writes() {
     let f = fixture();
     let bytes = content(1, 1);
     let order = may_write(&f.disk, BLOCK, &bytes);
-    f.disk.erase(&may_erase(&f.disk, &order), NOW).unwrap();
+    f.disk.erase(&may_erase(&f.disk, &order)).unwrap();
     assert_eq!(
         refusal(f.disk.write(&order, &bytes, NOW)),
         BlockRefusal::WasErased
@@ -168,13 +168,26 @@ fn erase_of_an_unwritten_block_prevents_later_writes() {
 }
 
 #[test]
-fn erasing_long_after_writing_leaves_no_tombstone() {
-    let f = fixture();
-    let order = write(&f.disk, BLOCK, &content(1, 1));
-    let later = order.expiry.plus_ms(CLOCK_SKEW_MS_MAX + 1);
-    f.disk.erase(&may_erase(&f.disk, &order), later).unwrap();
-    assert_eq!(f.disk.usage().unwrap().tombstones, 0);
-    assert_eq!(f.files_below("gone"), [] as [std::path::PathBuf; 0]);
+fn erased_blocks_stay_erased_after_the_date_steps_back() {
+    let (f, bytes) = (fixture(), content(1, 1));
+    let block = |counter| BlockId::new(ShardId(3), (5_u64 << 32) + counter);
+    let orders = [1, 2, 3].map(|counter| write(&f.disk, block(counter), &bytes));
+    let next_day = NOW.plus_ms(86_400_000);
+    // The watermark of the others covers the first block, which therefore needs no tombstone.
+    for (order, tombstones) in [(orders[1], 1), (orders[2], 1), (orders[0], 0)] {
+        f.disk.erase(&may_erase(&f.disk, &order)).unwrap();
+        assert_eq!(f.disk.sweep_tombstones(next_day), tombstones);
+        assert_eq!(f.files_below("gone").len(), 1);
+    }
+    let f = f.reopen();
+    for order in &orders {
+        let replayed = f.disk.write(order, &bytes, NOW);
+        assert_eq!(refusal(replayed), BlockRefusal::Expired);
+    }
+    write(&f.disk, block(4), &bytes);
+    write(&f.disk, BlockId::new(ShardId(4), 5 << 32), &bytes);
+    write(&f.disk, BlockId::new(ShardId(3), 4 << 32), &bytes); // as after a restore
+    assert_eq!(f.disk.usage().unwrap().blocks, 3);
 }
 
 #[test]
@@ -190,10 +203,7 @@ fn erasing_needs_its_own_certificate() {
         ..may_erase(&f.disk, &order)
     };
     for erase in [with_write_certificate, shorter] {
-        assert_eq!(
-            refusal(f.disk.erase(&erase, NOW)),
-            BlockRefusal::BadCertificate
-        );
+        assert_eq!(refusal(f.disk.erase(&erase)), BlockRefusal::BadCertificate);
     }
     assert!(f.disk.check_block(BLOCK).is_ok());
 }
@@ -209,10 +219,15 @@ fn many_writers_and_erasers_agree_with_the_counters() {
                     // Workers 0 and 1 write the same blocks, and so do 2 and 3.
                     let block = BlockId((number << 8) + worker / 2);
                     let bytes = content(1, number as u8);
-                    let order = write(disk, block, &bytes);
-                    if worker >= 2 && number % 2 == 0 {
-                        let later = order.expiry.plus_ms(CLOCK_SKEW_MS_MAX + 1);
-                        disk.erase(&may_erase(disk, &order), later).unwrap();
+                    let order = may_write(disk, block, &bytes);
+                    let is_erased = worker >= 2 && number % 2 == 0;
+                    let written = disk.write(&order, &bytes, NOW);
+                    if written.is_err() {
+                        assert!(is_erased, "{written:?}");
+                        assert_eq!(refusal(written), BlockRefusal::WasErased);
+                    }
+                    if is_erased {
+                        disk.erase(&may_erase(disk, &order)).unwrap();
                     }
                 }
             });

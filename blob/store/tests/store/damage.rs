@@ -77,7 +77,7 @@ fn misplaced_block_file_is_detected() {
     assert_eq!(refusal(f.disk.check_block(other)), BlockRefusal::Damaged);
     let read = f.disk.read(other, 0, 1).unwrap();
     assert_ne!(Checksum::of_page(other, 0, &read.bytes), read.checksums[0]);
-    f.disk.erase(&may_erase(&f.disk, &order), NOW).unwrap();
+    f.disk.erase(&may_erase(&f.disk, &order)).unwrap();
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_torn_file_is_damaged_and_can_be_erased() {
         assert_eq!(refusal(f.disk.check_block(BLOCK)), BlockRefusal::Damaged);
         assert_eq!(refusal(f.disk.read(BLOCK, 0, 1)), BlockRefusal::Damaged);
     }
-    f.disk.erase(&may_erase(&f.disk, &order), NOW).unwrap();
+    f.disk.erase(&may_erase(&f.disk, &order)).unwrap();
     assert_eq!(refusal(f.disk.check_block(BLOCK)), BlockRefusal::NotFound);
 }
 

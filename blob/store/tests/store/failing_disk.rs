@@ -93,7 +93,7 @@ fn fenced_after_a_failed_change(layout: DiskLayout) {
         volume.cut_power().unwrap();
         let first = match change {
             Change::Write => disk.write(&may_write(&disk, other, &bytes), &bytes, NOW),
-            Change::Erase => disk.erase(&may_erase(&disk, &order), NOW),
+            Change::Erase => disk.erase(&may_erase(&disk, &order)),
         };
         assert!(is_io_error(first));
         assert!(disk.is_fenced() && disk.usage().unwrap().fenced);

@@ -64,8 +64,8 @@ fn check_full(disk: &Disk) {
     for order in &orders {
         assert!(disk.check_block(order.facts.block).is_ok());
     }
-    disk.erase(&may_erase(disk, &orders[0]), NOW).unwrap();
-    disk.erase(&may_erase(disk, &orders[1]), NOW).unwrap();
+    disk.erase(&may_erase(disk, &orders[0])).unwrap();
+    disk.erase(&may_erase(disk, &orders[1])).unwrap();
     write(disk, BlockId(0xffff00), &content(16, 0));
     let usage = disk.usage().unwrap();
     assert_eq!((usage.io_errors, usage.fenced), (0, false));
@@ -103,7 +103,7 @@ fn filled_by_others(layout: DiskLayout) {
     );
     assert_eq!(refusal(refused), BlockRefusal::NoSpace);
     assert!(disk.check_block(order.facts.block).is_ok());
-    disk.erase(&may_erase(&disk, &order), NOW).unwrap();
+    disk.erase(&may_erase(&disk, &order)).unwrap();
     let replayed = disk.write(&order, &content(4, 0), NOW);
     assert_eq!(refusal(replayed), BlockRefusal::WasErased);
 }

@@ -99,7 +99,7 @@ proptest! {
                 }
                 DiskStep::Erase(number) => {
                     let order = may_write(&f.disk, block(number), &content(number as usize, 0));
-                    f.disk.erase(&may_erase(&f.disk, &order), NOW).unwrap();
+                    f.disk.erase(&may_erase(&f.disk, &order)).unwrap();
                     model.insert(number, None);
                 }
                 DiskStep::Restart => f = restarted(f),
@@ -139,16 +139,16 @@ fn erase_frees_the_space_of_a_packed_block() {
     assert!(f.files_below("blocks").is_empty());
     let (before, kept) = (allocated(&f), orders.remove(100));
     for order in orders.drain(50..150) {
-        f.disk.erase(&may_erase(&f.disk, &order), NOW).unwrap();
+        f.disk.erase(&may_erase(&f.disk, &order)).unwrap();
     }
     // The file system may need a page to record the holes.
     assert!(before - allocated(&f) >= 99 * bytes.len() as u64);
     for order in &orders {
-        f.disk.erase(&may_erase(&f.disk, order), NOW).unwrap();
+        f.disk.erase(&may_erase(&f.disk, order)).unwrap();
     }
     assert_eq!(f.files_below("packs").len(), 1);
     assert_readable(&f.disk, kept.facts.block, &bytes);
-    f.disk.erase(&may_erase(&f.disk, &kept), NOW).unwrap();
+    f.disk.erase(&may_erase(&f.disk, &kept)).unwrap();
     assert!(f.files_below("packs").is_empty());
 }
 

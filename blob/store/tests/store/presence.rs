@@ -44,7 +44,7 @@ fn moved_disk_refuses_changes_at_its_old_path() {
         let erase = may_erase(&disk, &may_write(&disk, BlockId(1), &content(1, 0)));
         for result in [
             write(&disk, 2),
-            disk.erase(&erase, NOW).map(drop),
+            disk.erase(&erase).map(drop),
             disk.check_block(BlockId(3)).map(drop),
         ] {
             assert!(

@@ -9,7 +9,7 @@ use eggs_block_store::{BlockPages, PinnedPages, PipePool};
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockId, PAGE_BYTES};
 
-use crate::common::{NOW, content, fixture, may_erase, refusal, write};
+use crate::common::{content, fixture, may_erase, refusal, write};
 
 const BLOCK: BlockId = BlockId(0x1_02);
 const PAGES: u32 = 700;
@@ -90,7 +90,7 @@ fn an_erased_block_is_not_kept_open() {
         paths.any(|path| path.to_string_lossy().starts_with(&name))
     };
     assert!(is_open());
-    f.disk.erase(&may_erase(&f.disk, &order), NOW).unwrap();
+    f.disk.erase(&may_erase(&f.disk, &order)).unwrap();
     assert!(!is_open(), "its space does not come back");
     let gone = BlockRefusal::NotFound;
     assert_eq!(refusal(f.disk.read(BLOCK, 0, 4)), gone);

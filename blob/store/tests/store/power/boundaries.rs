@@ -92,7 +92,7 @@ fn take(step: Step, disk: &Disk, known: &mut Acknowledged) -> Option<()> {
         Step::Erase(number) => {
             known.written.remove(&block(number));
             let order = may_write(disk, block(number), &pages(number));
-            disk.erase(&may_erase(disk, &order), NOW).ok()?;
+            disk.erase(&may_erase(disk, &order)).ok()?;
             known.erased.insert(block(number));
         }
         Step::Rot(number) => {

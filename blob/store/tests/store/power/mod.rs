@@ -71,7 +71,7 @@ fn write_until_the_cut(
         known.lock().written.insert(block, order.facts);
         if number.is_multiple_of(3) {
             known.lock().written.remove(&block); // may be gone from here on
-            if disk.erase(&may_erase(disk, &order), NOW).is_err() {
+            if disk.erase(&may_erase(disk, &order)).is_err() {
                 return;
             }
             known.lock().erased.insert(block);
