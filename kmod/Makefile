@@ -17,7 +17,7 @@ $(BUILD)/conftest.h: conftest.sh
 	mv $@.new $@
 
 # The codec alone, in user space.
-GOLDEN := $(wildcard ../common/proto/tests/golden/*.rs) ../blob/erasure/tests/coding.rs
+GOLDEN := $(wildcard ../common/proto/tests/golden/*.rs ../golden/messages/*.txt) ../blob/erasure/tests/coding.rs
 codec-test:
 	mkdir -p $(BUILD)
 	tests/golden.sh $(GOLDEN) >$(BUILD)/golden.inc

@@ -34,6 +34,8 @@ pub(crate) struct ClientState {
     pub(crate) date: Confirmation,
     /// `None` until a server has fetched it.
     pub(crate) identities: ArcSwapOption<IdentityList>,
+    /// Keeps an earlier fetch of identities and settings from overwriting a later one.
+    pub(crate) fetching_identities: tokio::sync::Mutex<()>,
     pub(crate) settings: ArcSwap<ClusterSettings>,
     /// Only of a restricted client.
     pub(crate) pace: OnceLock<ClientPace>,
@@ -65,6 +67,7 @@ impl ClusterClient {
                 map: MapCache::new(keys),
                 date: Confirmation::default(),
                 identities: ArcSwapOption::empty(),
+                fetching_identities: tokio::sync::Mutex::default(),
                 settings: ArcSwap::default(),
                 pace: OnceLock::new(),
                 leaders: LeaderCache::new(),

@@ -60,6 +60,7 @@ impl ClusterClient {
 
     /// Fetches the list, and the settings, if the cluster map has changed since the last time.
     pub(crate) async fn refresh_identities(&self, timeout: Duration) -> Result<(), GroupError> {
+        let _fetching = self.state.fetching_identities.lock().await;
         let epoch = self.map().epoch;
         let known = self.state.identities.load();
         if known.as_ref().is_some_and(|known| known.epoch == epoch) {

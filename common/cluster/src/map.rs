@@ -298,6 +298,12 @@ impl ClusterClient {
         Ok(())
     }
 
+    /// Fetches all that a server enforces: the map with its quotas, settings and identities.
+    pub async fn refresh_rules(&self, timeout: Duration) -> Result<(), GroupError> {
+        self.refresh_map(timeout).await?;
+        self.refresh_identities(timeout).await
+    }
+
     /// Keeps the map, and the list of revoked identities, about a second old until `stop`. For
     /// servers only.
     pub async fn keep_fresh(&self, stop: CancellationToken) {

@@ -38,7 +38,7 @@ kinds! {
 kinds! {
     MetaRequest:
     Replicas Transfer Change Standing Hold Pin Piece Unpin Restore Digest DigestOf Space
-    Recovery Capture
+    Recovery Capture Refresh
 }
 
 kinds! {

@@ -66,6 +66,14 @@ impl<S: MessageService> RequestRouter<S> {
 }
 
 impl<S: MessageService> RequestRouter<S> {
+    async fn refresh_rules(&self, request: &Request) -> CallResult<MetaReply> {
+        let timeout = request.deadline - tokio::time::Instant::now();
+        match self.service.cluster().refresh_rules(timeout).await {
+            Ok(()) => Ok(MetaReply::Done),
+            Err(error) => Err(CallError::Unavailable(error.to_string())),
+        }
+    }
+
     async fn route_request(&self, peer: &Peer, request: Request) -> Reply {
         let Some(node) = self.node.get() else {
             return error_reply(CallError::Unavailable("starting".into()));
@@ -91,6 +99,7 @@ impl<S: MessageService> RequestRouter<S> {
                     Ok(MetaRequest::Recovery(step)) => {
                         self.recovery.answer_step(Some(node), step).await
                     }
+                    Ok(MetaRequest::Refresh) => Box::pin(self.refresh_rules(&request)).await,
                     Ok(asked) => {
                         let deadline = request.deadline.into_std();
                         Box::pin(self.service.serve_meta(node, asked, deadline)).await

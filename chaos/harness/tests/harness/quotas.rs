@@ -23,6 +23,7 @@ pub fn a_full_directory(cluster: &TestCluster) -> Result<()> {
     fs::write(&outside, vec![1; FILE_BYTES])?;
     let secret = cluster.dir().join("secret/cluster").display().to_string();
     let admin = ["--cluster-secret-file", &secret];
+    changed_quota_applies_at_once(cluster)?;
     cluster
         .cli(&[&["quota", "set", "/quota", "--bytes", "1M"][..], &admin].concat())?
         .ok()?;
@@ -61,6 +62,23 @@ pub fn a_full_directory(cluster: &TestCluster) -> Result<()> {
     cluster
         .cli(&[&["quota", "clear", "/quota"][..], &admin].concat())?
         .ok()?;
+    Ok(())
+}
+
+fn changed_quota_applies_at_once(cluster: &TestCluster) -> Result<()> {
+    cluster.operate("mkdir /limited")?;
+    // Each round would give a server that relies on its heartbeats a chance to be late.
+    for round in 0..3 {
+        let write = ["write", &format!("/limited/early{round}"), "some bytes"];
+        cluster.operate("quota set /limited --bytes 1")?;
+        let said = cluster.cli(&write)?.stderr;
+        ensure!(said.contains("quota"), "a new quota is ignored: {said:?}");
+        cluster.operate("quota clear /limited")?;
+        cluster
+            .cli(&write)?
+            .ok()
+            .context("a cleared quota applies")?;
+    }
     Ok(())
 }
 

@@ -24,7 +24,8 @@ impl Client {
         Ok(self.inner.quotas.quotas_above(dir, deadline).await?)
     }
 
-    /// Sets the quota of a directory; `None` removes it. Shards enforce it after about two seconds.
+    /// Sets the quota of a directory; `None` removes it. When this returns, each server that the
+    /// client can reach enforces it.
     ///
     /// # Errors
     /// `Forbidden` without the cluster secret, `NotDirectory`, `Invalid` if the cluster has too
@@ -38,7 +39,9 @@ impl Client {
         if dir.is_read_only() {
             return Err(Refusal::ReadOnly.into());
         }
-        self.call_registry(SetQuota { dir, limits }).await
+        self.call_registry(SetQuota { dir, limits }).await?;
+        self.announce_change().await;
+        Ok(())
     }
 
     /// Checks that the quotas above a directory have room. Shards check each file again when it is

@@ -29,7 +29,12 @@ impl Client {
     /// `Forbidden` without the cluster secret, or the refusal of the new value. Also the
     /// [common errors](crate#errors). A retry is safe.
     pub async fn change_setting(&self, change: SettingChange) -> Result<(), ClientError> {
-        self.call_registry(change).await
+        let is_lock = matches!(change, SettingChange::LockRetention { .. });
+        self.call_registry(change).await?;
+        if is_lock {
+            self.announce_change().await;
+        }
+        Ok(())
     }
 
     /// Returns the health report of the cluster.

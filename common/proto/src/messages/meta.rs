@@ -104,6 +104,8 @@ pub enum MetaRequest {
         /// The read.
         query: CaptureQuery,
     },
+    /// Makes a shard server or coordinator fetch the cluster map and the settings now. → `Done`
+    Refresh,
 }
 
 impl MetaRequest {

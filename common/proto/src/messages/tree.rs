@@ -103,7 +103,8 @@ impl fmt::Display for TreeTotals {
     }
 }
 
-/// The totals that a child reports to its parent. A file on another shard is a child, too.
+/// The totals that a child reports to its parent. A file on another shard is a child, too: it
+/// reports what each of its names counts, and what each of its old versions does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeReport {
     /// The directory that receives the report.

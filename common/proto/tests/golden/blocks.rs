@@ -5,7 +5,7 @@ use eggs_proto::*;
 use expect_test::expect;
 
 use crate::values::{BLOCK, FACTS, FILE, SERVICE, TAG};
-use crate::{bytes_of, hex};
+use crate::{bytes_of, golden_file, hex};
 
 #[test]
 fn block_messages_are_pinned() {
@@ -25,19 +25,7 @@ fn block_messages_are_pinned() {
             BlockRequest::StoreForwards { service, forwards: vec![crate::values::forward()] },
             BlockRequest::ReadForwards { service, from: 1 },
         ],
-        expect![[r#"
-            Write 00090a80200b0108080808080808080808080808080808
-            Read 01090a0102010b
-            Erase 02090a80200b0108080808080808080808080808080808
-            Check 03090a
-            List 0409010a01
-            Report 05090a818680808080800801
-            Damaged 0609
-            Locate 0709010a
-            Describe 0809010a
-            StoreForwards 0909010181868080808080080101000180200101020302010100018020010405
-            ReadForwards 0a0901
-        "#]]
+        golden_file("BlockRequest")
     );
     pin!(
         BlockReply[Written, Pages, Erased, Checked, Blocks, Noted, Damaged, Positions, Described, Forwards],
@@ -53,18 +41,7 @@ fn block_messages_are_pinned() {
             BlockReply::Described { checksums: vec![Some(Checksum(1)), None] },
             BlockReply::Forwards { forwards: vec![crate::values::forward()], next: Some(1) },
         ],
-        expect![[r#"
-            Written 0008080808080808080808080808080808
-            Pages 010101
-            Erased 0208080808080808080808080808080808
-            Checked 030102
-            Blocks 04010a0101
-            Noted 05
-            Damaged 0601090a818680808080800801
-            Positions 070101
-            Described 0802010100
-            Forwards 090101818680808080800801010001802001010203020101000180200104050101
-        "#]]
+        golden_file("BlockReply")
     );
     pin!(
         BlockRefusal[

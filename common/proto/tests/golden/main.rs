@@ -47,6 +47,12 @@ mod shard_requests;
 mod snapshots;
 mod values;
 
+/// The pinned values of an enum with which the fuzzer begins.
+pub fn golden_file(name: &str) -> expect_test::ExpectFile {
+    let package = std::env::var("CARGO_MANIFEST_DIR").expect("cargo runs this");
+    expect_test::expect_file![format!("{package}/../../golden/messages/{name}.txt")]
+}
+
 /// Two digits a byte.
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()

@@ -18,7 +18,7 @@ use expect_test::expect;
 use crate::locations;
 use crate::settings::{RATES, WORK, all_settings};
 use crate::values::{DIR, FILE, ID, NEW, SERVICE, TRANSACTION, name, version_key};
-use crate::{bytes_of, hex};
+use crate::{bytes_of, golden_file, hex};
 use eggs_proto::settings::{AuditScope, SettingChange};
 
 #[test]
@@ -39,12 +39,7 @@ fn cdc_messages_are_pinned() {
             CdcRequest::Fsck { after: Some(DIR), limit: 1 },
             CdcRequest::FixParent { dir: DIR, known: None, parent: Some(DIR) },
         ],
-        expect![[r#"
-            Run 000607018184808080808004016e00
-            Status 01
-            Fsck 0201818480808080800401
-            FixParent 03818480808080800400018184808080808004
-        "#]]
+        golden_file("CdcRequest")
     );
     pin!(
         CdcOperation[MakeDirectory, RemoveDirectory, Rename, UndeleteDirectory, Link, SetAside],
@@ -56,14 +51,7 @@ fn cdc_messages_are_pinned() {
             CdcOperation::Link { file: FILE, source: entry(), target: entry() },
             CdcOperation::SetAside { file: FILE, place: entry() },
         ],
-        expect![[r#"
-            MakeDirectory 008184808080808004016ea4030c0d011b0000
-            RemoveDirectory 018184808080808004016e00
-            Rename 028184808080808004016e8184808080808004016e00
-            UndeleteDirectory 038184808080808004016e1b016e1c8184808080808004
-            Link 0481868080808080088184808080808004016e8184808080808004016e
-            SetAside 0581868080808080088184808080808004016e
-        "#]]
+        golden_file("CdcOperation")
     );
     let fsck = CdcFsckPage {
         parents: vec![(DIR, InodeId::ROOT)],
@@ -129,7 +117,7 @@ fn replica_messages_are_pinned() {
         MetaRequest[
             Replicas, Transfer, Change, Standing, Hold, Pin, Piece, Unpin, Restore, Digest, DigestOf,
             Space,
-            Recovery, Capture,
+            Recovery, Capture, Refresh,
         ],
         [
             MetaRequest::Replicas { group: Some(group) },
@@ -151,6 +139,7 @@ fn replica_messages_are_pinned() {
             MetaRequest::Space,
             MetaRequest::Recovery(eggs_proto::recovery::RecoveryStep::Survey),
             MetaRequest::Capture { pin: 1, shard: ShardId(2), query: shard::CaptureQuery::Images(vec![DIR]) },
+            MetaRequest::Refresh,
         ],
         expect![[r#"
             Replicas 000101
@@ -167,6 +156,7 @@ fn replica_messages_are_pinned() {
             Space 0b
             Recovery 0c01
             Capture 0d010200018184808080808004
+            Refresh 0e
         "#]]
     );
     pin!(
@@ -480,66 +470,7 @@ fn registry_messages_are_pinned() {
             crate::duties::report().into(),
             ListSnapshotDuties.into(),
         ],
-        expect![[r#"
-            GetMap 00010100
-            GetMapPart 01010181808080300109
-            GetLastKnown 02
-            GetHealth 03
-            GetDataStatus 04
-            ListWork 05
-            GetUpgradeStatus 06
-            ListLostProcesses 07
-            ReportProgram 08818080803001310103
-            RegisterNode 09818080803003613a310101018180808030010901010101010101010101010101010101010101010101010101010101010101010201
-            DescribeNode 0a81808080300168010109016401760000
-            ReportMetricsAddress 0b81808080300103613a31
-            Heartbeat 0c818080803001010109010203040501
-            ClaimLocation 0d81808080300103613a31010109010101010101010101010101010101010101010101010101010101010101010102030400
-            ClaimName 0e818080803001
-            ConfirmName 0f818080803001
-            NameSuccessor 108180808030010201
-            RetireNode 118180808030
-            ReportMembers 128180808030010102018380808010
-            ReportReplicas 13818080803001010201038180808030030104
-            GetStorePosition 148180808030
-            ReportSpace 158180808030010203
-            ReportSchemes 16818080803001010a04
-            ReplaceSchemes 17818080803001010a04
-            ReportActivity 1881808080300a0102030405010600010161017000010203040507
-            ReportWork 198180808030010206070108
-            NoteData 1a04
-            GetClock 1b
-            ReportClock 1c81808080300101
-            GetKeys 1d0109
-            SetServiceState 1e0903
-            ListDisks 1f0109
-            ListReviews 20
-            NoteReview 2109020103
-            ReportLatencies 2281808080300109010203ac02070203ac02
-            ReportDamage 238180808030
-            ListDamageReporters 24
-            GetSettings 25
-            ChangeSetting 2603818480808080800400
-            SetQuota 2780808080808080040101010000
-            RaiseLevel 2802
-            NoteRecovery 290203040501060107010101010108
-            ListIdentities 2a
-            IssueIdentity 2b0178ac020181848080808080040101e807000002
-            RenewIdentity 2c0178ac020181848080808080040101e807000002
-            RevokeIdentity 2d0178
-            GetRateAllowance 2e0101010102
-            ListCertificates 2f
-            ChangeCertificates 30020102
-            IssueSignInCode 310101010101010101010101010101010101010101010101010101010101010101
-            SignIn 3201010101010101010101010101010101010101010101010101010101010101010202020202020202020202020202020202020202020202020202020202020202
-            SignOut 330202020202020202020202020202020202020202020202020202020202020202
-            VerifyToken 340202020202020202020202020202020202020202020202020202020202020202
-            IssueMetricsToken 3501780101010101010101010101010101010101010101010101010101010101010101
-            RevokeMetricsToken 360178
-            ListMetricsTokens 37
-            ReportSnapshotDuty 38808080808080800401017801022f61020103
-            ListSnapshotDuties 39
-        "#]]
+        golden_file("RegistryRequest")
     );
     let info = BlockServiceInfo {
         service: SERVICE,

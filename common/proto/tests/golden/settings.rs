@@ -8,7 +8,7 @@ use eggs_proto::work::*;
 use expect_test::expect;
 
 use crate::values::{DIR, FILE};
-use crate::{bytes_of, hex};
+use crate::{bytes_of, golden_file, hex};
 
 pub const RATES: RateLimits = RateLimits {
     requests: Some(1),
@@ -83,18 +83,6 @@ fn setting_changes_are_pinned() {
             SettingChange::LockRetention { dir: DIR, keep_ms: 3 },
             SettingChange::UnlockRetention(DIR),
         ],
-        expect![[r#"
-            Pause 000203
-            Throttle 01020103
-            Limit 02017801010102
-            Watch 03818480808080800401
-            Unwatch 048184808080808004
-            Convert 058184808080808004018186808080808008012f
-            CancelConversion 068184808080808004018186808080808008
-            Converted 078184808080808004018186808080808008030104
-            NoteBackup 08
-            LockRetention 09818480808080800403
-            UnlockRetention 0a8184808080808004
-        "#]]
+        golden_file("SettingChange")
     );
 }

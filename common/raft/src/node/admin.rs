@@ -39,10 +39,11 @@ impl Node {
                 Ok(MetaReply::Standing(Standing::Settled { founders }))
             }
             MetaRequest::Space => Ok(MetaReply::Space(self.space())),
-            // The servers of shards and of the CDC serve cuts, and the host of the node recoveries.
-            MetaRequest::Hold { .. } | MetaRequest::Capture { .. } | MetaRequest::Recovery(_) => {
-                Err(CallError::NotHosted)
-            }
+            // The server around the node answers these.
+            MetaRequest::Hold { .. }
+            | MetaRequest::Capture { .. }
+            | MetaRequest::Refresh
+            | MetaRequest::Recovery(_) => Err(CallError::NotHosted),
             MetaRequest::Pin { pin } => self.pin_groups(pin, deadline).await,
             MetaRequest::Piece {
                 pin,
