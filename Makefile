@@ -7,10 +7,11 @@ export CARGO_TARGET_DIR ?= $(EGGSFS_CACHE)/target
 export PATH := $(CURDIR)/scripts/compilers:$(PATH)
 # The programs of the quick build, and those of `make dist`.
 BIN := $(CARGO_TARGET_DIR)/release
-DIST := $(CARGO_TARGET_DIR)/dist/bin
+DIST := $(CARGO_TARGET_DIR)/dist
 # What benchmarks measure: `dist` or `quick`.
 MEASURED ?= dist
 MEASURED_BIN := $(if $(filter dist,$(MEASURED)),$(DIST),$(BIN))
+MEASURED_TARGET := $(if $(filter dist,$(MEASURED)),dist,build)
 ARGS ?=
 # Always the whole workspace: for some packages, cargo would compile dependencies once more, with other features.
 QUICK := --release --locked --workspace

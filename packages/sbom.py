@@ -13,8 +13,8 @@ from pathlib import Path
 from urllib.parse import quote
 
 ROOT = Path(__file__).resolve().parent.parent
-# As in scripts/dist.sh.
-FEATURES = "eggs-meta-server/jemalloc,eggs-registry-server/jemalloc"
+# As in scripts/make/packages.mk.
+FEATURES = "eggs-meta-server/jemalloc,eggs-registry-server/jemalloc,eggs-trace/otlp"
 
 
 def run(*command):

@@ -82,6 +82,10 @@ for part in "$@"; do
         done
         need_crate cargo-nextest 0.9.143
         ;;
+    fault-test)
+        need_crate pjdfstest 0.2.2
+        need_crate fsx 0.3.2
+        ;;
     cluster-test)
         need chromium chromium
         need nft nftables
@@ -92,8 +96,6 @@ for part in "$@"; do
         need /usr/lib/python3/dist-packages/boto3 python3-boto3
         need rclone rclone
         need promtool prometheus
-        need_crate pjdfstest 0.2.2
-        need_crate fsx 0.3.2
         # Only conda-forge has SeaweedFS. Without it, the test of mirrors to a bucket says that it was skipped.
         weed=${EGGSFS_CACHE:-$HOME/.cache/eggsfs}/seaweedfs
         if [ ! -x "$weed/bin/weed" ] && command -v micromamba >/dev/null; then
@@ -103,6 +105,12 @@ for part in "$@"; do
         ;;
     rclone)
         need rclone rclone
+        ;;
+    moosefs)
+        need mfsmaster moosefs-master
+        need mfschunkserver moosefs-chunkserver
+        need mfsmount moosefs-client
+        need ip iproute2
         ;;
     book)
         need python3 python3

@@ -36,5 +36,5 @@ else
     export EGGS_OLDER_PROGRAMS=$ours EGGS_NEWER_PROGRAMS=$other
 fi
 
-EGGS_UPGRADE_ROUNDS=$rounds cargo nextest run --release --locked --workspace --tests --no-capture \
-    -E 'test(=upgrade::servers_change_their_version_one_by_one_and_no_call_fails)'
+EGGS_UPGRADE_ROUNDS=$rounds cargo nextest run --release --locked --workspace --tests --no-capture --run-ignored only \
+    -E 'test(=rolling_restart::servers_upgrade_and_downgrade_one_by_one_and_no_call_fails)'

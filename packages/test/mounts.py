@@ -62,7 +62,8 @@ def mount(hosts):
     host.sh("sed -i 's/ro,nofail/_netdev,nofail,retry=60/' /etc/fstab")
     host.kill()
     host.boot()
-    wait_for('the mount after a start', lambda: host.sh('cat /data/file') == 'one\ntwo\n')
+    wait_for('the mount after a start', lambda: '/data' in host.sh('findmnt -no TARGET /data'))
+    assert host.sh('cat /data/file') == 'one\ntwo\n'
     host.sh('systemctl stop data.mount')
     wait_for('the end of eggsfuse', lambda: 'eggsfuse' not in host.sh('ps -eo comm'))
     told('mounted when the host starts')

@@ -1,54 +1,62 @@
 ## Benchmarks: docs/benchmarks. They measure the programs of `make dist`; MEASURED=quick measures those of `make build`
 
-BENCH := $(MEASURED_BIN)/eggsbench $(ARGS)
+# Only a run with the usual options replaces the published figures.
+PUBLISH = $(if $(filter-out MEASURED=%,$(MAKEOVERRIDES))$(ARGS),--unpublished $(CARGO_TARGET_DIR)/results)
+RECORD = scripts/figures.py record $(PUBLISH) $@ $(MEASURED) --
+BENCH = $(RECORD) $(MEASURED_BIN)/eggsbench --json $(ARGS)
+BUILD_MEASURED = $(if $(filter dist,$(MEASURED)),$(BUILD_DIST),cargo build $(QUICK))
 
-# eggsbench runs the example `limits` to learn what this machine can do at best.
-quick: tools
-	cargo build $(QUICK) --example limits
+bench-programs: $(MEASURED_TARGET)
+	$(BUILD_MEASURED) --bin eggsbench
 
-bench: $(MEASURED) #! measures operations per second, throughput, CPU time, start and memory
+# eggsbench runs this example to learn what Raft and RocksDB can do at best.
+bench-limits: bench-programs
+	$(BUILD_MEASURED) --example limits
+
+bench: bench-programs #! measures operations per second, throughput, CPU time, start and memory
 	$(BENCH)
 
-bench-meta: $(MEASURED) ## metadata in depth; META="--clients 64" for less
+bench-meta: bench-limits ## metadata in depth; META="--clients 64" for less
 	$(BENCH) meta $(META)
 
 FILES ?= 10000000
-bench-meta-large: $(MEASURED) ## the same beside a cluster with FILES=10000000 files; needs 10 GB and a quarter of an hour
+bench-meta-large: bench-limits ## the same beside a cluster with FILES=10000000 files; needs 10 GB and a quarter of an hour
 	$(BENCH) meta --clients 64 --entries 0 --files $(FILES)
 
 BASELINE ?=
-bench-data: $(MEASURED) ## content in depth; BASELINE=DIR runs the programs of another build first
+bench-data: bench-programs ## content in depth; BASELINE=DIR runs the programs of another build first
 	$(if $(BASELINE),$(BASELINE)/eggsbench $(ARGS) data $(DATA))
 	$(BENCH) data $(DATA)
 
-bench-mount: $(MEASURED) $(if $(IS_ROOT),bench-jobs) ## also small files and trees through the mount; with BASELINE=DIR two builds take turns
+bench-mount: bench-programs $(if $(IS_ROOT),bench-jobs) ## also small files and trees through the mount; with BASELINE=DIR two builds take turns
 	$(if $(BASELINE),BASELINE=$(BASELINE)) $(BENCH) mount $(MOUNT)
 
 JOB_PACKAGES := $(CARGO_TARGET_DIR)/jobs/packages
-bench-jobs: $(MEASURED) ## whole jobs on the mount, beside MooseFS if it is installed; needs root; JOBS="--only tar,find" for some
+bench-jobs: $(MEASURED_TARGET) ## whole jobs on the mount, beside MooseFS; needs root; JOBS="--only tar,find" for some
 	@test -d $(JOB_PACKAGES) || { scripts/deps.sh python && python3 -m venv $(JOB_PACKAGES)-pip && \
 		$(JOB_PACKAGES)-pip/bin/pip install -q --target $(JOB_PACKAGES) numpy==2.4.6; }
-	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh chaos/bench/jobs/run.sh $(JOB_PACKAGES) $(JOBS)
+	@scripts/deps.sh moosefs
+	PATH="$(MEASURED_BIN):$$PATH" $(RECORD) scripts/with-cluster.sh chaos/bench/jobs/run.sh $(JOB_PACKAGES) --json $(JOBS)
 
-bench-repair: $(MEASURED) ## one of 16 disks, rebuilt by 1, 2 and 4 collectors
+bench-repair: bench-programs ## one of 16 disks, rebuilt by 1, 2 and 4 collectors
 	$(BENCH) repair
 
-bench-mirror: $(MEASURED) ## snapshot and mirror of 100,000 files, beside rclone sync; MIRROR="--files 3000" for less
+bench-mirror: bench-programs ## snapshot and mirror of 100,000 files, beside rclone sync; MIRROR="--files 3000" for less
 	@scripts/deps.sh rclone
 	$(BENCH) mirror $(MIRROR)
 
-bench-scale: $(MEASURED) ## registry, shards and collector with 10, 100 and 1,000 hosts; SCALE="--hosts 100" for less
+bench-scale: bench-programs ## registry, shards and collector with 10, 100 and 1,000 hosts; SCALE="--hosts 100" for less
 	$(BENCH) scale $(SCALE)
 
-bench-tenants: $(MEASURED) ## the latency of one identity while another floods the cluster
+bench-tenants: bench-programs ## the latency of one identity while another floods the cluster
 	$(BENCH) tenants
 
 KILLS ?= 100
-bench-failover: $(MEASURED) ## the time without a leader after kill -9, hand-over, idle load and restart
+bench-failover: bench-programs ## the time without a leader after kill -9, hand-over, idle load and restart
 	$(BENCH) failover --kills $(KILLS)
 
 bench-interfaces: WHEEL = --release
-bench-interfaces: $(MEASURED) python-install ## library, mount, Python and S3 beside SeaweedFS (ARGS="listing [KEYS]" for that part alone); needs root and micromamba
+bench-interfaces: $(MEASURED_TARGET) python-install ## library, mount, Python and S3 beside SeaweedFS (ARGS="listing [KEYS]" for that part alone); needs root and micromamba
 	@test -x $(CARGO_TARGET_DIR)/seaweedfs/bin/weed || micromamba create -q -y -p $(CARGO_TARGET_DIR)/seaweedfs -c conda-forge seaweedfs=4.18
 	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh client/python/benchmarks/interfaces.sh $(PYTHON) $(CARGO_TARGET_DIR)/seaweedfs/bin/weed $(ARGS)
 

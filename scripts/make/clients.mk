@@ -18,10 +18,11 @@ python-test: python-install $(if $(EGGSFS_PROGRAMS),,build) ## tests the Python 
 python-large-test: $(if $(EGGSFS_PROGRAMS),,build) ## the same with torch and Ray; needs micromamba
 	@scripts/deps.sh python
 	@client/python/make.sh install-large $(WHEEL)
+	$(CARGO_TARGET_DIR)/python-large-tests/bin/python -c 'import ray, torch, torchdata' # or pytest would skip their tests
 	$(call pytest,$(CARGO_TARGET_DIR)/python-large-tests/bin/python)
 
 interfaces-test: tools python-install ## checks one history through library, mount, object_store, Python and S3
-	EGGS_PYTHON=$(PYTHON) $(BIN)/eggstests run --workload interfaces --nemesis none,kill,hunt --time $(CHAOS_SECONDS) $(ARGS)
+	EGGS_PYTHON=$(PYTHON) $(BIN)/eggstests run --workload interfaces --nemesis none,kill,hunt --time $(CHAOS_SECONDS) --seed $(SEED) $(ARGS)
 
 S3_TOOLS := $(CARGO_TARGET_DIR)/s3-tools
 CAN_TEST_S3 := $(and $(IS_ROOT),$(shell command -v micromamba))
@@ -29,12 +30,9 @@ s3-tools: deps-test
 	$(if $(CAN_TEST_S3),client/s3/tests/other_clients.sh install $(S3_TOOLS))
 
 s3-test: build s3-tools ## runs real clients and a public suite against eggss3; needs root and micromamba; ARGS=... for pytest
-ifneq ($(CAN_TEST_S3),)
+	$(call require,$(CAN_TEST_S3),root and micromamba)
 	@scripts/deps.sh cluster-test s3
 	PATH="$(BIN):$$PATH" scripts/with-cluster.sh client/s3/tests/other_clients.sh run $(S3_TOOLS) $(ARGS)
-else
-	@$(call skip,needs root and micromamba)
-endif
 
 TABLES := cargo test --manifest-path client/object-store/tables/Cargo.toml --target-dir $(CARGO_TARGET_DIR)/tables
 tables-test: deps-test build ## runs DataFusion, Delta Lake and Lance on the object store; needs root
@@ -45,3 +43,6 @@ tables-test: deps-test build ## runs DataFusion, Delta Lake and Lance on the obj
 # It fails if a tool worked according to the page and does not any more.
 applications: build ## runs the tools of the field on the mount, and writes docs/use/applications.md; ARGS="--tools numpy,git"
 	python3 chaos/applications/run.py --programs $(BIN) $(ARGS)
+
+applications-test: build ## the same, and leaves the page as it is
+	python3 chaos/applications/run.py --programs $(BIN) --check $(ARGS)

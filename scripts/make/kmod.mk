@@ -20,13 +20,10 @@ kmod-guest: $(if $(HAS_GUEST),deps-kmod)
 
 PARTS ?=
 kmod-test: build kmod-guest kmod-codec ## runs it in User-mode Linux with KASAN, lockdep and kmemleak; PARTS='names files' for some
-ifneq ($(HAS_GUEST),)
+	$(call require,$(HAS_GUEST),root and x86-64)
 	$(MAKE) kmod
 	kmod/tests/bugs.sh $(UML_DEBUG)
 	UML=$(UML_DEBUG) LEAKS=1 PARTS='$(PARTS)' kmod/test.sh
-else
-	@$(call skip,needs root and x86-64)
-endif
 
 SMP ?= $(EGGSFS_CACHE)/smp
 kmod-smp: deps-kmod build ## runs parts of that test in QEMU, with two processors
@@ -38,7 +35,7 @@ UML ?= $(EGGSFS_CACHE)/uml
 uml: deps-kmod ## installs Debian's User-mode Linux, which is faster
 	@test -x $(UML)/linux || kmod/tests/uml.sh $(UML)
 
-bench-kmod: $(MEASURED) uml ## compares it with the FUSE client in one guest
+bench-kmod: $(MEASURED_TARGET) uml ## compares it with the FUSE client in one guest
 	UML=$(UML) PROGRAMS=$(MEASURED_BIN) PARTS=bench kmod/test.sh
 
 kmod-kernels: ## builds it for all kernels of Debian, and writes kmod/kernels.md

@@ -1,12 +1,12 @@
 ## Releases and packages: docs/operate/packages.md
 
-dist: #! builds the programs for production, with all optimizations; takes about 40 minutes
+# With jemalloc, the export of traces, and a RocksDB that is compiled and linked statically.
+BUILD_DIST := ROCKSDB_COMPILE=1 cargo build --profile dist --locked --workspace \
+	--features eggs-meta-server/jemalloc,eggs-registry-server/jemalloc,eggs-trace/otlp
+dist: #! builds the programs for production, with all optimizations
 	@scripts/deps.sh build
-	@scripts/dist.sh
-
-train: ## like `make dist`, with a new profile of a cluster at work
-	@scripts/deps.sh build
-	@scripts/dist.sh --train
+	$(BUILD_DIST) $(addprefix --bin ,$(PROGRAMS))
+	@echo "programs are in $(DIST)"
 
 PREFIX ?= /usr/local
 install: dist #! puts those programs into /usr/local/bin; PREFIX=... for another place, DESTDIR=... for a package
@@ -28,12 +28,9 @@ deb-test: deb ## deploys, upgrades, removes and mounts them on hosts in namespac
 	python3 packages/test/mounts.py $(DEB) $(CARGO_TARGET_DIR)/deb-hosts
 
 nfs-test: build ## exports a cluster with NFS-Ganesha, and mounts it in a Linux guest; ARGS='locks 4.2' for some cases
-ifneq ($(HAS_GUEST),)
+	$(call require,$(HAS_GUEST),root and x86-64)
 	@scripts/deps.sh nfs
 	python3 -B packages/test/nfs.py $(BIN) $(ARGS)
-else
-	@$(call skip,needs root and x86-64)
-endif
 
 image: deps $(if $(filter $(DIST),$(PACKED)),dist) ## makes an OCI image of the same programs, without a daemon
 	@scripts/deps.sh image

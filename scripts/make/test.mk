@@ -2,21 +2,37 @@
 
 # scripts/stages.sh runs targets one after the other, and those with a + beside them, with the processor time that is left.
 TEST_STAGES := deps-test test-programs +check +doc-test unit promise-test
-REST_STAGES := deps-test-all book test-programs \
-	+s3-tools +python-install +checked-programs +kmod-guest cluster-test s3-test wait \
-	+sim-test +sim-bugs +otlp-test +feature-check python-test kmod-test wait raft-crash
-# CI has 90 minutes on two cores. It leaves out these stages, and the slow parts of the kernel client's test.
-SLOW_STAGES := +rocksdb-test fuzz
-CI_KMOD_PARTS := reading names files hosts
+# What CI adds: the stages that find most for their time.
+CI_STAGES := test-programs +book +kmod-codec +checked-programs +raft-crash +sim-test fault-test
+# The cheaper ones come first. None runs in the background, so each has the machine to itself.
+ALL_STAGES := check doc-test book unit raft-crash sim-test sim-bugs promise-test fault-test cluster-test \
+	dist dist-test nfs-test s3-test python-test interfaces-test applications-test alerts-test otlp-test rocksdb-test fuzz \
+	deb-lint deb-test kubernetes-test kmod-test kmod-smp chaos chaos-bugs upgrade-test python-large-test tables-test
+
+# Shifts the seeds of all randomized tests: see chaos/seeds.
+SEED ?= 0
+export EGGS_SEED = $(SEED)
+export PROPTEST_RNG_SEED = $(shell expr $(SEED) + 1)
+unexport NEXTEST_RETRIES
 
 test: #! checks format, lints, unit tests, and each promise on real processes
 	@scripts/stages.sh 'make test' $(TEST_STAGES)
 
-test-all: #! also long cluster tests, planted bugs, fuzzing, the kernel client, Python and S3 clients
-	@scripts/stages.sh 'make test-all' $(TEST_STAGES) wait $(REST_STAGES) $(SLOW_STAGES)
+test-ci: ## runs what CI adds to `make test`
+	@scripts/stages.sh 'make test-ci' $(CI_STAGES)
 
-# Reports that a stage cannot run here, and why. The summary of the stages repeats it.
-skip = echo 'skipped: $@ $(1)' | tee -a $${STAGE_NOTES:-/dev/null}
+STAGES ?= $(ALL_STAGES)
+# Each of these makes a stage test less, or other programs.
+NARROWING := ARGS PARTS PACKED ROUNDS CHAOS_SECONDS FUZZ_SECONDS CRASH_SEEDS MOUNT_SEEDS MOUNT_SIM_SEEDS MOUNT_CHECKS EGGS_SEEDS \
+	EGGS_BIN_DIR EGGS_PROGRAMS EGGSFS_PROGRAMS MODULE UPDATE_EXPECT PYTEST_ADDOPTS PROPTEST_CASES
+test-all: #! runs each stage that has not passed on this source, with fresh seeds; needs root; STAGES='fuzz chaos' for some
+	$(foreach name,$(NARROWING),$(if $(filter command environment,$(origin $(name))),$(error $(name) changes what a stage tests, \
+		so `make test-all` would record a wrong result. Run that stage by itself)))
+	$(if $(filter-out $(ALL_STAGES),$(STAGES)),$(error STAGES can name only these: $(ALL_STAGES)))
+	@SEED=$${SEED:-$$(shuf -i 10000-999999999 -n 1)} scripts/stages.sh --record '$(ALL_STAGES)' 'make test-all' $(STAGES)
+
+# require CONDITION,WHAT: a stage that cannot run here fails.
+require = $(if $(1),,$(error $@ needs $(2)))
 # nextest PROFILE: .config/nextest.toml has the profiles. With a list of the test programs, it does not wait for other builds.
 TEST_LIST := $(CARGO_TARGET_DIR)/test-programs.json
 nextest = cargo nextest run --profile $(1) --binaries-metadata $(TEST_LIST)
@@ -32,6 +48,7 @@ check: deps-test #! checks format, lints, layout, pages and licences
 	cargo fmt --all --check
 	cargo clippy $(QUICK) --all-targets -- -D warnings
 	cargo test --quiet $(QUICK) --test lint
+	@scripts/figures.py check
 	@scripts/deny.sh
 	@cargo fetch --locked --manifest-path client/python/Cargo.toml # it has a lock file of its own, which must fit
 
@@ -50,15 +67,18 @@ promise-test: test-programs ## runs the cluster tests that docs/use/semantics.md
 
 ## Further parts of `make test-all`
 
-test-rest: ## runs what CI adds to `make test`
-	@PARTS='$(CI_KMOD_PARTS)' scripts/stages.sh 'make test-rest' $(REST_STAGES)
+dist-test: dist test-programs ## runs the tests of the promises on the programs of `make dist`
+	@ln -sf $(BIN)/eggstests $(DIST)/ # it injects the faults
+	EGGS_BIN_DIR=$(DIST) $(call nextest,promises) -E '$(PROMISE_TESTS)' $(ARGS)
 
-deps-test-all: deps-test ## installs what `make test-all` needs
-	@scripts/deps.sh cluster-test python $(if $(CAN_TEST_S3),s3) $(if $(HAS_GUEST),kmod)
+FAULT_TESTS := binary(harness) & test(/^(mount_model|posix_suite|identities)::|^chaos::(runs_that_have_failed|.*_under_all_faults|.*_power_cuts)/)
+fault-test: test-programs ## runs the other cluster tests that find most: mixed faults, POSIX suites, models of the mount, identities
+	@scripts/deps.sh fault-test
+	$(call nextest,faults) -E '$(FAULT_TESTS)' $(ARGS)
 
-cluster-test: test-programs ## runs all other cluster tests
+cluster-test: test-programs ## runs all remaining cluster tests
 	@scripts/deps.sh cluster-test
-	$(call nextest,cluster) -E 'not ($(PROMISE_TESTS))' $(ARGS)
+	$(call nextest,cluster) -E 'not ($(PROMISE_TESTS) | $(FAULT_TESTS))' $(ARGS)
 
 # A build with debug assertions, planted bugs and simulated disks. No program has any of them.
 CHECKED := $(QUICK) --config .cargo/checked.toml --features eggs-sim/bugs,eggs-raft/sim,eggs-raft/bugs --test bugs --test sim --test crash
@@ -72,44 +92,29 @@ sim-test: checked-programs ## simulates 10,000 seconds of clusters with faults
 sim-bugs: checked-programs ## plants bugs, each of which the simulation must find
 	cargo nextest run --profile sim-bugs $(CHECKED) -E 'binary(bugs)'
 
-CRASH_SECONDS ?= 40
-# With CRASH_SECONDS=N each run has new seeds, and a line in this file.
-CRASH_NOTES := $(if $(filter command environment,$(firstword $(origin CRASH_SECONDS))),CRASH_NOTES=$(CARGO_TARGET_DIR)/raft-crash.tsv)
-raft-crash: checked-programs ## runs Raft over disks that crash at each write; CRASH_SECONDS=600 searches longer
-	CRASH_SECONDS=$(CRASH_SECONDS) $(CRASH_NOTES) cargo nextest run --profile raft-crash $(CHECKED) -E 'binary(crash)'
+raft-crash: checked-programs ## runs Raft over disks that crash at each write; CRASH_SEEDS=500 searches longer
+	cargo nextest run --profile raft-crash $(CHECKED) -E 'binary(crash)'
 
-rocksdb-test: deps-test ## tests the stores with RocksDB compiled from its source, if the other tests use a ready-made one
-	@if [ -e .cargo/rocksdb.toml ]; then \
-		cargo nextest run --profile rocksdb --locked -p eggs-raft --lib --config .cargo/compiled-rocksdb.toml; \
-	else $(call skip,has nothing to add: all other tests use a compiled RocksDB); fi
+rocksdb-test: deps-test ## tests the stores with RocksDB compiled from its source, and with debug assertions
+	cargo nextest run --profile rocksdb --locked -p eggs-raft --lib --config .cargo/compiled-rocksdb.toml
 
 otlp-test: deps-test ## exports a trace to a collector, with the feature that only `make dist` turns on
 	cargo test --quiet --release --locked -p eggs-rpc --features eggs-trace/otlp --test rpc -- --ignored otlp::export
 
-feature-check: deps-test ## checks that the code of `make upgrade-test` and `make chaos-bugs` compiles
-	cargo check --quiet $(QUICK) --bin eggsbugs --features eggs-harness/bugs,eggs-meta-server/next-level
-
-fuzz-programs: deps
-	@scripts/deps.sh fuzz
-	@scripts/fuzz.sh 0
-
 FUZZ_SECONDS ?= 12
-fuzz: fuzz-programs ## looks for messages that do harm; FUZZ_SECONDS=600 searches longer in each family of messages
+fuzz: deps ## looks for messages that do harm; FUZZ_SECONDS=600 searches longer in each family of messages
+	@scripts/deps.sh fuzz
 	@scripts/fuzz.sh $(FUZZ_SECONDS)
-
-## Longer searches, outside of `make test-all`
-
-sim: deps ## simulates whole clusters on all cores; ARGS="--minutes 60" searches longer
-	cargo build $(QUICK) --bin eggs-sim
-	$(BIN)/eggs-sim $(ARGS)
 
 CHAOS_SECONDS ?= 60
 CHAOS_NEMESES := none,kill,pause,hunt,roll,rot,partition,flaky,clock,full,slow,fsync,clients,power,replace,members,lost,behind,reset,copies,survivor,all
-CHAOS = $(BIN)/eggstests run --time $(CHAOS_SECONDS) --out chaos-results $(ARGS)
+CHAOS = $(BIN)/eggstests run --time $(CHAOS_SECONDS) --seed $(SEED) --out chaos-results $(ARGS)
 chaos: tools ## runs real processes under every nemesis, and checks the histories; CHAOS_SECONDS=600 runs longer
+	$(call require,$(IS_ROOT),root to lose packets; `eggstests run` starts the other nemeses)
+	@scripts/deps.sh cluster-test
 	$(CHAOS) --workload all --nemesis $(CHAOS_NEMESES)
-	$(if $(IS_ROOT),$(CHAOS) --workload all --nemesis packets,@$(call skip,needs root to lose packets))
-	$(CHAOS) --workload files --nemesis none,kill,rot,still,domains,filled
+	$(CHAOS) --workload all --nemesis packets
+	$(CHAOS) --workload files --nemesis none,kill,rot,still,domains,filled,ruin
 	$(CHAOS) --workload versions --nemesis drain,restore
 
 chaos-bugs: tools ## plants bugs in real processes, each of which `make chaos` must find
@@ -126,6 +131,12 @@ upgrade-test: build ## upgrades and downgrades a loaded cluster, server by serve
 alerts-test: build ## breaks a cluster, and looks for the alerts in Prometheus
 	@scripts/deps.sh test cluster-test
 	python3 packages/test/alerts.py $(BIN) $(ARGS)
+
+## A longer search, outside of `make test-all`
+
+sim: deps ## simulates whole clusters on all cores; ARGS="--minutes 60" searches longer
+	cargo build $(QUICK) --bin eggs-sim
+	$(BIN)/eggs-sim $(ARGS)
 
 ## Generated files
 

@@ -175,6 +175,14 @@ def print_table(results, prefixes):
         print(f"| {name} | {' | '.join(cells)} | {times[0] / times[-1]:.2f} |")
 
 
+def list_figures(results):
+    """The rows that `eggsbench --json` prints, too."""
+    for name, by_mount in results.items():
+        for prefix, values in by_mount.items():
+            for value, (what, unit) in zip(values, [("time", "s"), ("CPU", "s"), ("flushes", "")]):
+                yield {"what": f"{name}: {prefix}: {what}", "value": value, "unit": unit}
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("mounts", nargs="+", type=lambda text: text.split("=", 1), metavar="PREFIX=PATH")
@@ -188,7 +196,7 @@ def main():
         time.sleep(IDLE_SECONDS)  # for the work that the jobs have left
         results["idle"] = {prefix: measure(prefix, lambda: time.sleep(IDLE_SECONDS)) for prefix, _ in args.mounts}
     if args.json:
-        print(json.dumps(results))
+        print(json.dumps(list(list_figures(results))))
     else:
         print_table(results, [prefix for prefix, _ in args.mounts])
 

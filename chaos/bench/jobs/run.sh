@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # `make bench-jobs`: run.sh PACKAGES [OPTION...], inside scripts/with-cluster.sh, whose namespaces take all processes with them.
-# PACKAGES is a folder with numpy. MooseFS takes part if Debian's moosefs-master, moosefs-chunkserver and moosefs-client are installed.
+# PACKAGES is a folder with numpy.
 set -euo pipefail
 packages=$1
 shift
@@ -27,11 +27,5 @@ start_moosefs() {
     timeout 120 sh -c "until dd if=/dev/zero of='$dir/mnt/ready' count=1 conv=fsync; do sleep 1; done"
 }
 
-mounts=("eggs=$EGGS_MOUNT")
-if command -v mfsmaster mfschunkserver mfsmount >/dev/null; then
-    start_moosefs >"$WORK/moosefs.log" 2>&1 || { cat "$WORK/moosefs.log" && exit 1; }
-    mounts+=("mfs=$WORK/moosefs/mnt")
-else
-    echo 'MooseFS is not installed: it is left out' >&2
-fi
-python3 -B "$(dirname "$0")/jobs.py" --packages "$packages" "$@" "${mounts[@]}"
+start_moosefs >"$WORK/moosefs.log" 2>&1 || { cat "$WORK/moosefs.log" >&2 && exit 1; }
+python3 -B "$(dirname "$0")/jobs.py" --packages "$packages" "$@" "eggs=$EGGS_MOUNT" "mfs=$WORK/moosefs/mnt"

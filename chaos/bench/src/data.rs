@@ -89,11 +89,9 @@ impl<'a> DataMeter<'a> {
         report.add(what, gigabytes * 1000.0 / seconds, "MB/s");
         let client = (cpu::own() - self.own + mount) / gigabytes;
         report.add(&format!("{what}: client CPU"), client, "CPU-s/GB");
-        report.add(
-            &format!("{what}: server CPU"),
-            cpu::servers(&used) / gigabytes,
-            "CPU-s/GB",
-        );
+        let servers = cpu::servers(&used) / gigabytes;
+        report.add(&format!("{what}: server CPU"), servers, "CPU-s/GB");
+        report.add(&format!("{what}: all CPU"), client + servers, "CPU-s/GB");
         Ok(())
     }
 }

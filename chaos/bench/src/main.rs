@@ -73,9 +73,6 @@ struct Args {
     /// For programs.
     #[arg(long)]
     json: bool,
-    /// Also write the figures to this file, as a table with tabs.
-    #[arg(long, value_name = "FILE")]
-    save: Option<std::path::PathBuf>,
 }
 
 /// What can be measured by itself.
@@ -164,7 +161,7 @@ fn main() -> Result<()> {
     } else {
         report.print_text()
     }
-    args.save.map_or(Ok(()), |path| report.save(&path))
+    Ok(())
 }
 
 fn start(report: &mut BenchReport) -> Result<TestCluster> {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use eggs_harness::{SeededContent, TestCluster};
+use rustix::fs::{Advice, fadvise};
 
 use crate::data::DataMeter;
 use crate::report::BenchReport;
@@ -26,10 +27,12 @@ pub fn measure(cluster: &TestCluster, bytes: usize, report: &mut BenchReport) ->
     for _ in 0..bytes / PIECE {
         file.write_all(&pattern).context("write")?;
     }
+    file.sync_all().context("sync")?;
     drop(file);
     meter.finish("mount: write", gigabytes, report)?;
-    let meter = DataMeter::start(cluster)?;
     let mut file = File::open(&path).context("open")?;
+    fadvise(&file, 0, None, Advice::DontNeed).context("empty the page cache")?;
+    let meter = DataMeter::start(cluster)?;
     let mut buffer = vec![0; PIECE];
     let mut total = 0;
     loop {
@@ -58,7 +61,7 @@ fn small_files(cluster: &TestCluster, report: &mut BenchReport) -> Result<()> {
         fs::metadata(dir.join(n.to_string())).context("stat")?;
     }
     report.add(
-        "mount: stat, 1 client",
+        "mount: stat of its own new files, partly cached, 1 client",
         f64::from(count) / begin.elapsed().as_secs_f64(),
         "1/s",
     );

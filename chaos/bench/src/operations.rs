@@ -3,8 +3,8 @@
 use anyhow::{Context, Result};
 use eggs_client::{Client, RenameEntry};
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::Replace;
-use eggs_proto::{AttributeChange, InodeId, Name, NewAttributes};
+use eggs_proto::shard::{Dentry, Replace, ShardQuery};
+use eggs_proto::{AttributeChange, Attributes, InodeId, Name, NewAttributes};
 use futures::future::try_join_all;
 
 /// Attributes of all new files and directories.
@@ -56,12 +56,17 @@ pub async fn create(client: &Client, dir: InodeId, name: &Name) -> Result<()> {
         .map(drop)
 }
 
-pub async fn stat(client: &Client, dir: InodeId) -> Result<()> {
-    client.stat(dir).await.context("stat").map(drop)
+/// Asks the shard. `Client::stat` would answer from a lease.
+pub async fn stat(client: &Client, inode: InodeId) -> Result<()> {
+    let found = client.shard_query::<Attributes>(inode.shard(), ShardQuery::Stat { inode });
+    found.await.context("stat").map(drop)
 }
 
+/// Asks the shard. `Client::lookup` would answer from a lease.
 pub async fn lookup(client: &Client, dir: InodeId, name: &Name) -> Result<()> {
-    client.lookup(dir, name).await.context("look up").map(drop)
+    let name = name.clone();
+    let found = client.shard_query::<Dentry>(dir.shard(), ShardQuery::Lookup { dir, name });
+    found.await.context("look up").map(drop)
 }
 
 /// Renames a file from one directory to another.

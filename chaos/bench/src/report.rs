@@ -48,19 +48,6 @@ impl BenchReport {
         }
     }
 
-    /// Writes the command line, and a row with tabs for each figure.
-    pub fn save(&self, path: &std::path::Path) -> anyhow::Result<()> {
-        let words: Vec<String> = std::env::args().skip(1).collect();
-        let mut text = format!("# eggsbench {}\nwhat\tvalue\tunit\n", words.join(" "));
-        text.extend(
-            self.rows
-                .iter()
-                .map(|(what, value, unit)| format!("{what}\t{value:.2}\t{unit}\n")),
-        );
-        std::fs::write(path, text)
-            .map_err(|error| anyhow::anyhow!("write {}: {error}", path.display()))
-    }
-
     /// Prints JSON.
     pub fn print_json(&self) {
         let rows: Vec<_> = self

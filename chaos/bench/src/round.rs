@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use eggs_client::Client;
 use eggs_harness::TestCluster;
 use futures::future::try_join_all;
@@ -30,7 +30,23 @@ pub struct RoundClient<'a> {
 }
 
 impl<'a> BenchRound<'a> {
-    /// Repeats an operation. It gets the client and the number of its operations so far.
+    /// The requests that all clients have sent so far.
+    pub fn count_requests(&self) -> u64 {
+        self.machines.iter().map(Client::request_count).sum()
+    }
+
+    /// Fails if the clients have sent fewer requests than `calls` since the count `before`.
+    pub fn check_requests(&self, before: u64, calls: u64) -> Result<()> {
+        let sent = self.count_requests() - before;
+        ensure!(
+            sent >= calls,
+            "{calls} calls sent only {sent} requests, so this would measure a cache"
+        );
+        Ok(())
+    }
+
+    /// Repeats an operation, which must reach a server. It gets the client and the number of its
+    /// operations so far.
     pub async fn run<F>(
         &self,
         operation: impl Fn(RoundClient<'a>, u64) -> F,
@@ -39,7 +55,7 @@ impl<'a> BenchRound<'a> {
         F: Future<Output = Result<()>>,
     {
         let meter = UsageMeter::begin(self.cluster)?;
-        let begin = Instant::now();
+        let (begin, requests) = (Instant::now(), self.count_requests());
         let operation = &operation;
         let workers = (0..self.clients).map(|index| {
             let client = &self.machines[index % self.machines.len()];
@@ -56,6 +72,7 @@ impl<'a> BenchRound<'a> {
         });
         let micros = try_join_all(workers).await?.concat();
         let count = micros.len() as u64;
+        self.check_requests(requests, count)?;
         meter.end(count, micros, self.late_tables).await
     }
 }

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 use eggs_client::Client;
-use eggs_proto::InodeId;
+use eggs_proto::{InodeId, LIST_ENTRIES_MAX};
 use futures::future::try_join_all;
 
 use crate::dataset::SpreadFiles;
@@ -227,10 +227,11 @@ async fn make_listed(client: &Client, dir: InodeId) -> Result<()> {
 /// Lists a directory repeatedly.
 pub async fn list(round: BenchRound<'_>, dir: InodeId) -> Result<RoundOutcome> {
     let meter = UsageMeter::begin(round.cluster)?;
-    let (begin, mut entries) = (Instant::now(), 0);
+    let (begin, requests, mut entries) = (Instant::now(), round.count_requests(), 0);
     while begin.elapsed() < round.bound {
         entries += count(&round.machines[0], dir).await?;
     }
+    round.check_requests(requests, entries / u64::from(LIST_ENTRIES_MAX))?;
     meter.end(entries, Vec::new(), round.late_tables).await
 }
 
@@ -238,7 +239,9 @@ pub async fn list(round: BenchRound<'_>, dir: InodeId) -> Result<RoundOutcome> {
 async fn count(client: &Client, dir: InodeId) -> Result<u64> {
     let (mut after, mut entries) = (None, 0);
     loop {
-        let page = client.list_with_attributes(dir, after, 4096).await;
+        let page = client
+            .list_with_attributes(dir, after, LIST_ENTRIES_MAX)
+            .await;
         let page = page.context("list")?;
         entries += page.entries.len() as u64;
         if !page.more {

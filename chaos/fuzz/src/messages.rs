@@ -8,14 +8,16 @@ use serde::de::DeserializeOwned;
 const MESSAGES_MAX: usize = 48;
 
 /// A message, with a tag that says how to handle it.
-pub(crate) struct Message<'a> {
-    pub(crate) tag: u8,
-    pub(crate) body: &'a [u8],
+pub struct Message<'a> {
+    /// Its meaning depends on the family.
+    pub tag: u8,
+    /// The encoded message.
+    pub body: &'a [u8],
 }
 
 /// Splits an input into messages. Each has a tag, a length of two bytes (little-endian), and its
 /// content.
-pub(crate) fn split(mut input: &[u8]) -> Vec<Message<'_>> {
+pub fn split(mut input: &[u8]) -> Vec<Message<'_>> {
     let mut found = Vec::new();
     while let [tag, low, high, rest @ ..] = input
         && found.len() < MESSAGES_MAX

@@ -15,7 +15,7 @@ use eggs_shard::{PrepareContext, QueryContext, ShardMachine};
 use crate::messages::{push, read, split};
 use crate::replica::FuzzedReplica;
 
-const SHARD: ShardId = ShardId(0);
+pub(crate) const SHARD: ShardId = ShardId(0);
 const DISKS: u32 = 8;
 
 /// Bit 0 of a tag: a server asks. Bit 1: so much time passes before that files expire.
@@ -39,10 +39,7 @@ pub fn shard(bytes: &[u8]) {
         }
     }
     let violations = check(SHARD, &replica.store).expect("the state can be read");
-    assert!(
-        violations.iter().all(may_be),
-        "{violations:?} after what is to be replayed with tests/corpus.rs"
-    );
+    assert!(violations.iter().all(may_be), "{violations:?}");
 }
 
 /// Servers are believed about directories of other shards, which do not exist here.

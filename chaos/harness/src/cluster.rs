@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use eggs_client::{Client, ClientConfig, ReadFrom};
 use eggs_proto::hello::PeerRole;
 use eggs_rpc::Credentials;
@@ -21,7 +21,7 @@ use crate::cleanup_guard::CleanupGuard;
 use crate::ports::claim_ports;
 use crate::programs::{ProgramOutput, program_dir, run};
 use crate::small_disk::SmallDisk;
-use crate::{get_json, until};
+use crate::{eventually, get_json, until};
 
 /// Longest run of any command, with room for a loaded machine.
 const COMMAND: Duration = Duration::from_secs(900);
@@ -83,7 +83,12 @@ impl TestCluster {
     /// Like [`start`](Self::start), with the programs of another directory.
     pub fn start_in(programs: PathBuf, options: ClusterOptions<'_>) -> Result<Self> {
         let cluster = Self::new_in(programs, options)?;
-        cluster.start_again()?;
+        // Only a first start is repeated. A later one that fails may have found lost data.
+        if let Err(error) = cluster.start_again() {
+            eprintln!("retried: the first start of a cluster\n{error:#}");
+            cluster.eggsrun(&["stop"])?;
+            cluster.start_again()?;
+        }
         Ok(cluster)
     }
 
@@ -250,6 +255,25 @@ impl TestCluster {
             self.dir().join("secret/cluster"),
         );
         run(&mut command, COMMAND)?.ok()
+    }
+
+    /// Runs `eggscli fsck`, and fails at its first finding. It waits only for the totals of
+    /// directories, which reach their parents late.
+    pub fn check_metadata(&self) -> Result<()> {
+        let checked = eventually(Duration::from_secs(60), || {
+            let checked = self.cli(&["fsck", "--json"])?;
+            let report: Value = serde_json::from_str(&checked.stdout).context("run fsck")?;
+            let findings = report["findings"].as_array().context("findings")?;
+            let is_late = |one: &Value| one["code"] == "tree-report";
+            ensure!(
+                findings.is_empty() || !findings.iter().all(is_late),
+                "{report:#}"
+            );
+            Ok(checked)
+        })?;
+        let report: Value = serde_json::from_str(&checked.ok()?)?;
+        ensure!(report["clean"] == true, "{report:#}");
+        Ok(())
     }
 
     /// Makes the directory `/NAME` and an identity of that name for it. Returns how to connect.

@@ -21,3 +21,4 @@ pub use file::{File, Piece};
 pub use mode::Mode;
 pub use model::{Entry, Model, Target};
 pub use snapshot::{InodeCopy, ModelSnapshot};
+pub use totals::BlockOwners;

@@ -1,13 +1,77 @@
 //! What is below a directory.
 
-use eggs_proto::InodeId;
+use std::collections::{BTreeMap, BTreeSet};
+
 use eggs_proto::tree::{TreeSums, TreeTotals};
+use eggs_proto::{BlockId, Extent, ExtentBody, InodeId};
 
 use crate::{File, Model};
 
+/// Knows which files have which blocks, and so what old versions have to count.
+#[derive(Debug, Default)]
+pub struct BlockOwners {
+    /// The space of each extent and its files, by its first block.
+    extents: BTreeMap<BlockId, (u64, BTreeSet<InodeId>)>,
+}
+
+impl BlockOwners {
+    /// Adds the extents of a file, whether it is published or not.
+    pub fn add_file(&mut self, file: InodeId, extents: &[Extent]) {
+        for extent in extents {
+            if let ExtentBody::Blocks { blocks, .. } = &extent.body
+                && let Some(first) = blocks.first()
+            {
+                let (bytes, files) = self.extents.entry(first.block).or_default();
+                *bytes = extent.physical_bytes();
+                files.insert(file);
+            }
+        }
+    }
+
+    /// Checks the totals that a shard has `found` for a tree with the `old` versions. In `full`,
+    /// each name and each old version counts all its blocks.
+    ///
+    /// Old versions may count shared blocks only once. But they count at least the space that
+    /// comes back when all of them expire. All other sums are exact.
+    pub fn check_totals(
+        &self,
+        found: TreeTotals,
+        mut full: TreeTotals,
+        old: &BTreeSet<InodeId>,
+    ) -> Result<(), String> {
+        let only_old = self
+            .extents
+            .values()
+            .filter(|(_, files)| files.is_subset(old));
+        let least: u128 = only_old.map(|(bytes, _)| u128::from(*bytes)).sum();
+        full.old.physical_bytes = found
+            .old
+            .physical_bytes
+            .min(full.old.physical_bytes)
+            .max(least);
+        if found == full {
+            Ok(())
+        } else {
+            Err(format!("{found}, and not {full}"))
+        }
+    }
+}
+
 impl Model {
+    /// The inodes that old versions below a directory own.
+    pub fn old_versions_below(&self, dir: InodeId) -> BTreeSet<InodeId> {
+        let Some(directory) = self.directories.get(&dir) else {
+            return BTreeSet::new();
+        };
+        let owned = directory.old.iter().filter(|version| version.owned);
+        let own = owned.map(|version| version.inode);
+        let children = directory.entries.values().copied().chain(own.clone());
+        let below = children.flat_map(|child| self.old_versions_below(child));
+        own.chain(below).collect()
+    }
+
     /// Counts what is below a directory: what names stand for, and apart from it what only old
-    /// versions own. How much of a file is on disks is for others to know.
+    /// versions own. `on_disks` gives the space of a file's blocks.
     pub fn totals(&self, dir: InodeId, on_disks: &dyn Fn(InodeId) -> u128) -> TreeTotals {
         let Some(directory) = self.directories.get(&dir) else {
             return TreeTotals::default();

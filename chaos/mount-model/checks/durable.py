@@ -10,6 +10,12 @@ from .tools import (OwnMount, both, check, cli, crash, create, fails, get, insid
                     old_sizes, paused, put, restorable, same, sh, skip, there, until)
 
 
+def is_published(name, content):
+    found = get(name)
+    assert found in (None, b'old', content), f'{name} is torn: it has {len(found)} bytes'
+    return found == content
+
+
 @check
 def a_killed_mount_loses_nothing_that_it_acknowledged():
     mount, large = OwnMount(), unique_bytes(1, 2_500_000)
@@ -24,7 +30,7 @@ def a_killed_mount_loses_nothing_that_it_acknowledged():
     mount.kill()
     both('log', b'record')
     for name, content in ('new', large), ('replaced', large), ('synced', b'synced'):
-        until(lambda: get(name) == content or len(content) in old_sizes(name))
+        until(lambda: is_published(name, content) or len(content) in old_sizes(name))
         if get(name) != content:
             restorable(name, content)
     both('half', b'old')

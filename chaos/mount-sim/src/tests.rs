@@ -1,14 +1,15 @@
-use std::ops::Range;
+use eggs_seeds::SeededTest;
 
 use crate::{MountPromise, PlantedBug, TraceMode, simulate};
 
 const SEEDS: u64 = 1500;
 
 /// `MOUNT_SIM_SEEDS` is a range such as `0..100000`.
-fn seeds() -> Range<u64> {
-    std::env::var("MOUNT_SIM_SEEDS").map_or(0..SEEDS, |text| {
+fn seeds() -> Vec<u64> {
+    let usual = SeededTest::MountSimulation.list_seeds(0..SEEDS);
+    std::env::var("MOUNT_SIM_SEEDS").map_or(usual, |text| {
         let (start, end) = text.split_once("..").expect("a range");
-        start.parse().unwrap()..end.parse().unwrap()
+        (start.parse::<u64>().unwrap()..end.parse().unwrap()).collect()
     })
 }
 
@@ -38,7 +39,7 @@ fn two_mounts_keep_their_promises() {
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(
-        seeds().count() < 100 || acknowledged > 5 * seeds().count(),
+        seeds().len() < 100 || acknowledged > 5 * seeds().len(),
         "only {acknowledged} writes"
     );
 }

@@ -207,7 +207,7 @@ impl StateReader<'_> {
     /// The bytes of a file of this shard.
     fn charged_bytes(self, inode: InodeId) -> Result<u128, Fault> {
         let record = self.inode(inode)?;
-        Ok(record.map_or(0, |record| bytes_of(&record).bytes))
+        Ok(record.map_or(0, |record| bytes_of(&record).current.bytes))
     }
 }
 

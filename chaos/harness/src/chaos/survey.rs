@@ -15,8 +15,6 @@ use crate::history::FileSurvey;
 const FILES_PARALLEL: usize = 8;
 /// Size of a read.
 const PIECE_BYTES: usize = 4 << 20;
-/// Attempts after errors that may pass.
-const ATTEMPTS: usize = 3;
 /// The cluster has so long after a failed read to report it, with room for a loaded machine.
 const NOTICED: Duration = Duration::from_secs(60);
 
@@ -66,11 +64,11 @@ async fn read_whole(client: &Client, file: InodeId) -> Result<(), ClientError> {
 async fn with_attempts<T>(
     mut work: impl AsyncFnMut() -> Result<T, ClientError>,
 ) -> Result<T, ClientError> {
-    for _ in 1..ATTEMPTS {
-        match work().await {
-            Err(error) if error.is_retryable() => {}
-            decided => return decided,
+    match work().await {
+        Err(error) if error.is_retryable() => {
+            eprintln!("retried: a call after the faults: {error}");
+            work().await
         }
+        decided => decided,
     }
-    work().await
 }

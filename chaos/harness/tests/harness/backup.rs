@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use eggs_harness::{
     ClusterOptions, ProgramOutput, SeededContent, TestCluster, eventually, lose_all_metadata, meta,
     until,
@@ -163,26 +163,6 @@ fn damage_is_refused(cluster: &TestCluster, dir: &Path, image: &str) -> Result<(
     fs::write(&path, named).context("mend the image")
 }
 
-/// Directory totals may be late on a busy machine. All else has to be right at once and stay so.
-fn fsck_is_clean(cluster: &TestCluster) -> Result<()> {
-    eventually(Duration::from_secs(60), || {
-        let finished = cluster.cli(&["fsck", "--json"])?;
-        let report: Value = serde_json::from_str(&finished.stdout).context("JSON")?;
-        let findings = report["findings"].as_array().context("findings")?;
-        let is_late =
-            !findings.is_empty() && findings.iter().all(|one| one["code"] == "tree-report");
-        if is_late {
-            bail!("{report:#}");
-        }
-        Ok((finished, report))
-    })
-    .and_then(|(finished, report)| {
-        ensure!(finished.status.success(), "{finished:?}");
-        ensure!(report["clean"] == true, "{report:#}");
-        Ok(())
-    })
-}
-
 /// Two backups while everything moves; the second stores less.
 fn back_up_under_load(cluster: &TestCluster, shown: &str) -> Result<()> {
     let (stop, rounds) = (AtomicBool::new(false), AtomicU64::new(0));
@@ -262,16 +242,15 @@ fn restore_recovers_from_loss_of_all_metadata() -> Result<()> {
     back_up_under_load(&cluster, shown)?;
     // Once nothing happens, nothing changes between a backup and its verification but now and then
     // log time.
-    until(
-        "a backup is what the cluster has",
-        Duration::from_secs(60),
-        || {
-            let verified = backup(&cluster, shown)
-                .and_then(|_| json(meta(&cluster, &["verify", shown, "--json"])?));
-            let verified = verified.unwrap_or_default();
-            verified["sound"] == true && verified["unchanged"].as_u64() > Some(100)
-        },
-    )?;
+    let verified = eventually(Duration::from_secs(60), || {
+        backup(&cluster, shown)?;
+        let said = meta(&cluster, &["verify", shown, "--json"])?;
+        let verified: Value = serde_json::from_str(&said.stdout).context(said.stderr)?;
+        let is_quiet = verified["unchanged"].as_u64() > Some(100);
+        ensure!(is_quiet || verified["sound"] == false, "{verified:#}");
+        Ok(verified)
+    })?;
+    ensure!(verified["sound"] == true, "{verified:#}");
     the_first_image_goes(&cluster, &backups)?;
     // Not into a cluster that is used.
     let refused = meta(&cluster, &["restore", shown])?;
@@ -315,7 +294,7 @@ fn restore_recovers_from_loss_of_all_metadata() -> Result<()> {
         !cluster.mount().join("later").exists(),
         "it came after the backup"
     );
-    fsck_is_clean(&cluster)?;
+    cluster.check_metadata()?;
 
     // It goes on: new files get new names, old ones are moved and removed.
     for seed in 200..230 {
@@ -340,7 +319,7 @@ fn restore_recovers_from_loss_of_all_metadata() -> Result<()> {
     )
     .context("move it back")?;
     kept_files_are_whole(&cluster)?;
-    fsck_is_clean(&cluster)?;
+    cluster.check_metadata()?;
     let again = meta(&cluster, &["restore", shown, "--image", "2"])?;
     ensure!(again.status.success(), "a repeat finds it done: {again:?}");
     kept_files_are_whole(&cluster)?;

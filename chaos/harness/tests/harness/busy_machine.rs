@@ -53,12 +53,14 @@ fn three_replicas_elect_all_leaders_beside_busy_loops() -> Result<()> {
     );
 
     let file = cluster.mount().join("directory/file");
-    eventually(BOUND, || {
+    let read = eventually(BOUND, || {
         fs::create_dir_all(cluster.mount().join("directory"))?;
-        fs::write(&file, vec![7; 100_000])?;
-        ensure!(fs::read(&file)? == vec![7; 100_000], "another content");
-        Ok(())
+        let mut writer = fs::File::create(&file)?;
+        std::io::Write::write_all(&mut writer, &vec![7; 100_000])?;
+        eggs_harness::close(writer)?;
+        Ok(fs::read(&file)?)
     })?;
+    ensure!(read == vec![7; 100_000], "another content");
     drop(loops);
     drop(cluster);
     eggsrun.wait().map(drop).context("wait for eggsrun")

@@ -13,9 +13,8 @@ use eggs_harness::check::{HistoryOutcome, judge};
 use eggs_harness::history::History;
 use eggs_harness::interpose::{Interposer, InterposerOptions, ProcessFaults};
 use eggs_harness::{ChaosPlan, ChaosReport, ClusterOptions, TestCluster, program_dir, run_chaos};
+use eggs_seeds::{FAILED_CHAOS_RUNS, shift_seed};
 
-/// Fixed, so that a failure here is not taken for bad luck. `make chaos` draws another one each
-/// time.
 const SEED: u64 = 20;
 
 /// What befalls a cluster beside its nemesis.
@@ -56,7 +55,7 @@ fn suffers_with_history(
         workload: workload.into(),
         nemesis: nemesis.into(),
         seconds,
-        seed: SEED,
+        seed: shift_seed(SEED),
         workers: 6,
         read_from,
         out: out.path().to_path_buf(),
@@ -169,7 +168,7 @@ fn clients_see_one_order_of_events_while_packets_get_lost_and_doubled() -> Resul
         return Ok(());
     }
     let out = tempfile::tempdir().context("make a directory")?;
-    let seed = SEED.to_string();
+    let seed = shift_seed(SEED).to_string();
     // A program of its own: whoever enters a namespace must have one thread.
     let output = std::process::Command::new(program_dir()?.join("eggstests"))
         .args(["run", "--workload", "all", "--nemesis", "packets", "--json"])
@@ -190,6 +189,32 @@ fn clients_see_one_order_of_events_while_packets_get_lost_and_doubled() -> Resul
     });
     println!("{} faults met packets", met.clone().count());
     ensure!(met.count() > 1, "no packet was lost or doubled: {report:#}");
+    Ok(())
+}
+
+#[test]
+fn make_chaos_runs_each_nemesis() -> Result<()> {
+    let rules = fs::read_to_string("../../scripts/make/test.mk")?;
+    let lines = rules
+        .lines()
+        .filter(|line| line.contains("CHAOS_NEMESES") || line.contains("$(CHAOS)"));
+    let lists = lines.filter_map(|line| line.rsplit(' ').next());
+    let run: Vec<&str> = lists.flat_map(|list| list.split(',')).collect();
+    for (nemesis, _) in eggs_harness::nemesis::NEMESES {
+        ensure!(run.contains(&nemesis), "`make chaos` lacks {nemesis}");
+    }
+    Ok(())
+}
+
+#[test]
+fn runs_that_have_failed_are_sound() -> Result<()> {
+    for options in FAILED_CHAOS_RUNS {
+        let out = tempfile::tempdir().context("make a directory")?;
+        let mut command = std::process::Command::new(program_dir()?.join("eggstests"));
+        command.arg("run").args(options.split(' '));
+        let status = command.arg("--out").arg(out.path()).status()?;
+        ensure!(status.success(), "eggstests run {options}: {status}");
+    }
     Ok(())
 }
 

@@ -121,7 +121,8 @@ fn return_of_the_majority(cluster: &mut HandCluster) -> Result<()> {
     for name in ["shuckle0", "shard0", "cdc0", "gc0"] {
         cluster.start(name, "")?;
     }
-    eventually(BOUND, || cluster.check_files("/d"))
+    eventually(BOUND, || cluster.run("eggscli ls /d")?.ok())?;
+    cluster.check_files("/d")
 }
 
 #[test]

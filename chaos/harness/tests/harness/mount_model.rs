@@ -4,10 +4,11 @@
 
 use anyhow::Result;
 use eggs_harness::{ClusterOptions, ExtraMount, TestCluster};
+use eggs_seeds::{SeededTest, shift_seed};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../mount-model/run.py");
 /// Sequences of calls for each kind of mount.
-const SEEDS: usize = 20;
+const SEEDS: u64 = 20;
 
 #[test]
 fn mounts_behave_like_their_models() -> Result<()> {
@@ -20,14 +21,18 @@ fn mounts_behave_like_their_models() -> Result<()> {
     let second = ExtraMount::start(&cluster, &secret, &[])?;
     let beside = format!("--second {}/append", second.point().display());
     let kinds = [("append", ""), ("on", "--edits"), ("append", &beside)];
-    for (number, (dir, model)) in kinds.into_iter().enumerate() {
+    for (number, (dir, model)) in (0..).zip(kinds) {
         println!("run.py {model} in /{dir}");
         let mount = ExtraMount::start(&cluster, &secret, &[])?;
         let point = mount.point().display();
         let places = format!("--mount {point}/{dir} --observer $PWD/{dir}");
-        let range = format!("--first-seed {} --seeds {seeds}", number * seeds);
-        let line = format!("python3 -B {SCRIPT} {places} {model} {range} >&2");
-        cluster.shell("bash", &line)?.ok()?;
+        let failed = SeededTest::MountModel.failed_seeds().iter();
+        let drawn = (shift_seed(number * seeds), seeds);
+        for (first, count) in failed.map(|seed| (*seed, 1)).chain([drawn]) {
+            let range = format!("--first-seed {first} --seeds {count}");
+            let line = format!("python3 -B {SCRIPT} {places} {model} {range} >&2");
+            cluster.shell("bash", &line)?.ok()?;
+        }
     }
     Ok(())
 }

@@ -6,6 +6,7 @@ use std::fs;
 
 use anyhow::{Context, Result};
 use eggs_harness::ClusterOptions;
+use eggs_seeds::SeededTest;
 
 use crate::mount_checks::small_cluster;
 
@@ -32,7 +33,7 @@ fn fsx_reads_match_its_writes() -> Result<()> {
     cluster.operate("mkdir /fsx")?;
     cluster.operate("policy set /fsx edit on")?;
     let options = format!("-f {CONFIGS}/fsx.toml -P {}", cluster.scratch()?.display());
-    for seed in 1..=2 {
+    for seed in SeededTest::Fsx.list_seeds(1..3) {
         let line = format!("fsx {options} -N 1000 -S {seed} fsx/{seed}");
         cluster.shell("bash", &line)?.ok().context(line)?;
     }

@@ -113,9 +113,9 @@ fn ctrl_c_stops_the_cluster_and_restart_keeps_the_data() -> Result<()> {
         .stderr(Stdio::null())
         .spawn()?;
     let pid = Pid::from_child(&foreground);
-    until("the cluster serves again", BOUND, || {
-        fs::read_to_string(cluster.mount().join("file")).is_ok_and(|text| text == "content")
-    })?;
+    let file = cluster.mount().join("file");
+    until("the cluster serves again", BOUND, || file.exists())?;
+    assert_eq!(fs::read_to_string(file)?, "content");
     kill_process(pid, Signal::INT)?;
     let mut status = None;
     until("eggsrun ends", BOUND, || {

@@ -163,10 +163,6 @@ impl SnapshotBench {
         FILES.iter().try_for_each(|(file, _)| self.check_file(file))
     }
 
-    fn check_metadata(&self) -> Result<()> {
-        eventually(BOUND, || self.cluster.operate("fsck").map(drop)) // totals may be late
-    }
-
     /// Damages the first block of a file, and any garbage with the same content.
     fn rot_first_block(&self, file: &str) -> Result<()> {
         let (content, mut blocks) = (content_of(file), self.cluster.blocks()?);
@@ -214,11 +210,13 @@ fn repair_rot(bench: &SnapshotBench) -> Result<()> {
     let rotten = bench.blocks_of("a/replaced")?[0].block;
     bench.rot_first_block("a/replaced")?;
     eventually(BOUND, || {
-        bench.check_file("a/replaced")?;
-        let first = bench.blocks_of("a/replaced")?[0].block;
-        ensure!(first != rotten, "the report of the reader has no effect");
-        Ok(())
-    })?;
+        let read = bench.check_file("a/replaced");
+        if read.is_ok() {
+            let first = bench.blocks_of("a/replaced")?[0].block;
+            ensure!(first != rotten, "the report of the reader has no effect");
+        }
+        Ok(read)
+    })??;
     bench.rot_first_block("a/b/moved-and-deleted")?;
     let scrubbed = bench.cluster.operate("gc scrub /tree/.snapshots")?;
     ensure!(scrubbed.contains("1 damaged, 1 repaired"), "{scrubbed}");
@@ -267,7 +265,7 @@ fn snapshot_stays_whole_until_it_is_deleted() -> Result<()> {
     repair_rot(&bench)?;
     bench.check_snapshot()?;
     ensure!(bench.digest(&snapshot)? == expected);
-    bench.check_metadata()?;
+    bench.cluster.check_metadata()?;
 
     cluster.shell("bash", "rm -r tree/*")?.ok()?;
     lose_content(&bench)?;
@@ -281,5 +279,5 @@ fn snapshot_stays_whole_until_it_is_deleted() -> Result<()> {
         ensure!(health.findings.is_empty(), "{health:?}");
         Ok(())
     })?;
-    bench.check_metadata()
+    bench.cluster.check_metadata()
 }

@@ -203,6 +203,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "eggs-sim",
         &[
+            "eggs-model",
             "eggs-proto",
             "eggs-machine",
             "eggs-shard",
@@ -229,6 +230,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("eggs-lint", &[]),
+    ("eggs-seeds", &[]),
     (
         "eggs-fuzz",
         &[

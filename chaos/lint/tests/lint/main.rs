@@ -5,6 +5,7 @@ mod documentation;
 mod language;
 mod layout;
 mod promises;
+mod stages;
 
 use std::path::{Path, PathBuf};
 

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use eggs_model::{File, Mode, Model, ModelVersion, Piece};
+use eggs_model::{BlockOwners, File, Mode, Model, ModelVersion, Piece};
 use eggs_proto::shard::{
     DirectoryCursor, FileStage, NameScope, OldVersion, ShardQuery, ShardReply, SortedListing,
 };
-use eggs_proto::{Attributes, Extent, ExtentBody, InodeId, Name, Refusal, XattrName};
+use eggs_proto::{Attributes, Extent, ExtentBody, InodeId, InodeKind, Name, Refusal, XattrName};
 
 use crate::cluster::Cluster;
 use crate::run::NEW;
@@ -82,21 +82,28 @@ pub fn is_held(cluster: &Cluster, file: InodeId) -> bool {
     matches!(owners, Ok(ShardReply::Owners(owners)) if owners.stage == FileStage::Held)
 }
 
-/// Compares the totals of all directories. All reports must have arrived. `shared` has the
-/// bytes on disks that old versions share with their successors.
-pub fn compare_totals(cluster: &Cluster, model: &Model, shared: &BTreeMap<InodeId, u64>) {
+/// Compares the totals of all directories. All reports must have arrived.
+pub fn compare_totals(cluster: &Cluster, model: &Model) {
+    let (after, limit, mut owners) = (None, 4096, BlockOwners::default());
+    let listed = cluster.query(&ShardQuery::VisitFiles { after, limit });
+    let Ok(ShardReply::Inodes { inodes, .. }) = listed else {
+        panic!("{listed:?}");
+    };
+    for file in inodes.into_iter().filter(|it| it.kind() == InodeKind::File) {
+        owners.add_file(file, &extents(cluster, file));
+    }
     let on_disks = |inode: InodeId| {
         if inode.is_directory() {
             0
         } else {
-            let all = stat(cluster, inode).unwrap().physical_bytes;
-            u128::from(all.saturating_sub(shared.get(&inode).copied().unwrap_or(0)))
+            u128::from(stat(cluster, inode).unwrap().physical_bytes)
         }
     };
-    for dir in model.directories.keys() {
-        let found = cluster.query(&ShardQuery::Tree { dir: *dir });
-        let expected = model.totals(*dir, &on_disks);
-        assert_eq!(found, Ok(ShardReply::Tree(expected)), "below {dir}");
+    for &dir in model.directories.keys() {
+        let found = cluster.query(&ShardQuery::Tree { dir }).unwrap();
+        let (full, old) = (model.totals(dir, &on_disks), model.old_versions_below(dir));
+        let checked = owners.check_totals(found.try_into().unwrap(), full, &old);
+        assert_eq!(checked, Ok(()), "below {dir}");
     }
 }
 

@@ -17,17 +17,9 @@ use std::collections::BTreeMap;
 
 use eggs_proto::Name;
 use proptest::prelude::{ProptestConfig, any, prop, proptest};
-use proptest::test_runner::RngSeed;
 
 use crate::operation::{Operation, SnapshotStep};
 use crate::run::Run;
-
-fn with_fixed_seed(mut config: ProptestConfig) -> ProptestConfig {
-    if config.rng_seed == RngSeed::Random {
-        config.rng_seed = RngSeed::Fixed(1);
-    }
-    config
-}
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
@@ -45,8 +37,7 @@ proptest! {
 }
 
 proptest! {
-    // `PROPTEST_RNG_SEED=N` draws other operations.
-    #![proptest_config(with_fixed_seed(ProptestConfig::with_cases(150)))]
+    #![proptest_config(ProptestConfig::with_cases(150))]
 
     #[test]
     fn snapshots_match_the_model(

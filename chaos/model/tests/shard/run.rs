@@ -62,8 +62,6 @@ pub struct Run {
     facts: SnapshotFacts,
     /// The number of unfinished snapshots that have expired.
     expiries: usize,
-    /// Bytes on disks that old versions share with their successors.
-    shared: BTreeMap<InodeId, u64>,
     /// Transactions so far; also numbers directories.
     transactions: u64,
     accepted: BTreeMap<&'static str, usize>,
@@ -82,7 +80,6 @@ impl Run {
             recorders: Vec::new(),
             facts: SnapshotFacts::new(),
             expiries: 0,
-            shared: BTreeMap::new(),
             transactions: 0,
             accepted: BTreeMap::new(),
         }

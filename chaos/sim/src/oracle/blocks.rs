@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use eggs_model::BlockOwners;
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{
     BlockFacts, BlockId, BlockServiceId, BlockState, ExtentBlock, ExtentBody, ExtentLayout,
@@ -19,6 +20,8 @@ pub(super) struct Blocks {
     known: BTreeSet<BlockId>,
     /// Garbage blocks on reachable disks.
     pub(super) garbage: u64,
+    /// The files of each block.
+    pub(super) owners: BlockOwners,
 }
 
 impl World {
@@ -104,6 +107,7 @@ impl World {
         let Ok(ShardReply::Extents { extents, .. }) = self.look(shard, &query) else {
             return;
         };
+        blocks.owners.add_file(file, &extents);
         for extent in extents {
             let ExtentBody::Blocks {
                 layout,

@@ -8,7 +8,6 @@ use eggs_proto::shard::{DirectoryCursor, ShardQuery, ShardReply};
 use eggs_proto::{GroupId, InodeId, Refusal, ShardId, Time};
 use eggs_shard::{QueryContext, invariants};
 
-use super::totals::Certain;
 use crate::world::{Event, World};
 
 /// Time between two checks.
@@ -208,7 +207,7 @@ impl World {
         self.check_parents_at_rest();
         self.check_owners_at_rest();
         self.check_blocks();
-        self.check_totals(Certain::Current);
+        self.check_totals();
         if !self.is_all_heard() {
             self.violate(|| "the registry does not know how processes and disks are".into());
         }
@@ -375,7 +374,6 @@ impl World {
     /// Checks the state after the collector has removed all expired objects.
     pub fn check_collected(&mut self) {
         self.check_at_rest();
-        self.check_totals(Certain::All);
         self.check_repaired();
         let blocks = self.gather_blocks();
         if blocks.garbage > 0 {

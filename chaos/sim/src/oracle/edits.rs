@@ -192,7 +192,6 @@ impl World {
         version: InodeId,
         parts: Vec<Part>,
     ) -> Result<InodeId, String> {
-        let replaced = self.stamp(file).version;
         self.oracle.versions.remove(&version);
         self.oracle.created.remove(&file); // the old version takes the time of the name
         let old = match self.oracle.versions.insert(file, version) {
@@ -200,9 +199,6 @@ impl World {
             None => self.unknown_file(file)?,
         };
         self.oracle.follow_content(file, old);
-        let shared = self.shared_bytes(file, [replaced, version]);
-        self.oracle.shared.remove(&file);
-        self.oracle.shared.insert(old, shared);
         let before = self.oracle.contents.insert(file, parts);
         self.oracle.contents.insert(old, before.unwrap_or_default());
         if let Some(xattrs) = self.oracle.xattrs.get(&file).cloned()
@@ -211,27 +207,6 @@ impl World {
             self.oracle.xattrs.insert(old, xattrs);
         }
         Ok(old)
-    }
-
-    /// The space of the blocks of an old version that the new version has too, in bytes.
-    fn shared_bytes(&mut self, file: InodeId, versions: [InodeId; 2]) -> u64 {
-        let [old, new] = versions.map(|version| {
-            let query = ShardQuery::Extents {
-                file,
-                offset: 0,
-                limit: LIST_ENTRIES_MAX,
-                cookie: None,
-                version: Some(version),
-            };
-            match self.peek(file.shard(), &query) {
-                Ok(ShardReply::Extents { extents, .. }) => extents,
-                Ok(_) | Err(_) => Vec::new(), // a draft leaves no old version
-            }
-        });
-        old.iter()
-            .filter(|old| new.iter().any(|new| new.body == old.body))
-            .map(eggs_proto::Extent::physical_bytes)
-            .sum()
     }
 
     /// The new inode that the shard has chosen for the first content of a file.

@@ -85,8 +85,6 @@ pub struct Oracle {
     pub(crate) encodes: BTreeMap<InodeId, Part>,
     /// The versions of files whose content was replaced.
     pub(crate) versions: BTreeMap<InodeId, InodeId>,
-    /// The space that replaced content shares with the next version. Totals count it only there.
-    pub(crate) shared: BTreeMap<InodeId, u64>,
     /// Drafts that have an owner.
     pub(crate) drafts: BTreeMap<InodeId, KnownDraft>,
     /// Advisory locks by file and client, with their deadline.

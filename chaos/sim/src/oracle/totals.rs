@@ -1,21 +1,14 @@
 //! Checks the totals of directory trees. In the end they must be correct, despite lost and late
 //! messages.
 
+use std::collections::BTreeSet;
+
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::tree::{TreeSums, TreeTotals};
 use eggs_proto::{GroupId, InodeId, ShardId};
 use eggs_shard::trees::pending_work;
 
 use crate::world::World;
-
-/// Which totals the model can compute.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Certain {
-    /// Those of current files. The collector may remove old versions at any time.
-    Current,
-    /// All, because there are no old versions.
-    All,
-}
 
 impl World {
     /// Whether no shard has anything left to report.
@@ -38,7 +31,7 @@ impl World {
     }
 
     /// Compares the totals of all directories. All reports must have arrived.
-    pub(super) fn check_totals(&mut self, certain: Certain) {
+    pub(super) fn check_totals(&mut self) {
         let owing = self.owing();
         if !owing.is_empty() {
             return self.violate(|| format!("totals are reported for ever by {owing:?}"));
@@ -48,51 +41,56 @@ impl World {
             .filter(|(_, known)| !known.removed)
             .map(|(dir, _)| *dir)
             .collect();
+        let owners = self.gather_blocks().owners;
         for dir in live {
-            let expected = self.below(dir);
-            let found = match self.look(dir.shard(), &ShardQuery::Tree { dir }) {
-                Ok(ShardReply::Tree(found)) => match certain {
-                    Certain::Current => TreeTotals {
-                        old: TreeSums::default(),
-                        ..found
-                    },
-                    Certain::All => found,
-                },
-                other => return self.violate(|| format!("below {dir} is {other:?}")),
+            let mut old = BTreeSet::new();
+            let full = self.count_below(dir, &mut old);
+            let checked = match self.look(dir.shard(), &ShardQuery::Tree { dir }) {
+                Ok(ShardReply::Tree(found)) => owners.check_totals(found, full, &old),
+                other => Err(format!("{other:?}")),
             };
-            let expected = TreeTotals {
-                current: expected,
-                old: TreeSums::default(),
-            };
-            if found != expected {
-                return self.violate(|| format!("below {dir} is {found:?} and not {expected:?}"));
+            if let Err(wrong) = checked {
+                return self.violate(|| format!("below {dir} are {wrong}"));
             }
         }
     }
 
-    /// The totals below a directory, computed from its names.
-    fn below(&mut self, dir: InodeId) -> TreeSums {
+    /// Counts the names and the old versions below a directory, each with all its blocks. Adds the
+    /// inodes of the old versions to `old`.
+    fn count_below(&mut self, dir: InodeId, old: &mut BTreeSet<InodeId>) -> TreeTotals {
         let entries = self.oracle.names.attached(dir).map(|known| &known.entries);
-        let inodes: Vec<InodeId> = entries
+        let mut inodes: Vec<InodeId> = entries
             .into_iter()
             .flat_map(|all| all.values())
             .copied()
             .collect();
+        let mut totals = TreeTotals::default();
+        for inode in &inodes {
+            totals.current = totals.current.plus(self.count_inode(*inode));
+        }
+        for version in self.versions(dir).into_iter().filter(|it| it.owned) {
+            totals.old = totals.old.plus(self.count_inode(version.inode));
+            old.insert(version.inode);
+            inodes.push(version.inode);
+        }
+        for child in inodes.into_iter().filter(|inode| inode.is_directory()) {
+            totals = totals.plus(self.count_below(child, old));
+        }
+        totals
+    }
+
+    fn count_inode(&mut self, inode: InodeId) -> TreeSums {
         let mut sums = TreeSums::default();
-        for inode in inodes {
-            if inode.is_directory() {
-                sums.directories += 1;
-                sums = sums.plus(self.below(inode));
-                continue;
-            }
-            sums.files += 1;
-            let parts = self.oracle.contents.get(&inode).into_iter().flatten();
-            sums.bytes += parts.map(|part| u128::from(part.size())).sum::<u128>();
-            let query = ShardQuery::Stat { inode };
-            if let Ok(ShardReply::Attributes(found)) = self.look(inode.shard(), &query) {
-                let shared = self.oracle.shared.get(&inode).copied().unwrap_or(0);
-                sums.physical_bytes += u128::from(found.physical_bytes.saturating_sub(shared));
-            }
+        if inode.is_directory() {
+            sums.directories = 1;
+            return sums;
+        }
+        sums.files = 1;
+        let parts = self.oracle.contents.get(&inode).into_iter().flatten();
+        sums.bytes = parts.map(|part| u128::from(part.size())).sum();
+        let query = ShardQuery::Stat { inode };
+        if let Ok(ShardReply::Attributes(found)) = self.look(inode.shard(), &query) {
+            sums.physical_bytes = found.physical_bytes.into();
         }
         sums
     }

@@ -1,6 +1,7 @@
 //! Seeds: each a cluster with operations and faults of its own. Together more than 10,000 simulated
 //! seconds of them, in parts so that all cores have something to do.
 
+use eggs_seeds::{SeededTest, shift_seed};
 use eggs_sim::{Config, Workload, run};
 
 /// Simulated seconds of operations and faults of each seed.
@@ -9,7 +10,9 @@ const SECONDS: u64 = 300;
 const SEEDS: u64 = 2;
 
 fn check(part: u64) {
-    for seed in part * SEEDS..(part + 1) * SEEDS {
+    let failed = SeededTest::Simulation.failed_seeds().iter().copied();
+    let failed = failed.filter(|seed| seed % PARTS == part);
+    for seed in failed.chain((part * SEEDS..(part + 1) * SEEDS).map(shift_seed)) {
         let config = Config::of_series(seed, SECONDS);
         let report = run(&config);
         if let Some(what) = report.wrong {

@@ -7,19 +7,16 @@
 mod child;
 mod client;
 mod machine;
-mod notes;
 mod oracle;
 mod randomness;
 mod run;
 mod transport;
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
 
 use child::Task;
 use eggs_raft::sim::Bug;
-use notes::Notes;
+use eggs_seeds::SeededTest;
 use parking_lot::Mutex;
 use run::Stats;
 
@@ -49,13 +46,15 @@ fn keep_log(seed: u64) -> PathBuf {
     log
 }
 
-/// Runs consecutive seeds on all cores until `end`. The error names the first seed that fails.
-fn search(first: u64, end: Instant) -> Result<Stats, String> {
-    let (next, all) = (AtomicU64::new(first), Mutex::new(Stats::default()));
+/// Runs seeds on all cores. The error names the first seed that fails.
+fn search(seeds: Vec<u64>) -> Result<Stats, String> {
+    let (next, all) = (Mutex::new(seeds.into_iter()), Mutex::new(Stats::default()));
     let failed = Mutex::new(None::<(u64, String)>);
     let work = || {
-        loop {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
+        while failed.lock().is_none() {
+            let Some(seed) = next.lock().next() else {
+                return;
+            };
             match run_seed(seed) {
                 Ok(stats) => all.lock().add(&stats),
                 Err(what) => {
@@ -64,9 +63,6 @@ fn search(first: u64, end: Instant) -> Result<Stats, String> {
                         *failed = Some((seed, what));
                     }
                 }
-            }
-            if Instant::now() >= end || failed.lock().is_some() {
-                return;
             }
         }
     };
@@ -88,16 +84,8 @@ fn search(first: u64, end: Instant) -> Result<Stats, String> {
 
 #[test]
 fn crashes_lose_no_acknowledged_entry() {
-    let seconds = number("CRASH_SECONDS").unwrap_or(30);
-    let end = Instant::now() + Duration::from_secs(seconds);
-    // A longer search continues after the seeds of the last one.
-    let notes = std::env::var_os("CRASH_NOTES").map(Notes::read);
-    let first = notes.as_ref().map_or(1, Notes::next_seed);
-    let found = search(first, end);
-    if let Some(notes) = notes {
-        let seeds = found.as_ref().map_or(0, Stats::seeds);
-        println!("{}", notes.add(first, seeds, found.as_ref().err()));
-    }
+    let count = number("CRASH_SEEDS").unwrap_or(SEEDS);
+    let found = search(SeededTest::RaftCrash.list_seeds(1..count + 1));
     let all = found.unwrap_or_else(|what| panic!("{what}"));
     println!("{all:#?}");
     assert!(all.is_thorough(), "{all:#?}");
@@ -111,7 +99,7 @@ fn a_seed_repeats_exactly() {
     }
 }
 
-/// Seeds to try for each bug.
+/// Seeds to try, also for each bug.
 const SEEDS: u64 = 40;
 
 fn is_caught(bug: Bug) {

@@ -79,10 +79,6 @@ impl Stats {
         stats
     }
 
-    pub fn seeds(&self) -> u64 {
-        self.seeds
-    }
-
     pub fn add(&mut self, more: &Self) {
         for (count, more) in self.counts().into_iter().zip(more.clone().counts()) {
             *count = count.wrapping_add(*more);

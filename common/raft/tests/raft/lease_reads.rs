@@ -32,6 +32,12 @@ async fn former_leader_serves_no_stale_read() {
         let before = cluster.add(0, "a").await;
         assert_eq!(before, 2 * round - 1);
         assert_eq!(read(&leader, within(10_000)).await, Ok(before));
+        // A successor that lacks the last entry would lose its election.
+        eventually("entry on the successor", async || {
+            let count = |store: &dyn eggs_machine::StoreRead| counter(store, b"a").unwrap();
+            (cluster.group(successor, 0).read_local(count) == before).then_some(())
+        })
+        .await;
         for deafens in [successor, other] {
             cluster.network.cut_one_way(node_id(deafens), node_id(old));
         }

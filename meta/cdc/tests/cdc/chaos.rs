@@ -430,20 +430,13 @@ impl std::fmt::Debug for Brief<'_> {
 
 #[test]
 fn every_history_is_serializable_and_all_transactions_end() {
-    let seeds = match std::env::var("EGGS_SEED") {
-        Ok(seed) => {
-            let seed: u64 = seed.parse().unwrap();
-            seed..seed + 1
-        }
-        Err(_) => {
-            let count = std::env::var("EGGS_SEEDS").map_or(600, |n| n.parse().unwrap());
-            1..count + 1
-        }
-    };
-    for seed in seeds {
+    let count = std::env::var("EGGS_SEEDS").map_or(600, |n| n.parse().unwrap());
+    for seed in eggs_seeds::SeededTest::Transactions.list_seeds(1..count + 1) {
         let result = std::panic::catch_unwind(|| Chaos::new(seed).run());
-        let repeat =
-            format!("repeat: EGGS_SEED={seed} cargo test --release -p eggs-cdc --test chaos");
+        let repeat = format!(
+            "seed {seed}; repeat: make unit ARGS=every_history SEED={}",
+            seed - 1
+        );
         match result {
             Ok(Ok(_)) => {}
             Ok(Err(why)) => panic!("{why}\n{repeat}"),

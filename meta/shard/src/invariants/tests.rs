@@ -494,7 +494,7 @@ fn sums_of_trees_are_compared_with_names_and_children() {
     let nowhere = InodeId::new(InodeKind::Directory, SHARD, 78);
     let tree = TreeRecord {
         children: eggs_proto::tree::TreeTotals {
-            current: crate::state::unit_sums(nowhere),
+            current: crate::state::unit_sums(nowhere).current,
             ..eggs_proto::tree::TreeTotals::default()
         },
         ..TreeRecord::default()

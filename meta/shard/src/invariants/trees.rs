@@ -40,9 +40,9 @@ impl FsckWalk<'_> {
                 tally.unheld += u64::from(names == 0);
             }
         }
-        let sums = match holding {
-            ReferenceKind::Current => &mut tally.direct.current,
-            ReferenceKind::Old => &mut tally.direct.old,
+        let (sums, each) = match holding {
+            ReferenceKind::Current => (&mut tally.direct.current, each.current),
+            ReferenceKind::Old => (&mut tally.direct.old, each.old),
         };
         *sums = sums.plus(each);
         Ok(())

@@ -19,7 +19,7 @@ pub struct FileLineage {
     pub(crate) origin: Option<InodeId>,
     /// When the file left its last old version.
     pub(crate) kept: Option<Time>,
-    /// Space of the blocks that the next version of `origin` has too, in bytes.
+    /// Space of the extents that another file counts, in bytes: see `state/shared_space.rs`.
     pub(crate) shared_bytes: u64,
 }
 
@@ -33,16 +33,7 @@ impl FileRecord {
         }
     }
 
-    /// Returns true if this is replaced content, and the other inode has later content of its file.
-    pub(crate) fn precedes(&self, other_id: InodeId, other: &Self) -> bool {
-        let origin = |file: &Self| file.lineage.and_then(|lineage| lineage.origin);
-        // Replaced content keeps the ctime that its file had until then.
-        let is_younger = other.attributes.ctime > self.attributes.ctime;
-        origin(self)
-            .is_some_and(|file| file == other_id || (origin(other) == Some(file) && is_younger))
-    }
-
-    /// The part of [`Self::physical_bytes`] that a later version counts already.
+    /// The part of [`Self::physical_bytes`] that the file omits as an old version.
     pub(crate) fn shared_bytes(&self) -> u64 {
         let shared = self.lineage.map_or(0, |lineage| lineage.shared_bytes);
         shared.min(self.physical_bytes())

@@ -23,6 +23,7 @@ pub(crate) mod next_level;
 mod recount;
 mod reserved;
 mod scan;
+mod shared_space;
 mod sharers;
 mod snapshots;
 mod transient;
@@ -49,7 +50,7 @@ pub(crate) use draft_index::{DraftList, draft_listings};
 pub(crate) use drafts::check_place;
 pub(crate) use extents::{FileOffset, block_services};
 pub(crate) use forwards::ForwardRecord;
-pub(crate) use holders::{has_reports, totals_of_file};
+pub(crate) use holders::has_reports;
 pub(crate) use inodes::count_inode;
 #[cfg(doc)]
 pub(crate) use journal::JournalHead;

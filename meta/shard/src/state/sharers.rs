@@ -57,7 +57,7 @@ impl ShardState<'_> {
     ) -> Result<(), Fault> {
         self.remove_extent(file, record.extent.offset)?;
         let is_shared = match record.group {
-            Some(group) => !self.read().sharers(group, 1)?.is_empty(),
+            Some(group) => self.keep_group_counted(group)?,
             None => false,
         };
         if is_shared && !planted(Bug::SharedBlocksDiscarded) {

@@ -125,7 +125,7 @@ impl TreeChild {
         }
         TreeTotals {
             current: multiply_sums(self.totals.current, self.current),
-            old: multiply_sums(self.totals.current, self.old),
+            old: multiply_sums(self.totals.old, self.old),
         }
     }
 }
@@ -145,25 +145,33 @@ fn multiply_sums(sums: TreeSums, count: u32) -> TreeSums {
     }
 }
 
-/// The bytes of a file of this shard.
-pub(crate) fn bytes_of(record: &InodeRecord) -> TreeSums {
-    match record {
-        InodeRecord::Directory(_) => TreeSums::default(),
-        InodeRecord::File(file) => TreeSums {
-            bytes: file.content_bytes(),
-            physical_bytes: u128::from(file.physical_bytes().saturating_sub(file.shared_bytes())),
-            ..TreeSums::default()
-        },
+/// The bytes that a file of this shard counts for each name, and for each old version.
+pub(crate) fn bytes_of(record: &InodeRecord) -> TreeTotals {
+    let InodeRecord::File(file) = record else {
+        return TreeTotals::default();
+    };
+    let sums = |physical_bytes: u64| TreeSums {
+        bytes: file.content_bytes(),
+        physical_bytes: physical_bytes.into(),
+        ..TreeSums::default()
+    };
+    TreeTotals {
+        current: sums(file.physical_bytes()),
+        old: sums(file.physical_bytes() - file.shared_bytes()),
     }
 }
 
-/// A count of one, for the kind of the inode.
-pub(crate) fn unit_sums(inode: InodeId) -> TreeSums {
+/// A count of one for the kind of the inode, as a name and as an old version.
+pub(crate) fn unit_sums(inode: InodeId) -> TreeTotals {
     let directories = u64::from(inode.is_directory());
-    TreeSums {
+    let one = TreeSums {
         files: 1 - directories,
         directories,
         ..TreeSums::default()
+    };
+    TreeTotals {
+        current: one,
+        old: one,
     }
 }
 
@@ -222,8 +230,8 @@ impl ShardState<'_> {
             } else {
                 each = each.plus(self.count_in_holder(dir, *inode, *change)?);
             }
-            tree.direct.current = add_multiple(tree.direct.current, each, change.current);
-            tree.direct.old = add_multiple(tree.direct.old, each, change.old);
+            tree.direct.current = add_multiple(tree.direct.current, each.current, change.current);
+            tree.direct.old = add_multiple(tree.direct.old, each.old, change.old);
         }
         self.put_tree(
             dir,

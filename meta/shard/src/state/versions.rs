@@ -104,7 +104,7 @@ impl ShardState<'_> {
             holders: FileHolders::default(),
             lineage: Some(FileLineage {
                 origin: Some(id),
-                shared_bytes: shared_bytes(&old_extents, &new_extents),
+                shared_bytes: self.omit_shared(old_id, &old_extents, &new_extents),
                 ..FileLineage::default()
             }),
         };
@@ -118,14 +118,14 @@ impl ShardState<'_> {
         };
         Ok(CommittedFile { attributes, away })
     }
-}
 
-/// Space of the blocks of the old extents that new ones share, in bytes.
-fn shared_bytes(old: &[ExtentRecord], new: &[ExtentRecord]) -> u64 {
-    let groups: BTreeSet<_> = new.iter().filter_map(|record| record.group).collect();
-    old.iter()
-        .filter(|record| record.group.is_some_and(|group| groups.contains(&group)))
-        .fold(0, |sum, record| {
-            sum.saturating_add(record.extent.physical_bytes())
-        })
+    /// Omits the extents of an old version that new ones share. Returns their space, in bytes.
+    fn omit_shared(&mut self, id: InodeId, old: &[ExtentRecord], new: &[ExtentRecord]) -> u64 {
+        let groups: BTreeSet<_> = new.iter().filter_map(|record| record.group).collect();
+        old.iter()
+            .filter(|record| record.group.is_some_and(|group| groups.contains(&group)))
+            .fold(0, |sum, record| {
+                sum.saturating_add(self.omit_extent(id, record))
+            })
+    }
 }

@@ -25,7 +25,7 @@ use eggs_proto::{InodeId, ShardId, Time};
 
 use crate::keys;
 use crate::records::{InodeRecord, ReferenceRecord};
-use crate::state::{KeyRange, StateReader, TreeDirty, totals_of_file};
+use crate::state::{KeyRange, StateReader, TreeDirty, bytes_of};
 
 pub use round::{ROUND_MAX, ReportRound, RoundAction, RoundEvent, RoundResult};
 pub use schedule::{GATHER, GATHER_QUOTA, ReportSchedule};
@@ -90,7 +90,7 @@ pub fn pending_work(
             }
             Some(record @ InodeRecord::File(file)) if !file.holders.watchers.is_empty() => {
                 let watchers = file.holders.watchers.iter();
-                let reports = watchers.map(|dir| report(*dir, totals_of_file(record)));
+                let reports = watchers.map(|dir| report(*dir, bytes_of(record)));
                 work.reports.extend(reports);
             }
             Some(InodeRecord::File(_)) | None => work.gone.push((child, version)),

@@ -20,7 +20,7 @@ fn power_cut_under_concurrent_writers_keeps_acknowledged_blocks() {
 }
 
 fn cut_again_and_again(layout: DiskLayout) {
-    let seed = rand::rng().random();
+    let seed = eggs_seeds::shift_seed(1);
     println!("seed {seed:#x}");
     let mut rng = StdRng::seed_from_u64(seed);
     let make = |path: &std::path::Path| drop(open_as(layout, path, &DIRECT).unwrap());

@@ -4,7 +4,6 @@
 use anyhow::{Context, Result};
 use eggs_crashfs::{CrashPolicy, CrashTree, MountedCrashFs, PowerBudget, SurvivalRate};
 use eggs_harness::{ClusterOptions, TestCluster, eventually};
-use rand::RngExt;
 
 use super::{Acknowledged, BOUND, WRITERS, check, write_until};
 
@@ -25,7 +24,7 @@ fn unmount(machine: MountedCrashFs) -> Result<CrashTree> {
 
 #[test]
 fn cluster_survives_a_power_cut_that_drops_unsynced_data() -> Result<()> {
-    let seed: u64 = rand::rng().random();
+    let seed: u64 = eggs_seeds::shift_seed(1);
     println!("seed {seed:#x}");
     let disk = tempfile::tempdir()?;
     let mount = |tree| MountedCrashFs::new(tree, PowerBudget::endless(), disk.path());

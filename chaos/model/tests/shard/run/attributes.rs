@@ -93,7 +93,7 @@ impl Run {
                 .unwrap()
                 .is_empty()
             {
-                return compare_totals(&self.cluster, &self.model, &self.shared);
+                return compare_totals(&self.cluster, &self.model);
             }
             assert_eq!(self.report(false), Ok(()));
         }

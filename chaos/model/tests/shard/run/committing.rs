@@ -6,7 +6,7 @@ use eggs_proto::shard::{
     CommitContent, ContentChange, DraftFate, DraftTerms, EndDraft, KeepOld, LastContent,
     NewContent, NewTransient, RenewDraft, Replace, SaveDraft, ShardQuery, ShardReply,
 };
-use eggs_proto::{Extent, ExtentBody, InodeId, PAGE_BYTES, Refusal};
+use eggs_proto::{InodeId, PAGE_BYTES, Refusal};
 
 use super::{NEW, Outcome, Run};
 use crate::compare::{compare, extents, stat};
@@ -174,7 +174,7 @@ impl Run {
         act: impl FnOnce(&mut Self) -> Outcome,
     ) -> (Outcome, Outcome) {
         let version = stat(&self.cluster, file).unwrap().version;
-        let (before, after) = (extents(&self.cluster, file), extents(&self.cluster, new));
+        let before = extents(&self.cluster, file);
         let real = act(self);
         let content: Vec<Piece> = self.model.replace(file, new).unwrap();
         assert_eq!(real, Ok(()));
@@ -190,19 +190,6 @@ impl Run {
         assert!(matches!(read, Ok(ShardReply::Extents { extents, .. }) if extents == before));
         let old = self.unknown_file().unwrap();
         assert!(version == file || version == old);
-        let is_shared = |old: &&Extent| {
-            matches!(old.body, ExtentBody::Blocks { .. })
-                && after.iter().any(|new| new.body == old.body)
-        };
-        self.shared.remove(&file);
-        self.shared.insert(
-            old,
-            before
-                .iter()
-                .filter(is_shared)
-                .map(Extent::physical_bytes)
-                .sum(),
-        );
         if self.model.keeps(at.dir, &content) {
             self.model.kept(at, file, old, content);
         } else {

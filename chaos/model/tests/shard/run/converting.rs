@@ -19,10 +19,6 @@ impl Run {
         let mut all = extents(&self.cluster, file).into_iter();
         let old = all.find(|extent| extent.offset == offset).unwrap();
         let sharers = self.sharers_of(&old);
-        // The model does not know which extents of an old version a later one counts.
-        if (sharers.iter()).any(|(id, _)| self.shared.get(id).is_some_and(|bytes| *bytes > 0)) {
-            return (Err(Refusal::Unsupported), Err(Refusal::Unsupported));
-        }
         let checksums = vec![Checksum(u64::from(which)); COPIES.blocks()];
         let NewTransient {
             file: scratch,

@@ -66,7 +66,7 @@ async fn work(cluster: &Cluster, machine: &MountedCrashFs, known: &Arc<Acknowled
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acknowledged_entries_survive_loss_of_unsynced_data() {
-    let seed = rand::rng().random();
+    let seed = eggs_seeds::shift_seed(1);
     println!("seed {seed:#x}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();

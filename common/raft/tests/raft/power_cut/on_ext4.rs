@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use eggs_crashfs::Ext4Volume;
-use rand::RngExt;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 
 use super::{Acknowledged, check, cluster, of, start_work};
 use crate::common::eventually;
@@ -22,13 +23,14 @@ async fn acknowledged_entries_survive_power_cuts() {
     let mut cluster = cluster(dir);
     let known = Arc::new(Acknowledged::default());
     let mut promised = of(&known);
+    let mut rng = StdRng::seed_from_u64(eggs_seeds::shift_seed(1));
     for _ in 0..CUTS {
         // A replica that has lost acknowledged data would not start.
         cluster.start_node(0).await;
         check(&cluster, &promised, &known).await;
         let workers = start_work(&cluster, &known);
         let all = || of(&known).iter().sum::<u64>();
-        let enough = all() + rand::rng().random_range(200..2000);
+        let enough = all() + rng.random_range(200..2000);
         eventually("changes", async || (all() >= enough).then_some(())).await;
         promised = of(&known);
         volume.cut_power().unwrap();

@@ -153,18 +153,13 @@ fn settle(seed: u64) -> usize {
 
 #[test]
 fn fixes_reconcile_groups_restored_from_different_times() {
-    let seeds = std::env::var("EGGS_SEED").map_or(1..=300, |seed| {
-        let seed = seed.parse().unwrap();
-        seed..=seed
-    });
+    let seeds = eggs_seeds::SeededTest::Transactions.list_seeds(1..301);
     let settled: Vec<_> = seeds
+        .into_iter()
         .map(|seed| (seed, std::panic::catch_unwind(|| settle(seed)).ok()))
         .collect();
     let failed = settled.iter().filter(|(_, fixed)| fixed.is_none());
     let failed: Vec<u64> = failed.map(|(seed, _)| *seed).collect();
-    assert!(
-        failed.is_empty(),
-        "repeat with EGGS_SEED= one of {failed:?}"
-    );
+    assert!(failed.is_empty(), "these seeds fail: {failed:?}");
     assert!(settled.iter().any(|(_, fixed)| *fixed > Some(0)));
 }

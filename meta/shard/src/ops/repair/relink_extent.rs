@@ -13,7 +13,7 @@ use eggs_proto::{
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::ops::write::add_extent::name_block;
-use crate::records::{ExtentRecord, FileContent, FileLifecycle};
+use crate::records::{ExtentRecord, FileLifecycle};
 use crate::result::{OpError, OpResult};
 use crate::state::{OpenTransient, ShardState};
 
@@ -43,7 +43,7 @@ impl Operation for RelinkExtent {
         match self.content {
             FoundContent::Copy { scratch, cookie } => {
                 let copy = take_copy(state, scratch, cookie, old.extent.size)?;
-                replace_body(state, self.file, &old, &copy)
+                state.reencode_extents(&[(self.file, old)], &copy).map(drop)
             }
             FoundContent::Blocks {
                 class,
@@ -153,33 +153,18 @@ fn replace_shared(
     mut new: ExtentRecord,
 ) -> OpResult<()> {
     let (Some(group), ExtentBody::Blocks { blocks, .. }) = (old.group, &new.extent.body) else {
-        return replace_body(state, file, old, &new);
+        return state
+            .reencode_extents(&[(file, old.clone())], &new)
+            .map(drop);
     };
     new.group = blocks.first().map(|first| first.block);
+    let mut covered = Vec::new();
     for (sharer, offset) in state.read().sharers(group, SHARERS_MAX)? {
         if let Some(shared) = state.read().extent(sharer, offset)?
             && shared.extent.size <= old.extent.size
         {
-            replace_body(state, sharer, &shared, &new)?;
+            covered.push((sharer, shared));
         }
     }
-    Ok(())
-}
-
-/// Gives one extent the blocks of `new`, and updates the space that its file takes.
-fn replace_body(
-    state: &mut ShardState<'_>,
-    id: InodeId,
-    old: &ExtentRecord,
-    new: &ExtentRecord,
-) -> OpResult<()> {
-    let mut record = new.clone();
-    (record.extent.offset, record.extent.size) = (old.extent.offset, old.extent.size);
-    state.put_extent(id, &record)?;
-    let mut file = state.read().file(id)?;
-    if let FileContent::Extents { physical_bytes, .. } = &mut file.content {
-        let others = physical_bytes.saturating_sub(old.extent.physical_bytes());
-        *physical_bytes = others.saturating_add(record.extent.physical_bytes());
-    }
-    Ok(state.put_file(id, file)?)
+    state.reencode_extents(&covered, &new).map(drop)
 }

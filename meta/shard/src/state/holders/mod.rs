@@ -41,21 +41,13 @@ pub(super) fn with_stored_holders<'a>(
     }
 }
 
-/// What a file reports to its watchers.
-pub(crate) fn totals_of_file(record: &InodeRecord) -> TreeTotals {
-    TreeTotals {
-        current: bytes_of(record),
-        old: TreeSums::default(),
-    }
-}
-
 impl LocalHolder {
     /// What the directory counts for a file with these bytes.
-    pub(super) fn totals_for(&self, bytes: TreeSums) -> TreeTotals {
+    pub(super) fn totals_for(&self, bytes: TreeTotals) -> TreeTotals {
         let none = TreeSums::default();
         TreeTotals {
-            current: add_multiple(none, bytes, self.current.into()),
-            old: add_multiple(none, bytes, self.old.into()),
+            current: add_multiple(none, bytes.current, self.current.into()),
+            old: add_multiple(none, bytes.old, self.old.into()),
         }
     }
 }
@@ -72,7 +64,7 @@ impl ShardState<'_> {
             return Ok(());
         };
         let growth = bytes_of(new).minus(bytes_of(old));
-        if growth == TreeSums::default() {
+        if growth == TreeTotals::default() {
             return Ok(());
         }
         for holder in &holders.local {
@@ -101,9 +93,9 @@ impl ShardState<'_> {
         &mut self,
         id: InodeId,
         change: impl FnOnce(&mut FileHolders),
-    ) -> Result<TreeSums, Fault> {
+    ) -> Result<TreeTotals, Fault> {
         let Some(mut record) = self.read().inode(id)? else {
-            return Ok(TreeSums::default());
+            return Ok(TreeTotals::default());
         };
         if let InodeRecord::File(file) = &mut record {
             change(&mut file.holders);
@@ -118,7 +110,7 @@ impl ShardState<'_> {
         dir: InodeId,
         file: InodeId,
         change: NameCounts,
-    ) -> Result<TreeSums, Fault> {
+    ) -> Result<TreeTotals, Fault> {
         let mut stands = false;
         let bytes = self.change_holders(file, |holders| {
             let mut holder = holders.in_directory(dir);
@@ -138,7 +130,7 @@ impl ShardState<'_> {
     /// Lets a directory of another shard watch a file, and returns the first report.
     pub(crate) fn watch_file(&mut self, dir: InodeId, file: InodeId) -> Result<TreeReport, Fault> {
         let mut prunes = false;
-        let current = self.change_holders(file, |FileHolders { watchers, .. }| {
+        let totals = self.change_holders(file, |FileHolders { watchers, .. }| {
             let before = watchers.len();
             watchers.retain(|known| *known != dir);
             watchers.push(dir);
@@ -154,10 +146,7 @@ impl ShardState<'_> {
             parent: dir,
             child: file,
             version: self.log_time,
-            totals: TreeTotals {
-                current,
-                old: TreeSums::default(),
-            },
+            totals,
         })
     }
 

@@ -346,8 +346,8 @@ impl ShardState<'_> {
             each = each.plus(bytes_of(&record));
         }
         let direct = &mut recount.direct;
-        direct.current = add_multiple(direct.current, each, held.current);
-        direct.old = add_multiple(direct.old, each, held.old);
+        direct.current = add_multiple(direct.current, each.current, held.current);
+        direct.old = add_multiple(direct.old, each.old, held.old);
         Ok(())
     }
 

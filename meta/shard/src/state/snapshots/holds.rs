@@ -273,7 +273,7 @@ impl ShardState<'_> {
             size += copy.extent.size;
             physical_bytes += copy.extent.physical_bytes();
             if record.extent.offset < start {
-                shared_bytes = copy.extent.physical_bytes(); // the file keeps its beginning
+                shared_bytes = self.omit_extent(part.inode, &copy); // the file keeps its beginning
             }
         }
         let content = match &file.content {
@@ -344,7 +344,7 @@ pub(crate) fn held_sums(record: &InodeRecord) -> Option<(InodeId, HeldSums)> {
     };
     let sums = TreeSums {
         files: 1,
-        ..bytes_of(record)
+        ..bytes_of(record).old
     };
     Some((*tree, HeldSums(sums)))
 }

@@ -95,7 +95,7 @@ fn open_file(
     let id = commit.file;
     let (before, mut after) = match commit.draft {
         None => {
-            let file = state.read().published_file(id)?;
+            let file = state.open_for_commit(id)?;
             state.outdate_drafts(id)?;
             (file.clone(), file)
         }

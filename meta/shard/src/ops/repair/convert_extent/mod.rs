@@ -12,18 +12,9 @@ use eggs_proto::shard::ConvertExtent;
 use eggs_proto::{BlockId, BlockState, ExtentBlock, ExtentBody, InodeId, InvalidArgument, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::records::{ExtentRecord, FileContent, FileRecord};
+use crate::records::ExtentRecord;
 use crate::result::OpResult;
 use crate::state::{OpenTransient, ShardState, StateReader};
-
-/// An extent that has the old blocks.
-struct BlockSharer {
-    id: InodeId,
-    file: FileRecord,
-    record: ExtentRecord,
-    /// Whether it gets the new blocks.
-    is_converted: bool,
-}
 
 impl Operation for ConvertExtent {
     type Decision = ();
@@ -34,23 +25,19 @@ impl Operation for ConvertExtent {
         let mut scratch = OpenTransient::open(state, self.scratch, self.cookie)?;
         let mut new = new_encoding(state.read(), scratch.id)?;
         let old = old_encoding(state.read(), &self, new.extent.size)?;
-        let sharers = find_sharers(state.read(), &self, old)?;
+        let sharers = find_sharers(state.read(), &self, &old)?;
         state.free_reserved(scratch.id, &mut scratch.transient)?;
         state.remove_extent(scratch.id, 0)?;
         state.remove_inode(scratch.id)?;
-        let converted = || sharers.iter().filter(|sharer| sharer.is_converted);
-        if converted().count() > 1 {
+        if sharers.len() > 1 {
             new.group = blocks_of(&new).first().map(|block| block.block);
         }
-        for sharer in converted() {
-            let old = &sharer.record.extent;
-            (new.extent.offset, new.extent.size) = (old.offset, old.size);
-            state.forward_extent(sharer.id, old, std::slice::from_ref(&new.extent))?;
-            state.release_extent(sharer.id, &sharer.record)?;
-            state.put_fresh_extent(sharer.id, &new)?;
+        for (id, ExtentRecord { extent, .. }) in &sharers {
+            (new.extent.offset, new.extent.size) = (extent.offset, extent.size);
+            state.forward_extent(*id, extent, std::slice::from_ref(&new.extent))?;
         }
-        for sharer in &sharers {
-            count_space(state, sharer, &sharers, new.extent.physical_bytes())?;
+        if !state.reencode_extents(&sharers, &new)? {
+            state.discard_extent(&old)?;
         }
         Ok(())
     }
@@ -98,12 +85,12 @@ fn old_encoding(
     Ok(record)
 }
 
-/// All extents with the old blocks. One that uses more of their bytes keeps them.
+/// The extents that get the new blocks. One that uses more bytes of the old ones keeps them.
 fn find_sharers(
     read: StateReader<'_>,
     request: &ConvertExtent,
-    old: ExtentRecord,
-) -> OpResult<Vec<BlockSharer>> {
+    old: &ExtentRecord,
+) -> OpResult<Vec<(InodeId, ExtentRecord)>> {
     let mut places = vec![(request.file, request.offset)];
     if let Some(group) = old.group {
         let others = read.sharers(group, usize::MAX)?.into_iter();
@@ -116,53 +103,11 @@ fn find_sharers(
         };
         let file = read.file(id)?;
         let has_policy = id == request.file || file.is_only_in(request.dir);
-        found.push(BlockSharer {
-            is_converted: has_policy && record.extent.size <= old.extent.size,
-            id,
-            file,
-            record,
-        });
+        if has_policy && record.extent.size <= old.extent.size {
+            found.push((id, record));
+        }
     }
     Ok(found)
-}
-
-/// Updates the space that a file takes, and the part of it that a later version counts already.
-fn count_space(
-    state: &mut ShardState<'_>,
-    sharer: &BlockSharer,
-    all: &[BlockSharer],
-    new_bytes: u64,
-) -> OpResult<()> {
-    let before = sharer.record.extent.physical_bytes();
-    let after = if sharer.is_converted {
-        new_bytes
-    } else {
-        before
-    };
-    // One file may have the blocks twice, so its record may have changed since it was read.
-    let stored = state.read().file(sharer.id)?;
-    let mut file = stored.clone();
-    if let FileContent::Extents { physical_bytes, .. } = &mut file.content
-        && !planted(Bug::ConvertedSpaceNotCounted)
-    {
-        *physical_bytes = physical_bytes.saturating_sub(before).saturating_add(after);
-    }
-    let mut later = all
-        .iter()
-        .filter(|other| sharer.file.precedes(other.id, &other.file))
-        .peekable();
-    if let Some(lineage) = &mut file.lineage
-        && lineage.shared_bytes >= before
-        && later.peek().is_some()
-    {
-        let is_still_shared = later.any(|other| other.is_converted == sharer.is_converted);
-        lineage.shared_bytes -= before;
-        lineage.shared_bytes += if is_still_shared { after } else { 0 };
-    }
-    if file != stored {
-        state.put_file(sharer.id, file)?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

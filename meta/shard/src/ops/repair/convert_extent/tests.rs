@@ -1,6 +1,6 @@
 use eggs_proto::shard::{
-    ContentChange, KeepOld, LastContent, NewContent, NewTransient, PublishTarget, Replace,
-    ShardQuery, ShardReply, ShareExtents, UndeleteFile, UnlinkFile,
+    CollectVersion, ContentChange, KeepOld, LastContent, NewContent, NewTransient, PublishTarget,
+    Replace, ShardQuery, ShardReply, ShareExtents, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::tree::TreeTotals;
 use eggs_proto::{Attributes, PAGE_BYTES, TRANSIENT_MS};
@@ -231,4 +231,38 @@ fn an_old_version_that_keeps_its_blocks_counts_them() {
     assert_eq!(old_bytes(&bench), 0);
     convert(&mut bench, file);
     assert_eq!(old_bytes(&bench), u128::from(BEFORE));
+}
+
+#[test]
+fn a_restored_version_counts_the_blocks_that_it_shares() {
+    let mut bench = Bench::new();
+    let file = bench.create_big_file("a");
+    let undelete = UndeleteFile {
+        dir: ROOT,
+        inode: edit(&mut bench, file, ROOT),
+        key: bench.versions(ROOT).remove(0).key,
+        name: name("b"),
+        replace: Replace::Never,
+    };
+    bench.change(undelete).unwrap();
+    assert_eq!(totals(&bench), (2 * BEFORE, 0));
+}
+
+#[test]
+fn old_versions_count_shared_blocks_once_while_later_ones_expire() {
+    let mut bench = Bench::new();
+    let file = bench.create_big_file("a");
+    edit(&mut bench, file, ROOT);
+    edit(&mut bench, file, ROOT);
+    let content = bench.inline_content(b"new");
+    let change = replace(content, place("a"), KeepOld::Always);
+    bench.commit(file, change).unwrap();
+    for version in bench.versions(ROOT).into_iter().rev() {
+        assert_eq!(totals(&bench), (0, BEFORE));
+        let (dir, key, inode) = (ROOT, version.key, version.inode);
+        bench.serve(CollectVersion { dir, key, inode }).unwrap();
+        bench.wait_ms(TRANSIENT_MS);
+        bench.destroy(inode).unwrap();
+    }
+    assert_eq!(totals(&bench), (0, 0));
 }

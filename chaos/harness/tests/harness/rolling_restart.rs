@@ -1,0 +1,249 @@
+//! Servers are restarted one by one while applications use the mount. No call fails.
+//!
+//! In `make upgrade-test`, each restart also changes the version. That target names two folders of
+//! programs in `EGGS_OLDER_PROGRAMS` and `EGGS_NEWER_PROGRAMS`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use eggs_harness::{
+    BackgroundLoad, ClusterOptions, ProgramFolder, SeededContent, TestCluster, check_moved,
+    eventually, meta, program_dir, until,
+};
+use rustix::process::{Signal, kill_process};
+use serde_json::Value;
+
+const BOUND: Duration = Duration::from_secs(120);
+/// Large enough for blocks on the disks.
+const FILE_BYTES: usize = 400_000;
+/// The servers by name, in the order in which an operator restarts them.
+const SERVERS: [(&str, &str); 5] = [
+    ("shuckle", "eggsshuckle"),
+    ("shard", "eggsshard"),
+    ("cdc", "eggscdc"),
+    ("blocks", "eggsblocks"),
+    ("gc", "eggsgc"),
+];
+
+/// A cluster whose servers are replaced one by one.
+struct RollingCluster {
+    cluster: TestCluster,
+    programs: ProgramFolder,
+}
+
+fn folder_in(variable: &str) -> Result<PathBuf> {
+    let folder = std::env::var_os(variable).map(PathBuf::from);
+    folder.with_context(|| format!("{variable} is not set: run `make upgrade-test`"))
+}
+
+#[test]
+fn servers_restart_one_by_one_and_no_call_fails() -> Result<()> {
+    let programs = program_dir()?;
+    let rolling = RollingCluster::start(&programs)?;
+    let mut count = 0;
+    for _ in 0..3 {
+        count = rolling.under_load(count, |rolling| rolling.replace_all(&programs))?;
+    }
+    let said = rolling.upgrade(&["finish"])?;
+    ensure!(said.contains("there is no upgrade to finish"), "{said}");
+    rolling.cluster.cli(&["fsck"])?.ok().map(drop)
+}
+
+#[test]
+#[ignore = "needs the programs of two versions: make upgrade-test"]
+fn servers_upgrade_and_downgrade_one_by_one_and_no_call_fails() -> Result<()> {
+    let older = folder_in("EGGS_OLDER_PROGRAMS")?;
+    let newer = folder_in("EGGS_NEWER_PROGRAMS")?;
+    let is_same = fs::read(older.join("eggsshard"))? == fs::read(newer.join("eggsshard"))?;
+    ensure!(!is_same, "both folders have the same programs");
+    let rounds = std::env::var("EGGS_UPGRADE_ROUNDS").map_or(Ok(2), |text| text.parse());
+    let upgraded = RollingCluster::start(&older)?;
+    let mut count = 0;
+    for round in 1..=rounds.context("EGGS_UPGRADE_ROUNDS is a number")? {
+        let begin = Instant::now();
+        let to = if round % 2 == 1 { &newer } else { &older };
+        count = upgraded.under_load(count, |upgraded| upgraded.replace_all(to))?;
+        println!("round {round}: {:?}", begin.elapsed());
+    }
+    upgraded.under_load(count, |upgraded| {
+        upgraded.replace_all(&newer)?;
+        upgraded.finish(&older, &newer)
+    })?;
+    upgraded.cluster.cli(&["fsck"])?.ok().map(drop)
+}
+
+impl RollingCluster {
+    fn start(programs_of: &Path) -> Result<Self> {
+        let programs = ProgramFolder::new()?;
+        for (_, program) in SERVERS {
+            programs.replace(program, programs_of)?;
+        }
+        // The mount stays old to the end.
+        programs.replace("eggsfuse", programs_of)?;
+        let options = ClusterOptions {
+            args: &["--failure-domains=4", "--hdd-per-domain=0"],
+            ..ClusterOptions::default()
+        };
+        let cluster = TestCluster::start_in(programs.path(), options)?;
+        for policy in [["extent", "20M=2+1"], ["class", "1G"]] {
+            let set = [&["policy", "set", "/"], &policy[..]].concat();
+            cluster.cli(&set)?.ok()?;
+        }
+        cluster.wait_healthy()?;
+        Ok(Self { cluster, programs })
+    }
+
+    /// Runs `act` while applications work on the mount. `count` files are there already. Returns
+    /// how many there are now.
+    fn under_load(&self, count: u64, act: impl FnOnce(&Self) -> Result<()>) -> Result<u64> {
+        let stop = AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            let copier = scope.spawn(|| self.copy_files(count, &stop));
+            let moved = BackgroundLoad::beside(&self.cluster, |load| {
+                act(self)?;
+                load.goes_on()
+            });
+            stop.store(true, Ordering::Relaxed);
+            let copied = copier.join().expect("the copier does not panic");
+            check_moved(&self.cluster, moved?)?;
+            self.remove_moved()?;
+            copied.context("an error reached the application")
+        })
+    }
+
+    /// Removes what [`BackgroundLoad`] made, so that it can begin again.
+    fn remove_moved(&self) -> Result<()> {
+        for entry in fs::read_dir(self.cluster.mount())? {
+            let path = entry?.path();
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            if name.starts_with("dir-") {
+                fs::remove_dir(&path).with_context(|| path.display().to_string())?;
+            } else if name.starts_with("file-") {
+                fs::remove_file(&path).with_context(|| path.display().to_string())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes files with blocks, and reads each with the one before.
+    fn copy_files(&self, mut count: u64, stop: &AtomicBool) -> Result<u64> {
+        let path = |seed: u64| self.cluster.mount().join(format!("copy-{seed}"));
+        let content = |seed| SeededContent {
+            seed,
+            bytes: FILE_BYTES,
+        };
+        while !stop.load(Ordering::Relaxed) {
+            fs::write(path(count), content(count).make()).context("write")?;
+            for seed in [count, count / 2] {
+                let bytes = fs::read(path(seed))
+                    .with_context(|| format!("read file {seed} after writing file {count}"))?;
+                content(seed).check(&bytes).map_err(anyhow::Error::msg)?;
+            }
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    /// Replaces all servers, one after the other.
+    fn replace_all(&self, from: &Path) -> Result<()> {
+        for (prefix, program) in SERVERS {
+            self.programs.replace(program, from)?;
+            let mut names = self.cluster.process_names()?;
+            names.retain(|name| name.starts_with(prefix));
+            for name in names {
+                self.restart(&name)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Restarts a server, and waits until it serves and its replicas are up to date.
+    fn restart(&self, name: &str) -> Result<()> {
+        let log = self.cluster.dir().join("log").join(format!("{name}.log"));
+        let registered = || {
+            let text = fs::read_to_string(&log).unwrap_or_default();
+            text.matches(&format!("registered node={name} ")).count()
+        };
+        let before = registered();
+        kill_process(self.cluster.pid(name)?, Signal::TERM).context("stop a server")?;
+        until(&format!("{name} is registered"), BOUND, || {
+            registered() > before
+        })?;
+        until(&format!("{name} is up to date"), BOUND, || {
+            meta(&self.cluster, &["status"]).is_ok_and(|said| said.status.success())
+        })
+        .map(drop)
+    }
+
+    /// Runs `eggscli upgrade` and returns what it says.
+    fn upgrade(&self, args: &[&str]) -> Result<String> {
+        let secret = self.cluster.dir().join("secret/cluster");
+        let mut command = self.cluster.program("eggscli");
+        command.arg("upgrade").args(args);
+        command.env("EGGS_CLUSTER_SECRET_FILE", secret);
+        let output = command.output().context("run eggscli")?;
+        let said = [output.stdout, output.stderr].concat();
+        Ok(String::from_utf8_lossy(&said).into_owned())
+    }
+
+    /// Finishes the upgrade. The older servers are refused by name after that, and do no harm.
+    fn finish(&self, older: &Path, newer: &Path) -> Result<()> {
+        let status: Value = serde_json::from_str(&self.upgrade(&["status", "--json"])?)?;
+        if status["next"] == "none" {
+            // Both versions have the same newest feature level.
+            let said = self.upgrade(&["finish"])?;
+            ensure!(said.contains("there is no upgrade to finish"), "{said}");
+            return Ok(());
+        }
+        ensure!(status["next"] == "finish", "{status:#}");
+        let set_policy = || {
+            self.cluster
+                .cli(&["policy", "set", "/", "hdd", "--after=1d"])?
+                .ok()
+        };
+        set_policy()?;
+        let said = self.upgrade(&["finish"])?;
+        ensure!(said.contains("repeat the command with --yes"), "{said}");
+        let said = self.upgrade(&["finish", "--yes"])?;
+        ensure!(said.contains("the upgrade is finished"), "{said}");
+        // Leaders learn of the new level within a second or two, and use new formats then.
+        std::thread::sleep(Duration::from_secs(3));
+        set_policy()?;
+        // Clients may stay old.
+        let mut old_client = self
+            .cluster
+            .program(&older.join("eggscli").to_string_lossy());
+        let said = old_client
+            .args(["write", "/by-old-client", "text"])
+            .output()?;
+        ensure!(said.status.success(), "{said:?}");
+        for (name, program) in [
+            ("shard0", "eggsshard"),
+            ("blocks0", "eggsblocks"),
+            ("shuckle1", "eggsshuckle"),
+        ] {
+            self.programs.replace(program, older)?;
+            let log = self.cluster.dir().join("log").join(format!("{name}.log"));
+            let before = fs::read_to_string(&log)?.len();
+            kill_process(self.cluster.pid(name)?, Signal::TERM).context("stop a server")?;
+            eventually(BOUND, || {
+                let text = fs::read_to_string(&log)?;
+                let news = text.get(before..).unwrap_or_default();
+                let told = news.lines().find(|line| line.contains("install "));
+                println!(
+                    "{name}: {}",
+                    told.context("the older program is not refused")?
+                );
+                Ok(())
+            })?;
+            self.programs.replace(program, newer)?;
+            until(&format!("{name} returns"), BOUND, || {
+                meta(&self.cluster, &["status"]).is_ok_and(|said| said.status.success())
+            })?;
+        }
+        self.cluster.wait_healthy()
+    }
+}

@@ -1,0 +1,58 @@
+//! The seeds of all randomized tests.
+//!
+//! They are fixed, unless the variable `EGGS_SEED` shifts them. `make SEED=N` sets it, and
+//! `make test-all` draws a new one for each run.
+//!
+//! **Invariant:** a seed that has failed is tried in each later run. The fixed seeds never change,
+//! and [`SeededTest::failed_seeds`] lists the others.
+
+use std::ops::Range;
+
+/// The options of each `eggstests run` that has failed. Its seed means little without the others.
+pub const FAILED_CHAOS_RUNS: &[&str] = &[];
+
+/// A randomized test. Those that use proptest keep their failures in `proptest-regressions`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SeededTest {
+    /// Simulated clusters.
+    Simulation,
+    /// Two simulated mounts.
+    MountSimulation,
+    /// System calls on real mounts, compared with a model.
+    MountModel,
+    /// The file system exerciser.
+    Fsx,
+    /// Raft over disks that crash.
+    RaftCrash,
+    /// Transactions of the coordinator, with faults and restores.
+    Transactions,
+}
+
+impl SeededTest {
+    /// The drawn seeds that have ever failed. Add to them, and never remove one.
+    pub const fn failed_seeds(self) -> &'static [u64] {
+        match self {
+            Self::Simulation => &[],
+            Self::MountSimulation => &[],
+            Self::MountModel => &[],
+            Self::Transactions => &[],
+            Self::Fsx => &[],
+            Self::RaftCrash => &[],
+        }
+    }
+
+    /// All seeds of this run: those that have failed, and then the shifted `fixed` ones.
+    pub fn list_seeds(self, fixed: Range<u64>) -> Vec<u64> {
+        let failed = self.failed_seeds().iter().copied();
+        failed.chain(fixed.map(shift_seed)).collect()
+    }
+}
+
+/// The seed that this run uses in place of a fixed one.
+///
+/// # Panics
+/// If `EGGS_SEED` is set, but is no number below 2³².
+pub fn shift_seed(fixed: u64) -> u64 {
+    let shift = std::env::var("EGGS_SEED").map_or(Ok(0), |text| text.parse::<u32>());
+    fixed + u64::from(shift.expect("EGGS_SEED is a number below 2^32"))
+}

@@ -1,0 +1,178 @@
+#!/usr/bin/env python3
+"""Saves the results of benchmarks, and writes the published tables from them.
+
+A page has a table between the lines `<!-- figures: NAME -->` and `<!-- end -->`. TABLES below defines it.
+"""
+
+import argparse
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+from provenance import ROOT, format_table, name_commit, name_date, name_processor
+
+RESULTS = ROOT / "docs/benchmarks/results"
+PAGES = [ROOT / "README.md", *sorted(RESULTS.parent.glob("*.md"))]
+
+
+class SavedRun:
+    """The last results of a make target with one build."""
+
+    def __init__(self, target, build="dist"):
+        self.target, self.path = target, RESULTS / f"{target}-{build}.tsv"
+        rows = [line.split("\t") for line in self.path.read_text().splitlines()]
+        self.facts = {row[0][2:]: row[1] for row in rows if row[0].startswith("# ")}
+        self.figures = {what: (float(value), unit) for what, value, unit in rows[len(self.facts) + 1 :]}
+
+    def __getitem__(self, what):
+        return self.figures[what][0]
+
+    def cite(self, page):
+        link = f"[`make {self.target}`]({self.path.relative_to(page.parent)})"
+        return "\n{}, build `{build}`, commit `{commit}`, {date}, {processor}.\n".format(link, **self.facts)
+
+
+def format_figure(value, unit=""):
+    rounded = float(f"{value:.3g}")
+    digits = 0 if rounded >= 100 or rounded == 0 else 1 if rounded >= 10 else 2
+    return f"{rounded:,.{digits}f} {unit}".replace(" 1/s", "/s").replace(" us/", " µs/").strip()
+
+
+def compare_with_target(value, target, unit=""):
+    """The cells for a figure and its target. A rate has to reach the target, all else must stay below it."""
+    shown = format_figure(value, unit)
+    if target is None:
+        return [shown, ""]
+    is_missed = value < target if unit.endswith("/s") else value > target
+    return [f"**{shown}**" if is_missed else shown, format_figure(target, unit)]
+
+
+def tabulate_figures(page, target, wanted):
+    run = SavedRun(target)
+    rows = ([what, *compare_with_target(run[what], goal, run.figures[what][1])] for what, goal in wanted.items())
+    return format_table(["what", "result", "target"], rows) + run.cite(page)
+
+
+def tabulate_builds(page):
+    dist, quick = SavedRun("bench"), SavedRun("bench", "quick")
+    rows = []
+    for job in "library: read", "library: write", "mount: read", "mount: write":
+        costs = [run[f"{job}: all CPU"] for run in (dist, quick)]
+        rows.append([job, *map(format_figure, costs), *compare_with_target(costs[1] / costs[0], 1.3)])
+    return format_table(["CPU-s/GB, all processes", "`make dist`", "`make run`", "ratio", "target"], rows) + dist.cite(page) + quick.cite(page)
+
+
+def tabulate_jobs(page, wanted, measures):
+    run, rows = SavedRun("bench-jobs"), []
+    for job in wanted:
+        cells = [format_figure(*run.figures[f"{job}: {system}: {measure}"]) for measure in measures for system in ("eggs", "mfs")]
+        rows.append([job, *compare_with_target(run[f"{job}: eggs: time"] / run[f"{job}: mfs: time"], JOBS[job]), *cells])
+    header = [f"{measure}, {system}" for measure in measures for system in ("EggsFS", "MooseFS")]
+    return format_table(["job", "our time ÷ MooseFS's", "target", *header], rows) + run.cite(page)
+
+
+# The published figures, each with its target.
+OVERVIEW = {
+    "create with 100 bytes in 64 directories, 64 clients": None,
+    "create with 100 bytes in 64 directories, 64 clients: server CPU": 250,
+    "create with 100 bytes in one directory, 64 clients": None,
+    "create with 100 bytes in one directory, 64 clients: server CPU": 60,
+    "stat, 64 clients": 50_000,
+    "stat, 64 clients: server CPU": 15,
+    "lookup, 64 clients": 50_000,
+    "lookup, 64 clients: server CPU": 15,
+    "listing of 40000 entries with attributes, 64 clients": 500_000,
+    "mkdir in one directory, 64 clients": 1500,
+    "rename across directories, 64 clients": 1000,
+    "library: write": None,
+    "library: write: all CPU": 0.9,
+    "library: read": None,
+    "library: read: all CPU": None,
+    "mount: write": None,
+    "mount: read": None,
+    "idle: the whole cluster": 5,
+    "resident memory of all processes, idle": None,
+    "second start until healthy and mounted": None,
+}
+JOBS = {
+    "save model": 0.3,
+    "load model, cold": 0.7,
+    "load model by mmap, cold": 0.6,
+    "read samples, cold": 0.7,
+    "read samples, again": 0.6,
+    "write samples": 0.6,
+    "write samples, lent": 0.4,
+    "tar x": 1.1,
+    "tar x, lent": 0.3,
+    "rm -r": 3,
+    "rm -r, lent": 0.75,
+    "find -printf, cold": 0.6,
+    "find -printf, again": 0.9,
+    "import numpy, cold": 0.9,
+    "import numpy, again": 0.9,
+    "grep -r, cold": 0.6,
+    "grep -r, again": 0.3,
+}
+TABLES = {
+    "overview": lambda page: tabulate_figures(page, "bench", OVERVIEW),
+    "builds": tabulate_builds,
+    "jobs": lambda page: tabulate_jobs(page, JOBS, ["time", "CPU", "flushes"]),
+    "main jobs": lambda page: tabulate_jobs(page, ["save model", "load model, cold", "tar x", "rm -r"], ["time"]),
+}
+
+
+def render_page(page):
+    def render_table(found):
+        return f"<!-- figures: {found[1]} -->\n\n{TABLES[found[1]](page)}\n<!-- end -->"
+
+    return re.sub(r"<!-- figures: ([a-z ]+) -->.*?<!-- end -->", render_table, page.read_text(), flags=re.DOTALL)
+
+
+def write_pages(_):
+    for page in PAGES:
+        page.write_text(render_page(page))
+
+
+def check_pages(_):
+    if stale := [str(page.relative_to(ROOT)) for page in PAGES if render_page(page) != page.read_text()]:
+        sys.exit(f"the tables of {', '.join(stale)} differ from the saved results: run `scripts/figures.py write`")
+
+
+def record_run(args):
+    command = " ".join(Path(word).name if word.startswith("/") else word for word in args.command)
+    facts = {"command": command, "commit": name_commit(), "build": args.build, "processor": name_processor(), "date": name_date()}
+    run = subprocess.run(args.command, stdout=subprocess.PIPE, text=True)
+    if run.returncode != 0:
+        sys.exit(f"{run.stdout}the benchmark has failed, so the saved results stay as they are")
+    lines = [*(f"# {name}\t{fact}" for name, fact in facts.items()), "what\tvalue\tunit"]
+    for row in json.loads(run.stdout):
+        value = float("nan") if row["value"] is None else row["value"]
+        lines.append(f"{row['what']}\t{value:.3f}\t{row['unit']}")
+        print(f"{row['what']:<90} {format_figure(value, row['unit'])}")
+    path = (args.unpublished or RESULTS) / f"{args.target}-{args.build}.tsv"
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text("\n".join(lines) + "\n")
+    print(f"the results are in {path}")
+    if not args.unpublished:
+        write_pages(args)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    verbs = parser.add_subparsers(required=True)
+    verbs.add_parser("write", help="write the tables").set_defaults(act=write_pages)
+    verbs.add_parser("check", help="fail if a table differs from the results").set_defaults(act=check_pages)
+    record = verbs.add_parser("record", help="run a benchmark, save its results, and write the tables")
+    record.add_argument("--unpublished", type=Path, metavar="DIR", help="save the results there, and leave the tables")
+    record.add_argument("target", help="the make target that runs it")
+    record.add_argument("build", choices=["dist", "quick"])
+    record.add_argument("command", nargs="+", help="prints figures as `eggsbench --json` does")
+    record.set_defaults(act=record_run)
+    args = parser.parse_args()
+    args.act(args)
+
+
+if __name__ == "__main__":
+    main()
