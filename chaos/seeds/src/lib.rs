@@ -35,7 +35,7 @@ impl SeededTest {
             Self::Simulation => &[],
             Self::MountSimulation => &[],
             Self::MountModel => &[],
-            Self::Transactions => &[],
+            Self::Transactions => &[676_903_295],
             Self::Fsx => &[],
             Self::RaftCrash => &[],
         }

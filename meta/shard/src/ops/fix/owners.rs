@@ -1,6 +1,8 @@
 //! Corrects the number of names that own a file, and its holders. This operation checks that the
 //! given names own it. Only fsck can know that there are no others.
 
+use std::collections::BTreeSet;
+
 use eggs_proto::fsck::OwnerKey;
 use eggs_proto::{InodeId, InvalidArgument, LIST_ENTRIES_MAX, Refusal};
 
@@ -18,8 +20,8 @@ pub(super) fn set_owners(
         Ok(count) if count <= LIST_ENTRIES_MAX => count,
         Ok(_) | Err(_) => return Err(InvalidArgument::List.into()),
     };
-    if !owners.is_sorted_by(|a, b| a < b) {
-        return Err(InvalidArgument::List.into()); // a name may be listed twice
+    if BTreeSet::from_iter(owners).len() < owners.len() {
+        return Err(InvalidArgument::List.into()); // a name is listed twice
     }
     let current = |owner: &&OwnerKey| matches!(owner, OwnerKey::Current { .. });
     let names = owners.iter().filter(current).count() as u32; // at most `count`
