@@ -1,6 +1,7 @@
 //! Access to the cluster for all nemeses.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -18,6 +19,8 @@ use crate::{Random, TestCluster};
 
 /// Longest restart of a process. The supervisor waits up to ten seconds before it tries.
 const COMES_BACK: Duration = Duration::from_secs(40);
+/// Longest time that a cluster may take to serve again after a fault.
+const SERVES_AGAIN: Duration = Duration::from_secs(120);
 
 /// Access to the cluster for all nemeses.
 pub struct NemesisContext {
@@ -43,6 +46,23 @@ pub struct NemesisContext {
 impl NemesisContext {
     pub(super) fn chance(&self, name: &str) -> Random {
         Random::of(self.seed, name)
+    }
+
+    pub(super) fn count_answers(&self) -> u64 {
+        self.recorder.counts().answered.load(Ordering::Relaxed)
+    }
+
+    /// Waits until clients have got `more` answers.
+    pub(super) async fn wait_for_answers(&self, more: u64) -> Result<()> {
+        let (wanted, begin) = (self.count_answers() + more, Instant::now());
+        while self.count_answers() < wanted {
+            anyhow::ensure!(
+                begin.elapsed() < SERVES_AGAIN,
+                "clients got fewer than {more} answers in the {SERVES_AGAIN:?} after a fault"
+            );
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        Ok(())
     }
 
     /// Names of server processes with one of these prefixes.

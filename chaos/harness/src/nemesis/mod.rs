@@ -34,6 +34,11 @@ use tokio::time::Instant;
 pub use behind::outrun_log;
 pub use context::NemesisContext;
 
+/// A run goes on until clients have more answers than this, because a short history proves little.
+const ANSWERS_MIN: u64 = 100;
+/// The answers that clients get between two faults, when a run has outlasted its time.
+const ANSWERS_BETWEEN_FAULTS: u64 = 30;
+
 /// Kinds of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum NemesisKind {
@@ -227,6 +232,9 @@ impl Nemesis {
     }
 
     /// Injects faults until `end`. The last one may take a little longer.
+    ///
+    /// On a slow machine, each fault may begin before the cluster has recovered from the last one.
+    /// If clients got few answers by `end`, the faults go on, with pauses for more answers.
     pub async fn run(&self, context: &NemesisContext, end: Instant) -> Result<()> {
         let strands = (0..self.at_a_time).map(|strand| self.strand(context, strand, end));
         futures::future::try_join_all(strands).await?;
@@ -244,7 +252,10 @@ impl Nemesis {
                 return Ok(());
             };
             if Instant::now() >= end {
-                return Ok(());
+                if context.count_answers() > ANSWERS_MIN {
+                    return Ok(());
+                }
+                context.wait_for_answers(ANSWERS_BETWEEN_FAULTS).await?;
             }
             match kind {
                 NemesisKind::Kill => kill::run(context, &mut random).await?,
