@@ -96,7 +96,8 @@ fn fsck_of_a_sound_busy_cluster_is_clean() -> Result<()> {
                 scope.spawn(move || churn(cluster, worker, stop, rounds))
             })
             .collect();
-        let checked = (0..5).try_for_each(|_| {
+        let is_due = |checks: &u32| *checks < 5 || rounds.load(Ordering::Relaxed) <= WORKERS;
+        let checked = (0..50).take_while(is_due).try_for_each(|_| {
             let before = rounds.load(Ordering::Relaxed);
             check(&cluster, &[])?;
             println!(

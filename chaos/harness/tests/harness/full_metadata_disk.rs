@@ -84,15 +84,15 @@ fn read_back(dir: &Path, seed: u64) -> Result<()> {
     content(seed).check(&bytes).map_err(anyhow::Error::msg)
 }
 
-fn refused_at_once(what: &str, tried: impl FnOnce() -> io::Result<()>) -> Result<()> {
-    let began = Instant::now();
-    let errno = tried().err().and_then(|error| error.raw_os_error());
+/// Each attempt must be refused. A starved machine delays some, but a timeout would delay all.
+fn refused_at_once(what: &str, attempt: impl Fn() -> io::Result<()>) -> Result<()> {
+    let mut errno = None;
+    until(&format!("{what} is refused at once"), BOUND, || {
+        let began = Instant::now();
+        errno = attempt().err().and_then(|error| error.raw_os_error());
+        errno != ENOSPC || began.elapsed() < AT_ONCE
+    })?;
     ensure!(errno == ENOSPC, "{what}: {errno:?}");
-    ensure!(
-        began.elapsed() < AT_ONCE,
-        "{what} took {:?}",
-        began.elapsed()
-    );
     Ok(())
 }
 

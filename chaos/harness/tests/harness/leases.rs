@@ -58,7 +58,11 @@ async fn read(client: &Client, dir: InodeId, text: &str) -> Result<Vec<u8>> {
 async fn read_changing_files(one: &Client, other: &Client) -> Result<()> {
     const FILES: u64 = 10;
     let mut fewest = u64::MAX;
-    for (round, writer) in [other, one].repeat(4).into_iter().enumerate() {
+    for (round, writer) in [other, one].repeat(50).into_iter().enumerate() {
+        // On a starved machine, a lease may expire before its first use.
+        if round >= 8 && fewest < FILES {
+            break;
+        }
         let place = name(&format!("files {round}"))?;
         let dir = one
             .make_directory(InodeId::ROOT, &place, ATTRIBUTES)

@@ -80,7 +80,7 @@ fn one_host_wins_each_exclusive_creation() -> Result<()> {
 fn silent_holder_loses_only_a_suffix_and_fsync_reports_the_loss() -> Result<()> {
     TwoHosts::start()?.run(
         r#"trap 'kill -CONT $PID' EXIT
-        for round in $(seq 10); do
+        for round in $(seq 50); do
             mkdir $A/$round
             echo synced > $A/$round/0; sync $A/$round
             for n in $(seq 40); do printf %9000d $n > $A/$round/$n; done

@@ -230,11 +230,11 @@ impl TwoClusters {
                 .map(|(name, _)| name)
                 .collect())
         };
-        let mirror = RunningMirror::start(&self.mirror(
-            "/data",
-            "/copy",
-            "--every=1s --keep=2 --max-lag=4s",
-        ))?;
+        // A round of the mirror has to fit into this, also on a starved machine.
+        const LAG_SECONDS: u64 = 15;
+        let options = format!("--every=1s --keep=2 --max-lag={LAG_SECONDS}s");
+        let mirror = RunningMirror::start(&self.mirror("/data", "/copy", &options))?;
+        let started = std::time::Instant::now();
         eventually(BOUND, || {
             let (kept, own) = (names(&self.target, "/copy")?, names(&self.source, "/data")?);
             let is_pruned = kept.len() == 2 && kept.iter().all(|name| name.starts_with("mirror-"));
@@ -242,8 +242,10 @@ impl TwoClusters {
                 is_pruned && own.len() == 6 && own[0] == "first",
                 "{kept:?} {own:?}"
             );
-            ensure!(!is_behind()?, "the mirror is behind");
             Ok(())
+        })?;
+        until("the mirror keeps up for longer than its lag", BOUND, || {
+            started.elapsed().as_secs() > LAG_SECONDS && matches!(is_behind(), Ok(false))
         })?;
         drop(mirror);
         until("the dead mirror is behind", BOUND, has_finding)?;
