@@ -22,6 +22,8 @@ class SavedRun:
 
     def __init__(self, target, build="dist"):
         self.target, self.path = target, RESULTS / f"{target}-{build}.tsv"
+        if not self.path.exists():
+            sys.exit(f"{self.path.relative_to(ROOT)} is missing: run `make {target} MEASURED={build}`")
         rows = [line.split("\t") for line in self.path.read_text().splitlines()]
         self.facts = {row[0][2:]: row[1] for row in rows if row[0].startswith("# ")}
         self.figures = {what: (float(value), unit) for what, value, unit in rows[len(self.facts) + 1 :]}
@@ -36,7 +38,7 @@ class SavedRun:
 
 def format_figure(value, unit=""):
     rounded = float(f"{value:.3g}")
-    digits = 0 if rounded >= 100 or rounded == 0 else 1 if rounded >= 10 else 2
+    digits = 0 if rounded >= 100 or rounded == 0 or (not unit and float(value).is_integer()) else 1 if rounded >= 10 else 2
     return f"{rounded:,.{digits}f} {unit}".replace(" 1/s", "/s").replace(" us/", " µs/").strip()
 
 

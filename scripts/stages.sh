@@ -58,7 +58,7 @@ run_stage() {
     echo "== $1"
     touch "$work/$1.began"
     { time make "${passed[@]}" "$1" 2>&3 3>&- | tee "$work/$1.log"; } 3>&2 2>"$work/$1.time" || result=FAILED
-    { [ -n "$2" ] || note_tests "$work/$1.began"; grep -aE '^(skipped|retried): ' "$work/$1.log"; } >"$work/$1.notes"
+    { [ -n "$2" ] || note_tests "$work/$1.began"; sed -nE 's/^SKIPPED /skipped: /; /^(skipped|retried): /p' "$work/$1.log"; } >"$work/$1.notes"
     cat "$work/$1.notes" >>"$work/notes"
     [ -z "$recorded${CI:-}" ] || ! grep -q '^skipped' "$work/$1.notes" || result=FAILED
     minutes=$(awk '{ printf "%.1f", $1 / 60 }' "$work/$1.time")
