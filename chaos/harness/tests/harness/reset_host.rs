@@ -49,7 +49,7 @@ fn fork(cluster: &mut HandCluster) -> Result<()> {
     start(cluster, WITH_REGISTRY, &[1, 2])?;
     eventually(BOUND, || cluster.run("eggscli write /later text")?.ok())?;
     ensure!(cluster.check_files("/newer").is_err(), "nothing was lost");
-    // Otherwise host 0 may win some elections, and its history is the running one in those groups.
+    // A group without a leader has no second history yet, and would take that of host 0.
     eventually(BOUND, || {
         let status = cluster.wait_for_status("258 of 258 have a leader")?;
         ensure!(!status.contains("shards do not answer"), "{status}");

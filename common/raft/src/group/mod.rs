@@ -26,6 +26,7 @@ use crate::group::lease_read::LeaseReader;
 use crate::group::members::{Members, Progress};
 use crate::group::proposer::Proposer;
 use crate::group::read_index::ReadIndexes;
+use crate::history::fork_guard::ForkGuard;
 use crate::node::catch_up::CatchUps;
 use crate::node::space::PeerSpace;
 use crate::published::PublishedState as _;
@@ -50,6 +51,7 @@ pub(crate) struct Replica {
     pub(crate) node: NodeId,
     pub(crate) raft: Raft,
     pub(crate) log: GroupLog,
+    pub(crate) fork_guard: ForkGuard,
     pub(crate) state: Arc<StateDb>,
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) indexes: Arc<ReadIndexes>,

@@ -2,6 +2,10 @@
 //!
 //! The follower answers the first append of a leader with a claim. The leader sends its proof, and
 //! repeats the append. This costs two round trips for each election.
+//!
+//! **Invariant:** a replica freezes only for a leader that a majority follows. Voters compare only
+//! the ends of their logs, so a replica of the other history can win an election. Its voters refuse
+//! it then, and elect one of their own.
 
 use std::sync::Arc;
 
@@ -18,7 +22,7 @@ use crate::published::PublishedState as _;
 use crate::quiesce::{ElectionPolicy, PeerMonitor, PeerStatus, ReplicaView};
 use crate::storage::log::GroupLog;
 use crate::storage::state::Raft;
-use crate::types::Vote;
+use crate::types::{LogId, Vote};
 
 /// Guards one replica against leaders that lack its committed entries.
 pub(crate) struct ForkGuard {
@@ -27,6 +31,10 @@ pub(crate) struct ForkGuard {
     witness: Arc<ResetWitness>,
     /// The last leader that has shown its history.
     verified: Mutex<Option<Vote>>,
+    /// The last leader that is known to have committed an entry of its own term.
+    has_majority: Mutex<Option<Vote>>,
+    /// The term of the last leader that lacked entries and had no majority.
+    refused_term: Mutex<Option<u64>>,
     /// Since when the replica waits for other voters.
     waiting_since: Mutex<Option<Instant>>,
 }
@@ -38,18 +46,34 @@ impl ForkGuard {
             log,
             monitor,
             verified: Mutex::default(),
+            has_majority: Mutex::default(),
+            refused_term: Mutex::default(),
             waiting_since: Mutex::default(),
         }
     }
 
-    pub(crate) fn is_forked(&self) -> bool {
-        self.log.is_forked()
+    /// True if the replica has refused the history of the latest leader, and is not frozen for it.
+    pub(crate) fn refuses_leader(&self, raft: &Raft) -> bool {
+        let refused = *self.refused_term.lock();
+        refused.is_some_and(|term| term >= raft.known_term())
     }
 
     /// The response to a leader that may not change this replica yet; `None` if it may.
-    pub(crate) async fn challenge_leader(&self, raft: &Raft, vote: Vote) -> Option<PeerResponse> {
+    /// `committed` is an entry that this leader has committed.
+    pub(crate) async fn challenge_leader(
+        &self,
+        raft: &Raft,
+        vote: Vote,
+        committed: Option<LogId>,
+    ) -> Option<PeerResponse> {
         match self.open_claim(raft, vote).await {
-            Ok(claim) => claim.map(PeerResponse::Prove),
+            Ok(None) => None,
+            Ok(Some(claim)) => {
+                if committed.is_some_and(|id| id.leader_id.term == vote.leader_id.term) {
+                    *self.has_majority.lock() = Some(vote);
+                }
+                Some(PeerResponse::Prove(claim))
+            }
             Err(response) => Some(response),
         }
     }
@@ -60,7 +84,7 @@ impl ForkGuard {
         raft: &Raft,
         vote: Vote,
     ) -> Result<Option<HistoryClaim>, PeerResponse> {
-        if self.is_forked() {
+        if self.log.is_forked() {
             return Err(PeerResponse::Forked);
         }
         if *self.verified.lock() == Some(vote) {
@@ -106,6 +130,7 @@ impl ForkGuard {
             ForkVerdict::Follow => {
                 *self.verified.lock() = Some(vote);
                 *self.waiting_since.lock() = None;
+                *self.refused_term.lock() = None;
                 PeerResponse::Proven
             }
             ForkVerdict::Wait => {
@@ -114,6 +139,10 @@ impl ForkGuard {
             }
             // The side with a majority goes on. The other one learns of the fork from it.
             ForkVerdict::Forked if self.has_working_leader(replica) => PeerResponse::HasLeader,
+            ForkVerdict::Forked if *self.has_majority.lock() != Some(vote) => {
+                *self.refused_term.lock() = Some(vote.leader_id.term);
+                PeerResponse::Forked
+            }
             ForkVerdict::Forked => {
                 tracing::error!(
                     group = %eggs_proto::GroupId(replica.group), entry = claim.last.index(),

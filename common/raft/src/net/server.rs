@@ -16,7 +16,6 @@ use super::wire::{self, PROBE_GROUP, PeerRequest, PeerResponse, ProbeRequest, Pr
 use crate::ReadError;
 use crate::fatal::FaultReporter;
 use crate::group::Replica;
-use crate::history::fork_guard::ForkGuard;
 use crate::node::backup::DigestStore;
 use crate::node::scrub::check_own_digest;
 use crate::node::space::PeerSpace;
@@ -35,7 +34,6 @@ struct ServedReplica {
     /// End of the vote pause, if the replica may have granted a lease before its start.
     votes_from: Option<Instant>,
     receiver: CheckpointReceiver,
-    fork_guard: ForkGuard,
     digests: Arc<DigestStore>,
     fatal: FaultReporter,
 }
@@ -76,7 +74,6 @@ impl PeerServer {
             notices,
             votes_from,
             receiver: CheckpointReceiver::new(replica.group, &replica.state),
-            fork_guard: ForkGuard::new(replica.log.clone(), Arc::clone(&self.monitor)),
             digests: Arc::clone(&self.digests),
             fatal: self.fatal.clone(),
         };
@@ -108,13 +105,15 @@ impl PeerServer {
         let Some(request) = PeerRequest::decode(request) else {
             return PeerResponse::Malformed;
         };
-        if served.fork_guard.is_forked() {
+        if served.replica.log.is_forked() {
             return PeerResponse::Forked;
         }
         if let PeerRequest::Checkpoint(part) = request {
-            let raft = &served.replica.raft;
+            let (raft, guard) = (&served.replica.raft, &served.replica.fork_guard);
             if let Some(end) = &part.finish
-                && let Some(challenge) = served.fork_guard.challenge_leader(raft, end.vote).await
+                && let Some(challenge) = guard
+                    .challenge_leader(raft, end.vote, end.meta.last_log_id)
+                    .await
             {
                 return challenge;
             }
@@ -151,9 +150,9 @@ impl ServedReplica {
                 let Some(_guard) = replica.reclaimed.begin_append() else {
                     return PeerResponse::Reclaimed;
                 };
-                let raft = &replica.raft;
-                if let Some(challenge) = self.fork_guard.challenge_leader(raft, request.vote).await
-                {
+                let (raft, guard) = (&replica.raft, &replica.fork_guard);
+                let challenge = guard.challenge_leader(raft, request.vote, request.leader_commit);
+                if let Some(challenge) = challenge.await {
                     return challenge;
                 }
                 let term = request.vote.leader_id.term;
@@ -191,7 +190,8 @@ impl ServedReplica {
             PeerRequest::Checkpoint(_) => PeerResponse::Malformed, // see `answer_one`
             PeerRequest::Probe(_) => PeerResponse::Malformed,      // belongs to no replica
             PeerRequest::Proof { vote, proof } => {
-                self.fork_guard
+                replica
+                    .fork_guard
                     .verify_proof(replica.view(), vote, &proof)
                     .await
             }

@@ -151,7 +151,7 @@ pub(crate) enum PeerResponse {
     Prove(HistoryClaim),
     /// The follower accepts the proof.
     Proven,
-    /// The replica has entries that its group has lost, and takes no part.
+    /// The replica has entries that the leader lacks, and does not follow it.
     Forked,
 }
 

@@ -16,6 +16,7 @@ use crate::group::lease_read::LeaseReader;
 use crate::group::members::{self, Members};
 use crate::group::proposer::Proposer;
 use crate::group::read_index::ReadIndexes;
+use crate::history::fork_guard::ForkGuard;
 use crate::history::stamp::StampedTransport;
 use crate::net::{CommitNotices, GroupNetwork, PeerChannels, PeerServer};
 use crate::node::backup::DigestStore;
@@ -223,6 +224,7 @@ impl NodeBuilder {
             group,
             node,
             raft,
+            fork_guard: ForkGuard::new(log.clone(), Arc::clone(&self.monitor)),
             log,
             state: Arc::clone(&self.state),
             proposer,

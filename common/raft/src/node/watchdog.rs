@@ -60,6 +60,8 @@ struct FollowerWatch {
 
 #[derive(Debug, Default)]
 struct GroupWatch {
+    /// For how long the replica has refused the history of its leader.
+    refusing_rounds: u32,
     applied: GoalPursuit,
     followers: BTreeMap<NodeId, FollowerWatch>,
 }
@@ -106,7 +108,12 @@ pub(crate) async fn watch_groups(node: Weak<NodeInner>) {
 impl GroupWatch {
     fn find_troubles(&mut self, node: &NodeInner, group: &Group) -> Vec<(NodeId, TroubleKind)> {
         let (own, mut found) = (node.node, Vec::new());
-        if group.replica.log.is_forked() {
+        let replica = &group.replica;
+        self.refusing_rounds = match replica.fork_guard.refuses_leader(&replica.raft) {
+            true => self.refusing_rounds.saturating_add(1),
+            false => 0,
+        };
+        if replica.log.is_forked() || self.refusing_rounds > ROUNDS_MAX {
             return vec![(own, TroubleKind::Forked)];
         }
         let status = group.status();

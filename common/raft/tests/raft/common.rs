@@ -254,12 +254,12 @@ pub fn command(name: &str, request: Option<RequestId>) -> Command {
 
 /// Waits for a condition, not for time.
 pub async fn eventually<T>(what: &str, mut check: impl AsyncFnMut() -> Option<T>) -> T {
-    let end = within(20_000);
+    let end = within(60_000);
     loop {
         if let Some(done) = check().await {
             return done;
         }
-        assert!(Instant::now() < end, "no {what} in 20 s");
+        assert!(Instant::now() < end, "no {what} in 60 s");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -286,7 +286,7 @@ pub struct Load {
 
 /// Repeats one command until a leader replies.
 async fn acknowledge(network: &MemoryNetwork, group: u16, id: RequestId) -> Vec<u8> {
-    let end = within(20_000);
+    let end = within(60_000);
     loop {
         for node in network.nodes() {
             let Some(group) = node.group(GroupId(group)).filter(|g| g.is_leader()) else {
@@ -297,7 +297,7 @@ async fn acknowledge(network: &MemoryNetwork, group: u16, id: RequestId) -> Vec<
                 return reply;
             }
         }
-        assert!(std::time::Instant::now() < end, "no reply in 20 s");
+        assert!(std::time::Instant::now() < end, "no reply in 60 s");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

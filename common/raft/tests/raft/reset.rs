@@ -7,7 +7,7 @@ use std::time::Duration;
 use eggs_proto::replicas::TroubleKind;
 use eggs_raft::{Node, is_reset};
 
-use crate::common::{Cluster, copy, counter, eventually, within};
+use crate::common::{Cluster, copy, counter, eventually, node_id, within};
 
 const NEWER: u32 = 0;
 const RESET: u32 = 1;
@@ -82,13 +82,67 @@ async fn stale_peer_stops_a_node_that_was_reset() {
     cluster.shutdown().await;
 }
 
+fn count_forks(cluster: &Cluster, index: u32) -> usize {
+    let troubles = node(cluster, index).report().troubles;
+    let forks = troubles.iter().filter(|t| t.kind == TroubleKind::Forked);
+    forks.count()
+}
+
 async fn wait_for_forks(cluster: &Cluster) {
-    eventually("fork of each group", async || {
-        let troubles = node(cluster, NEWER).report().troubles;
-        let forks = troubles.iter().filter(|t| t.kind == TroubleKind::Forked);
-        (forks.count() == usize::from(GROUPS)).then_some(())
+    eventually("fork of each group, only on the newer node", async || {
+        let forks = [NEWER, RESET, STALE].map(|index| count_forks(cluster, index));
+        (forks == [usize::from(GROUPS), 0, 0]).then_some(())
     })
     .await;
+}
+
+async fn hand_over(cluster: &Cluster, to: u32) {
+    for group in 0..GROUPS {
+        eventually("the heir", async || {
+            let leader = cluster.leader(group).await;
+            if leader != to {
+                let leader = cluster.group(leader, group);
+                leader.transfer_leader(node_id(to)).await;
+            }
+            (leader == to).then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn running_history_goes_on_after_the_newer_node_has_won_an_election() {
+    let mut cluster = Cluster::start(3, GROUPS).await;
+    add_everywhere(&cluster, "early", 1).await;
+    cluster.crash(STALE).await;
+    take_snapshot(&mut cluster).await;
+    // The lost history gets the higher terms, so its log wins each election.
+    for leader in [NEWER, RESET].repeat(10) {
+        hand_over(&cluster, leader).await;
+        add_everywhere(&cluster, "lost", 1).await;
+    }
+    node(&cluster, NEWER).shutdown().await;
+    reset_without_the_newer_node(&mut cluster).await;
+    add_everywhere(&cluster, "new", 1).await;
+    hand_over(&cluster, STALE).await;
+    for other in [NEWER, RESET] {
+        cluster.network.cut(node_id(STALE), node_id(other));
+    }
+
+    // Neither history has a majority now. Health still names the fork.
+    cluster.start_node(NEWER).await;
+    let is_reported = async || (count_forks(&cluster, RESET) > 0).then_some(());
+    eventually("report of a fork", is_reported).await;
+
+    cluster.network.heal();
+    wait_for_forks(&cluster).await;
+    for group in 0..GROUPS {
+        assert_eq!(local(&cluster, NEWER, group, "new"), 0);
+        assert_eq!(local(&cluster, RESET, group, "lost"), 0);
+    }
+    cluster.crash(NEWER).await;
+    add_everywhere(&cluster, "new", 1).await;
+    cluster.shutdown().await;
 }
 
 /// The lost history and the new one have these numbers of entries.
