@@ -34,7 +34,7 @@ def shortened(rules, pending=600, ranges=30):
     def shorter(times):
         return lambda found: f'{found[1]}{max(1, int(found[2]) * SECONDS[found[3]] // times)}s'
     rules = re.sub(r'(for: )(\d+)([smhd])', shorter(pending), rules)
-    rules = re.sub(r'(expr: time\(\) - .* > ).*', r'\g<1>60', rules)
+    rules = re.sub(r'(expr: time\(\) - .*?\) > )\d+( \* \d+)?', r'\g<1>60', rules)
     return re.sub(r'([\[:])(\d+)([smhd])(?=[\]:])', shorter(ranges), rules)
 
 
