@@ -4,10 +4,11 @@
 TEST_STAGES := deps-test test-programs +check +doc-test unit promise-test
 # What CI adds: the stages that find most for their time.
 CI_STAGES := test-programs +book +kmod-codec +checked-programs +raft-crash +sim-test fault-test
+CHAOS_STAGES := chaos-content chaos-replicas chaos-faults
 # The cheaper ones come first. None runs in the background, so each has the machine to itself.
 ALL_STAGES := check doc-test book unit raft-crash sim-test sim-bugs promise-test fault-test cluster-test \
 	dist dist-test nfs-test s3-test python-test interfaces-test applications-test alerts-test otlp-test rocksdb-test fuzz \
-	deb-lint deb-test kubernetes-test kmod-test kmod-smp chaos chaos-bugs upgrade-test python-large-test tables-test
+	deb-lint deb-test kubernetes-test kmod-test kmod-smp $(CHAOS_STAGES) chaos-bugs upgrade-test python-large-test tables-test
 
 # Shifts the seeds of all randomized tests: see chaos/seeds.
 SEED ?= 0
@@ -25,7 +26,7 @@ STAGES ?= $(ALL_STAGES)
 # Each of these makes a stage test less, or other programs.
 NARROWING := ARGS PARTS PACKED ROUNDS CHAOS_SECONDS FUZZ_SECONDS CRASH_SEEDS MOUNT_SEEDS MOUNT_SIM_SEEDS MOUNT_CHECKS EGGS_SEEDS \
 	EGGS_BIN_DIR EGGS_PROGRAMS EGGSFS_PROGRAMS MODULE UPDATE_EXPECT PYTEST_ADDOPTS PROPTEST_CASES
-test-all: #! runs each stage that has not passed on this source, with fresh seeds; needs root; STAGES='fuzz chaos' for some
+test-all: #! runs each stage that has not passed on this source, with fresh seeds; needs root; STAGES='fuzz dist' for some
 	$(foreach name,$(NARROWING),$(if $(filter command environment,$(origin $(name))),$(error $(name) changes what a stage tests, \
 		so `make test-all` would record a wrong result. Run that stage by itself)))
 	$(if $(filter-out $(ALL_STAGES),$(STAGES)),$(error STAGES can name only these: $(ALL_STAGES)))
@@ -107,13 +108,20 @@ fuzz: deps ## looks for messages that do harm; FUZZ_SECONDS=600 searches longer 
 	@scripts/fuzz.sh $(FUZZ_SECONDS)
 
 CHAOS_SECONDS ?= 60
-CHAOS_NEMESES := none,kill,pause,hunt,roll,rot,partition,flaky,clock,full,slow,fsync,clients,power,replace,members,lost,behind,reset,copies,survivor,all
 CHAOS = $(BIN)/eggstests run --time $(CHAOS_SECONDS) --seed $(SEED) --out chaos-results $(ARGS)
-chaos: tools ## runs real processes under every nemesis, and checks the histories; CHAOS_SECONDS=600 runs longer
+chaos: ## runs real processes under every nemesis, and checks the histories; CHAOS_SECONDS=600 runs longer
+	@scripts/stages.sh 'make chaos' $(CHAOS_STAGES)
+
+chaos-faults: tools ## its part with passing faults of processes, networks, clocks and disks
 	$(call require,$(IS_ROOT),root to lose packets; `eggstests run` starts the other nemeses)
 	@scripts/deps.sh cluster-test
-	$(CHAOS) --workload all --nemesis $(CHAOS_NEMESES)
 	$(CHAOS) --workload all --nemesis packets
+	$(CHAOS) --workload all --nemesis none,kill,pause,hunt,roll,rot,partition,flaky,clock,full,slow,fsync,clients,power,all
+
+chaos-replicas: tools ## its part in which replicas move, fall behind or get lost
+	$(CHAOS) --workload all --nemesis replace,members,lost,behind,reset,copies,survivor
+
+chaos-content: tools ## its part in which blocks move or get lost
 	$(CHAOS) --workload files --nemesis none,kill,rot,still,domains,filled,ruin
 	$(CHAOS) --workload versions --nemesis drain,restore
 

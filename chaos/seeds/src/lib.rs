@@ -9,7 +9,8 @@
 use std::ops::Range;
 
 /// The options of each `eggstests run` that has failed. Its seed means little without the others.
-pub const FAILED_CHAOS_RUNS: &[&str] = &[];
+pub const FAILED_CHAOS_RUNS: &[&str] =
+    &["--workload all --nemesis reset --time 10 --seed 853981024"];
 
 /// A randomized test. Those that use proptest keep their failures in `proptest-regressions`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

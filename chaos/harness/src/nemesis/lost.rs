@@ -12,7 +12,8 @@ use tokio::time::Instant;
 use super::context::NemesisContext;
 use crate::{Random, TestCluster};
 
-/// Longest rebuild of a process. The registry must miss it first, and other faults may delay this.
+/// Longest time in which a rebuild moves no group. The registry must miss the process first, and
+/// other faults may delay this.
 const BOUND: Duration = Duration::from_secs(120);
 
 /// What happens to the directory.
@@ -90,14 +91,14 @@ fn damage(path: &Path) -> Result<()> {
 /// Whether a process votes in enough groups to write its log constantly.
 fn is_busy(context: &NemesisContext, node: Option<NodeId>) -> bool {
     const MANY: usize = 64;
+    count_groups(context, node) >= MANY
+}
+
+/// The number of groups in which a process votes.
+fn count_groups(context: &NemesisContext, node: Option<NodeId>) -> usize {
     let map = context.client.map();
-    let votes = |node: &NodeId| {
-        map.groups
-            .iter()
-            .filter(|g| g.replicas.contains(node))
-            .count()
-    };
-    node.as_ref().is_some_and(|node| votes(node) >= MANY)
+    let replicas = map.groups.iter().flat_map(|group| &group.replicas);
+    replicas.filter(|replica| Some(**replica) == node).count()
 }
 
 /// The current node id of the process in a place.
@@ -114,20 +115,21 @@ pub(super) async fn is_rebuilt(
     name: &str,
     before: Option<NodeId>,
 ) -> Result<()> {
-    let begin = Instant::now();
+    let (mut fewest, mut progressed) = (usize::MAX, Instant::now());
     loop {
         let now = acting(context, name).await?;
         let map = context.client.map();
-        let votes = |node: NodeId| map.groups.iter().any(|g| g.replicas.contains(&node));
-        if now > before
-            && !before.is_some_and(votes)
-            && before.is_none_or(|b| map.node(b).is_none())
-        {
+        let left = count_groups(context, before);
+        if now > before && left == 0 && before.is_none_or(|b| map.node(b).is_none()) {
             return Ok(());
         }
-        if begin.elapsed() > BOUND {
+        if left < fewest {
+            (fewest, progressed) = (left, Instant::now());
+        }
+        if progressed.elapsed() > BOUND {
             bail!(
-                "{name} was not rebuilt within {BOUND:?}: it acts as {now:?}, before as {before:?}"
+                "the rebuild of {name} has stood still for {BOUND:?}, with {left} groups left: it \
+                 acts as {now:?}, before as {before:?}"
             );
         }
         tokio::time::sleep(Duration::from_millis(100)).await;

@@ -195,9 +195,7 @@ fn clients_see_one_order_of_events_while_packets_get_lost_and_doubled() -> Resul
 #[test]
 fn make_chaos_runs_each_nemesis() -> Result<()> {
     let rules = fs::read_to_string("../../scripts/make/test.mk")?;
-    let lines = rules
-        .lines()
-        .filter(|line| line.contains("CHAOS_NEMESES") || line.contains("$(CHAOS)"));
+    let lines = rules.lines().filter(|line| line.contains("$(CHAOS)"));
     let lists = lines.filter_map(|line| line.rsplit(' ').next());
     let run: Vec<&str> = lists.flat_map(|list| list.split(',')).collect();
     for (nemesis, _) in eggs_harness::nemesis::NEMESES {
