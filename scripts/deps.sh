@@ -132,6 +132,7 @@ for part in "$@"; do
         need insmod kmod
         need busybox busybox-static
         need xz xz-utils
+        need nft nftables
         need getfattr attr
         need python3 python3
         need /usr/include/libelf.h libelf-dev

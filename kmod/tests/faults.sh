@@ -47,6 +47,26 @@ check "copy while leaders of shards and of the coordinator are killed" while_cop
 check "copy while two block servers are frozen and two are dead" while_copying several eval "run kill blocks4 && run kill blocks7 &&
 	freeze_and_wake blocks9 blocks12 && run start blocks4 && run start blocks7"
 
+# write_while_cut_off NAME CONDITION: the guest writes a file, and reaches no block server until the condition holds.
+write_while_cut_off() {
+	local ports wait
+	ports=$(cli status | awk '$1 ~ /^blocks[0-9]+$/ { sub(/.*:/, "", $2); print $2 }' | paste -sd,)
+	head -c 300000 /dev/urandom >"$WORK/made.$1"
+	nft "table ip cut { chain input { type filter hook input priority 0; iifname tap0 tcp dport { $ports } counter reject with tcp reset; }; }" || return
+	guest "(cp /mnt/work/made.$1 $1 2>/mnt/work/said.$1; : >/mnt/work/ended.$1) &"
+	for ((wait = 0; wait < 1500; wait++)); do
+		[ -e "$WORK/ended.$1" ] || "$2" && break
+		sleep 0.2
+	done
+	nft delete table ip cut
+	guest "until [ -e /mnt/work/ended.$1 ]; do sleep 0.1; done; cat /mnt/work/said.$1"
+}
+has_tried_each_server() {
+	[ "$(nft list table ip cut | grep -oP 'packets \K\d+')" -gt 32 ]
+}
+check "a writer waits for block servers that it needs" eval 'write_while_cut_off waited has_tried_each_server && cli cat /waited | cmp "$WORK/made.waited"'
+check "if they stay away, that is an I/O error" eval 'write_while_cut_off failed false && grep "Input/output error" "$WORK/said.failed"'
+
 # 16 hosts cannot take extents that need 17 of them.
 no_space() {
 	mkdir "$mount/narrow" && cli policy set /narrow extent 20M=16+16 || return

@@ -5,7 +5,8 @@
  *
  * A block whose service fails, or takes much longer than the others, goes to another failure
  * domain. Without one, the extent does without the block, and the servers make it again later; at
- * least one more than are needed to read have to be there.
+ * least one more than are needed to read have to be there. For those, the writer waits until their
+ * services can be reached again: they may be restarting.
  */
 #include <linux/highmem.h>
 #include <linux/slab.h>
@@ -22,7 +23,7 @@
 /* Once enough blocks are stored, the others get as much time again, and at least this. */
 #define LEAD_MS 2000
 #define TRIES_MAX 6
-#define OVERLOADED_MS 100
+#define RESEND_MS 100
 
 /* One block of the extent on its way. */
 struct shipment {
@@ -41,6 +42,7 @@ struct store {
 	struct shipment shipments[EGGS_CELLS_MAX];
 	struct eggs_proofs proofs;
 	struct eggs_services exclude;
+	unsigned long waits_until; /* for services that no other one can replace */
 	bool is_full; /* a disk or the cluster has no room */
 };
 
@@ -215,7 +217,10 @@ static int place_all(struct store *store, const struct eggs_services *exclude, b
 	return err;
 }
 
-/* Asks for another place. -ENOSPC if there is none. */
+/*
+ * Asks for another place. Without one, the block is given up. If the extent needs it, it keeps its
+ * place, and the result is -EAGAIN.
+ */
 static int move_block(struct store *store, u8 index)
 {
 	struct eggs_change *change = eggs_change_new(0);
@@ -228,11 +233,13 @@ static int move_block(struct store *store, u8 index)
 	eggs_put_replace_block(&change->w, store->transient, store->extent.offset, index,
 			       &store->exclude);
 	err = eggs_change_shard(store->cluster, store->transient->file, change);
+	if (err && change->refusal == wire_refusal_is_no_space)
+		err = -EAGAIN;
 	if (!err)
 		err = eggs_get_placed_reply(&change->r, &count);
-	if (!err && count == 0)
-		err = -ENOSPC;
-	if (!err) {
+	if (!err && count == 0) {
+		store->shipments[index].state = GIVEN_UP;
+	} else if (!err) {
 		eggs_get_placed(&change->r, &placed);
 		err = change->r.bad || placed.index != index ? -EPROTO :
 							       take_place(store, &placed);
@@ -336,13 +343,18 @@ static int retry(struct store *store, u8 index, int why)
 	shipment->state = TO_SEND;
 	shipment->tries++;
 	if (why == -EBUSY && shipment->tries < 4 * TRIES_MAX) {
-		schedule_timeout_killable(msecs_to_jiffies(OVERLOADED_MS));
+		schedule_timeout_killable(msecs_to_jiffies(RESEND_MS));
 		return 0; /* to the same disk again: only its queue was full */
 	}
 	store->is_full |= why == -ENOSPC;
 	eggs_suspect_service(store->cluster, shipment->placed.service);
 	exclude(store, shipment->placed.service);
 	err = shipment->tries < TRIES_MAX ? move_block(store, index) : -EIO;
+	if (err == -EAGAIN && why != -ENOSPC && time_before(jiffies, store->waits_until)) {
+		shipment->tries--;
+		schedule_timeout_killable(msecs_to_jiffies(RESEND_MS));
+		return 0;
+	}
 	store->is_full |= err == -ENOSPC;
 	if (err && err != -EINTR) {
 		shipment->state = GIVEN_UP;
@@ -427,6 +439,7 @@ static int run(struct store *store)
 	err = place_all(store, &store->exclude, &is_refused);
 	if (is_refused && store->exclude.count)
 		err = place_all(store, &nothing, &is_refused);
+	store->waits_until = jiffies + msecs_to_jiffies(timeout_ms(store));
 	while (!err && again)
 		err = send_all(store, &again);
 	if (err)
