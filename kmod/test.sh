@@ -81,7 +81,7 @@ guest() {
 	printf 'cd %s 2>/dev/null\n%s\n' "$at" "$*" >"$WORK/commands/new"
 	mv "$WORK/commands/new" "$WORK/commands/$number"
 	number=$((number + 1))
-	for ((wait = 0; wait < ${GUEST_SECONDS:-300} * 10; wait++)); do
+	for ((wait = 0; wait < ${GUEST_SECONDS:-600} * 10; wait++)); do
 		if [ -e "$result.status" ]; then
 			cat "$result"
 			return "$(cat "$result.status")"

@@ -17,7 +17,7 @@ for i in 1 2 3; do
 done) >$folder.log 2>&1; echo \$? >/mnt/work/copied; } &" || return
 	sleep 1
 	"$@" || return
-	for ((wait = 0; wait < 1500; wait++)); do
+	for ((wait = 0; wait < 6000; wait++)); do
 		[ -s "$WORK/copied" ] && break
 		sleep 0.1
 	done

@@ -43,6 +43,7 @@ struct store {
 	struct eggs_proofs proofs;
 	struct eggs_services exclude;
 	unsigned long waits_until; /* for services that no other one can replace */
+	unsigned int aborted; /* that count of the cluster, when the writing began */
 	bool is_full; /* a disk or the cluster has no room */
 };
 
@@ -350,7 +351,8 @@ static int retry(struct store *store, u8 index, int why)
 	eggs_suspect_service(store->cluster, shipment->placed.service);
 	exclude(store, shipment->placed.service);
 	err = shipment->tries < TRIES_MAX ? move_block(store, index) : -EIO;
-	if (err == -EAGAIN && why != -ENOSPC && time_before(jiffies, store->waits_until)) {
+	if (err == -EAGAIN && why != -ENOSPC && time_before(jiffies, store->waits_until) &&
+	    READ_ONCE(store->cluster->aborted) == store->aborted) {
 		shipment->tries--;
 		schedule_timeout_killable(msecs_to_jiffies(RESEND_MS));
 		return 0;
@@ -463,6 +465,7 @@ int eggsfs_store(struct eggs_cluster *cluster, const struct eggs_transient *tran
 	if (!store)
 		return -ENOMEM;
 	store->cluster = cluster;
+	store->aborted = READ_ONCE(cluster->aborted);
 	store->transient = transient;
 	store->extent.offset = offset;
 	store->extent.size = size;
