@@ -252,10 +252,12 @@ impl Nemesis {
                 return Ok(());
             };
             if Instant::now() >= end {
+                if context.count_answers() <= ANSWERS_MIN {
+                    context.wait_for_answers(ANSWERS_BETWEEN_FAULTS).await?;
+                }
                 if context.count_answers() > ANSWERS_MIN {
                     return Ok(());
                 }
-                context.wait_for_answers(ANSWERS_BETWEEN_FAULTS).await?;
             }
             match kind {
                 NemesisKind::Kill => kill::run(context, &mut random).await?,

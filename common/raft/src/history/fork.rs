@@ -97,6 +97,14 @@ fn compare_entry(id: LogId, own: Option<EntryProof>, leader: EntryProof) -> Entr
     }
 }
 
+/// True if the leader lacks the follower's committed entry. Only this sign of a fork lasts: the
+/// others depend on the leader's term, or on a recent reset.
+pub(crate) fn lacks_committed_entry(own: &HistoryProof, leader: &HistoryProof) -> bool {
+    let committed = own.claim.committed.zip(leader.committed);
+    let committed = committed.map(|(id, proof)| compare_entry(id, own.committed, proof));
+    matches!(committed, Some(EntryMatch::Lacks | EntryMatch::Collides))
+}
+
 /// Compares the follower's proof with that of the leader of `term`, for the same claim.
 pub(crate) fn judge_proofs(
     own: &HistoryProof,
@@ -104,9 +112,7 @@ pub(crate) fn judge_proofs(
     leader: &HistoryProof,
     resets: VoterResets,
 ) -> ForkVerdict {
-    let committed = own.claim.committed.zip(leader.committed);
-    let committed = committed.map(|(id, proof)| compare_entry(id, own.committed, proof));
-    if matches!(committed, Some(EntryMatch::Lacks | EntryMatch::Collides)) {
+    if lacks_committed_entry(own, leader) {
         return ForkVerdict::Forked;
     }
     match compare_entry(own.claim.last, Some(own.last), leader.last) {

@@ -3,9 +3,11 @@
 //! The follower answers the first append of a leader with a claim. The leader sends its proof, and
 //! repeats the append. This costs two round trips for each election.
 //!
-//! **Invariant:** a replica freezes only for a leader that a majority follows. Voters compare only
-//! the ends of their logs, so a replica of the other history can win an election. Its voters refuse
-//! it then, and elect one of their own.
+//! Voters compare only the ends of their logs, so a replica of the other history can win an
+//! election. Its voters do not freeze for a leader without a majority: they refuse it, and elect
+//! one of their own.
+//!
+//! **Invariant:** a replica freezes at once if it might not recognize the fork again later.
 
 use std::sync::Arc;
 
@@ -14,7 +16,9 @@ use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::fork::{ForkVerdict, HistoryClaim, HistoryProof, VoterResets, judge_proofs};
+use super::fork::{
+    ForkVerdict, HistoryClaim, HistoryProof, VoterResets, judge_proofs, lacks_committed_entry,
+};
 use super::witness::ResetWitness;
 use crate::group::members::Members;
 use crate::net::PeerResponse;
@@ -53,9 +57,10 @@ impl ForkGuard {
     }
 
     /// True if the replica has refused the history of the latest leader, and is not frozen for it.
-    pub(crate) fn refuses_leader(&self, raft: &Raft) -> bool {
+    pub(crate) fn refuses_leader(&self, replica: ReplicaView<'_>) -> bool {
         let refused = *self.refused_term.lock();
-        refused.is_some_and(|term| term >= raft.known_term())
+        refused.is_some_and(|term| term >= replica.raft.known_term())
+            && !self.has_working_leader(replica)
     }
 
     /// The response to a leader that may not change this replica yet; `None` if it may.
@@ -139,8 +144,18 @@ impl ForkGuard {
             }
             // The side with a majority goes on. The other one learns of the fork from it.
             ForkVerdict::Forked if self.has_working_leader(replica) => PeerResponse::HasLeader,
-            ForkVerdict::Forked if *self.has_majority.lock() != Some(vote) => {
-                *self.refused_term.lock() = Some(vote.leader_id.term);
+            ForkVerdict::Forked
+                if lacks_committed_entry(&own, proof)
+                    && *self.has_majority.lock() != Some(vote) =>
+            {
+                self.log.note_committed(claim.committed);
+                let term = vote.leader_id.term;
+                if self.refused_term.lock().replace(term) != Some(term) {
+                    tracing::warn!(
+                        group = %eggs_proto::GroupId(replica.group), term,
+                        "the new leader lacks acknowledged entries; this replica does not follow it"
+                    );
+                }
                 PeerResponse::Forked
             }
             ForkVerdict::Forked => {

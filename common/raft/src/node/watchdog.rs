@@ -109,7 +109,7 @@ impl GroupWatch {
     fn find_troubles(&mut self, node: &NodeInner, group: &Group) -> Vec<(NodeId, TroubleKind)> {
         let (own, mut found) = (node.node, Vec::new());
         let replica = &group.replica;
-        self.refusing_rounds = match replica.fork_guard.refuses_leader(&replica.raft) {
+        self.refusing_rounds = match replica.fork_guard.refuses_leader(replica.view()) {
             true => self.refusing_rounds.saturating_add(1),
             false => 0,
         };
