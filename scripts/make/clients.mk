@@ -18,6 +18,7 @@ python-test: python-install $(if $(EGGSFS_PROGRAMS),,build) ## tests the Python 
 python-large-test: $(if $(EGGSFS_PROGRAMS),,build) ## the same with torch and Ray; needs micromamba
 	@scripts/deps.sh python
 	@client/python/make.sh install-large $(WHEEL)
+	$(CARGO_TARGET_DIR)/python-large-tests/bin/python -c 'import ray, torch, torchdata' # or pytest would skip their tests
 	$(call pytest,$(CARGO_TARGET_DIR)/python-large-tests/bin/python) -rs # scripts/stages.sh reads what was skipped
 
 interfaces-test: tools python-install ## checks one history through library, mount, object_store, Python and S3
