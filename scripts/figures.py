@@ -9,6 +9,7 @@ import json
 import re
 import subprocess
 import sys
+from functools import cached_property
 from pathlib import Path
 
 from provenance import ROOT, format_table, name_commit, name_date, name_processor
@@ -26,7 +27,11 @@ class SavedRun:
             sys.exit(f"{self.path.relative_to(ROOT)} is missing: run `make {target} MEASURED={build}`")
         rows = [line.split("\t") for line in self.path.read_text().splitlines()]
         self.facts = {row[0][2:]: row[1] for row in rows if row[0].startswith("# ")}
-        self.figures = {what: (float(value), unit) for what, value, unit in rows[len(self.facts) + 1 :]}
+        self.header, *self.rows = rows[len(self.facts) :]
+
+    @cached_property
+    def figures(self):
+        return {what: (float(value), unit) for what, value, unit in self.rows}
 
     def __getitem__(self, what):
         return self.figures[what][0]
@@ -62,7 +67,7 @@ def tabulate_builds(page):
     rows = []
     for job in "library: read", "library: write", "mount: read", "mount: write":
         costs = [run[f"{job}: all CPU"] for run in (dist, quick)]
-        rows.append([job, *map(format_figure, costs), *compare_with_target(costs[1] / costs[0], 1.3)])
+        rows.append([job, *(f"{cost:.2f}" for cost in costs), *compare_with_target(costs[1] / costs[0], 1.3)])
     return format_table(["CPU-s/GB, all processes", "`make dist`", "`make run`", "ratio", "target"], rows) + dist.cite(page) + quick.cite(page)
 
 
@@ -73,6 +78,11 @@ def tabulate_jobs(page, wanted, measures):
         rows.append([job, *compare_with_target(run[f"{job}: eggs: time"] / run[f"{job}: mfs: time"], JOBS[job]), *cells])
     header = [f"{measure}, {system}" for measure in measures for system in ("EggsFS", "MooseFS")]
     return format_table(["job", "our time ÷ MooseFS's", "target", *header], rows) + run.cite(page)
+
+
+def tabulate_simulation(page, target):
+    run = SavedRun(target, "quick")
+    return format_table(run.header, run.rows) + run.cite(page)
 
 
 # The published figures, each with its target.
@@ -122,6 +132,8 @@ TABLES = {
     "builds": tabulate_builds,
     "jobs": lambda page: tabulate_jobs(page, JOBS, ["time", "CPU", "flushes"]),
     "main jobs": lambda page: tabulate_jobs(page, ["save model", "load model, cold", "tar x", "rm -r"], ["time"]),
+    "repair": lambda page: tabulate_simulation(page, "sim-repair"),
+    "durability": lambda page: tabulate_simulation(page, "sim-durability"),
 }
 
 
@@ -142,17 +154,26 @@ def check_pages(_):
         sys.exit(f"the tables of {', '.join(stale)} differ from the saved results: run `scripts/figures.py write`")
 
 
+def show_and_split(output):
+    """Prints what a benchmark (JSON) or a simulation (a table in Markdown) has found, and returns it as a header and rows."""
+    if output.startswith("|"):
+        print(output, end="")
+        return [line.strip("| ").split(" | ") for line in output.splitlines() if not line.startswith("|-")]
+    rows = [["what", "value", "unit"]]
+    for row in json.loads(output):
+        value = float("nan") if row["value"] is None else row["value"]
+        rows.append([row["what"], f"{value:.3f}", row["unit"]])
+        print(f"{row['what']:<90} {format_figure(value, row['unit'])}")
+    return rows
+
+
 def record_run(args):
     command = " ".join(Path(word).name if word.startswith("/") else word for word in args.command)
     facts = {"command": command, "commit": name_commit(), "build": args.build, "processor": name_processor(), "date": name_date()}
     run = subprocess.run(args.command, stdout=subprocess.PIPE, text=True)
     if run.returncode != 0:
         sys.exit(f"{run.stdout}the benchmark has failed, so the saved results stay as they are")
-    lines = [*(f"# {name}\t{fact}" for name, fact in facts.items()), "what\tvalue\tunit"]
-    for row in json.loads(run.stdout):
-        value = float("nan") if row["value"] is None else row["value"]
-        lines.append(f"{row['what']}\t{value:.3f}\t{row['unit']}")
-        print(f"{row['what']:<90} {format_figure(value, row['unit'])}")
+    lines = [*(f"# {name}\t{fact}" for name, fact in facts.items()), *map("\t".join, show_and_split(run.stdout))]
     path = (args.unpublished or RESULTS) / f"{args.target}-{args.build}.tsv"
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text("\n".join(lines) + "\n")
@@ -170,7 +191,7 @@ def main():
     record.add_argument("--unpublished", type=Path, metavar="DIR", help="save the results there, and leave the tables")
     record.add_argument("target", help="the make target that runs it")
     record.add_argument("build", choices=["dist", "quick"])
-    record.add_argument("command", nargs="+", help="prints figures as `eggsbench --json` does")
+    record.add_argument("command", nargs="+", help="prints figures as `eggsbench --json` does, or a table in Markdown")
     record.set_defaults(act=record_run)
     args = parser.parse_args()
     args.act(args)

@@ -60,10 +60,12 @@ bench-interfaces: $(MEASURED_TARGET) python-install ## library, mount, Python an
 	@test -x $(CARGO_TARGET_DIR)/seaweedfs/bin/weed || micromamba create -q -y -p $(CARGO_TARGET_DIR)/seaweedfs -c conda-forge seaweedfs=4.18
 	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh client/python/benchmarks/interfaces.sh $(PYTHON) $(CARGO_TARGET_DIR)/seaweedfs/bin/weed $(ARGS)
 
+# Their results do not depend on the build.
+sim-repair sim-durability: override MEASURED = quick
 sim-repair: deps ## simulates how long repair takes with 100 to 10,000 disks
 	cargo build $(QUICK) --example repair
-	$(BIN)/examples/repair
+	$(RECORD) $(BIN)/examples/repair
 
 sim-durability: deps ## compares how durable erasure schemes are
 	cargo build $(QUICK) --example durability
-	$(BIN)/examples/durability
+	$(RECORD) $(BIN)/examples/durability
