@@ -100,7 +100,7 @@ rocksdb-test: deps-test ## tests the stores with RocksDB compiled from its sourc
 	cargo nextest run --profile rocksdb --locked -p eggs-raft --lib --config .cargo/compiled-rocksdb.toml
 
 otlp-test: deps-test ## exports a trace to a collector, with the feature that only `make dist` turns on
-	cargo test --quiet --release --locked -p eggs-rpc --features eggs-trace/otlp --test rpc -- --ignored otlp::export
+	cargo test --quiet $(QUICK) --features eggs-trace/otlp --test rpc -- --ignored otlp::export
 
 FUZZ_SECONDS ?= 12
 fuzz: deps ## looks for messages that do harm; FUZZ_SECONDS=600 searches longer in each family of messages
@@ -126,7 +126,8 @@ chaos-content: tools ## its part in which blocks move or get lost
 	$(CHAOS) --workload versions --nemesis drain,restore
 
 chaos-bugs: tools ## plants bugs in real processes, each of which `make chaos` must find
-	cargo run --release --locked -p eggs-harness --features bugs --bin eggsbugs -- $(ARGS)
+	cargo build $(QUICK) --features eggs-harness/bugs --bin eggsbugs
+	$(BIN)/eggsbugs $(ARGS)
 
 # Twenty times from the revision OLD to this one, and back. With an empty OLD, from this revision to one with an artificial
 # feature level. The programs stay in $(CARGO_TARGET_DIR)/upgrade.
