@@ -28,11 +28,11 @@ if [ -n "$revision" ]; then
     fi
     export EGGS_OLDER_PROGRAMS=$other EGGS_NEWER_PROGRAMS=$ours
 else
-    other=$target/upgrade/next-level
+    other=$target/upgrade/next-level/release
+    # This build shares the compiled dependencies, but leaves the programs of `make run` as they are.
     # shellcheck disable=SC2086 # a list of words
-    cargo build --release --locked --workspace $(printf -- '--bin %s ' $programs) --features eggs-meta-server/next-level
-    keep "$target/release" "$other"
-    cargo build --release --locked --workspace --bins # puts the normal programs back
+    CARGO_BUILD_BUILD_DIR=$target cargo build --release --locked --workspace --target-dir "${other%/release}" \
+        $(printf -- '--bin %s ' $programs) --features eggs-meta-server/next-level
     export EGGS_OLDER_PROGRAMS=$ours EGGS_NEWER_PROGRAMS=$other
 fi
 
