@@ -116,6 +116,7 @@ chaos-faults: tools ## its part with passing faults of processes, networks, cloc
 	$(call require,$(IS_ROOT),root to lose packets; `eggstests run` starts the other nemeses)
 	@scripts/deps.sh cluster-test
 	$(CHAOS) --workload all --nemesis packets
+	$(CHAOS) --workload registers --workers 10 --nemesis depose
 	$(CHAOS) --workload all --nemesis none,kill,pause,hunt,roll,rot,partition,flaky,clock,full,slow,fsync,clients,power,all
 
 chaos-replicas: tools ## its part in which replicas move, fall behind or get lost

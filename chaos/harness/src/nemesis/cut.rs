@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Result;
+use eggs_proto::GroupId;
 
 use super::context::NemesisContext;
 use crate::Random;
@@ -15,16 +16,11 @@ pub(super) async fn partition(context: &NemesisContext, random: &mut Random) -> 
     let Some(victim) = random.pick(&metadata).cloned() else {
         return Ok(());
     };
-    let only_clients = || ProcessSet::AllBut(BTreeSet::from([victim.clone(), CLIENTS.to_owned()]));
     let rest = || ProcessSet::AllBut(BTreeSet::from([victim.clone()]));
     let me = || ProcessSet::one(&victim);
     let (what, rules) = match random.below(6) {
         0 => (format!("cut off {victim}"), both(&me(), &rest())),
-        // Clients still reach the leader, which must not serve stale reads.
-        1 => (
-            format!("cut {victim} off from servers, not from clients"),
-            both(&me(), &only_clients()),
-        ),
+        1 => cut_from_servers(&victim),
         2 => (
             format!("nothing reaches {victim}"),
             vec![hold(rest(), me())],
@@ -51,6 +47,30 @@ pub(super) async fn partition(context: &NemesisContext, random: &mut Random) -> 
     };
     let millis = random.between(500, 9000);
     hold_for(context, &what, rules, millis).await
+}
+
+/// Cuts the leader of a shard in use off from the servers, for long enough that its successor
+/// accepts changes. Few random partitions do that.
+pub(super) async fn depose(context: &NemesisContext, random: &mut Random) -> Result<()> {
+    let dirs = context.workload.directories();
+    let group = random
+        .pick(&dirs)
+        .map_or(GroupId::CDC, |dir| GroupId::of_shard(dir.shard()));
+    let millis = random.between(8000, 14_000);
+    let Some(leader) = context.leader(group).await? else {
+        return Ok(());
+    };
+    let (what, rules) = cut_from_servers(&leader);
+    hold_for(context, &what, rules, millis).await
+}
+
+/// Clients still reach the victim, which must not serve stale reads.
+fn cut_from_servers(victim: &str) -> (String, Vec<NetworkRule>) {
+    let servers = ProcessSet::AllBut(BTreeSet::from([victim.to_owned(), CLIENTS.to_owned()]));
+    (
+        format!("cut {victim} off from servers, not from clients"),
+        both(&ProcessSet::one(victim), &servers),
+    )
 }
 
 /// Delays or breaks connections for a while.

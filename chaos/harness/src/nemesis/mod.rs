@@ -48,6 +48,7 @@ enum NemesisKind {
     Roll,
     Rot,
     Partition,
+    Depose,
     Flaky,
     Clock,
     Full,
@@ -94,7 +95,7 @@ const ALL: [NemesisKind; 17] = [
 ];
 
 /// Names for `--nemesis`, with descriptions.
-pub const NEMESES: [(&str, &str); 29] = [
+pub const NEMESES: [(&str, &str); 30] = [
     ("none", "nothing is broken"),
     ("kill", "processes are killed, alone and several at once"),
     ("pause", "processes are stopped and go on later"),
@@ -110,6 +111,10 @@ pub const NEMESES: [(&str, &str); 29] = [
     (
         "partition",
         "nothing passes between some processes and others, both ways or one",
+    ),
+    (
+        "depose",
+        "the leader of a shard in use loses all servers, but keeps its clients; use --workers 7 or more",
     ),
     ("flaky", "connections get slow or break"),
     (
@@ -182,7 +187,7 @@ pub const NEMESES: [(&str, &str); 29] = [
     ),
     (
         "all",
-        "all but behind, reset, restore, ruin, copies, domains, drain, filled, survivor and packets, two at a time",
+        "all but depose, behind, reset, restore, ruin, copies, domains, drain, filled, survivor and packets, two at a time",
     ),
 ];
 
@@ -204,6 +209,7 @@ impl Nemesis {
             "roll" => (vec![NemesisKind::Roll], 1),
             "rot" => (vec![NemesisKind::Rot], 1),
             "partition" => (vec![NemesisKind::Partition], 1),
+            "depose" => (vec![NemesisKind::Depose], 1),
             "flaky" => (vec![NemesisKind::Flaky], 1),
             "clock" => (vec![NemesisKind::Clock], 1),
             "full" => (vec![NemesisKind::Full], 1),
@@ -266,6 +272,7 @@ impl Nemesis {
                 NemesisKind::Roll => roll::run(context, &mut random, end).await?,
                 NemesisKind::Rot => rot::run(context, &mut random)?,
                 NemesisKind::Partition => cut::partition(context, &mut random).await?,
+                NemesisKind::Depose => cut::depose(context, &mut random).await?,
                 NemesisKind::Flaky => cut::flaky(context, &mut random).await?,
                 NemesisKind::Clock => system::clock(context, &mut random).await?,
                 NemesisKind::Full => system::full(context, &mut random).await?,

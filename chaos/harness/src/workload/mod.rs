@@ -31,7 +31,7 @@ pub use worker::WorkloadWorker;
 pub const WORKLOADS: [(&str, &str); 9] = [
     (
         "registers",
-        "files created, replaced, renamed over, deleted and read",
+        "files created, replaced, renamed over, deleted and read; each seventh worker only reads",
     ),
     (
         "sets",

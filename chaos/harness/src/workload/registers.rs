@@ -15,6 +15,9 @@ use crate::history::{CallAnswer, ClientOperation};
 const DIRECTORIES: u64 = 6;
 const REGISTERS: u64 = 8;
 const USES_MAX: u64 = 250;
+/// One of so many workers only reads. A writer leaves a deposed leader with its first change, so it
+/// would hardly ever see that leader's stale answers.
+const WORKERS_PER_READER: u64 = 7;
 
 pub(super) struct RegisterWorkload {
     dirs: Vec<InodeId>,
@@ -58,7 +61,8 @@ impl RegisterWorkload {
 
     pub async fn step(&self, worker: &mut WorkloadWorker) {
         let (key, value) = self.choose(worker);
-        match worker.random.below(10) {
+        let only_reads = (worker.number + 1).is_multiple_of(WORKERS_PER_READER);
+        match worker.random.below(if only_reads { 1 } else { 10 }) {
             0..=4 => {
                 let read = self.read(worker, key);
                 worker.ask(ClientOperation::Read { key }, read).await;

@@ -38,7 +38,7 @@ pub const BUGS: [PlantedBug; 6] = [
         what: "a leader answers reads without knowing that it still is one",
         place: BugLocation::Raft(RaftBug::LeaseIgnored),
         workload: "registers",
-        nemesis: "partition",
+        nemesis: "depose",
         read_from: ReadFrom::Leader,
         seconds: 40,
     },
