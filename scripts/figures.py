@@ -154,10 +154,17 @@ def check_pages(_):
         sys.exit(f"the tables of {', '.join(stale)} differ from the saved results: run `scripts/figures.py write`")
 
 
-def show_and_split(output):
-    """Prints what a benchmark (JSON) or a simulation (a table in Markdown) has found, and returns it as a header and rows."""
+def run_and_show(command):
+    """Runs a benchmark (JSON) or a simulation (a table in Markdown), prints its results, and returns them as a header and rows."""
+    output = ""
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as run:
+        for line in run.stdout:
+            output += line
+            if line.startswith("|"):  # each row may take minutes
+                print(line, end="", flush=True)
+    if run.returncode != 0:
+        sys.exit(f"{output}the benchmark has failed, so the saved results stay as they are")
     if output.startswith("|"):
-        print(output, end="")
         return [line.strip("| ").split(" | ") for line in output.splitlines() if not line.startswith("|-")]
     rows = [["what", "value", "unit"]]
     for row in json.loads(output):
@@ -170,10 +177,7 @@ def show_and_split(output):
 def record_run(args):
     command = " ".join(Path(word).name if word.startswith("/") else word for word in args.command)
     facts = {"command": command, "commit": name_commit(), "build": args.build, "processor": name_processor(), "date": name_date()}
-    run = subprocess.run(args.command, stdout=subprocess.PIPE, text=True)
-    if run.returncode != 0:
-        sys.exit(f"{run.stdout}the benchmark has failed, so the saved results stay as they are")
-    lines = [*(f"# {name}\t{fact}" for name, fact in facts.items()), *map("\t".join, show_and_split(run.stdout))]
+    lines = [*(f"# {name}\t{fact}" for name, fact in facts.items()), *map("\t".join, run_and_show(args.command))]
     path = (args.unpublished or RESULTS) / f"{args.target}-{args.build}.tsv"
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text("\n".join(lines) + "\n")
