@@ -24,17 +24,20 @@ pub fn inode_holder(
     cookie: Option<Cookie>,
 ) -> Result<HeldInode, Fault> {
     let read = StateReader::new(shard, store);
-    let record = match read.check_shard(inode) {
-        Ok(()) if inode.is_read_only() => return read_only_holder(read, inode),
-        Ok(()) => read.inode(inode)?,
-        Err(_) => None,
-    };
+    if read.check_shard(inode).is_err() {
+        let (holder, ownership) = (InodeHolder::Unknown, None);
+        return Ok(HeldInode { holder, ownership });
+    }
+    if inode.is_read_only() {
+        return read_only_holder(read, inode);
+    }
+    let record = read.inode(inode)?;
     let (holder, attributes) = match &record {
         Some(InodeRecord::Directory(record)) => {
             (InodeHolder::Directory(inode), Some(&record.attributes))
         }
         Some(InodeRecord::File(file)) => (holder_of(file, cookie), Some(&file.attributes)),
-        None => (InodeHolder::Unknown, None),
+        None => (InodeHolder::Nameless, None),
     };
     let ownership = attributes.map(|attributes| Ownership {
         uid: attributes.uid,
@@ -69,34 +72,39 @@ fn read_only_holder(read: StateReader<'_>, inode: InodeId) -> Result<HeldInode, 
         Some(FrozenBody::File { home: None, .. }) => None,
         Some(FrozenBody::Directory { .. }) | None => image.as_ref().map(|_| inode),
     };
+    let holder = match (&image, dir) {
+        (None, _) => InodeHolder::Nameless,
+        (Some(_), Some(dir)) => InodeHolder::Directory(dir),
+        (Some(_), None) => InodeHolder::Unknown,
+    };
     Ok(HeldInode {
-        holder: dir.map_or(InodeHolder::Unknown, InodeHolder::Directory),
+        holder,
         ownership: image.map(|image| Ownership::from(&image.attributes)),
     })
 }
 
 fn holder_of(file: &FileRecord, cookie: Option<Cookie>) -> InodeHolder {
     match (&file.lifecycle, file.cache_owner) {
-        (FileLifecycle::Transient(state), _) => match cookie {
-            Some(_) if state.cookie == cookie => InodeHolder::Writer,
-            Some(_) | None => InodeHolder::Unknown,
-        },
+        (FileLifecycle::Transient(state), _) if cookie.is_some() && state.cookie == cookie => {
+            InodeHolder::Writer
+        }
+        (FileLifecycle::Transient(_) | FileLifecycle::Held { .. }, _) => InodeHolder::Nameless,
         // Without an owner on this shard, the file has moved to a directory of another one.
         (FileLifecycle::Published { owners: 1.., .. }, Some(owner)) => {
             InodeHolder::Directory(owner.dir)
         }
-        (
-            FileLifecycle::Published { .. }
-            | FileLifecycle::CrossLinked { .. }
-            | FileLifecycle::Held { .. },
-            _,
-        ) => InodeHolder::Unknown,
+        (FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. }, _) => {
+            InodeHolder::Unknown
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{NewTransient, RenameDentry, Replace, UndeleteFile, UnlinkFile};
+    use eggs_proto::TRANSIENT_MS;
+    use eggs_proto::shard::{
+        AbortTransient, NewTransient, RenameDentry, Replace, UndeleteFile, UnlinkFile,
+    };
 
     use super::*;
     use crate::testing::{Bench, ROOT, name};
@@ -148,8 +156,18 @@ mod tests {
         let NewTransient { file, cookie } = bench.create_transient();
         assert_eq!(held(&bench, file, Some(cookie)), InodeHolder::Writer);
         let forged = Cookie(cookie.0 ^ 1);
-        assert_eq!(held(&bench, file, Some(forged)), InodeHolder::Unknown);
-        assert_eq!(held(&bench, file, None), InodeHolder::Unknown);
+        assert_eq!(held(&bench, file, Some(forged)), InodeHolder::Nameless);
+        assert_eq!(held(&bench, file, None), InodeHolder::Nameless);
+    }
+
+    #[test]
+    fn destroyed_file_is_nameless_even_for_its_writer() {
+        let mut bench = Bench::new();
+        let NewTransient { file, cookie } = bench.create_transient();
+        bench.change(AbortTransient { file, cookie }).unwrap();
+        bench.wait_ms(2 * TRANSIENT_MS);
+        bench.destroy(file).unwrap();
+        assert_eq!(held(&bench, file, Some(cookie)), InodeHolder::Nameless);
     }
 
     #[test]

@@ -12,6 +12,12 @@ const COUNTING: &str = r#"echo 0 > $A/count
     ) & done
     wait; test "$(cat $A/count)" = 40"#;
 
+/// Both mounts create a lock file. One file is dropped, and its kernel opens it for a moment more.
+const CREATED_TWICE: &str = "for name in $(seq 20); do
+        exec 8> $B/$name; flock $A/$name true; flock 8; exec 8>&-
+        for _ in $(seq 5); do flock 7 7> $B/$name; done
+    done";
+
 const KINDS_OF_LOCKS: &str = "flock -s $A/lock flock -n -s $B/lock true
     refused flock -s $A/lock flock -n -x $B/lock true
     refused flock -x $A/lock flock -n -s $B/lock true
@@ -41,7 +47,7 @@ fn locks_exclude_other_identities_and_outlast_their_leader() -> Result<()> {
         b.point().display(),
     );
     let run = |script: &str| cluster.shell("bash", &format!("{prelude}\n{script}"))?.ok();
-    for script in [COUNTING, KINDS_OF_LOCKS] {
+    for script in [CREATED_TWICE, COUNTING, KINDS_OF_LOCKS] {
         run(script)?;
     }
     // The lock is in the log, so it outlasts its leader.

@@ -167,6 +167,8 @@ impl<'a> AccessCheck<'a> {
         };
         match (held.holder, self.place) {
             (InodeHolder::Writer, _) => return Ok(()),
+            // No right is missing. A mount looks the name up again, which `Denied` would prevent.
+            (InodeHolder::Nameless, _) => return Err(Refusal::NotFound.into()),
             // Several snapshots may share a file, and their directories may have different modes.
             (InodeHolder::Directory(dir), Some(FilePlace::Name(entry)))
                 if inode.is_frozen() && matches!(reach(dir), Err(AccessStop::Refuse(_))) =>

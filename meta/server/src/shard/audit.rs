@@ -44,7 +44,7 @@ impl ShardService {
         let found = change.inode.map(|inode| read_holder(call, inode, None));
         let holder = match found.transpose()?.map(|found| found.holder) {
             Some(InodeHolder::Directory(dir)) => Some(dir),
-            Some(InodeHolder::Writer | InodeHolder::Unknown) | None => None,
+            Some(InodeHolder::Writer | InodeHolder::Unknown | InodeHolder::Nameless) | None => None,
         };
         change.run_logged(&self.access, peer, holder, answer).await
     }

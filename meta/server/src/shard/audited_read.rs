@@ -30,7 +30,7 @@ impl ShardService {
         });
         let (dir, name) = match found? {
             (InodeHolder::Directory(dir), name) => (Some(dir), name.as_ref().map(escape_name)),
-            (InodeHolder::Writer | InodeHolder::Unknown, _) => (None, None),
+            (InodeHolder::Writer | InodeHolder::Unknown | InodeHolder::Nameless, _) => (None, None),
         };
         if let Some(dir) = dir
             && !self.access.is_audited(dir, AuditScope::Reads).await

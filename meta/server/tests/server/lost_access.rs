@@ -4,12 +4,13 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    DiscardVersion, FilePlace, MarkDeleted, MarkerKind, OldVersion, QueryRoute, Replace,
-    SetAttributes, ShardQuery as Q, ShardReply, ShardRequest, UndeleteFile, UnlinkFile,
+    AbortTransient, CreateTransient, DiscardVersion, FilePlace, MarkDeleted, MarkerKind,
+    NewTransient, OldVersion, QueryRoute, Replace, SetAttributes, ShardQuery as Q, ShardReply,
+    ShardRequest, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{AccessRight, AttributeChange, InodeId, Refusal, Time};
 
-use crate::cluster::{Cluster, at};
+use crate::cluster::{ATTRIBUTES, Cluster, at};
 use crate::identities::{BOUND, ROOT, create, identity, is_denied, query, switch};
 
 /// The old version that keeps an inode.
@@ -153,6 +154,30 @@ fn uses(file: InodeId, place: &EntryName) -> Vec<ShardRequest> {
             [ShardRequest::query(QueryRoute::Leader, query), placed]
         })
         .collect()
+}
+
+#[tokio::test]
+async fn file_that_is_gone_is_not_found_instead_of_denied() {
+    let mut c = Cluster::start(1, 1).await;
+    let top = c.mkdir(at(ROOT, "top")).await.unwrap();
+    switch(&mut c, &identity(&[(top, AccessRight::Write)], &[]));
+    let create = CreateTransient {
+        dir: top,
+        attributes: ATTRIBUTES,
+        note: String::new(),
+    };
+    let Ok(ShardReply::Transient(NewTransient { file, cookie })) = c.change(top, create).await
+    else {
+        panic!("no new file");
+    };
+    c.change(top, AbortTransient { file, cookie })
+        .await
+        .unwrap();
+    for request in uses(file, &at(top, "name")) {
+        let answer = c.shard(file.shard(), request.clone()).await;
+        assert_eq!(answer, Err(Refusal::NotFound), "{request:?}");
+    }
+    c.stop_all().await;
 }
 
 #[tokio::test]

@@ -22,8 +22,11 @@ pub enum InodeHolder {
     Directory(InodeId),
     /// The client that knows the cookie is writing the file.
     Writer,
-    /// The shard does not know, or has no such inode.
+    /// The shard does not know.
     Unknown,
+    /// It has no name and no old version: it does not exist, is transient, or is kept only for
+    /// snapshots.
+    Nameless,
 }
 
 /// The holder and owner of an inode.
