@@ -128,7 +128,7 @@ chaos-content: tools ## its part in which blocks move or get lost
 
 chaos-bugs: tools ## plants bugs in real processes, each of which `make chaos` must find
 	cargo build $(QUICK) --features eggs-harness/bugs --bin eggsbugs
-	$(BIN)/eggsbugs $(ARGS)
+	$(BIN)/eggsbugs --seed $(SEED) $(ARGS)
 
 # Twenty times from the revision OLD to this one, and back. With an empty OLD, from this revision to one with an artificial
 # feature level. The programs stay in $(CARGO_TARGET_DIR)/upgrade.

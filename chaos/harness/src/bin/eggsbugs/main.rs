@@ -24,6 +24,9 @@ struct Args {
     /// Only these, separated by commas.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
+    /// The seed of each bug's first run.
+    #[arg(long, default_value_t = 0)]
+    seed: u64,
     /// Tell the names and end.
     #[arg(long)]
     list: bool,
@@ -40,7 +43,7 @@ fn main() -> ExitCode {
         }
         return ExitCode::SUCCESS;
     }
-    match run::run(&args.only) {
+    match run::run(&args.only, args.seed) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(1),
         Err(error) => {

@@ -11,14 +11,14 @@ use eggs_harness::{ChaosPlan, ChaosReport, ClusterOptions, TestCluster, run_chao
 
 use super::plant::{BUGS, BugLocation, PlantedBug, SERVERS, VARIABLE};
 
-/// Seeds that are tried until the bug is found.
-const SEEDS: [u64; 4] = [8, 20, 7, 42];
+/// Most runs with one bug, each with the next seed. A busy machine gets through fewer calls in each.
+const RUNS_MAX: u64 = 10;
 const WORKERS: u64 = 10;
 /// Seconds of load without a bug.
 const SOUND_SECONDS: u64 = 15;
 
 /// Runs the bugs. Returns true if all were found.
-pub fn run(only: &[String]) -> Result<bool> {
+pub fn run(only: &[String], first_seed: u64) -> Result<bool> {
     if let Some(unknown) = only
         .iter()
         .find(|name| BUGS.iter().all(|bug| bug.name != **name))
@@ -30,7 +30,7 @@ pub fn run(only: &[String]) -> Result<bool> {
         .enable_all()
         .build()
         .context("start the runtime")?;
-    let without = once(&runtime, &without(), SEEDS[0], "")?;
+    let without = once(&runtime, &without(), first_seed, "")?;
     if without.outcome != HistoryOutcome::Sound {
         println!("without a bug: VIOLATED, so nothing can be said about bugs");
         show(&without);
@@ -48,15 +48,23 @@ pub fn run(only: &[String]) -> Result<bool> {
         if matches!(bug.place, BugLocation::Reader) {
             eggs_client::bugs::believe_every_page();
         }
-        all_seen &= is_seen(&runtime, bug)?;
+        all_seen &= is_seen(&runtime, bug, first_seed);
     }
     Ok(all_seen)
 }
 
-fn is_seen(runtime: &tokio::runtime::Runtime, bug: &PlantedBug) -> Result<bool> {
+fn is_seen(runtime: &tokio::runtime::Runtime, bug: &PlantedBug, first_seed: u64) -> bool {
     let begin = Instant::now();
-    for (tries, seed) in SEEDS.into_iter().enumerate() {
-        let report = once(runtime, bug, seed, bug.name)?;
+    for tries in 0..RUNS_MAX {
+        let seed = first_seed.wrapping_add(tries);
+        let report = match once(runtime, bug, seed, bug.name) {
+            Ok(report) => report,
+            // The bug may stop a server for good, before a client has seen it.
+            Err(error) => {
+                println!("{}: no verdict with seed {seed}: {error:#}", bug.name);
+                continue;
+            }
+        };
         // Clients must have seen the bug. An ERROR in a log proves nothing.
         if report.verdict.outcome() == HistoryOutcome::Violated {
             let (tries, time) = (tries + 1, begin.elapsed().as_secs());
@@ -65,7 +73,7 @@ fn is_seen(runtime: &tokio::runtime::Runtime, bug: &PlantedBug) -> Result<bool> 
                 bug.name
             );
             show(&report);
-            return Ok(true);
+            return true;
         }
         println!(
             "{}: not seen with seed {seed} ({} answered, {} faults)",
@@ -73,7 +81,7 @@ fn is_seen(runtime: &tokio::runtime::Runtime, bug: &PlantedBug) -> Result<bool> 
         );
     }
     println!("{}: NOT SEEN, though {}", bug.name, bug.what);
-    Ok(false)
+    false
 }
 
 /// A run without a bug, under the workload that checks the most.
