@@ -80,6 +80,12 @@ def tabulate_jobs(page, wanted, measures):
     return format_table(["job", "our time ÷ MooseFS's", "target", *header], rows) + run.cite(page)
 
 
+def tabulate_unit(page, run, what, unit):
+    """All figures of a run that have this unit."""
+    rows = ([name, f"{value:.1f}"] for name, (value, own) in run.figures.items() if own == unit)
+    return format_table([what, unit], rows) + run.cite(page)
+
+
 def tabulate_simulation(page, target):
     run = SavedRun(target, "quick")
     return format_table(run.header, run.rows) + run.cite(page)
@@ -132,6 +138,9 @@ TABLES = {
     "builds": tabulate_builds,
     "jobs": lambda page: tabulate_jobs(page, JOBS, ["time", "CPU", "flushes"]),
     "main jobs": lambda page: tabulate_jobs(page, ["save model", "load model, cold", "tar x", "rm -r"], ["time"]),
+    "build times": lambda page: tabulate_unit(page, SavedRun("bench-build"), "build", "CPU minutes"),
+    "stages": lambda page: tabulate_unit(page, SavedRun("bench-ci", "quick"), "stage", "minutes"),
+    "slowest tests": lambda page: tabulate_unit(page, SavedRun("bench-ci", "quick"), "test", "s"),
     "repair": lambda page: tabulate_simulation(page, "sim-repair"),
     "durability": lambda page: tabulate_simulation(page, "sim-durability"),
 }
