@@ -11,7 +11,7 @@ use eggs_harness::{ChaosPlan, ChaosReport, ClusterOptions, TestCluster, run_chao
 
 use super::plant::{BUGS, BugLocation, PlantedBug, SERVERS, VARIABLE};
 
-/// Most runs with one bug, each with the next seed. A busy machine gets through fewer calls in each.
+/// Most runs with one bug, each with the next seed. A busy machine makes fewer calls in each.
 const RUNS_MAX: u64 = 10;
 const WORKERS: u64 = 10;
 /// Seconds of load without a bug.
