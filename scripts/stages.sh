@@ -38,7 +38,7 @@ IDLY='{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec chrt --idle 0 "$@"'
 note_tests() {
     find target/nextest -name junit.xml -newer "$1" -exec awk '
         /<testcase / { split($0, quoted, "\""); test = quoted[2] }
-        match($0, /(^|>)(skipped|retried): [^<]*/) { note = substr($0, RSTART, RLENGTH); sub(/^>/, "", note); print note " (" test ")" }
+        match($0, /(^|>) *(skipped|retried): [^<]*/) { note = substr($0, RSTART, RLENGTH); sub(/^>? */, "", note); print note " (" test ")" }
     ' {} + 2>/dev/null
 }
 
@@ -57,8 +57,8 @@ run_stage() {
     mapfile -t passed < <([ -n "$recorded" ] || sed 's/^/--old-file=/' "$work/passed")
     echo "== $1"
     touch "$work/$1.began"
-    { time make "${passed[@]}" "$1" 2>&3 3>&- | tee "$work/$1.log"; } 3>&2 2>"$work/$1.time" || result=FAILED
-    { [ -n "$2" ] || note_tests "$work/$1.began"; sed -nE 's/^SKIPPED /skipped: /; /^(skipped|retried): /p' "$work/$1.log"; } >"$work/$1.notes"
+    { time make "${passed[@]}" "$1" 2>&1 | tee "$work/$1.log"; } 2>"$work/$1.time" || result=FAILED
+    { [ -n "$2" ] || note_tests "$work/$1.began"; sed -nE 's/^ *//; s/^SKIPPED /skipped: /; /^(skipped|retried): /p' "$work/$1.log"; } >"$work/$1.notes"
     cat "$work/$1.notes" >>"$work/notes"
     [ -z "$recorded${CI:-}" ] || ! grep -q '^skipped' "$work/$1.notes" || result=FAILED
     minutes=$(awk '{ printf "%.1f", $1 / 60 }' "$work/$1.time")

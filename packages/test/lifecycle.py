@@ -1,4 +1,4 @@
-"""Installs, upgrades, removes and purges the packages on a host with a cluster, whose files have to outlive all of it."""
+"""Installs, replaces, removes and purges the packages on a host with a cluster, whose files have to outlive all of it."""
 from hosts import test, told, wait_for
 
 # The packages of this tree, with a lower version.
@@ -47,12 +47,12 @@ def live(hosts):
 
     said = host.sh('apt-get install -y ./eggsfs-server_*.deb ./eggsfs-client_*.deb 2>&1')
     assert 'servers of version 0.0.1 are still running' in said, said
-    assert host.sh('pgrep eggsshard') == running, 'an upgrade restarts servers by itself'
+    assert host.sh('pgrep eggsshard') == running, 'a new package restarts servers by itself'
     said = host.sh("grep -q '# changed' /etc/eggsfs/eggsshard.toml; eggsfs-restart").split()
     assert said == [f'eggs{server}@0.service' for server in ('shuckle', 'shard', 'cdc', 'blocks', 'gc')], said
     assert host.sh('pgrep eggsshard') != running, 'eggsfs-restart leaves the old program'
-    assert host.sh('sha256sum </data/file') == content, 'after an upgrade, something else is read'
-    told('upgraded')
+    assert host.sh('sha256sum </data/file') == content, 'with the new package, something else is read'
+    told('replaced')
 
     host.sh('umount /data')
     wait_for('the end of eggsfuse', lambda: 'eggsfuse' not in host.sh('ps -eo comm'))

@@ -24,12 +24,12 @@ test-ci: ## runs what CI adds to `make test`
 
 STAGES ?= $(ALL_STAGES)
 # Each of these makes a stage test less, or other programs.
-NARROWING := ARGS PARTS PACKED ROUNDS CHAOS_SECONDS FUZZ_SECONDS CRASH_SEEDS MOUNT_SEEDS MOUNT_SIM_SEEDS MOUNT_CHECKS EGGS_SEEDS \
+NARROWING := ARGS PARTS PACKED OLD ROUNDS CHAOS_SECONDS FUZZ_SECONDS CRASH_SEEDS MOUNT_SEEDS MOUNT_SIM_SEEDS MOUNT_CHECKS EGGS_SEEDS \
 	EGGS_BIN_DIR EGGS_PROGRAMS EGGSFS_PROGRAMS MODULE UPDATE_EXPECT PYTEST_ADDOPTS PROPTEST_CASES
 test-all: #! runs each stage that has not passed on this source, with fresh seeds; needs root; STAGES='fuzz dist' for some
 	$(foreach name,$(NARROWING),$(if $(filter command environment,$(origin $(name))),$(error $(name) changes what a stage tests, \
 		so `make test-all` would record a wrong result. Run that stage by itself)))
-	$(if $(filter-out $(ALL_STAGES),$(STAGES)),$(error STAGES can name only these: $(ALL_STAGES)))
+	$(if $(if $(strip $(STAGES)),$(filter-out $(ALL_STAGES),$(STAGES)),none),$(error STAGES must name some of these: $(ALL_STAGES)))
 	@SEED=$${SEED:-$$(shuf -i 10000-999999999 -n 1)} scripts/stages.sh --record '$(ALL_STAGES)' 'make test-all' $(STAGES)
 
 # require CONDITION,WHAT: a stage that cannot run here fails.

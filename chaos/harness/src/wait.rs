@@ -57,7 +57,7 @@ fn repeat_attempt<T, E>(
     wait()
 }
 
-fn is_starved() -> bool {
+pub(crate) fn is_starved() -> bool {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let averages = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let last_minute = averages.split(' ').next().and_then(|it| it.parse().ok());

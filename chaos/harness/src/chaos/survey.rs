@@ -5,11 +5,12 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use eggs_client::{Client, ClientError};
 use eggs_proto::registry::Severity;
-use eggs_proto::{InodeId, InodeKind};
+use eggs_proto::{InodeId, InodeKind, Refusal};
 use futures::stream::{self, StreamExt as _};
 use tokio::time::{Instant, sleep};
 
 use crate::history::FileSurvey;
+use crate::wait::is_starved;
 
 /// Files that are read at the same time.
 const FILES_PARALLEL: usize = 8;
@@ -61,12 +62,17 @@ async fn read_whole(client: &Client, file: InodeId) -> Result<(), ClientError> {
     Ok(())
 }
 
+/// Repeats a call once if a starved machine has outlasted its wait. Missing blocks are a verdict.
 async fn with_attempts<T>(
     mut work: impl AsyncFnMut() -> Result<T, ClientError>,
 ) -> Result<T, ClientError> {
     match work().await {
-        Err(error) if error.is_retryable() => {
-            eprintln!("retried: a call after the faults: {error}");
+        Err(
+            error @ (ClientError::Deadline { .. }
+            | ClientError::Unreachable { .. }
+            | ClientError::Refused(Refusal::Locked)),
+        ) if is_starved() => {
+            eprintln!("retried: a call after the faults, on a starved machine: {error}");
             work().await
         }
         decided => decided,

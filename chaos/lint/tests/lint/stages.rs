@@ -12,6 +12,8 @@ good: ; @echo good >>ignored-runs
 flaky: ; @echo flaky >>ignored-runs; test -e ignored-mended
 bad deps: ; @false
 skips: ; @echo 'skipped: it needs root'
+skips-in-report: ; @mkdir -p target/nextest/a; sleep 0.1; echo '    skipped: why' >target/nextest/a/junit.xml
+retries: ; @echo 'retried: a wait' >&2
 edits: ; @echo >>source
 ";
 const SETUP: &str = "
@@ -49,7 +51,15 @@ fn stage_that_fails_or_does_not_run_fails_the_run() -> Result<()> {
 
 #[test]
 fn skipped_test_fails_ci_and_recorded_runs() -> Result<()> {
-    run_lines("run skips; CI=true fails run skips; fails record skips; page 'skips.*failed'")
+    run_lines(
+        "run skips; CI=true fails run skips; fails record skips; page 'skips.*failed'
+        CI=true fails run skips-in-report",
+    )
+}
+
+#[test]
+fn summary_names_a_retry_from_the_standard_error() -> Result<()> {
+    run_lines("run retries; sed 1,/Summary/d ignored-said | grep 'retried: a wait'")
 }
 
 #[test]

@@ -41,7 +41,7 @@ async fn driver_serves_volumes_of_a_cluster() {
     node::pods_share_a_volume(&driver, &node).await;
     node::hostile_paths_are_refused(&driver, &node).await;
     node::static_volumes_use_their_secret(&driver, &node).await;
-    survival::writers_outlive_upgrades(&driver, &mut node).await;
+    survival::writers_outlive_new_pods(&driver, &mut node).await;
     survival::readers_outlive_kills(&driver, &mut node).await;
     survival::dead_volumes_are_mounted_afresh(&driver, &mut node).await;
     survival::calls_fail_after_an_outage(&driver, &mut node).await;

@@ -75,7 +75,7 @@ impl BusyWriter {
     }
 }
 
-pub async fn writers_outlive_upgrades(driver: &TestController<'_>, node: &mut TestNode) {
+pub async fn writers_outlive_new_pods(driver: &TestController<'_>, node: &mut TestNode) {
     let volume = node.provide_volume(driver, "u").await;
     let writer = BusyWriter::start(&volume.join("f"));
     writer.await_progress().await;

@@ -89,7 +89,7 @@ fn count(text: &str, part: &str) -> usize {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_browser_shows_the_cluster() {
     if !Path::new(BROWSER).exists() {
-        eprintln!("SKIPPED: {BROWSER} is not installed (apt-get install chromium)");
+        eprintln!("skipped: {BROWSER} is not installed (apt-get install chromium)");
         return;
     }
     let replicas = Replicas::with_stale_ms(1, 3000).await;
