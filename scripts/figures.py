@@ -80,8 +80,8 @@ def tabulate_jobs(page, wanted, measures):
     return format_table(["job", "our time ÷ MooseFS's", "target", *header], rows) + run.cite(page)
 
 
-def tabulate_unit(page, run, what, unit):
-    """All figures of a run that have this unit."""
+def tabulate_ci(page, what, unit):
+    run = SavedRun("bench-ci", "quick")
     rows = ([name, f"{value:.1f}"] for name, (value, own) in run.figures.items() if own == unit)
     return format_table([what, unit], rows) + run.cite(page)
 
@@ -138,9 +138,8 @@ TABLES = {
     "builds": tabulate_builds,
     "jobs": lambda page: tabulate_jobs(page, JOBS, ["time", "CPU", "flushes"]),
     "main jobs": lambda page: tabulate_jobs(page, ["save model", "load model, cold", "tar x", "rm -r"], ["time"]),
-    "build times": lambda page: tabulate_unit(page, SavedRun("bench-build"), "build", "CPU minutes"),
-    "stages": lambda page: tabulate_unit(page, SavedRun("bench-ci", "quick"), "stage", "minutes"),
-    "slowest tests": lambda page: tabulate_unit(page, SavedRun("bench-ci", "quick"), "test", "s"),
+    "stages": lambda page: tabulate_ci(page, "stage", "minutes"),
+    "slowest tests": lambda page: tabulate_ci(page, "test", "s"),
     "repair": lambda page: tabulate_simulation(page, "sim-repair"),
     "durability": lambda page: tabulate_simulation(page, "sim-durability"),
 }
@@ -148,9 +147,16 @@ TABLES = {
 
 def render_page(page):
     def render_table(found):
-        return f"<!-- figures: {found[1]} -->\n\n{TABLES[found[1]](page)}\n<!-- end -->"
+        table = TABLES[found[1]](page)
+        if re.search(r"\bnan\b", table):
+            sys.exit(f"the saved results lack a figure of the table '{found[1]}': run its benchmark again")
+        return f"<!-- figures: {found[1]} -->\n\n{table}\n<!-- end -->"
 
-    return re.sub(r"<!-- figures: ([a-z ]+) -->.*?<!-- end -->", render_table, page.read_text(), flags=re.DOTALL)
+    text = page.read_text()
+    rendered, count = re.subn(r"<!-- figures: ([a-z ]+) -->.*?<!-- end -->", render_table, text, flags=re.DOTALL)
+    if text.count("<!--") != 2 * count:
+        sys.exit(f"{page.relative_to(ROOT)} has a damaged marker: a table needs `<!-- figures: NAME -->` and `<!-- end -->`")
+    return rendered
 
 
 def write_pages(_):

@@ -60,13 +60,9 @@ bench-interfaces: $(MEASURED_TARGET) python-install ## library, mount, Python an
 	@test -x $(CARGO_TARGET_DIR)/seaweedfs/bin/weed || micromamba create -q -y -p $(CARGO_TARGET_DIR)/seaweedfs -c conda-forge seaweedfs=4.18
 	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh client/python/benchmarks/interfaces.sh $(PYTHON) $(CARGO_TARGET_DIR)/seaweedfs/bin/weed $(ARGS)
 
-bench-build: override MEASURED = dist
-bench-build: ## the CPU time of `make run` and `make dist` in a fresh clone
-	$(RECORD) scripts/build_times.py builds $(CARGO_TARGET_DIR)/$@
-
 bench-ci: override MEASURED = quick
 bench-ci: ## the minutes of each stage of CI in a fresh clone, and its slowest tests
-	$(RECORD) scripts/build_times.py ci $(CARGO_TARGET_DIR)/$@
+	$(RECORD) scripts/time_ci.py $(CARGO_TARGET_DIR)/$@
 
 # Their results do not depend on the build.
 sim-repair sim-durability: override MEASURED = quick
