@@ -17,6 +17,11 @@ pub enum StartError {
         /// The error.
         source: std::io::Error,
     },
+    /// Another process has opened the store in this directory.
+    #[error(
+        "another process uses the store in {0}: stop that process, or choose another directory"
+    )]
+    InUse(std::path::PathBuf),
     /// A store cannot be opened or read.
     #[error("the {store} store failed: {cause}")]
     Store {
@@ -81,6 +86,7 @@ impl StartError {
         match self {
             Self::DamagedStore { .. } | Self::LostDisk(_) | Self::DamagedLog { .. } => true,
             Self::Config(_)
+            | Self::InUse(_)
             | Self::Io { .. }
             | Self::Store { .. }
             | Self::Newer { .. }

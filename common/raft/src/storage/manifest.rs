@@ -34,13 +34,11 @@ pub(super) fn undo_torn_switch(store: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use rocksdb::DB;
-
     use super::*;
     use crate::storage::rocks::{self, SharedMemory, StoreKind};
     use crate::{Limits, StartError};
 
-    fn open_store(path: &Path) -> Result<DB, StartError> {
+    fn open_store(path: &Path) -> Result<rocks::LockedStore, StartError> {
         let limits = Limits::default();
         let memory = SharedMemory::new(&limits);
         rocks::open(StoreKind::Log, path, &["default"], &limits, &memory)
@@ -60,6 +58,17 @@ mod tests {
         let db = open_store(dir.path()).unwrap();
         assert_eq!(db.get("flushed").unwrap().unwrap(), b"1");
         assert_eq!(db.get("logged").unwrap().unwrap(), b"2");
+    }
+
+    #[test]
+    fn second_open_is_refused_before_it_changes_a_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let _first = open_store(dir.path()).unwrap();
+        // The first one seems to be in the middle of a switch.
+        let current = dir.path().join("CURRENT");
+        fs::write(&current, "MANIFEST-000100\n").unwrap();
+        assert!(matches!(open_store(dir.path()), Err(StartError::InUse(_))));
+        assert_eq!(fs::read_to_string(&current).unwrap(), "MANIFEST-000100\n");
     }
 
     #[test]

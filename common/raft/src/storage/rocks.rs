@@ -1,7 +1,8 @@
 //! RocksDB options of the log store and the state store.
 #![cfg_attr(feature = "sim", allow(dead_code, unused_imports))] // opened, they are in memory there
 
-use std::ops::Range;
+use std::fs::{File, TryLockError};
+use std::ops::{Deref, Range};
 use std::path::Path;
 
 use rocksdb::{
@@ -55,6 +56,37 @@ pub fn is_bit_rot(reason: &str) -> bool {
     reason.contains("Corruption: ") || reason.contains(DIFFERS)
 }
 
+/// An open store. No other open touches its directory until the store has closed.
+pub(crate) struct LockedStore {
+    pub(super) db: crate::storage::kv::DB,
+    /// Dropped after `db`. A simulated store has no directory.
+    pub(super) _lock: Option<File>,
+}
+
+impl Deref for LockedStore {
+    type Target = crate::storage::kv::DB;
+
+    fn deref(&self) -> &Self::Target {
+        &self.db
+    }
+}
+
+/// Creates and locks the directory of a store. RocksDB's own lock comes too late: by then it has
+/// rotated its text log, and [`open`] may have changed `CURRENT`.
+fn lock_directory(path: &Path) -> Result<File, StartError> {
+    let failed = |source| StartError::Io {
+        action: format!("lock {}", path.display()),
+        source,
+    };
+    std::fs::create_dir_all(path).map_err(failed)?;
+    let dir = File::open(path).map_err(failed)?;
+    match dir.try_lock() {
+        Ok(()) => Ok(dir),
+        Err(TryLockError::WouldBlock) => Err(StartError::InUse(path.to_owned())),
+        Err(TryLockError::Error(source)) => Err(failed(source)),
+    }
+}
+
 /// Opens a store with its column families.
 #[cfg(feature = "sim")]
 pub(crate) fn open(
@@ -63,8 +95,9 @@ pub(crate) fn open(
     families: &[&str],
     _limits: &Limits,
     _memory: &SharedMemory,
-) -> Result<crate::storage::kv::DB, StartError> {
-    Ok(crate::storage::kv::DB::open(kind, path, families))
+) -> Result<LockedStore, StartError> {
+    let db = crate::storage::kv::DB::open(kind, path, families);
+    Ok(LockedStore { db, _lock: None })
 }
 
 /// Opens a store with its column families.
@@ -78,7 +111,8 @@ pub(crate) fn open(
     families: &[&str],
     limits: &Limits,
     memory: &SharedMemory,
-) -> Result<DB, StartError> {
+) -> Result<LockedStore, StartError> {
+    let lock = Some(lock_directory(path)?);
     super::manifest::undo_torn_switch(path).map_err(|source| StartError::Io {
         action: format!("check the manifest in {}", path.display()),
         source,
@@ -102,7 +136,7 @@ pub(crate) fn open(
             return Err(StartError::Newer { what });
         }
     }
-    Ok(db)
+    Ok(LockedStore { db, _lock: lock })
 }
 
 /// Maximum number of open files per store. Opening a file for one key costs several times the

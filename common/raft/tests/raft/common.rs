@@ -141,7 +141,7 @@ impl Cluster {
         loop {
             match self.try_start_node(index).await {
                 Ok(()) => return,
-                Err(e) if e.to_string().contains("lock") && Instant::now() < end => {
+                Err(StartError::InUse(_)) if Instant::now() < end => {
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
                 Err(e) => panic!("node {index}: {e}"),

@@ -7,7 +7,6 @@ use std::thread::JoinHandle;
 
 use parking_lot::Mutex;
 
-use crate::storage::kv::DB;
 use eggs_proto::GroupId;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
@@ -30,7 +29,7 @@ pub(crate) const QUEUE_BYTES_MAX: usize = 64 << 20;
 
 /// The logs of all groups of one node.
 pub(crate) struct LogDb {
-    pub(crate) db: Arc<DB>,
+    pub(crate) db: Arc<rocks::LockedStore>,
     pub(crate) jobs: Mutex<Option<mpsc::Sender<WriteJob>>>,
     pub(crate) bytes: Arc<Semaphore>,
     pub(crate) witness: Arc<ResetWitness>,

@@ -309,7 +309,7 @@ async fn failed_write_is_never_retried() {
     let completions = Arc::<super::completions::CompletionQueue>::default();
     let delivery = tokio::spawn(Arc::clone(&completions).run());
     let writer = super::writer::LogWriter {
-        db: Arc::new(db),
+        db: Arc::new(crate::storage::rocks::LockedStore { db, _lock: None }),
         last: mark,
         mark_thread: Arc::new(mark_thread),
         witness: Arc::new(ResetWitness::new(Default::default(), 0, fatal.clone())),

@@ -5,7 +5,8 @@ use std::sync::Arc;
 #[cfg(not(feature = "sim"))]
 use std::time::Duration;
 
-use crate::storage::kv::{Bug, DB, WriteBatch, WriteOptions, planted};
+use crate::storage::kv::{Bug, WriteBatch, WriteOptions, planted};
+use crate::storage::rocks::LockedStore;
 use tokio::sync::mpsc;
 use xxhash_rust::xxh64::xxh64;
 
@@ -24,7 +25,7 @@ const BATCH_JOBS_MAX: usize = 1024;
 const GATHER: Duration = Duration::from_micros(400);
 
 pub(crate) struct LogWriter {
-    pub(crate) db: Arc<DB>,
+    pub(crate) db: Arc<LockedStore>,
     pub(crate) last: DurableMark,
     pub(crate) mark_thread: Arc<MarkThread>,
     pub(crate) witness: Arc<ResetWitness>,

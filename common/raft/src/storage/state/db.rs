@@ -9,7 +9,7 @@ use parking_lot::RwLock;
 
 use crate::storage::blocking::spawn_blocking;
 use crate::storage::kv::{
-    Bug, ColumnFamily, DB, FlushOptions, ReadOptions, WriteBatch, WriteOptions, planted,
+    Bug, ColumnFamily, FlushOptions, ReadOptions, WriteBatch, WriteOptions, planted,
 };
 use eggs_machine::{Changes, Fault, REPLY_TABLES, Table, TableSpec};
 use eggs_proto::GroupId;
@@ -35,7 +35,7 @@ pub(super) const RECLAIMED: &[u8] = b"hollow";
 
 /// The state of all groups of one node.
 pub(crate) struct StateDb {
-    pub(super) db: DB,
+    pub(super) db: rocks::LockedStore,
     /// Options for reads of the newest rows.
     pub(super) newest: ReadOptions,
     /// Name of the column family of each table, by number.
