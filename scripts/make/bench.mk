@@ -61,8 +61,8 @@ bench-interfaces: $(MEASURED_TARGET) python-install ## library, mount, Python an
 	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh client/python/benchmarks/interfaces.sh $(PYTHON) $(CARGO_TARGET_DIR)/seaweedfs/bin/weed $(ARGS)
 
 bench-ci: override MEASURED = quick
-bench-ci: ## the minutes of each stage of CI in a fresh clone, and its slowest tests
-	$(RECORD) scripts/time_ci.py $(CARGO_TARGET_DIR)/$@
+bench-ci: ## the minutes of each stage of CI that runs tests, and its slowest tests
+	$(RECORD) scripts/time_ci.py
 
 # Their results do not depend on the build.
 sim-repair sim-durability: override MEASURED = quick
