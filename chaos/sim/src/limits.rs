@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use eggs_authorize::access::{AccessCheck, AccessStop, AccessView, needs};
 use eggs_authorize::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView};
-use eggs_proto::shard::{ShardChange, ShardQuery, ShardReply};
-use eggs_proto::{CallError, CallResult, GroupId, NodeId, Refusal, ShardId};
+use eggs_proto::shard::{ShardChange, ShardQuery, ShardReply, ShardRequest};
+use eggs_proto::{CallError, CallResult, GroupId, NodeId, Refusal, ShardId, encode};
 
 use crate::coverage::label;
 use crate::process::ArrivedRequest;
@@ -41,6 +41,11 @@ impl World {
                 Err(AccessStop::Refuse(refusal)) => {
                     let (kind, why) = (request.kind(), label(&refusal));
                     self.coverage.hit(format!("refused {kind}: {why}"));
+                    if let ShardRequest::Change { id, .. } = request {
+                        self.oracle
+                            .refused_by_rights
+                            .insert((*id, encode(&refusal)));
+                    }
                     return Err(refusal.into());
                 }
             }

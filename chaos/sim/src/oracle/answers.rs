@@ -2,7 +2,9 @@
 
 use eggs_proto::cdc::CdcReply;
 use eggs_proto::shard::{ShardReply, StartedFile};
-use eggs_proto::{CallError, CallResult, GroupId, MacTag, Refusal, RequestId, ShardId, decode};
+use eggs_proto::{
+    CallError, CallResult, GroupId, MacTag, Refusal, RequestId, ShardId, decode, encode,
+};
 
 use crate::world::World;
 
@@ -14,10 +16,14 @@ impl World {
         request: RequestId,
         answer: &CallResult<ShardReply>,
     ) {
+        let by_rights = &self.oracle.refused_by_rights;
         let answer = match answer {
             Ok(reply) => Ok(unsigned(reply.clone())),
             // The refusals that are given without the log, because of who asks.
-            Err(CallError::Refused(Refusal::Forbidden | Refusal::Denied(_))) => return,
+            Err(CallError::Refused(Refusal::Forbidden)) => return,
+            Err(CallError::Refused(refusal)) if by_rights.contains(&(request, encode(refusal))) => {
+                return;
+            }
             Err(CallError::Refused(refusal)) => Err(refusal.clone()),
             Err(_) => return,
         };

@@ -26,7 +26,7 @@ mod totals;
 mod transactions;
 mod watch;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_cdc::TransactionOutcome;
 use eggs_proto::cdc::{CdcOperation, EntryName};
@@ -71,6 +71,8 @@ pub struct Oracle {
     pub(crate) all_clocks_were_wrong: bool,
     /// The first answer to each change.
     pub(crate) answers: BTreeMap<(GroupId, RequestId), Vec<u8>>,
+    /// Each refusal that a check of rights has given to a change, which never reached the log.
+    pub(crate) refused_by_rights: BTreeSet<(RequestId, Vec<u8>)>,
     /// Transactions in progress.
     pub(crate) transactions: BTreeMap<TransactionId, Known>,
     /// Results of ended transactions.
