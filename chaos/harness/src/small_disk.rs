@@ -13,6 +13,8 @@ use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 
 /// Time between two checks for free space.
 const TOP_UP: Duration = Duration::from_millis(50);
+/// Time within which a disk must have been filled.
+const FILL_MAX: Duration = Duration::from_secs(10);
 
 /// A mounted `tmpfs`. Dropping this value unmounts it.
 #[derive(Debug)]
@@ -50,7 +52,8 @@ impl DiskBallast {
         let file = dir.join("ballast");
         let open = File::create(&file).context("make a ballast")?;
         let reserve = dir.join("raft/reserve");
-        fill(&open, dir, &reserve, bytes)?;
+        // The server may take space between the look at the disk and the allocation.
+        crate::eventually(FILL_MAX, || fill(&open, dir, &reserve, bytes))?;
         let stop = Arc::new(AtomicBool::new(false));
         let (stopped, dir) = (stop.clone(), dir.to_path_buf());
         let filling = std::thread::spawn(move || {
