@@ -2,6 +2,7 @@
 //! The power fails before a random change, also while stores are created, opened and recovered.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use eggs_crashfs::{CrashPolicy, CrashTree, MountedCrashFs, PowerBudget, SurvivalRate};
 use rand::rngs::StdRng;
@@ -55,13 +56,12 @@ async fn new_stores_are_durable_after_start() {
 
 /// Works until the power fails. Without leaders there is no work.
 async fn work(cluster: &Cluster, machine: &MountedCrashFs, known: &Arc<Acknowledged>) {
-    eventually("a power cut", async || {
-        for worker in start_work(cluster, known) {
-            worker.await.unwrap();
-        }
-        machine.power().is_off().then_some(())
-    })
-    .await;
+    let mut workers = start_work(cluster, known);
+    let is_off = async || machine.power().is_off().then_some(());
+    eventually("a power cut", is_off).await;
+    // A replica that acknowledges commands without power must get the time to do so.
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    workers.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -10,34 +10,40 @@ mod on_ext4;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use crate::memory_network::MemoryNetwork;
 use eggs_raft::{Group, Limits};
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 
 use crate::common::{Cluster, TIMING, command, counter, eventually, node_id, sum, within};
 
 const GROUPS: u16 = 4;
 /// Clients per group.
 const WORKERS: u16 = 4;
-/// After a power cut, replies never arrive.
-const TIMEOUT_MS: u64 = 300;
+/// Outlasts each slow sync, so that a client has at most one command in flight.
+const TIMEOUT_MS: u64 = 120_000;
 
 /// The largest acknowledged sum of each group.
 type Acknowledged = [AtomicU64; GROUPS as usize];
 
-fn start_work(cluster: &Cluster, known: &Arc<Acknowledged>) -> Vec<JoinHandle<()>> {
+/// The clients work until the caller shuts them down: after a power cut, replies never arrive.
+fn start_work(cluster: &Cluster, known: &Arc<Acknowledged>) -> JoinSet<()> {
     let numbers = 0..GROUPS * WORKERS;
     numbers
-        .map(|n| tokio::spawn(work(cluster.group(0, n % GROUPS), known.clone())))
+        .map(|n| work(cluster.group(0, n % GROUPS), known.clone()))
         .collect()
 }
 
-/// Increments a counter until a reply is missing.
+/// Increments a counter whenever the group has a leader.
 async fn work(group: Group, known: Arc<Acknowledged>) {
     let at = usize::from(group.id().0);
-    while let Ok(reply) = group.propose(command("a", None), within(TIMEOUT_MS)).await {
-        known[at].fetch_max(sum(&reply), Ordering::SeqCst);
+    loop {
+        if let Ok(reply) = group.propose(command("a", None), within(TIMEOUT_MS)).await {
+            known[at].fetch_max(sum(&reply), Ordering::SeqCst);
+        } else {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     }
 }
 

@@ -28,15 +28,13 @@ async fn acknowledged_entries_survive_power_cuts() {
         // A replica that has lost acknowledged data would not start.
         cluster.start_node(0).await;
         check(&cluster, &promised, &known).await;
-        let workers = start_work(&cluster, &known);
+        let mut workers = start_work(&cluster, &known);
         let all = || of(&known).iter().sum::<u64>();
         let enough = all() + rng.random_range(200..2000);
         eventually("changes", async || (all() >= enough).then_some(())).await;
         promised = of(&known);
         volume.cut_power().unwrap();
-        for worker in workers {
-            worker.await.unwrap();
-        }
+        workers.shutdown().await;
         cluster.crash(0).await;
         eventually("an unmounted volume", async || {
             volume.unmount().then_some(())
