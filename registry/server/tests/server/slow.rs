@@ -29,7 +29,8 @@ fn latencies(domain: u32, write_p95_us: u32) -> DiskLatencies {
 async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
     let replicas = Replicas::start(1).await;
     let stop = CancellationToken::new();
-    let members = whole(&[]);
+    // The disks of blocks12 are fenced. So 30 would also be active just before it registers.
+    let members = whole(&["blocks12"]);
     let nodes: Vec<_> = members
         .iter()
         .filter(|(member, _)| !member.services.is_empty())
