@@ -17,19 +17,26 @@ fn credentials_change_while_the_cluster_serves() -> Result<()> {
     std::thread::scope(|scope| {
         let load = scope.spawn(|| write_until_done(&mount, &is_done));
         let changed = join_and_revoke(&cluster, &scratch)
-            .and_then(|()| replace_authority(&cluster, &scratch));
+            .and_then(|()| replace_authority(&cluster, &scratch))
+            .and_then(|()| await_end_of_old_authority(&cluster));
         is_done.store(true, Ordering::SeqCst);
         load.join().expect("the load does not panic").and(changed)
     })?;
-    // Each process has stored its new credential.
+    cluster.wait_healthy()
+}
+
+/// Waits until each server has stored that it trusts only the new authority.
+fn await_end_of_old_authority(cluster: &TestCluster) -> Result<()> {
     for name in cluster.process_names()? {
         if name.parse::<eggs_proto::NodeId>().is_ok() {
-            let stored =
-                eggs_rpc::CertifiedKey::read_file(&cluster.dir().join("secret").join(&name))?;
-            ensure!(stored.trust().generation == 2, "{name}");
+            let file = cluster.dir().join("secret").join(&name);
+            wait_until(&format!("{name} distrusts the old authority"), || {
+                let stored = eggs_rpc::CertifiedKey::read_file(&file)?;
+                Ok(stored.trust().previous.is_none() && stored.trust().generation == 2)
+            })?;
         }
     }
-    cluster.wait_healthy()
+    Ok(())
 }
 
 fn write_until_done(mount: &Path, is_done: &AtomicBool) -> Result<()> {

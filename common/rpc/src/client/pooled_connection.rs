@@ -145,7 +145,23 @@ impl PooledConnection {
 }
 
 impl ConnectionConfig {
+    /// Connects to a server. A refusal is final only if the secret file has no newer credential:
+    /// another program or the operator may have replaced the file since the last check-in.
     pub(super) async fn open_session(&self, address: SocketAddr) -> Result<TlsSession, RpcError> {
+        let shown = self.credentials.current();
+        let opened = self.try_handshake(address).await;
+        if let Err(RpcError::Unauthorized { .. } | RpcError::NotAdmitted { .. }) = opened {
+            // The next check-in reports a file that cannot be read or written.
+            let credentials = self.credentials.clone();
+            let _ = tokio::task::spawn_blocking(move || credentials.sync_file()).await;
+            if !self.credentials.is_current(&shown) {
+                return self.try_handshake(address).await;
+            }
+        }
+        opened
+    }
+
+    async fn try_handshake(&self, address: SocketAddr) -> Result<TlsSession, RpcError> {
         let opening = async {
             let stream = socket::open(address)?.connect(address).await?;
             socket::configure(&stream)?;

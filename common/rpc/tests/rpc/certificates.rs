@@ -141,6 +141,36 @@ async fn two_authorities_work_together_until_the_replacement_is_finished() {
     ));
 }
 
+#[tokio::test]
+async fn a_refused_client_goes_on_with_the_newer_credential_in_its_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("secret");
+    let put = |authority, name| {
+        let written = issue(authority, name).write_file(&path, ExistingFile::Replace);
+        written.unwrap();
+    };
+    put(&AUTHORITY, "client");
+    let client = client_as(Credentials::from_file(&path, PeerRole::Client).unwrap());
+
+    let next = AUTHORITY.replace_authority().unwrap();
+    let mut finished = next.trust().clone();
+    finished.previous = None;
+    let own = Credentials::from(issue(&next, "blocks0"));
+    own.learn_trust(&finished).unwrap();
+    let server = serve_as(own);
+
+    // Neither the same credential nor that of another holder helps.
+    for (authority, name) in [(&*AUTHORITY, "client"), (&next, "client-other")] {
+        put(authority, name);
+        assert!(matches!(
+            await_refusal(&client, &server).await,
+            RpcError::Unauthorized { .. }
+        ));
+    }
+    put(&next, "client");
+    echo(&client, &server).await.unwrap();
+}
+
 #[test]
 fn only_the_operator_and_the_registry_can_sign() {
     for name in ["shuckle0", "shard0", "cdc0", "gc0", "blocks0", "client"] {
