@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use eggs_client::{Client, ClientError};
-use eggs_proto::registry::Severity;
 use eggs_proto::{InodeId, InodeKind, Refusal};
 use futures::stream::{self, StreamExt as _};
 use tokio::time::{Instant, sleep};
@@ -37,18 +36,16 @@ pub(super) async fn survey(client: &Client) -> Result<FileSurvey> {
         Some(format!("/{}: {error}", String::from_utf8_lossy(&path)))
     });
     let results: Vec<_> = reads.buffered(FILES_PARALLEL).collect().await;
-    let unreadable: Vec<String> = results.into_iter().flatten().collect();
+    let mut survey = FileSurvey {
+        unreadable: results.into_iter().flatten().collect(),
+        findings: Vec::new(),
+    };
     let begin = Instant::now();
     loop {
         let health = with_attempts(async || client.health().await).await?;
-        let is_ok = health.severity == Severity::Ok;
-        if !is_ok || unreadable.is_empty() || begin.elapsed() > NOTICED {
-            let findings = health.findings.into_iter().map(|found| found.code);
-            return Ok(FileSurvey {
-                unreadable,
-                is_health_ok: is_ok,
-                findings: findings.collect(),
-            });
+        survey.findings = Vec::from_iter(health.findings.into_iter().map(|found| found.code));
+        if !survey.has_silent_loss() || begin.elapsed() > NOTICED {
+            return Ok(survey);
         }
         sleep(Duration::from_millis(200)).await;
     }

@@ -58,14 +58,14 @@ pub fn judge(history: &History) -> HistoryVerdict {
     verdict
 }
 
-/// If any acknowledged file is unreadable at the end of a run, health was not `ok`.
+/// If any acknowledged file is unreadable at the end of a run, health says so.
 fn silent_loss(history: &History) -> Option<CheckFinding> {
-    let survey = history.survey.as_ref().filter(|it| it.is_health_ok)?;
+    let survey = history.survey.as_ref().filter(|it| it.has_silent_loss())?;
     let first = survey.unreadable.first()?;
     let count = survey.unreadable.len();
     Some(CheckFinding {
         about: "health".into(),
-        what: format!("health is ok, but {count} files are unreadable, such as {first}"),
+        what: format!("health does not report that {count} files are unreadable, such as {first}"),
         calls: Vec::new(),
     })
 }

@@ -289,18 +289,19 @@ fn failed_reads_are_no_violation() {
 }
 
 #[test]
-fn health_must_not_be_ok_while_a_file_is_unreadable() {
-    let outcome = |unreadable: &[&str], is_health_ok| {
+fn health_must_report_an_unreadable_file() {
+    let outcome = |unreadable: &[&str], findings: &[&str]| {
         let survey = crate::history::FileSurvey {
             unreadable: unreadable.iter().map(ToString::to_string).collect(),
-            is_health_ok,
-            findings: Vec::new(),
+            findings: findings.iter().map(ToString::to_string).collect(),
         };
         let mut history = history(Vec::new());
         history.survey = Some(survey);
         judge(&history).outcome()
     };
-    assert_eq!(outcome(&[], true), HistoryOutcome::Sound);
-    assert_eq!(outcome(&["/a"], false), HistoryOutcome::Sound);
-    assert_eq!(outcome(&["/a"], true), HistoryOutcome::Violated);
+    let (loss, other) = ("FILES_UNREADABLE", "GROUP_WITHOUT_LEADER");
+    assert_eq!(outcome(&[], &[]), HistoryOutcome::Sound);
+    assert_eq!(outcome(&["/a"], &[other, loss]), HistoryOutcome::Sound);
+    assert_eq!(outcome(&["/a"], &[]), HistoryOutcome::Violated);
+    assert_eq!(outcome(&["/a"], &[other]), HistoryOutcome::Violated);
 }

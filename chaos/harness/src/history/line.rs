@@ -37,10 +37,16 @@ pub enum FaultPhase {
 pub struct FileSurvey {
     /// The path and the error of each file that could not be read.
     pub unreadable: Vec<String>,
-    /// Whether health was `ok`.
-    pub is_health_ok: bool,
-    /// The codes of its findings.
+    /// The codes of the findings of health.
     pub findings: Vec<String>,
+}
+
+impl FileSurvey {
+    /// Returns true if a file is unreadable, and health does not say so. Other findings, such as a
+    /// group without a leader, do not tell the operator about the loss.
+    pub fn has_silent_loss(&self) -> bool {
+        !self.unreadable.is_empty() && !self.findings.iter().any(|code| code == "FILES_UNREADABLE")
+    }
 }
 
 /// One line of the file.

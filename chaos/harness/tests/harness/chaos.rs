@@ -216,7 +216,7 @@ fn runs_that_have_failed_are_sound() -> Result<()> {
     Ok(())
 }
 
-/// The checker's rule makes the run unsound if health stays `ok`.
+/// The checker's rule makes the run unsound if health does not report the loss.
 #[test]
 fn health_reports_files_that_are_destroyed() -> Result<()> {
     let (report, mut history) =
@@ -233,7 +233,7 @@ fn health_reports_files_that_are_destroyed() -> Result<()> {
         survey.findings.contains(&"FILES_UNREADABLE".into()),
         "{survey:?}"
     );
-    survey.is_health_ok = true;
+    survey.findings.clear();
     ensure!(judge(&history).outcome() == HistoryOutcome::Violated);
     Ok(())
 }
