@@ -25,16 +25,20 @@ fn credentials_change_while_the_cluster_serves() -> Result<()> {
     cluster.wait_healthy()
 }
 
-/// Waits until each server has stored that it trusts only the new authority.
+/// Checks that each server has stored its new credential, and waits until it trusts no other
+/// authority.
 fn await_end_of_old_authority(cluster: &TestCluster) -> Result<()> {
-    for name in cluster.process_names()? {
-        if name.parse::<eggs_proto::NodeId>().is_ok() {
-            let file = cluster.dir().join("secret").join(&name);
-            wait_until(&format!("{name} distrusts the old authority"), || {
-                let stored = eggs_rpc::CertifiedKey::read_file(&file)?;
-                Ok(stored.trust().previous.is_none() && stored.trust().generation == 2)
-            })?;
-        }
+    let mut servers = cluster.process_names()?;
+    servers.retain(|name| name.parse::<eggs_proto::NodeId>().is_ok());
+    let read_key =
+        |name: &str| eggs_rpc::CertifiedKey::read_file(&cluster.dir().join("secret").join(name));
+    for name in &servers {
+        ensure!(read_key(name)?.trust().generation == 2, "{name}");
+    }
+    for name in &servers {
+        wait_until(&format!("{name} distrusts the old authority"), || {
+            Ok(read_key(name)?.trust().previous.is_none())
+        })?;
     }
     Ok(())
 }
