@@ -382,6 +382,13 @@ impl TestCluster {
         Ok(())
     }
 
+    /// How often a server has begun to serve and has told the registry so, according to its log.
+    pub fn count_registrations(&self, name: &str) -> usize {
+        let log = self.dir().join("log").join(format!("{name}.log"));
+        let text = fs::read_to_string(log).unwrap_or_default();
+        text.matches(&format!("registered node={name} ")).count()
+    }
+
     /// All block files and packs below the disk directories.
     pub fn block_files(&self) -> Result<Vec<PathBuf>> {
         let mut found = Vec::new();

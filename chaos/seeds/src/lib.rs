@@ -9,8 +9,10 @@
 use std::ops::Range;
 
 /// The options of each `eggstests run` that has failed. Its seed means little without the others.
-pub const FAILED_CHAOS_RUNS: &[&str] =
-    &["--workload all --nemesis reset --time 10 --seed 853981024"];
+pub const FAILED_CHAOS_RUNS: &[&str] = &[
+    "--workload all --nemesis reset --time 10 --seed 853981024",
+    "--workload all --nemesis roll --time 30 --seed 245014432",
+];
 
 /// A randomized test. Those that use proptest keep their failures in `proptest-regressions`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,8 +9,10 @@ use tokio::time::Instant;
 use super::context::NemesisContext;
 use crate::Random;
 
-/// Time between the return of a process and the next stop.
+/// Time between the registration of a process and the next stop.
 const SETTLE: Duration = Duration::from_millis(1500);
+/// Longest wait for that registration. Another fault may keep the process from it.
+const REGISTRATION_MAX: Duration = Duration::from_secs(15);
 
 pub(super) async fn run(context: &NemesisContext, random: &mut Random, end: Instant) -> Result<()> {
     let mut names = context.processes(&["shard", "cdc", "shuckle", "gc"])?;
@@ -20,7 +22,13 @@ pub(super) async fn run(context: &NemesisContext, random: &mut Random, end: Inst
         if Instant::now() >= end {
             return Ok(());
         }
+        let before = context.cluster.count_registrations(&name);
         restart(context, &name).await?;
+        // Like `eggsfs-restart`, stop the next replica only when this one serves.
+        let limit = Instant::now() + REGISTRATION_MAX;
+        while context.cluster.count_registrations(&name) == before && Instant::now() < limit {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
         tokio::time::sleep(SETTLE).await;
     }
     Ok(())

@@ -162,11 +162,7 @@ impl RollingCluster {
 
     /// Restarts a server, and waits until it serves and its replicas are up to date.
     fn restart(&self, name: &str) -> Result<()> {
-        let log = self.cluster.dir().join("log").join(format!("{name}.log"));
-        let registered = || {
-            let text = fs::read_to_string(&log).unwrap_or_default();
-            text.matches(&format!("registered node={name} ")).count()
-        };
+        let registered = || self.cluster.count_registrations(name);
         let before = registered();
         kill_process(self.cluster.pid(name)?, Signal::TERM).context("stop a server")?;
         until(&format!("{name} is registered"), BOUND, || {
