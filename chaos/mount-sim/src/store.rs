@@ -73,8 +73,8 @@ impl SimMount {
             }
             FileStep::Extend(range) => {
                 let bytes = &file.written[range.start as usize..range.end as usize];
-                let change = self.extension(file.stored(), bytes).await?;
-                self.commit(file, None, change).await?
+                let bytes = bytes.to_vec();
+                self.extend(file, bytes).await?
             }
             FileStep::ReplaceDraft(fate) => {
                 let (base, bytes) = (file.stored().stamp, self.content(file).await?);
@@ -237,6 +237,20 @@ impl SimMount {
         }
     }
 
+    /// Like the library, first tries to keep the bytes in the metadata.
+    async fn extend(&self, file: &mut FileState, bytes: Vec<u8>) -> SimResult<Attributes> {
+        if file.stored().stamp.size > 0 {
+            let (base, bytes) = (file.stored().stamp, bytes.clone());
+            let change = ContentChange::AppendTo { base, bytes };
+            match self.commit(file, None, change).await {
+                Err(SimError::Refused(Refusal::Unsupported)) => {}
+                appended => return appended,
+            }
+        }
+        let change = self.extension(file.stored(), &bytes).await?;
+        self.commit(file, None, change).await
+    }
+
     async fn extension(&self, base: StoredContent, more: &[u8]) -> SimResult<ContentChange> {
         let start = base.stamp.size - base.stamp.size % PAGE_BYTES as u64;
         let old = self.world.fetch(self.id, base).await?;
@@ -344,7 +358,7 @@ impl SimMount {
         self.world.change(self.id, create).await
     }
 
-    async fn create_file(
+    pub async fn create_file(
         &self,
         name: &str,
         replace: Replace,

@@ -777,6 +777,12 @@ void wire_put_content_change_replace(struct eggs_writer *w, const struct wire_co
 	wire_put_keep_old(w, &v->keep);
 }
 
+void wire_put_content_change_append_to(struct eggs_writer *w, const struct wire_content_change_append_to *v)
+{
+	wire_put_content_stamp(w, &v->base);
+	eggs_put_bytes(w, v->bytes);
+}
+
 void wire_put_content_change(struct eggs_writer *w, const struct wire_content_change *v)
 {
 	eggs_put_int(w, v->kind);
@@ -789,6 +795,9 @@ void wire_put_content_change(struct eggs_writer *w, const struct wire_content_ch
 		break;
 	case wire_content_change_is_replace:
 		wire_put_content_change_replace(w, &v->replace);
+		break;
+	case wire_content_change_is_append_to:
+		wire_put_content_change_append_to(w, &v->append_to);
 		break;
 	default:
 		w->bad = true;

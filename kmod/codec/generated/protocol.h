@@ -826,10 +826,17 @@ struct wire_content_change_replace {
 };
 void wire_put_content_change_replace(struct eggs_writer *w, const struct wire_content_change_replace *v);
 
+struct wire_content_change_append_to {
+	struct wire_content_stamp base;
+	struct eggs_bytes bytes;
+};
+void wire_put_content_change_append_to(struct eggs_writer *w, const struct wire_content_change_append_to *v);
+
 enum {
 	wire_content_change_is_append = 0,
 	wire_content_change_is_extend = 1,
 	wire_content_change_is_replace = 2,
+	wire_content_change_is_append_to = 3,
 };
 
 struct wire_content_change {
@@ -838,6 +845,7 @@ struct wire_content_change {
 		struct eggs_bytes append;
 		struct wire_content_change_extend extend;
 		struct wire_content_change_replace replace;
+		struct wire_content_change_append_to append_to;
 	};
 };
 void wire_put_content_change(struct eggs_writer *w, const struct wire_content_change *v);

@@ -46,9 +46,9 @@ impl AuditedChange {
         let of_draft = |verb, it: &DraftTerms| new(verb, vec![it.place.clone()], it.replaces);
         match change {
             C::Commit(commit @ CommitContent { draft: None, .. }) => match &commit.change {
-                ContentChange::Append(_) | ContentChange::Extend { .. } => {
-                    of_inode("append", commit.file)
-                }
+                ContentChange::Append(_)
+                | ContentChange::AppendTo { .. }
+                | ContentChange::Extend { .. } => of_inode("append", commit.file),
                 ContentChange::Replace { place, .. } => {
                     new("write", vec![place.clone()], Some(commit.file))
                 }

@@ -121,7 +121,9 @@ impl StateReader<'_> {
         };
         let before = file.content_bytes();
         let after = match &commit.change {
-            ContentChange::Append(bytes) => before + bytes.len() as u128,
+            ContentChange::Append(bytes) | ContentChange::AppendTo { bytes, .. } => {
+                before + bytes.len() as u128
+            }
             ContentChange::Extend { start, content, .. } => {
                 u128::from(*start) + self.completed_bytes(content.file, &content.last)?
             }
@@ -130,7 +132,9 @@ impl StateReader<'_> {
             }
         };
         let added = match commit.change {
-            ContentChange::Append(_) | ContentChange::Extend { .. } => after.saturating_sub(before),
+            ContentChange::Append(_)
+            | ContentChange::AppendTo { .. }
+            | ContentChange::Extend { .. } => after.saturating_sub(before),
             ContentChange::Replace { .. } => after,
         };
         let (dir, charge) = if let Some(terms) = file.draft() {

@@ -69,7 +69,11 @@ impl Act {
             0..=2 => {
                 let longest = if random.permille(200) { 5000 } else { 100 };
                 let length = random.between(1, longest) as usize;
-                ContentChange::Append(vec![random.between(1, 255) as u8; length])
+                let bytes = vec![random.between(1, 255) as u8; length];
+                match length % 3 {
+                    0 => ContentChange::AppendTo { base, bytes },
+                    _ => ContentChange::Append(bytes),
+                }
             }
             3 => ContentChange::Extend {
                 base,

@@ -39,7 +39,10 @@ impl World {
             Some(_) | None => Ok(()),
         };
         match &commit.change {
-            ContentChange::Append(bytes) => {
+            ContentChange::Append(bytes) | ContentChange::AppendTo { bytes, .. } => {
+                if let ContentChange::AppendTo { base, .. } = commit.change {
+                    check_base(Some(base))?;
+                }
                 let parts = self.oracle.contents.entry(file).or_default();
                 parts.push(Part::Inline(bytes.clone()));
                 Ok(())

@@ -105,7 +105,7 @@ impl Client {
             }
             let cookie = target.draft.map(|draft| draft.cookie);
             let base = self.open_content(target.file, cookie, None).await?;
-            match self.extend(target, &base, bytes).await {
+            match self.rewrite_end(target, &base, bytes).await {
                 Err(ClientError::Refused(Refusal::Changed | Refusal::NoVersion))
                     if conflicts < CONFLICTS_MAX =>
                 {
@@ -119,12 +119,39 @@ impl Client {
         }
     }
 
-    /// Appends bytes if the file still has the content of `base`.
+    /// Appends bytes if the file still has the content of `base`. As with [`Client::append`], a few
+    /// bytes take one request. But the first bytes of a file are stored as its policies say.
     ///
     /// # Errors
     /// As [`Client::append`], and `Changed` if the file has other content. A retry is safe, but
     /// fails with `Changed` if the first attempt succeeded.
     pub async fn extend(
+        &self,
+        target: CommitTarget<'_>,
+        base: &FileReader,
+        bytes: &[u8],
+    ) -> Result<Attributes, ClientError> {
+        if base.size() == 0 {
+            let mut writer = self.create_content(target.dir, target.file);
+            writer.reserve_inode().await?; // so that a small file can use granted blocks
+            writer.write(bytes).await?;
+            return writer.commit_end(target, base.content(), 0).await;
+        }
+        if bytes.len() <= TAIL_BYTES_MAX {
+            let change = ContentChange::AppendTo {
+                base: base.content(),
+                bytes: bytes.to_vec(),
+            };
+            match self.commit_content(target, change).await {
+                Err(ClientError::Refused(Refusal::Unsupported)) => {}
+                appended => return Ok(appended?.attributes),
+            }
+        }
+        self.rewrite_end(target, base, bytes).await
+    }
+
+    /// Stores the end of `base` anew, followed by more bytes.
+    async fn rewrite_end(
         &self,
         target: CommitTarget<'_>,
         base: &FileReader,
@@ -145,14 +172,7 @@ impl Client {
             }
             writer.write(rest).await?;
         }
-        let change = ContentChange::Extend {
-            base: base.content(),
-            start,
-            content: writer.new_content().await?,
-        };
-        let committed = self.commit_content(target, change).await?;
-        writer.disarm_abort();
-        Ok(committed.attributes)
+        writer.commit_end(target, base.content(), start).await
     }
 
     /// Starts content for an existing file of `dir`. See [`FileWriter::replace_content`].
@@ -190,6 +210,23 @@ impl Client {
 }
 
 impl FileWriter {
+    /// Makes the bytes of this writer the end of a file, from `start` on.
+    async fn commit_end(
+        &mut self,
+        target: CommitTarget<'_>,
+        base: ContentStamp,
+        start: u64,
+    ) -> Result<Attributes, ClientError> {
+        let change = ContentChange::Extend {
+            base,
+            start,
+            content: self.new_content().await?,
+        };
+        let committed = self.client.commit_content(target, change).await?;
+        self.disarm_abort();
+        Ok(committed.attributes)
+    }
+
     /// Uploads the remaining bytes and makes them the next version of a file, atomically.
     ///
     /// The writer comes from [`Client::create_content`].

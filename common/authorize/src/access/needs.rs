@@ -200,7 +200,9 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
             }
         },
         C::Commit(commit @ CommitContent { draft: None, .. }) => match &commit.change {
-            ContentChange::Append(_) | ContentChange::Extend { .. } => {
+            ContentChange::Append(_)
+            | ContentChange::AppendTo { .. }
+            | ContentChange::Extend { .. } => {
                 vec![Inode(commit.file, InodeUse::Write, None)]
             }
             ContentChange::Replace { place, .. } => to_replace_content(commit.file, place.dir),

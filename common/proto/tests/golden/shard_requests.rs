@@ -358,18 +358,20 @@ fn terms() -> DraftTerms {
 fn commit_draft_and_lock_parts_are_pinned() {
     let base = ATTRIBUTES.content();
     pin!(
-        ContentChange[Append, Extend, Replace],
+        ContentChange[Append, Extend, Replace, AppendTo],
         [
             ContentChange::Append(vec![1]),
             ContentChange::Extend { base, start: 2, content: content() },
             ContentChange::Replace {
                 base: Some(base), content: content(), place: place(), keep: KeepOld::Sometimes,
             },
+            ContentChange::AppendTo { base, bytes: vec![2] },
         ],
         expect![[r#"
             Append 000101
             Extend 0181868080808080081102818680808080800804000101
             Replace 02018186808080808008118186808080808008040001018184808080808004016e01
+            AppendTo 038186808080808008110102
         "#]]
     );
     pin!(

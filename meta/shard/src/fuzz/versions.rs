@@ -148,7 +148,10 @@ impl ChangeGenerator {
         let base = self.stamp(bench, file);
         let page = PAGE_BYTES as u64;
         let change = match self.below(3) {
-            0 => ContentChange::Append(self.content()),
+            0 => match self.content() {
+                bytes if bytes.len() % 2 == 0 => ContentChange::Append(bytes),
+                bytes => ContentChange::AppendTo { base, bytes },
+            },
             1 => ContentChange::Extend {
                 base,
                 start: (base.size / page).saturating_sub(self.below(3)) * page,

@@ -66,6 +66,15 @@ pub enum ContentChange {
         /// Whether it is kept. Empty content and that of a draft never are.
         keep: KeepOld,
     },
+    /// Like `Append`, for bytes that a program has written at an offset. Refused with `Changed`
+    /// unless the file still has this content, and so ends at that offset.
+    AppendTo {
+        /// The content that the bytes follow.
+        base: ContentStamp,
+        /// The bytes.
+        #[serde(with = "serde_bytes")]
+        bytes: Vec<u8>,
+    },
 }
 
 /// When replaced content becomes an old version. If it does not, open readers can still use it for

@@ -27,7 +27,7 @@ impl Operation for CommitContent {
 
     fn growth(&self) -> Growth {
         match &self.change {
-            ContentChange::Append(_) => Self::GROWTH,
+            ContentChange::Append(_) | ContentChange::AppendTo { .. } => Self::GROWTH,
             ContentChange::Extend { content, .. } | ContentChange::Replace { content, .. } => {
                 growth_of(&content.last)
             }
@@ -36,7 +36,7 @@ impl Operation for CommitContent {
 
     fn prepare(&self, read: StateReader<'_>, context: &PrepareContext<'_>) -> OpResult<LastProofs> {
         match &self.change {
-            ContentChange::Append(_) => Ok(None),
+            ContentChange::Append(_) | ContentChange::AppendTo { .. } => Ok(None),
             ContentChange::Extend { content, .. } | ContentChange::Replace { content, .. } => {
                 verify_last(read, context, content.file, &content.last)
             }
@@ -48,6 +48,10 @@ impl Operation for CommitContent {
         let (before, mut after) = open_file(state, &self)?;
         after.content = match self.change {
             ContentChange::Append(bytes) => state.append_inline(id, &before, &bytes)?,
+            ContentChange::AppendTo { base, bytes } => {
+                check_base(id, &before, base)?;
+                state.append_inline(id, &before, &bytes)?
+            }
             ContentChange::Extend {
                 base,
                 start,

@@ -53,6 +53,23 @@ fn copy_of(bench: &mut Bench, from: InodeId, version: InodeId) -> Result<NewCont
 }
 
 #[test]
+fn append_to_a_base_is_refused_after_any_other_change() {
+    let mut bench = Bench::new();
+    let file = bench.create_file("a");
+    let append_to = |bench: &mut Bench, base| {
+        let bytes = b"!".to_vec();
+        let committed = bench.commit(file, ContentChange::AppendTo { base, bytes });
+        committed.map(|committed| committed.attributes.content())
+    };
+    let first = bench.stat(file).unwrap().content();
+    let grown = append_to(&mut bench, first).unwrap();
+    assert_eq!(append_to(&mut bench, first), Err(Refusal::Changed));
+    assert_eq!(bench.read(file, Some(file)).unwrap(), b"content!");
+    rewrite(&mut bench, file, b"8 others", KeepOld::Always);
+    assert_eq!(append_to(&mut bench, grown), Err(Refusal::Changed));
+}
+
+#[test]
 fn appends_fill_pages_up_to_the_limit_and_keep_the_version() {
     let mut bench = Bench::new();
     let file = bench.create_file("a");
