@@ -4,7 +4,7 @@ POLICIES = 'append', 'on'
 COLUMNS = 'tool', 'version', '`append` (default)', '`on`'
 HEAD = """# Applications
 
-What the tools of the field do on the mount, under two values of the policy [`edit`](mount.md#change-files).
+What the tools of the field do on the mount, under two values of the policy [`edit`](mount.md#write-files).
 `make applications` installs them, runs them and writes this page.
 
 Each tool creates files, updates them, and reads the values back. A cell says `yes`, or names each step that failed.

@@ -23,11 +23,12 @@ OUTPUT_LINES_MAX = 25
 
 def run(name, options, top):
     """Returns true unless the check fails. Ends all processes that it leaves behind."""
-    inside = f'{top}/{CHECKS[name].edit}/{name}'
+    _, edit = CHECKS[name]
+    inside = f'{top}/{edit}/{name.partition("[")[0]}'
     (options.mount / inside).mkdir()
     begin = time.monotonic()
     with tempfile.TemporaryDirectory(prefix='eggs-check-') as local, tempfile.TemporaryFile() as log:
-        places = {'INSIDE': f'/{inside}', 'THERE': str(options.second / inside), 'LOCAL': local}
+        places = {'INSIDE': f'/{inside}', 'THERE': str(options.second / inside), 'LOCAL': local, 'EDIT': edit}
         child = subprocess.Popen(
             [sys.executable, '-B', Path(__file__).resolve(), '--only', name],
             cwd=options.mount / inside, env=os.environ | places, start_new_session=True,
@@ -65,7 +66,7 @@ def main():
     if not names:
         parser.error('no check has such a name')
     top = f'checks-{uuid.uuid4().hex[:8]}'
-    tools.cli('mkdir', '-p', *(f'/{top}/{edit}' for edit in ('off', 'default', 'on')))
+    tools.cli('mkdir', '-p', *(f'/{top}/{edit}' for edit in tools.POLICIES))
     for edit in 'off', 'on':
         tools.cli('policy', 'set', f'/{top}/{edit}', 'edit', edit)
     with ThreadPoolExecutor(options.jobs) as pool:
@@ -77,6 +78,6 @@ def main():
 
 if __name__ == '__main__':
     if sys.argv[1:2] == ['--only']:
-        tools.run_here(CHECKS[sys.argv[2]])
+        tools.run_here(CHECKS[sys.argv[2]][0])
     else:
         sys.exit(main())

@@ -64,7 +64,7 @@ def append_and_sync(top, numbers):
 
 def replace(top, numbers):
     for number in numbers:
-        descriptor = os.open(top / 'document', os.O_WRONLY | os.O_TRUNC)
+        descriptor = os.open(top / 'whole/document', os.O_WRONLY | os.O_TRUNC)
         write_all(descriptor, document(number)[:1000])
         time.sleep(0.01)
         write_all(descriptor, document(number)[1000:])
@@ -113,7 +113,7 @@ def move(top, numbers):
 def read_document(top, _):
     """As a third host, which never sees a part of a replacement."""
     while True:
-        content = cli('cat', f'/{top.name}/document')
+        content = cli('cat', f'/{top.name}/whole/document')
         same(content, document(len(content) - 4000))
         time.sleep(0.1)
         yield len(content)
@@ -199,9 +199,9 @@ def verify(ledger, top):
     assert len(set(numbers)) == len(numbers), 'a record was appended twice'
     same(set(ledger.values(append_and_close, append_and_sync)) - set(numbers), set())
 
-    versions = json.loads(cli('history', '--json', f'/{top.name}/document'))
+    versions = json.loads(cli('history', '--json', f'/{top.name}/whole/document'))
     same(set(ledger.values(replace)) - {row['size'] - 4000 for row in versions}, set())
-    content = (top / 'document').read_bytes()
+    content = (top / 'whole/document').read_bytes()
     same(content, document(len(content) - 4000))
 
     ranges, = (path.read_bytes() for path in top.glob('?/ranges'))
@@ -223,9 +223,10 @@ def main():
     options = parser.parse_args()
     name = f'ledger-{uuid.uuid4().hex[:8]}'
     tops = options.mount / name, options.second / name
-    cli('mkdir', '-p', *(f'/{name}/{below}' for below in ('a', 'b', 'old')))
+    cli('mkdir', '-p', *(f'/{name}/{below}' for below in ('a', 'b', 'old', 'whole')))
     cli('policy', 'set', f'/{name}', 'edit', 'on')
-    for path, content in ('document', document(0)), ('a/ranges', b''), ('flock', b'0'), ('lockf', b'0'):
+    cli('policy', 'set', f'/{name}/whole', 'edit', 'append')
+    for path, content in ('whole/document', document(0)), ('a/ranges', b''), ('flock', b'0'), ('lockf', b'0'):
         (tops[0] / path).write_bytes(content)
     ledger = Ledger(tops)
     try:

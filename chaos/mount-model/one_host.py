@@ -143,11 +143,12 @@ class OneHost:
 
     @step(name=NAMES, size=SIZES)
     def crash(self, name, size):
-        """A program is killed while it writes a file anew. That changes nothing."""
-        if not self.is_written(name):
-            def work():
-                os.write(os.open(self.mounted / name, calls.flags_of(OPENS[0])), b'x' * size)
-            calls.in_child(work, is_killed=True)
+        """A program is killed while it writes a file anew. That changes it only under `edit on`."""
+        def work(root):
+            os.write(os.open(root / name, calls.flags_of(OPENS[0]), 0o644), b'x' * size)
+        if self.places.edits or not self.is_written(name):
+            for root in [self.mounted, self.local][:1 + self.places.edits]:
+                calls.in_child(lambda: work(root), is_killed=True)
 
     @step()
     def move_directory_and_back(self):
@@ -232,7 +233,7 @@ class OneHost:
     @step()
     def compare_other_host(self):
         names = calls.files_below(self.local)
-        if not any(descriptor.writes for descriptor in self.descriptors):
+        if self.places.edits or not any(descriptor.writes for descriptor in self.descriptors):
             assert calls.files_below(self.other) == names
         self.compare_files(self.other, [name for name in names if not self.is_written(name)])
 

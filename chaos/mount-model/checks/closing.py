@@ -1,4 +1,4 @@
-"""Other hosts see a new or replaced file whole, and at once after its last `close`.
+"""Without `edit on`, other hosts see a new or replaced file whole, and at once after its last `close`.
 
 A killed writer replaces no file, unless the file is its redirected output.
 """
@@ -10,8 +10,8 @@ import sys
 import threading
 
 from calls import unique_bytes
-from .tools import (both, check, crash, create, finish, get, kill, old_sizes, paused, put,
-                    restorable, same, sh, start, there, until)
+from .tools import (both, check, check_in_both_modes, crash, create, finish, get, kill, old_sizes, paused, put,
+                    restorable, same, save, sh, start, there, until)
 
 
 @check
@@ -33,7 +33,7 @@ def redirections_of_shells_appear_once_and_whole():
             os.environ[variable] += f'/{shell}'
 
 
-@check
+@check_in_both_modes
 def an_exit_or_exec_closes_a_file():
     for name, ending in [
         ('plain', ''), ('abrupt', 'os._exit(0)'), ('failed', 'raise SystemExit(3)'),
@@ -44,7 +44,7 @@ def an_exit_or_exec_closes_a_file():
         both(name, b'raw')
 
 
-@check
+@check_in_both_modes
 def each_file_of_many_threads_appears_at_its_close():
     seen = {}
 
@@ -58,7 +58,7 @@ def each_file_of_many_threads_appears_at_its_close():
     same(seen, {str(number): b'%d' % number for number in range(20)})
 
 
-@check
+@check_in_both_modes
 def a_host_that_polls_sees_each_replacement_at_once():
     for number in range(30):
         name, content = str(number // 2), unique_bytes(number, number * 300 + 1)
@@ -78,7 +78,7 @@ def a_replacement_is_hidden_until_the_last_close():
         if old is not None:
             put(name, old)
         descriptor = create(name, b'one ')
-        for step in os.fsync, lambda number: os.close(os.dup(number)):
+        for step in id, save:
             step(descriptor)
             same([get(name), get(there(name))], [b'one ', old])
         reader = open(name, 'rb')
@@ -108,7 +108,7 @@ def two_opens_of_one_host_write_one_file():
     both('f', b'secon one')
 
 
-@check
+@check_in_both_modes
 def parts_of_many_writers_are_there_after_the_last_close():
     for turn in range(10):
         name = str(turn)
@@ -224,7 +224,7 @@ def a_parent_that_only_opened_acknowledges_no_write_of_its_child():
     both('f', b'old')
 
 
-@check
+@check_in_both_modes
 def redirected_output_outlasts_a_crash():
     for shell in 'bash', 'dash':
         sh('''crash() { sh -c "echo said; kill -$1 \\$\\$" || true; }

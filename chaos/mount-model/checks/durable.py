@@ -1,4 +1,4 @@
-"""What `close` or `fsync` has acknowledged is durable: under its name, or as an old version."""
+"""What `fsync` has acknowledged is in the file. After a `close` it is there, or in an old version."""
 import logging
 import os
 import signal
@@ -6,8 +6,9 @@ import socket
 import subprocess
 
 from calls import link_descriptor, outcome, unique_bytes
-from .tools import (OwnMount, both, check, cli, crash, create, fails, get, inside, kill, need_root,
-                    old_sizes, paused, put, restorable, same, sh, skip, there, until)
+from .tools import (OwnMount, both, check, check_in_both_modes, cli, crash, create, fails, get,
+                    inside, kill, need_root, old_sizes, paused, put, restorable, same, sh, skip, there,
+                    until)
 
 
 def is_published(name, content):
@@ -29,7 +30,8 @@ def a_killed_mount_loses_nothing_that_it_acknowledged():
     os.close(create(f'{mount.here}/log', b'record', os.O_APPEND))
     mount.kill()
     both('log', b'record')
-    for name, content in ('new', large), ('replaced', large), ('synced', b'synced'):
+    both('synced', b'synced')
+    for name, content in ('new', large), ('replaced', large):
         until(lambda: is_published(name, content) or len(content) in old_sizes(name))
         if get(name) != content:
             restorable(name, content)
@@ -87,7 +89,7 @@ def handled_signals_fail_no_call_and_lose_no_file_in_a_container():
     same([get(there(name)) for name in os.listdir(there())], [b'result'] * 80)
 
 
-@check
+@check_in_both_modes
 def a_terminated_recorder_keeps_what_it_synced():
     batches = [unique_bytes(batch, 1_100_000) for batch in range(4)]
 
@@ -99,9 +101,8 @@ def a_terminated_recorder_keeps_what_it_synced():
     put('replaced', b'old')
     for name in 'new', 'replaced':
         kill(paused(lambda: record(name)), signal.SIGTERM)
-    both('new', b''.join(batches))
-    both('replaced', b'old')
-    restorable('replaced', b''.join(batches))
+        both(name, b''.join(batches))
+    restorable('replaced', b'old')
 
 
 @check

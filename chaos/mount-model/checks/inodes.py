@@ -9,9 +9,9 @@ import struct
 import subprocess
 
 from calls import EXCHANGE, rename, unique_bytes
-from .tools import (append, both, check, check_with_edit, crash, create, fails, finish, get, kill,
-                    local, need_root, old_sizes, put, restorable, same, sh, start, there, totals,
-                    until)
+from .tools import (append, both, check, check_in_both_modes, check_with_edit, crash, create, fails,
+                    finish, get, has_edit_on, kill, local, need_root, old_sizes, put, restorable, same,
+                    sh, start, there, totals, until)
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 IN_MODIFY, IN_CLOSE_WRITE = 2, 8
@@ -41,18 +41,23 @@ def change_in_all_ways(name, others):
     restorable(name, first)
     append(there(name), b'more')
     shows(second + b'more')
-    overwrite(name, b'edit', 0)
-    shows(b'edit' + second[4:] + b'more')
-    crash(lambda: create(name, b'half'))
-    shows(b'edit' + second[4:] + b'more')
-    restorable(name, b'half')
-    os.truncate(there(name), 4)
+    if has_edit_on():
+        overwrite(name, b'edit', 0)
+        shows(b'edit' + second[4:] + b'more')
+        crash(lambda: create(name, b'editor'))
+        shows(b'editor')
+        os.truncate(there(name), 4)
+    else:
+        crash(lambda: create(name, b'half'))
+        shows(second + b'more')
+        restorable(name, b'half')
+        put(there(name), b'edit')
     shows(b'edit')
     append(name, b'ed')
     shows(b'edited')
 
 
-@check_with_edit('on')
+@check_in_both_modes
 def a_change_reaches_all_hard_links():
     sh('mkdir a b c; echo first > a/f; ln a/f a/g; ln a/f b/f; ln a/f c/f')
     change_in_all_ways('a/f', ['a/g', 'b/f', 'c/f'])
@@ -60,7 +65,7 @@ def a_change_reaches_all_hard_links():
     same(os.stat('c/f').st_nlink, 4)
 
 
-@check_with_edit('on')
+@check_in_both_modes
 def a_moved_file_keeps_its_inode_and_totals_follow():
     # Some of these directories are on other shards than the first one.
     sh('mkdir a b c; echo first > a/f')

@@ -7,8 +7,8 @@ import subprocess
 from fcntl import LOCK_EX, LOCK_NB, LOCK_SH, LOCK_UN, flock, lockf
 
 from calls import outcome
-from .tools import (both, check, check_with_edit, finish, get, kill, on_both_hosts, paused, put,
-                    same, sh, start, there, until)
+from .tools import (both, check, check_in_both_modes, check_with_edit, finish, get, kill,
+                    on_both_hosts, paused, put, same, sh, start, there, until)
 
 STEPS = 10
 
@@ -19,7 +19,7 @@ def takes(lock, file, kind, *where):
     return not error
 
 
-@check
+@check_in_both_modes
 def a_counter_under_a_lock_file_misses_no_step():
     def work(top, rank):
         for _ in range(STEPS):
@@ -71,7 +71,7 @@ def a_counter_in_the_locked_file_misses_no_step():
             both('count', b'%d' % (4 * STEPS))
 
 
-@check
+@check_in_both_modes
 def a_lock_file_that_two_hosts_create_at_once_excludes():
     for number, (lock, mode) in enumerate([(flock, 'w'), (flock, 'a'), (lockf, 'w'), (lockf, 'a')]):
         with open(str(number), mode) as ours, open(there(number), mode) as theirs:

@@ -4,10 +4,9 @@ import mmap
 import os
 
 from calls import outcome, unique_bytes
-from .tools import (both, check, check_with_edit, crash, create, get, put, restorable, same, skip,
-                    there)
+from .tools import (both, check, check_in_both_modes, check_with_edit, crash, create, get, put,
+                    restorable, same, skip, there)
 
-MS_SYNC = 4
 LIBC = ctypes.CDLL(None, use_errno=True)
 LIBC.mmap.restype = ctypes.c_void_p
 
@@ -50,11 +49,18 @@ def other_hosts_wait_for_the_end_of_a_mapping():
     address = LIBC.mmap(None, size, mmap.PROT_WRITE, mmap.MAP_SHARED, descriptor, offset)
     os.close(descriptor)
     ctypes.memmove(address, b'early', 5)
-    same(LIBC.msync(ctypes.c_void_p(address), size, MS_SYNC), 0)
     same(get(there('f')), None)
     ctypes.memmove(address + 8188, b'late', 4)
     same(LIBC.munmap(ctypes.c_void_p(address), size), 0)
     both('f', b'early' + bytes(8183) + b'late')
+
+
+@check_in_both_modes
+def msync_publishes_a_new_file():
+    _, pages = map_new('f', 4096)
+    pages[:6] = b'synced'
+    pages.flush()
+    both('f', b'synced' + bytes(4090))
 
 
 @check

@@ -6,8 +6,8 @@ import subprocess
 from pathlib import Path
 
 from calls import outcome, unique_bytes
-from .tools import (append, both, check, check_with_edit, create, finish, get, kill, old_sizes,
-                    on_both_hosts, put, restorable, same, sh, start, there, until)
+from .tools import (append, both, check, check_in_both_modes, check_with_edit, create, finish, get,
+                    kill, old_sizes, on_both_hosts, put, restorable, same, save, sh, start, there, until)
 
 
 def has_lines_in_order(content, writers, count, line):
@@ -18,7 +18,7 @@ def has_lines_in_order(content, writers, count, line):
     same(len(lines), writers * count)
 
 
-@check
+@check_in_both_modes
 def appends_of_two_hosts_arrive_each_in_one_piece():
     def line(rank, number):
         return b'%d %d %s\n' % (rank, number, b'x' * [5, 3000, 5, 90_000][number % 4])
@@ -31,7 +31,7 @@ def appends_of_two_hosts_arrive_each_in_one_piece():
     both('log', get('log'))
 
 
-@check_with_edit
+@check_in_both_modes
 def a_writer_that_reads_across_the_end_sees_the_append_of_another_host():
     put('f', b'first')
     descriptor = os.open('f', os.O_RDWR | os.O_APPEND)
@@ -41,7 +41,7 @@ def a_writer_that_reads_across_the_end_sees_the_append_of_another_host():
     os.close(descriptor)
 
 
-@check
+@check_in_both_modes
 def ranks_log_to_one_file():
     def work(top, rank):
         logging.basicConfig(filename=f'{top}/log', format='%(message)s')
@@ -51,7 +51,7 @@ def ranks_log_to_one_file():
     has_lines_in_order(get('log'), 4, 200, lambda *numbers: b'%d %d\n' % numbers)
 
 
-@check
+@check_in_both_modes
 def ranks_fill_parts_of_one_file():
     for size in 5, 5000, 1_500_000:
         for name, prepare in ('empty', ': >'), ('allocated', f'truncate -s {2 * size}'):
@@ -96,13 +96,13 @@ def an_edit_keeps_an_append_of_another_host():
 
 @check
 def the_last_of_two_replacements_wins_and_the_other_is_kept():
-    for name, is_synced in itertools.product(['new', 'existing'], [False, True]):
-        path = f'{name}-{is_synced}'
+    for name, is_saved in itertools.product(['new', 'existing'], [False, True]):
+        path = f'{name}-{is_saved}'
         if name == 'existing':
             put(path, b'old')
         winner, loser = create(path, b'wins'), create(there(path), b'closes first')
-        if is_synced:
-            os.fsync(winner), os.fsync(loser)
+        if is_saved:
+            save(winner), save(loser)
         os.close(loser)
         same(get(there(path)), b'closes first')
         os.close(winner)
@@ -124,7 +124,7 @@ def racing_replacements_are_never_blended_or_lost():
     until(lambda: {size, *old_sizes('f')} == set(range(5000, 5040)))
 
 
-@check
+@check_in_both_modes
 def creating_a_file_without_writing_keeps_what_another_host_wrote():
     descriptor = os.open('f', os.O_CREAT | os.O_WRONLY)
     put(there('f'), b'theirs')
@@ -174,7 +174,7 @@ def a_replacement_follows_a_file_that_another_host_moves_or_removes():
     both('removed', None)
 
 
-@check
+@check_in_both_modes
 def rotating_a_log_into_another_directory_loses_no_line():
     os.mkdir('old')
 

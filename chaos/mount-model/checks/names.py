@@ -2,7 +2,8 @@
 import os
 
 from calls import EXCHANGE, NOREPLACE, link_descriptor, rename, unique_bytes
-from .tools import both, check, cli, crash, create, fails, get, inside, put, same, sh, there
+from .tools import (both, check, check_in_both_modes, cli, crash, create, fails, get, inside, put,
+                    same, save, sh, there)
 
 
 def unnamed(content):
@@ -27,7 +28,7 @@ def one_host_creates_a_file_exclusively():
     fails('EEXIST', create, there('f'), b'', os.O_EXCL)
 
 
-@check
+@check_in_both_modes
 def an_open_file_is_removed_or_replaced():
     os.mkdir('d')
     gone, loser = create('d/gone', b'x'), create('target', b'loser')
@@ -43,7 +44,7 @@ def an_open_file_is_removed_or_replaced():
     both('target', b'winner')
 
 
-@check
+@check_in_both_modes
 def an_open_file_is_renamed_or_linked_and_written_on():
     os.mkdir('d')
     put('taken', b'theirs')
@@ -69,7 +70,7 @@ def an_open_file_is_renamed_or_linked_and_written_on():
 def a_directory_in_which_another_host_writes_is_not_empty():
     os.mkdir('d')
     writer = create('d/f', b'whole')
-    os.fsync(writer)
+    save(writer)
     fails('ENOTEMPTY', os.rmdir, there('d'))
     same(os.listdir(there('d')), [])
     os.rename(there('d'), there('moved'))
@@ -106,7 +107,7 @@ def names_of_a_file_are_counted():
     same([os.fstat(reader).st_nlink, os.read(reader, 9), os.stat('d').st_nlink], [0, b'x\n', 1])
 
 
-@check
+@check_in_both_modes
 def an_unnamed_file_is_invisible_until_it_is_linked():
     put('taken', b'theirs')
     os.mkdir('d')

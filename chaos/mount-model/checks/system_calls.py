@@ -8,8 +8,8 @@ import time
 import urllib.request
 
 from calls import unique_bytes
-from .tools import (OwnMount, both, check, create, fails, finish, need_root, put, same, sh, start,
-                    there)
+from .tools import (OwnMount, both, check, check_in_both_modes, create, fails, finish, need_root,
+                    put, same, sh, start, there)
 
 TREE = '''mkdir -p $LOCAL/tree/sub/deep; cd $LOCAL/tree; echo hello > a; : > empty
     head -c 1500000 /dev/urandom > big; head -c 2500000 /dev/zero > zeros
@@ -20,7 +20,7 @@ TREE = '''mkdir -p $LOCAL/tree/sub/deep; cd $LOCAL/tree; echo hello > a; : > emp
 '''
 
 
-@check
+@check_in_both_modes
 def a_new_file_is_written_in_any_order():
     for size in 100_000, 3_500_000:
         content = bytearray(unique_bytes(size, size))
@@ -46,7 +46,7 @@ def holes_take_no_space_and_tools_find_them():
         fallocate -l 5000000 h; test $(stat -c %s $THERE/h) = 5000000''')
 
 
-@check
+@check_in_both_modes
 def attributes_of_an_open_file_stay_after_its_close():
     need_root()
     for name in 'new', 'replaced':
@@ -86,7 +86,7 @@ def a_descriptor_shows_changes_by_name():
         same(os.stat('f').st_mtime, number)
 
 
-@check
+@check_in_both_modes
 def times_are_set_and_follow_changes():
     sh('''has() { test $(stat -c %Y $THERE/$1) = $2; }
         echo x > f; touch -d @1000000000 f; touch -a f; has f 1000000000
@@ -119,7 +119,7 @@ def impossible_names_are_refused():
     fails('ENOTDIR', os.rmdir, 'x' * 255)
 
 
-@check
+@check_in_both_modes
 def permissions_are_checked_and_groups_inherited():
     need_root()
     sh('''echo x > secret; chmod 600 secret; mkdir -m 700 closed; chmod 777 .
@@ -174,7 +174,7 @@ def an_acl_without_names_sets_the_mode():
     fails('ENOTSUP', set_acl, owner, (2, 7, 5), group, (16, 7, -1), others)
 
 
-@check
+@check_in_both_modes
 def copies_and_archives_keep_everything():
     sh(TREE + '''cp -a $LOCAL/tree cp; equal cp; test "$(list $THERE/cp)" = "$(list $LOCAL/tree)"
         tar cf t.tar -C $LOCAL tree; tar xf t.tar; tar df t.tar; equal tree

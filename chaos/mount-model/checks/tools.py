@@ -1,7 +1,7 @@
 """What a check works with.
 
 Its working directory is on the first mount. The variable THERE names that directory on the second
-mount, INSIDE names it for eggscli, and LOCAL is a directory on a local disk.
+mount, INSIDE names it for eggscli, and LOCAL is a directory on a local disk. EDIT is its policy.
 """
 import contextlib
 import errno
@@ -20,6 +20,7 @@ from calls import outcome
 
 # Far above what a loaded machine needs.
 TIMEOUT_SECONDS = 90
+POLICIES = 'off', 'default', 'on'
 # `set -e` ignores a command that begins with `!`.
 SHELL_PRELUDE = '''set -eux
 refused() { if "$@"; then return 1; fi; }
@@ -27,14 +28,22 @@ both() { test "$(cat $THERE/$1)" = "$(printf "$2")"; test "$(cat $1)" = "$(print
 '''
 
 
-def check(function, edit='default'):
-    """Marks a check. It runs in a directory with this policy `edit`."""
-    function.edit = edit
-    return function
+def check_with_edit(*policies):
+    """Marks a check. It runs once for each of these policies `edit`, in a directory that has it."""
+    assert policies and set(policies) <= set(POLICIES), policies
+
+    def mark(function):
+        function.policies = policies
+        return function
+    return mark
 
 
-def check_with_edit(edit):
-    return lambda function: check(function, edit)
+check = check_with_edit('default')
+check_in_both_modes = check_with_edit('default', 'on')
+
+
+def has_edit_on():
+    return os.environ['EDIT'] == 'on'
 
 
 def run_here(function):
@@ -79,6 +88,11 @@ def create(path, content=b'', flags=os.O_TRUNC):
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | flags, 0o644)
     assert os.write(descriptor, content) == len(content)
     return descriptor
+
+
+def save(descriptor):
+    """Closes a duplicate. That makes the content durable, and leaves a hidden file hidden."""
+    os.close(os.dup(descriptor))
 
 
 def get(path):

@@ -106,6 +106,15 @@ def open_replacement_stays_hidden_although_a_child_has_closed_it(mount):
 
 
 @check
+def writer_of_an_emptied_file_can_only_close_it(mount):
+    (mount.there / 'empty').touch()
+    writer = create(mount.here / 'empty')
+    mount.crash()
+    fails(errno.EIO, os.write, writer, b'would not be hidden')
+    os.close(writer)
+
+
+@check
 def name_of_a_lost_exclusive_file_is_free(mount):
     lock = create(mount.here / 'index.lock', os.O_EXCL)
     os.write(lock, b'lost')
@@ -144,8 +153,9 @@ def locks_survive(mount):
     fcntl.flock(holder, fcntl.LOCK_UN)
     fails(errno.EIO, fcntl.flock, dirty, fcntl.LOCK_UN)
     assert not is_locked(there / 'lock') and not is_locked(there / 'dirty')
-    fails(errno.EIO, os.write, holder, b'would not be hidden')
+    os.write(holder, b'goes on')
     os.close(holder)
+    assert (there / 'lock').read_bytes() == b'goes on'
     fails(errno.EIO, os.close, dirty)
 
 

@@ -15,7 +15,7 @@ def long_pause_shows_no_half_file_and_reports_lost_locks(mount):
     fcntl.flock(holder, fcntl.LOCK_EX)
     for writer in writers:
         os.write(writer, b'first')
-        os.fsync(writer)
+        os.close(os.dup(writer))
         os.write(writer, b' second')
     os.close(os.dup(writers[0]))  # as a child of the writer does
     mount.stop(signal.SIGUSR1)

@@ -291,10 +291,6 @@ impl SimProcess {
                     began,
                     &synced,
                 );
-                if mount.is_gateway() && synced.is_ok() {
-                    let mut oracle = world.oracle.borrow_mut();
-                    oracle.demand_exported(&file.facts, began);
-                }
             }
             SystemCall::Dup => self.add_descriptors(1),
             SystemCall::Close => {

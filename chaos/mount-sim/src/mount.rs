@@ -14,7 +14,7 @@ use eggs_proto::shard::{
     AbortTransient, LockKind, LockRange, LockSpace, NewTransient, RecallRequest, RenameDentry,
     RenewDraft, Replace, ReserveName, UnlinkFile,
 };
-use eggs_proto::{Attributes, ContentStamp, DRAFT_RENEW_MS, InodeId, Refusal};
+use eggs_proto::{Attributes, ContentStamp, DRAFT_RENEW_MS, EditPolicy, InodeId, Refusal};
 use eggs_shard::leader::{LeaderStep, PendingRequest};
 
 use crate::cluster::{SimError, SimResult, StoredContent, place};
@@ -179,7 +179,7 @@ impl SimMount {
     }
 
     /// The first mount has the first number.
-    pub fn is_gateway(&self) -> bool {
+    fn is_gateway(&self) -> bool {
         self.world.plan.gateway && self.id == 1
     }
 
@@ -227,6 +227,10 @@ impl SimMount {
         flags: OpenFlags,
         process: u64,
     ) -> SimResult<Rc<SimNode>> {
+        if self.world.plan.policy == EditPolicy::On {
+            let inode = self.create_file(name, Replace::Never, Vec::new()).await?;
+            return self.load(NodeId(inode, 0), name).await;
+        }
         let own = self.create_transient().await?;
         if flags.is_exclusive {
             let (dir, name) = (InodeId::ROOT, place(name).name);
@@ -298,11 +302,15 @@ impl SimMount {
             || file.core.is_nameless()
             || self.world.plan.plants(PlantedBug::PolicyIgnored)
             || self.content(&file).await?.iter().all(|byte| *byte == 0);
-        let access = match is_free {
-            true => Some(WriteAccess::unrestricted(mode)),
-            false => WriteAccess::by_policy(self.world.plan.policy, mode, file.core.size()),
+        let policy = match self.world.plan.policy {
+            EditPolicy::On if self.world.plan.plants(PlantedBug::EditOnHides) => EditPolicy::Append,
+            policy => policy,
         };
-        if self.is_gateway() && !self.world.plan.plants(PlantedBug::ExportOmitted) {
+        let access = match is_free {
+            true => Some(WriteAccess::unrestricted(policy, mode)),
+            false => WriteAccess::by_policy(policy, mode, file.core.size()),
+        };
+        if self.is_gateway() {
             file.core.export();
         }
         file.core
@@ -457,7 +465,10 @@ impl SimMount {
 
     pub async fn sync(&self, open: &FileDescription) -> SimResult<()> {
         let mut file = self.lock_file(&open.node).await;
-        file.core.on_fsync();
+        match self.world.plan.plants(PlantedBug::SyncHides) {
+            true => file.core.make_durable(),
+            false => file.core.make_visible(),
+        }
         self.settle(&mut file).await
     }
 

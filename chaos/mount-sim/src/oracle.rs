@@ -19,8 +19,11 @@ use crate::plan::{RunPlan, Workload};
 pub enum MountPromise {
     /// What `close` or `fsync` has acknowledged is in a file, a draft or an old version.
     Durable,
-    /// Other hosts see a replacement after its last `close`, not before, and not after a kill.
+    /// Other hosts see a replacement after its last `close`, not before, and not after a kill,
+    /// unless a program has synced it.
     Whole,
+    /// They see all earlier writes after an `fsync`, and under `edit on` after each `close`.
+    Visible,
     /// A file keeps its inode.
     SameInode,
     /// The policy `edit` protects stored bytes, and no commit fails without a fault.
@@ -70,6 +73,13 @@ pub(crate) struct WriteSession {
     pub renamed: bool,
     /// Whether a program of this host has removed the file before the cluster knew it.
     pub removed: bool,
+}
+
+impl WriteSession {
+    /// Returns true if a program has made the file an ordinary one before its last `close`.
+    const fn is_published(&self) -> bool {
+        self.renamed || self.is_synced
+    }
 }
 
 struct WriteRecord {
@@ -302,6 +312,10 @@ impl Oracle {
         if is_news {
             self.demand_durable(shard);
         }
+        let writes = file.flags.mode.is_some();
+        if process.is_none() || (writes && self.plan.policy == EditPolicy::On) {
+            self.demand_visible(file, began);
+        }
     }
 
     pub fn demand_success(&mut self, result: &SimResult<()>) {
@@ -442,8 +456,10 @@ impl Oracle {
             .iter()
             .map(|(value, _)| self.writes[value].session)
             .collect();
-        let is_blend =
-            sessions.len() > 1 && !sessions.iter().any(|one| self.sessions[*one].renamed);
+        let is_blend = sessions.len() > 1
+            && !sessions
+                .iter()
+                .any(|one| self.sessions[*one].is_published());
         if workload == Workload::Replacements && is_blend {
             self.fail(
                 MountPromise::Merged,
@@ -457,7 +473,7 @@ impl Oracle {
         let session = &self.sessions[write.session];
         // A second open shows what was closed before its truncation.
         let is_plain = self.plan.workload == Workload::Replacements && session.opens == 1;
-        if !is_plain || session.renamed || (self.is_disturbed && self.plan.failures) {
+        if !is_plain || session.is_published() || (self.is_disturbed && self.plan.failures) {
             return;
         }
         let mut own = self
@@ -465,12 +481,11 @@ impl Oracle {
             .values()
             .filter(|other| other.session == write.session);
         let is_unfinished = session.closing == 0 && own.any(|other| other.at > session.closed);
-        let replaces_nothing = session.is_created && session.is_synced;
         let is_killed = session.ends_killed && !session.survives_kill;
         let problem = match self.is_disturbed {
             false if !session.handles.is_empty() => "before its last close",
-            false if is_killed && !replaces_nothing => "although its writer was killed",
-            true if is_unfinished && !replaces_nothing => "although its writer has not finished",
+            false if is_killed => "although its writer was killed",
+            true if is_unfinished => "although its writer has not finished",
             true | false => return,
         };
         self.fail(MountPromise::Whole, format!("#{value} is shown {problem}"));
@@ -504,16 +519,16 @@ impl Oracle {
         }
     }
 
-    /// An `fsync` on a gateway has succeeded. Other hosts see what was written before it began.
-    pub fn demand_exported(&mut self, file: &OpenFacts, began: u64) {
+    /// Other hosts see what was written before a call began.
+    fn demand_visible(&mut self, file: &OpenFacts, began: u64) {
         let is_excused = self.moved > 0 || self.sessions[file.session].removed;
         let hidden = self.writes.iter().find(|(_, write)| {
             let is_due = write.session == file.session && write.at < began && !write.is_emptied;
             is_due && write.shown.is_none() && !self.may_be_overwritten(write)
         });
         if let Some((value, _)) = hidden.filter(|_| !is_excused) {
-            let text = format!("#{value} is hidden after an fsync on a gateway");
-            self.fail(MountPromise::Whole, text);
+            let text = format!("#{value} is hidden after an fsync, or a close under `edit on`");
+            self.fail(MountPromise::Visible, text);
         }
     }
 

@@ -22,8 +22,10 @@ pub enum PlantedBug {
     BaseOmitted,
     /// The mount unlocks before it shows its changes.
     UnlockBeforeShowing,
-    /// A gateway does not tell the core that it exports a file.
-    ExportOmitted,
+    /// The core does not hear of the policy `edit on`.
+    EditOnHides,
+    /// An `fsync` only saves a draft.
+    SyncHides,
 }
 
 /// What the programs of a run do. The narrower it is, the more the oracle can demand.
@@ -74,7 +76,8 @@ impl RunPlan {
             policy: match workload {
                 W::Logs => P::Append,
                 W::Slots | W::Counters => P::On,
-                W::Replacements | W::Mixed => dice.pick(&[P::Off, P::Append, P::On, P::On]),
+                W::Replacements => dice.pick(&[P::Off, P::Append]),
+                W::Mixed => dice.pick(&[P::Off, P::Append, P::On, P::On]),
             },
             lock_space: dice.pick(&[LockSpace::Flock, LockSpace::Record]),
             names: 1 + dice.below(2),
@@ -87,8 +90,7 @@ impl RunPlan {
             gateway: false,
             bug,
         };
-        let is_whole = matches!(workload, W::Replacements);
-        plan.gateway = plan.policy == P::On && !is_whole && dice.percent(30);
+        plan.gateway = plan.policy == P::On && dice.percent(30);
         plan
     }
 

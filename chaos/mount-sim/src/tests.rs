@@ -61,7 +61,8 @@ fn each_planted_bug_breaks_its_promise() {
         (PlantedBug::PolicyIgnored, MountPromise::Policy),
         (PlantedBug::BaseOmitted, MountPromise::Merged),
         (PlantedBug::UnlockBeforeShowing, MountPromise::Locks),
-        (PlantedBug::ExportOmitted, MountPromise::Whole),
+        (PlantedBug::EditOnHides, MountPromise::Visible),
+        (PlantedBug::SyncHides, MountPromise::Visible),
     ] {
         let broken = |seed, bug| {
             simulate(seed, bug, TraceMode::Silent)

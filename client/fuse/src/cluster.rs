@@ -177,12 +177,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// Refuses if a retention lock forbids changing the content of the files of a directory.
-    pub(crate) async fn check_rewritable(&self, dir: InodeId) -> FsResult<()> {
+    /// Returns true if a retention lock forbids changing the content of the files of a directory.
+    pub(crate) async fn is_retention_locked(&self, dir: InodeId) -> FsResult<bool> {
         match self.client.is_retention_locked(self.to_cluster(dir)).await {
-            Ok(true) => Err(Errno::PERM),
-            Ok(false) | Err(ClientError::Refused(Refusal::NotFound)) => Ok(()),
-            Err(error) => Err(error.into()),
+            Err(ClientError::Refused(Refusal::NotFound)) => Ok(false),
+            answer => Ok(answer?),
         }
     }
 

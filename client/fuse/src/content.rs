@@ -118,9 +118,11 @@ impl FileContent {
                     bytes[from..to].copy_from_slice(&data);
                     return Ok(());
                 }
-                match stream.filter(|_| *sequential && *start == 0 && kept == 0) {
-                    Some(stream) => self.begin_stream(stream).await?,
-                    None => self.spill_to_disk(file).await?,
+                match stream.filter(|_| *sequential && *start == 0) {
+                    Some(stream) if kept == 0 || is_hole(self.base.as_deref()).await? => {
+                        self.begin_stream(stream).await?;
+                    }
+                    Some(_) | None => self.spill_to_disk(file).await?,
                 }
             }
             WrittenBytes::Stream(open) if !open.is_sealed && offset >= open.writer.len() => {}
@@ -352,6 +354,14 @@ impl FileContent {
         {
             self.inode = Some(open.writer);
         }
+    }
+}
+
+/// Returns true if stored content is only preallocated.
+async fn is_hole(content: Option<&FileReader>) -> FsResult<bool> {
+    match content {
+        Some(content) => Ok(content.seek(0, SeekTarget::Data).await?.is_none()),
+        None => Ok(true),
     }
 }
 

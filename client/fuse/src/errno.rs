@@ -42,7 +42,7 @@ impl Errno {
     pub const NOSPC: Self = Self(libc::ENOSPC);
     /// Too long or too large.
     pub const RANGE: Self = Self(libc::ERANGE);
-    /// Published content never changes.
+    /// The policy `edit` forbids the change, or the file system is read-only.
     pub const ROFS: Self = Self(libc::EROFS);
     /// A lock cannot be had, or was lost.
     pub const NOLCK: Self = Self(libc::ENOLCK);

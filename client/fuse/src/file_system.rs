@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use eggs_proto::InodeId;
 use fuser::INodeNo;
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 use crate::attr::{short_number, to_node};
 use crate::cluster::Cluster;
@@ -21,7 +22,7 @@ use crate::locks::MountLocks;
 use crate::lookup_cache::LookupCache;
 use crate::names::NameTable;
 use crate::open_files::OpenFiles;
-use crate::ops::StrandedFiles;
+use crate::ops::{RefusalLog, StrandedFiles};
 use crate::publish_barrier::PublishBarrier;
 use crate::takeover::{Ledger, MountPause};
 use crate::walk_ahead::WalkAhead;
@@ -54,13 +55,14 @@ pub struct FileSystem {
     pub(crate) recent: LookupCache,
     pub(crate) walks: WalkAhead,
     pub(crate) stranded: StrandedFiles,
+    pub(crate) refusals: RefusalLog,
     pub(crate) ledger: Ledger,
     pub(crate) pause: MountPause,
     kernel: OnceLock<Arc<KernelLink>>,
 }
 
 /// The process that makes a request.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Caller {
     /// The thread; 0 if the mount cannot see it.
     pub(crate) pid: u32,
@@ -89,6 +91,7 @@ impl FileSystem {
             recent: LookupCache::default(),
             walks: WalkAhead::default(),
             stranded: StrandedFiles::default(),
+            refusals: RefusalLog::default(),
             ledger,
             pause: MountPause::default(),
             kernel: OnceLock::new(),

@@ -39,6 +39,7 @@ mod node;
 mod open_files;
 mod ops;
 mod outside_call;
+mod permissions;
 mod process;
 mod publish_barrier;
 mod reading;

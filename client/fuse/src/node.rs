@@ -19,6 +19,7 @@ use tokio::sync::OwnedMutexGuard;
 use crate::content::FileContent;
 use crate::drafts::KeptDraft;
 use crate::errno::{Errno, FsResult};
+use crate::file_system::Caller;
 use crate::loans::{HeldLoan, LentFile};
 use crate::publish_barrier::PublishGate;
 use crate::takeover::{Ledger, LedgerKey, LedgerRecord, NodeRecord};
@@ -93,6 +94,10 @@ pub(crate) struct FileState {
     pub(crate) was_deferred: bool,
     /// The thread that has created or truncated it; 0 if the mount cannot see it.
     pub(crate) began_by: u32,
+    /// The users who have opened it for writing while it was new, with one thread for each.
+    pub(crate) creators: Vec<Caller>,
+    /// Whether a retention lock forbids a change of its content, once it has any.
+    pub(crate) is_retention_locked: bool,
     /// When the last write came, if it had the largest size. The kernel splits larger ones.
     pub(crate) split_write: Option<Instant>,
     /// Whether a task is going to store the appended bytes.
@@ -191,6 +196,8 @@ impl FileState {
             lent: None,
             was_deferred: false,
             began_by: 0,
+            creators: Vec::new(),
+            is_retention_locked: false,
             split_write: None,
             stores_soon: false,
             has_failed: false,
@@ -201,6 +208,14 @@ impl FileState {
     /// Returns true if the cluster has no inode with the attributes of the file.
     pub(crate) fn keeps_attributes(&self) -> bool {
         (self.core.is_new() || self.core.is_nameless()) && self.draft.is_none()
+    }
+
+    /// Refuses a change of content that an `fsync` has published below a retention lock.
+    pub(crate) fn check_retention(&self) -> FsResult<()> {
+        if self.is_retention_locked && self.core.base_size() > 0 && !self.core.is_replacement() {
+            return Err(Errno::PERM);
+        }
+        Ok(())
     }
 
     /// Returns true if the kernel may be about to send the next part of the last write.

@@ -1,5 +1,6 @@
-//! The two questions that the mount asks `/proc` about a process that closes a file: is it being
-//! killed, and is the file its output? What is durable depends on neither.
+//! The two questions that the mount asks `/proc` about a process that closes a hidden file: is it
+//! being killed, and is the file its output? What is durable depends on neither. And if another
+//! host has taken the name of that file: which groups does the process have?
 //!
 //! The process may be inside `execve`, which closes descriptors under a lock that `/proc/PID/stat`
 //! and the links in `/proc/PID/fd` also take. Reading those would deadlock. So this module never
@@ -41,6 +42,16 @@ pub(crate) fn has_as_output(thread: u32, numbers: &[u64]) -> bool {
             .and_then(|text| text.parse().ok());
         number.is_some_and(|number| numbers.contains(&number))
     })
+}
+
+/// The supplementary groups of a thread. `None` unless it is there, and accesses files as `uid`.
+pub(crate) fn supplementary_groups(thread: u32, uid: u32) -> Option<Vec<u32>> {
+    let status = read_proc_file(thread, "status");
+    let numbers = |key| -> Option<Vec<u32>> {
+        let words = status_value(&status, key)?.split_ascii_whitespace();
+        words.map(|word| word.parse().ok()).collect()
+    };
+    numbers("Groups:").filter(|_| numbers("Uid:").is_some_and(|ids| ids.last() == Some(&uid)))
 }
 
 /// Empty if the mount cannot see the thread. The name of a process need not be UTF-8.

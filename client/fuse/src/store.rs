@@ -390,6 +390,10 @@ impl FileSystem {
         if found.inode.kind() != eggs_proto::InodeKind::File {
             return Err(Errno::EXIST.into());
         }
+        // The kernel has only checked the right to create the name.
+        if !file.creators.iter().all(|creator| creator.may_join(&found)) {
+            return Err(Errno::ACCES.into());
+        }
         self.become_inode(node, file, found.inode);
         file.attributes = Attributes {
             mtime: file.attributes.mtime,

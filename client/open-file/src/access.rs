@@ -20,15 +20,18 @@ pub enum WriteMode {
 pub struct WriteAccess {
     /// How it was opened.
     pub mode: WriteMode,
+    /// The policy of the file's directory at that time.
+    pub policy: EditPolicy,
     /// It may not change stored bytes before this offset, until the file is truncated to nothing.
     pub fixed_bytes: u64,
 }
 
 impl WriteAccess {
     /// The rights to a file that has no stored byte, or that the open truncates.
-    pub const fn unrestricted(mode: WriteMode) -> Self {
+    pub const fn unrestricted(policy: EditPolicy, mode: WriteMode) -> Self {
         Self {
             mode,
+            policy,
             fixed_bytes: 0,
         }
     }
@@ -42,6 +45,15 @@ impl WriteAccess {
             (EditPolicy::Off, WriteMode::Append)
             | (EditPolicy::Off | EditPolicy::Append, WriteMode::ReadWrite) => return None,
         };
-        Some(Self { mode, fixed_bytes })
+        Some(Self {
+            mode,
+            policy,
+            fixed_bytes,
+        })
+    }
+
+    /// Returns true if no replacement may be hidden while this handle is open.
+    pub(crate) fn hides_nothing(self) -> bool {
+        self.mode == WriteMode::Append || self.policy == EditPolicy::On
     }
 }

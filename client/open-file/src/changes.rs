@@ -79,6 +79,11 @@ impl ChangedBytes {
         }
     }
 
+    /// Returns true if the only change is a size other than zero.
+    pub(crate) fn is_mere_resize(&self) -> bool {
+        self.written.is_empty() && self.end > 0
+    }
+
     /// The written bytes, if they directly follow a base of this size and nothing else has changed.
     pub(crate) fn growth(&self, base_size: u64) -> Option<Range<u64>> {
         let only = self.written.first().filter(|_| self.written.len() == 1)?;

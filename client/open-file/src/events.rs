@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use eggs_proto::ContentStamp;
 use eggs_proto::shard::DraftFate;
+use eggs_proto::{ContentStamp, EditPolicy};
 use serde::{Deserialize, Serialize};
 
 use crate::access::{WriteAccess, WriteMode};
@@ -54,7 +54,7 @@ impl OpenFile {
     /// inode.
     pub fn on_open(&mut self, handle: u64, access: WriteAccess) {
         self.handles.insert(handle, access);
-        if access.mode == WriteMode::Append {
+        if access.mode == WriteMode::Append || (access.hides_nothing() && self.is_replacement()) {
             self.make_visible();
         }
     }
@@ -73,9 +73,10 @@ impl OpenFile {
         let is_due = match position {
             WritePosition::EndContinued if self.appended => grown >= 4 * GROWTH_BYTES,
             WritePosition::End if self.appended => grown >= GROWTH_BYTES,
-            _ if self.draft.is_some() => base > 0 && grown >= GROWTH_BYTES,
             // Appends and other changes are merged differently, so they are not stored together.
-            _ => self.appended != self.is_append(position),
+            _ if self.appended != self.is_append(position) => true,
+            // Without a base, the bytes stream into the cluster.
+            _ => base > 0 && grown >= GROWTH_BYTES,
         };
         if is_due {
             self.make_durable();
@@ -101,16 +102,15 @@ impl OpenFile {
     /// Comes before [`OpenFile::on_replace`] and [`OpenFile::on_resize`], with the steps in
     /// between. What a `close` or `fsync` has acknowledged does not vanish with the draft.
     pub fn prepare_resize(&mut self, size: u64) {
-        if self.is_exported {
-            self.request_refresh(); // the handle may be much older than the client's open
+        if size > 0 && self.replacement.is_none() {
+            self.request_refresh(); // another host may have changed the size
         }
-        let is_new = self.is_new();
         // Another host may have filled the empty file. Its bytes have to be cut off, too.
         let is_stored = self.naming == FileNaming::Shown && self.draft.is_none();
         self.reloads |= size == 0 && self.size() == 0 && is_stored && self.unsaved.is_none();
         match &mut self.replacement {
             Some(old) if size == 0 && self.draft.is_some() && self.base.is_some_and(has_bytes) => {
-                if old.at_deadline(is_new) == DraftFate::Show {
+                if old.at_deadline() == DraftFate::Show {
                     self.make_visible();
                 } else {
                     self.conflict = Some(WriteConflict::DraftEmptied);
@@ -121,7 +121,7 @@ impl OpenFile {
     }
 
     /// A process has opened the file with `O_TRUNC`. The new content is hidden until the last
-    /// close, unless a process appends to the file or exports it.
+    /// close, unless a process appends to the file or the policy is `edit on`.
     pub fn on_replace(&mut self) {
         if !self.shows_each_store() {
             self.replacement = Some(Replacement {
@@ -130,21 +130,22 @@ impl OpenFile {
             });
         }
         self.truncate(0);
-        if self.replacement.is_some() {
-            self.writers.clear();
+        match self.replacement {
+            Some(_) => self.writers.clear(),
+            None => self.make_durable(),
         }
-        self.store_if_exported();
     }
 
-    /// Comes before [`OpenFile::on_replace`] if the mount has not followed the file, which now has
-    /// this content in the cluster. Truncating it is no longer a mere change of its time.
+    /// Comes before a truncation to zero if the mount has not followed the file, which now has this
+    /// content in the cluster. Truncating it is no longer a mere change of its time.
     pub fn set_replaced(&mut self, current: ContentStamp) {
         if current.size > 0 && self.draft.is_none() && self.base_size() == 0 {
             self.base = None;
         }
     }
 
-    /// A process has given the file a size through a handle.
+    /// A process has given the file a size through a handle. Other hosts see that when the call
+    /// returns, unless the file is a replacement.
     pub fn on_resize(&mut self, handle: u64, size: u64) {
         let mode = self.handles.get(&handle).map(|access| access.mode);
         if size == 0 && mode == Some(WriteMode::WriteOnly) && self.size() > 0 {
@@ -155,17 +156,20 @@ impl OpenFile {
             self.appended = false;
             self.record_change(TableOwner::UNKNOWN, |changes| changes.extend(size));
         }
-        self.store_if_exported();
+        if self.replacement.is_none() {
+            self.make_durable();
+        }
     }
 
     /// FLUSH. The close of a writer stores. That of a process that has only inherited the
-    /// descriptor costs nothing.
+    /// descriptor costs nothing, except under the policy `edit on`.
     pub fn on_close(&mut self, close: DescriptorClose) {
         let wrote = [close.owner, TableOwner::UNKNOWN];
         let wrote = wrote.iter().any(|owner| self.writers.contains(owner));
         let is_empty = self.size() == 0;
         let Some(replacement) = &mut self.replacement else {
-            if wrote {
+            let mut policies = self.handles.values().map(|access| access.policy);
+            if wrote || policies.any(|policy| policy == EditPolicy::On) {
                 self.make_durable();
             }
             return;
@@ -216,20 +220,12 @@ impl OpenFile {
         self.make_durable();
     }
 
-    /// `fsync`.
-    pub fn on_fsync(&mut self) {
-        if let Some(replacement) = &mut self.replacement {
-            replacement.synced = true;
-        }
-        self.make_durable();
-    }
-
     /// Makes all changes durable.
     pub fn make_durable(&mut self) {
         self.raise_goal(StoreGoal::Durable);
     }
 
-    /// Makes all changes visible, because a program renames or links the file.
+    /// Makes all changes visible, because a program syncs, renames or links the file.
     pub fn make_visible(&mut self) {
         self.raise_goal(StoreGoal::Shown);
     }
@@ -240,7 +236,7 @@ impl OpenFile {
             return;
         }
         let replacement = self.replacement.as_ref();
-        self.raise_goal(match replacement.map(|new| new.at_release(self.is_new())) {
+        self.raise_goal(match replacement.map(Replacement::at_release) {
             Some(DraftFate::SetAside) => StoreGoal::SetAside,
             Some(DraftFate::Show) | None => StoreGoal::Shown,
         });
@@ -265,7 +261,7 @@ impl OpenFile {
     /// it was killed within a replacement.
     pub fn prepare_unlock(&mut self) {
         let replacement = self.replacement.as_ref();
-        if replacement.is_none_or(|new| new.at_release(self.is_new()) == DraftFate::Show) {
+        if replacement.is_none_or(|new| new.at_release() == DraftFate::Show) {
             self.make_visible();
         }
     }
@@ -286,6 +282,14 @@ impl OpenFile {
     pub fn on_unlink(&mut self) {
         if self.is_new() {
             self.naming = FileNaming::Nameless;
+        }
+    }
+
+    /// A program has removed the last name of a file that the cluster knows. If the cluster has no
+    /// byte of it, it is a scratch file, which stays on this host like a removed new one.
+    pub fn on_last_unlink(&mut self) {
+        if self.base_size() == 0 && self.replacement.is_none() && !self.is_exported {
+            (self.naming, self.appended) = (FileNaming::Nameless, false);
         }
     }
 

@@ -2,21 +2,16 @@
 //!
 //! The server opens and closes files when it likes, so these calls say nothing about the clients.
 //! It calls `fsync` through any handle, and it does not pass the errors of `close` on.
-//!
-//! **Invariant:** an `fsync` succeeds only if all earlier writes, through any handle, are in the
-//! file that other hosts see.
+//! Otherwise it is a program like any other under the policy `edit on`.
 
 use eggs_proto::ContentStamp;
 
 use crate::open_file::OpenFile;
 
 impl OpenFile {
-    /// Comes before each [`OpenFile::on_open`] by an NFS server. From then on, nothing is hidden.
+    /// Comes before each [`OpenFile::on_open`] by an NFS server.
     pub fn export(&mut self) {
         self.is_exported = true;
-        if self.replacement.is_some() {
-            self.make_visible();
-        }
     }
 
     /// The cluster shows this content. The server's handles follow it, because a client may have
@@ -31,12 +26,5 @@ impl OpenFile {
     /// keeps the file and tries again: a client may yet ask for them with an `fsync`.
     pub fn has_stranded_changes(&self) -> bool {
         self.is_exported && self.handles.is_empty() && self.unsaved.is_some()
-    }
-
-    /// NFS promises that a new size is durable, but the server does not sync it.
-    pub(crate) fn store_if_exported(&mut self) {
-        if self.is_exported {
-            self.make_durable();
-        }
     }
 }

@@ -6,12 +6,17 @@
 //! [`StepOutcome`], until no step is left. Only then does it answer the kernel. `eggsfuse` and the
 //! simulator are such shells. `docs/design/life-of-a-file.md` has a diagram.
 //!
-//! **Invariant:** when the steps of a `close` by a writer or of an `fsync` have succeeded, all that
-//! was written before is in the file, in a draft or in an old version. Only a deferred file,
-//! which is in a borrowed directory, has no steps at its `close`.
+//! **Invariant:** when the steps of an `fsync` have succeeded, all that was written before is in
+//! the file that other hosts see. Under the policy `edit on`, that also holds for each `close` and
+//! each truncation: there are no replacements (ADR 100).
+//!
+//! **Invariant:** when the steps of a `close` by a writer have succeeded, all that was written
+//! before is in the file, in a draft or in an old version. Only a deferred file, which is in a
+//! borrowed directory, has no steps at its `close`.
 //!
 //! **Invariant:** a replacement is shown only after its last writer is released, or because a
-//! program has renamed, linked, locked, unlocked or appended to the file.
+//! program has synced, renamed, linked, locked, unlocked or appended to the file. From then on,
+//! its writers change an ordinary file.
 //!
 //! **Invariant:** a change is committed only on top of the current content. So it never undoes what
 //! another host has written elsewhere in the file.

@@ -7,7 +7,7 @@ use eggs_proto::ContentStamp;
 use eggs_proto::shard::DraftFate;
 use serde::{Deserialize, Serialize};
 
-use crate::access::{WriteAccess, WriteMode};
+use crate::access::WriteAccess;
 use crate::changes::ChangedBytes;
 use crate::events::TableOwner;
 use crate::replacement::Replacement;
@@ -262,8 +262,7 @@ impl OpenFile {
 
     /// Returns true if no replacement may be hidden, because no last close is going to show it.
     pub(crate) fn shows_each_store(&self) -> bool {
-        let mut handles = self.handles.values();
-        self.is_exported || handles.any(|access| access.mode == WriteMode::Append)
+        self.handles.values().any(|access| access.hides_nothing())
     }
 
     pub(crate) fn raise_goal(&mut self, goal: StoreGoal) {

@@ -10,8 +10,6 @@ pub(crate) struct Replacement {
     pub(crate) overwrites: bool,
     /// How the last process that took part has closed it, if no write has followed.
     pub(crate) closed: Option<CloseKind>,
-    /// Whether a program has synced it.
-    pub(crate) synced: bool,
     /// Whether it is the standard output or error of a program.
     pub(crate) redirected: bool,
 }
@@ -25,23 +23,18 @@ pub(crate) enum CloseKind {
 impl Replacement {
     /// What becomes of the content after the last close.
     ///
-    /// Half a file must not replace a good one. But redirected output is wanted most after a crash,
-    /// and a synced file under a free name replaces nothing.
-    pub(crate) fn at_release(&self, is_new: bool) -> DraftFate {
-        let is_killed = self.closed == Some(CloseKind::Killed);
-        if !is_killed || self.redirected || (is_new && self.synced) {
-            DraftFate::Show
-        } else {
+    /// Half a file must not replace a good one. But redirected output is wanted most after a crash.
+    pub(crate) fn at_release(&self) -> DraftFate {
+        if self.closed == Some(CloseKind::Killed) && !self.redirected {
             DraftFate::SetAside
+        } else {
+            DraftFate::Show
         }
     }
 
     /// What becomes of the saved content if this host is lost.
-    pub(crate) fn at_deadline(&self, is_new: bool) -> DraftFate {
-        if self.closed.is_some() || (is_new && self.synced) {
-            self.at_release(is_new)
-        } else {
-            DraftFate::SetAside
-        }
+    pub(crate) fn at_deadline(&self) -> DraftFate {
+        self.closed
+            .map_or(DraftFate::SetAside, |_| self.at_release())
     }
 }

@@ -155,7 +155,7 @@ impl OpenFile {
             }
             (None, goal) => {
                 if goal >= StoreGoal::Shown {
-                    self.end_replacement();
+                    self.replacement = None;
                 }
                 (self.reloads && self.unsaved.is_none()).then_some(FileStep::Reload)
             }
@@ -192,7 +192,7 @@ impl OpenFile {
     fn fate_at_deadline(&self) -> DraftFate {
         match (&self.replacement, self.goal) {
             (Some(_), StoreGoal::Named | StoreGoal::Shown) => DraftFate::Show,
-            (Some(new), StoreGoal::None | StoreGoal::Durable) => new.at_deadline(self.is_new()),
+            (Some(new), StoreGoal::None | StoreGoal::Durable) => new.at_deadline(),
             (Some(_), StoreGoal::SetAside) | (None, _) => DraftFate::SetAside,
         }
     }
@@ -208,8 +208,8 @@ impl OpenFile {
             FileStep::RenewDraft(fate) => self.draft = Some(fate),
             FileStep::EndDraft(DraftFate::Show) | FileStep::Publish => {
                 (self.draft, self.naming, self.is_deferred) = (None, FileNaming::Shown, false);
+                self.replacement = None;
                 self.on_commit(content);
-                self.end_replacement();
             }
             FileStep::EndDraft(DraftFate::SetAside) | FileStep::FindDraft => {
                 // The base is no longer the file, so it may not pass for an empty one.
@@ -247,20 +247,6 @@ impl OpenFile {
         }
     }
 
-    /// Further writes are changes like any others. But a file that was shown while it was still
-    /// empty has its content ahead of it.
-    fn end_replacement(&mut self) {
-        let goes_on = self.size() == 0 && !self.handles.is_empty() && !self.shows_each_store();
-        let ended = self.replacement.take();
-        self.replacement = ended
-            .filter(|old| old.overwrites && goes_on)
-            .map(|old| Replacement {
-                closed: None,
-                synced: false,
-                ..old
-            });
-    }
-
     fn join_existing(&mut self, current: ContentStamp) {
         (self.naming, self.conflict) = (FileNaming::Shown, None);
         if self.replacement.as_ref().is_some_and(|new| new.overwrites) {
@@ -280,6 +266,10 @@ impl OpenFile {
     /// an incomplete replacement must not be shown.
     fn give_up(&mut self, step: &FileStep) {
         (self.goal, self.conflict, self.reloads) = (StoreGoal::None, None, false);
+        // The program learns that its new size was refused, so no later store may depend on it.
+        if self.replacement.is_none() && self.unshown.is_mere_resize() {
+            (self.unsaved, self.unshown) = (None, ChangedBytes::default());
+        }
         // The step may have changed the draft all the same, so the next one replaces all of it.
         let size = self.size();
         if let (Some(unsaved), Some(_)) = (&mut self.unsaved, self.draft) {

@@ -4,9 +4,23 @@ use eggs_proto::shard::{DraftFate, KeepOld, LockKind, LockRange, LockSpace};
 use eggs_proto::{ContentStamp, EditPolicy, InodeId};
 
 use crate::{
-    ByteSource, ChangedBytes, FileLocks, FileStep, HeldLock, LockRequest, OpenFile, StepOutcome,
-    TableOwner, WriteAccess, WriteMode, WritePosition,
+    ByteSource, ChangedBytes, DescriptorClose, FileLocks, FileStep, HeldLock, LockRequest, NewFile,
+    OpenFile, StepOutcome, TableOwner, WriteAccess, WriteMode, WritePosition,
 };
+
+const WRITE_ONCE: WriteAccess = WriteAccess::unrestricted(EditPolicy::Append, WriteMode::WriteOnly);
+const IN_PLACE: WriteAccess = WriteAccess::unrestricted(EditPolicy::On, WriteMode::WriteOnly);
+/// The close of a killed process that has only inherited the descriptor.
+const KILLED: DescriptorClose = DescriptorClose {
+    owner: TableOwner(2),
+    began: false,
+    killed: true,
+    redirects: false,
+};
+
+const fn done(size: u64) -> StepOutcome {
+    StepOutcome::Done(sized(size))
+}
 
 const fn record(first: u64, last: u64, kind: LockKind) -> LockRange {
     LockRange {
@@ -44,9 +58,9 @@ fn run_steps(file: &mut OpenFile, steps: &[(FileStep, StepOutcome)]) {
 
 fn truncated(size: u64) -> OpenFile {
     let mut file = OpenFile::existing(sized(size));
-    file.on_open(1, WriteAccess::unrestricted(WriteMode::WriteOnly));
+    file.on_open(1, WRITE_ONCE);
     file.on_replace();
-    file.on_fsync();
+    file.make_durable();
     file
 }
 
@@ -173,15 +187,14 @@ fn second_truncation_removes_writes_of_another_host() {
 #[test]
 fn draft_is_replaced_after_a_change_with_an_unknown_outcome() {
     let (mut file, fate) = (truncated(50), DraftFate::SetAside);
-    let done = |size| StepOutcome::Done(sized(size));
     run_steps(&mut file, &[(FileStep::SaveDraft(fate), done(0))]);
     file.on_write(TableOwner(1), WritePosition::At(0), 5);
-    file.on_fsync();
+    file.make_durable();
     let append = FileStep::Append(0..5, Some(fate));
     assert_eq!(file.next_step().as_ref(), Some(&append));
     assert!(!file.finish_step(&append, StepOutcome::Failed));
     run_steps(&mut file, &[]);
-    file.on_fsync();
+    file.make_durable();
     run_steps(&mut file, &[(FileStep::ReplaceDraft(fate), done(5))]);
 }
 
@@ -200,27 +213,76 @@ fn truncation_survives_the_deadline_of_its_empty_draft() {
     run_steps(&mut file, &steps);
 }
 
-fn exported(size: u64) -> OpenFile {
+#[test]
+fn published_file_is_never_hidden_again() {
+    for publish in [OpenFile::make_visible, OpenFile::prepare_lock] {
+        let mut file = OpenFile::new(NewFile::Overwriting);
+        file.on_open(1, WRITE_ONCE);
+        publish(&mut file);
+        let steps = [FileStep::SaveDraft, FileStep::EndDraft];
+        run_steps(
+            &mut file,
+            &steps.map(|step| (step(DraftFate::Show), done(0))),
+        );
+        file.on_write(KILLED.owner, WritePosition::At(0), 5);
+        file.on_close(KILLED);
+        run_steps(&mut file, &[(FileStep::Extend(0..5), done(5))]);
+        file.on_release(1);
+        run_steps(&mut file, &[]);
+    }
+}
+
+fn edited(size: u64) -> OpenFile {
     let mut file = OpenFile::existing(sized(size));
-    file.export();
-    file.on_open(1, WriteAccess::unrestricted(WriteMode::WriteOnly));
+    file.on_open(1, IN_PLACE);
     file
 }
 
 #[test]
-fn exported_file_commits_a_truncation_at_once_and_writes_at_fsync() {
-    let (mut file, done) = (exported(50), |size| StepOutcome::Done(sized(size)));
+fn growth_is_stored_before_it_fills_the_local_disk() {
+    let (mut file, end) = (edited(50), 50 + crate::events::GROWTH_BYTES);
+    file.on_write(TableOwner(1), WritePosition::At(50), end - 50);
+    file.prepare_write(WritePosition::At(end));
+    run_steps(&mut file, &[(FileStep::Extend(50..end), done(end))]);
+}
+
+#[test]
+fn refused_size_does_not_hold_later_writes_up() {
+    let (mut file, grow) = (edited(50), FileStep::Replace(KeepOld::Sometimes));
+    file.on_resize(1, 1 << 40);
+    assert_eq!(file.next_step().as_ref(), Some(&grow));
+    assert!(!file.finish_step(&grow, StepOutcome::Failed));
+    run_steps(&mut file, &[]);
+    file.on_write(TableOwner(1), WritePosition::At(50), 5);
+    file.make_visible();
+    run_steps(&mut file, &[(FileStep::Extend(50..55), done(55))]);
+}
+
+#[test]
+fn removed_empty_file_stores_nothing() {
+    for (size, step) in [(0, None), (50, Some(FileStep::Extend(50..55)))] {
+        let mut file = edited(size);
+        file.on_last_unlink();
+        file.on_write(TableOwner(1), WritePosition::At(size), 5);
+        file.make_visible();
+        assert_eq!(file.next_step(), step);
+    }
+}
+
+#[test]
+fn edit_on_commits_a_truncation_at_once_and_writes_at_any_close() {
+    let mut file = edited(50);
     file.on_replace();
     run_steps(&mut file, &[(FileStep::Replace(KeepOld::Always), done(0))]);
     file.on_write(TableOwner(1), WritePosition::At(0), 5);
     run_steps(&mut file, &[]);
-    file.on_fsync();
+    file.on_close(KILLED);
     run_steps(&mut file, &[(FileStep::Extend(0..5), done(5))]);
 }
 
 #[test]
-fn exported_file_is_cut_to_its_old_size_after_another_host_has_appended() {
-    let (mut file, done) = (exported(50), |size| StepOutcome::Done(sized(size)));
+fn file_is_cut_to_its_old_size_after_another_host_has_appended() {
+    let mut file = edited(50);
     file.prepare_resize(50);
     run_steps(&mut file, &[(FileStep::Reload, done(60))]);
     file.on_resize(1, 50);
@@ -230,14 +292,15 @@ fn exported_file_is_cut_to_its_old_size_after_another_host_has_appended() {
 
 #[test]
 fn exported_file_keeps_changes_that_its_last_close_could_not_store() {
-    let (mut file, extend) = (exported(50), FileStep::Extend(50..55));
+    let (mut file, extend) = (edited(50), FileStep::Extend(50..55));
+    file.export();
     file.on_write(TableOwner(1), WritePosition::At(50), 5);
     file.on_release(1);
     assert_eq!(file.next_step().as_ref(), Some(&extend));
     assert!(!file.finish_step(&extend, StepOutcome::Failed));
     run_steps(&mut file, &[]);
     assert!(file.has_stranded_changes());
-    file.on_open(2, WriteAccess::unrestricted(WriteMode::WriteOnly));
-    file.on_fsync();
+    file.on_open(2, IN_PLACE);
+    file.make_visible();
     run_steps(&mut file, &[(extend, StepOutcome::Done(sized(55)))]);
 }

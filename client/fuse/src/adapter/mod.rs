@@ -694,7 +694,7 @@ impl Filesystem for FuseAdapter {
         reply: ReplyWrite,
     ) {
         let request = MountRequest::of_file(MountOperation::CopyFileRange, req, fh_in);
-        self.caller(req);
+        let who = self.caller(req);
         let copy = CopyRequest {
             source: fh_in.0,
             source_offset: offset_in,
@@ -703,7 +703,7 @@ impl Filesystem for FuseAdapter {
             len: len.min(COPY_BYTES_MAX.into()),
         };
         self.answer_later(request, &[], |fs| async move {
-            let copied = take!(fs.copy_range(copy).await, reply);
+            let copied = take!(fs.copy_range(who, copy).await, reply);
             reply.written(copied as u32); // as limited above
         });
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use eggs_client::ClientError;
 use eggs_open_file::{ChangeNumber, DirectoryLoan, LOAN_RENEWAL};
-use eggs_proto::{DurabilityPolicy, InodeId};
+use eggs_proto::{DurabilityPolicy, EditPolicy, InodeId};
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::{Notify, OwnedRwLockWriteGuard};
@@ -35,11 +35,12 @@ impl FileSystem {
     /// Returns true if the policy of a directory and the identity of the mount allow a loan.
     pub(crate) async fn may_borrow(&self, dir: InodeId) -> FsResult<bool> {
         let client = &self.cluster.client;
-        // NFS promises that each change of a directory is durable.
         if client.identity().is_some() || dir.is_read_only() || self.settings.gateway {
             return Ok(false);
         }
         match client.policies(self.cluster.to_cluster(dir)).await {
+            // As in NFS, each change of such a directory is durable.
+            Ok(policies) if policies.edit == EditPolicy::On => Ok(false),
             Ok(policies) => Ok(policies.durability == DurabilityPolicy::Fsync),
             Err(ClientError::Refused(_)) => Ok(false),
             Err(error) => Err(error.into()),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use eggs_proto::{AttributeChange, InodeId, InodeKind, NewAttributes};
 use fuser::INodeNo;
 
+use super::write::NewSize;
 use crate::attr::{SeenAttributes, to_inode, with_change};
 use crate::cluster::FreeSpace;
 use crate::errno::{Errno, FsResult};
@@ -81,7 +82,7 @@ impl FileSystem {
     ) -> FsResult<()> {
         let node = &self.node_to_change(handle).await?;
         let file = node.lock().await?;
-        self.resize(who, node, file, Some(handle), size)
+        self.resize(who, node, file, NewSize::Exactly { handle, size })
             .await
             .map(drop)
     }
@@ -95,7 +96,9 @@ impl FileSystem {
         let truncated = async {
             let node = &self.handles.file(handle)?.node.clone();
             let file = node.lock().await?;
-            let mut file = self.resize(who, node, file, Some(handle), size).await?;
+            let mut file = self
+                .resize(who, node, file, NewSize::Exactly { handle, size })
+                .await?;
             if file.core.has_one_writer() {
                 file.core.make_visible();
             } else {

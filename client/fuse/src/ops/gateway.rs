@@ -13,7 +13,7 @@ use eggs_proto::{Attributes, EditPolicy, InodeId};
 use fuser::INodeNo;
 use parking_lot::Mutex;
 
-use crate::attr::{SeenAttributes, to_inode, to_node};
+use crate::attr::{SeenAttributes, to_inode};
 use crate::cluster::Cluster;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
@@ -46,11 +46,7 @@ impl FileSystem {
     /// order, so another policy would accept some parts of a file and refuse others.
     pub(super) async fn check_exported_write(&self, dir: InodeId) -> FsResult<()> {
         if self.cluster.edit_policy(dir).await? != EditPolicy::On {
-            let names = self.names.lock();
-            let path = names.last_place(to_node(dir)).map(|at| names.path(at));
-            let dir = path.as_deref().unwrap_or("/");
-            tracing::warn!(dir, "NFS clients cannot write without the policy `edit on`");
-            return Err(Errno::ROFS);
+            return Err(self.refuse_edit(dir));
         }
         if self.stranded.0.lock().len() >= STRANDED_MAX {
             tracing::warn!("NFS clients cannot write until the cluster takes their earlier writes");

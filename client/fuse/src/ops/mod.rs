@@ -2,6 +2,7 @@
 
 mod attributes;
 mod directories;
+mod edit_policy;
 mod gateway;
 mod lent;
 mod locks;
@@ -13,6 +14,7 @@ mod write;
 mod xattrs;
 
 pub(crate) use attributes::SetattrRequest;
+pub(crate) use edit_policy::RefusalLog;
 pub(crate) use gateway::StrandedFiles;
 pub(crate) use locks::lock_request;
 pub(crate) use open::{OpenedAs, OpenedFile};

@@ -165,6 +165,9 @@ impl FileSystem {
                 && let Ok(current) = self.cluster.stat(file.attributes.inode).await
             {
                 file.attributes.links = current.links;
+                if current.links == 0 {
+                    file.core.on_last_unlink();
+                }
                 node.update_view(&mut file);
             }
         }

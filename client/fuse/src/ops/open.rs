@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use eggs_client::SeekTarget;
 use eggs_open_file::{NewFile, OpenFile, WriteAccess, WriteMode};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
-use eggs_proto::{AttributeChange, InodeId, Name};
+use eggs_proto::{AttributeChange, EditPolicy, InodeId, InodeKind, Name};
 use fuser::INodeNo;
 use futures::future::OptionFuture;
 
+use super::write::NewSize;
 use crate::attr::{SeenAttributes, to_inode, to_node};
 use crate::cluster::created_attributes;
 use crate::content::FileContent;
@@ -43,6 +43,14 @@ pub(crate) enum OpenedAs {
     CachedAnew,
     /// Being written: each read and write asks the mount.
     Direct,
+}
+
+/// What applies to a process that creates a file in order to write it.
+#[derive(Clone, Copy)]
+struct CreationTerms {
+    who: Caller,
+    access: WriteAccess,
+    is_retention_locked: bool,
 }
 
 /// How a file is opened for writing; `None` if it is only read.
@@ -175,54 +183,36 @@ impl FileSystem {
         if !is_first && !file.core.differs_from_cluster() {
             file.core.request_refresh();
             file = self.settle_file(node, file).await?;
-        } else if !is_first && truncates && !file.keeps_attributes() && file.draft.is_none() {
-            let current = self.cluster.stat(file.attributes.inode).await?;
-            file.core.set_replaced(current.content());
         }
         if file.attributes.links == 0 && !file.core.has_writers() {
             return Err(Errno::STALE); // since the lookup, it has become an old version
         }
+        let policy;
+        (policy, file.is_retention_locked) = self.write_policy(file.place.dir).await?;
         // The shard would refuse the commit, but few programs look at the result of `close`.
-        if file.core.base_size() > 0 && !file.core.is_new() || mode == WriteMode::Append {
-            self.cluster.check_rewritable(file.place.dir).await?;
+        let has_content = file.core.base_size() > 0 && !file.core.is_new();
+        if file.is_retention_locked && (has_content || mode == WriteMode::Append) {
+            return Err(Errno::PERM);
+        }
+        if file.core.is_new() && file.creators.iter().all(|known| known.uid != who.uid) {
+            file.creators.push(who);
         }
         if self.settings.gateway {
             self.check_exported_write(file.place.dir).await?;
             file.core.export();
         }
         let access = if truncates {
-            WriteAccess::unrestricted(mode)
+            WriteAccess::unrestricted(policy, mode)
         } else {
-            self.access_by_policy(&file, mode).await?
+            self.access_by_policy(&mut file, policy, mode).await?
         };
         file.core.on_open(handle, access);
         self.handles.record_access(handle, access);
         if truncates {
-            file = self.resize(who, node, file, None, 0).await?;
+            file = self.resize(who, node, file, NewSize::Replaced).await?;
         }
         drop(self.settle_file(node, file).await?);
         Ok(())
-    }
-
-    async fn access_by_policy(&self, file: &FileState, mode: WriteMode) -> FsResult<WriteAccess> {
-        let size = file.core.size();
-        if size == 0 || file.core.is_replacement() || file.core.is_nameless() {
-            return Ok(WriteAccess::unrestricted(mode));
-        }
-        let policy = self.cluster.edit_policy(file.place.dir).await?;
-        let access = WriteAccess::by_policy(policy, mode, size);
-        let is_settled =
-            access.is_some_and(|access| access.fixed_bytes == 0 || mode == WriteMode::Append);
-        if !is_settled
-            && file
-                .content
-                .seek(&file.core, 0, SeekTarget::Data)
-                .await?
-                .is_none()
-        {
-            return Ok(WriteAccess::unrestricted(mode));
-        }
-        access.ok_or(Errno::ROFS)
     }
 
     /// Creates a file and opens it. The kernel has just looked the name up and found no file.
@@ -233,29 +223,92 @@ impl FileSystem {
         mode: u32,
         flags: i32,
     ) -> FsResult<(SeenAttributes, OpenedFile)> {
+        self.cluster.check_changeable(place.dir)?;
         if self.settings.gateway {
             self.check_exported_write(place.dir).await?;
-        } else if write_mode(flags).is_some() {
+        }
+        let terms = self.creation_terms(who, place.dir, flags);
+        let terms = OptionFuture::from(write_mode(flags).map(|_| terms)).await;
+        let terms = terms.transpose()?;
+        if let Some(terms) = terms.filter(|terms| terms.access.policy != EditPolicy::On) {
             let how = if flags & (libc::O_EXCL | libc::O_TRUNC) == 0 {
                 NewFile::Merging
             } else {
                 NewFile::Overwriting
             };
-            return self.create_to_write(who, place, mode, flags, how).await;
+            return self.create_hidden(place, mode, flags, how, terms).await;
         }
-        // No descriptor of such a file can fill it. So it appears at once: a lock file, mostly.
-        // An NFS client needs a durable handle for any new file.
-        let seen = match self.make_file(who, place.clone(), mode).await {
-            // The kernel looks the other file up, and checks the right to write to it.
-            Err(Errno::EXIST) if flags & libc::O_EXCL == 0 && write_mode(flags).is_some() => {
-                return Err(Errno::STALE);
+        // A file that no descriptor can fill appears at once, too: a lock file, mostly.
+        let (seen, opened) = match self.make_file(who, place.clone(), mode).await {
+            Ok(seen) => match terms {
+                Some(terms) => (seen, self.open_created(&seen, place, flags, terms).await),
+                None => (seen, self.open(who, seen.node, flags).await),
+            },
+            Err(Errno::EXIST) if flags & libc::O_EXCL == 0 => {
+                // With `ESTALE` the kernel begins again, and checks the caller's rights itself.
+                let found = self.lookup(who, place).await;
+                let seen = found.map_err(|errno| match errno {
+                    Errno::NOENT => Errno::STALE,
+                    other => other,
+                })?;
+                let is_file = seen.attributes.inode.kind() == InodeKind::File;
+                match is_file && who.may_open(&seen.attributes) {
+                    true => (seen, self.open(who, seen.node, flags).await),
+                    false => (seen, Err(Errno::STALE)),
+                }
             }
-            Err(Errno::EXIST) if flags & libc::O_EXCL == 0 => self.lookup(who, place).await?,
-            made => made?,
+            Err(errno) => return Err(errno),
         };
-        let opened = self.open(who, seen.node, flags).await;
-        let opened = opened.inspect_err(|_| self.forget(seen.node, 1))?;
-        Ok((seen, opened))
+        Ok((seen, opened.inspect_err(|_| self.forget(seen.node, 1))?))
+    }
+
+    /// Refuses a new file now if its `close` would fail, because few programs look at that result.
+    async fn creation_terms(
+        &self,
+        who: Caller,
+        dir: InodeId,
+        flags: i32,
+    ) -> FsResult<CreationTerms> {
+        let mode = write_mode(flags).ok_or(Errno::INVAL)?;
+        self.cluster.check_quota(dir, 1, 1).await?;
+        self.cluster.check_owner(who.uid)?;
+        let (policy, is_retention_locked) = self.write_policy(dir).await?;
+        if is_retention_locked && mode == WriteMode::Append {
+            return Err(Errno::PERM); // only its first commit would succeed
+        }
+        Ok(CreationTerms {
+            who,
+            access: WriteAccess::unrestricted(policy, mode),
+            is_retention_locked,
+        })
+    }
+
+    /// Opens an empty file that this mount has just published. That needs no request.
+    async fn open_created(
+        self: &Arc<Self>,
+        made: &SeenAttributes,
+        place: EntryName,
+        flags: i32,
+        terms: CreationTerms,
+    ) -> FsResult<OpenedFile> {
+        let (node, handle) = self.add_handle(made.node, flags)?;
+        let (inode, empty) = (made.attributes.inode, made.attributes.content());
+        let mut slot = node.lock_slot().await;
+        let file = slot.get_or_insert_with(|| {
+            self.names.lock().renew_pages(node.id, Some(empty));
+            let mut content = FileContent::new(self.settings.spool_dir.clone());
+            content.base = Some(self.cluster.client.reader_for(inode, None, empty));
+            FileState::new(OpenFile::existing(empty), content, made.attributes, place)
+        });
+        if self.settings.gateway {
+            file.core.export();
+        }
+        file.is_retention_locked = terms.is_retention_locked;
+        file.core.on_open(handle, terms.access);
+        self.handles.record_access(handle, terms.access);
+        let settled = self.settle_file(&node, require_loaded(slot)?).await;
+        self.finish_open(handle, settled.map(|_| OpenedAs::Direct))
+            .await
     }
 
     /// Creates a file without a name and opens it: `O_TMPFILE`. It follows the policies of `dir`.
@@ -267,25 +320,21 @@ impl FileSystem {
         flags: i32,
     ) -> FsResult<(SeenAttributes, OpenedFile)> {
         let (place, flags) = (placeholder_name(dir, dir)?, flags & !libc::O_EXCL);
-        self.create_to_write(who, place, mode, flags, NewFile::Nameless)
+        self.cluster.check_changeable(dir)?;
+        let terms = self.creation_terms(who, dir, flags).await?;
+        self.create_hidden(place, mode, flags, NewFile::Nameless, terms)
             .await
     }
 
-    async fn create_to_write(
+    async fn create_hidden(
         self: &Arc<Self>,
-        who: Caller,
         place: EntryName,
         mode: u32,
         flags: i32,
         how: NewFile,
+        terms: CreationTerms,
     ) -> FsResult<(SeenAttributes, OpenedFile)> {
-        self.cluster.check_changeable(place.dir)?;
-        // Few programs look at the result of `close`, so a full directory already refuses this.
-        self.cluster.check_quota(place.dir, 1, 1).await?;
-        self.cluster.check_owner(who.uid)?;
-        if write_mode(flags) == Some(WriteMode::Append) {
-            self.cluster.check_rewritable(place.dir).await?; // only its first commit would succeed
-        }
+        let CreationTerms { who, access, .. } = terms;
         let new = self.new_file_attributes(who, place.dir, mode).await?;
         let dir = self.cluster.to_cluster(place.dir);
         let mut writer = self
@@ -293,7 +342,7 @@ impl FileSystem {
             .client
             .create(dir, new, &place.name.to_string());
         let may_defer = how != NewFile::Nameless
-            && write_mode(flags) != Some(WriteMode::Append)
+            && access.mode != WriteMode::Append
             && self.may_borrow(place.dir).await?;
         let borrowing = OptionFuture::from(may_defer.then(|| self.borrow_name(&place)));
         let (reserved, lent) = tokio::join!(writer.reserve_inode(), borrowing);
@@ -313,6 +362,7 @@ impl FileSystem {
         content.inode = Some(writer);
         let mut state = FileState::new(OpenFile::new(how), content, attributes, place.clone());
         (state.began_by, state.is_exclusive) = (who.pid, is_exclusive);
+        (state.creators, state.is_retention_locked) = (vec![who], terms.is_retention_locked);
         state.reservation = reservation;
         if let Some(loan) = lent.as_ref().map(|used| used.loan.clone()) {
             loan.apply_change(|_| state.core.defer_store());
@@ -330,8 +380,6 @@ impl FileSystem {
                 file.core.on_unlink();
                 return Err(Errno::STALE); // the kernel looks the other file up
             }
-            let mode = write_mode(flags).ok_or(Errno::INVAL)?;
-            let access = WriteAccess::unrestricted(mode);
             file.core.on_open(handle, access);
             self.handles.record_access(handle, access);
             Ok(self.settle_file(&node, file).await?.attributes)

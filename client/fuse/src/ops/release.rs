@@ -57,11 +57,11 @@ impl FileSystem {
         self.settle_file(node, file).await.map(drop)
     }
 
-    /// Makes all that was written durable.
+    /// Makes all that was written durable, and visible to other hosts.
     pub(crate) async fn sync(self: &Arc<Self>, handle: u64) -> FsResult<()> {
         let node = &self.handles.file(handle)?.node.clone();
         let mut file = node.lock().await?;
-        file.core.on_fsync();
+        file.core.make_visible();
         let known = self.names.lock().last_place(node.id).map(|place| place.dir);
         let dir = known.unwrap_or(file.place.dir);
         if file.was_deferred && file.core.is_nameless() {

@@ -47,6 +47,17 @@ pub(crate) struct CopyRequest {
     pub(crate) len: u64,
 }
 
+/// The size that a program asks for, in bytes.
+#[derive(Clone, Copy)]
+pub(super) enum NewSize {
+    /// Zero, by `O_TRUNC`.
+    Replaced,
+    /// By `ftruncate`.
+    Exactly { handle: u64, size: u64 },
+    /// By `fallocate`.
+    AtLeast { handle: u64, size: u64 },
+}
+
 impl FileSystem {
     /// Reads from an open file.
     pub(crate) async fn read(
@@ -133,7 +144,7 @@ impl FileSystem {
         let is_full = len as usize > WRITE_BYTES_MAX as usize - PAGE_BYTES;
         file.split_write = is_full.then(Instant::now);
         if write.flags & libc::O_DSYNC != 0 {
-            file.core.on_fsync();
+            file.core.make_visible();
         } else {
             self.store_appends_soon(node, &mut file);
         }
@@ -146,7 +157,7 @@ impl FileSystem {
         Ok(len)
     }
 
-    /// Checks size limit, edit policy and quota now, because few programs check `close`.
+    /// Checks size limit, policies and quota now, because few programs check `close`.
     async fn check_write(
         &self,
         file: &FileState,
@@ -164,9 +175,10 @@ impl FileSystem {
                 None => None,
             };
             if fixed == u64::MAX || stored.is_some_and(|stored| stored < range.end.min(fixed)) {
-                return Err(Errno::ROFS);
+                return Err(self.refuse_edit(file.place.dir));
             }
         }
+        file.check_retention()?;
         match range.end.saturating_sub(file.core.base_size()) {
             growth @ 1.. if !file.core.is_replacement() => {
                 self.cluster.check_quota(file.place.dir, growth, 0).await
@@ -193,7 +205,8 @@ impl FileSystem {
         file.content.write(&file.core, offset, data, stream).await
     }
 
-    /// The kernel leaves this to the file system when it writes without its page cache.
+    /// Clears the set-id bits of a file whose content changes. The kernel leaves this to the file
+    /// system when it writes without its page cache, and does not always know the current mode.
     async fn drop_privileges(
         &self,
         who: Caller,
@@ -248,24 +261,42 @@ impl FileSystem {
         }
     }
 
-    /// Gives an open file a size: through a handle, or for `O_TRUNC`. Its time changes also if its
-    /// size does not.
+    /// Gives an open file a size. Its time changes also if its size does not.
     pub(super) async fn resize(
         self: &Arc<Self>,
         who: Caller,
         node: &Arc<FileNode>,
         mut file: LockedFile,
-        handle: Option<u64>,
-        size: u64,
+        new: NewSize,
     ) -> FsResult<LockedFile> {
+        let (handle, mut size) = match new {
+            NewSize::Replaced => (None, 0),
+            NewSize::Exactly { handle, size } | NewSize::AtLeast { handle, size } => {
+                (Some(handle), size)
+            }
+        };
         if size > FILE_BYTES_MAX {
             return Err(Errno::FBIG);
         }
-        if size != 0 && size != file.core.size() && size < file.core.fixed_bytes(handle) {
-            return Err(Errno::ROFS);
-        }
+        file.check_retention()?;
+        let (known, fixed) = (file.core.size(), file.core.fixed_bytes(handle));
         file.core.prepare_resize(size);
         file = self.settle_file(node, file).await?;
+        // Another host may have changed the size.
+        let current = file.core.size();
+        if matches!(new, NewSize::AtLeast { .. }) {
+            size = size.max(current);
+        }
+        let cuts_foreign_bytes = fixed > 0 && current != known && size < current;
+        if size != 0 && size != current && (size < fixed || cuts_foreign_bytes) {
+            return Err(self.refuse_edit(file.place.dir));
+        }
+        let may_be_outdated = file.core.differs_from_cluster() && !file.keeps_attributes();
+        if size == 0 && file.core.base_size() == 0 && may_be_outdated && file.draft.is_none() {
+            let current = self.cluster.stat(file.attributes.inode).await?;
+            file.core.set_replaced(current.content());
+        }
+        self.drop_privileges(who, node, &mut file).await?;
         let state = &mut *file;
         if size < state.core.size() || size == 0 {
             state.content.truncate(&state.core, size).await?;
@@ -291,7 +322,11 @@ impl FileSystem {
     /// Copies a part of a stored file into an open one without moving its bytes:
     /// `copy_file_range(2)`, which `cp` uses. If that is not possible, the kernel reads and writes
     /// them.
-    pub(crate) async fn copy_range(self: &Arc<Self>, copy: CopyRequest) -> FsResult<u64> {
+    pub(crate) async fn copy_range(
+        self: &Arc<Self>,
+        who: Caller,
+        copy: CopyRequest,
+    ) -> FsResult<u64> {
         let source = self.handles.file(copy.source)?;
         let stored = source.node.view.lock().stored.clone();
         let source = source.reader.for_content(&*stored.ok_or(Errno::OPNOTSUPP)?);
@@ -302,6 +337,7 @@ impl FileSystem {
         let len = copy
             .len
             .min(source.size().saturating_sub(copy.source_offset));
+        self.drop_privileges(who, node, &mut file).await?;
         let state = &mut *file;
         let is_near = source.inode().shard() == state.attributes.inode.shard();
         let is_next = (copy.source_offset, offset) == (state.core.size(), state.core.size());
@@ -327,13 +363,13 @@ impl FileSystem {
         mode: i32,
     ) -> FsResult<()> {
         let node = &self.node_to_change(handle).await?;
-        let file = node.lock().await?;
+        let mut file = node.lock().await?;
         match mode {
-            0 if end > file.core.size() => self
-                .resize(who, node, file, Some(handle), end)
-                .await
-                .map(drop),
-            0 | libc::FALLOC_FL_KEEP_SIZE => Ok(()),
+            0 if end > file.core.size() => {
+                let new = NewSize::AtLeast { handle, size: end };
+                self.resize(who, node, file, new).await.map(drop)
+            }
+            0 | libc::FALLOC_FL_KEEP_SIZE => self.drop_privileges(who, node, &mut file).await,
             _ => Err(Errno::OPNOTSUPP),
         }
     }

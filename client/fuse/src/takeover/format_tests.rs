@@ -6,7 +6,7 @@ use eggs_open_file::{
 };
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{DraftFate, DraftTerms, FilePlace, LockKind, LockRange, LockSpace};
-use eggs_proto::{Attributes, Cookie, FileTime, InodeId, InodeKind, Name, ShardId};
+use eggs_proto::{Attributes, Cookie, EditPolicy, FileTime, InodeId, InodeKind, Name, ShardId};
 use serde::Serialize;
 use xxhash_rust::xxh64::xxh64;
 
@@ -16,10 +16,11 @@ use super::{
     HandleRecord, HandleStanding, KernelOffer, LedgerRecord, LockWaiter, MountHeader, NodeRecord,
 };
 use crate::attr::SeenAttributes;
+use crate::file_system::Caller;
 use crate::names::NameTable;
 
 const FILE: InodeId = InodeId::new(InodeKind::File, ShardId(1), 2);
-const ACCESS: WriteAccess = WriteAccess::unrestricted(WriteMode::ReadWrite);
+const ACCESS: WriteAccess = WriteAccess::unrestricted(EditPolicy::Append, WriteMode::ReadWrite);
 const LOCK: HeldLock = HeldLock {
     owner: 1,
     handle: 2,
@@ -87,7 +88,7 @@ fn ledger_keeps_its_format() {
         LedgerRecord::Loss(FILE, 5),
         LedgerRecord::FurtherLosses,
     ];
-    assert_eq!((LEDGER_FORMAT, hash(&records)), (1, 0xb9942dcde5b5e013));
+    assert_eq!((LEDGER_FORMAT, hash(&records)), (2, 0xcc7435b72f5f648a));
 }
 
 #[test]
@@ -115,6 +116,12 @@ fn state_keeps_its_format() {
         is_exclusive: true,
         was_deferred: false,
         began_by: 5,
+        creators: vec![Caller {
+            pid: 5,
+            uid: 6,
+            gid: 7,
+        }],
+        is_retention_locked: true,
         is_within_write: true,
         has_failed: false,
         is_outdated: true,
@@ -126,5 +133,5 @@ fn state_keeps_its_format() {
         files: vec![file],
         waiters: vec![LockWaiter { request, lock }],
     };
-    assert_eq!((STATE_FORMAT, hash(&state)), (1, 0x662aba9f8076f053));
+    assert_eq!((STATE_FORMAT, hash(&state)), (2, 0x06cc3cf53ef7c404));
 }

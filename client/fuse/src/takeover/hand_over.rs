@@ -142,6 +142,8 @@ async fn describe_file(
         is_exclusive: file.is_exclusive,
         was_deferred: file.was_deferred,
         began_by: file.began_by,
+        creators: file.creators.clone(),
+        is_retention_locked: file.is_retention_locked,
         is_within_write: file.is_within_write(),
         has_failed: file.has_failed,
         is_outdated: node.is_outdated.load(Ordering::Acquire)

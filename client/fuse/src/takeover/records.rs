@@ -10,7 +10,7 @@ use crate::node::FileState;
 
 /// The format of the ledger. A daemon cannot take over a mount with another one, so a change costs
 /// every user an unmount. The capabilities in `kernel_options` are part of it.
-pub(super) const LEDGER_FORMAT: u32 = 1;
+pub(super) const LEDGER_FORMAT: u32 = 2;
 
 /// What the kernel has offered in FUSE_INIT.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,7 +121,7 @@ pub(crate) struct StoredContent {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum WritersFate {
     Continue,
-    /// They have begun to replace an empty file, as for a lock. They can close it, but not write.
+    /// They have begun to replace an empty file. They can close it, but not write.
     Stop,
     /// Their last appends are gone.
     Lose,

@@ -16,13 +16,14 @@ use eggs_proto::{Attributes, ContentStamp, Cookie, FileTime, InodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::errno::{Errno, FsResult};
+use crate::file_system::Caller;
 use crate::names::NameTable;
 use crate::spool::SpoolFile;
 use crate::xattrs::Xattrs;
 
 /// The format of the file and of all types in it. With another one, the next daemon acts as after a
 /// crash.
-pub(super) const STATE_FORMAT: u64 = 1;
+pub(super) const STATE_FORMAT: u64 = 2;
 /// The format, and the offset and length of the [`MountState`].
 const HEADER_BYTES: usize = 24;
 
@@ -51,6 +52,8 @@ pub(super) struct HandedFile {
     pub(super) is_exclusive: bool,
     pub(super) was_deferred: bool,
     pub(super) began_by: u32,
+    pub(super) creators: Vec<Caller>,
+    pub(super) is_retention_locked: bool,
     pub(super) is_within_write: bool,
     pub(super) has_failed: bool,
     pub(super) is_outdated: bool,

@@ -1,0 +1,94 @@
+//! What the policy `edit` allows a program that opens a file, and how the mount refuses the rest.
+
+use std::time::{Duration, Instant};
+
+use eggs_client::SeekTarget;
+use eggs_open_file::{WriteAccess, WriteMode};
+use eggs_proto::{EditPolicy, InodeId};
+use parking_lot::Mutex;
+
+use crate::attr::to_node;
+use crate::errno::{Errno, FsResult};
+use crate::file_system::FileSystem;
+use crate::node::FileState;
+
+/// The mount logs at most one refusal in this time.
+const LOG_PAUSE: Duration = Duration::from_secs(1);
+/// A ZIP archive ends with a record that has this signature and length, and then with a comment.
+/// See section 4.3.16 of PKWARE's APPNOTE.TXT.
+const ZIP_END_SIGNATURE: &[u8] = b"PK\x05\x06";
+const ZIP_END_BYTES: u64 = 22;
+const ZIP_COMMENT_BYTES_MAX: u64 = 0xffff;
+
+/// When the mount last logged a refusal.
+#[derive(Default)]
+pub(crate) struct RefusalLog(Mutex<Option<Instant>>);
+
+impl FileSystem {
+    /// The policy `edit` of a directory, and whether it is below a retention lock. Such a lock lets
+    /// only the first commit of a file pass, so new files stay hidden until they are complete.
+    pub(super) async fn write_policy(&self, dir: InodeId) -> FsResult<(EditPolicy, bool)> {
+        let is_locked = self.cluster.is_retention_locked(dir).await?;
+        Ok(match self.cluster.edit_policy(dir).await? {
+            EditPolicy::On if is_locked && !self.settings.gateway => (EditPolicy::Append, true),
+            policy => (policy, is_locked),
+        })
+    }
+
+    /// The rights of a handle that does not truncate the file. Fails with `EROFS` if it has none.
+    pub(super) async fn access_by_policy(
+        &self,
+        file: &mut FileState,
+        policy: EditPolicy,
+        mode: WriteMode,
+    ) -> FsResult<WriteAccess> {
+        let (size, unrestricted) = (file.core.size(), WriteAccess::unrestricted(policy, mode));
+        if size == 0 || file.core.is_replacement() || file.core.is_nameless() {
+            return Ok(unrestricted);
+        }
+        let access = WriteAccess::by_policy(policy, mode, size);
+        let is_settled =
+            access.is_some_and(|access| access.fixed_bytes == 0 || mode == WriteMode::Append);
+        if !is_settled && (file.content.seek(&file.core, 0, SeekTarget::Data).await?).is_none() {
+            return Ok(unrestricted);
+        }
+        match access {
+            Some(access) => Ok(access),
+            // If Python's `zipfile` cannot open an archive to add a member, it truncates it. So it
+            // gets the error in `write`.
+            None if mode == WriteMode::ReadWrite && is_zip_archive(file).await? => {
+                Ok(WriteAccess {
+                    mode: WriteMode::WriteOnly,
+                    policy,
+                    fixed_bytes: u64::MAX,
+                })
+            }
+            None => Err(self.refuse_edit(file.place.dir)),
+        }
+    }
+
+    /// Returns the error for a change that the policy of a directory forbids, and logs the remedy.
+    pub(super) fn refuse_edit(&self, dir: InodeId) -> Errno {
+        let mut logged = self.refusals.0.lock();
+        if logged.is_none_or(|at| at.elapsed() >= LOG_PAUSE) {
+            *logged = Some(Instant::now());
+            let names = self.names.lock();
+            let inside = names.last_place(to_node(dir)).map(|at| names.path(at));
+            let path = self.settings.subdirectory.clone() + &inside.unwrap_or_default();
+            let path = if path.is_empty() { "/" } else { &path };
+            tracing::warn!(
+                "the policy `edit` has refused a change of a file in {path}: \
+                 `eggscli policy set {path} edit on` allows it"
+            );
+        }
+        Errno::ROFS
+    }
+}
+
+async fn is_zip_archive(file: &mut FileState) -> FsResult<bool> {
+    let size = file.core.size();
+    let start = size.saturating_sub(ZIP_END_BYTES + ZIP_COMMENT_BYTES_MAX);
+    let end = file.content.read(&file.core, start..size).await?;
+    let mut records = end.windows(ZIP_END_BYTES as usize);
+    Ok(records.any(|record| record.starts_with(ZIP_END_SIGNATURE)))
+}

@@ -1,0 +1,38 @@
+//! Permissions on a file that the kernel has not seen.
+//!
+//! The kernel checks the modes of all files that it opens. But for a new name it checks only the
+//! directory, and another host may take that name first. The program then writes that host's file.
+
+use eggs_proto::Attributes;
+
+use crate::file_system::Caller;
+use crate::process;
+
+const READ_WRITE: u32 = 0o6;
+const SET_IDS: u32 = 0o6000;
+
+impl Caller {
+    /// Returns true if a file that the caller has created may become this one. As in NFS, its owner
+    /// needs no permission: two hosts may both copy a read-only file.
+    pub(crate) fn may_join(self, file: &Attributes) -> bool {
+        let mode = file.mode | READ_WRITE << 6;
+        self.may_open(&Attributes { mode, ..*file })
+    }
+
+    /// Returns true if the caller may certainly read and write a file. Only root may have a file
+    /// with set-id bits, which a write has to clear.
+    pub(crate) fn may_open(self, file: &Attributes) -> bool {
+        if self.uid == 0 || file.mode & SET_IDS != 0 {
+            return self.uid == 0;
+        }
+        let permits = |shift: u32| file.mode >> shift & READ_WRITE == READ_WRITE;
+        if self.uid == file.uid || self.gid == file.gid {
+            return permits(if self.uid == file.uid { 6 } else { 3 });
+        }
+        match process::supplementary_groups(self.pid, self.uid) {
+            Some(groups) if groups.contains(&file.gid) => permits(3),
+            Some(_) => permits(0),
+            None => permits(3) && permits(0),
+        }
+    }
+}
