@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
+use eggs_proto::ContentStamp;
 use eggs_proto::shard::DraftFate;
-use eggs_proto::{ContentStamp, EditPolicy};
 use serde::{Deserialize, Serialize};
 
 use crate::access::{WriteAccess, WriteMode};
@@ -168,8 +168,7 @@ impl OpenFile {
         let wrote = wrote.iter().any(|owner| self.writers.contains(owner));
         let is_empty = self.size() == 0;
         let Some(replacement) = &mut self.replacement else {
-            let mut policies = self.handles.values().map(|access| access.policy);
-            if wrote || policies.any(|policy| policy == EditPolicy::On) {
+            if wrote || self.has_edit_on() {
                 self.make_durable();
             }
             return;
@@ -273,7 +272,7 @@ impl OpenFile {
             |base: ContentStamp| base.version == content.version && base.size < content.size;
         let follows = !self.differs_from_cluster() && self.base.is_some_and(continues);
         if follows {
-            self.base = Some(content);
+            (self.base, self.has_foreign_base) = (Some(content), true);
         }
         follows
     }

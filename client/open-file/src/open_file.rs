@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use eggs_proto::ContentStamp;
 use eggs_proto::shard::DraftFate;
+use eggs_proto::{ContentStamp, EditPolicy};
 use serde::{Deserialize, Serialize};
 
 use crate::access::WriteAccess;
@@ -27,6 +27,8 @@ pub struct OpenFile {
     pub(crate) is_exported: bool,
     /// `None` until a new file is first stored, and after an empty draft was set aside.
     pub(crate) base: Option<ContentStamp>,
+    /// Whether the base has bytes that another host stored after the last version of this mount.
+    pub(crate) has_foreign_base: bool,
     /// The changes since the base was stored. `None` if there is nothing to store.
     pub(crate) unsaved: Option<ChangedBytes>,
     /// Whether the unsaved bytes belong at the end of the file, wherever that is by now.
@@ -109,6 +111,7 @@ impl OpenFile {
             is_deferred: false,
             is_exported: false,
             base: Some(content),
+            has_foreign_base: false,
             unsaved: None,
             appended: false,
             unshown: ChangedBytes::default(),
@@ -263,6 +266,11 @@ impl OpenFile {
     /// Returns true if no replacement may be hidden, because no last close is going to show it.
     pub(crate) fn shows_each_store(&self) -> bool {
         self.handles.values().any(|access| access.hides_nothing())
+    }
+
+    /// Returns true if a handle was opened under the policy `edit on`.
+    pub(crate) fn has_edit_on(&self) -> bool {
+        (self.handles.values()).any(|access| access.policy == EditPolicy::On)
     }
 
     pub(crate) fn raise_goal(&mut self, goal: StoreGoal) {

@@ -185,6 +185,10 @@ impl OpenFile {
             (None, _) if self.base.is_none() || self.unshown != *unsaved => FileStep::FetchCurrent,
             (None, Some(range)) => FileStep::Extend(range),
             (None, None) if unsaved.kept_bytes(base) == 0 => FileStep::Replace(KeepOld::Always),
+            // In write-once mode, no host expects that its content is overwritten.
+            (None, None) if self.has_foreign_base && !self.has_edit_on() => {
+                FileStep::Replace(KeepOld::Always)
+            }
             (None, None) => FileStep::Replace(KeepOld::Sometimes),
         }
     }
@@ -224,14 +228,16 @@ impl OpenFile {
                     self.unsaved.get_or_insert_default(); // all of it has to be saved again
                 }
             }
-            FileStep::Append(_, None)
-            | FileStep::Extend(_)
-            | FileStep::Replace(_)
-            | FileStep::Merge(_) => self.on_commit(content),
+            FileStep::Append(_, None) | FileStep::Extend(_) => self.on_commit(content),
+            FileStep::Replace(_) | FileStep::Merge(_) => {
+                self.has_foreign_base = false;
+                self.on_commit(content);
+            }
             FileStep::Touch => self.on_commit(self.base.unwrap_or(content)),
             FileStep::FetchCurrent => self.conflict = Some(WriteConflict::MergesWith(content)),
             FileStep::Join => self.join_existing(content),
             FileStep::Reload => {
+                self.has_foreign_base |= self.base != Some(content);
                 (self.base, self.reloads) = (Some(content), false);
                 // Another host has filled the empty file that this mount has created or truncated.
                 self.replacement = self.replacement.take().filter(|_| content.size == 0);
