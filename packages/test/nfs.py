@@ -253,9 +253,10 @@ def fsync_covers_a_failed_close(case):
     """Ganesha drops the errors of `close`, and commits through another descriptor. The test does the same."""
     path, content = case.gateway.path(f'{case.name}/f'), noise(2, 2 * MIB)
     path.touch()
+    # A later child process would close the descriptor, and so store the content too early.
+    servers = [int(pid) for pid in shell('pgrep -x eggsshard').split()]
     descriptor = os.open(path, os.O_WRONLY)
     os.write(descriptor, content)
-    servers = [int(pid) for pid in shell('pgrep -x eggsshard').split()]
     try:
         for server in servers:
             os.kill(server, signal.SIGSTOP)
