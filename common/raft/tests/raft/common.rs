@@ -169,10 +169,19 @@ impl Cluster {
 
     /// Repeats one membership step until it succeeds.
     pub async fn change(&self, group: u16, change: MemberStep) {
-        eventually("a change of members", async || {
+        let mut last_refusal = String::new();
+        eventually("change of members", async || {
             let leader = self.leader(group).await;
             let group = self.group(leader, group);
-            group.change_members(change, within(3_000)).await.ok()
+            let Err(error) = group.change_members(change, within(3_000)).await else {
+                return Some(());
+            };
+            let refusal = format!("node {leader} refuses {change:?}: {error:?}");
+            if refusal != last_refusal {
+                eprintln!("{refusal}; {:?}", group.status());
+                last_refusal = refusal;
+            }
+            None
         })
         .await;
     }

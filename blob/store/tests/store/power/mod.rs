@@ -52,7 +52,8 @@ impl Acknowledged {
     }
 }
 
-/// Writes blocks, and erases every third, until the power is gone.
+/// Writes blocks, and erases every third, until the power is gone. An answer that comes while `off`
+/// is set does not count: a machine without power gives none.
 fn write_until_the_cut(
     disk: &Disk,
     next: &AtomicU64,
@@ -65,13 +66,13 @@ fn write_until_the_cut(
         // Small ones through the page cache, large ones past it.
         let bytes = Aligned::copy(&content(1 + number as usize % 8, number as u8));
         let order = may_write(disk, block, &bytes);
-        if disk.write(&order, &bytes, NOW).is_err() {
+        if disk.write(&order, &bytes, NOW).is_err() || off.load(Ordering::SeqCst) {
             return;
         }
         known.lock().written.insert(block, order.facts);
         if number.is_multiple_of(3) {
             known.lock().written.remove(&block); // may be gone from here on
-            if disk.erase(&may_erase(disk, &order)).is_err() {
+            if disk.erase(&may_erase(disk, &order)).is_err() || off.load(Ordering::SeqCst) {
                 return;
             }
             known.lock().erased.insert(block);

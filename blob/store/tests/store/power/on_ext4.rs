@@ -37,8 +37,8 @@ fn cut_again_and_again(layout: DiskLayout) {
             while next.load(Ordering::SeqCst) < cut * BLOCKS_BEFORE_CUT {
                 std::thread::yield_now();
             }
-            volume.cut_power().unwrap();
             off.store(true, Ordering::SeqCst);
+            volume.cut_power().unwrap();
         });
         drop(disk);
         assert!(
