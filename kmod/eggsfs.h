@@ -23,13 +23,6 @@ struct eggsfs_policy {
 
 #define EGGSFS_POLICIES_MAX 32
 
-/* Answers the recalls of one shard while this mount has saved drafts there. */
-struct eggsfs_recalls {
-	struct work_struct work;
-	struct eggsfs *fs;
-	atomic_t drafts;
-};
-
 struct eggsfs {
 	struct eggs_cluster cluster;
 	struct workqueue_struct *readers; /* of pages that are read ahead */
@@ -39,7 +32,9 @@ struct eggsfs {
 	spinlock_t policy_lock; /* guards the two below */
 	struct eggsfs_policy policies[EGGSFS_POLICIES_MAX];
 	unsigned int next_policy;
-	struct eggsfs_recalls recalls[EGGS_SHARDS];
+	struct mutex quota_lock; /* guards the list below, see write/quotas.c */
+	struct list_head quotas;
+	unsigned long last_removal; /* of a name, in jiffies */
 	struct net *net;
 	struct super_block *sb;
 	/* As mounted. */

@@ -15,7 +15,7 @@ use crate::control::WorkControl;
 use crate::planning::{AgeingStep, SettledShard, blocks_of};
 use crate::position_file::PositionFile;
 use crate::repairer::ScrubCluster;
-use crate::shard_reader::{InodeList, extent_at, is_outdated, read_extents, read_usages};
+use crate::shard_reader::{ExtentPages, InodeList, extent_at, is_outdated, read_usages};
 use crate::stats::RepairStats;
 
 /// Directories or files per query.
@@ -200,12 +200,11 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     }
 
     async fn move_file(&mut self, file: InodeId) -> Result<(), ClientError> {
-        let mut next = Some(0);
-        while let Some(offset) = next {
-            let (page, rest) = read_extents(self.repairer, file, offset).await?;
-            next = rest;
-            for extent in page {
-                let (began, size, failures) = (Instant::now(), extent.size, self.stats.failures);
+        let mut pages = ExtentPages::of_file(file);
+        while pages.has_more() {
+            for extent in pages.read_next(self.repairer).await? {
+                let (began, failures) = (Instant::now(), self.stats.failures);
+                let size = extent.stored_bytes();
                 let result = self.move_extent(file, extent).await;
                 if result.is_err() {
                     self.work.limit.take(size).await; // it may have read its blocks

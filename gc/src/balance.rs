@@ -12,7 +12,7 @@ use futures::{StreamExt as _, stream};
 use crate::control::WorkControl;
 use crate::planning::{BalancePlan, blocks_of};
 use crate::repairer::ScrubCluster;
-use crate::shard_reader::{InodeList, is_outdated, read_extents};
+use crate::shard_reader::{ExtentPages, InodeList, is_outdated};
 
 /// Disks that give blocks away at the same time.
 const DISKS_PARALLEL: usize = 4;
@@ -73,13 +73,12 @@ impl<H: ScrubCluster> FullDisk<'_, H> {
     }
 
     async fn move_file(&self, file: InodeId) -> Result<(), ClientError> {
-        let mut next = Some(0);
-        while let Some(offset) = next.filter(|_| self.left.get() > 0) {
-            let (page, rest) = read_extents(self.repairer, file, offset).await?;
+        let mut pages = ExtentPages::of_file(file);
+        while pages.has_more() && self.left.get() > 0 {
+            let page = pages.read_next(self.repairer).await?;
             for extent in page.iter().take_while(|_| self.left.get() > 0) {
                 self.move_block(file, extent).await?;
             }
-            next = rest;
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use eggs_proto::shard::{
     CommitContent, CommittedFile, ContentChange, DraftFate, DraftTerms, KeepOld, LastContent,
     NewContent, NewTransient, RenewDraft, SaveDraft,
 };
-use eggs_proto::{BlockServiceId, DRAFT_MS, InodeId, SHARD_COUNT, ServiceState};
+use eggs_proto::{BlockServiceId, DRAFT_MS, InodeId, QuotaRule, SHARD_COUNT, ServiceState};
 
 use crate::drafts::DraftWatch;
 use crate::pass::{self, PassMemory};
@@ -53,6 +53,7 @@ fn save(cluster: &TestCluster, terms: DraftTerms) -> NewTransient {
         attributes: NEW,
         ctime: None,
         terms,
+        quota: QuotaRule::Strict,
     };
     cluster.must(file.shard(), save);
     NewTransient { file, cookie }
@@ -72,6 +73,7 @@ fn replace(cluster: &TestCluster, file: InodeId, place: EntryName) -> CommittedF
         client: 7,
         change,
         mtime: None,
+        quota: QuotaRule::Strict,
     };
     cluster.must(file.shard(), commit).try_into().unwrap()
 }
@@ -276,6 +278,7 @@ fn merged_blocks_are_erased_only_after_their_forward_is_stored() {
         client: 7,
         change,
         mtime: None,
+        quota: QuotaRule::Strict,
     };
     cluster.must(file.shard(), commit);
     let collect = || run(pass::run_pass(&cluster, &mut PassMemory::default())).stats;

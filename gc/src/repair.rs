@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use crate::planning::{LostServices, ShardAssignment, next_batch};
 use crate::repair_limits::RepairSlots;
 use crate::repairer::RepairCluster;
-use crate::shard_reader::{InodeList, InodePages, is_outdated, read_extents};
+use crate::shard_reader::{ExtentPages, InodeList, InodePages, is_outdated};
 use crate::stats::RepairStats;
 
 /// Shards that are searched for lost blocks at the same time.
@@ -329,16 +329,15 @@ impl<H: RepairCluster> RepairPass<'_, H> {
         is_done: &Rc<Cell<bool>>,
         found: &mpsc::Sender<LostExtent>,
     ) -> u8 {
-        let (mut next, mut largest) = (Some(0), 0);
-        while let Some(offset) = next.filter(|_| !self.is_over()) {
-            let (page, rest) = match read_extents(self.repairer, file, offset).await {
+        let (mut pages, mut largest) = (ExtentPages::of_file(file), 0);
+        while pages.has_more() && !self.is_over() {
+            let page = match pages.read_next(self.repairer).await {
                 Ok(page) => page,
                 Err(error) => {
                     self.record_failure(&error);
                     break;
                 }
             };
-            next = rest;
             for extent in page {
                 let lost = self.lost.blocks_of(&extent);
                 let margin = self.lost.margin(&extent);

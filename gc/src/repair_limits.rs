@@ -93,6 +93,7 @@ mod tests {
                 layout: ExtentLayout::for_size(5000, scheme, 1 << 20),
                 blocks: services.map(block).to_vec(),
             },
+            slice: None,
         }
     }
 

@@ -24,7 +24,7 @@ use crate::planning::{blocks_of, crowded_block};
 use crate::repair::repair_blocks;
 use crate::repairer::{BlockCondition, RemoteRepairCluster, ScrubCluster};
 use crate::reported::repair_damaged;
-use crate::shard_reader::{InodeList, read_extents};
+use crate::shard_reader::{ExtentPages, InodeList};
 use crate::stats::RepairStats;
 
 /// Time between questions to the registry. It exceeds the age of a shard's map, so after one such
@@ -171,10 +171,9 @@ async fn review_file(
     file: InodeId,
     stats: &mut RepairStats,
 ) -> Result<bool, ClientError> {
-    let (mut next, mut is_in_order) = (Some(0), true);
-    while let Some(offset) = next {
-        let (page, rest) = read_extents(repairer, file, offset).await?;
-        next = rest;
+    let (mut pages, mut is_in_order) = (ExtentPages::of_file(file), true);
+    while pages.has_more() {
+        let page = pages.read_next(repairer).await?;
         if review.is_behind {
             is_in_order &= repair_absent(repairer, review.service, file, &page, stats).await;
         }

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::control::{SCRUB_MB_PER_S_MIN, WorkControl};
 use crate::repairer::{BlockCondition, ScrubCluster};
 use crate::reported::repair_damaged;
-use crate::shard_reader::{InodeList, read_extents, read_usage};
+use crate::shard_reader::{ExtentPages, InodeList, read_usage};
 use crate::stats::ScrubStats;
 
 /// Files per query.
@@ -158,15 +158,14 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
     async fn add_file(&mut self, file: InodeId) -> Result<(), ClientError> {
         self.work.limit.take(FILE_BYTES).await;
         self.items += 1;
-        let (mut next, mut swept) = (Some(0), 0);
-        while let Some(offset) = next {
+        let (mut pages, mut swept) = (ExtentPages::of_file(file), 0);
+        while pages.has_more() {
             // A huge file needs several sweeps.
             if self.items - swept > BATCH_ITEMS {
                 self.sweep_disks().await;
                 swept = self.items;
             }
-            let (page, rest) = read_extents(self.repairer, file, offset).await?;
-            next = rest;
+            let page = pages.read_next(self.repairer).await?;
             page.iter().for_each(|extent| self.add_extent(file, extent));
         }
         Ok(())

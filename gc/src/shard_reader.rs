@@ -3,7 +3,7 @@
 use eggs_client::ClientError;
 use eggs_proto::shard::{FileOwners, ShardQuery, ShardReply, Usage};
 use eggs_proto::snapshot::SnapshotCatalog;
-use eggs_proto::{BlockServiceId, Extent, GroupId, InodeId, Refusal, ShardId};
+use eggs_proto::{BlockServiceId, DistinctBlocks, Extent, GroupId, InodeId, Refusal, ShardId};
 use futures::{StreamExt as _, stream};
 
 use crate::planning::blocks_of;
@@ -134,9 +134,44 @@ impl InodePages {
     }
 }
 
+/// Lists the extents of a file for maintenance: of the slices of the same blocks, only the first.
+pub(crate) struct ExtentPages {
+    file: InodeId,
+    next: Option<u64>,
+    distinct: DistinctBlocks,
+}
+
+impl ExtentPages {
+    pub(crate) fn of_file(file: InodeId) -> Self {
+        Self {
+            file,
+            next: Some(0),
+            distinct: DistinctBlocks::default(),
+        }
+    }
+
+    pub(crate) const fn has_more(&self) -> bool {
+        self.next.is_some()
+    }
+
+    /// Fetches the next page. It may be empty.
+    pub(crate) async fn read_next(
+        &mut self,
+        shards: &impl ShardReader,
+    ) -> Result<Vec<Extent>, ClientError> {
+        let Some(offset) = self.next else {
+            return Ok(Vec::new());
+        };
+        let (mut page, next) = read_extents(shards, self.file, offset).await?;
+        self.next = next;
+        page.retain(|extent| self.distinct.is_first(extent));
+        Ok(page)
+    }
+}
+
 /// Fetches a page of a file's extents from `offset` on, and the offset of the next page. Returns no
 /// extents if the file does not exist.
-pub(crate) async fn read_extents(
+async fn read_extents(
     shards: &impl ShardReader,
     file: InodeId,
     offset: u64,

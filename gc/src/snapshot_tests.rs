@@ -100,6 +100,7 @@ fn content_stays_until_its_last_snapshot_is_deleted() {
     let (tree, dir, _) = make_tree(&cluster);
     let [first, second] = ["first", "second"].map(|text| take(&cluster, tree, text));
     cluster.unlink(dir, "file");
+    cluster.wait_for_open_files();
     let did = collect(&cluster, &mut memory);
     assert_eq!((did.releases, did.blocks, did.failures), (0, 0, 0));
     update(&cluster, first, SnapshotUpdate::Delete);
@@ -117,6 +118,7 @@ fn unfinished_snapshot_is_removed_after_its_deadline() {
     let (tree, dir, _) = make_tree(&cluster);
     let id = record(&cluster, tree, "unfinished");
     cluster.unlink(dir, "file");
+    cluster.wait_for_open_files();
     collect(&cluster, &mut memory);
     cluster.wait_ms(RECORDING_MS / 2);
     update(&cluster, id, SnapshotUpdate::Renew);
@@ -197,6 +199,7 @@ fn held_content_is_repaired_after_a_report_and_after_the_loss_of_a_disk() {
     let (tree, dir, file) = make_tree(&cluster);
     let root = take(&cluster, tree, "kept").root;
     cluster.unlink(dir, "file");
+    cluster.wait_for_open_files();
     assert_eq!(collect(&cluster, &mut PassMemory::default()).versions, 1);
     let frozen_dir = cluster.lookup(root, "dir").unwrap();
     let frozen = cluster.lookup(frozen_dir, "file").unwrap();

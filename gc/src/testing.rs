@@ -172,6 +172,14 @@ impl TestCluster {
         self.now.set(self.now.get().plus_ms(ms));
     }
 
+    /// Lets all shards log the time in which mounts tell that they have a removed file open.
+    pub fn wait_for_open_files(&self) {
+        self.wait_ms(eggs_proto::OPEN_NOTICE_MS);
+        for shard in ShardId::all() {
+            self.must(shard, eggs_proto::shard::AdvanceTime);
+        }
+    }
+
     pub fn apply(
         &self,
         shard: ShardId,
@@ -185,6 +193,7 @@ impl TestCluster {
         entropy[..8].copy_from_slice(&sequence.to_le_bytes());
         let map = self.map.borrow().clone();
         let context = PrepareContext {
+            cut_epoch: 0,
             map: &map,
             keys: &key_of,
             most_free: eggs_proto::MostFree::from_map(&map),
@@ -362,6 +371,7 @@ impl TestCluster {
             },
             attributes: NEW,
             ctime: None,
+            quota: eggs_proto::QuotaRule::Strict,
         });
         self.must(dir.shard(), publish);
         file

@@ -105,6 +105,7 @@ fn policies_are_inherited_and_overridden() {
             cluster.create(dir, "file");
         }
     }
+    cluster.wait_for_open_files();
     let did = collect(&cluster, &mut memory);
     assert_eq!((did.versions, did.files), (3 + 2, 3 + 2));
     assert_eq!(cluster.usage().files, 1 + 2);
@@ -118,6 +119,9 @@ fn new_ancestor_policy_applies_to_unchanged_directories() {
     cluster.unlink(dir, "file");
     assert_eq!(collect(&cluster, &mut memory), PassStats::default());
     cluster.keep(ROOT, Some(0), None);
+    let early = collect(&cluster, &mut memory).files;
+    assert_eq!(early, 0, "a mount may be about to tell that it is open");
+    cluster.wait_for_open_files();
     assert_eq!(collect(&cluster, &mut memory).files, 1);
 }
 
@@ -129,6 +133,7 @@ fn foreign_file_is_first_marked_on_its_own_shard() {
     let file = cluster.write(ROOT, "file");
     let transaction = cluster.begin_move(ROOT, far, "file", file);
     cluster.unlink(far, "file");
+    cluster.wait_for_open_files();
     // The move has not ended on the file's shard, so the old version has to wait.
     let did = collect(&cluster, &mut memory);
     assert_eq!((did.files, did.failures), (0, 0), "{did:?}");
@@ -136,6 +141,7 @@ fn foreign_file_is_first_marked_on_its_own_shard() {
     let did = collect(&cluster, &mut memory);
     assert_eq!((did.files, did.blocks, did.failures), (1, 3, 0), "{did:?}");
     cluster.rmdir(ROOT, "far", far);
+    cluster.wait_for_open_files();
     collect(&cluster, &mut memory);
     assert_eq!(cluster.usage(), empty());
 }
@@ -165,6 +171,7 @@ fn collection_catches_up_after_a_shard_outage() {
     cluster.unlink(dir, "file");
     cluster.create(ROOT, "other");
     cluster.unlink(ROOT, "other");
+    cluster.wait_for_open_files();
     cluster.lost.borrow_mut().insert(ShardId(30));
     let did = collect(&cluster, &mut memory);
     assert_eq!(did.files, 1);
@@ -180,6 +187,7 @@ fn directory_with_an_unknown_policy_is_not_collected() {
     let dir = cluster.mkdir(ROOT, "dir", 30);
     cluster.create(dir, "file");
     cluster.unlink(dir, "file");
+    cluster.wait_for_open_files();
     cluster.lost.borrow_mut().insert(ROOT.shard());
     assert_eq!(collect(&cluster, &mut memory).files, 0);
 }
@@ -237,6 +245,7 @@ fn a_directory_that_is_still_full_waits_without_writing_to_any_log() {
     cluster.create(dir, "file");
     cluster.unlink(dir, "file");
     cluster.rmdir(ROOT, "dir", dir);
+    cluster.wait_for_open_files();
     assert_eq!(collect(&cluster, &mut memory).directories, 0);
     let changes = cluster.changes.get();
     pass(&cluster, &mut memory);
@@ -255,6 +264,7 @@ fn many_files_are_collected_in_few_passes() {
         cluster.create(ROOT, &name);
         cluster.unlink(ROOT, &name);
     }
+    cluster.wait_for_open_files();
     let did = pass(&cluster, &mut memory).stats;
     assert_eq!((did.files, did.versions), (1500, 1500));
 }

@@ -16,7 +16,7 @@ use eggs_proto::shard::{
     AbortForeign, BeginCollect, CollectVersion, DropReference, RemoveDirectory, ShardQuery,
     ShardReply,
 };
-use eggs_proto::{InodeId, Refusal, ShardId, Time};
+use eggs_proto::{InodeId, OPEN_NOTICE_MS, Refusal, ShardId, Time};
 use futures::{StreamExt, stream};
 
 use crate::cluster::Cluster;
@@ -119,7 +119,8 @@ impl<C: Cluster> ExpirySearch<'_, C> {
         }
         let policy = directories.retention_policy(cluster, dir).await?;
         let locked_ms = directories.locked_ms(cluster, dir).await?;
-        let mut plan = VersionPlan::new(dir, policy, self.logged).locked_for(locked_ms);
+        let kept_ms = locked_ms.max(Some(OPEN_NOTICE_MS));
+        let mut plan = VersionPlan::new(dir, policy, self.logged).locked_for(kept_ms);
         let mut after = None;
         let mut collected = 0;
         loop {
@@ -164,9 +165,11 @@ impl<C: Cluster> ExpirySearch<'_, C> {
                     found.stats.versions += 1;
                     found.stats.directories += 1;
                 }
-                // The shard may know of a lock that is newer than this pass.
+                // The shard may know of a lock that is newer than this pass, or of an open file.
                 Ok(CollectResult::Waiting)
-                | Err(ClientError::Refused(Refusal::RetentionLocked)) => found.stats.waiting += 1,
+                | Err(ClientError::Refused(Refusal::RetentionLocked | Refusal::Changed)) => {
+                    found.stats.waiting += 1
+                }
                 // Another collector was faster, or a user restored the old version.
                 Err(ClientError::Refused(Refusal::NoVersion | Refusal::NotFound)) => {}
                 Err(error) => {

@@ -128,8 +128,8 @@ static int ask(struct quest *quest, const struct eggs_message *message, struct e
 	}
 }
 
-int eggs_ask_shard(struct eggs_cluster *cluster, u8 shard, const struct eggs_message *message,
-		   struct eggs_call **call, struct eggs_reader *r)
+static int ask_shard(struct eggs_cluster *cluster, u8 shard, const struct eggs_message *message,
+		     struct eggs_call **call, struct eggs_reader *r)
 {
 	struct quest quest;
 	int err;
@@ -154,7 +154,7 @@ int eggs_ask(struct eggs_cluster *cluster, u64 inode, const struct eggs_question
 	eggs_put_placed_head(&head, cluster, inode, NULL);
 	message.head = bytes;
 	message.head_len = head.len;
-	return eggs_ask_shard(cluster, eggs_inode_shard(inode), &message, call, r);
+	return ask_shard(cluster, eggs_inode_shard(inode), &message, call, r);
 }
 
 struct eggs_change *eggs_change_new(size_t more)

@@ -194,7 +194,8 @@ void eggs_put_publish(struct eggs_writer *w, const struct eggs_publication *p)
 		 .content = new_content(&p->content).last,
 		 .target.kind = wire_publish_target_is_name,
 		 .target.name = { NAME(&p->name), .replace.kind = p->replace },
-		 .attributes = new_attributes(&p->attributes), .ctime = { true, p->ctime });
+		 .attributes = new_attributes(&p->attributes), .ctime = { true, p->ctime },
+		 .quota.kind = wire_quota_rule_is_accepted);
 }
 
 static struct wire_content_change content_change(const struct eggs_commit *c)
@@ -204,6 +205,10 @@ static struct wire_content_change content_change(const struct eggs_commit *c)
 	switch (c->kind) {
 	case EGGS_APPEND:
 		change.append = (struct eggs_bytes){ c->content.whole, c->content.whole_len };
+		break;
+	case EGGS_APPEND_TO:
+		change.append_to.base = c->base;
+		change.append_to.bytes = (struct eggs_bytes){ c->content.whole, c->content.whole_len };
 		break;
 	case EGGS_EXTEND:
 		change.extend.base = c->base;
@@ -225,10 +230,10 @@ static struct wire_content_change content_change(const struct eggs_commit *c)
 
 void eggs_put_commit(struct eggs_writer *w, const struct eggs_commit *c)
 {
-	EGGS_PUT(w, shard_change, commit, .file = c->file, .draft.is_some = c->cookie != 0,
-		 .draft.value = { .cookie = c->cookie, .at_deadline.kind = c->at_deadline },
-		 .client = c->client, .change = content_change(c),
-		 .mtime = { c->has_mtime, c->mtime });
+	EGGS_PUT(w, shard_change, commit, .file = c->file, .client = c->client,
+		 .change = content_change(c), .mtime = { c->has_mtime, c->mtime },
+		 .quota.kind = c->is_accepted ? wire_quota_rule_is_accepted :
+						wire_quota_rule_is_strict);
 }
 
 static struct wire_draft_terms draft_terms(const struct eggs_terms *terms)
@@ -236,7 +241,7 @@ static struct wire_draft_terms draft_terms(const struct eggs_terms *terms)
 	return (struct wire_draft_terms){ .owner = terms->owner,
 					  .place = { NAME(&terms->place) },
 					  .replaces = { terms->replaces != 0, terms->replaces },
-					  .at_deadline.kind = terms->at_deadline };
+					  .at_deadline.kind = wire_draft_fate_is_set_aside };
 }
 
 void eggs_put_save_draft(struct eggs_writer *w, const struct eggs_new_content *content,
@@ -245,19 +250,14 @@ void eggs_put_save_draft(struct eggs_writer *w, const struct eggs_new_content *c
 {
 	EGGS_PUT(w, shard_change, save_draft, TRANSIENT(&content->transient),
 		 .content = new_content(content), .attributes = new_attributes(attributes),
-		 .terms = draft_terms(terms));
-}
-
-void eggs_put_renew_draft(struct eggs_writer *w, const struct eggs_transient *draft,
-			  const struct eggs_terms *terms)
-{
-	EGGS_PUT(w, shard_change, renew_draft, TRANSIENT(draft), .terms = draft_terms(terms));
+		 .terms = draft_terms(terms), .quota.kind = wire_quota_rule_is_accepted);
 }
 
 void eggs_put_end_draft(struct eggs_writer *w, const struct eggs_transient *draft,
-			const struct eggs_terms *terms, enum eggs_fate fate)
+			const struct eggs_terms *terms)
 {
-	EGGS_PUT(w, shard_change, end_draft, TRANSIENT(draft), .fate.kind = fate,
+	EGGS_PUT(w, shard_change, end_draft, TRANSIENT(draft),
+		 .fate.kind = wire_draft_fate_is_set_aside,
 		 .new_name = { !terms->replaces, { NAME(&terms->place) } });
 }
 
@@ -279,16 +279,9 @@ void eggs_put_test_lock(struct eggs_writer *w, u64 file, u64 client,
 	EGGS_PUT(w, shard_query, test_lock, .file = file, .client = client, .wanted = *wanted);
 }
 
-void eggs_put_await_recall(struct eggs_writer *w, u8 shard, u64 owner,
-			   struct wire_option_u64 answered)
+void eggs_put_tree(struct eggs_writer *w, u64 dir)
 {
-	struct wire_shard_call call = {
-		.shard = shard,
-		.request.kind = wire_shard_request_is_await_recall,
-		.request.await_recall = { .owner = owner, .answered = answered },
-	};
-
-	wire_put_shard_call(w, &call);
+	EGGS_PUT(w, shard_query, tree, .dir = dir);
 }
 
 void eggs_put_keep_alive(struct eggs_writer *w, const struct eggs_transient *transient)
@@ -462,13 +455,15 @@ int eggs_get_conflict_reply(struct eggs_reader *r, struct wire_lock_range *confl
 	return conflict->first <= conflict->last ? -EAGAIN : -EPROTO;
 }
 
-int eggs_get_recall_reply(struct eggs_reader *r, struct wire_option_u64 *recall)
+int eggs_get_tree_reply(struct eggs_reader *r, struct eggs_charge *used)
 {
 	struct wire_shard_reply reply;
 
-	if (!EGGS_GET(r, shard_reply, recall, &reply))
+	if (!EGGS_GET(r, shard_reply, tree, &reply))
 		return -EPROTO;
-	*recall = reply.recall;
+	used->bytes = reply.tree.present.bytes;
+	used->old_bytes = reply.tree.old.bytes;
+	used->files = reply.tree.present.files + reply.tree.present.directories;
 	return 0;
 }
 

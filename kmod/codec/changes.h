@@ -113,13 +113,9 @@ struct eggs_publication {
 	s64 ctime;
 };
 
-enum eggs_fate {
-	EGGS_SHOW = wire_draft_fate_is_show,
-	EGGS_SET_ASIDE = wire_draft_fate_is_set_aside,
-};
-
 enum eggs_commit_kind {
 	EGGS_APPEND = wire_content_change_is_append,
+	EGGS_APPEND_TO = wire_content_change_is_append_to,
 	EGGS_EXTEND = wire_content_change_is_extend,
 	EGGS_REPLACE = wire_content_change_is_replace,
 };
@@ -127,25 +123,30 @@ enum eggs_commit_kind {
 /* A change of the content of a file. */
 struct eggs_commit {
 	u64 file;
-	u64 cookie; /* if the file is a saved draft, else 0 */
-	enum eggs_fate at_deadline; /* of such a draft */
 	u64 client; /* the holder of the turn */
 	enum eggs_commit_kind kind;
-	struct eggs_new_content content; /* EGGS_APPEND has only bytes */
+	struct eggs_new_content content; /* an append has only bytes */
 	struct wire_content_stamp base; /* with version 0, EGGS_REPLACE replaces any content */
 	u64 start; /* of EGGS_EXTEND */
 	struct eggs_name place; /* where EGGS_REPLACE keeps the old version */
 	bool keeps_always;
+	bool is_accepted; /* the mount has checked the quotas, and write has returned */
 	bool has_mtime; /* else it is that of the change */
 	s64 mtime;
 };
 
-/* What a saved draft is meant for. */
+/* Where the servers set a draft aside. */
 struct eggs_terms {
 	u64 owner;
 	struct eggs_name place;
 	u64 replaces; /* 0 for a new file */
-	enum eggs_fate at_deadline;
+};
+
+/* What counts against a quota. */
+struct eggs_charge {
+	u64 bytes;
+	u64 old_bytes; /* of old versions */
+	u64 files; /* and directories */
 };
 
 /* What one directory says about files below it. */
@@ -213,10 +214,8 @@ void eggs_put_commit(struct eggs_writer *w, const struct eggs_commit *commit);
 void eggs_put_save_draft(struct eggs_writer *w, const struct eggs_new_content *content,
 			 const struct eggs_new_attributes *attributes,
 			 const struct eggs_terms *terms);
-void eggs_put_renew_draft(struct eggs_writer *w, const struct eggs_transient *draft,
-			  const struct eggs_terms *terms);
 void eggs_put_end_draft(struct eggs_writer *w, const struct eggs_transient *draft,
-			const struct eggs_terms *terms, enum eggs_fate fate);
+			const struct eggs_terms *terms);
 /* For the coordinator. */
 void eggs_put_set_aside(struct eggs_writer *w, u64 file, const struct eggs_name *place);
 void eggs_put_set_locks(struct eggs_writer *w, u64 file, u64 client, bool continues,
@@ -224,11 +223,10 @@ void eggs_put_set_locks(struct eggs_writer *w, u64 file, u64 client, bool contin
 /* A question. */
 void eggs_put_test_lock(struct eggs_writer *w, u64 file, u64 client,
 			const struct wire_lock_range *wanted);
-/* A whole call of a shard. */
-void eggs_put_await_recall(struct eggs_writer *w, u8 shard, u64 owner,
-			   struct wire_option_u64 answered);
 /* A question: what only directories have. */
 void eggs_put_directory(struct eggs_writer *w, u64 dir);
+/* A question: the totals below a directory. */
+void eggs_put_tree(struct eggs_writer *w, u64 dir);
 
 void eggs_put_write(struct eggs_writer *w, const struct eggs_placed *placed);
 
@@ -243,7 +241,7 @@ int eggs_get_directory_reply(struct eggs_reader *r, u64 *parent, struct eggs_pol
 int eggs_get_committed_reply(struct eggs_reader *r, struct wire_attributes *attributes, u64 *away);
 /* -EAGAIN if there is a conflict. */
 int eggs_get_conflict_reply(struct eggs_reader *r, struct wire_lock_range *conflict);
-int eggs_get_recall_reply(struct eggs_reader *r, struct wire_option_u64 *recall);
+int eggs_get_tree_reply(struct eggs_reader *r, struct eggs_charge *used);
 /* Of the coordinator. */
 int eggs_get_moved_reply(struct eggs_reader *r);
 int eggs_get_made_reply(struct eggs_reader *r, u64 *dir);

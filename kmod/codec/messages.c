@@ -323,7 +323,7 @@ static bool fits(const struct eggs_extent *e, u32 blocks)
 	       e->parity <= EGGS_PARITY_BLOCKS_MAX && blocks == (u32)e->data + e->parity &&
 	       e->stripes >= 1 && e->stripes <= EGGS_STRIPES_MAX && e->cell_bytes > 0 &&
 	       e->cell_bytes % EGGS_PAGE_BYTES == 0 && block_bytes <= EGGS_BLOCK_BYTES_MAX &&
-	       e->size <= block_bytes * e->data && e->size <= EGGS_EXTENT_BYTES_MAX;
+	       e->skipped + e->size <= block_bytes * e->data && e->size <= EGGS_EXTENT_BYTES_MAX;
 }
 
 static bool take_blocks(struct wire_extent_body_blocks *told, struct eggs_extent *extent)
@@ -352,11 +352,14 @@ static bool take_extent(struct wire_extent *told, struct eggs_extent *extent)
 {
 	extent->offset = told->offset;
 	extent->size = told->size;
+	extent->skipped = told->slice.is_some ? told->slice.value.skipped : 0;
 	extent->kind = told->body.kind;
 	extent->bytes = NULL;
 	extent->data = 0;
 	extent->parity = 0;
 	if (!told->size || told->offset > EGGS_FILE_BYTES_MAX || told->size > EGGS_FILE_BYTES_MAX)
+		return false;
+	if (extent->skipped > EGGS_FILE_BYTES_MAX || extent->skipped % EGGS_PAGE_BYTES)
 		return false;
 	switch (extent->kind) {
 	case EGGS_INLINE:
@@ -385,7 +388,8 @@ int eggs_get_map_reply(struct eggs_reader *r, struct wire_cluster_map *map)
 	struct wire_registry_reply reply;
 
 	if (!EGGS_GET(r, registry_reply, map, &reply) || reply.map.nodes.count > EGGS_NODES_MAX ||
-	    reply.map.services.count > EGGS_SERVICES_MAX || reply.map.groups.count > EGGS_GROUPS_MAX)
+	    reply.map.services.count > EGGS_SERVICES_MAX || reply.map.groups.count > EGGS_GROUPS_MAX ||
+	    reply.map.quotas.count > EGGS_QUOTAS_MAX)
 		return -EPROTO;
 	*map = reply.map;
 	return 0;

@@ -97,6 +97,7 @@ enum eggs_extent_kind {
 struct eggs_extent {
 	u64 offset;
 	u64 size;
+	u64 skipped; /* bytes in its blocks before its own: an edit leaves slices of an extent */
 	enum eggs_extent_kind kind;
 	const u8 *bytes; /* of an inline extent, within the answer */
 	u8 data;

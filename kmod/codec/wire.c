@@ -190,6 +190,23 @@ u64 eggs_get_int(struct eggs_reader *r, unsigned int bits)
 	return 0;
 }
 
+u64 eggs_get_saturated(struct eggs_reader *r)
+{
+	u64 value = 0;
+
+	for (unsigned int shift = 0; shift < 128 && !r->bad; shift += 7) {
+		u8 byte = eggs_get_u8(r);
+		u64 part = byte & 0x7f;
+
+		if (part)
+			value |= shift < 64 && part << shift >> shift == part ? part << shift : ~0ULL;
+		if (!(byte & 0x80))
+			return r->bad ? 0 : value;
+	}
+	eggs_reader_fail(r);
+	return 0;
+}
+
 s64 eggs_get_signed(struct eggs_reader *r)
 {
 	u64 raw = eggs_get_int(r, 64);

@@ -78,6 +78,8 @@ int eggs_header_decode(const u8 *bytes, struct eggs_header *header);
 void eggs_reader_init(struct eggs_reader *r, const void *bytes, size_t len);
 void eggs_reader_fail(struct eggs_reader *r);
 u64 eggs_get_int(struct eggs_reader *r, unsigned int bits);
+/* An integer of 128 bits; U64_MAX if it is larger. */
+u64 eggs_get_saturated(struct eggs_reader *r);
 s64 eggs_get_signed(struct eggs_reader *r);
 u8 eggs_get_u8(struct eggs_reader *r);
 bool eggs_get_bool(struct eggs_reader *r);

@@ -78,13 +78,14 @@ void eggsfs_fill(const struct eggsfs_sink *sink, u64 pos, const u8 *bytes, size_
 	}
 }
 
-/* Where a page of a data block is in the extent, in bytes. */
+/* Where a page of a data block is in the extent, in bytes. U64_MAX if it is before a slice. */
 static u64 offset_of_page(const struct eggs_extent *extent, u8 index, u32 page)
 {
 	u32 cell_pages = extent->cell_bytes / EGGS_PAGE_BYTES;
 	u64 cell = (u64)(page / cell_pages) * extent->data + index;
+	u64 at = cell * extent->cell_bytes + (u64)(page % cell_pages) * EGGS_PAGE_BYTES;
 
-	return cell * extent->cell_bytes + (u64)(page % cell_pages) * EGGS_PAGE_BYTES;
+	return at < extent->skipped ? U64_MAX : at - extent->skipped;
 }
 
 /* The page of the sink that holds just this page of a data block, or NULL. */
@@ -93,7 +94,7 @@ static struct page *cache_page(const struct part *part, u8 index, u32 page)
 	const struct eggsfs_sink *sink = part->sink;
 	u64 at = offset_of_page(part->extent, index, page), pos = part->extent->offset + at;
 
-	if (PAGE_SIZE != EGGS_PAGE_BYTES || offset_in_page(pos) || pos < sink->pos ||
+	if (PAGE_SIZE != EGGS_PAGE_BYTES || at == U64_MAX || offset_in_page(pos) || pos < sink->pos ||
 	    (pos - sink->pos) >> PAGE_SHIFT >= sink->count || at + PAGE_SIZE > part->extent->size)
 		return NULL;
 	return sink->pages[(pos - sink->pos) >> PAGE_SHIFT];
@@ -426,7 +427,7 @@ int eggsfs_read_blocks(struct eggs_cluster *cluster, const struct eggs_extent *e
 	part->extent = extent;
 	part->sink = sink;
 	part->tries_all = tries_all;
-	cut(part, from, to);
+	cut(part, extent->skipped + from, extent->skipped + to);
 	for (i = 0; i < extent->data; i++)
 		if (part->wanted[i].end)
 			begin(part, i, &part->wanted[i], false);

@@ -204,8 +204,6 @@ static void changes_of_content(void)
 static void commits_drafts_and_locks(void)
 {
 	struct eggs_commit commit = { .file = FILE_INODE,
-				      .cookie = 4,
-				      .at_deadline = EGGS_SET_ASIDE,
 				      .client = 2,
 				      .kind = EGGS_APPEND,
 				      .content = { .whole = (const u8 *)"\3", .whole_len = 1 },
@@ -214,7 +212,7 @@ static void commits_drafts_and_locks(void)
 				      .place = entry,
 				      .has_mtime = true,
 				      .mtime = 4 };
-	struct eggs_terms terms = { 2, entry, FILE_INODE, EGGS_SET_ASIDE };
+	struct eggs_terms terms = { 2, entry, FILE_INODE };
 	struct wire_lock_range lock = { { wire_lock_space_is_record }, 2, 3,
 					{ wire_lock_kind_is_exclusive } };
 	u8 bytes[512], expected[128];
@@ -223,27 +221,26 @@ static void commits_drafts_and_locks(void)
 
 	ASK("ShardChange.Commit", eggs_put_commit(&w, &commit));
 	ASK("ShardChange.SaveDraft", eggs_put_save_draft(&w, &new_content, &new_attributes, &terms));
-	ASK("ShardChange.RenewDraft", eggs_put_renew_draft(&w, &transient, &terms));
 	terms.replaces = 0;
-	ASK("ShardChange.EndDraft", eggs_put_end_draft(&w, &transient, &terms, EGGS_SHOW));
+	ASK("ShardChange.EndDraft", eggs_put_end_draft(&w, &transient, &terms));
 	ASK("CdcOperation.SetAside", eggs_put_set_aside(&w, FILE_INODE, &entry));
 	ASK("ShardChange.SetLocks", eggs_put_set_locks(&w, FILE_INODE, 1, true, &lock, 1));
 	ASK("ShardQuery.TestLock", eggs_put_test_lock(&w, FILE_INODE, 1, &lock));
-	/* These are pinned alone. In a commit, only the time follows them. */
+	/* These are pinned alone. In a commit, three bytes follow them. */
 	commit.content = new_content;
-	for (commit.kind = EGGS_EXTEND; commit.kind <= EGGS_REPLACE; commit.kind++) {
-		const char *name = commit.kind == EGGS_EXTEND ? "ContentChange.Extend" :
-								"ContentChange.Replace";
+	for (size_t i = 0; i < 3; i++) {
+		static const char *const names[] = { "ContentChange.Extend", "ContentChange.Replace",
+						     "ContentChange.AppendTo" };
 
+		commit.kind = EGGS_EXTEND + i;
+		if (commit.kind == EGGS_APPEND_TO)
+			commit.content.whole = (const u8 *)"\2";
 		eggs_writer_init(&w, bytes, sizeof(bytes));
 		eggs_put_commit(&w, &commit);
-		len = golden(name, 0, expected);
-		check(!memcmp(bytes + w.len - 2 - len, expected, len), name);
+		len = golden(names[i], 0, expected);
+		check(!memcmp(bytes + w.len - 3 - len, expected, len), names[i]);
 	}
-	eggs_writer_init(&w, bytes, sizeof(bytes));
-	eggs_put_await_recall(&w, 1, 8, (struct wire_option_u64){ true, 7 });
-	len = golden("ShardRequest.AwaitRecall", 0, expected);
-	check(w.len == 1 + len && !memcmp(bytes + 1, expected, len), "ShardRequest.AwaitRecall");
+	ASK("ShardQuery.Tree", eggs_put_tree(&w, DIR));
 }
 
 static int read_placed(struct eggs_reader *r)
@@ -323,7 +320,7 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 	struct eggs_transient reserved;
 	struct eggs_policies policies;
 	struct wire_lock_range conflict;
-	struct wire_option_u64 recall;
+	struct eggs_charge used;
 	u8 tag[EGGS_TAG_BYTES];
 	const u8 *text;
 	u32 text_len;
@@ -352,7 +349,7 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 	case 9:
 		return eggs_get_pages(&r, 1);
 	case 10:
-		return eggs_get_recall_reply(&r, &recall);
+		return eggs_get_tree_reply(&r, &used);
 	case 11:
 		return eggs_get_done_reply(&r);
 	case 12:
@@ -385,7 +382,7 @@ static const char *const answers[] = {
 	"RegistryReply.Map",
 	"CallError.NotLeader",
 	"BlockReply.Pages",
-	"ShardReply.Recall",
+	"ShardReply.Tree",
 	"ShardReply.Done",
 	"ShardReply.Published",
 	"ShardReply.Reserved",

@@ -154,7 +154,7 @@ def appends_follow_a_replacement():
     assert read(THERE + "rotated") == b"one two three"
 
 
-def a_synced_file_is_hidden_and_goes_on():
+def a_synced_file_is_visible_and_goes_on():
     write(HERE + "synced", b"old")
     file = os.open(HERE + "synced", REPLACE)
     content = bytearray()
@@ -166,10 +166,13 @@ def a_synced_file_is_hidden_and_goes_on():
     for length in (10, 5000, 100_000, 20, 30, 60_000, 60_000, 2 * MIB):
         put(len(content), noise(length, length))
         os.fsync(file)
-        assert os.pread(file, 3 * MIB, 0) == content
+        assert os.pread(file, 3 * MIB, 0) == read(THERE + "synced") == content
+    follower = os.open(HERE + "synced", os.O_RDONLY)
+    put(len(content), b"not synced")
+    assert os.pread(follower, MIB, len(content) - 10) == b"not synced"
     put(5, b"header")
     os.fsync(file)
-    assert read(THERE + "synced") == b"old" and read(HERE + "synced") == content
+    assert read(THERE + "synced") == read(HERE + "synced") == content
     put(len(content), b"end")
     os.utime(file, ns=(1, 2))
     os.close(file)
@@ -179,19 +182,23 @@ def a_synced_file_is_hidden_and_goes_on():
     os.write(file, noise(70_000, 4))
     os.fsync(file)
     os.fchmod(file, 0o604)
-    assert not os.path.exists(THERE + "temporary")
+    assert read(THERE + "temporary") == noise(70_000, 4)
     os.rename(HERE + "temporary", HERE + "renamed")
     os.write(file, b"later")
     os.close(file)
     assert read(THERE + "renamed") == noise(70_000, 4) + b"later"
     assert os.stat(THERE + "renamed").st_mode & 0o777 == 0o604
 
+    file = os.open(HERE + "linked", REPLACE)
+    os.write(file, b"before the link")
+    os.link(HERE + "linked", HERE + "linked.too")
+    assert read(THERE + "linked.too") == b"before the link"
+
 
 def the_last_close_wins():
     first, second = (os.open(folder + "race", REPLACE) for folder in (HERE, THERE))
     os.write(first, b"first")
     os.write(second, b"second")
-    os.fsync(first)
     os.close(second)
     os.close(first)
     assert read(HERE + "race") == b"first"
@@ -212,16 +219,17 @@ def writers_are_killed():
         os.write(file, b"half of " + name.encode())
         if sync:
             os.fsync(file)
+            os.write(file, b", and more")
 
-    for name in ("good", "good.synced"):
-        write(HERE + name, b"good")
-        killed(half, name, name.endswith("synced"))
-        assert read(HERE + name) == read(THERE + name) == b"good"
+    write(HERE + "good", b"good")
+    killed(half, "good", False)
+    assert read(HERE + "good") == read(THERE + "good") == b"good"
     killed(half, "new", False)
     assert not os.path.exists(HERE + "new")
-    killed(half, "new.synced", True)
-    until(lambda: os.path.exists(THERE + "new.synced"))
-    assert read(THERE + "new.synced") == b"half of new.synced"
+    write(HERE + "good.synced", b"good")
+    for name in ("good.synced", "new.synced"):
+        killed(half, name, True)
+        until(lambda: read(THERE + name) == b"half of %s, and more" % name.encode())
 
 
 def locks_exclude_hosts():
@@ -268,6 +276,59 @@ def hosts_count_under_a_lock():
     write(HERE + "counter", b"0")
     together(count)
     assert read(THERE + "counter") == b"20"
+
+
+# quotas.sh gives each of these cases a quota of 100 KiB, or of three files and directories.
+QUOTA = 100 << 10
+
+
+def write_refuses_the_first_byte_too_many():
+    file = os.open(HERE + "f", REPLACE)
+    os.write(file, noise(QUOTA // 2, 1))
+    os.fsync(file)
+    os.write(file, noise(QUOTA // 2, 2))
+    fails(errno.EDQUOT, os.write, file, b"x")
+    fails(errno.EDQUOT, os.ftruncate, file, QUOTA + 1)
+    fails(errno.EDQUOT, os.posix_fallocate, file, QUOTA, 1)
+    os.pwrite(file, b"x", 0)
+    os.close(file)
+    assert read(THERE + "f") == b"x" + noise(QUOTA // 2, 1)[1:] + noise(QUOTA // 2, 2)
+
+
+def open_files_count():
+    named, removed = (os.open(HERE + name, REPLACE) for name in ("named", "removed"))
+    os.unlink(HERE + "removed")
+    for file in (named, removed):
+        os.write(file, bytes(QUOTA // 2))
+    fails(errno.EDQUOT, os.write, named, b"x")
+    os.close(removed)
+    os.write(named, bytes(QUOTA // 2))
+
+
+def a_full_quota_allows_a_replacement():
+    write(HERE + "f", noise(QUOTA, 1))
+    fails(errno.EDQUOT, write, HERE + "g", b"x")
+    write(HERE + "f", noise(QUOTA, 2))
+    assert read(THERE + "f") == noise(QUOTA, 2)
+    os.unlink(HERE + "f")
+    write(HERE + "g", noise(QUOTA, 3))
+
+
+def accepted_bytes_are_stored_after_another_host_has_filled_the_quota():
+    file = os.open(HERE + "ours", REPLACE)
+    os.write(file, noise(QUOTA, 1))
+    write(THERE + "theirs", noise(QUOTA, 2))
+    fails(errno.EDQUOT, write, THERE + "more", b"x")
+    os.close(file)
+    assert read(THERE + "ours") == noise(QUOTA, 1)
+
+
+def open_refuses_a_file_too_many():
+    files = []
+    fails(errno.EDQUOT, lambda: [files.append(os.open(HERE + name, REPLACE)) for name in "abcd"])
+    for file in files:
+        os.close(file)
+    assert len(os.listdir(THERE)) == len(files) > 0
 
 
 globals()[sys.argv[3]]()

@@ -16,34 +16,17 @@ check "the identity uses files whose shard knows no directory" guest 'set -e; cd
 	ln there/f here/link; rm here/link; chmod 600 there/f
 	echo three | dd of=there/f conv=fsync; grep -x three there/f'
 
-# It stays open during all cases below, which take longer than a draft lasts without renewals.
-check "sync a file and keep it open" guest 'echo old >hosts/open; python3 -c "
-import os, time
-with open(\"hosts/open\", \"w\") as file:
-    print(\"new\", file=file, flush=True)
-    os.fsync(file.fileno())
-    open(\"/mnt/synced\", \"w\").close()
-    time.sleep(20)
-    while not os.path.exists(\"/mnt/close\"):
-        time.sleep(0.2)
-open(\"/mnt/closed\", \"w\").close()" &
-until [ -e /mnt/synced ]; do sleep 0.1; done'
-
 for case in readers_keep_their_version a_moved_file_is_replaced readers_follow_appends \
-	appends_arrive_in_one_piece appends_follow_a_replacement a_synced_file_is_hidden_and_goes_on \
+	appends_arrive_in_one_piece appends_follow_a_replacement a_synced_file_is_visible_and_goes_on \
 	the_last_close_wins writers_are_killed locks_exclude_hosts hosts_count_under_a_lock; do
 	check "${case//_/ }" guest "python3 $here/tests/hosts.py /mnt/eggs/hosts /mnt/second/hosts $case"
 done
 
-check "the synced file appears when it is closed" guest 'grep -qx old /mnt/second/hosts/open && : >/mnt/close &&
-	timeout 60 sh -c "until [ -e /mnt/closed ]; do sleep 0.1; done" && grep -qx new /mnt/second/hosts/open'
-
 restores() { # NAME CONTENT
 	cli undelete "/hosts/$1" --as "$1.back" && [ "$(cli cat "/hosts/$1.back")" = "$2" ]
 }
-check "undelete restores what killed writers wrote" eval 'restores good "half of good" &&
-	restores good.synced "half of good.synced" && restores new "half of new"'
-check "and versions that were replaced" eval 'restores open old && restores moved before'
+check "undelete restores what killed writers wrote" eval 'restores good "half of good" && restores new "half of new"'
+check "and versions that were replaced" eval 'restores good.synced good && restores moved before'
 
 same_files() {
 	local sums='cd hosts; md5sum f log blocks shared synced renamed'
@@ -72,7 +55,8 @@ refuses_rewrites() {
 	mkdir "$mount/hosts/vault" && echo kept >"$mount/hosts/vault/f" || return
 	EGGS_CLUSTER_SECRET_FILE=$WORK/cluster/secret/cluster "$PROGRAMS/eggscli" retention lock /hosts/vault --keep 1h --yes || return
 	guest 'cd hosts/vault && timeout 60 sh -c "while (: >>f); do sleep 0.2; done" 2>&1 | grep "not permitted" &&
-	(echo more >f) 2>&1 | grep "not permitted" && grep -qx kept f && echo new >g'
+	(echo more >f) 2>&1 | grep "not permitted" && grep -qx kept f && echo new >g &&
+	{ echo one; sync h; echo two; } 2>&1 >h | grep "not permitted" && test "$(cat h)" = one'
 }
 check "a retention lock refuses to open a file for writing" refuses_rewrites
 revoke() {

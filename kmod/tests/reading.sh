@@ -72,6 +72,15 @@ same_snapshot() { # NAME OR DIGEST
 	guest "echo 3 >/proc/sys/vm/drop_caches; ${describe/cd t/cd t/.snapshots/$1}" >"$WORK/found"
 	diff "$WORK/recorded" "$WORK/found"
 }
+edit_pages() {
+	mkdir "$mount/edited" && cli policy set /edited edit on && cp "$mount/t/random.5000001" "$mount/edited/f" && sleep 1.5 || return
+	for page in 0 3 4 100 731 1219; do
+		dd if=/dev/urandom of="$mount/edited/f" bs=4096 seek=$page count=$((page % 3 + 1)) conv=notrunc,fsync || return
+	done
+	same_output "sha256sum edited/f"
+}
+check "a file of slices, as edits leave it" edit_pages
+
 take_snapshot() {
 	(cd "$mount" && bash -c "$describe") >"$WORK/recorded"
 	cli snapshot create /t monday | grep -oE '[0-9a-f]{64}' | head -n 1 >"$WORK/digest"

@@ -42,13 +42,9 @@ static int allow_append(struct file *file)
 	return err ? err : policies.may_append ? 0 : -EROFS;
 }
 
-/* The shard would refuse the commit, but few programs look at the result of close(). */
 static int check_rewritable(struct file *file)
 {
-	struct eggs_policies policies;
-	int err = eggsfs_policies(eggsfs_of(file_inode(file)->i_sb), directory_of(file), &policies);
-
-	return err ? err : policies.is_retention_locked ? -EPERM : 0;
+	return eggsfs_check_rewritable(eggsfs_of(file_inode(file)->i_sb), directory_of(file));
 }
 
 /* Asks the shard for the current version, and for its first extent: most programs read it next. */
@@ -251,10 +247,11 @@ static int reads_draft(struct file *file, struct eggsfs_draft *draft)
 }
 
 /* The draft that an open file reads, with its lock held; or NULL. */
-static struct eggsfs_draft *lock_read_draft(struct file *file)
+static struct eggsfs_draft *lock_read_draft(struct file *file, u64 pos)
 {
 	struct eggsfs_draft *draft = joined_draft(file);
 	struct inode *version;
+	u64 ended = 0;
 	int reads;
 
 	if (draft) {
@@ -265,11 +262,17 @@ static struct eggsfs_draft *lock_read_draft(struct file *file)
 	} else {
 		version = hold_version(file);
 		reads = !version || !i_size_read(version) || (file->f_mode & FMODE_WRITE);
+		/* A reader at the end of a synced file also gets what its writer has added since. */
+		if (!reads && pos >= i_size_read(version))
+			ended = eggsfs_inode_of(version)->version;
 		iput(version);
-		draft = reads ? eggsfs_lock_draft(file_inode(file)) : NULL;
+		draft = reads || ended ? eggsfs_lock_draft(file_inode(file)) : NULL;
 		if (IS_ERR_OR_NULL(draft))
 			return draft;
-		reads = draft->is_changed;
+		if (ended)
+			reads = eggsfs_content_extends(&draft->content) &&
+				draft->content.stamp.version == ended;
+		reads = reads && draft->is_changed;
 	}
 	if (reads > 0)
 		return draft;
@@ -280,7 +283,7 @@ static struct eggsfs_draft *lock_read_draft(struct file *file)
 static int get_source(struct file *file, u64 pos, struct source *source)
 {
 	source->version = NULL;
-	source->draft = lock_read_draft(file);
+	source->draft = lock_read_draft(file, pos);
 	if (source->draft)
 		return PTR_ERR_OR_ZERO(source->draft);
 	source->version = follow(file, pos);
@@ -333,12 +336,17 @@ static ssize_t write_draft(struct eggsfs_draft *draft, struct kiocb *iocb, struc
 {
 	ssize_t done = draft->is_over ? -EROFS : draft->error;
 
+	if (!done)
+		done = eggsfs_draft_follow(draft);
 	if (iocb->ki_flags & IOCB_APPEND)
 		iocb->ki_pos = draft->content.size;
 	iocb->ki_flags &= ~(IOCB_APPEND | IOCB_DIRECT);
 	if (!done)
 		done = generic_write_checks(iocb, from);
 	if (done <= 0)
+		return done;
+	done = eggsfs_draft_admit(draft, max_t(u64, draft->content.size, iocb->ki_pos + done));
+	if (done)
 		return done;
 	done = eggsfs_content_write(&draft->content, iocb->ki_pos, from);
 	eggsfs_draft_touch(draft, iocb->ki_filp);
@@ -421,14 +429,7 @@ static loff_t eggsfs_seek(struct file *file, loff_t offset, int whence)
 /* Only a draft has bytes that are not durable. */
 static int eggsfs_sync(struct file *file, loff_t start, loff_t end, int datasync)
 {
-	struct eggsfs_draft *draft = eggsfs_lock_draft(file_inode(file));
-	int err;
-
-	if (IS_ERR_OR_NULL(draft))
-		return PTR_ERR_OR_ZERO(draft);
-	err = eggsfs_save(draft);
-	eggsfs_unlock_draft(draft);
-	return err;
+	return eggsfs_draft_show_written(file_inode(file));
 }
 
 static int eggsfs_flush(struct file *file, fl_owner_t owner)
@@ -449,6 +450,8 @@ static long eggsfs_allocate(struct file *file, int mode, loff_t offset, loff_t l
 {
 	struct eggsfs_draft *draft = joined_draft(file);
 	u64 size = offset + len;
+	bool grows;
+	int err;
 
 	if (mode == FALLOC_FL_KEEP_SIZE)
 		return 0;
@@ -456,7 +459,12 @@ static long eggsfs_allocate(struct file *file, int mode, loff_t offset, loff_t l
 		return -EROFS;
 	if (mode)
 		return -EOPNOTSUPP;
-	return size > draft->content.size ? eggsfs_draft_resize(draft, file, size) : 0;
+	if (mutex_lock_killable(&draft->lock))
+		return -EINTR;
+	err = eggsfs_draft_follow(draft);
+	grows = size > draft->content.size;
+	mutex_unlock(&draft->lock);
+	return !err && grows ? eggsfs_draft_resize(draft, file, size) : err;
 }
 
 /* Only the version that the file was opened with has its pages in f_mapping. */

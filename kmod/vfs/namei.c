@@ -81,6 +81,7 @@ static void remove_name(struct inode *dir, struct dentry *dentry)
 	struct eggs_cluster *cluster = &eggsfs_of(dir->i_sb)->cluster;
 	struct inode *inode = d_inode(dentry);
 
+	WRITE_ONCE(eggsfs_of(dir->i_sb)->last_removal, jiffies);
 	eggsfs_set_links(inode, max(inode->i_nlink, 1U) - 1);
 	if (cluster->is_restricted && inode->i_nlink && !S_ISDIR(inode->i_mode))
 		note_other_name(cluster, dentry);
@@ -188,9 +189,9 @@ int eggsfs_rename(eggs_idmap *idmap, struct inode *from_dir, struct dentry *from
 		replace = EGGS_REPLACE_NEVER;
 	if (is_exchange)
 		replace = EGGS_REPLACE_EXCHANGE;
-	err = replaced ? eggsfs_draft_show_saved(replaced) : 0;
+	err = is_exchange ? eggsfs_draft_show_written(replaced) : 0;
 	if (!err && is_exchange)
-		err = eggsfs_draft_show_saved(moved);
+		err = eggsfs_draft_show_written(moved);
 	if (err)
 		return err;
 	if (is_exchange && (eggsfs_draft_stat(moved, NULL) || eggsfs_draft_stat(replaced, NULL)))
@@ -359,11 +360,9 @@ int eggsfs_link(struct dentry *from, struct inode *dir, struct dentry *dentry)
 	struct eggs_name source, target = eggsfs_name(dir, &dentry->d_name);
 	int err;
 
-	err = eggsfs_draft_show_saved(inode);
+	err = eggsfs_draft_is_unknown(inode) ? eggsfs_draft_show_written(inode) : 0;
 	if (err)
 		return err;
-	if (eggsfs_draft_is_unknown(inode))
-		return -EBUSY;
 	/* If another process renames the file meanwhile, the servers refuse. */
 	parent = dget_parent(from);
 	take_dentry_name_snapshot(&old, from);

@@ -232,6 +232,7 @@ static void free_fs(struct eggsfs *fs)
 		destroy_workqueue(fs->later); /* does what is left */
 	if (fs->errands)
 		destroy_workqueue(fs->errands);
+	eggsfs_destroy_quotas(fs);
 	eggs_cluster_destroy(&fs->cluster);
 	for (i = 0; i < fs->cluster.registry_count; i++)
 		kfree(fs->registries[i]);
@@ -260,11 +261,11 @@ static int eggsfs_init_context(struct fs_context *fc)
 	fs->root = EGGS_ROOT;
 	fs->helper = -1;
 	spin_lock_init(&fs->policy_lock);
-	eggsfs_init_recalls(fs);
+	eggsfs_init_quotas(fs);
 	fs->net = get_net(fc->net_ns);
 	fs->readers = alloc_workqueue("eggsfs-read", WQ_UNBOUND | WQ_MEM_RECLAIM, READERS_MAX);
 	fs->later = alloc_workqueue("eggsfs-later", WQ_UNBOUND, 0);
-	fs->errands = alloc_workqueue("eggsfs-errands", WQ_UNBOUND, 2 * EGGS_SHARDS);
+	fs->errands = alloc_workqueue("eggsfs-errands", WQ_UNBOUND, EGGS_SHARDS);
 	if (!fs->readers || !fs->later || !fs->errands) {
 		free_fs(fs);
 		return -ENOMEM;

@@ -112,23 +112,21 @@ static int find_origin(struct inode *version, u64 size, u64 *origin)
 	return 0;
 }
 
-/* Begins a content with the end of the file. */
-static int read_tail(struct append *append)
+int eggsfs_continue_file(struct eggsfs_content *content, struct inode *inode)
 {
 	struct inode *version;
 	u64 size, origin;
-	int err = eggsfs_refresh(append->inode);
+	int err = eggsfs_refresh(inode);
 
 	if (err)
 		return err;
-	version = eggsfs_get_version(append->inode->i_sb, append->inode->i_ino,
-				     eggsfs_known_stamp(append->inode));
+	version = eggsfs_get_version(inode->i_sb, inode->i_ino, eggsfs_known_stamp(inode));
 	if (IS_ERR(version))
 		return PTR_ERR(version);
 	size = i_size_read(version);
 	err = find_origin(version, size, &origin);
 	if (!err)
-		err = eggsfs_content_continue(&append->content, version, size, origin);
+		err = eggsfs_content_continue(content, version, size, origin);
 	iput(version);
 	return err;
 }
@@ -144,7 +142,7 @@ static ssize_t extend(struct append *append, struct iov_iter *from)
 	append->result.refusal = EGGS_NOT_REFUSED;
 	err = eggsfs_content_begin(content, append->fs, append->dir, append->inode->i_ino);
 	if (!err)
-		err = read_tail(append);
+		err = eggsfs_continue_file(content, append->inode);
 	done = err ? err : eggsfs_content_write(content, content->size, from);
 	err = done < 0 ? done : eggsfs_content_finish(content, &commit.content);
 	commit.base = content->stamp;
@@ -154,7 +152,7 @@ static ssize_t extend(struct append *append, struct iov_iter *from)
 	if (err)
 		iov_iter_revert(from, count - iov_iter_count(from));
 	else
-		eggsfs_content_taken(content, &content->continued, commit.base);
+		eggsfs_content_taken(content, content->continued, commit.base);
 	kfree(commit.content.whole);
 	eggsfs_content_end(content);
 	return err ? err : done;

@@ -158,13 +158,10 @@ static int put_page_at(struct eggsfs_content *content, u64 index, struct page *p
 /* A page of the continued file. */
 static struct page *base_page(struct eggsfs_content *content, u64 index)
 {
-	const struct eggs_transient *file = &content->continued;
-	struct super_block *sb = content->fs->sb;
 	struct inode *base = content->base;
 
 	if (!base)
-		base = file->cookie ? eggsfs_private_version(sb, file, content->stamp.size) :
-				      eggsfs_get_version(sb, file->file, content->stamp);
+		base = eggsfs_get_version(content->fs->sb, content->continued, content->stamp);
 	if (IS_ERR(base))
 		return ERR_CAST(base);
 	content->base = base;
@@ -611,18 +608,17 @@ u8 *eggsfs_content_addition(struct eggsfs_content *content, u32 *len)
 	return bytes;
 }
 
-void eggsfs_content_rebase(struct eggsfs_content *content, const struct eggs_transient *file,
+void eggsfs_content_rebase(struct eggsfs_content *content, u64 file,
 			   struct wire_content_stamp stamp)
 {
 	iput(content->base);
 	content->base = NULL;
-	content->continued = *file;
+	content->continued = file;
 	content->stamp = (struct wire_content_stamp){ stamp.version, content->size };
 	content->is_edited = false;
 }
 
-void eggsfs_content_taken(struct eggsfs_content *content, const struct eggs_transient *file,
-			  struct wire_content_stamp stamp)
+void eggsfs_content_taken(struct eggsfs_content *content, u64 file, struct wire_content_stamp stamp)
 {
 	eggsfs_content_rebase(content, file, stamp);
 	forget(content, 0, content->size >> PAGE_SHIFT);

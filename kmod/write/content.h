@@ -32,7 +32,7 @@ struct eggsfs_content {
 	struct eggs_policies policies;
 
 	/* The file that is continued. */
-	struct eggs_transient continued; /* with a cookie if it is a saved draft */
+	u64 continued;
 	struct wire_content_stamp stamp; /* its content */
 	struct inode *base; /* a version that reads it; NULL until it is needed */
 	u64 origin; /* whole pages that come from there */
@@ -52,6 +52,8 @@ int eggsfs_content_reserve(struct eggsfs_content *content);
 /* Lets an empty content continue a version. The bytes from @origin on are stored anew. */
 int eggsfs_content_continue(struct eggsfs_content *content, struct inode *version, u64 size,
 			    u64 origin);
+/* The same for the current version of a file, with an origin that suits appends. In append.c. */
+int eggsfs_continue_file(struct eggsfs_content *content, struct inode *inode);
 /* Lets go what is in memory, and the transient file. */
 void eggsfs_content_end(struct eggsfs_content *content);
 /* Tells the servers that a file will never be published. */
@@ -79,10 +81,9 @@ static inline bool eggsfs_content_extends(const struct eggsfs_content *content)
 /* If the content only adds a few bytes to the continued file: these, which the caller frees. */
 u8 *eggsfs_content_addition(struct eggsfs_content *content, u32 *len);
 /* The servers have taken the transient file. From now on the content continues @file. */
-void eggsfs_content_taken(struct eggsfs_content *content, const struct eggs_transient *file,
-			  struct wire_content_stamp stamp);
+void eggsfs_content_taken(struct eggsfs_content *content, u64 file, struct wire_content_stamp stamp);
 /* The continued file has all of the content, and this number and stamp now. */
-void eggsfs_content_rebase(struct eggsfs_content *content, const struct eggs_transient *file,
+void eggsfs_content_rebase(struct eggsfs_content *content, u64 file,
 			   struct wire_content_stamp stamp);
 
 #endif

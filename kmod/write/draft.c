@@ -14,6 +14,7 @@ static void free_draft(struct kref *ref)
 {
 	struct eggsfs_draft *draft = container_of(ref, struct eggsfs_draft, ref);
 
+	eggsfs_end_claim(draft->fs, &draft->claim);
 	eggsfs_content_end(&draft->content);
 	iput(draft->shown);
 	iput(draft->dir);
@@ -78,15 +79,13 @@ static void end_draft(struct eggsfs_draft *draft)
 /* Whether the content is shown although its last writer may have been killed. */
 static bool is_wanted(const struct eggsfs_draft *draft)
 {
-	bool is_new_and_saved = !draft->file && draft->saved.transient.file;
-
-	return !draft->is_killed || draft->acknowledged || draft->is_output || is_new_and_saved;
+	return !draft->is_killed || draft->acknowledged || draft->is_output || draft->was_shown;
 }
 
 /* Whether something is left that was neither shown nor removed. */
 static bool is_unfinished(const struct eggsfs_draft *draft)
 {
-	return draft->saved.transient.file || (draft->is_changed && !draft->is_removed);
+	return draft->is_changed && !draft->is_removed;
 }
 
 static void finish_later(struct work_struct *work)
@@ -127,7 +126,6 @@ static struct eggsfs_draft *new_draft(struct inode *dir, const struct qstr *name
 	mutex_init(&draft->lock);
 	INIT_DELAYED_WORK(&draft->keep_alive, keep_alive);
 	INIT_WORK(&draft->finish, finish_later);
-	eggsfs_init_saved(&draft->saved);
 	draft->file = file;
 	draft->fs = eggsfs_of(dir->i_sb);
 	draft->dir = dir;
@@ -234,7 +232,6 @@ static struct eggsfs_draft *next_version(struct dentry *dentry, struct wire_cont
 		return draft;
 	if (old.size) {
 		draft->is_changed = true;
-		draft->is_dirty = true;
 		draft->overwrites = true;
 	} else {
 		draft->content.stamp = old;
@@ -287,9 +284,11 @@ static struct inode *new_file(struct eggsfs_draft *draft, struct file *file, umo
 			      eggsfs_make_inode_fn *make_inode)
 {
 	struct eggs_new_attributes new = eggsfs_new_attributes(draft->dir, mode);
-	int err = eggsfs_content_reserve(&draft->content);
+	int err = eggsfs_draft_admit(draft, 0);
 
 	draft->content.is_new_file = true;
+	if (!err)
+		err = eggsfs_content_reserve(&draft->content);
 	if (!err && (file->f_flags & O_EXCL))
 		err = reserve_name(draft);
 	if (err)
@@ -317,7 +316,6 @@ int eggsfs_draft_create(struct inode *dir, struct dentry *dentry, struct file *f
 	}
 	draft->is_unknown = true;
 	draft->is_changed = true;
-	draft->is_dirty = true;
 	draft->overwrites = file->f_flags & O_TRUNC;
 	atomic_inc(&eggsfs_inode_of(dir)->drafts);
 	dentry->d_time = jiffies;
@@ -340,7 +338,6 @@ void eggsfs_draft_touch(struct eggsfs_draft *draft, struct file *file)
 	unsigned int output;
 
 	draft->is_changed = true;
-	draft->is_dirty = true;
 	draft->last_writer = current->files;
 	draft->acknowledged = NULL;
 	eggs_touch(inode);
@@ -405,6 +402,42 @@ void eggsfs_draft_leave(struct eggsfs_draft *draft, struct file *file)
 	eggsfs_unlock_draft(draft);
 }
 
+int eggsfs_draft_follow(struct eggsfs_draft *draft)
+{
+	struct wire_content_stamp known = eggsfs_known_stamp(draft->shown);
+	struct wire_content_stamp own = draft->content.stamp;
+	struct eggsfs_content *new;
+	int err;
+
+	if (!draft->was_shown || draft->is_changed || draft->file != draft->shown->i_ino ||
+	    (known.version == own.version && known.size == own.size))
+		return 0;
+	new = kmalloc(sizeof(*new), GFP_KERNEL);
+	if (!new)
+		return -ENOMEM;
+	err = eggsfs_content_begin(new, draft->fs, draft->dir->i_ino, draft->file);
+	if (!err)
+		err = eggsfs_continue_file(new, draft->shown);
+	if (!err)
+		swap(draft->content, *new);
+	eggsfs_content_end(new);
+	kfree(new);
+	return err;
+}
+
+int eggsfs_draft_admit(struct eggsfs_draft *draft, u64 size)
+{
+	u64 counted = draft->file ? eggsfs_known_stamp(draft->shown).size : 0;
+	struct eggs_charge charge = { .bytes = size - min(size, counted), .files = !draft->file };
+	int err = 0;
+
+	if (draft->was_shown && !draft->is_changed && draft->content.size)
+		err = eggsfs_check_rewritable(draft->fs, draft->dir->i_ino);
+	if (!eggsfs_content_extends(&draft->content))
+		charge.old_bytes = min(size, counted);
+	return err ? err : eggsfs_raise_claim(draft->fs, &draft->claim, draft->dir->i_ino, charge);
+}
+
 int eggsfs_draft_resize(struct eggsfs_draft *draft, struct file *file, u64 size)
 {
 	int err;
@@ -412,8 +445,14 @@ int eggsfs_draft_resize(struct eggsfs_draft *draft, struct file *file, u64 size)
 	if (mutex_lock_killable(&draft->lock))
 		return -EINTR;
 	err = draft->is_over ? -EROFS : draft->error;
-	if (!err && size == 0)
+	if (!err)
+		err = eggsfs_draft_follow(draft);
+	if (!err && size != draft->content.size)
+		err = eggsfs_draft_admit(draft, size);
+	if (!err && size == 0) {
 		draft->overwrites = true;
+		draft->was_shown &= !draft->content.size;
+	}
 	/* Another client may have filled the file. */
 	if (!err && (size != draft->content.size ||
 		     (!size && !draft->is_changed && i_size_read(draft->shown)))) {
@@ -500,31 +539,16 @@ int eggsfs_resize(struct dentry *dentry, struct file *file, u64 size)
 	return err;
 }
 
-static int show_saved(struct eggsfs_draft *draft)
-{
-	return !draft->file && draft->saved.transient.file ? eggsfs_show(draft) : 0;
-}
-
-static int with_draft(struct inode *inode, int (*action)(struct eggsfs_draft *))
+int eggsfs_draft_show_written(struct inode *inode)
 {
 	struct eggsfs_draft *draft = eggsfs_lock_draft(inode);
 	int err;
 
 	if (IS_ERR_OR_NULL(draft))
 		return PTR_ERR_OR_ZERO(draft);
-	err = action(draft);
+	err = eggsfs_show(draft);
 	eggsfs_unlock_draft(draft);
 	return err;
-}
-
-int eggsfs_draft_show_saved(struct inode *inode)
-{
-	return with_draft(inode, show_saved);
-}
-
-int eggsfs_draft_show_written(struct inode *inode)
-{
-	return with_draft(inode, eggsfs_show);
 }
 
 int eggsfs_draft_claim_name(struct inode *inode, u64 *file)
@@ -555,12 +579,9 @@ int eggsfs_draft_setattr(eggs_idmap *idmap, struct inode *inode, const struct ia
 	if (IS_ERR_OR_NULL(draft))
 		return PTR_ERR_OR_ZERO(draft);
 	is_own_file = draft->file == inode->i_ino;
-	if (draft->saved.transient.file)
-		err = eggsfs_send_attributes(draft->fs, draft->saved.transient.file, change,
-					     &attributes);
 	if (draft->is_changed) /* the old content keeps its time */
 		change->set_mtime = EGGS_TIME_KEPT;
-	if (!err && draft->file && !is_own_file)
+	if (draft->file && !is_own_file)
 		err = eggsfs_send_attributes(draft->fs, draft->file, change, &attributes);
 	if (is_own_file)
 		local.ia_valid &= ATTR_ATIME | ATTR_MTIME;
@@ -598,17 +619,14 @@ static void remove_name(struct eggsfs_draft *draft)
 int eggsfs_draft_removed(struct inode *inode, bool *was_unknown)
 {
 	struct eggsfs_draft *draft = eggsfs_lock_draft(inode);
-	int err;
 
 	*was_unknown = false;
 	if (IS_ERR_OR_NULL(draft))
 		return PTR_ERR_OR_ZERO(draft);
-	err = draft->error ? 0 : show_saved(draft);
 	*was_unknown = draft->is_unknown;
-	if (!err)
-		remove_name(draft);
+	remove_name(draft);
 	eggsfs_unlock_draft(draft);
-	return err;
+	return 0;
 }
 
 void eggsfs_draft_replaced(struct inode *inode)
@@ -646,9 +664,7 @@ int eggsfs_draft_rename_unknown(struct inode *inode, struct inode *dir, const st
 
 	if (IS_ERR_OR_NULL(draft))
 		return draft ? PTR_ERR(draft) : -ENOENT;
-	err = show_saved(draft);
-	if (!err && !draft->is_unknown)
-		err = -ENOENT;
+	err = draft->is_unknown ? 0 : -ENOENT;
 	/* A new file is on the shard of its directory. */
 	if (!err && eggs_inode_shard(dir->i_ino) != eggs_inode_shard(draft->content.home))
 		err = eggsfs_content_rewrite(&draft->content, dir->i_ino);

@@ -6,21 +6,13 @@
  * A new name has a draft from the beginning. An existing file gets one when it is cut to nothing,
  * or opened for writing while it is empty. Programs that opened it before keep the old content.
  *
- * The servers know a draft only after fsync has saved it. A lock, and a rename of a saved new file,
- * show it early. Later writes then continue the file that other clients see.
+ * fsync, a lock and a link show a draft early. Later writes then continue the file that other
+ * clients see, until a program empties it again (ADR 100).
  */
 #ifndef EGGSFS_DRAFT_H
 #define EGGSFS_DRAFT_H
 
 #include "write/content.h"
-
-/* A draft on the servers. Nothing of this changes while it is renewed. */
-struct eggsfs_saved {
-	struct eggs_transient transient; /* file 0 if there is none */
-	struct eggs_terms terms;
-	u8 name[EGGS_NAME_BYTES_MAX];
-	struct delayed_work renewal;
-};
 
 struct eggsfs_draft {
 	struct kref ref; /* of each open file, and of the inode */
@@ -35,15 +27,14 @@ struct eggsfs_draft {
 	u8 name[EGGS_NAME_BYTES_MAX];
 	u8 name_len;
 	u64 file; /* that gets the content; 0 if it is a new file without a name on the servers */
-	struct eggsfs_saved saved;
+	struct eggsfs_claim claim;
 	bool is_unknown; /* only this mount knows the name */
 	bool is_changed; /* other clients do not see all of it */
-	bool is_dirty; /* not all of it is durable */
 	bool is_exclusive; /* the name is reserved */
 	bool is_renamed;
 	bool overwrites; /* all content is new, and may replace any other */
 	bool is_removed; /* the name is gone: never to be published */
-	bool was_shown;
+	bool was_shown; /* and not emptied since */
 	bool is_over; /* no program writes to it any more */
 	int error; /* of storing or publishing; nothing helps any more */
 	unsigned int writers; /* open files that may write */
@@ -80,19 +71,20 @@ int eggsfs_draft_flush(struct eggsfs_draft *draft, struct file *file, fl_owner_t
 void eggsfs_draft_leave(struct eggsfs_draft *draft, struct file *file);
 /* Notes that a program changed the content. The caller has the lock. */
 void eggsfs_draft_touch(struct eggsfs_draft *draft, struct file *file);
+/* Before a change: a draft that was shown takes over what others have written since. */
+int eggsfs_draft_follow(struct eggsfs_draft *draft);
+/* Whether the content may change, and get this size. The caller has the lock. */
+int eggsfs_draft_admit(struct eggsfs_draft *draft, u64 size);
 int eggsfs_draft_resize(struct eggsfs_draft *draft, struct file *file, u64 size);
 
 /* save.c: the caller has the lock. An error other than -EINTR stays with the draft. */
-void eggsfs_init_saved(struct eggsfs_saved *saved);
 /* The name is no longer one that only this mount knows. */
 void eggsfs_forget_unknown(struct eggsfs_draft *draft);
-/* Makes all content durable. */
-int eggsfs_save(struct eggsfs_draft *draft);
-/* Makes all content visible. */
+/* Makes all content durable and visible. */
 int eggsfs_show(struct eggsfs_draft *draft);
 /* The same for a new file, unless another file has its name: the draft then goes to that one. */
 int eggsfs_show_or_join(struct eggsfs_draft *draft);
-/* Keeps the content as an old version of its name. Also ends a saved draft that has failed. */
+/* Keeps the content as an old version of its name. */
 void eggsfs_set_aside(struct eggsfs_draft *draft);
 
 #endif

@@ -7,7 +7,6 @@
 
 #include "write/write.h"
 
-#define DEPTH_MAX 4096
 #define MIB (1U << 20)
 
 static const struct eggs_policies defaults = {
@@ -99,7 +98,7 @@ int eggsfs_policies(struct eggsfs *fs, u64 dir, struct eggs_policies *all)
 	if (!at)
 		return -ENOMEM;
 	memset(all, 0, sizeof(*all));
-	for (depth = 0; depth < DEPTH_MAX; depth++) {
+	for (depth = 0; depth < EGGS_DEPTH_MAX; depth++) {
 		if (!find_known(fs, dir, at))
 			err = ask(fs, dir, at);
 		if (err)
@@ -112,4 +111,26 @@ int eggsfs_policies(struct eggsfs *fs, u64 dir, struct eggs_policies *all)
 	add_missing(all, &defaults);
 	kfree(at);
 	return err;
+}
+
+int eggsfs_find_parent(struct eggsfs *fs, u64 dir, u64 *parent)
+{
+	struct eggsfs_policy *at = kmalloc(sizeof(*at), GFP_KERNEL);
+	int err;
+
+	if (!at)
+		return -ENOMEM;
+	err = find_known(fs, dir, at) ? 0 : ask(fs, dir, at);
+	if (!err)
+		*parent = at->parent;
+	kfree(at);
+	return err;
+}
+
+int eggsfs_check_rewritable(struct eggsfs *fs, u64 dir)
+{
+	struct eggs_policies policies;
+	int err = eggsfs_policies(fs, dir, &policies);
+
+	return err ? err : policies.is_retention_locked ? -EPERM : 0;
 }

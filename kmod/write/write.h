@@ -8,9 +8,7 @@
 /* draft.c: files that are being written */
 /* Gives a file another size. @file is what it is open as, or NULL. */
 int eggsfs_resize(struct dentry *dentry, struct file *file, u64 size);
-/* If a new file was saved by fsync, shows it: the servers can then change its name. */
-int eggsfs_draft_show_saved(struct inode *inode);
-/* Shows what was written so far, because a lock of the file ends. */
+/* Shows what was written so far. */
 int eggsfs_draft_show_written(struct inode *inode);
 /* Gives a new file its name, or joins the file that has it. Tells the number of that file. */
 int eggsfs_draft_claim_name(struct inode *inode, u64 *file);
@@ -45,11 +43,25 @@ void eggsfs_current_attributes(struct inode *inode, struct eggs_new_attributes *
 int eggsfs_send_attributes(struct eggsfs *fs, u64 inode, const struct eggs_attribute_change *wanted,
 			   struct wire_attributes *attributes);
 
-/* recalls.c */
-void eggsfs_init_recalls(struct eggsfs *fs);
-/* Before a draft is saved, and after it has ended. */
-void eggsfs_begin_recalls(struct eggsfs *fs, u64 draft);
-void eggsfs_end_recalls(struct eggsfs *fs, u64 draft);
+/* quotas.c */
+/* The shard still checks quotas above these, with their overdraft. */
+#define EGGSFS_NESTED_QUOTAS_MAX 8
+
+/* What a draft adds to its quotas, beyond what the servers count. It begins as zeros. */
+struct eggsfs_claim {
+	struct eggs_charge charge;
+	u64 dir; /* that these quotas limit */
+	unsigned long taken; /* when they were found, in jiffies */
+	unsigned int count;
+	struct eggsfs_quota *quotas[EGGSFS_NESTED_QUOTAS_MAX];
+};
+
+void eggsfs_init_quotas(struct eggsfs *fs);
+void eggsfs_destroy_quotas(struct eggsfs *fs);
+/* -EDQUOT if a quota of @dir has no room for it. May wait for five seconds. */
+int eggsfs_raise_claim(struct eggsfs *fs, struct eggsfs_claim *claim, u64 dir,
+		       struct eggs_charge wanted);
+void eggsfs_end_claim(struct eggsfs *fs, struct eggsfs_claim *claim);
 
 /* commit.c */
 struct eggsfs_committed {
@@ -76,6 +88,9 @@ ssize_t eggsfs_append(struct inode *inode, u64 dir, struct iov_iter *from, loff_
 
 /* policies.c */
 int eggsfs_policies(struct eggsfs *fs, u64 dir, struct eggs_policies *all);
+int eggsfs_find_parent(struct eggsfs *fs, u64 dir, u64 *parent);
+/* -EPERM below a retention lock. The shard would refuse, but few programs look at close(). */
+int eggsfs_check_rewritable(struct eggsfs *fs, u64 dir);
 
 /* store.c */
 /*

@@ -19,9 +19,9 @@ use eggs_proto::shard::{
 use eggs_proto::{
     BlockServiceId, Checksum, ContentStamp, Direction, ExtentLayout, FailureDomainId, GroupId,
     Header, InlinePolicy, InodeId, InodeKind, MessageKind, Name, NewAttributes, NodeId,
-    PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, Policy, ProcessRole, Refusal, RequestId, Scheme,
-    ServiceKey, ServiceState, ShardId, StorageClass, TraceField, TraceStep, TransactionId, encode,
-    encode_steps,
+    PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, Policy, ProcessRole, QuotaRule, Refusal, RequestId,
+    Scheme, ServiceKey, ServiceState, ShardId, StorageClass, TraceField, TraceStep, TransactionId,
+    encode, encode_steps,
 };
 
 use crate::messages::push;
@@ -102,6 +102,7 @@ fn write_files() -> Vec<u8> {
         },
         attributes: NEW,
         ctime: None,
+        quota: eggs_proto::QuotaRule::Strict,
     });
     for change in [
         inline,
@@ -155,6 +156,7 @@ fn change_content() -> Vec<u8> {
             client: 1,
             change,
             mtime: None,
+            quota: QuotaRule::Strict,
         })
     };
     let terms = DraftTerms {
@@ -193,6 +195,7 @@ fn change_content() -> Vec<u8> {
             attributes: NEW,
             ctime: None,
             terms: terms.clone(),
+            quota: QuotaRule::Strict,
         }),
         C::RenewDraft(RenewDraft {
             file,

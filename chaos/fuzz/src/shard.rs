@@ -79,6 +79,7 @@ fn answer(
     };
     let map = map();
     let context = PrepareContext {
+        cut_epoch: 0,
         map: &map,
         keys: &|_| Some(key()),
         most_free: eggs_proto::MostFree::from_map(&map),

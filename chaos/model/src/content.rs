@@ -1,6 +1,7 @@
 //! Changes of the content of published files.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use eggs_proto::{Checksum, InodeId, InvalidArgument, PAGE_BYTES, Refusal, TAIL_BYTES_MAX};
 
@@ -57,6 +58,28 @@ impl Model {
         let old = self.content(file)?;
         let content = self.transient(new)?.0.clone();
         self.abort(new)?;
+        self.files.insert(file, File::Published(content));
+        Ok(old)
+    }
+
+    /// Cuts a file behind `kept` bytes, fills it with zeros up to `size`, and writes `new` over
+    /// these ranges. Returns the old content.
+    pub fn edit(
+        &mut self,
+        file: InodeId,
+        (kept, size): (u64, u64),
+        ranges: &[Range<u64>],
+        mut new: Vec<Piece>,
+    ) -> Result<Vec<Piece>, Refusal> {
+        let old = self.content(file)?;
+        let mut content = split(old.clone(), kept).0;
+        content.extend((kept < size).then(|| Piece::Zeros(size - kept)));
+        for range in ranges {
+            let written;
+            (written, new) = split(new, range.end - range.start);
+            let (front, back) = split(content, range.end);
+            content = [split(front, range.start).0, written, back].concat();
+        }
         self.files.insert(file, File::Published(content));
         Ok(old)
     }
@@ -142,8 +165,13 @@ fn part(piece: &Piece, skipped: u64, size: u64) -> Option<Piece> {
             Piece::Bytes(rest.take(size as usize).copied().collect())
         }
         Piece::Zeros(_) => Piece::Zeros(size),
-        Piece::Blocks { checksums, .. } => Piece::Blocks {
+        Piece::Blocks {
+            checksums,
+            skipped: before,
+            ..
+        } => Piece::Blocks {
             size,
+            skipped: before + skipped,
             checksums: checksums.clone(),
         },
     })

@@ -13,6 +13,8 @@ pub enum Piece {
     Blocks {
         /// Size in bytes.
         size: u64,
+        /// The number of bytes in the blocks before these.
+        skipped: u64,
         /// Checksums of all blocks, in order.
         checksums: Vec<Checksum>,
     },

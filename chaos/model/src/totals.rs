@@ -3,27 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_proto::tree::{TreeSums, TreeTotals};
-use eggs_proto::{BlockId, Extent, ExtentBody, InodeId};
+use eggs_proto::{BlockId, Extent, InodeId};
 
 use crate::{File, Model};
 
 /// Knows which files have which blocks, and so what old versions have to count.
 #[derive(Debug, Default)]
 pub struct BlockOwners {
-    /// The space of each extent and its files, by its first block.
-    extents: BTreeMap<BlockId, (u64, BTreeSet<InodeId>)>,
+    /// The space that each file uses of some blocks, by the first one.
+    extents: BTreeMap<BlockId, BTreeMap<InodeId, u64>>,
 }
 
 impl BlockOwners {
     /// Adds the extents of a file, whether it is published or not.
     pub fn add_file(&mut self, file: InodeId, extents: &[Extent]) {
         for extent in extents {
-            if let ExtentBody::Blocks { blocks, .. } = &extent.body
-                && let Some(first) = blocks.first()
-            {
-                let (bytes, files) = self.extents.entry(first.block).or_default();
-                *bytes = extent.physical_bytes();
-                files.insert(file);
+            if let Some(first) = extent.first_block() {
+                let files = self.extents.entry(first).or_default();
+                *files.entry(file).or_default() += extent.physical_bytes();
             }
         }
     }
@@ -42,8 +39,11 @@ impl BlockOwners {
         let only_old = self
             .extents
             .values()
-            .filter(|(_, files)| files.is_subset(old));
-        let least: u128 = only_old.map(|(bytes, _)| u128::from(*bytes)).sum();
+            .filter(|files| files.keys().all(|file| old.contains(file)));
+        let least: u128 = only_old
+            .filter_map(|files| files.values().min())
+            .map(|bytes| u128::from(*bytes))
+            .sum();
         full.old.physical_bytes = found
             .old
             .physical_bytes

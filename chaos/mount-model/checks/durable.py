@@ -7,8 +7,8 @@ import subprocess
 
 from calls import link_descriptor, outcome, unique_bytes
 from .tools import (OwnMount, both, check, check_in_both_modes, cli, crash, create, fails, get,
-                    inside, kill, need_root, old_sizes, paused, put, restorable, same, sh, skip, there,
-                    until)
+                    inside, kill, need_cluster_secret, need_root, old_sizes, paused, put, restorable, same, sh,
+                    there, until)
 
 
 def is_published(name, content):
@@ -39,9 +39,8 @@ def a_killed_mount_loses_nothing_that_it_acknowledged():
 
 
 @check
-def close_reports_a_full_quota_and_keeps_the_old_content():
-    if 'EGGS_CLUSTER_SECRET_FILE' not in os.environ:
-        skip('a quota needs the cluster secret')
+def a_quota_refuses_later_writes_and_keeps_earlier_ones():
+    need_cluster_secret()
     hosts = ['.'] + ([] if os.geteuid() else [OwnMount(is_contained=True).here])
     os.mkdir('full')
     put('full/ballast', bytes(range(256)) * 1000)
@@ -50,29 +49,26 @@ def close_reports_a_full_quota_and_keeps_the_old_content():
         for name in 'replaced', 'log', 'target':
             put(f'full/{name}{number}', b'old')
         flags = {'new': os.O_TRUNC, 'replaced': os.O_TRUNC, 'log': os.O_APPEND, 'moved': os.O_EXCL}
-        opened.append({name: create(f'{top}/full/{name}{number}', flags=flags[name]) for name in flags})
+        opened.append({name: create(f'{top}/full/{name}{number}', b'accepted', flags=flags[name]) for name in flags})
     unnamed = os.open('full', os.O_TMPFILE | os.O_WRONLY)
+    os.write(unnamed, b'accepted')
     cli('quota', 'set', inside('full'), '--bytes', '100K')
     probes = (f'full/probe{number}' for number in range(100_000))
     for top in hosts:  # each mount learns of the quota by itself
         until(lambda: outcome(put, f'{top}/{next(probes)}', b'probe')[0] == 'EDQUOT')
-
-    def store(descriptor, last_call, *arguments):
-        os.write(descriptor, b'does not fit')
-        last_call(*arguments)
     for number, (top, files) in enumerate(zip(hosts, opened)):
-        for name in 'new', 'replaced', 'log':
-            fails('EDQUOT', store, files[name], os.close, files[name])
-        names = f'{top}/full/moved{number}', f'{top}/full/target{number}'
-        fails('EDQUOT', store, files['moved'], os.rename, *names)
-        both(f'full/new{number}', None)
-        for name in 'replaced', 'log', 'target':
-            both(f'full/{name}{number}', b'old')
-    fails('EDQUOT', store, unnamed, link_descriptor, unnamed, b'full/linked')
-    both('full/linked', None)
+        os.rename(f'{top}/full/moved{number}', f'{top}/full/target{number}')
+        for descriptor in files.values():
+            fails('EDQUOT', os.write, descriptor, b'does not fit')
+            os.close(descriptor)
+        for name in 'new', 'replaced', 'target':
+            both(f'full/{name}{number}', b'accepted')
+        both(f'full/log{number}', b'oldaccepted')
+    link_descriptor(unnamed, b'full/linked')
+    both('full/linked', b'accepted')
     cli('quota', 'clear', inside('full'))
-    until(lambda: not outcome(put, 'full/replaced0', b'fits')[0])
-    both('full/replaced0', b'fits')
+    until(lambda: not outcome(put, 'full/replaced0', b'fits at last')[0])
+    both('full/replaced0', b'fits at last')
 
 
 @check

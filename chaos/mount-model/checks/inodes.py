@@ -1,4 +1,4 @@
-"""A file keeps its inode. Its own host sees a change at once, others at their next `open`."""
+"""A file keeps its inode. Its own host sees a change at once, and others at their next `open`."""
 import ctypes
 import mmap
 import os
@@ -103,20 +103,6 @@ def a_reader_on_another_host_keeps_its_version():
     same(pages[:], old)
     same(idle.readall(), old)
     same((os.fstat(idle.fileno()).st_size, os.fstat(idle.fileno()).st_ino), (len(old), inode))
-
-
-@check_with_edit('on')
-def a_reader_on_another_host_keeps_its_version_through_edits():
-    old = unique_bytes(1, 3_000_000)
-    put('f', old)
-    readers = []
-    for number in range(3):
-        readers.append((open(there('f'), 'rb'), get('f')))
-        overwrite('f', b'edit %d' % number, 2_000_000)
-        same(get(there('f'))[2_000_000:][:6], b'edit %d' % number)
-    for reader, content in readers:
-        os.posix_fadvise(reader.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        same(reader.read(), content)
 
 
 @check_with_edit('on')

@@ -9,19 +9,14 @@ import zipfile
 
 from calls import outcome, unique_bytes
 from .tools import (OwnMount, append, both, check, check_in_both_modes, check_with_edit, cli, crash,
-                    create, fails, finish, get, inside, local, need_root, old_sizes, paused, put,
-                    same, save, skip, start, there, until)
+                    create, fails, finish, get, inside, local, need_cluster_secret, need_root,
+                    old_sizes, paused, put, same, save, start, there, until)
 
 USER, TEAM = 1234, 2000
 
 
 def become_user(groups=()):
     os.setgroups(groups), os.setgid(USER), os.setuid(USER)
-
-
-def need_cluster_secret():
-    if 'EGGS_CLUSTER_SECRET_FILE' not in os.environ:
-        skip('this check needs the cluster secret')
 
 
 @check
@@ -121,6 +116,7 @@ def a_truncation_cuts_no_append_of_another_host():
 def a_refused_allocation_leaves_no_trace():
     need_cluster_secret()
     cli('quota', 'set', inside(), '--bytes', '1M')
+    until(lambda: shutil.disk_usage('.').total == 1 << 20)
     descriptor = create('f', b'before ')
     fails('EDQUOT', os.posix_fallocate, descriptor, 0, 1 << 30)
     os.write(descriptor, b'after'), os.close(descriptor)

@@ -1,15 +1,17 @@
 """Content, attributes and common programs behave as on a local disk."""
+import ctypes
 import os
 import re
 import socket
 import stat
 import struct
+import subprocess
 import time
 import urllib.request
 
 from calls import unique_bytes
-from .tools import (OwnMount, both, check, check_in_both_modes, create, fails, finish, need_root,
-                    put, same, sh, start, there)
+from .tools import (OwnMount, both, check, check_in_both_modes, create, fails, finish, get, need_root,
+                    put, same, sh, skip, start, there)
 
 TREE = '''mkdir -p $LOCAL/tree/sub/deep; cd $LOCAL/tree; echo hello > a; : > empty
     head -c 1500000 /dev/urandom > big; head -c 2500000 /dev/zero > zeros
@@ -204,3 +206,32 @@ def a_mount_shows_short_inode_numbers_and_metrics():
     metrics = opener.open(f'http://{address}/metrics').read().decode()
     timed = set(re.findall(r'eggs_mount_request_seconds_count{operation="(\w+)"}', metrics))
     same({'lookup', 'create', 'write', 'flush', 'release', 'opendir'} - timed, set())
+
+
+@check
+def a_mount_can_be_bound_with_mapped_ids():
+    """Pods with `hostUsers: false` get their volumes like this."""
+    need_root()
+    if [int(part) for part in re.findall(r'\d+', os.uname().release)[:2]] < [6, 12]:
+        skip('this check needs Linux 6.12')
+    open_tree, mount_setattr, empty_path, clone, id_map = 428, 442, 0x1000, 1, 0x100000
+    with subprocess.Popen(['unshare', '--user', 'sh', '-c', 'echo; cat'], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as pod:
+        if not pod.stdout.readline():
+            skip('this check needs user namespaces')
+        for name in 'uid_map', 'gid_map':
+            put(f'/proc/{pod.pid}/{name}', b'0 100000 65536')
+        namespace = os.open(f'/proc/{pod.pid}/ns/user', os.O_RDONLY)
+    os.chmod('.', 0o777), put('private', b'of root'), os.chmod('private', 0o600)
+    call = ctypes.CDLL(None, use_errno=True).syscall
+    tree = call(open_tree, -100, b'.', clone)
+    change = (ctypes.c_uint64 * 4)(id_map, 0, 0, namespace)
+    same(call(mount_setattr, tree, b'', empty_path, change, ctypes.c_size_t(32)), 0)
+
+    def work_in_pod():
+        os.fchdir(tree)
+        os.setgroups([]), os.setgid(100_008), os.setuid(100_007)
+        put('new', b'content'), os.mkdir('dir')
+        same(os.stat('new').st_uid, 100_007)
+        fails('EACCES', get, 'private')
+    finish(start(work_in_pod))
+    same([(os.stat(there(name)).st_uid, os.stat(there(name)).st_gid) for name in ('new', 'dir')], [(7, 8)] * 2)

@@ -62,6 +62,11 @@ def need_root():
         skip('this check needs root')
 
 
+def need_cluster_secret():
+    if 'EGGS_CLUSTER_SECRET_FILE' not in os.environ:
+        skip('this check needs the cluster secret')
+
+
 def there(name=''):
     return f'{os.environ["THERE"]}/{name}'
 

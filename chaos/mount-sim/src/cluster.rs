@@ -115,6 +115,7 @@ impl SimShard {
         let mut entropy = [0x5a; 32];
         entropy[..8].copy_from_slice(&id.sequence.to_le_bytes());
         let context = PrepareContext {
+            cut_epoch: 0,
             map: &self.map,
             keys: &|_| None,
             most_free: MostFree::from_map(&self.map),

@@ -693,7 +693,12 @@ impl SimMount {
 }
 
 fn follow_appends(file: &mut FileState, current: &Attributes) {
-    if file.core.follow_growth(current.content()) {
+    let base = file
+        .core
+        .following_base()
+        .filter(|_| !file.core.differs_from_cluster());
+    let has_grown = base.is_some_and(|it| it.version == current.version && it.size < current.size);
+    if has_grown && file.core.follow_content(current.content()) {
         file.base = Some(StoredContent::of(current));
     }
 }

@@ -7,7 +7,8 @@ use eggs_proto::shard::{
     NewTransient, RenewDraft, Replace, SaveDraft, SetLocks,
 };
 use eggs_proto::{
-    Attributes, ContentStamp, INLINE_BYTES_MAX, InodeId, NewAttributes, PAGE_BYTES, Refusal,
+    Attributes, ContentStamp, INLINE_BYTES_MAX, InodeId, NewAttributes, PAGE_BYTES, QuotaRule,
+    Refusal,
 };
 
 use crate::cluster::{SimError, SimResult, StoredContent, place};
@@ -161,6 +162,7 @@ impl SimMount {
             attributes: ATTRIBUTES,
             ctime: None,
             terms: terms.clone(),
+            quota: QuotaRule::Strict,
         };
         let saved = self.world.change(self.id, save).await?;
         (file.transient, file.inode) = (None, replaces.unwrap_or(draft));
@@ -300,6 +302,7 @@ impl SimMount {
             client,
             change,
             mtime: None,
+            quota: QuotaRule::Strict,
         };
         if let (Some(draft), Some(at_deadline)) = (&mut file.draft, fate) {
             commit.file = draft.file;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use eggs_authorize::access::{AccessCheck, AccessStop, AccessView, needs};
 use eggs_authorize::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView};
 use eggs_proto::shard::{ShardChange, ShardQuery, ShardReply, ShardRequest};
-use eggs_proto::{CallError, CallResult, GroupId, NodeId, Refusal, ShardId, encode};
+use eggs_proto::{CallError, CallResult, GroupId, NodeId, QuotaRule, Refusal, ShardId, encode};
 
 use crate::coverage::label;
 use crate::process::ArrivedRequest;
@@ -63,7 +63,11 @@ impl World {
         let map = (!map.quotas.is_empty()).then(|| map.clone())?;
         let state = self.group(GroupId::of_shard(shard)).known_to(to);
         let (dir, charge) = eggs_shard::quota_charge(shard, state, change).ok()??;
-        let mut check = QuotaCheck::new(QuotaDemand::Adds { dir, charge });
+        let mut check = QuotaCheck::new(QuotaDemand::Adds {
+            dir,
+            charge,
+            rule: QuotaRule::Strict,
+        });
         let mut view = QuotaView::default();
         let verdict = loop {
             match check.evaluate(&view, &map.quotas, Duration::ZERO) {

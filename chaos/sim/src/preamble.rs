@@ -166,6 +166,7 @@ impl World {
         let node = NodeId::new(ProcessRole::Shard, 0);
         let clock = self.clock(node, GroupId::of_shard(shard));
         let context = PrepareContext {
+            cut_epoch: 0,
             map: &eggs_proto::ClusterMap::default(),
             keys: &|_| None,
             most_free: eggs_proto::MostFree::default(),

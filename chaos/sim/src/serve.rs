@@ -160,6 +160,13 @@ impl World {
         };
         let keys = &process.memory.keys;
         let context = PrepareContext {
+            cut_epoch: self
+                .oracle
+                .snapshots
+                .keys()
+                .map(|id| id.root.get())
+                .max()
+                .unwrap_or(0),
             map: &process.memory.map,
             keys: &|service| keys.get(&service).cloned(),
             most_free: eggs_proto::MostFree::from_map(&process.memory.map),

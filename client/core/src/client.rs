@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use eggs_authorize::QuotaWatch;
 use eggs_cluster::{ClusterClient, Deadline};
-use eggs_proto::{ClusterMap, RequestId};
+use eggs_proto::{ClusterMap, QuotaRule, RequestId};
 use eggs_rpc::ClientLimits;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -35,6 +35,7 @@ use crate::write::{ChunkPool, GrantPools, InodePools};
 pub struct Client {
     pub(crate) inner: Arc<Inner>,
     pub(crate) timeout: Duration,
+    pub(crate) quota_rule: QuotaRule,
 }
 
 pub(crate) struct Inner {
@@ -130,7 +131,11 @@ impl Client {
             weak_self: weak_self.clone(),
             config,
         });
-        Ok(Self { inner, timeout })
+        Ok(Self {
+            inner,
+            timeout,
+            quota_rule: QuotaRule::Strict,
+        })
     }
 
     /// Starts the tasks that renew the credential and follow the limits of an identity.
@@ -162,8 +167,18 @@ impl Client {
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self {
-            inner: self.inner.clone(),
             timeout,
+            ..self.clone()
+        }
+    }
+
+    /// Returns a client whose commits and drafts follow this rule. With [`QuotaRule::Accepted`],
+    /// its writers check no quota: the caller does so before it accepts bytes from a program.
+    #[must_use]
+    pub fn with_quota_rule(&self, quota_rule: QuotaRule) -> Self {
+        Self {
+            quota_rule,
+            ..self.clone()
         }
     }
 

@@ -146,6 +146,7 @@ pub use damage::{
     marks_for,
 };
 pub use error::{ClientError, ClosedReason};
+pub use leases::boot_time;
 pub use namespace::{
     ClassStatistics, CommitTurn, Page, RenameEntry, Statistics, VersionPage, was_shown,
 };
@@ -160,7 +161,8 @@ pub use tree::{
     Undeleted, UploadSource, UploadedFile, own_attributes, push_if_newest,
 };
 pub use write::{
-    CommitTarget, FileInDirectory, FileWriter, Publication, Published, ReplacedContent, SavedDraft,
+    ChangedRanges, CommitTarget, FileEditor, FileInDirectory, FileWriter, Publication, Published,
+    ReplacedContent, SavedDraft,
 };
 
 // The types of other crates that calls take and return.

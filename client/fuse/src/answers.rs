@@ -14,12 +14,15 @@ use crate::attr::{SeenAttributes, file_attr, to_inode};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::ops::{OpenedAs, OpenedFile};
+use crate::process;
 use eggs_proto::cdc::EntryName;
 
 /// Block size of `statfs`, in bytes.
 pub(crate) const STATFS_BYTES: u32 = 4096;
 /// The kernel's number for users and groups that have none.
 pub(crate) const OVERFLOW_ID: u32 = 65534;
+/// Stands for an id that the kernel has left out.
+const UNNAMED_ID: u32 = u32::MAX;
 /// Inode numbers are never used again.
 pub(crate) const GENERATION: Generation = Generation(0);
 /// The kernel rounds a time-out up to its next tick, and needs a moment to take an answer.
@@ -66,11 +69,19 @@ impl Caller {
     pub(crate) fn from_request(request: &Request) -> Self {
         Self {
             pid: request.pid(),
-            // The kernel leaves them out only on id-mapped mounts, which this file system does not
-            // ask for.
-            uid: request.uid().unwrap_or(OVERFLOW_ID),
-            gid: request.gid().unwrap_or(OVERFLOW_ID),
+            uid: request.uid().unwrap_or(UNNAMED_ID),
+            gid: request.gid().unwrap_or(UNNAMED_ID),
         }
+    }
+
+    /// The caller with its ids. If the mount can be id-mapped, the kernel sends them only with
+    /// requests that create an inode.
+    pub(crate) fn identified(self) -> Self {
+        if self.uid != UNNAMED_ID {
+            return self;
+        }
+        let (uid, gid) = process::file_system_ids(self.pid).unwrap_or((OVERFLOW_ID, OVERFLOW_ID));
+        Self { uid, gid, ..self }
     }
 }
 

@@ -6,11 +6,13 @@ use eggs_client::{Client, ClientError, Page, RenameEntry};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{DirectoryCursor, Replace};
 use eggs_proto::{
-    AttributeChange, Attributes, EditPolicy, InodeId, NewAttributes, QuotaCharge, Refusal,
+    AttributeChange, Attributes, EditPolicy, InodeId, NewAttributes, QuotaCharge, QuotaRule,
+    Refusal,
 };
 
 use crate::attr::now;
 use crate::errno::{Errno, FsResult};
+use crate::quota_claims::{QuotaClaim, QuotaClaims};
 
 /// A rename.
 #[derive(Clone, Debug)]
@@ -40,14 +42,16 @@ pub(crate) struct FreeSpace {
 pub struct Cluster {
     pub(crate) client: Client,
     pub(crate) root: InodeId,
+    claims: QuotaClaims,
     is_read_only: bool,
 }
 
 impl Cluster {
     /// The tree below a directory of the cluster that a client talks to.
-    pub const fn new(client: Client, root: InodeId) -> Self {
+    pub fn new(client: Client, root: InodeId) -> Self {
         Self {
-            client,
+            client: client.with_quota_rule(QuotaRule::Accepted),
+            claims: QuotaClaims::default(),
             root,
             is_read_only: root.is_read_only(),
         }
@@ -114,6 +118,7 @@ pub(crate) fn created_attributes(inode: InodeId, size: usize, new: NewAttributes
         atime: new.atime.unwrap_or(time),
         created: time,
         version: inode,
+        generation: 0,
     }
 }
 
@@ -185,17 +190,23 @@ impl Cluster {
         }
     }
 
-    /// Refuses if a quota has no room for this many more bytes and files in a directory.
-    pub(crate) async fn check_quota(&self, dir: InodeId, bytes: u64, files: u64) -> FsResult<()> {
-        let charge = QuotaCharge {
-            bytes: bytes.into(),
-            files,
-            old_bytes: 0,
-        };
-        Ok(self
-            .client
-            .check_quota(self.to_cluster(dir), charge)
-            .await?)
+    /// Raises the claim of a file in a directory. Fails with `EDQUOT` if a quota has no room.
+    pub(crate) async fn raise_claim(
+        &self,
+        dir: InodeId,
+        claim: &mut QuotaClaim,
+        wanted: QuotaCharge,
+    ) -> FsResult<()> {
+        let dir = self.to_cluster(dir);
+        self.claims
+            .raise_claim(&self.client, dir, claim, wanted)
+            .await
+    }
+
+    /// A program has removed this much from a directory.
+    pub(crate) async fn note_freed(&self, dir: InodeId, freed: QuotaCharge) {
+        let dir = self.to_cluster(dir);
+        self.claims.note_freed(&self.client, dir, freed).await;
     }
 
     /// Refuses if the identity of the mount may not commit to a file. A turn needs the same right.
@@ -289,7 +300,10 @@ impl Cluster {
     }
 
     pub(crate) async fn free_space(&self, dir: InodeId) -> FsResult<FreeSpace> {
-        let quotas = self.client.quotas(self.to_cluster(dir)).await?;
+        let mut quotas = self.client.quotas(self.to_cluster(dir)).await?;
+        for quota in &mut quotas {
+            *quota = self.claims.with_open_files(*quota);
+        }
         let files = quotas.iter().filter(|quota| quota.free_files().is_some());
         let files = files.min_by_key(|quota| quota.free_files());
         let bytes = quotas.iter().filter(|quota| quota.free_bytes().is_some());

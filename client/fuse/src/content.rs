@@ -12,8 +12,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use eggs_client::{FileReader, FileWriter, SeekTarget};
+use eggs_client::{
+    ChangedRanges, Client, ClientError, CommitTarget, FileEditor, FileReader, FileWriter,
+    SeekTarget,
+};
 use eggs_open_file::{ByteSource, ChangedBytes, OpenFile};
+use eggs_proto::Refusal;
 
 use crate::errno::{Errno, FsResult};
 use crate::spool::SpoolFile;
@@ -47,6 +51,13 @@ enum WrittenBytes {
     /// At the same offsets of another file.
     Copied(Arc<FileReader>),
     Lost(Errno),
+}
+
+/// How an upload stores the bytes that no program has changed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum KeptBytes {
+    Shared,
+    Copied,
 }
 
 /// All content so far, in a transient file.
@@ -119,7 +130,7 @@ impl FileContent {
                     return Ok(());
                 }
                 match stream.filter(|_| *sequential && *start == 0) {
-                    Some(stream) if kept == 0 || is_hole(self.base.as_deref()).await? => {
+                    Some(stream) if kept == 0 || is_hole(self.base.as_deref()).await => {
                         self.begin_stream(stream).await?;
                     }
                     Some(_) | None => self.spill_to_disk(file).await?,
@@ -168,6 +179,11 @@ impl FileContent {
             | WrittenBytes::Lost(_) => {}
         }
         Ok(())
+    }
+
+    /// Returns true if the written bytes are in a transient file.
+    pub(crate) const fn is_streaming(&self) -> bool {
+        matches!(self.written, WrittenBytes::Stream(_))
     }
 
     /// Forgets the written bytes, because they are stored or dropped.
@@ -265,41 +281,101 @@ impl FileContent {
         current: Option<Arc<FileReader>>,
         writer: &mut FileWriter,
     ) -> FsResult<()> {
-        let unchanged = ChangedBytes::default();
-        let (changes, base) = match current {
-            Some(current) => (file.unshown(), Some(current)),
-            None => (file.unsaved().unwrap_or(&unchanged), self.base.clone()),
+        let (changes, base) = self.changes_over(file, current);
+        let all = 0..changes.size(base.as_ref().map_or(0, |base| base.size()));
+        let zeros = self.upload_range(
+            file,
+            (&changes, base.as_ref()),
+            all,
+            writer,
+            KeptBytes::Shared,
+        );
+        match zeros.await? {
+            0 => Ok(()),
+            zeros => Ok(writer.end_with_hole(zeros).await?),
+        }
+    }
+
+    /// The same for only the changed pages. Returns `None` if no edit can store them.
+    pub(crate) async fn upload_edit(
+        &mut self,
+        file: &OpenFile,
+        current: Option<Arc<FileReader>>,
+        (client, target): (&Client, CommitTarget<'_>),
+    ) -> FsResult<Option<FileEditor>> {
+        let (changes, base) = self.changes_over(file, current);
+        let Some(base) = base.filter(|base| changes.kept_bytes(base.size()) > 0) else {
+            return Ok(None);
         };
-        let base_size = base.as_ref().map_or(0, |base| base.size());
-        let (mut rest, mut zeros) = (0..changes.size(base_size), 0);
+        let changed = ChangedRanges {
+            kept: changes.kept_bytes(base.size()),
+            size: changes.size(base.size()),
+            written: changes.written().collect(),
+        };
+        let mut editor = match client.begin_edit(target, &base, &changed).await {
+            Err(ClientError::Refused(Refusal::Unsupported)) => return Ok(None),
+            editor => editor?,
+        };
+        while let Some(range) = editor.next_range().await? {
+            let (layers, writer) = ((&changes, Some(&base)), &mut editor.writer);
+            let mut zeros = self
+                .upload_range(file, layers, range, writer, KeptBytes::Copied)
+                .await?;
+            write_zeros(writer, &mut zeros).await?;
+        }
+        Ok(Some(editor))
+    }
+
+    /// The changes to store, and the content below them.
+    fn changes_over(
+        &self,
+        file: &OpenFile,
+        current: Option<Arc<FileReader>>,
+    ) -> (ChangedBytes, Option<Arc<FileReader>>) {
+        match current {
+            Some(current) => (file.unshown().clone(), Some(current)),
+            None => (
+                file.unsaved().cloned().unwrap_or_default(),
+                self.base.clone(),
+            ),
+        }
+    }
+
+    /// Writes a range of a base with changes. Returns the zeros at its end, which it leaves out.
+    async fn upload_range(
+        &mut self,
+        file: &OpenFile,
+        (changes, base): (&ChangedBytes, Option<&Arc<FileReader>>),
+        mut rest: Range<u64>,
+        writer: &mut FileWriter,
+        kept: KeptBytes,
+    ) -> FsResult<u64> {
+        let (base_size, mut zeros) = (base.map_or(0, |base| base.size()), 0);
         while !rest.is_empty() {
             let (mut piece, source) = changes.first_piece(&rest, base_size);
-            let stored = match (source, &self.written) {
-                (ByteSource::Base, _) => base.clone(),
-                (ByteSource::Written, WrittenBytes::Copied(other)) => Some(other.clone()),
-                (ByteSource::Written | ByteSource::Hole, _) => None,
-            };
-            if let Some(stored) = stored {
-                write_zeros(writer, &mut zeros).await?;
-                let appended = if source == ByteSource::Base {
-                    writer.keep_from(&stored, piece.clone()).await
-                } else {
-                    writer.append_from(&stored, piece.clone()).await
-                };
-                appended?;
-            } else if source == ByteSource::Hole {
-                zeros += piece.end - piece.start;
-            } else {
-                piece.end = piece.end.min((piece.start / COPY_BYTES + 1) * COPY_BYTES);
-                let data = self.read(file, piece.clone()).await?;
-                write_sparsely(writer, &mut zeros, piece.start, data).await?;
+            match (source, base, &self.written) {
+                (ByteSource::Hole, _, _) => zeros += piece.end - piece.start,
+                (ByteSource::Base, Some(base), _) if kept == KeptBytes::Shared => {
+                    write_zeros(writer, &mut zeros).await?;
+                    writer.keep_from(base, piece.clone()).await?;
+                }
+                (ByteSource::Written, _, WrittenBytes::Copied(other)) => {
+                    write_zeros(writer, &mut zeros).await?;
+                    writer.append_from(other, piece.clone()).await?;
+                }
+                (ByteSource::Base | ByteSource::Written, _, _) => {
+                    piece.end = piece.end.min((piece.start / COPY_BYTES + 1) * COPY_BYTES);
+                    let len = (piece.end - piece.start) as usize;
+                    let data = match base.filter(|_| source == ByteSource::Base) {
+                        Some(base) => base.read_at(piece.start, len).await?,
+                        None => self.read(file, piece.clone()).await?,
+                    };
+                    write_sparsely(writer, &mut zeros, piece.start, data).await?;
+                }
             }
             rest.start = piece.end;
         }
-        if zeros > 0 {
-            writer.end_with_hole(zeros).await?;
-        }
-        Ok(())
+        Ok(zeros)
     }
 
     async fn begin_stream(&mut self, stream: impl FnOnce() -> FileWriter) -> FsResult<()> {
@@ -357,11 +433,11 @@ impl FileContent {
     }
 }
 
-/// Returns true if stored content is only preallocated.
-async fn is_hole(content: Option<&FileReader>) -> FsResult<bool> {
+/// Returns true if stored content is certain to be only preallocated.
+async fn is_hole(content: Option<&FileReader>) -> bool {
     match content {
-        Some(content) => Ok(content.seek(0, SeekTarget::Data).await?.is_none()),
-        None => Ok(true),
+        Some(content) => matches!(content.seek(0, SeekTarget::Data).await, Ok(None)),
+        None => true,
     }
 }
 

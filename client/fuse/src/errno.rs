@@ -38,6 +38,8 @@ impl Errno {
     pub const FBIG: Self = Self(libc::EFBIG);
     /// No such extended attribute.
     pub const NODATA: Self = Self(libc::ENODATA);
+    /// A quota has no room.
+    pub const DQUOT: Self = Self(libc::EDQUOT);
     /// No room.
     pub const NOSPC: Self = Self(libc::ENOSPC);
     /// Too long or too large.

@@ -3,6 +3,7 @@
 use std::io;
 use std::ops::Range;
 use std::path::Path;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use eggs_proto::InodeId;
@@ -54,6 +55,8 @@ pub struct FileSystem {
     pub(crate) recalls: RecallListeners,
     pub(crate) recent: LookupCache,
     pub(crate) walks: WalkAhead,
+    /// Whether the task runs that lets open files follow other hosts.
+    pub(crate) is_watching: AtomicBool,
     pub(crate) stranded: StrandedFiles,
     pub(crate) refusals: RefusalLog,
     pub(crate) ledger: Ledger,
@@ -90,6 +93,7 @@ impl FileSystem {
             recalls: RecallListeners::default(),
             recent: LookupCache::default(),
             walks: WalkAhead::default(),
+            is_watching: AtomicBool::new(false),
             stranded: StrandedFiles::default(),
             refusals: RefusalLog::default(),
             ledger,

@@ -77,6 +77,7 @@ mod tests {
             ctime: FileTime(0),
             atime: FileTime(0),
             created: FileTime(0),
+            generation: 0,
         };
         let recent = LookupCache::default();
         recent.put(7, attributes);

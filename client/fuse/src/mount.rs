@@ -114,7 +114,7 @@ pub async fn mount(fs: Arc<FileSystem>, plan: &MountPlan) -> Result<Mount, Mount
         point: plan.point.clone(),
         source,
     };
-    let handshake = KernelHandshake::default();
+    let handshake = KernelHandshake::new(&fs);
     // Until it is forgotten, dropping this session unmounts.
     let session = Session::new(
         handshake.clone(),

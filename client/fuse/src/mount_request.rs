@@ -2,9 +2,12 @@
 
 use std::time::Instant;
 
+use eggs_proto::TraceId;
 use eggs_trace::TraceContext;
 use fuser::{FileHandle, Request};
 
+use crate::answers::OVERFLOW_ID;
+use crate::file_system::Caller;
 use crate::handles::HandleTable;
 use crate::mount_metrics::{self, MountOperation};
 
@@ -33,32 +36,42 @@ pub(crate) struct MountRequest {
 
 impl MountRequest {
     pub(crate) fn new(operation: MountOperation, request: &Request) -> Self {
-        Self::in_trace(eggs_trace::new_id(), operation, request)
+        use MountOperation::{Forget, Getattr, Getxattr, Lookup, Statfs};
+        // The audit log has no line for these, and they are too frequent to ask for their user.
+        let uid = match operation {
+            Lookup | Getattr | Getxattr | Forget | Statfs => request.uid(),
+            _may_be_audited => Some(Caller::from_request(request).identified().uid),
+        };
+        Self::in_trace(eggs_trace::new_id(), operation, request, uid)
     }
 
-    fn in_trace(id: eggs_proto::TraceId, operation: MountOperation, request: &Request) -> Self {
+    fn in_trace(
+        id: TraceId,
+        operation: MountOperation,
+        request: &Request,
+        uid: Option<u32>,
+    ) -> Self {
         Self {
             operation,
             process: request.pid(),
             context: TraceContext::sampled(id, MountOperation::LABELS[operation as usize])
-                .for_user(request.uid().unwrap_or(crate::answers::OVERFLOW_ID)),
+                .for_user(uid.unwrap_or(OVERFLOW_ID)),
             began: Instant::now(),
             is_safe: request.request_id().0 & RESENT == 0 || !must_happen_once(operation),
         }
     }
 
-    /// A request for an open file. All of them have the same id.
-    pub(crate) fn of_file(operation: MountOperation, request: &Request, file: FileHandle) -> Self {
-        Self::in_trace(eggs_trace::id_of_file(file.0), operation, request)
-    }
-
-    /// Attributes the request to the user who opened the file. The kernel sends a release, and
-    /// pages that it writes back, with user id 0.
-    pub(crate) fn for_opener(mut self, handles: &HandleTable, file: FileHandle) -> Self {
-        if let Some(uid) = handles.file(file.0).ok().and_then(|open| open.opener) {
-            self.context = self.context().for_user(uid);
-        }
-        self
+    /// A request for an open file. All of them have the same id, and the user who opened the file:
+    /// the kernel does not name one for all of them.
+    pub(crate) fn of_file(
+        operation: MountOperation,
+        request: &Request,
+        handles: &HandleTable,
+        file: FileHandle,
+    ) -> Self {
+        let opener = handles.any_file(file.0).ok().and_then(|open| open.opener);
+        let id = eggs_trace::id_of_file(file.0);
+        Self::in_trace(id, operation, request, opener.or(request.uid()))
     }
 
     /// The context for the tasks that answer the request.

@@ -2,7 +2,7 @@
 //!
 //! The kernel keeps one size and one set of pages for each node. So all processes with the same
 //! node see the same content, as on a local disk. A file has a second node only while readers keep
-//! a version that another host has replaced. Programs see the same inode number in both.
+//! a generation that another host has replaced. Programs see the same inode number in both.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use eggs_client::FileReader;
 use eggs_open_file::OpenFile;
 use eggs_proto::cdc::EntryName;
-use eggs_proto::{Attributes, FileTime, InodeId};
+use eggs_proto::{Attributes, ContentStamp, FileTime, InodeId, QuotaCharge};
 use fuser::INodeNo;
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
@@ -21,7 +21,9 @@ use crate::drafts::KeptDraft;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::Caller;
 use crate::loans::{HeldLoan, LentFile};
+use crate::ops::FileWatch;
 use crate::publish_barrier::PublishGate;
+use crate::quota_claims::QuotaClaim;
 use crate::takeover::{Ledger, LedgerKey, LedgerRecord, NodeRecord};
 use crate::xattrs::Xattrs;
 
@@ -31,6 +33,9 @@ pub(crate) const WAIT_MAX: Duration = Duration::from_secs(35);
 
 /// The next part of a system call that the kernel has split comes within this time.
 const SPLIT_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// A writer that has seen the time of its last change keeps it, if it stores within this time.
+const SEEN_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// An open file.
 pub(crate) struct FileNode {
@@ -48,6 +53,8 @@ pub(crate) struct FileNode {
     pub(crate) dropping_pages: tokio::sync::Mutex<()>,
     /// Whether a crashed daemon may have left pages. Each open drops them, until the first read.
     pub(crate) has_foreign_pages: AtomicBool,
+    /// Held while the mount looks whether other hosts have changed the file.
+    pub(crate) watch: Arc<tokio::sync::Mutex<FileWatch>>,
     /// Off once the file is closed: another node may have its number then.
     ledger: Mutex<Ledger>,
 }
@@ -59,6 +66,18 @@ pub(crate) struct NodeView {
     pub(crate) attributes: Option<Attributes>,
     /// The content, if it is just what the cluster shows.
     pub(crate) stored: Option<Arc<FileReader>>,
+    /// The directory in which the file had a name last.
+    pub(crate) dir: Option<InodeId>,
+    /// See [`FileState::opened`].
+    pub(crate) opened: Duration,
+    /// See [`OpenFile::following_base`].
+    pub(crate) following: Option<ContentStamp>,
+    /// The stored content, while appended bytes wait behind it.
+    pub(crate) appended_to: Option<ContentStamp>,
+    /// The content that the kernel may still have pages of, while it drops them.
+    pub(crate) earlier_base: Option<Arc<FileReader>>,
+    /// The last change of the content by a program.
+    pub(crate) last_change: Option<LastChange>,
     /// The number of handles that write.
     pub(crate) writers: u32,
     /// The number of handles that read through the kernel's page cache.
@@ -71,6 +90,15 @@ pub(crate) struct NodeView {
     pub(crate) lost: Option<InodeId>,
 }
 
+/// The last change of a file by a program.
+#[derive(Clone, Copy)]
+pub(crate) struct LastChange {
+    pub(crate) thread: u32,
+    at: Instant,
+    /// Whether that thread has asked for the attributes since.
+    pub(crate) is_seen: bool,
+}
+
 /// All that the mount knows about an open file.
 pub(crate) struct FileState {
     pub(crate) core: OpenFile,
@@ -80,8 +108,16 @@ pub(crate) struct FileState {
     /// Its name; for a nameless file only the directory counts.
     pub(crate) place: EntryName,
     pub(crate) draft: Option<KeptDraft>,
-    /// The time that the next store gives the content.
+    /// The time that a program has set for content that other hosts do not see yet.
     pub(crate) mtime: Option<FileTime>,
+    /// Since when it is open, as a time since the boot.
+    pub(crate) opened: Duration,
+    /// Whether the kernel has written pages of a mapping back.
+    pub(crate) is_mapped: bool,
+    /// The size with which the quotas of the cluster count the file, in bytes.
+    pub(crate) counted_bytes: u64,
+    /// What the file adds to that.
+    pub(crate) claim: QuotaClaim,
     /// The extended attributes of a new file, until it is first stored.
     pub(crate) xattrs: Xattrs,
     /// Whether a new file has reserved its own name.
@@ -121,6 +157,7 @@ impl FileNode {
             is_outdated: AtomicBool::new(false),
             dropping_pages: tokio::sync::Mutex::default(),
             has_foreign_pages: AtomicBool::new(false),
+            watch: Arc::new(tokio::sync::Mutex::new(FileWatch::new())),
             ledger: Mutex::new(ledger),
         }
     }
@@ -154,6 +191,25 @@ impl FileNode {
         self.ledger.lock().put(record);
     }
 
+    /// A thread has changed the content now.
+    pub(crate) fn touch(&self, file: &mut FileState, thread: u32) {
+        let now = crate::attr::now();
+        (file.attributes.mtime, file.attributes.ctime, file.mtime) = (now, now, None);
+        self.view.lock().last_change = Some(LastChange {
+            thread,
+            at: Instant::now(),
+            is_seen: false,
+        });
+    }
+
+    /// The time for the content; `None` for that of the moment at which it appears. git asks for
+    /// the time right before it closes a file, and takes another one for a change.
+    pub(crate) fn chosen_time(&self, file: &FileState) -> Option<FileTime> {
+        let last = self.view.lock().last_change;
+        let is_seen = last.is_some_and(|it| it.is_seen && it.at.elapsed() < SEEN_TIME_MAX);
+        file.mtime.or(is_seen.then_some(file.attributes.mtime))
+    }
+
     /// The file is closed.
     pub(crate) fn leave_ledger(&self) {
         std::mem::take(&mut *self.ledger.lock()).remove(LedgerKey::Node(self.id.0));
@@ -167,7 +223,11 @@ impl FileNode {
         let mut view = self.view.lock();
         view.attributes = Some(state.attributes);
         view.loan = state.lent.as_ref().map(|lent| lent.loan.clone());
+        (view.dir, view.opened) = (Some(state.place.dir), state.opened);
+        view.following = state.core.following_base();
         let base = state.content.base.as_ref();
+        let appended_to = base.filter(|_| state.core.has_unsaved_appends());
+        view.appended_to = appended_to.map(|base| base.content());
         view.stored = base.filter(|_| !state.core.differs_from_cluster()).cloned();
     }
 }
@@ -177,13 +237,17 @@ pub(crate) fn require_loaded(slot: OwnedMutexGuard<Option<FileState>>) -> FsResu
 }
 
 impl FileState {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         core: OpenFile,
         content: FileContent,
         attributes: Attributes,
         place: EntryName,
     ) -> Self {
         Self {
+            opened: eggs_client::boot_time(),
+            is_mapped: false,
+            counted_bytes: core.base_size(),
+            claim: QuotaClaim::default(),
             core,
             content,
             attributes,
@@ -223,10 +287,9 @@ impl FileState {
         (self.split_write).is_some_and(|at| at.elapsed() < SPLIT_PAUSE_MAX)
     }
 
-    /// A program has changed the content now.
-    pub(crate) fn touch(&mut self) {
-        let now = crate::attr::now();
-        (self.attributes.mtime, self.attributes.ctime) = (now, now);
-        self.mtime = Some(now);
+    /// What the file adds to its quotas if it has this size.
+    pub(crate) fn quota_charge(&self, size: u64) -> QuotaCharge {
+        let is_counted = !self.core.is_new() && !self.core.is_nameless();
+        QuotaCharge::of_file(size.into(), is_counted.then_some(self.counted_bytes.into()))
     }
 }

@@ -1,6 +1,7 @@
 //! The two questions that the mount asks `/proc` about a process that closes a hidden file: is it
 //! being killed, and is the file its output? What is durable depends on neither. And if another
-//! host has taken the name of that file: which groups does the process have?
+//! host has taken the name of that file: which groups does the process have? The audit log also
+//! needs its user, which the kernel leaves out for the sake of id-mapped mounts.
 //!
 //! The process may be inside `execve`, which closes descriptors under a lock that `/proc/PID/stat`
 //! and the links in `/proc/PID/fd` also take. Reading those would deadlock. So this module never
@@ -41,6 +42,21 @@ pub(crate) fn has_as_output(thread: u32, numbers: &[u64]) -> bool {
         let number = status_value(&read_proc_file(thread, descriptor), "ino:")
             .and_then(|text| text.parse().ok());
         number.is_some_and(|number| numbers.contains(&number))
+    })
+}
+
+/// The user and the group as which a thread accesses files. `None` if the mount cannot see it.
+pub(crate) fn file_system_ids(thread: u32) -> Option<(u32, u32)> {
+    crate::pidfd::file_system_ids(thread).or_else(|| {
+        let status = read_proc_file(thread, "status");
+        let last = |key| {
+            status_value(&status, key)?
+                .rsplit('\t')
+                .next()?
+                .parse()
+                .ok()
+        };
+        last("Uid:").zip(last("Gid:"))
     })
 }
 

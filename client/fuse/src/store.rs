@@ -16,6 +16,7 @@ use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::mount_metrics;
 use crate::node::{FileNode, FileState, LockedFile, WAIT_MAX};
+use crate::quota_claims::QuotaClaim;
 
 /// How long the mount asks for the outcome of an append. The shard remembers it a little longer, so
 /// the bytes are appended once.
@@ -111,8 +112,14 @@ impl FileSystem {
     fn note_state(&self, node: &FileNode, file: &mut FileState) {
         if file.core.unsaved().is_none() {
             file.content.clear();
-            file.mtime = None;
         }
+        // The cluster does not count a removed file, so that keeps its claim until it is closed.
+        if file.core.differs_from_cluster() || self.names.lock().is_removed(node.id) {
+            file.claim.lower_to(file.quota_charge(file.core.size()));
+        } else {
+            (file.counted_bytes, file.claim) = (file.core.size(), QuotaClaim::default());
+        }
+        file.mtime = file.mtime.filter(|_| file.core.differs_from_cluster());
         if !file.core.has_draft() {
             file.draft = None;
         }
@@ -139,7 +146,7 @@ impl FileSystem {
             file: inode,
             draft: None,
             turn: turn.as_ref(),
-            mtime: file.mtime,
+            mtime: node.chosen_time(file),
         };
         let stored = match *step {
             FileStep::SaveDraft(fate) => return self.save_draft(node, file, fate).await,
@@ -175,7 +182,7 @@ impl FileSystem {
                 draft.set_fate(DraftFate::SetAside).await;
                 let saved = self.commit_content(file, step, target).await?;
                 file.draft.as_ref().ok_or(Errno::IO)?.set_fate(fate).await;
-                return Ok(self.rebase_content(file, &saved, Some(cookie)));
+                return Ok(self.rebase_on_draft(file, &saved, cookie));
             }
             FileStep::Append(_, None)
             | FileStep::Extend(_)
@@ -190,7 +197,7 @@ impl FileSystem {
             FileStep::Join => return self.join_existing(node, file).await,
             FileStep::Touch => {
                 let change = AttributeChange {
-                    mtime: Some(file.mtime.map_or(NewTime::Now, NewTime::At)),
+                    mtime: Some(target.mtime.map_or(NewTime::Now, NewTime::At)),
                     ..AttributeChange::default()
                 };
                 file.attributes = match client.set_attributes(inode, change).await {
@@ -208,7 +215,12 @@ impl FileSystem {
             node.is_outdated.store(true, Ordering::Release);
         }
         file.attributes = stored;
-        Ok(self.rebase_content(file, &stored, None))
+        let content = self.rebase_content(file, &stored, None);
+        // The next dirty pages are compared with this version, also if another host edits it away.
+        if let Some(base) = file.content.base.as_ref().filter(|_| file.is_mapped) {
+            let _is_fetched_later = base.fetch_layout().await;
+        }
+        Ok(content)
     }
 
     /// Makes the content of an inode the base.
@@ -268,6 +280,17 @@ impl FileSystem {
         {
             return Ok(stream.replace_content(target, old).await?);
         }
+        if target.draft.is_none() {
+            let edit = file
+                .content
+                .upload_edit(&file.core, current.clone(), (client, target));
+            if let Some(editor) = edit.await? {
+                match editor.commit(target, old.place.clone(), keep).await {
+                    Err(ClientError::Refused(Refusal::Unsupported)) => {}
+                    committed => return Ok(committed?),
+                }
+            }
+        }
         let mut writer = client.create_content(target.dir, target.file);
         file.content
             .upload_all(&file.core, current, &mut writer)
@@ -287,7 +310,9 @@ impl FileSystem {
         );
         let replaces = (!file.core.is_new()).then_some(file.attributes.inode);
         let near = replaces.unwrap_or(place.dir);
-        let (attributes, ctime) = (new_attributes(&file.attributes), file.attributes.ctime);
+        let mut attributes = new_attributes(&file.attributes);
+        attributes.mtime = node.chosen_time(file);
+        let ctime = attributes.mtime.map(|_| file.attributes.ctime);
         let fresh = || client.create_content(place.dir, near);
         file.content
             .inode
@@ -339,7 +364,20 @@ impl FileSystem {
         }
         let cookie = draft.cookie;
         file.draft = Some(self.keep_draft(draft));
-        Ok(self.rebase_content(file, &saved, Some(cookie)))
+        Ok(self.rebase_on_draft(file, &saved, cookie))
+    }
+
+    fn rebase_on_draft(
+        &self,
+        file: &mut FileState,
+        saved: &Attributes,
+        cookie: Cookie,
+    ) -> ContentStamp {
+        (file.attributes.mtime, file.attributes.ctime) = (saved.mtime, saved.ctime);
+        if let Some(draft) = &mut file.draft {
+            draft.note_save(&self.recalls);
+        }
+        self.rebase_content(file, saved, Some(cookie))
     }
 
     async fn end_draft(
@@ -348,7 +386,17 @@ impl FileSystem {
         file: &mut FileState,
         fate: DraftFate,
     ) -> StepResult<ContentStamp> {
-        let draft = file.draft.as_ref().ok_or(Errno::IO)?.saved().await;
+        let draft = file.draft.as_ref().ok_or(Errno::IO)?;
+        let is_late = fate == DraftFate::Show && draft.is_shown_late(&self.recalls);
+        if is_late && node.chosen_time(file).is_none() {
+            let touch = AttributeChange {
+                mtime: Some(NewTime::Now),
+                ..AttributeChange::default()
+            };
+            // The next request finds out what is wrong.
+            let _ = self.cluster.client.set_attributes(draft.file, touch).await;
+        }
+        let draft = draft.saved().await;
         let ended = self.cluster.client.end_draft(draft, fate).await?;
         match fate {
             DraftFate::Show => {
@@ -414,6 +462,9 @@ impl FileSystem {
         let _dropping = node.dropping_pages.lock().await;
         if node.is_outdated.swap(false, Ordering::AcqRel) {
             self.drop_pages(node.id, 0..0).await;
+            if !node.is_outdated.load(Ordering::Acquire) {
+                node.view.lock().earlier_base = None;
+            }
         }
     }
 }

@@ -87,11 +87,11 @@ impl FoundObject {
     /// Says why a request about this object has failed. It may have been replaced and collected
     /// since it was found.
     pub(crate) fn map_error(&self, error: ClientError) -> ObjectError {
+        let key = self.key.clone();
         match error {
-            ClientError::Refused(Refusal::NotFound | Refusal::NoVersion) => {
-                let key = self.key.clone();
-                ObjectError::NotFound { key }
-            }
+            ClientError::Refused(Refusal::NotFound) => ObjectError::NotFound { key },
+            // A mount has edited the file, so the key is still there.
+            ClientError::Refused(Refusal::NoVersion) => ObjectError::Contended { key },
             other => key_error(&self.key)(other),
         }
     }
@@ -141,8 +141,8 @@ impl ObjectTree {
     /// object.
     ///
     /// # Errors
-    /// `NotFound` if the version was collected. Also the [common errors](crate#errors). A retry is
-    /// safe.
+    /// `NotFound` if the file was collected, `Contended` if it was edited since it was found. Also
+    /// the [common errors](crate#errors). A retry is safe.
     pub async fn open_reader(&self, object: &FoundObject) -> Result<Arc<FileReader>, ObjectError> {
         let opened = self.client.open_version(object.inode, object.version.id);
         opened.await.map_err(|error| object.map_error(error))
@@ -151,8 +151,8 @@ impl ObjectTree {
     /// Streams a range of the bytes of an object. The range must be within the object.
     ///
     /// # Errors
-    /// `NotFound` if the version was collected. Also the [common errors](crate#errors). A retry is
-    /// safe.
+    /// `NotFound` if the file was collected, `Contended` if it was edited since it was found. Also
+    /// the [common errors](crate#errors). A retry is safe.
     pub async fn stream_range(
         &self,
         object: &FoundObject,

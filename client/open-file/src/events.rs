@@ -265,12 +265,19 @@ impl OpenFile {
         }
     }
 
-    /// The cluster shows this content. Returns true if another host has appended to the base, which
-    /// now follows.
-    pub fn follow_growth(&mut self, content: ContentStamp) -> bool {
-        let continues =
-            |base: ContentStamp| base.version == content.version && base.size < content.size;
-        let follows = !self.differs_from_cluster() && self.base.is_some_and(continues);
+    /// The stored content, if it can follow the changes of other hosts. Unsaved edits stay on top
+    /// of it. Unsaved appends have to be stored first, because they move with the end.
+    pub fn following_base(&self) -> Option<ContentStamp> {
+        let is_shown = self.naming == FileNaming::Shown && self.draft.is_none();
+        let is_on_base = (self.unsaved.as_ref()).is_none_or(|new| *new == self.unshown);
+        let follows = is_shown && is_on_base && !self.is_replacement();
+        self.base.filter(|_| follows && !self.has_unsaved_appends())
+    }
+
+    /// The cluster shows this content, which is not older than the base. Returns true if it becomes
+    /// the base.
+    pub fn follow_content(&mut self, content: ContentStamp) -> bool {
+        let follows = self.following_base().is_some_and(|base| base != content);
         if follows {
             (self.base, self.has_foreign_base) = (Some(content), true);
         }

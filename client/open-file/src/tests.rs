@@ -167,7 +167,7 @@ fn empty_replacement_ignores_writes_of_another_host() {
         &mut file,
         &[(FileStep::Touch, StepOutcome::Done(sized(50)))],
     );
-    assert!(!file.follow_growth(sized(60)));
+    assert!(!file.follow_content(sized(60)));
     file.on_write(TableOwner(1), WritePosition::At(0), 5);
     assert_eq!(file.size(), 5);
 }

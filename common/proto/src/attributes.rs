@@ -65,6 +65,9 @@ pub struct Attributes {
     pub created: FileTime,
     /// The version of the content. It is the inode itself until the content is first replaced.
     pub version: InodeId,
+    /// How often a hidden file has replaced the content. An open reader follows all other changes.
+    /// It also follows if the old content was a log that had grown, or either one was empty.
+    pub generation: u32,
 }
 
 /// Identifies the bytes of a file. A version only grows, so equal stamps mean equal bytes.

@@ -5,7 +5,12 @@
 //! multiple of [`PAGE_BYTES`], and the end is padded with zeros. Blocks `D..D+P` hold the parity
 //! cells.
 //!
+//! An edit splits an extent into *slices*, which keep its blocks and use only some of their pages.
+//!
 //! **Invariant:** the extents of a published file cover `0..size` without gaps or overlaps.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
@@ -206,6 +211,29 @@ pub struct Extent {
     pub size: u64,
     /// How they are kept.
     pub body: ExtentBody,
+    /// Set if the extent is a slice of what its blocks store.
+    pub slice: Option<ExtentSlice>,
+}
+
+/// Where the bytes of an extent are within its blocks (ADR 101).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExtentSlice {
+    /// The number of stored bytes before them, a multiple of [`PAGE_BYTES`].
+    pub skipped: u64,
+    /// The number of bytes that the blocks store, without padding.
+    pub stored: u64,
+}
+
+/// Finds one extent for each set of blocks of a file, so that maintenance does no work twice.
+#[derive(Debug, Default)]
+pub struct DistinctBlocks(BTreeSet<BlockId>);
+
+impl DistinctBlocks {
+    /// Returns false for a slice of the same blocks as an earlier one.
+    pub fn is_first(&mut self, extent: &Extent) -> bool {
+        let first = extent.slice.and_then(|_| extent.first_block());
+        first.is_none_or(|block| self.0.insert(block))
+    }
 }
 
 impl Extent {
@@ -224,11 +252,69 @@ impl Extent {
         }
     }
 
-    /// Bytes on disks, including missing blocks. So rebuilding them changes no totals.
+    /// The first block. All extents with the same blocks have the same one.
+    pub fn first_block(&self) -> Option<BlockId> {
+        match &self.body {
+            ExtentBody::Inline(_) | ExtentBody::Hole => None,
+            ExtentBody::Blocks { blocks, .. } => blocks.first().map(|first| first.block),
+        }
+    }
+
+    /// The number of bytes in the blocks before those of this extent.
+    pub fn skipped_bytes(&self) -> u64 {
+        self.slice.map_or(0, |slice| slice.skipped)
+    }
+
+    /// The number of bytes that another encoding of the blocks has to store.
+    pub fn stored_bytes(&self) -> u64 {
+        self.slice.map_or(self.size, |slice| slice.stored)
+    }
+
+    /// All stored bytes as one extent. It keeps the offset, by which requests name the blocks.
+    #[must_use]
+    pub fn unsliced(mut self) -> Self {
+        (self.size, self.slice) = (self.stored_bytes(), None);
+        self
+    }
+
+    /// The part of the extent within a range of the file, if there is one. The range begins at a
+    /// page boundary.
+    pub fn part_within(&self, range: &Range<u64>) -> Option<Self> {
+        let (offset, end) = (self.offset.max(range.start), self.end().min(range.end));
+        let size = end.checked_sub(offset).filter(|size| *size > 0)?;
+        let before = offset - self.offset;
+        let (body, slice) = match &self.body {
+            _ if size == self.size => (self.body.clone(), self.slice),
+            ExtentBody::Inline(bytes) => {
+                let part = bytes.iter().skip(before as usize).take(size as usize);
+                (ExtentBody::Inline(part.copied().collect()), None)
+            }
+            ExtentBody::Hole => (ExtentBody::Hole, None),
+            ExtentBody::Blocks { .. } => {
+                let slice = ExtentSlice {
+                    skipped: self.skipped_bytes().saturating_add(before),
+                    stored: self.stored_bytes(),
+                };
+                (self.body.clone(), Some(slice))
+            }
+        };
+        Some(Self {
+            offset,
+            size,
+            body,
+            slice,
+        })
+    }
+
+    /// Bytes on disks, including missing blocks. So rebuilding them changes no totals. A slice
+    /// counts its share of the blocks.
     pub fn physical_bytes(&self) -> u64 {
         match &self.body {
             ExtentBody::Inline(_) | ExtentBody::Hole => 0,
-            ExtentBody::Blocks { layout, .. } => layout.physical_bytes(),
+            ExtentBody::Blocks { layout, .. } => {
+                let share = u128::from(layout.physical_bytes()) * u128::from(self.size);
+                u64::try_from(share / u128::from(self.stored_bytes().max(1))).unwrap_or(u64::MAX)
+            }
         }
     }
 }

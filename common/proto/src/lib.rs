@@ -62,7 +62,8 @@ pub use certificate::{
 pub use checksum::{BlockSum, Checksum};
 pub use decode_request::{RequestMessage, decode_request};
 pub use extent::{
-    BlockState, CellPosition, Extent, ExtentBlock, ExtentBody, ExtentLayout, StorageClass,
+    BlockState, CellPosition, DistinctBlocks, Extent, ExtentBlock, ExtentBody, ExtentLayout,
+    ExtentSlice, StorageClass,
 };
 pub use frame::{
     BadHeader, Direction, HEADER_BYTES, Header, MAGIC, MessageKind, PROTOCOL_VERSION,
@@ -93,7 +94,10 @@ pub use policy::{
     AgePolicy, BadPolicy, ClassPolicy, DurabilityPolicy, EditPolicy, ExtentPlan, ExtentPolicy,
     ExtentRow, InlinePolicy, Policy, PolicyKind, PolicySet, RetentionPolicy, StripePolicy,
 };
-pub use quota::{QUOTAS_MAX, Quota, QuotaCharge, QuotaLimits, QuotaUse};
+pub use quota::{
+    OVERDRAFT_BYTES_MIN, OVERDRAFT_FILES_MIN, QUOTAS_MAX, Quota, QuotaCharge, QuotaLimits,
+    QuotaRule, QuotaUse,
+};
 pub use refusal::{CallError, CallResult, ExtentProblem, InvalidArgument, Refusal, errno};
 pub use scheme::Scheme;
 pub use time::{FileTime, Time};

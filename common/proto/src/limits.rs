@@ -90,10 +90,14 @@ pub const TAIL_BYTES_MAX: usize = 64 << 10;
 pub const REWRITE_BYTES_MAX: u64 = 32 << 20;
 /// Shortest time between two old versions of a file that is edited, in milliseconds.
 pub const VERSION_MS_MIN: u64 = 60_000;
+/// A mount has this much time to notice that the collector may take an open file, in milliseconds.
+pub const OPEN_NOTICE_MS: u64 = 5_000;
 /// Most extents that one request shares with another file.
 pub const SHARE_EXTENTS_MAX: usize = 256;
-/// Most files that share an extent. Repairing one of its blocks changes all of them at once.
-pub const SHARERS_MAX: usize = 100;
+/// Most extents with the same blocks, in all files. Repairing a block changes all of them at once.
+pub const SHARERS_MAX: usize = 4096;
+/// Most ranges that one edit changes.
+pub const EDIT_RANGES_MAX: usize = 4096;
 /// Most files reserved in one request.
 pub const RESERVE_FILES_MAX: u8 = 64;
 /// Most names walked in one request.

@@ -8,6 +8,21 @@ use crate::tree::{TreeSums, TreeTotals};
 /// Most directories with a quota. The cluster map contains all of them.
 pub const QUOTAS_MAX: usize = 10_000;
 
+/// Accepted writes may exceed a quota by its limit, and at least by this many bytes.
+pub const OVERDRAFT_BYTES_MIN: u64 = 1 << 30;
+/// The same for files.
+pub const OVERDRAFT_FILES_MIN: u64 = 1 << 16;
+
+/// How quotas judge new content (ADR 102).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum QuotaRule {
+    /// It has to fit.
+    Strict,
+    /// The client has checked the quotas when a program wrote the bytes, and has accepted them. The
+    /// shard refuses them only beyond [`QuotaUse::with_overdraft`].
+    Accepted,
+}
+
 /// The limits of a quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotaLimits {
@@ -54,6 +69,37 @@ impl QuotaCharge {
     pub const fn is_empty(self) -> bool {
         self.bytes == 0 && self.files == 0 && self.old_bytes == 0
     }
+
+    /// The sum of two charges.
+    #[must_use]
+    pub const fn plus(self, other: Self) -> Self {
+        Self {
+            bytes: self.bytes.saturating_add(other.bytes),
+            files: self.files.saturating_add(other.files),
+            old_bytes: self.old_bytes.saturating_add(other.old_bytes),
+        }
+    }
+
+    /// What this charge has beyond another one.
+    #[must_use]
+    pub const fn minus(self, other: Self) -> Self {
+        Self {
+            bytes: self.bytes.saturating_sub(other.bytes),
+            files: self.files.saturating_sub(other.files),
+            old_bytes: self.old_bytes.saturating_sub(other.old_bytes),
+        }
+    }
+
+    /// The charge of a file of this size that replaces one of the other size, if there is one. That
+    /// one becomes an old version.
+    pub fn of_file(bytes: u128, replaced: Option<u128>) -> Self {
+        let old_bytes = bytes.min(replaced.unwrap_or(0));
+        Self {
+            bytes: bytes - old_bytes,
+            files: u64::from(replaced.is_none()),
+            old_bytes,
+        }
+    }
 }
 
 impl From<TreeSums> for QuotaCharge {
@@ -76,24 +122,38 @@ impl QuotaUse {
         Self { quota, used }
     }
 
+    /// The same use of a quota that is larger by what accepted writes may exceed it.
+    #[must_use]
+    pub fn with_overdraft(mut self) -> Self {
+        let raise = |limit: Option<u64>, least| limit.map(|it| it.saturating_add(it.max(least)));
+        let limits = &mut self.quota.limits;
+        limits.bytes_max = raise(limits.bytes_max, OVERDRAFT_BYTES_MIN);
+        limits.files_max = raise(limits.files_max, OVERDRAFT_FILES_MIN);
+        self
+    }
+
     /// Returns true if the charge fits. Only limits of what the charge adds matter, so a directory
     /// with too many bytes still accepts directories.
     pub fn has_room(&self, charge: QuotaCharge) -> bool {
-        let used = QuotaCharge::from(self.used);
-        let fits = |limit: Option<u64>, used: u128, more: u128| {
-            more == 0 || limit.is_none_or(|limit| used.saturating_add(more) <= u128::from(limit))
+        let (before, after) = (self.used, self.with_charge(charge).used);
+        let fits = |limit: Option<u64>, before: u128, after: u128| {
+            after == before || limit.is_none_or(|limit| after <= u128::from(limit))
         };
-        let QuotaLimits {
-            bytes_max,
-            files_max,
-            counts_old,
-        } = self.quota.limits;
-        let old_bytes = if counts_old { charge.old_bytes } else { 0 };
-        fits(
-            bytes_max,
-            used.bytes,
-            charge.bytes.saturating_add(old_bytes),
-        ) && fits(files_max, used.files.into(), charge.files.into())
+        let [files_before, files_after] = [before, after].map(|it| QuotaCharge::from(it).files);
+        let limits = self.quota.limits;
+        fits(limits.bytes_max, before.bytes, after.bytes)
+            && fits(limits.files_max, files_before.into(), files_after.into())
+    }
+
+    /// The use after a change.
+    #[must_use]
+    pub const fn with_charge(mut self, charge: QuotaCharge) -> Self {
+        self.used.bytes = self.used.bytes.saturating_add(charge.bytes);
+        if self.quota.limits.counts_old {
+            self.used.bytes = self.used.bytes.saturating_add(charge.old_bytes);
+        }
+        self.used.files = self.used.files.saturating_add(charge.files);
+        self
     }
 
     /// Bytes that still fit; `None` without a limit.

@@ -168,6 +168,7 @@ impl ModelCluster {
                 layout: self.layout,
                 blocks: disks.iter().map(block).collect(),
             },
+            slice: None,
         };
         (0..FILE_EXTENTS)
             .filter(|at| left >> at & 1 == 1)

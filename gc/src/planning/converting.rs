@@ -85,7 +85,12 @@ mod tests {
         let (scheme, class) = (Scheme { data: 1, parity: 2 }, StorageClass::Hdd);
         let (offset, body) = (0, ExtentBody::Hole);
         let outdated = OutdatedExtent {
-            extent: Extent { offset, size, body },
+            extent: Extent {
+                offset,
+                size,
+                body,
+                slice: None,
+            },
             stored: (scheme, StorageClass::Flash),
             plan: ExtentPlan {
                 scheme,

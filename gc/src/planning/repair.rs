@@ -279,6 +279,7 @@ mod tests {
                 layout: ExtentLayout::for_size(5000, scheme, 1 << 20),
                 blocks: (1..=4).map(block).collect(),
             },
+            slice: None,
         }
     }
 

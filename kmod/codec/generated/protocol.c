@@ -142,12 +142,6 @@ void wire_put_shard_request_change(struct eggs_writer *w, const struct wire_shar
 	wire_put_option_file_place(w, &v->place);
 }
 
-void wire_put_recall_request(struct eggs_writer *w, const struct wire_recall_request *v)
-{
-	eggs_put_int(w, v->owner);
-	wire_put_option_u64(w, &v->answered);
-}
-
 void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_request *v)
 {
 	eggs_put_int(w, v->kind);
@@ -157,9 +151,6 @@ void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_reque
 		break;
 	case wire_shard_request_is_change:
 		wire_put_shard_request_change(w, &v->change);
-		break;
-	case wire_shard_request_is_await_recall:
-		wire_put_recall_request(w, &v->await_recall);
 		break;
 	default:
 		w->bad = true;
@@ -240,6 +231,11 @@ void wire_put_shard_query_list_xattrs(struct eggs_writer *w, const struct wire_s
 	eggs_put_int(w, v->inode);
 }
 
+void wire_put_shard_query_tree(struct eggs_writer *w, const struct wire_shard_query_tree *v)
+{
+	eggs_put_int(w, v->dir);
+}
+
 void wire_put_lock_space(struct eggs_writer *w, const struct wire_lock_space *v)
 {
 	eggs_put_int(w, v->kind);
@@ -249,6 +245,8 @@ void wire_put_lock_space(struct eggs_writer *w, const struct wire_lock_space *v)
 	case wire_lock_space_is_record:
 		break;
 	case wire_lock_space_is_turn:
+		break;
+	case wire_lock_space_is_open:
 		break;
 	default:
 		w->bad = true;
@@ -310,6 +308,9 @@ void wire_put_shard_query(struct eggs_writer *w, const struct wire_shard_query *
 		break;
 	case wire_shard_query_is_list_xattrs:
 		wire_put_shard_query_list_xattrs(w, &v->list_xattrs);
+		break;
+	case wire_shard_query_is_tree:
+		wire_put_shard_query_tree(w, &v->tree);
 		break;
 	case wire_shard_query_is_test_lock:
 		wire_put_shard_query_test_lock(w, &v->test_lock);
@@ -552,6 +553,19 @@ void wire_put_new_attributes(struct eggs_writer *w, const struct wire_new_attrib
 	wire_put_option_s64(w, &v->atime);
 }
 
+void wire_put_quota_rule(struct eggs_writer *w, const struct wire_quota_rule *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_quota_rule_is_strict:
+		break;
+	case wire_quota_rule_is_accepted:
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
 void wire_put_publish(struct eggs_writer *w, const struct wire_publish *v)
 {
 	eggs_put_int(w, v->file);
@@ -560,6 +574,7 @@ void wire_put_publish(struct eggs_writer *w, const struct wire_publish *v)
 	wire_put_publish_target(w, &v->target);
 	wire_put_new_attributes(w, &v->attributes);
 	wire_put_option_s64(w, &v->ctime);
+	wire_put_quota_rule(w, &v->quota);
 }
 
 void wire_put_create_file(struct eggs_writer *w, const struct wire_create_file *v)
@@ -811,6 +826,7 @@ void wire_put_commit_content(struct eggs_writer *w, const struct wire_commit_con
 	eggs_put_int(w, v->client);
 	wire_put_content_change(w, &v->change);
 	wire_put_option_s64(w, &v->mtime);
+	wire_put_quota_rule(w, &v->quota);
 }
 
 void wire_put_draft_terms(struct eggs_writer *w, const struct wire_draft_terms *v)
@@ -829,13 +845,7 @@ void wire_put_save_draft(struct eggs_writer *w, const struct wire_save_draft *v)
 	wire_put_new_attributes(w, &v->attributes);
 	wire_put_option_s64(w, &v->ctime);
 	wire_put_draft_terms(w, &v->terms);
-}
-
-void wire_put_renew_draft(struct eggs_writer *w, const struct wire_renew_draft *v)
-{
-	eggs_put_int(w, v->file);
-	eggs_put_int(w, v->cookie);
-	wire_put_draft_terms(w, &v->terms);
+	wire_put_quota_rule(w, &v->quota);
 }
 
 void wire_put_option_entry_name(struct eggs_writer *w, const struct wire_option_entry_name *v)
@@ -919,9 +929,6 @@ void wire_put_shard_change(struct eggs_writer *w, const struct wire_shard_change
 		break;
 	case wire_shard_change_is_save_draft:
 		wire_put_save_draft(w, &v->save_draft);
-		break;
-	case wire_shard_change_is_renew_draft:
-		wire_put_renew_draft(w, &v->renew_draft);
 		break;
 	case wire_shard_change_is_end_draft:
 		wire_put_end_draft(w, &v->end_draft);
@@ -1223,6 +1230,7 @@ void wire_get_attributes(struct eggs_reader *r, struct wire_attributes *v)
 	v->atime = eggs_get_signed(r);
 	v->created = eggs_get_signed(r);
 	v->version = eggs_get_int(r, 64);
+	v->generation = eggs_get_int(r, 32);
 }
 
 void wire_get_option_attributes(struct eggs_reader *r, struct wire_option_attributes *v)
@@ -1336,11 +1344,25 @@ void wire_get_extent_body(struct eggs_reader *r, struct wire_extent_body *v)
 	}
 }
 
+void wire_get_extent_slice(struct eggs_reader *r, struct wire_extent_slice *v)
+{
+	v->skipped = eggs_get_int(r, 64);
+	v->stored = eggs_get_int(r, 64);
+}
+
+void wire_get_option_extent_slice(struct eggs_reader *r, struct wire_option_extent_slice *v)
+{
+	v->is_some = eggs_get_bool(r);
+	if (v->is_some)
+		wire_get_extent_slice(r, &v->value);
+}
+
 void wire_get_extent(struct eggs_reader *r, struct wire_extent *v)
 {
 	v->offset = eggs_get_int(r, 64);
 	v->size = eggs_get_int(r, 64);
 	wire_get_extent_body(r, &v->body);
+	wire_get_option_extent_slice(r, &v->slice);
 }
 
 void wire_get_list_extent(struct eggs_reader *r, struct eggs_list *v)
@@ -1572,6 +1594,20 @@ void wire_get_list_xattr(struct eggs_reader *r, struct eggs_list *v)
 	v->items.end = r->at;
 }
 
+void wire_get_tree_sums(struct eggs_reader *r, struct wire_tree_sums *v)
+{
+	v->files = eggs_get_int(r, 64);
+	v->directories = eggs_get_int(r, 64);
+	v->bytes = eggs_get_saturated(r);
+	v->physical_bytes = eggs_get_saturated(r);
+}
+
+void wire_get_tree_totals(struct eggs_reader *r, struct wire_tree_totals *v)
+{
+	wire_get_tree_sums(r, &v->present);
+	wire_get_tree_sums(r, &v->old);
+}
+
 void wire_get_committed_file(struct eggs_reader *r, struct wire_committed_file *v)
 {
 	wire_get_attributes(r, &v->attributes);
@@ -1587,6 +1623,8 @@ void wire_get_lock_space(struct eggs_reader *r, struct wire_lock_space *v)
 	case wire_lock_space_is_record:
 		break;
 	case wire_lock_space_is_turn:
+		break;
+	case wire_lock_space_is_open:
 		break;
 	default:
 		eggs_reader_fail(r);
@@ -1660,14 +1698,14 @@ void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v)
 	case wire_shard_reply_is_xattrs:
 		wire_get_list_xattr(r, &v->xattrs);
 		break;
+	case wire_shard_reply_is_tree:
+		wire_get_tree_totals(r, &v->tree);
+		break;
 	case wire_shard_reply_is_committed:
 		wire_get_committed_file(r, &v->committed);
 		break;
 	case wire_shard_reply_is_lock_conflict:
 		wire_get_option_lock_range(r, &v->lock_conflict);
-		break;
-	case wire_shard_reply_is_recall:
-		wire_get_option_u64(r, &v->recall);
 		break;
 	default:
 		eggs_reader_fail(r);

@@ -21,7 +21,9 @@
 #define EGGS_DRAFT_RENEW_MS 3000U
 #define EGGS_LOCK_RENEW_MS 10000U
 #define EGGS_LOCK_RANGES_MAX 256U
-#define EGGS_PROTOCOL_VERSION 7U
+#define EGGS_DEPTH_MAX 4096U
+#define EGGS_QUOTAS_MAX 10000U
+#define EGGS_PROTOCOL_VERSION 8U
 
 struct wire_option_u64 {
 	bool is_some;
@@ -222,12 +224,6 @@ struct wire_shard_request_change {
 };
 void wire_put_shard_request_change(struct eggs_writer *w, const struct wire_shard_request_change *v);
 
-struct wire_recall_request {
-	u64 owner;
-	struct wire_option_u64 answered;
-};
-void wire_put_recall_request(struct eggs_writer *w, const struct wire_recall_request *v);
-
 enum {
 	wire_shard_request_is_query = 0,
 	wire_shard_request_is_change = 1,
@@ -240,7 +236,6 @@ struct wire_shard_request {
 	union {
 		struct wire_shard_request_query query;
 		struct wire_shard_request_change change;
-		struct wire_recall_request await_recall;
 	};
 };
 void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_request *v);
@@ -317,10 +312,16 @@ struct wire_shard_query_list_xattrs {
 };
 void wire_put_shard_query_list_xattrs(struct eggs_writer *w, const struct wire_shard_query_list_xattrs *v);
 
+struct wire_shard_query_tree {
+	u64 dir;
+};
+void wire_put_shard_query_tree(struct eggs_writer *w, const struct wire_shard_query_tree *v);
+
 enum {
 	wire_lock_space_is_flock = 0,
 	wire_lock_space_is_record = 1,
 	wire_lock_space_is_turn = 2,
+	wire_lock_space_is_open = 3,
 };
 
 struct wire_lock_space {
@@ -396,6 +397,7 @@ struct wire_shard_query {
 		struct wire_shard_query_directory directory;
 		struct wire_shard_query_get_xattr get_xattr;
 		struct wire_shard_query_list_xattrs list_xattrs;
+		struct wire_shard_query_tree tree;
 		struct wire_shard_query_test_lock test_lock;
 	};
 };
@@ -616,6 +618,16 @@ struct wire_new_attributes {
 };
 void wire_put_new_attributes(struct eggs_writer *w, const struct wire_new_attributes *v);
 
+enum {
+	wire_quota_rule_is_strict = 0,
+	wire_quota_rule_is_accepted = 1,
+};
+
+struct wire_quota_rule {
+	u32 kind;
+};
+void wire_put_quota_rule(struct eggs_writer *w, const struct wire_quota_rule *v);
+
 struct wire_publish {
 	u64 file;
 	u64 cookie;
@@ -623,6 +635,7 @@ struct wire_publish {
 	struct wire_publish_target target;
 	struct wire_new_attributes attributes;
 	struct wire_option_s64 ctime;
+	struct wire_quota_rule quota;
 };
 void wire_put_publish(struct eggs_writer *w, const struct wire_publish *v);
 
@@ -837,6 +850,7 @@ enum {
 	wire_content_change_is_extend = 1,
 	wire_content_change_is_replace = 2,
 	wire_content_change_is_append_to = 3,
+	wire_content_change_is_edit = 4,
 };
 
 struct wire_content_change {
@@ -856,6 +870,7 @@ struct wire_commit_content {
 	u64 client;
 	struct wire_content_change change;
 	struct wire_option_s64 mtime;
+	struct wire_quota_rule quota;
 };
 void wire_put_commit_content(struct eggs_writer *w, const struct wire_commit_content *v);
 
@@ -874,15 +889,9 @@ struct wire_save_draft {
 	struct wire_new_attributes attributes;
 	struct wire_option_s64 ctime;
 	struct wire_draft_terms terms;
+	struct wire_quota_rule quota;
 };
 void wire_put_save_draft(struct eggs_writer *w, const struct wire_save_draft *v);
-
-struct wire_renew_draft {
-	u64 file;
-	u64 cookie;
-	struct wire_draft_terms terms;
-};
-void wire_put_renew_draft(struct eggs_writer *w, const struct wire_renew_draft *v);
 
 struct wire_option_entry_name {
 	bool is_some;
@@ -998,7 +1007,6 @@ struct wire_shard_change {
 		struct wire_set_locks set_locks;
 		struct wire_commit_content commit;
 		struct wire_save_draft save_draft;
-		struct wire_renew_draft renew_draft;
 		struct wire_end_draft end_draft;
 	};
 };
@@ -1254,6 +1262,7 @@ struct wire_attributes {
 	s64 atime;
 	s64 created;
 	u64 version;
+	u32 generation;
 };
 void wire_get_attributes(struct eggs_reader *r, struct wire_attributes *v);
 
@@ -1329,10 +1338,23 @@ struct wire_extent_body {
 };
 void wire_get_extent_body(struct eggs_reader *r, struct wire_extent_body *v);
 
+struct wire_extent_slice {
+	u64 skipped;
+	u64 stored;
+};
+void wire_get_extent_slice(struct eggs_reader *r, struct wire_extent_slice *v);
+
+struct wire_option_extent_slice {
+	bool is_some;
+	struct wire_extent_slice value;
+};
+void wire_get_option_extent_slice(struct eggs_reader *r, struct wire_option_extent_slice *v);
+
 struct wire_extent {
 	u64 offset;
 	u64 size;
 	struct wire_extent_body body;
+	struct wire_option_extent_slice slice;
 };
 void wire_get_extent(struct eggs_reader *r, struct wire_extent *v);
 void wire_get_list_extent(struct eggs_reader *r, struct eggs_list *v);
@@ -1473,6 +1495,20 @@ struct wire_xattr {
 void wire_get_xattr(struct eggs_reader *r, struct wire_xattr *v);
 void wire_get_list_xattr(struct eggs_reader *r, struct eggs_list *v);
 
+struct wire_tree_sums {
+	u64 files;
+	u64 directories;
+	u64 bytes;
+	u64 physical_bytes;
+};
+void wire_get_tree_sums(struct eggs_reader *r, struct wire_tree_sums *v);
+
+struct wire_tree_totals {
+	struct wire_tree_sums present;
+	struct wire_tree_sums old;
+};
+void wire_get_tree_totals(struct eggs_reader *r, struct wire_tree_totals *v);
+
 struct wire_committed_file {
 	struct wire_attributes attributes;
 	struct wire_option_u64 away;
@@ -1547,9 +1583,9 @@ struct wire_shard_reply {
 		struct eggs_list reserved;
 		struct eggs_bytes xattr;
 		struct eggs_list xattrs;
+		struct wire_tree_totals tree;
 		struct wire_committed_file committed;
 		struct wire_option_lock_range lock_conflict;
-		struct wire_option_u64 recall;
 	};
 };
 void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v);

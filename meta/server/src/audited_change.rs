@@ -8,8 +8,7 @@ use eggs_authorize::access::AccessWatch;
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{
-    CommitContent, ContentChange, DraftFate, DraftTerms, PublishTarget, ShardChange as C,
-    SnapshotUpdate,
+    CommitContent, DraftFate, DraftTerms, PublishTarget, ShardChange as C, SnapshotUpdate,
 };
 use eggs_proto::{CallError, CallResult, InodeId, Name, RequestId, server_change, transient_write};
 use eggs_rpc::Peer;
@@ -45,13 +44,9 @@ impl AuditedChange {
         // A draft may be shown without any further request, at its deadline.
         let of_draft = |verb, it: &DraftTerms| new(verb, vec![it.place.clone()], it.replaces);
         match change {
-            C::Commit(commit @ CommitContent { draft: None, .. }) => match &commit.change {
-                ContentChange::Append(_)
-                | ContentChange::AppendTo { .. }
-                | ContentChange::Extend { .. } => of_inode("append", commit.file),
-                ContentChange::Replace { place, .. } => {
-                    new("write", vec![place.clone()], Some(commit.file))
-                }
+            C::Commit(commit @ CommitContent { draft: None, .. }) => match commit.change.place() {
+                None => of_inode("append", commit.file),
+                Some(place) => new("write", vec![place.clone()], Some(commit.file)),
             },
             C::SaveDraft(draft) => of_draft("write", &draft.terms),
             C::RenewDraft(draft) => of_draft("renew", &draft.terms),

@@ -54,6 +54,7 @@ fn create(store: &MemoryStore, at: u64) -> Command {
         content: vec![7; 100],
     };
     let context = PrepareContext {
+        cut_epoch: 0,
         map: &ClusterMap::default(),
         keys: &|_| None,
         most_free: eggs_proto::MostFree::default(),

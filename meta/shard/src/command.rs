@@ -76,6 +76,8 @@ pub enum LeaderDecision {
     Each(Vec<LeaderDecision>),
     /// Another decision, for a change on behalf of the client that has borrowed its directory.
     ForHolder(u64, Box<LeaderDecision>),
+    /// Decisions for a change of content.
+    Commit(CommitDecision),
     /// Another decision, and a row in a table that older programs do not know.
     #[cfg(feature = "next-level")]
     Marked(Box<LeaderDecision>),
@@ -93,6 +95,7 @@ variants! {
     Started(FirstServices)
     Repair(RepairServices)
     Each(Vec<LeaderDecision>)
+    Commit(CommitDecision)
 }
 
 /// Only a published file with proofs needs a decision.
@@ -112,6 +115,15 @@ impl TryFrom<LeaderDecision> for Option<Vec<Vec<CheckedProof>>> {
             _other => Err(InvalidArgument::Encoding),
         }
     }
+}
+
+/// What the leader knows about a change of content.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommitDecision {
+    /// As in [`LeaderDecision::ProvedAll`]; `None` for inline content.
+    pub proved: Option<Vec<Vec<CheckedProof>>>,
+    /// See [`PrepareContext::cut_epoch`](crate::PrepareContext::cut_epoch).
+    pub cut_epoch: u64,
 }
 
 /// The services for the blocks of a new extent.

@@ -45,8 +45,8 @@ mod state;
 pub mod trees;
 
 pub use command::{
-    CheckedProof, ChosenServices, FirstServices, LeaderDecision, ProofVerdict, RepairServices,
-    ReplacementServices, ShardCommand,
+    CheckedProof, ChosenServices, CommitDecision, FirstServices, LeaderDecision, ProofVerdict,
+    RepairServices, ReplacementServices, ShardCommand,
 };
 pub use drafts::{DraftSubject, draft_owners, draft_terms};
 pub use finish::sign_reply;
@@ -58,7 +58,7 @@ pub use placement::weight::{DiskWatch, DiskWeight, DiskWeights};
 pub use prepare::{PrepareContext, prepare_command};
 pub use queries::snapshots::capture::{CaptureStates, answer_capture, has_expired_since};
 pub use query::{QueryContext, answer_query, needs_time};
-pub use quota::quota_charge;
+pub use quota::{quota_charge, quota_rule};
 pub use retention::lock_demand;
 
 #[cfg(test)]

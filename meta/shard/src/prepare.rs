@@ -47,6 +47,9 @@ pub struct PrepareContext<'a> {
     pub origin: PeerRole,
     /// The date of the cluster.
     pub now: Time,
+    /// Differs between two changes if a snapshot or a backup may have pinned the state between
+    /// them.
+    pub cut_epoch: u64,
 }
 
 /// Turns a change into a command. A refusal that is returned directly holds for each retry as well.

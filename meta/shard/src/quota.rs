@@ -11,7 +11,8 @@ use eggs_proto::shard::{
     PublishTarget, Replace, ShardChange as C,
 };
 use eggs_proto::{
-    InodeId, LOAN_CHANGES_MAX, Name, QuotaCharge, ShardId, server_change, transient_write,
+    InodeId, LOAN_CHANGES_MAX, Name, QuotaCharge, QuotaRule, ShardId, server_change,
+    transient_write,
 };
 
 use crate::records::InodeRecord;
@@ -52,9 +53,7 @@ pub fn quota_charge(
             for change in batch.changes.iter().take(LOAN_CHANGES_MAX).cloned() {
                 let charge = quota_charge(shard, store, &change.into_request(batch.dir))?;
                 let (_, charge) = charge.unwrap_or((batch.dir, QuotaCharge::default()));
-                sum.bytes += charge.bytes;
-                sum.files += charge.files;
-                sum.old_bytes += charge.old_bytes;
+                sum = sum.plus(charge);
             }
             return Ok((!sum.is_empty()).then_some((batch.dir, sum)));
         }
@@ -90,20 +89,21 @@ pub fn quota_charge(
         | C::BeginCollect(_)
         | C::CollectVersion(_) => return Ok(None),
     };
-    let mut charge = charge_of(bytes, replaced);
+    let mut charge = QuotaCharge::of_file(bytes, replaced);
     if matches!(change, C::Undelete(_) | C::DiscardVersion(_)) {
         charge.old_bytes = 0; // the restored file has counted as an old version
     }
     Ok((!charge.is_empty()).then_some((dir, charge)))
 }
 
-/// The charge of a new file. The one that it replaces becomes an old version.
-fn charge_of(bytes: u128, replaced: Option<u128>) -> QuotaCharge {
-    let old_bytes = bytes.min(replaced.unwrap_or(0));
-    QuotaCharge {
-        bytes: bytes - old_bytes,
-        files: u64::from(replaced.is_none()),
-        old_bytes,
+/// Returns how quotas judge a change. A mount has accepted all that it sends with a loan.
+pub const fn quota_rule(change: &C) -> QuotaRule {
+    match change {
+        C::Commit(commit) => commit.quota,
+        C::SaveDraft(save) => save.quota,
+        C::Publish(publish) => publish.quota,
+        C::Loan(_) => QuotaRule::Accepted,
+        _answered_in_its_call => QuotaRule::Strict,
     }
 }
 
@@ -130,16 +130,17 @@ impl StateReader<'_> {
             ContentChange::Replace { content, .. } => {
                 self.completed_bytes(content.file, &content.last)?
             }
+            ContentChange::Edit(edit) => edit.size.into(),
         };
         let added = match commit.change {
             ContentChange::Append(_)
             | ContentChange::AppendTo { .. }
             | ContentChange::Extend { .. } => after.saturating_sub(before),
-            ContentChange::Replace { .. } => after,
+            ContentChange::Replace { .. } | ContentChange::Edit(_) => after,
         };
         let (dir, charge) = if let Some(terms) = file.draft() {
             let (dir, bytes, replaced) = self.draft_charge(terms, after)?;
-            (Some(dir), charge_of(bytes, replaced))
+            (Some(dir), QuotaCharge::of_file(bytes, replaced))
         } else {
             // A file without a name grows as an old version.
             let named = file.charged_directory();
@@ -262,6 +263,7 @@ mod tests {
             attributes: NEW,
             ctime: None,
             terms: terms(place("b"), replaces),
+            quota: QuotaRule::Strict,
         };
         assert_eq!(charge(&bench, &save(None).into()), Some((10, 1)));
         assert_eq!(charge(&bench, &save(Some(file)).into()), Some((3, 0)));
@@ -310,6 +312,7 @@ mod tests {
                 },
                 attributes: NEW,
                 ctime: None,
+                quota: eggs_proto::QuotaRule::Strict,
             })
         };
         let proofs = LastContent::Proofs(Vec::new());

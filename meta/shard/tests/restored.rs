@@ -49,6 +49,7 @@ fn next_file(store: &mut MemoryStore) -> InodeId {
     };
     let map = eggs_proto::ClusterMap::default();
     let context = eggs_shard::PrepareContext {
+        cut_epoch: 0,
         map: &map,
         keys: &|_| None,
         most_free: eggs_proto::MostFree::from_map(&map),

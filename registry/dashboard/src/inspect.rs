@@ -198,6 +198,7 @@ mod tests {
                 layout: ExtentLayout::for_size(100, scheme, 1 << 20),
                 blocks: services.iter().enumerate().map(block).collect(),
             },
+            slice: None,
         }
     }
 
@@ -224,6 +225,7 @@ mod tests {
             offset: 0,
             size: 3,
             body: ExtentBody::Inline(b"abc".to_vec()),
+            slice: None,
         };
         let placed = summarize_placement(&[extent], &ClusterMap::default());
         assert_eq!((placed.inline_bytes, placed.survives), (3, None));

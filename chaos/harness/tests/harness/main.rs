@@ -49,6 +49,7 @@ mod replica_differs;
 mod reset_host;
 mod rolling_restart;
 mod run_commands;
+mod small_edits;
 mod snapshot_commands;
 mod snapshot_is_one_moment;
 mod snapshot_reads;

@@ -106,6 +106,7 @@ fn link(file: InodeId, cookie: Cookie) -> Result<Publish> {
         },
         attributes: ATTRIBUTES,
         ctime: None,
+        quota: eggs_proto::QuotaRule::Strict,
     })
 }
 

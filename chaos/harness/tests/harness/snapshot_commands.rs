@@ -386,18 +386,30 @@ fn restore_as_tenant(shell: &Shell<'_>) -> Result<()> {
     )
 }
 
-/// Only so many files can share an extent. A clone then copies the bytes, and says so.
+/// Only so many extents can share their blocks. A clone then copies the bytes, and says so.
 fn clone_crowded_file(shell: &Shell<'_>) -> Result<()> {
-    shell.run("eggscli mkdir /crowd; head -c 256K local/large | eggscli put - /crowd/0")?;
-    let copies = SHARERS_MAX / 2 + 1;
+    const SLICES: usize = 128;
     shell.run(&format!(
-        "seq {copies} | xargs -P4 -I N eggscli cp /crowd/0 /crowd/N"
+        r#"eggscli mkdir /crowd; eggscli policy set /crowd edit on
+        eggscli policy set /crowd extent 64K=1+2,20M=3+2
+        head -c 16M /dev/urandom | eggscli put - /crowd/0
+        python3 -c "if True:
+            file = open('$MOUNT/crowd/0', 'r+b', 0)
+            for number in range(1, {SLICES}):
+                file.seek(number << 17), file.write(b'x')
+            file.close()""#
     ))?;
     let digest = shell.json("snapshot create /crowd all")?["digest"].take();
-    let cloned = shell.json("snapshot clone /crowd all /crowd2")?;
-    let files = 2 * (copies + 1) - SHARERS_MAX;
-    ensure!(cloned["copied_bytes"] == files * (256 << 10), "{cloned}");
-    ensure!(shell.json("digest $MOUNT/crowd2")?["digest"] == digest);
+    // The file and its old version are sharers, too.
+    let free = SHARERS_MAX / SLICES - 2;
+    for number in 0..=free {
+        let cloned = shell.json(&format!("snapshot clone /crowd all /crowd{number}"))?;
+        ensure!(
+            (cloned["copied_bytes"] == 0) == (number < free),
+            "{number}: {cloned}"
+        );
+    }
+    ensure!(shell.json(&format!("digest $MOUNT/crowd{free}"))?["digest"] == digest);
     Ok(())
 }
 

@@ -28,6 +28,8 @@ pub struct Cluster {
     pub accepted: BTreeMap<&'static str, usize>,
     /// Whether each change is followed by a check of the whole state.
     pub checks_invariants: bool,
+    /// The number of cuts so far.
+    pub cuts: u64,
 }
 
 pub fn key_of(service: BlockServiceId) -> Option<ServiceKey> {
@@ -74,6 +76,7 @@ impl Cluster {
             log: Vec::new(),
             accepted: BTreeMap::new(),
             checks_invariants: true,
+            cuts: 0,
         }
     }
 
@@ -85,6 +88,7 @@ impl Cluster {
         let mut entropy = [0; 32];
         entropy[..8].copy_from_slice(&sequence.to_le_bytes());
         let context = PrepareContext {
+            cut_epoch: self.cuts,
             map: &self.map,
             keys: &key_of,
             most_free: eggs_proto::MostFree::from_map(&self.map),

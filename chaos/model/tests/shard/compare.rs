@@ -255,24 +255,26 @@ pub fn extents(cluster: &Cluster, file: InodeId) -> Vec<Extent> {
 }
 
 pub fn pieces(cluster: &Cluster, file: InodeId) -> Vec<Piece> {
-    let piece = |extent: Extent| match extent.body {
+    let piece = |extent: Extent| match extent.body.clone() {
         ExtentBody::Inline(bytes) => Piece::Bytes(bytes),
         ExtentBody::Hole => Piece::Zeros(extent.size),
         ExtentBody::Blocks { blocks, .. } => Piece::Blocks {
             size: extent.size,
+            skipped: extent.skipped_bytes(),
             checksums: blocks.iter().map(|block| block.checksum).collect(),
         },
     };
     extents(cluster, file).into_iter().map(piece).collect()
 }
 
-/// Joins neighbouring inline pieces. The shard splits appended bytes into pages.
+/// Joins neighbouring inline pieces, and holes. The shard splits appended bytes into pages.
 fn joined(mut pieces: Vec<Piece>) -> Vec<Piece> {
     pieces.dedup_by(|later, earlier| {
-        let (Piece::Bytes(later), Piece::Bytes(earlier)) = (later, earlier) else {
-            return false;
-        };
-        earlier.append(later);
+        match (later, earlier) {
+            (Piece::Bytes(later), Piece::Bytes(earlier)) => earlier.append(later),
+            (Piece::Zeros(later), Piece::Zeros(earlier)) => *earlier += *later,
+            (_, _) => return false,
+        }
         true
     });
     pieces

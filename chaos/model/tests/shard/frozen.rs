@@ -147,14 +147,15 @@ fn compare_inode(cluster: &Cluster, inode: InodeId, copy: &InodeCopy, facts: &Cu
 #[derive(Debug, PartialEq, Eq)]
 enum ByteRun {
     Equal(u8),
-    Blocks(Vec<Checksum>),
+    Blocks(Vec<Checksum>, u64),
 }
 
 /// Compares the first bytes. A conversion may have given an extent other blocks.
 fn compare_content(stored: &[Piece], expected: &[Piece], bytes: u64) {
     let (stored, mut expected) = (to_runs(stored, bytes), to_runs(expected, bytes));
     for ((stored, _), (expected, _)) in stored.iter().zip(&mut expected) {
-        if let (ByteRun::Blocks(new), ByteRun::Blocks(old)) = (stored, expected)
+        if let (ByteRun::Blocks(new, at), ByteRun::Blocks(old, then)) = (stored, expected)
+            && at == then
             && new.len() == COPIES.blocks()
         {
             old.clone_from(new);
@@ -183,7 +184,11 @@ fn to_runs(pieces: &[Piece], mut bytes: u64) -> Vec<(ByteRun, u64)> {
                 }
             }
             Piece::Zeros(size) => add_run(ByteRun::Equal(0), *size),
-            Piece::Blocks { size, checksums } => add_run(ByteRun::Blocks(checksums.clone()), *size),
+            Piece::Blocks {
+                size,
+                skipped,
+                checksums,
+            } => add_run(ByteRun::Blocks(checksums.clone(), *skipped), *size),
         }
     }
     runs

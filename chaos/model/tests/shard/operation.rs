@@ -222,6 +222,8 @@ pub enum ContentWay {
         pages: u64,
     },
     Replace,
+    /// Edits the file several times. The number decides how.
+    Edit(u64),
     /// Saves, renews and ends a draft.
     Draft {
         replaces: bool,
@@ -230,8 +232,8 @@ pub enum ContentWay {
 }
 
 const KINDS: usize = 30;
-/// The two ways to publish, the four ways to commit and the steps of snapshots count separately.
-pub const LABELS: usize = KINDS + 4 + 9;
+/// The two ways to publish, the five ways to commit and the steps of snapshots count separately.
+pub const LABELS: usize = KINDS + 5 + 9;
 /// These operations are drawn more often: removing a directory rarely succeeds, and there are
 /// several ways to publish and commit.
 const DRAWS: usize = KINDS + 8;
@@ -388,6 +390,9 @@ impl Operation {
                     31 => ContentWay::Extend {
                         pages: u64::from(c % 3),
                     },
+                    32 if c % 2 == 0 => {
+                        ContentWay::Edit(u64::from_le_bytes([a, b, c, 1, c, b, a, 2]))
+                    }
                     32 => ContentWay::Replace,
                     _ => ContentWay::Draft {
                         replaces: way == 33,
@@ -457,6 +462,7 @@ impl Operation {
                 ContentWay::Append { .. } => "commit an append",
                 ContentWay::Extend { .. } => "extend",
                 ContentWay::Replace => "replace",
+                ContentWay::Edit(_) => "edit",
                 ContentWay::Draft { .. } => "draft",
             },
             Self::ReserveName { .. } => "reserve name",

@@ -292,6 +292,7 @@ impl Run {
             },
             attributes: NEW,
             ctime: None,
+            quota: eggs_proto::QuotaRule::Strict,
         }));
         if made.is_err() {
             self.cluster

@@ -5,7 +5,7 @@ use eggs_proto::shard::{
     CommitContent, ContentChange, ConvertExtent, KeepOld, LastContent, NewContent, ShardQuery,
     ShardReply,
 };
-use eggs_proto::{ExtentBody, InodeId};
+use eggs_proto::{ExtentBody, InodeId, QuotaRule};
 
 use super::{Act, TIMEOUT_S};
 use crate::client::Outcome;
@@ -32,10 +32,14 @@ impl Act {
         let ExtentBody::Blocks { blocks, .. } = &extent.body else {
             return Ok(());
         };
-        let (shard, size) = (file.shard(), extent.size);
+        let (shard, size) = (file.shard(), extent.stored_bytes());
         let (scratch, cookie) = self.store_extent(&place, shard, size, random).await?;
         let checksums = blocks.iter().map(|block| block.checksum).collect();
-        let source = Part::Blocks { size, checksums };
+        let source = Part::Blocks {
+            size,
+            skipped: 0,
+            checksums,
+        };
         (self.client.sim).with(|world| world.oracle.encodes.insert(scratch, source));
         match random.below(8) {
             0 => return Ok(()), // the collector is gone: the transient file expires
@@ -58,6 +62,7 @@ impl Act {
                     client: self.client.number(),
                     change,
                     mtime: None,
+                    quota: QuotaRule::Strict,
                 };
                 let deadline_us = self.client.deadline(TIMEOUT_S);
                 let reply = self.client.change(shard, commit, deadline_us).await?;

@@ -91,6 +91,7 @@ impl Act {
                 target,
                 attributes: ATTRIBUTES,
                 ctime: None,
+                quota: eggs_proto::QuotaRule::Strict,
             })
         };
         let target = self.target(entry, replace, random);

@@ -60,6 +60,7 @@ impl Act {
             attributes: ATTRIBUTES,
             ctime: None,
             terms: terms.clone(),
+            quota: eggs_proto::QuotaRule::Strict,
         };
         let deadline_us = self.client.deadline(TIMEOUT_S);
         let reply = self.client.change(shard, save, deadline_us).await?;

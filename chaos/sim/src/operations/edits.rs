@@ -2,10 +2,10 @@
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, LockKind, LockRange,
-    LockSpace, SetLocks, ShardQuery, ShardReply,
+    CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, LastContent, LockKind,
+    LockRange, LockSpace, NewContent, PageEdit, SetLocks, ShardQuery, ShardReply,
 };
-use eggs_proto::{ContentStamp, InodeId, InodeKind, PAGE_BYTES, Refusal};
+use eggs_proto::{ContentStamp, InodeId, InodeKind, PAGE_BYTES, QuotaRule, Refusal};
 
 use super::{Act, TIMEOUT_S};
 use crate::client::{Failure, Outcome};
@@ -57,7 +57,7 @@ impl Act {
         Ok(())
     }
 
-    /// Appends, extends or replaces. Returns what the file has afterwards.
+    /// Appends, extends, edits or replaces. Returns what the file has afterwards.
     pub(super) async fn commit(
         &self,
         edited: &EditedFile,
@@ -80,6 +80,9 @@ impl Act {
                 start: base.size - base.size % PAGE_BYTES as u64,
                 content: self.new_content(place, shard, random).await?,
             },
+            _ if edited.draft.is_none() && random.permille(500) => {
+                ContentChange::Edit(Box::new(self.page_edit(edited, base, random).await?))
+            }
             _ => ContentChange::Replace {
                 base: random.permille(700).then_some(base),
                 content: self.new_content(place, shard, random).await?,
@@ -94,10 +97,37 @@ impl Act {
             client: self.client.number(),
             change,
             mtime: None,
+            quota: QuotaRule::Strict,
         };
         let deadline_us = self.client.deadline(TIMEOUT_S);
         let reply = self.client.change(shard, commit, deadline_us).await?;
         self.set_aside(reply, place, random).await
+    }
+
+    /// Writes one extent into two ranges of a file, and perhaps resizes it.
+    async fn page_edit(
+        &self,
+        edited: &EditedFile,
+        base: ContentStamp,
+        random: &mut Random,
+    ) -> Outcome<PageEdit> {
+        let (page, place) = (PAGE_BYTES as u64, edited.place.clone());
+        let ranges = [random.below(2), 3 + random.below(2)].map(|at| at * page..(at + 1) * page);
+        let (kept, size) = match base.size >= 5 * page && random.permille(700) {
+            true => (base.size, base.size),
+            false => ((base.size / page).min(random.below(7)) * page, 6 * page),
+        };
+        let stored = self.store_extent(&place, edited.file.shard(), 2 * page, random);
+        let ((file, cookie), last) = (stored.await?, LastContent::Proofs(Vec::new()));
+        Ok(PageEdit {
+            base,
+            kept,
+            size,
+            ranges: ranges.into(),
+            content: NewContent { file, cookie, last },
+            place,
+            keep: [KeepOld::Always, KeepOld::Sometimes][random.weighted(&[1, 4])],
+        })
     }
 
     /// Usually enters an old version on another shard. Otherwise the collector does.

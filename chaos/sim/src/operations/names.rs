@@ -95,6 +95,7 @@ impl Act {
                 },
                 attributes: ATTRIBUTES,
                 ctime: None,
+                quota: eggs_proto::QuotaRule::Strict,
             });
             self.change(entry.dir, change).await?;
         }

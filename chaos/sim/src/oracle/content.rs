@@ -9,7 +9,11 @@ use eggs_proto::{Checksum, Extent, ExtentBody};
 pub(crate) enum Part {
     Inline(Vec<u8>),
     Hole(u64),
-    Blocks { size: u64, checksums: Vec<Checksum> },
+    Blocks {
+        size: u64,
+        skipped: u64,
+        checksums: Vec<Checksum>,
+    },
 }
 
 impl Part {
@@ -42,7 +46,10 @@ pub(super) fn slice(parts: &[Part], range: Range<u64>) -> Vec<Part> {
     let cut = |(part, range): (&Part, Range<usize>)| match part {
         Part::Inline(bytes) => Part::Inline(bytes[range].to_vec()),
         Part::Hole(_) => Part::Hole(range.len() as u64),
-        Part::Blocks { checksums, .. } => Part::Blocks {
+        Part::Blocks {
+            checksums, skipped, ..
+        } => Part::Blocks {
+            skipped: skipped + range.start as u64,
             size: range.len() as u64,
             checksums: checksums.clone(),
         },
@@ -64,8 +71,15 @@ pub(super) fn contains(parts: &[Part], extent: &Extent) -> bool {
                 (stored.get(seen)).is_some_and(|bytes| bytes.iter().all(|byte| *byte == 0))
             }
             (ExtentBody::Hole, Part::Hole(_)) => true,
-            (ExtentBody::Blocks { blocks, .. }, Part::Blocks { size, checksums }) => {
-                (range.start, extent.size) == (0, *size)
+            (
+                ExtentBody::Blocks { blocks, .. },
+                Part::Blocks {
+                    size,
+                    skipped,
+                    checksums,
+                },
+            ) => {
+                (range.start, extent.size, extent.skipped_bytes()) == (0, *size, *skipped)
                     && blocks.iter().map(|block| &block.checksum).eq(checksums)
             }
             (_, _) => false,

@@ -35,10 +35,9 @@ impl World {
         }
         for (id, index, at) in places {
             let mut after = self.oracle.contents.get(&id).cloned().unwrap_or_default();
-            after[index] = Part::Blocks {
-                size: after[index].size(),
-                checksums: checksums.clone(),
-            };
+            if let Part::Blocks { checksums: old, .. } = &mut after[index] {
+                old.clone_from(checksums);
+            }
             if !self.has_extent(id, at, &after) {
                 if (id, at) == (file, offset) {
                     return Err(format!("{file} at {offset} is not converted"));
@@ -59,14 +58,18 @@ impl World {
         Ok(())
     }
 
-    /// All files with a part or with its beginning, with the index and the offset.
+    /// All files with a part or with a slice of it, with the index and the offset.
     fn places_of(&self, wanted: &Part) -> Vec<(InodeId, usize, u64)> {
         let mut places = Vec::new();
         for (file, parts) in &self.oracle.contents {
             let mut offset = 0;
             for (index, part) in parts.iter().enumerate() {
-                let is_wanted =
-                    slice(std::slice::from_ref(wanted), 0..part.size()).first() == Some(part);
+                let start = match part {
+                    Part::Blocks { skipped, .. } => *skipped,
+                    Part::Inline(_) | Part::Hole(_) => 0,
+                };
+                let same = slice(std::slice::from_ref(wanted), start..start + part.size());
+                let is_wanted = same.first() == Some(part);
                 places.extend(is_wanted.then_some((*file, index, offset)));
                 offset += part.size();
             }

@@ -3,7 +3,7 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     CommitContent, ContentChange, DraftFate, DraftTerms, KeepOld, LastContent, LockKind, LockRange,
-    LockSpace, NewContent, SaveDraft, SetLocks, ShardQuery, ShardReply,
+    LockSpace, NewContent, PageEdit, SaveDraft, SetLocks, ShardQuery, ShardReply,
 };
 use eggs_proto::{
     ContentStamp, DRAFT_MS, InodeId, InodeKind, LIST_ENTRIES_MAX, LOCK_LEASE_MS, TURN_MS, Time,
@@ -73,6 +73,39 @@ impl World {
                     (KeepOld::Sometimes, _) | (_, Some(_)) => Ok(()),
                 }
             }
+            ContentChange::Edit(edit) => {
+                check_base(Some(edit.base))?;
+                self.see_edit(file, edit, now)
+            }
+        }
+    }
+
+    fn see_edit(&mut self, file: InodeId, edit: &PageEdit, now: Time) -> Result<(), String> {
+        let (new, mut start) = (self.take(&edit.content, now)?, 0);
+        let old = self.oracle.contents.get(&file).cloned().unwrap_or_default();
+        let mut parts = slice(&old, 0..edit.kept);
+        parts.push(Part::Hole(edit.size - edit.kept));
+        for range in &edit.ranges {
+            let written = slice(&new, start..start + range.end - range.start);
+            start += range.end - range.start;
+            let (front, back) = (
+                slice(&parts, 0..range.start),
+                slice(&parts, range.end..edit.size),
+            );
+            parts = [front, written, back].concat();
+        }
+        let inode = edit.base.version;
+        let has_copy = self.peek(file.shard(), &ShardQuery::Stat { inode }).is_ok();
+        if !has_copy && edit.keep == KeepOld::Sometimes {
+            self.coverage.hit("an edit left no old version");
+            self.oracle.versions.insert(file, edit.content.file);
+            self.oracle.contents.insert(file, parts);
+            return Ok(());
+        }
+        let old = self.replace(file, edit.content.file, parts)?;
+        match edit.keep {
+            KeepOld::Always => self.require_kept(old, &edit.place),
+            KeepOld::Sometimes => Ok(()),
         }
     }
 

@@ -273,6 +273,7 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         }
         C::CreateWithExtent(CreateWithExtent { extent, .. }) => {
             OnInodes::Starts(vec![Part::Blocks {
+                skipped: 0,
                 size: extent.size,
                 checksums: extent.checksums.clone(),
             }])
@@ -281,6 +282,7 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         C::Publish(publish) => finishes(publish),
         C::AddExtent(request) => {
             let part = Part::Blocks {
+                skipped: 0,
                 size: request.extent.size,
                 checksums: request.extent.checksums.clone(),
             };

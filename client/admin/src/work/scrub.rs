@@ -138,8 +138,8 @@ impl RunningScrub<'_> {
             Err(error) if error.is_not_found() => return Ok(()),
             extents => extents?,
         };
-        let mut is_suspect = false;
-        for extent in &extents {
+        let (mut is_suspect, mut distinct) = (false, eggs_proto::DistinctBlocks::default());
+        for extent in extents.iter().filter(|it| distinct.is_first(it)) {
             let damaged = self.scrub_extent(file, extent).await?;
             is_suspect |= damaged > 0 || self.facts.assess_risk(extent).is_some();
         }

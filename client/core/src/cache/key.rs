@@ -1,7 +1,7 @@
 //! Keys of cached content.
 //!
 //! The key is a hash of all metadata that determine the bytes of an extent: file, offset, size,
-//! layout, and the checksums of its data blocks. Repair and draining change none of them. Ids
+//! layout, and the checksums of its data blocks. Repair, draining and slicing change none. Ids
 //! alone would not do, because a restored or another cluster assigns them again.
 
 use eggs_proto::{Extent, ExtentBody, InodeId};
@@ -20,8 +20,8 @@ impl ContentKey {
         let data = usize::from(layout.scheme.data);
         let facts = [
             file.get(),
-            extent.offset,
-            extent.size,
+            extent.offset.wrapping_sub(extent.skipped_bytes()),
+            extent.stored_bytes(),
             u64::from(layout.scheme.data),
             u64::from(layout.stripes),
             u64::from(layout.cell_bytes),
@@ -69,6 +69,7 @@ mod tests {
                 layout: ExtentLayout::for_size(9000, scheme, 1 << 20),
                 blocks: (1..=3).map(block).collect(),
             },
+            slice: None,
         }
     }
 

@@ -24,7 +24,7 @@ pub struct ClassDomains {
 /// An extent that is not stored as its policy says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutdatedExtent {
-    /// The extent. It is in blocks.
+    /// The extent, with all bytes that its blocks store.
     pub extent: Extent,
     /// Its present scheme and class.
     pub stored: (Scheme, StorageClass),
@@ -83,6 +83,7 @@ impl OutdatedExtent {
         policies: &PolicySet,
         domains: ClassDomains,
     ) -> Option<Self> {
+        let extent = extent.unsliced();
         let ExtentBody::Blocks { class, layout, .. } = &extent.body else {
             return None;
         };
@@ -148,11 +149,17 @@ mod tests {
             atime: FileTime::from(WRITTEN),
             created: FileTime::from(WRITTEN),
             version: InodeId::ROOT,
+            generation: 0,
         };
         let mut policies = PolicySet::default();
         policies.age.hdd_after_ms = Some(DAY_MS);
         let offset = 0;
-        let extent = Extent { offset, size, body };
+        let extent = Extent {
+            offset,
+            size,
+            body,
+            slice: None,
+        };
         let outdated =
             OutdatedExtent::detect(extent, &file, Time(WRITTEN.0 + age_ms), &policies, domains)?;
         Some(format!("{} {}", outdated.plan.scheme, outdated.plan.class))
@@ -188,7 +195,12 @@ mod tests {
             let scheme = |parity| Scheme { data: 1, parity };
             let (offset, size, body) = (0, MIB, ExtentBody::Hole);
             let outdated = OutdatedExtent {
-                extent: Extent { offset, size, body },
+                extent: Extent {
+                    offset,
+                    size,
+                    body,
+                    slice: None,
+                },
                 stored: (scheme(from), Hdd),
                 plan: ExtentPlan {
                     scheme: scheme(to),

@@ -136,7 +136,10 @@ impl ConversionBatch {
             Some(attributes) => attributes,
             None => client.stat(file).await?,
         };
-        let source = ExtentSource::current(file);
+        let (source, mut distinct) = (
+            ExtentSource::current(file),
+            eggs_proto::DistinctBlocks::default(),
+        );
         let (mut next, mut is_first) = ((attributes.physical_bytes > 0).then_some(0), true);
         while let Some(offset) = next {
             let page = client
@@ -147,7 +150,12 @@ impl ConversionBatch {
             let policies = client.policies(self.dir).await?;
             let judge =
                 |extent| OutdatedExtent::detect(extent, &attributes, now, &policies, domains);
-            let mut extents: Vec<_> = page.extents.into_iter().filter_map(judge).collect();
+            let mut extents: Vec<_> = page
+                .extents
+                .into_iter()
+                .filter(|it| distinct.is_first(it))
+                .filter_map(judge)
+                .collect();
             if attributes.links > 1 && extents.iter().any(OutdatedExtent::loses_parity) {
                 let owners = client.fetch_owners(file).await?;
                 for dir in owners.into_iter().flat_map(|owners| owners.dirs) {

@@ -47,7 +47,7 @@ struct LeaseState {
 }
 
 /// Returns the time of a clock that also runs while the machine sleeps, because leases expire then.
-fn boot_time() -> Duration {
+pub fn boot_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
 }
 

@@ -432,6 +432,7 @@ fn attributes(inode: InodeId, size: u64, changed: Time) -> Attributes {
         ctime: changed.into(),
         atime: FileTime(0),
         created: FileTime(0),
+        generation: 0,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use eggs_cluster::Deadline;
 use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::{ContentStamp, Cookie, Extent, InodeId};
+use eggs_proto::{ContentStamp, Cookie, Extent, InodeId, LIST_ENTRIES_MAX};
 
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
@@ -39,14 +39,14 @@ impl ExtentSource {
         }
     }
 
-    fn query(self, offset: u64) -> ShardQuery {
+    fn query(self, offset: u64, limit: u32) -> ShardQuery {
         let file = self.file;
         // A frozen file has one version, so both forms of the query share their cached answer.
         let is_implied = |version: &InodeId| file.is_frozen() && *version == file;
         ShardQuery::Extents {
             file,
             offset,
-            limit: EXTENTS_LIMIT,
+            limit,
             cookie: self.cookie,
             version: self.version.filter(|version| !is_implied(version)),
         }
@@ -70,19 +70,18 @@ impl ExtentSource {
 }
 
 impl Client {
-    /// Returns all extents of a published file, in order.
+    /// Returns all extents of a published file, in order. If another client changes a file with
+    /// more than about 500 extents meanwhile, they may be those of several versions.
     ///
     /// # Errors
-    /// `NotFound`, `IsDirectory`, `NoVersion` if the content is replaced and collected during the
-    /// call. Also the [common errors](crate#errors). A retry is safe.
+    /// `NotFound`, `IsDirectory`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn extents(&self, file: InodeId) -> Result<Vec<Extent>, ClientError> {
-        let deadline = self.deadline();
+        let (source, deadline) = (ExtentSource::current(file), self.deadline());
         let mut all: Vec<Extent> = Vec::new();
-        let mut source = ExtentSource::current(file);
         loop {
             let offset = all.last().map_or(0, Extent::end);
-            let page = self.inner.fetch_extents(source, offset, deadline).await?;
-            source.version = Some(page.content.version);
+            let page = self.inner.fetch_many_extents(source, offset, deadline);
+            let page = page.await?;
             let nothing_new = page.extents.is_empty();
             if let Some(first) = page.extents.first() {
                 // An append may have merged the last ones meanwhile.
@@ -104,8 +103,20 @@ impl Inner {
         offset: u64,
         deadline: Deadline,
     ) -> Result<ExtentPage, ClientError> {
-        let reply = self.query_and_cache(source.file, source.query(offset), deadline);
+        let reply =
+            self.query_and_cache(source.file, source.query(offset, EXTENTS_LIMIT), deadline);
         source.to_page(reply.await?)
+    }
+
+    /// The same with as many extents as one reply holds.
+    pub(crate) async fn fetch_many_extents(
+        &self,
+        source: ExtentSource,
+        offset: u64,
+        deadline: Deadline,
+    ) -> Result<ExtentPage, ClientError> {
+        let query = source.query(offset, LIST_ENTRIES_MAX);
+        source.to_page(self.query_and_cache(source.file, query, deadline).await?)
     }
 
     /// Returns the first extents of a file. Those of a frozen file may be cached, and outdated.
@@ -114,7 +125,7 @@ impl Inner {
         source: ExtentSource,
         deadline: Deadline,
     ) -> Result<ExtentPage, ClientError> {
-        let reply = self.query_cached(source.file, source.query(0), deadline);
+        let reply = self.query_cached(source.file, source.query(0, EXTENTS_LIMIT), deadline);
         source.to_page(reply.await?)
     }
 }

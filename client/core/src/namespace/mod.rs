@@ -22,7 +22,7 @@ mod versioning;
 mod versions;
 mod xattr;
 
-pub(crate) use extents::ExtentSource;
+pub(crate) use extents::{ExtentPage, ExtentSource};
 pub use history::was_shown;
 pub(crate) use history::{held_at, is_kept};
 pub use listing::Page;

@@ -7,7 +7,9 @@ use eggs_cluster::Deadline;
 use eggs_proto::registry::SetQuota;
 use eggs_proto::shard::ListEntry;
 use eggs_proto::snapshot::CATALOG_NAME;
-use eggs_proto::{DEPTH_MAX, InodeId, Name, QuotaCharge, QuotaLimits, QuotaUse, Refusal};
+use eggs_proto::{
+    DEPTH_MAX, InodeId, Name, QuotaCharge, QuotaLimits, QuotaRule, QuotaUse, Refusal,
+};
 
 use crate::client::Client;
 use crate::error::ClientError;
@@ -22,6 +24,11 @@ impl Client {
         self.inner.cluster.refresh_if_stale();
         let deadline = Deadline::after(self.timeout);
         Ok(self.inner.quotas.quotas_above(dir, deadline).await?)
+    }
+
+    /// Returns true if any directory of the cluster has a quota. Sends no request.
+    pub fn has_quotas(&self) -> bool {
+        self.inner.quotas.has_quotas()
     }
 
     /// Sets the quota of a directory; `None` removes it. When this returns, each server that the
@@ -54,7 +61,8 @@ impl Client {
             return Ok(());
         }
         self.inner.cluster.refresh_if_stale();
-        let demand = QuotaDemand::Adds { dir, charge };
+        let rule = QuotaRule::Strict;
+        let demand = QuotaDemand::Adds { dir, charge, rule };
         match self.inner.quotas.check_demand(demand).await {
             QuotaVerdict::Fits => Ok(()),
             QuotaVerdict::Exceeds => Err(Refusal::QuotaExceeded.into()),

@@ -23,7 +23,7 @@ pub(super) async fn read_cached(
     };
     let (from, to) = (part.from, part.to);
     // The cache stores the last page without its padding.
-    let end = to.min(extent.size).max(from);
+    let end = to.min(extent.stored_bytes()).max(from);
     if let Some(bytes) = cache.get(key, from..end).await {
         memory.extend_from_slice(&bytes);
         memory.resize((to - from) as usize, 0);
@@ -34,6 +34,11 @@ pub(super) async fn read_cached(
     }
     let found = read_part(inner, part, memory, deadline).await?;
     let kept = found.pages.get(..(end - from) as usize).unwrap_or_default();
-    cache.put(key, extent.size, from, &Bytes::copy_from_slice(kept));
+    cache.put(
+        key,
+        extent.stored_bytes(),
+        from,
+        &Bytes::copy_from_slice(kept),
+    );
     Ok(found)
 }

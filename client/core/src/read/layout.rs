@@ -20,7 +20,7 @@ use crate::error::ClientError;
 use crate::namespace::ExtentSource;
 
 /// Maximum number of cached extents per open file.
-const EXTENTS_MAX: usize = 4096;
+pub(super) const EXTENTS_MAX: usize = 4096;
 /// Pause between two refreshes. Repairing a reported block takes about as long.
 const REFRESH_PAUSE: Duration = Duration::from_secs(10);
 /// Time-out of a refresh.

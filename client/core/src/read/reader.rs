@@ -16,12 +16,12 @@ use tokio::time::sleep;
 use super::buffers::allocate_buffer;
 use super::cached::read_cached;
 use super::fetch::ExtentPart;
-use super::layout::FileLayout;
+use super::layout::{EXTENTS_MAX, FileLayout};
 use super::segments::{ReadaheadContext, ReadaheadSegments};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::leases::KnownContent;
-use crate::namespace::ExtentSource;
+use crate::namespace::{ExtentPage, ExtentSource};
 use crate::reports::ExtentPosition;
 
 /// Number of extents to read concurrently for one call.
@@ -36,7 +36,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const RELOADS_MAX: u32 = 1;
 
 /// An open file. Tasks may share it and read concurrently. It keeps the content that the file had
-/// when it was opened, whatever other clients append or replace.
+/// when it was opened, whatever other clients append or replace. If they edit the file, a read
+/// fails with `NoVersion` rather than mix two versions. That needs a file with more than about 500
+/// fragments, or several minutes.
 ///
 /// The reader detects sequential access and reads ahead, up to 32 MiB. If a block service is slow
 /// or fails, it decodes the missing pages from other blocks.
@@ -138,10 +140,43 @@ impl Client {
             cookie,
             version,
         };
-        let page = self.inner.first_extents(source, self.deadline()).await?;
+        let mut page = self.inner.first_extents(source, self.deadline()).await?;
+        // The next edit may leave nothing of this version but the blocks of known extents.
+        if page.more && page.content.version != file && cookie.is_none() {
+            page = self
+                .inner
+                .fetch_many_extents(source, 0, self.deadline())
+                .await?;
+        }
+        Ok(self.reader_with(file, cookie, page))
+    }
+
+    /// Opens the current content of a published file, and fetches as many extents from `offset` on
+    /// as one reply holds. So the next reads there succeed, also if another client edits the file.
+    ///
+    /// # Errors
+    /// As [`Client::open`]. A retry is safe.
+    pub async fn open_at(
+        &self,
+        file: InodeId,
+        offset: u64,
+    ) -> Result<Arc<FileReader>, ClientError> {
+        let source = ExtentSource::current(file);
+        let page = self
+            .inner
+            .fetch_many_extents(source, offset, self.deadline());
+        Ok(self.reader_with(file, None, page.await?))
+    }
+
+    fn reader_with(
+        &self,
+        file: InodeId,
+        cookie: Option<Cookie>,
+        page: ExtentPage,
+    ) -> Arc<FileReader> {
         let reader = self.reader_for(file, cookie, page.content);
         reader.source.layout.cache_extents(page.extents);
-        Ok(reader)
+        reader
     }
 
     /// Returns readers of the next files with blocks in the listing of a file's directory, at most
@@ -198,6 +233,28 @@ impl FileReader {
         layout
             .extent_at(&source.client.inner, offset, deadline)
             .await
+    }
+
+    /// Fetches the first 2,048 extents, so that reads of them succeed also after an edit of the
+    /// file.
+    ///
+    /// # Errors
+    /// As [`FileReader::seek`]. A retry is safe.
+    pub async fn fetch_layout(&self) -> Result<(), ClientError> {
+        let (FileSource { client, layout, .. }, mut at) = (&*self.source, 0);
+        for _ in 0..EXTENTS_MAX / 2 {
+            if at >= self.size() {
+                break;
+            }
+            if layout.end_of_extent(at).is_none() {
+                let page = client
+                    .inner
+                    .fetch_many_extents(layout.source, at, client.deadline());
+                layout.cache_extents(page.await?.extents);
+            }
+            at = self.extent_at(at).await?.end();
+        }
+        Ok(())
     }
 
     /// Reads `len` bytes at `offset`. Returns fewer only at the end of the file.
@@ -310,8 +367,8 @@ impl FileSource {
         let mut memory = Some(memory);
         let mut reloads = 0;
         loop {
-            let from = pages.start - extent.offset;
-            let to = from + len as u64;
+            let from = (pages.start - extent.offset).saturating_add(extent.skipped_bytes());
+            let to = from.saturating_add(len as u64);
             if from % PAGE != 0 {
                 return Err(self.damage_error(pages.start));
             }
@@ -331,7 +388,7 @@ impl FileSource {
                 }
                 ExtentBody::Blocks { layout, blocks, .. } => (*layout, blocks),
             };
-            if !layout.can_hold(extent.size) || to > layout.capacity() {
+            if !layout.can_hold(extent.stored_bytes()) || to > layout.capacity() {
                 return Err(self.damage_error(pages.start));
             }
             let part = ExtentPart {

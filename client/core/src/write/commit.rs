@@ -179,10 +179,11 @@ impl Client {
     pub fn create_content(&self, dir: InodeId, file: InodeId) -> FileWriter {
         let mut writer = self.create(dir, NO_ATTRIBUTES, &format!("content of {file}"));
         writer.shard = file.shard();
+        writer.checks_quota = false; // only the shard knows by how much the file grows
         writer
     }
 
-    async fn commit_content(
+    pub(super) async fn commit_content(
         &self,
         target: CommitTarget<'_>,
         change: ContentChange,
@@ -193,6 +194,7 @@ impl Client {
             client: target.turn.map_or(0, |turn| turn.number),
             change,
             mtime: target.mtime,
+            quota: self.quota_rule,
         };
         self.shard_change(target.file.shard(), request).await
     }

@@ -27,7 +27,8 @@ pub struct SavedDraft {
 impl FileWriter {
     /// Uploads the remaining bytes and turns the file into a draft.
     ///
-    /// With `content`, the draft gets the bytes of that writer in place of its own.
+    /// With `content`, the draft gets the bytes of that writer in place of its own. Without
+    /// `ctime`, the shard chooses that time.
     ///
     /// # Errors
     /// As [`FileWriter::write`], and `Exists` if the name of a new file is taken, `NotFound` if the
@@ -36,7 +37,7 @@ impl FileWriter {
         &mut self,
         mut content: Option<&mut Self>,
         attributes: NewAttributes,
-        ctime: FileTime,
+        ctime: Option<FileTime>,
         terms: DraftTerms,
     ) -> Result<(SavedDraft, Attributes), ClientError> {
         let new = match &mut content {
@@ -54,8 +55,9 @@ impl FileWriter {
             cookie,
             content: new,
             attributes,
-            ctime: Some(ctime),
+            ctime,
             terms: terms.clone(),
+            quota: self.client.quota_rule,
         };
         let saved = self.client.shard_change(self.shard, request).await?;
         self.disarm_abort();

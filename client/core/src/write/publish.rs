@@ -85,6 +85,7 @@ impl FileWriter {
                     target: publication.target,
                     attributes: publication.attributes,
                     ctime: publication.ctime,
+                    quota: eggs_proto::QuotaRule::Strict,
                 };
                 self.client.shard_change(shard, publish).await?
             }

@@ -72,8 +72,16 @@ impl Client {
             ExtentBody::Inline(bytes) => bytes.clone().into(),
             ExtentBody::Blocks { .. } => {
                 let (size, body) = (start.saturating_add(*size), body.clone());
-                self.read_verified(file, &Extent { offset, size, body })
-                    .await?
+                self.read_verified(
+                    file,
+                    &Extent {
+                        offset,
+                        size,
+                        body,
+                        slice: None,
+                    },
+                )
+                .await?
             }
         };
         let range = *start as usize..start.saturating_add(*size) as usize;

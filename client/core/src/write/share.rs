@@ -247,7 +247,12 @@ mod tests {
             layout: ExtentLayout::for_size(size, scheme, 1 << 20),
             blocks: Vec::new(),
         };
-        Extent { offset, size, body }
+        Extent {
+            offset,
+            size,
+            body,
+            slice: None,
+        }
     }
 
     #[test]

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use eggs_proto::{
-    ContentStamp, FILE_BYTES_MAX, InodeId, NewAttributes, PolicySet, QuotaCharge, ShardId, Xattr,
-    XattrMode,
+    ContentStamp, FILE_BYTES_MAX, InodeId, NewAttributes, PolicySet, QuotaCharge, QuotaRule,
+    ShardId, Xattr, XattrMode,
 };
 
 use super::chunk_pool::CHUNK_BYTES;
@@ -57,6 +57,8 @@ pub struct FileWriter {
     tail_offset: u64,
     policies: Option<Arc<PolicySet>>,
     pub(super) closed: Option<ClosedReason>,
+    /// True if all bytes are going to add to the quotas, and the caller has not checked them.
+    pub(super) checks_quota: bool,
 }
 
 impl Client {
@@ -78,6 +80,7 @@ impl Client {
             tail_offset: 0,
             policies: None,
             closed: None,
+            checks_quota: self.quota_rule == QuotaRule::Strict,
         }
     }
 }
@@ -243,6 +246,9 @@ impl FileWriter {
         let size = self.len().saturating_add(more);
         if size > FILE_BYTES_MAX {
             return Err(ClientError::Closed(ClosedReason::TooLarge));
+        }
+        if !self.checks_quota {
+            return Ok(());
         }
         let charge = QuotaCharge {
             bytes: size.into(),

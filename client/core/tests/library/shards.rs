@@ -67,6 +67,7 @@ impl Shards {
         entropy[..8].copy_from_slice(&number.to_le_bytes());
         let keys = |service| self.key(service);
         let context = PrepareContext {
+            cut_epoch: 0,
             map: &map,
             keys: &keys,
             most_free: eggs_proto::MostFree::from_map(&map),

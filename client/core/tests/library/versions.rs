@@ -47,10 +47,7 @@ async fn set_aside(client: &Client, file: &str, replaces: Option<InodeId>, bytes
         replaces,
         at_deadline: DraftFate::SetAside,
     };
-    let (draft, _) = writer
-        .save_draft(None, NEW, eggs_proto::FileTime(0), terms)
-        .await
-        .unwrap();
+    let (draft, _) = writer.save_draft(None, NEW, None, terms).await.unwrap();
     client.end_draft(draft, DraftFate::SetAside).await.unwrap();
 }
 

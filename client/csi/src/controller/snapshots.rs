@@ -29,7 +29,11 @@ impl VolumeStore {
         let _snapshot = self.claim_snapshot(handle, ClaimKind::Exclusive)?;
         let _volume = self.claim_volume(volume, ClaimKind::Shared)?;
         if let Some(existing) = self.find_snapshot(handle).await? {
-            return Ok(describe_snapshot(handle, &existing));
+            return Ok(describe_snapshot(
+                handle,
+                &existing,
+                self.read_capacity(volume).await?,
+            ));
         }
         if let Some(other) = self.read_name_owner(handle).await?
             && self.find_snapshot(&other).await?.is_some()
@@ -44,7 +48,11 @@ impl VolumeStore {
         noted.or_status(format_args!("reserve the name of snapshot {handle}"))?;
         let made = self.provide_snapshot(handle).await?;
         tracing::info!(snapshot = %handle, "created a snapshot");
-        Ok(describe_snapshot(handle, &made))
+        Ok(describe_snapshot(
+            handle,
+            &made,
+            self.read_capacity(volume).await?,
+        ))
     }
 
     pub(super) async fn delete_snapshot(&self, handle: &SnapshotHandle) -> CallResult<()> {
@@ -105,6 +113,12 @@ impl VolumeStore {
         Ok(all.into_iter().find(|info| info.name == handle.name))
     }
 
+    /// Returns the size of a volume in bytes, also of a deleted one that has snapshots.
+    async fn read_capacity(&self, id: &VolumeId) -> CallResult<u64> {
+        let record = self.read_record(id).await?;
+        Ok(record.map_or(0, |record| record.capacity_bytes))
+    }
+
     /// Returns the complete snapshots of a volume of any stage.
     pub(super) async fn list_catalog(&self, id: &VolumeId) -> CallResult<Vec<SnapshotInfo>> {
         let Some(dir) = self.find_directory(id).await? else {
@@ -122,10 +136,18 @@ impl VolumeStore {
     ) -> CallResult<BTreeMap<String, Snapshot>> {
         let catalogs = stream::iter(volumes).map(async |id| {
             let all = self.list_catalog(&id).await?;
+            let capacity = if all.is_empty() {
+                0
+            } else {
+                self.read_capacity(&id).await?
+            };
             let described = all.iter().filter_map(|info| {
                 let name = std::str::from_utf8(info.name.as_bytes()).ok()?;
                 let handle = SnapshotHandle::parse_id(&format!("{id}/{name}"))?;
-                Some((handle.to_string(), describe_snapshot(&handle, info)))
+                Some((
+                    handle.to_string(),
+                    describe_snapshot(&handle, info, capacity),
+                ))
             });
             CallResult::Ok(described.collect::<Vec<_>>())
         });
@@ -134,10 +156,15 @@ impl VolumeStore {
     }
 }
 
-fn describe_snapshot(handle: &SnapshotHandle, info: &SnapshotInfo) -> Snapshot {
+/// Tools size a restored volume by `size_bytes`. One that merely holds the files would be full.
+fn describe_snapshot(
+    handle: &SnapshotHandle,
+    info: &SnapshotInfo,
+    capacity_bytes: u64,
+) -> Snapshot {
     let since_1970 = std::time::Duration::from_millis(info.created.0);
     Snapshot {
-        size_bytes: i64::try_from(info.sums.bytes).unwrap_or(i64::MAX),
+        size_bytes: i64::try_from(info.sums.bytes.max(capacity_bytes.into())).unwrap_or(i64::MAX),
         snapshot_id: handle.to_string(),
         source_volume_id: handle.volume.to_string(),
         creation_time: Some((std::time::UNIX_EPOCH + since_1970).into()),

@@ -193,7 +193,7 @@ pub async fn snapshots_outlive_their_volume(driver: &TestController<'_>) {
     let snapshot = driver.create_snapshot("one", "s").await.unwrap();
     let id = &snapshot.snapshot_id;
     assert!(
-        snapshot.ready_to_use && snapshot.size_bytes == 6,
+        snapshot.ready_to_use && snapshot.size_bytes == 30 * MIB,
         "{snapshot:?}"
     );
     driver.write_file("volumes/one", "f", "tuesday").await;

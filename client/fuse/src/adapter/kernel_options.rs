@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use fuser::{Filesystem, InitFlags, KernelConfig, Request};
 
+use crate::file_system::FileSystem;
 use crate::ops::WRITE_BYTES_MAX;
 use crate::takeover::KernelOffer;
 
@@ -15,12 +16,36 @@ const BACKGROUND_MAX: u16 = 4096;
 const CONGESTION: u16 = 64;
 
 /// Answers the kernel's FUSE_INIT, and notes what it offers. Each daemon then reads a copy of it.
-#[derive(Clone, Default)]
-pub(crate) struct KernelHandshake(pub(crate) Arc<OnceLock<KernelOffer>>);
+#[derive(Clone)]
+pub(crate) struct KernelHandshake(pub(crate) Arc<OnceLock<KernelOffer>>, CallerIds);
+
+/// Whether programs may bind the mount with a mapping of user ids.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CallerIds {
+    Mappable,
+    /// The mount cannot ask for the user of a process in another container, such as an NFS server.
+    InEachRequest,
+}
+
+impl CallerIds {
+    pub(super) fn of_mount(fs: &FileSystem) -> Self {
+        let has_own_container = std::process::id() == 1;
+        match fs.settings.gateway || has_own_container {
+            true => Self::InEachRequest,
+            false => Self::Mappable,
+        }
+    }
+}
+
+impl KernelHandshake {
+    pub(crate) fn new(fs: &FileSystem) -> Self {
+        Self(Arc::default(), CallerIds::of_mount(fs))
+    }
+}
 
 impl Filesystem for KernelHandshake {
     fn init(&mut self, _req: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        let missing = negotiate_capabilities(config);
+        let missing = negotiate_capabilities(config, self.1);
         if !missing.is_empty() {
             tracing::warn!(?missing, "this kernel's FUSE lacks a capability");
         }
@@ -33,7 +58,7 @@ impl Filesystem for KernelHandshake {
 }
 
 /// Asks the kernel for all capabilities that the mount uses. Returns those that it lacks.
-pub(super) fn negotiate_capabilities(config: &mut KernelConfig) -> InitFlags {
+pub(super) fn negotiate_capabilities(config: &mut KernelConfig, ids: CallerIds) -> InitFlags {
     let wanted = [
         InitFlags::FUSE_ATOMIC_O_TRUNC,
         InitFlags::FUSE_PARALLEL_DIROPS,
@@ -45,6 +70,10 @@ pub(super) fn negotiate_capabilities(config: &mut KernelConfig) -> InitFlags {
         InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP,
     ];
     let refused = wanted.map(|flag| config.add_capabilities(flag).err());
+    // Linux 6.12, on a mount for all users. The kernel then names a user only as an owner.
+    if ids == CallerIds::Mappable {
+        let _ = config.add_capabilities(InitFlags::FUSE_ALLOW_IDMAP);
+    }
     // A setter that refuses a value returns the nearest one that the kernel allows.
     let _ = config.set_max_write(WRITE_BYTES_MAX);
     if let Err(largest) = config.set_max_readahead(u32::MAX) {

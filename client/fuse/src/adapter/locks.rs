@@ -45,7 +45,12 @@ impl FuseAdapter {
         waits: bool,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::of_file(MountOperation::Lock, req, FileHandle(lock.handle));
+        let request = MountRequest::of_file(
+            MountOperation::Lock,
+            req,
+            &self.fs.handles,
+            FileHandle(lock.handle),
+        );
         let signal = waits.then(|| self.interrupts.watch_signals(req));
         let (wanted, number) = (lock_request(lock, kind), req.request_id().0);
         self.answer_inline(request, &[], |fs| async move {
@@ -63,7 +68,12 @@ impl FuseAdapter {
 
     /// Finds a lock that is in the way.
     pub(super) fn test_lock(&self, req: &Request, lock: HeldLock, kind: i32, reply: ReplyLock) {
-        let request = MountRequest::of_file(MountOperation::Lock, req, FileHandle(lock.handle));
+        let request = MountRequest::of_file(
+            MountOperation::Lock,
+            req,
+            &self.fs.handles,
+            FileHandle(lock.handle),
+        );
         let Ok(LockRequest::Take(wanted)) = lock_request(lock, kind) else {
             return reply.error(Errno::INVAL.into());
         };

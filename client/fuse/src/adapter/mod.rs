@@ -82,7 +82,10 @@ impl FuseAdapter {
 
 impl Filesystem for FuseAdapter {
     fn init(&mut self, _req: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        kernel_options::negotiate_capabilities(config);
+        kernel_options::negotiate_capabilities(
+            config,
+            kernel_options::CallerIds::of_mount(&self.fs),
+        );
         Ok(())
     }
 
@@ -374,7 +377,7 @@ impl Filesystem for FuseAdapter {
         _lock_owner: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let request = MountRequest::of_file(MountOperation::Read, req, fh);
+        let request = MountRequest::of_file(MountOperation::Read, req, &self.fs.handles, fh);
         let interrupts = &self.interrupts;
         // Not in the thread that reads requests: it decodes and copies.
         self.answer_later(request, &[], |fs| {
@@ -397,10 +400,7 @@ impl Filesystem for FuseAdapter {
         lock_owner: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let mut request = MountRequest::of_file(MountOperation::Write, req, fh);
-        if write_flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
-            request = request.for_opener(&self.fs.handles, fh);
-        }
+        let request = MountRequest::of_file(MountOperation::Write, req, &self.fs.handles, fh);
         let caller = self.caller(req);
         let write = WriteRequest {
             handle: fh.0,
@@ -430,7 +430,7 @@ impl Filesystem for FuseAdapter {
         lock_owner: LockOwner,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::of_file(MountOperation::Flush, req, fh);
+        let request = MountRequest::of_file(MountOperation::Flush, req, &self.fs.handles, fh);
         let caller = self.caller(req);
         let owner = TableOwner(lock_owner.0);
         self.answer_later(request, &[], |fs| async move {
@@ -448,8 +448,7 @@ impl Filesystem for FuseAdapter {
         _flush: bool,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::of_file(MountOperation::Release, req, fh)
-            .for_opener(&self.fs.handles, fh);
+        let request = MountRequest::of_file(MountOperation::Release, req, &self.fs.handles, fh);
         self.answer_inline(request, &[], |fs| async move {
             fs.release(fh.0).await;
             reply.ok();
@@ -512,7 +511,7 @@ impl Filesystem for FuseAdapter {
         _datasync: bool,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::of_file(MountOperation::Fsync, req, fh);
+        let request = MountRequest::of_file(MountOperation::Fsync, req, &self.fs.handles, fh);
         self.answer_later(request, &[], |fs| async move {
             answer_empty(reply, fs.sync(fh.0).await);
         });
@@ -672,7 +671,7 @@ impl Filesystem for FuseAdapter {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::of_file(MountOperation::Fallocate, req, fh);
+        let request = MountRequest::of_file(MountOperation::Fallocate, req, &self.fs.handles, fh);
         let caller = self.caller(req);
         let end = offset.saturating_add(length);
         self.answer_later(request, &[], |fs| async move {
@@ -693,7 +692,8 @@ impl Filesystem for FuseAdapter {
         _flags: CopyFileRangeFlags,
         reply: ReplyWrite,
     ) {
-        let request = MountRequest::of_file(MountOperation::CopyFileRange, req, fh_in);
+        let request =
+            MountRequest::of_file(MountOperation::CopyFileRange, req, &self.fs.handles, fh_in);
         let who = self.caller(req);
         let copy = CopyRequest {
             source: fh_in.0,
@@ -717,7 +717,7 @@ impl Filesystem for FuseAdapter {
         whence: i32,
         reply: ReplyLseek,
     ) {
-        let request = MountRequest::of_file(MountOperation::Lseek, req, fh);
+        let request = MountRequest::of_file(MountOperation::Lseek, req, &self.fs.handles, fh);
         let sought = match whence {
             libc::SEEK_DATA => SeekTarget::Data,
             libc::SEEK_HOLE => SeekTarget::Hole,

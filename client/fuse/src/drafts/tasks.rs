@@ -1,7 +1,8 @@
 //! The tasks that renew a draft and answer the recalls of a shard.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use eggs_client::{ClientError, SavedDraft};
 use eggs_proto::shard::RecallRequest;
@@ -52,6 +53,7 @@ impl FileSystem {
             cookie,
             client: self.cluster.client.clone(),
             saved,
+            last_save: (Instant::now(), u64::MAX),
             _keeper: AbortOnDropHandle::new(keeper),
         }
     }
@@ -61,7 +63,7 @@ impl FileSystem {
         shard: ShardId,
         owner: u64,
     ) -> Arc<RecallListener> {
-        let mut listeners = self.recalls.0.lock();
+        let mut listeners = self.recalls.tasks.lock();
         listeners.retain(|_, listener| listener.strong_count() > 0);
         if let Some(listener) = listeners.get(&(shard, owner)).and_then(Weak::upgrade) {
             return listener;
@@ -82,6 +84,7 @@ impl FileSystem {
                     self.read_kernel_queue().await;
                     self.gates.all_pending().wait().await;
                     self.loans.recall_shard(shard).await;
+                    self.recalls.answered.fetch_add(1, Ordering::AcqRel);
                     answered = recall;
                 }
                 Err(error) => {

@@ -3,16 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_client::ClientError;
+use eggs_client::{ClientError, boot_time};
 use eggs_open_file::{ChangeNumber, DirectoryLoan, LOAN_RENEWAL};
 use eggs_proto::{DurabilityPolicy, EditPolicy, InodeId};
 use parking_lot::Mutex;
-use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::{Notify, OwnedRwLockWriteGuard};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{BACKLOG_MAX, HeldLoan, LENT_FILE_BYTES_MAX, LoanState, LoanUse};
+use super::{BACKLOG_MAX, HeldLoan, LoanState, LoanUse};
 use crate::attr::to_node;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
@@ -25,11 +24,6 @@ const LOANS_MAX: usize = 256;
 const GATHER: Duration = Duration::from_millis(30);
 /// The mount returns a directory that it has not changed for this time.
 const IDLE: Duration = Duration::from_millis(500);
-
-/// The time of a clock that also runs while the machine sleeps, because loans expire then.
-fn boot_time() -> Duration {
-    Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
-}
 
 impl FileSystem {
     /// Returns true if the policy of a directory and the identity of the mount allow a loan.
@@ -50,10 +44,6 @@ impl FileSystem {
     /// Borrows such a directory, or goes on using it. With `None` the caller asks the cluster.
     pub(crate) async fn borrow_directory(self: &Arc<Self>, dir: InodeId) -> Option<LoanUse> {
         let loans = &self.loans;
-        // A quota that refused a batch would lose changes that programs take for done.
-        let room = 2 * BACKLOG_MAX as u64;
-        let checked = (self.cluster).check_quota(dir, room * LENT_FILE_BYTES_MAX, room);
-        checked.await.ok()?;
         let has_room = || (loans.backlog() < BACKLOG_MAX).then_some(());
         loans.wait_until(has_room).await;
         let loan = self.loan_of(dir)?;

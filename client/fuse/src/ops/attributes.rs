@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use eggs_proto::{AttributeChange, InodeId, InodeKind, NewAttributes};
+use eggs_proto::{AttributeChange, InodeId, InodeKind, NewAttributes, NewTime};
 use fuser::INodeNo;
 
 use super::write::NewSize;
@@ -118,8 +118,11 @@ impl FileSystem {
         change: AttributeChange,
     ) -> FsResult<()> {
         let (after, mut rest) = (with_change(file.attributes, change), change);
-        if change.mtime.is_some() && file.core.unsaved().is_some() {
-            (file.mtime, rest.mtime) = (Some(after.mtime), None);
+        if let Some(time) = change.mtime.filter(|_| file.core.differs_from_cluster()) {
+            file.mtime = (time != NewTime::Now).then_some(after.mtime);
+        }
+        if file.core.unsaved().is_some() {
+            rest.mtime = None;
         } else if let Some(draft) = file.draft.as_ref().filter(|_| !file.core.is_new()) {
             let time = AttributeChange {
                 mtime: rest.mtime.take(),

@@ -9,7 +9,7 @@ use fuser::INodeNo;
 use crate::attr::{SeenAttributes, to_inode, to_node};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
-use crate::node::{FileNode, FileState};
+use crate::node::FileNode;
 
 impl FileSystem {
     /// The inode of a name. A new file of this mount comes before what other clients see.
@@ -50,7 +50,7 @@ impl FileSystem {
     }
 
     /// Chooses the node for the next open: the one that processes of this mount write to, else one
-    /// with the current version, else a fresh one. Readers of an older version keep theirs.
+    /// of the current generation, else a fresh one. Readers of a replaced file keep theirs.
     pub(super) async fn choose_node(
         self: &Arc<Self>,
         current: Attributes,
@@ -72,9 +72,9 @@ impl FileSystem {
             }
             let view = node.view.lock().clone();
             let is_current = view
-                .stored
-                .as_ref()
-                .is_none_or(|stored| stored.content().version == current.version);
+                .attributes
+                .is_none_or(|own| own.generation == current.generation);
+            let is_current = is_current || view.stored.is_none();
             if !is_current && view.writers > 0 {
                 let mut file = node.lock().await?;
                 if !file.core.differs_from_cluster() {
@@ -84,6 +84,7 @@ impl FileSystem {
                 return Ok(SeenAttributes::open(node.id, attributes));
             }
             if is_current {
+                self.store_outrun_appends(&node, &current).await;
                 return self.open_attributes(&node, current).await;
             }
         }
@@ -93,41 +94,18 @@ impl FileSystem {
         ))
     }
 
-    /// The attributes of an open file. Its content follows the appends of other hosts.
-    async fn open_attributes(
-        &self,
-        node: &FileNode,
-        current: Attributes,
-    ) -> FsResult<SeenAttributes> {
-        let view = node.view.lock().clone();
-        let attributes = match (view.stored, view.attributes) {
-            (Some(stored), _) if stored.content() == current.content() => current,
-            (None, Some(own)) => own,
-            (_, _) => {
-                let mut file = node.lock().await?;
-                self.follow_appends(node, &mut file, &current);
-                Attributes {
-                    links: current.links,
-                    ..file.attributes
-                }
-            }
-        };
-        Ok(SeenAttributes::open(node.id, attributes))
-    }
-
-    pub(super) fn follow_appends(
-        &self,
-        node: &FileNode,
-        file: &mut FileState,
-        current: &Attributes,
-    ) {
-        if file.core.follow_growth(current.content()) {
-            let reader = self
-                .cluster
-                .client
-                .reader_for(current.inode, None, current.content());
-            (file.content.base, file.attributes) = (Some(reader), *current);
-            node.update_view(file);
+    /// Stores the unsaved appends of a file if another host has changed it, so that it can follow.
+    async fn store_outrun_appends(self: &Arc<Self>, node: &Arc<FileNode>, current: &Attributes) {
+        if node
+            .view
+            .lock()
+            .appended_to
+            .is_some_and(|base| base != current.content())
+            && let Ok(mut file) = node.lock().await
+            && !file.is_within_write()
+        {
+            file.core.make_durable();
+            let _is_for_the_writer = self.settle_file(node, file).await;
         }
     }
 
@@ -151,6 +129,11 @@ impl FileSystem {
         id: INodeNo,
     ) -> FsResult<SeenAttributes> {
         self.refuse_lost(id)?;
+        if let Some(node) = self.files.get(id)
+            && let Some(last) = &mut node.view.lock().last_change
+        {
+            last.is_seen |= last.thread == who.pid;
+        }
         match self
             .recent
             .get(who.pid, to_inode(id)?)

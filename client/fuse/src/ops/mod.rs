@@ -3,18 +3,21 @@
 mod attributes;
 mod directories;
 mod edit_policy;
+mod follow;
 mod gateway;
 mod lent;
 mod locks;
 mod lookup;
 mod names;
 mod open;
+mod read;
 mod release;
 mod write;
 mod xattrs;
 
 pub(crate) use attributes::SetattrRequest;
 pub(crate) use edit_policy::RefusalLog;
+pub(crate) use follow::FileWatch;
 pub(crate) use gateway::StrandedFiles;
 pub(crate) use locks::lock_request;
 pub(crate) use open::{OpenedAs, OpenedFile};

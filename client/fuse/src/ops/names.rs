@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
-use eggs_proto::{InodeId, SPECIAL_MASK};
+use eggs_proto::{InodeId, QuotaCharge, SPECIAL_MASK};
 use fuser::INodeNo;
 
 use super::open::placeholder_name;
-use crate::attr::SeenAttributes;
+use crate::attr::{SeenAttributes, to_node};
 use crate::cluster::RenameRequest;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
@@ -112,8 +112,21 @@ impl FileSystem {
                 }
             }
         }
+        self.note_removal(&place).await;
         self.names.lock().record_unlink(&place);
         Ok(())
+    }
+
+    /// The file with this name is gone, so its quotas are about to have more room.
+    async fn note_removal(&self, place: &EntryName) {
+        let known = {
+            let names = self.names.lock();
+            (names.inode_at(place)).and_then(|inode| names.last_seen(to_node(inode)).1)
+        };
+        if let Some(file) = known {
+            let freed = QuotaCharge::of_file(file.size.into(), None);
+            self.cluster.note_freed(place.dir, freed).await;
+        }
     }
 
     /// Renames.
@@ -144,6 +157,7 @@ impl FileSystem {
         // Locking a new file at the target keeps it from taking the name back.
         let replaced = self.new_file_at(target).await?;
         self.cluster.rename(&rename).await?;
+        self.note_removal(target).await;
         if let Some((node, file)) = replaced {
             self.unlink_new(&node, file).await?;
         }

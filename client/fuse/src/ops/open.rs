@@ -7,7 +7,7 @@ use std::time::Duration;
 use eggs_open_file::{NewFile, OpenFile, WriteAccess, WriteMode};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
-use eggs_proto::{AttributeChange, EditPolicy, InodeId, InodeKind, Name};
+use eggs_proto::{AttributeChange, EditPolicy, InodeId, InodeKind, Name, QuotaCharge};
 use fuser::INodeNo;
 use futures::future::OptionFuture;
 
@@ -20,6 +20,7 @@ use crate::file_system::{Caller, FileSystem};
 use crate::handles::FileHandle;
 use crate::loans::LentFile;
 use crate::node::{FileNode, FileState, LockedFile, require_loaded};
+use crate::quota_claims::QuotaClaim;
 
 /// A new file that is still open after this time keeps other hosts from removing its directory.
 const GUARD_AFTER: Duration = Duration::from_secs(1);
@@ -93,8 +94,9 @@ impl FileSystem {
         self.finish_open(handle, opened).await
     }
 
-    fn add_handle(&self, id: INodeNo, flags: i32) -> FsResult<(Arc<FileNode>, u64)> {
+    fn add_handle(self: &Arc<Self>, id: INodeNo, flags: i32) -> FsResult<(Arc<FileNode>, u64)> {
         let node = self.files.acquire_node(id, to_inode(id)?);
+        self.watch_open_files();
         let open = FileHandle::new(node.clone(), eggs_trace::current_uid());
         let open = match write_mode(flags) {
             Some(_) => open.for_writing(),
@@ -122,22 +124,24 @@ impl FileSystem {
         if is_first {
             let (file, client) = (to_inode(node.id)?, &self.cluster.client);
             let opened = client.open(file).await.map_err(Errno::from);
-            let base = opened.map_err(|errno| self.stale_if_gone(node.id, errno))?;
+            let mut base = opened.map_err(|errno| self.stale_if_gone(node.id, errno))?;
             let (place, known) = self.names.lock().last_seen(node.id);
             self.refuse_moved(node.id)?;
             let place = place.map_or_else(|| placeholder_name(InodeId::ROOT, file), Ok)?;
-            let mut attributes = match known.filter(|known| known.content() == base.content()) {
+            let attributes = match known.filter(|known| known.content() == base.content()) {
                 Some(known) => known,
                 None => {
                     self.drop_attributes(node.id);
                     self.cluster.stat(file).await?
                 }
             };
+            if attributes.version != base.content().version {
+                base = client.reader_for(file, None, attributes.content()); // replaced in between
+            }
             let is_foreign = self.names.lock().may_have_foreign_pages(node.id);
             node.has_foreign_pages.store(is_foreign, Ordering::Release);
             let is_outdated = self.names.lock().renew_pages(node.id, Some(base.content()));
             node.is_outdated.store(is_outdated, Ordering::Release);
-            attributes.version = base.content().version;
             let core = OpenFile::existing(base.content());
             let mut content = FileContent::new(self.settings.spool_dir.clone());
             content.base = Some(base);
@@ -194,8 +198,11 @@ impl FileSystem {
         if file.is_retention_locked && (has_content || mode == WriteMode::Append) {
             return Err(Errno::PERM);
         }
-        if file.core.is_new() && file.creators.iter().all(|known| known.uid != who.uid) {
-            file.creators.push(who);
+        if file.core.is_new() {
+            let who = who.identified();
+            if file.creators.iter().all(|known| known.uid != who.uid) {
+                file.creators.push(who);
+            }
         }
         if self.settings.gateway {
             self.check_exported_write(file.place.dir).await?;
@@ -270,7 +277,8 @@ impl FileSystem {
         flags: i32,
     ) -> FsResult<CreationTerms> {
         let mode = write_mode(flags).ok_or(Errno::INVAL)?;
-        self.cluster.check_quota(dir, 1, 1).await?;
+        let (mut claim, charge) = (QuotaClaim::default(), QuotaCharge::of_file(1, None));
+        self.cluster.raise_claim(dir, &mut claim, charge).await?;
         self.cluster.check_owner(who.uid)?;
         let (policy, is_retention_locked) = self.write_policy(dir).await?;
         if is_retention_locked && mode == WriteMode::Append {
@@ -364,6 +372,7 @@ impl FileSystem {
         (state.began_by, state.is_exclusive) = (who.pid, is_exclusive);
         (state.creators, state.is_retention_locked) = (vec![who], terms.is_retention_locked);
         state.reservation = reservation;
+        node.touch(&mut state, who.pid);
         if let Some(loan) = lent.as_ref().map(|used| used.loan.clone()) {
             loan.apply_change(|_| state.core.defer_store());
             state.was_deferred = true;

@@ -50,6 +50,9 @@ impl FileSystem {
         };
         file.defer_only_if_small();
         file.core.on_close(close);
+        if file.core.is_deferred() && node.chosen_time(&file).is_none() {
+            node.touch(&mut file, who.pid); // other hosts wait for its batch from now on
+        }
         let is_exposed = file.core.is_new() && file.draft.is_some() && !file.is_exclusive;
         if is_exposed && !close.killed && self.cluster.lookup(&file.place).await.is_ok() {
             file.core.on_lost_name();
@@ -118,11 +121,14 @@ impl FileSystem {
         }
         // The failure is logged, and the locks expire.
         let _ = self.unlock(node, LockRequest::Release(handle)).await;
-        let mut view = node.view.lock();
-        view.writers -= u32::from(open.writes);
-        view.readers -= u32::from(!open.writes);
-        drop(view);
-        self.files.release_node(node);
+        {
+            let mut view = node.view.lock();
+            view.writers -= u32::from(open.writes);
+            view.readers -= u32::from(!open.writes);
+        }
+        if self.files.release_node(node) {
+            self.stop_guarding(node).await;
+        }
     }
 
     /// Stores what programs have written, because the mount ends. They cannot close it any more.

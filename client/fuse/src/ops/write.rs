@@ -1,15 +1,15 @@
-//! Reading and writing open files.
+//! Writing open files.
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use eggs_client::SeekTarget;
 use eggs_open_file::{TableOwner, WritePosition};
-use eggs_proto::{AttributeChange, FILE_BYTES_MAX, PAGE_BYTES};
+use eggs_proto::{AttributeChange, FILE_BYTES_MAX, PAGE_BYTES, QuotaCharge};
 
+use super::read::read_within;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::mount_metrics;
@@ -59,54 +59,6 @@ pub(super) enum NewSize {
 }
 
 impl FileSystem {
-    /// Reads from an open file.
-    pub(crate) async fn read(
-        self: &Arc<Self>,
-        handle: u64,
-        offset: u64,
-        len: u32,
-    ) -> FsResult<Bytes> {
-        let open = self.use_handle(handle).await?;
-        (open.node.has_foreign_pages).store(false, Ordering::Release);
-        if self.settings.gateway {
-            self.follow_exported(&open.node).await?;
-        }
-        let (node, stored) = (&open.node, open.node.view.lock().stored.clone());
-        // The kernel asks for the size before it reads at the end, unless it bypasses its cache.
-        let (client, end) = (&self.cluster.client, offset.saturating_add(len.into()));
-        let bytes = match stored.filter(|stored| !open.writes || end <= stored.size()) {
-            Some(stored) => match self
-                .walks
-                .read_prefetched(client, &stored, offset..end)
-                .await
-            {
-                Some(fetched) => fetched,
-                None => open.reader.read(&stored, offset, len).await?,
-            },
-            None => {
-                let mut file = node.lock().await?;
-                if file.core.has_unsaved_appends() && end > file.core.base_size() {
-                    file.core.make_durable();
-                    file = self.settle_file(node, file).await?;
-                } else if !file.core.differs_from_cluster() {
-                    let current = self.cluster.stat(file.attributes.inode).await?;
-                    self.follow_appends(node, &mut file, &current);
-                }
-                let FileState { core, content, .. } = &mut *file;
-                content.read(core, offset..end.min(core.size())).await?
-            }
-        };
-        mount_metrics::add_to(|all| &all.read_bytes, bytes.len());
-        Ok(bytes)
-    }
-
-    /// Finds data or a hole in an open file.
-    pub(crate) async fn seek(&self, handle: u64, offset: u64, sought: SeekTarget) -> FsResult<u64> {
-        let file = self.handles.file(handle)?.node.lock().await?;
-        let found = file.content.seek(&file.core, offset, sought).await?;
-        found.ok_or(Errno::NXIO)
-    }
-
     /// Writes to an open file; at its end if that is how it was opened.
     pub(crate) async fn write(
         self: &Arc<Self>,
@@ -117,7 +69,7 @@ impl FileSystem {
         let len = u32::try_from(write.data.len()).map_err(|_| Errno::INVAL)?;
         let mut file = node.lock().await?;
         if write.owner.is_none() {
-            drop_unchanged(&mut file, &mut write).await?;
+            file = self.drop_unchanged(node, file, &mut write).await?;
         }
         if write.data.is_empty() {
             return Ok(len);
@@ -134,13 +86,21 @@ impl FileSystem {
         file = self.settle_file(node, file).await?;
         let offset = file.core.offset_of(position);
         let range = offset..offset.saturating_add(write.data.len() as u64);
-        self.check_write(&file, write.owner.map(|_| write.handle), position, &range)
-            .await?;
-        self.drop_privileges(who, node, &mut file).await?;
+        self.check_write(
+            node,
+            &mut file,
+            write.owner.map(|_| write.handle),
+            position,
+            &range,
+        )
+        .await?;
+        if write.owner.is_some() {
+            self.drop_privileges(who, node, &mut file).await?;
+        }
         self.keep_bytes(&mut file, position, write.data).await?;
         let owner = write.owner.unwrap_or(TableOwner::UNKNOWN);
         file.core.on_write(owner, position, range.end - offset);
-        file.touch();
+        node.touch(&mut file, who.pid);
         let is_full = len as usize > WRITE_BYTES_MAX as usize - PAGE_BYTES;
         file.split_write = is_full.then(Instant::now);
         if write.flags & libc::O_DSYNC != 0 {
@@ -159,8 +119,9 @@ impl FileSystem {
 
     /// Checks size limit, policies and quota now, because few programs check `close`.
     async fn check_write(
-        &self,
-        file: &FileState,
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        file: &mut FileState,
         handle: Option<u64>,
         position: WritePosition,
         range: &Range<u64>,
@@ -170,21 +131,31 @@ impl FileSystem {
         }
         let fixed = file.core.fixed_bytes(handle);
         if position == WritePosition::At(range.start) && range.start < fixed {
-            let stored = match &file.content.base {
-                Some(base) => base.seek(range.start, SeekTarget::Data).await?,
-                None => None,
+            let stored = match find_stored(file, range.start).await {
+                Err(Errno::STALE) => {
+                    self.follow_edit(node, file, range.start).await?;
+                    find_stored(file, range.start).await?
+                }
+                found => found?,
             };
             if fixed == u64::MAX || stored.is_some_and(|stored| stored < range.end.min(fixed)) {
                 return Err(self.refuse_edit(file.place.dir));
             }
         }
         file.check_retention()?;
-        match range.end.saturating_sub(file.core.base_size()) {
-            growth @ 1.. if !file.core.is_replacement() => {
-                self.cluster.check_quota(file.place.dir, growth, 0).await
-            }
-            _ => Ok(()),
+        self.claim_room(file, range.clone()).await
+    }
+
+    /// Refuses to change a range of a file if a quota has no room for the result.
+    async fn claim_room(&self, file: &mut FileState, range: Range<u64>) -> FsResult<()> {
+        let mut wanted = file.quota_charge(range.end.max(file.core.size()));
+        if range.start >= file.counted_bytes && !file.core.is_replacement() {
+            wanted.old_bytes = 0; // growth leaves no old version
         }
+        let claimed = self
+            .cluster
+            .raise_claim(file.place.dir, &mut file.claim, wanted);
+        claimed.await
     }
 
     async fn keep_bytes(
@@ -220,7 +191,7 @@ impl FileSystem {
             } else {
                 SET_GID
             };
-        if who.uid == 0 || mode & bits == 0 {
+        if mode & bits == 0 || who.identified().uid == 0 {
             return Ok(());
         }
         let change = AttributeChange {
@@ -296,6 +267,12 @@ impl FileSystem {
             let current = self.cluster.stat(file.attributes.inode).await?;
             file.core.set_replaced(current.content());
         }
+        if size > current {
+            self.claim_room(&mut file, current..size).await?;
+        } else if !file.core.is_replacement() {
+            let freed = QuotaCharge::of_file(current.into(), Some(size.into()));
+            self.cluster.note_freed(file.place.dir, freed).await;
+        }
         self.drop_privileges(who, node, &mut file).await?;
         let state = &mut *file;
         if size < state.core.size() || size == 0 {
@@ -308,6 +285,7 @@ impl FileSystem {
         if size == 0 {
             state.began_by = who.pid;
         }
+        node.touch(state, who.pid);
         let touch = AttributeChange {
             mtime: Some(eggs_proto::NewTime::Now),
             ..AttributeChange::default()
@@ -337,7 +315,14 @@ impl FileSystem {
         let len = copy
             .len
             .min(source.size().saturating_sub(copy.source_offset));
+        self.claim_room(&mut file, offset..offset.saturating_add(len))
+            .await?;
         self.drop_privileges(who, node, &mut file).await?;
+        // The next edit of a changed source may leave nothing of it but the blocks of known
+        // extents.
+        if offset == 0 && source.content().version != source.inode() {
+            source.fetch_layout().await.map_err(|_| Errno::OPNOTSUPP)?;
+        }
         let state = &mut *file;
         let is_near = source.inode().shard() == state.attributes.inode.shard();
         let is_next = (copy.source_offset, offset) == (state.core.size(), state.core.size());
@@ -348,7 +333,7 @@ impl FileSystem {
             state
                 .core
                 .on_write(TableOwner::UNKNOWN, WritePosition::At(offset), len);
-            state.touch();
+            node.touch(state, who.pid);
             node.update_view(state);
         }
         Ok(len)
@@ -373,23 +358,47 @@ impl FileSystem {
             _ => Err(Errno::OPNOTSUPP),
         }
     }
+
+    /// The kernel writes whole pages back. The bytes at both ends that no program has changed must
+    /// not overwrite what another host has written there.
+    async fn drop_unchanged(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        mut file: LockedFile,
+        write: &mut WriteRequest,
+    ) -> FsResult<LockedFile> {
+        let range = write.offset..write.offset + write.data.len() as u64;
+        file.is_mapped = true;
+        let (earlier, mut old) = (node.view.lock().earlier_base.clone(), None);
+        if let Some(earlier) = earlier {
+            let base = file.content.base.replace(earlier);
+            old = read_within(&mut file, range.clone()).await.ok();
+            file.content.base = base;
+        }
+        let old = match old {
+            Some(old) => old,
+            None => {
+                let read = self.read_following(node, file, range).await?;
+                file = read.0;
+                read.1
+            }
+        };
+        let differs = |(old, new): (&u8, &u8)| old != new;
+        let first = old.iter().zip(&write.data[..]).position(differs);
+        let last = old.iter().zip(&write.data[..]).rposition(differs);
+        let changed = first
+            .zip(last)
+            .map_or(0..0, |(first, last)| first..last + 1);
+        write.offset += changed.start as u64;
+        write.data = write.data.slice(changed);
+        Ok(file)
+    }
 }
 
-/// The kernel writes whole pages back. The bytes at both ends that no program has changed must not
-/// overwrite what another host has written there.
-async fn drop_unchanged(file: &mut FileState, write: &mut WriteRequest) -> FsResult<()> {
-    let end = file.core.size().min(write.offset + write.data.len() as u64);
-    write
-        .data
-        .truncate(end.saturating_sub(write.offset) as usize);
-    let old = file.content.read(&file.core, write.offset..end).await?;
-    let differs = |(old, new): (&u8, &u8)| old != new;
-    let first = old.iter().zip(&write.data[..]).position(differs);
-    let last = old.iter().zip(&write.data[..]).rposition(differs);
-    let changed = first
-        .zip(last)
-        .map_or(0..0, |(first, last)| first..last + 1);
-    write.offset += changed.start as u64;
-    write.data = write.data.slice(changed);
-    Ok(())
+/// The first byte from `offset` on that the cluster stores.
+async fn find_stored(file: &mut FileState, offset: u64) -> FsResult<Option<u64>> {
+    match &file.content.base {
+        Some(base) => Ok(base.seek(offset, SeekTarget::Data).await?),
+        None => Ok(None),
+    }
 }

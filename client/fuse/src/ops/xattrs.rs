@@ -25,10 +25,13 @@ impl FileSystem {
     /// The names of all extended attributes, each ended by NUL.
     pub(crate) async fn list_xattrs(&self, who: Caller, id: INodeNo) -> FsResult<Vec<u8>> {
         if let Some(file) = self.keeper_of_xattrs(id).await {
-            return Ok(encode_list(file.xattrs.keys(), who.uid));
+            return Ok(encode_list(file.xattrs.keys(), who.identified().uid));
         }
         let all = self.cluster.client.xattrs(self.xattr_holder(id)?).await?;
-        Ok(encode_list(all.iter().map(|one| &one.name), who.uid))
+        Ok(encode_list(
+            all.iter().map(|one| &one.name),
+            who.identified().uid,
+        ))
     }
 
     /// Sets an extended attribute.

@@ -40,6 +40,7 @@ const ATTRIBUTES: Attributes = Attributes {
     ctime: FileTime(8),
     atime: FileTime(9),
     created: FileTime(10),
+    generation: 0,
 };
 
 fn place() -> EntryName {
@@ -88,7 +89,7 @@ fn ledger_keeps_its_format() {
         LedgerRecord::Loss(FILE, 5),
         LedgerRecord::FurtherLosses,
     ];
-    assert_eq!((LEDGER_FORMAT, hash(&records)), (2, 0xcc7435b72f5f648a));
+    assert_eq!((LEDGER_FORMAT, hash(&records)), (3, 0xc2ebe0ccb18b7d4c));
 }
 
 #[test]
@@ -112,6 +113,8 @@ fn state_keeps_its_format() {
         draft: Some((FILE, Cookie(2), terms)),
         unsaved_at: 3,
         mtime: Some(FileTime(4)),
+        opened: std::time::Duration::from_secs(9),
+        counted_bytes: 8,
         xattrs: [].into(),
         is_exclusive: true,
         was_deferred: false,
@@ -133,5 +136,5 @@ fn state_keeps_its_format() {
         files: vec![file],
         waiters: vec![LockWaiter { request, lock }],
     };
-    assert_eq!((STATE_FORMAT, hash(&state)), (2, 0x844112c137867d1f));
+    assert_eq!((STATE_FORMAT, hash(&state)), (3, 0xbc80e522d224f4ac));
 }

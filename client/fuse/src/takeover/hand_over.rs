@@ -138,6 +138,8 @@ async fn describe_file(
         draft: draft.map(|draft| (draft.file, draft.cookie, draft.terms)),
         unsaved_at,
         mtime: file.mtime,
+        opened: file.opened,
+        counted_bytes: file.counted_bytes,
         xattrs: file.xattrs.clone(),
         is_exclusive: file.is_exclusive,
         was_deferred: file.was_deferred,

@@ -164,6 +164,7 @@ mod tests {
             ctime: time,
             atime: time,
             created: time,
+            generation: 0,
         };
         let name = Name::new("n".repeat(NAME_BYTES_MAX)).unwrap();
         let content = StoredContent {

@@ -10,7 +10,7 @@ use crate::node::FileState;
 
 /// The format of the ledger. A daemon cannot take over a mount with another one, so a change costs
 /// every user an unmount. The capabilities in `kernel_options` are part of it.
-pub(super) const LEDGER_FORMAT: u32 = 2;
+pub(super) const LEDGER_FORMAT: u32 = 3;
 
 /// What the kernel has offered in FUSE_INIT.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

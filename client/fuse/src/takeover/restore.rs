@@ -168,6 +168,8 @@ impl FileSystem {
         let file = FileState {
             draft,
             mtime: handed.mtime,
+            opened: handed.opened,
+            counted_bytes: handed.counted_bytes,
             xattrs: handed.xattrs,
             is_exclusive: handed.is_exclusive,
             was_deferred: handed.was_deferred,
@@ -239,6 +241,7 @@ impl FileSystem {
             self.files.enter_name(&file.place, &node);
         }
         self.store_appends_soon(&node, file);
+        self.watch_open_files();
     }
 
     fn stored_file(&self, stored: StoredContent) -> FileState {
@@ -246,7 +249,10 @@ impl FileSystem {
         let mut content = FileContent::new(self.settings.spool_dir.clone());
         content.base = Some(self.cluster.client.reader_for(inode, None, stamp));
         let core = OpenFile::existing(stamp);
-        FileState::new(core, content, stored.attributes, stored.place)
+        FileState {
+            opened: Duration::ZERO, // it may be as old as any retention
+            ..FileState::new(core, content, stored.attributes, stored.place)
+        }
     }
 
     /// Ends the draft or the reserved name of a file that had these writers in a crashed daemon.

@@ -23,7 +23,7 @@ use crate::xattrs::Xattrs;
 
 /// The format of the file and of all types in it. With another one, the next daemon acts as after a
 /// crash.
-pub(super) const STATE_FORMAT: u64 = 2;
+pub(super) const STATE_FORMAT: u64 = 3;
 /// The format, and the offset and length of the [`MountState`].
 const HEADER_BYTES: usize = 24;
 
@@ -48,6 +48,8 @@ pub(super) struct HandedFile {
     /// Where its unsaved ranges begin in the file of the state, one after the other.
     pub(super) unsaved_at: u64,
     pub(super) mtime: Option<FileTime>,
+    pub(super) opened: std::time::Duration,
+    pub(super) counted_bytes: u64,
     pub(super) xattrs: Xattrs,
     pub(super) is_exclusive: bool,
     pub(super) was_deferred: bool,

@@ -5,10 +5,10 @@
 use eggs_proto::block::BlockRequest;
 use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::shard::{
-    CommitContent, ContentChange, CreateSymlink, CreateTransient, CreateWithExtent, DiscardVersion,
-    DraftTerms, HardLink, LeaseRequest, LockKind, LockRange, LockSpace, MarkDeleted, Publish,
-    PublishTarget, QueryRoute, RemoveXattr, RenewDraft, ReserveFiles, ReserveName, SaveDraft,
-    SetAttributes, SetLocks, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest, UnlinkFile,
+    CommitContent, CreateSymlink, CreateTransient, CreateWithExtent, DiscardVersion, DraftTerms,
+    HardLink, LeaseRequest, LockKind, LockRange, LockSpace, MarkDeleted, Publish, PublishTarget,
+    QueryRoute, RemoveXattr, RenewDraft, ReserveFiles, ReserveName, SaveDraft, SetAttributes,
+    SetLocks, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest, UnlinkFile,
 };
 use eggs_proto::{
     AccessRight, Cookie, InodeId, Name, NewAttributes, Ownership, SpecialKind, server_change,
@@ -120,6 +120,7 @@ fn is_for_writers(lock: &LockRange) -> bool {
         LockSpace::Flock => false,
         LockSpace::Record => lock.kind == LockKind::Exclusive,
         LockSpace::Turn => true,
+        LockSpace::Open => false,
     }
 }
 
@@ -199,13 +200,9 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
                 to_publish(*dir, name, attributes)
             }
         },
-        C::Commit(commit @ CommitContent { draft: None, .. }) => match &commit.change {
-            ContentChange::Append(_)
-            | ContentChange::AppendTo { .. }
-            | ContentChange::Extend { .. } => {
-                vec![Inode(commit.file, InodeUse::Write, None)]
-            }
-            ContentChange::Replace { place, .. } => to_replace_content(commit.file, place.dir),
+        C::Commit(commit @ CommitContent { draft: None, .. }) => match commit.change.place() {
+            None => vec![Inode(commit.file, InodeUse::Write, None)],
+            Some(place) => to_replace_content(commit.file, place.dir),
         },
         C::SaveDraft(SaveDraft {
             attributes, terms, ..

@@ -51,6 +51,7 @@ fn answer(tree: &TrueTree, inode: InodeId) -> ShardReply {
             atime: time,
             created: time,
             version: inode,
+            generation: 0,
         },
         parent: tree.get(&inode).copied().unwrap_or(inode),
         policies: Vec::new(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{Replace, ShardQuery, ShardReply};
 use eggs_proto::tree::TreeTotals;
-use eggs_proto::{InodeId, Quota, QuotaCharge, QuotaUse, Refusal};
+use eggs_proto::{InodeId, Quota, QuotaCharge, QuotaRule, QuotaUse, Refusal};
 
 use super::view::QuotaView;
 
@@ -18,6 +18,8 @@ pub enum QuotaDemand {
         dir: InodeId,
         /// What it adds.
         charge: QuotaCharge,
+        /// Whether it may use the overdraft.
+        rule: QuotaRule,
     },
     /// It moves a file or a tree. Only quotas of one of both directories count.
     Moves {
@@ -62,6 +64,7 @@ impl QuotaDemand {
                     files: 1,
                     old_bytes: 0,
                 },
+                rule: QuotaRule::Strict,
             }),
             CdcOperation::Rename {
                 source,
@@ -114,11 +117,13 @@ impl QuotaCheck {
             return Ok(QuotaVerdict::Fits);
         }
         match &self.demand {
-            QuotaDemand::Adds { dir, charge } => Ok(check_quotas(
-                &view.quotas_above(quotas, *dir, since)?,
-                &[],
-                *charge,
-            )),
+            QuotaDemand::Adds { dir, charge, rule } => {
+                let mut above = view.quotas_above(quotas, *dir, since)?;
+                if *rule == QuotaRule::Accepted {
+                    above = above.into_iter().map(QuotaUse::with_overdraft).collect();
+                }
+                Ok(check_quotas(&above, &[], *charge))
+            }
             QuotaDemand::Moves {
                 source,
                 target,

@@ -7,8 +7,8 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{DirectoryInfo, Replace, ShardQuery, ShardReply};
 use eggs_proto::tree::{TreeSums, TreeTotals};
 use eggs_proto::{
-    Attributes, FileTime, InodeId, InodeKind, Name, Quota, QuotaCharge, QuotaLimits, Refusal,
-    ShardId,
+    Attributes, FileTime, InodeId, InodeKind, Name, Quota, QuotaCharge, QuotaLimits, QuotaRule,
+    Refusal, ShardId,
 };
 
 use super::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView};
@@ -111,6 +111,7 @@ fn attributes(inode: InodeId) -> Attributes {
         atime: time,
         created: time,
         version: inode,
+        generation: 0,
     }
 }
 
@@ -120,7 +121,11 @@ fn adds(dir: InodeId, bytes: u128) -> QuotaDemand {
         files: 1,
         old_bytes: 0,
     };
-    QuotaDemand::Adds { dir, charge }
+    QuotaDemand::Adds {
+        dir,
+        charge,
+        rule: QuotaRule::Strict,
+    }
 }
 
 #[test]

@@ -225,6 +225,7 @@ mod tests {
                 layout: ExtentLayout::for_size(5000, Scheme { data, parity }, 1 << 20),
                 blocks: (1..).zip(states.chars()).map(block).collect(),
             },
+            slice: None,
         }
     }
 

@@ -1,5 +1,6 @@
 //! What is asked of a shard.
 
+use eggs_proto::QuotaRule;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::fsck::TreeCursor;
 use eggs_proto::fsck::{FsckCursor, ShardFix};
@@ -11,12 +12,12 @@ use eggs_proto::shard::{
     DestroyTransient, DetachDirectory, DirectoryCursor, DirectoryOutcome, DraftAccess, DraftFate,
     DraftTerms, DropReference, EndDraft, ErasedBlock, ExtentProofs, FinishRepair, GarbageErased,
     HardLink, KeepAlive, KeepOld, LastContent, LockDentry, LockKind, LockPurpose, LockSpace,
-    LockVersion, NewContent, NewExtent, Publish, PublishTarget, ReferenceReport, ReleaseAction,
-    ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, RenewDraft, RepairTarget, Replace,
-    ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles, ReserveName, RestoreDentry,
-    ReviveDirectory, SaveDraft, SetAttributes, SetLocks, SetPolicy, SetXattr, SettleAbandoned,
-    SettleDirectory, SettleReferences, SettleTrees, ShardChange, ShardQuery, ShareExtents,
-    UndeleteFile, UnlinkFile, WatchFiles,
+    LockVersion, NewContent, NewExtent, PageEdit, Publish, PublishTarget, ReferenceReport,
+    ReleaseAction, ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, RenewDraft,
+    RepairTarget, Replace, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles, ReserveName,
+    RestoreDentry, ReviveDirectory, SaveDraft, SetAttributes, SetLocks, SetPolicy, SetXattr,
+    SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees, ShardChange, ShardQuery,
+    ShareExtents, UndeleteFile, UnlinkFile, WatchFiles,
 };
 use eggs_proto::tree::{FileWatch, TreeReport, TreeSums, TreeTotals};
 use eggs_proto::*;
@@ -209,7 +210,7 @@ fn shard_changes_are_pinned() {
             ShardChange::Publish(Publish {
                 file, cookie, content: LastContent::Inline(vec![1]),
                 target: PublishTarget::Name { dir, name: name(), replace },
-                attributes: NEW, ctime: Some(FileTime(2)),
+                attributes: NEW, ctime: Some(FileTime(2)), quota: QuotaRule::Accepted,
             }),
             ShardChange::CreateFile(CreateFile {
                 dir, name: name(), replace, attributes: NEW, content: vec![1],
@@ -278,15 +279,15 @@ fn shard_changes_are_pinned() {
             ShardChange::AssignToHdd(AssignToHdd { file: FILE, offset: 1 }),
             ShardChange::SetLocks(SetLocks { file, client: 1, continues: true, locks: vec![LOCK] }),
             ShardChange::Commit(CommitContent {
-                file, draft: Some(DraftAccess { cookie, at_deadline: DraftFate::SetAside }),
-                client: 2, change: ContentChange::Append(vec![3]), mtime: Some(FileTime(4)),
+                file, draft: None, client: 2, change: ContentChange::Append(vec![3]),
+                mtime: Some(FileTime(4)), quota: QuotaRule::Strict,
             }),
             ShardChange::SaveDraft(SaveDraft {
-                file, cookie, content: content(), attributes: NEW, ctime: None, terms: terms(),
+                file, cookie, content: content(), attributes: NEW, ctime: None, terms: terms(), quota: QuotaRule::Accepted,
             }),
             ShardChange::RenewDraft(RenewDraft { file, cookie, terms: terms() }),
             ShardChange::EndDraft(EndDraft {
-                file, cookie, fate: DraftFate::Show, new_name: Some(place()),
+                file, cookie, fate: DraftFate::SetAside, new_name: Some(place()),
             }),
             ShardChange::WatchFiles(WatchFiles { files: vec![(DIR, FILE)] }),
             ShardChange::SettleAbandoned(SettleAbandoned {
@@ -358,7 +359,7 @@ fn terms() -> DraftTerms {
 fn commit_draft_and_lock_parts_are_pinned() {
     let base = ATTRIBUTES.content();
     pin!(
-        ContentChange[Append, Extend, Replace, AppendTo],
+        ContentChange[Append, Extend, Replace, AppendTo, Edit],
         [
             ContentChange::Append(vec![1]),
             ContentChange::Extend { base, start: 2, content: content() },
@@ -366,12 +367,25 @@ fn commit_draft_and_lock_parts_are_pinned() {
                 base: Some(base), content: content(), place: place(), keep: KeepOld::Sometimes,
             },
             ContentChange::AppendTo { base, bytes: vec![2] },
+            ContentChange::Edit(Box::new(PageEdit {
+                base, kept: 3, size: 4, ranges: vec![5..6, 7..8], content: content(), place: place(),
+                keep: KeepOld::Always,
+            })),
         ],
         expect![[r#"
             Append 000101
             Extend 0181868080808080081102818680808080800804000101
             Replace 02018186808080808008118186808080808008040001018184808080808004016e01
             AppendTo 038186808080808008110102
+            Edit 04818680808080800811030402050607088186808080808008040001018184808080808004016e00
+        "#]]
+    );
+    pin!(
+        QuotaRule[Strict, Accepted],
+        [QuotaRule::Strict, QuotaRule::Accepted],
+        expect![[r#"
+            Strict 00
+            Accepted 01
         "#]]
     );
     pin!(
@@ -390,6 +404,11 @@ fn commit_draft_and_lock_parts_are_pinned() {
             SetAside 01
         "#]]
     );
+    let access = DraftAccess {
+        cookie: Cookie(4),
+        at_deadline: DraftFate::SetAside,
+    };
+    assert_eq!(hex(&bytes_of(&access)), "0401");
     pin!(
         AbandonedStep[Check, Adopt, Expire],
         [AbandonedStep::Check, AbandonedStep::Adopt, AbandonedStep::Expire],
@@ -400,12 +419,13 @@ fn commit_draft_and_lock_parts_are_pinned() {
         "#]]
     );
     pin!(
-        LockSpace[Flock, Record, Turn],
-        [LockSpace::Flock, LockSpace::Record, LockSpace::Turn],
+        LockSpace[Flock, Record, Turn, Open],
+        [LockSpace::Flock, LockSpace::Record, LockSpace::Turn, LockSpace::Open],
         expect![[r#"
             Flock 00
             Record 01
             Turn 02
+            Open 03
         "#]]
     );
     pin!(

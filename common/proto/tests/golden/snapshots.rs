@@ -71,7 +71,7 @@ fn snapshot_parts_are_pinned() {
         [EntryTarget::Gone, EntryTarget::File(Box::new(image())), EntryTarget::Inode(DIR)],
         expect![[r#"
             Gone 00
-            File 0181868080808080081112021314152c2e303281868080808080080103752e780101
+            File 0181868080808080081112021314152c2e30328186808080808008000103752e780101
             Inode 028184808080808004
         "#]]
     );
@@ -91,7 +91,7 @@ fn snapshot_parts_are_pinned() {
         CaptureReply[Images, Differences],
         [CaptureReply::Images(vec![image()]), CaptureReply::Differences(differences)],
         expect![[r#"
-            Images 000181868080808080081112021314152c2e303281868080808080080103752e780101
+            Images 000181868080808080081112021314152c2e30328186808080808008000103752e780101
             Differences 0101016e000000000000
         "#]]
     );

@@ -52,6 +52,7 @@ pub const ATTRIBUTES: Attributes = Attributes {
     atime: FileTime(24),
     created: FileTime(25),
     version: FILE,
+    generation: 0,
 };
 pub const LOCK: LockRange = LockRange {
     space: LockSpace::Record,
@@ -93,6 +94,10 @@ pub fn extent() -> Extent {
         offset: 29,
         size: 30,
         body,
+        slice: Some(eggs_proto::ExtentSlice {
+            skipped: 0,
+            stored: 31,
+        }),
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use eggs_authorize::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{CreateFile, Replace, ShardChange, ShardQuery, ShardReply};
-use eggs_proto::{InodeId, Quota, QuotaCharge, QuotaLimits};
+use eggs_proto::{InodeId, Quota, QuotaCharge, QuotaLimits, QuotaRule};
 
 use crate::trees::Forest;
 use crate::world::{ATTRIBUTES, World, rename};
@@ -66,7 +66,7 @@ fn contains(world: &World, above: InodeId, dir: InodeId) -> bool {
 /// The verdict by definition.
 fn exact(world: &World, quotas: &[Quota], demand: &QuotaDemand) -> QuotaVerdict {
     let (dir, from, charge) = match demand {
-        QuotaDemand::Adds { dir, charge } => (*dir, None, *charge),
+        QuotaDemand::Adds { dir, charge, .. } => (*dir, None, *charge),
         QuotaDemand::Moves { source, target, .. } => {
             let moved = world.lookup(source);
             let charge = moved.map_or(QuotaCharge::default(), |inode| size(world, inode));
@@ -127,6 +127,7 @@ fn some_demand(forest: &mut Forest) -> QuotaDemand {
                 files: 1,
                 old_bytes: 0,
             },
+            rule: QuotaRule::Strict,
         },
     }
 }

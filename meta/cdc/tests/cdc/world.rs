@@ -15,8 +15,8 @@ use eggs_proto::shard::{
     ShardChange, ShardQuery, ShardReply, ShardRequest, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{
-    CallError, CallResult, ClusterMap, InodeId, Name, NewAttributes, Refusal, RequestId, ShardId,
-    Time, decode,
+    CallError, CallResult, ClusterMap, InodeId, Name, NewAttributes, QuotaRule, Refusal, RequestId,
+    ShardId, Time, decode,
 };
 use eggs_shard::{PrepareContext, QueryContext, ShardMachine};
 
@@ -82,6 +82,7 @@ impl World {
         let shard = call.shard;
         let map = ClusterMap::default();
         let context = PrepareContext {
+            cut_epoch: 0,
             map: &map,
             keys: &|_| None,
             most_free: eggs_proto::MostFree::from_map(&map),
@@ -168,6 +169,7 @@ impl World {
             client: 77,
             change,
             mtime: None,
+            quota: QuotaRule::Strict,
         };
         Ok(self.change(file.shard(), commit)?.try_into().unwrap())
     }

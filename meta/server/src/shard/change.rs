@@ -34,6 +34,7 @@ impl ShardService {
         client: u64,
         id: RequestId,
         change: ShardChange,
+        cut_epoch: u64,
     ) -> CallResult<ShardReply> {
         let (group, shard) = (&call.group, call.shard);
         clock::wait_for_date().await;
@@ -48,7 +49,7 @@ impl ShardService {
         let command = match admit_change(growth, call.origin, group.space(), retention.or(quota)) {
             Admission::RefuseInLog(refusal) => ShardCommand::refused(refusal),
             Admission::RefuseAtOnce(refusal) => return Err(refusal.into()),
-            Admission::Propose => self.build_command(call, now, change).await?,
+            Admission::Propose => self.build_command(call, now, cut_epoch, change).await?,
         };
         let command = call.read_state(|store| command.on_behalf_of(client, shard, store))?;
         let view = self.cluster.known_cluster();
@@ -117,9 +118,9 @@ impl ShardService {
         let charge = call.read_state(|store| quota_charge(call.shard, store, change))?;
         let verdict = match charge {
             Some((dir, charge)) => {
-                self.quotas
-                    .check_demand(QuotaDemand::Adds { dir, charge })
-                    .await
+                let rule = eggs_shard::quota_rule(change);
+                let demand = QuotaDemand::Adds { dir, charge, rule };
+                self.quotas.check_demand(demand).await
             }
             None => QuotaVerdict::Fits,
         };
@@ -164,13 +165,14 @@ impl ShardService {
         &self,
         call: &RequestContext<'_>,
         now: Time,
+        cut_epoch: u64,
         change: ShardChange,
     ) -> CallResult<ShardCommand> {
-        let command = self.prepare_command(call, now, change)?;
+        let command = self.prepare_command(call, now, cut_epoch, change)?;
         if command.is_short_of_space() && self.cluster.refresh_map(MAP_TIMEOUT).await.is_ok() {
             // Disks may have joined since the map was fetched. One more fetch costs little on a
             // full cluster.
-            return self.prepare_command(call, now, command.change);
+            return self.prepare_command(call, now, cut_epoch, command.change);
         }
         Ok(command)
     }
@@ -180,6 +182,7 @@ impl ShardService {
         &self,
         call: &RequestContext<'_>,
         now: Time,
+        cut_epoch: u64,
         change: ShardChange,
     ) -> CallResult<ShardCommand> {
         let view = self.cluster.known_cluster();
@@ -191,6 +194,7 @@ impl ShardService {
             entropy: rand::random(),
             origin: call.origin,
             now,
+            cut_epoch,
         };
         call.read_state(|store| eggs_shard::prepare_command(call.shard, store, &context, change))?
             .map_err(CallError::Refused)

@@ -1,6 +1,7 @@
 //! The part of a shard server in a cut: it holds changes, recalls drafts and loans, and answers
 //! reads of the pinned state (ADR 93).
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use eggs_host::read_error;
@@ -28,24 +29,43 @@ const STAMP_SLACK_MS: u64 = 5_000;
 #[derive(Default)]
 pub(super) struct CutGate {
     holds: ChangeHolds,
-    /// Changes that begin a draft or a loan share this lock.
+    /// Edits, and changes that begin a draft or a loan, share this lock.
     beginning: RwLock<()>,
+    /// The number of holds so far. It grows after a hold is set, and before the lock is taken.
+    cuts: AtomicU64,
+}
+
+/// A change that may proceed. The caller keeps this until the change has ended.
+pub(super) struct CutAdmission<'a> {
+    _is_awaited: Option<RwLockReadGuard<'a, ()>>,
+    /// See [`eggs_shard::PrepareContext::cut_epoch`]. The caller adds the term of the leader.
+    pub cut_epoch: u64,
 }
 
 impl CutGate {
-    /// Waits until a change may proceed. The caller keeps the result until the change has ended.
+    /// Waits until a change may proceed.
     pub async fn admit_change(
         &self,
         change: &ShardChange,
         deadline: Instant,
-    ) -> CallResult<Option<RwLockReadGuard<'_, ()>>> {
-        let rule = during_hold(change);
+    ) -> CallResult<CutAdmission<'_>> {
+        let (rule, at_arrival) = (during_hold(change), self.cuts.load(Ordering::SeqCst));
         if rule != DuringHold::Proceeds {
             self.holds.wait_for_end(deadline).await?;
         }
-        Ok(match rule {
+        let _is_awaited = match rule {
             DuringHold::WaitsOrEndsFirst => Some(self.beginning.read().await),
             DuringHold::Waits | DuringHold::Proceeds => None,
+        };
+        // The change has not waited for a later hold, so it may come before or after that pin.
+        let is_uncertain = self.cuts.load(Ordering::SeqCst) != at_arrival;
+        Ok(CutAdmission {
+            _is_awaited,
+            cut_epoch: if is_uncertain {
+                rand::random()
+            } else {
+                at_arrival
+            },
         })
     }
 }
@@ -62,6 +82,9 @@ impl ShardService {
         self.gate.holds.set_hold(pin, ms)?;
         if ms == 0 {
             return Ok(MetaReply::Holding(Vec::new()));
+        }
+        if ms > eggs_proto::meta::REHEARSAL_MS {
+            self.gate.cuts.fetch_add(1, Ordering::SeqCst);
         }
         // A waiting writer of the lock keeps new readers out, so it must not outlast the hold.
         let hold = Duration::from_millis(ms.into());

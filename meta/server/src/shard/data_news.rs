@@ -7,8 +7,7 @@ use std::time::Duration;
 use eggs_cluster::ClusterClient;
 use eggs_proto::damage::{DataNews, RefusedWrite};
 use eggs_proto::shard::{
-    AddExtent, ClearPolicy, ContentChange, CreateWithExtent, LastContent, LentChange, SetPolicy,
-    ShardChange,
+    AddExtent, ClearPolicy, CreateWithExtent, LastContent, LentChange, SetPolicy, ShardChange,
 };
 use eggs_proto::{ClusterMap, ExtentLayout, InodeId, PolicyKind, Refusal};
 use parking_lot::Mutex;
@@ -56,14 +55,7 @@ impl WatchedChange {
                 LentChange::Publish { file, .. } => degraded(&file.content.last),
                 LentChange::Unlink { .. } | LentChange::Rename { .. } => None,
             }),
-            ShardChange::Commit(commit) => {
-                let (ContentChange::Extend { content, .. }
-                | ContentChange::Replace { content, .. }) = &commit.change
-                else {
-                    return None;
-                };
-                degraded(&content.last)
-            }
+            ShardChange::Commit(commit) => degraded(&commit.change.new_content()?.last),
             ShardChange::CertifyExtent(extent) => {
                 let lacks_proof = extent.proofs.iter().any(Option::is_none);
                 lacks_proof.then_some(Self::DegradedWrite)

@@ -142,7 +142,7 @@ impl ShardService {
     ) -> CallResult<ShardReply> {
         let group = &call.group;
         require_leader(group)?;
-        let _is_awaited = self.gate.admit_change(&change, call.deadline).await?;
+        let admitted = self.gate.admit_change(&change, call.deadline).await?;
         if !group.has_applied_own_term() {
             // A new leader may not have applied all drafts yet.
             Box::pin(call.ready_to_read()).await?;
@@ -162,7 +162,12 @@ impl ShardService {
         })?;
         let (_, mut request) = self.await_turn(call, pending).await?;
         request.fate = Fate::Unknown; // if this task is dropped
-        let answer = self.handle_change(call, client, id, change).await;
+        // A leader knows nothing of the cuts that earlier ones have served.
+        let term = group.leader_epoch().map_or(0, |(term, _)| term);
+        let cut_epoch = admitted.cut_epoch.wrapping_add(term << 32);
+        let answer = self
+            .handle_change(call, client, id, change, cut_epoch)
+            .await;
         request.fate = Fate::from_answer(&answer);
         answer
     }

@@ -8,7 +8,7 @@ use eggs_proto::shard::{
     NewContent, NewTransient, QueryRoute, RecallId, RecallRequest, SaveDraft, ShardCall,
     ShardQuery, ShardReply, ShardRequest,
 };
-use eggs_proto::{CallError, InodeId, MessageKind, NewAttributes, Refusal, encode};
+use eggs_proto::{CallError, InodeId, MessageKind, NewAttributes, QuotaRule, Refusal, encode};
 
 use crate::cluster::{ATTRIBUTES, CLIENT, Cluster, at};
 use crate::identities::{BOUND, ROOT};
@@ -43,6 +43,7 @@ pub fn save(content: &NewContent, attributes: NewAttributes, terms: DraftTerms) 
         attributes,
         ctime: None,
         terms,
+        quota: QuotaRule::Strict,
     }
 }
 

@@ -13,8 +13,8 @@ use eggs_proto::shard::{
 };
 use eggs_proto::{
     AccessRight, AttributeChange, CallError, ClientIdentity, Cookie, IdentityRoot, InodeId,
-    MessageKind, NewAttributes, PolicyKind, Refusal, RenewalRule, ShardId, Time, XattrMode,
-    XattrName, encode,
+    MessageKind, NewAttributes, PolicyKind, QuotaRule, Refusal, RenewalRule, ShardId, Time,
+    XattrMode, XattrName, encode,
 };
 use eggs_rpc::{Client, RpcError};
 
@@ -71,6 +71,7 @@ pub const fn commit(file: InodeId, change: ContentChange) -> CommitContent {
         client: CLIENT,
         change,
         mtime: None,
+        quota: QuotaRule::Strict,
     }
 }
 

@@ -78,6 +78,7 @@ async fn publish_a_transient_file(c: &mut Cluster) {
         },
         attributes: ATTRIBUTES,
         ctime: None,
+        quota: eggs_proto::QuotaRule::Strict,
     });
     let published = c.change(ROOT, publish).await.unwrap();
     assert!(matches!(published, ShardReply::Published(NewDentry { inode, .. }) if inode == file));

@@ -520,6 +520,7 @@ impl ChangeGenerator {
             target,
             attributes: self.attributes(),
             ctime: Some(FileTime(3)).filter(|_| self.below(2) == 0),
+            quota: eggs_proto::QuotaRule::Strict,
         })
     }
 

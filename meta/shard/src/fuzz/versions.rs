@@ -5,10 +5,10 @@ use eggs_proto::shard::{
     AbandonedStep, CommitContent, ContentChange, CreateTransient, DestroyTransient, DiscardVersion,
     DraftAccess, DraftFate, DraftTerms, EndDraft, ExtentProofs, FinishedFile, KeepOld, LastContent,
     LentChange, LoanBatch, LoanStage, LockKind, LockRange, LockSpace, MarkDeleted, MarkerKind,
-    NewContent, NewTransient, RenewDraft, SaveDraft, SetLocks, SettleAbandoned, ShardChange as C,
-    ShardQuery, ShardReply, TransientInfo, WatchFiles,
+    NewContent, NewTransient, PageEdit, RenewDraft, SaveDraft, SetLocks, SettleAbandoned,
+    ShardChange as C, ShardQuery, ShardReply, TransientInfo, WatchFiles,
 };
-use eggs_proto::{ContentStamp, Cookie, InodeId, PAGE_BYTES, ShardId, Time};
+use eggs_proto::{ContentStamp, Cookie, InodeId, PAGE_BYTES, QuotaRule, ShardId, Time};
 
 use super::generator::ChangeGenerator;
 use crate::draft_terms;
@@ -80,6 +80,7 @@ impl ChangeGenerator {
                     attributes: NEW,
                     ctime: None,
                     terms,
+                    quota: QuotaRule::Strict,
                 })
             }
             10 => C::RenewDraft(RenewDraft {
@@ -147,7 +148,7 @@ impl ChangeGenerator {
     ) -> C {
         let base = self.stamp(bench, file);
         let page = PAGE_BYTES as u64;
-        let change = match self.below(3) {
+        let change = match self.below(4) {
             0 => match self.content() {
                 bytes if bytes.len() % 2 == 0 => ContentChange::Append(bytes),
                 bytes => ContentChange::AppendTo { base, bytes },
@@ -157,6 +158,33 @@ impl ChangeGenerator {
                 start: (base.size / page).saturating_sub(self.below(3)) * page,
                 content: self.new_content(bench),
             },
+            2 => {
+                let content = self.new_content(bench);
+                let bytes = match &content.last {
+                    LastContent::Inline(bytes) => bytes.len() as u64,
+                    LastContent::Proofs(_) | LastContent::Granted(_) => {
+                        bench.stat(content.file).map_or(0, |stat| stat.size)
+                    }
+                };
+                let (start, gap) = (self.below(3) * page, self.below(3) * page);
+                let first = start..start + (bytes / page).min(self.below(3)) * page;
+                let second = first.end + gap..start.saturating_add(bytes).saturating_add(gap);
+                let size =
+                    [second.end, second.end, base.size, self.number()][self.below(4) as usize];
+                ContentChange::Edit(Box::new(PageEdit {
+                    base,
+                    kept: [base.size, base.size.min(size) / page * page]
+                        [self.below(4).min(1) as usize],
+                    size,
+                    ranges: [first, second]
+                        .into_iter()
+                        .filter(|it| !it.is_empty())
+                        .collect(),
+                    content,
+                    place,
+                    keep: [KeepOld::Always, KeepOld::Sometimes][self.below(2) as usize],
+                }))
+            }
             _ => ContentChange::Replace {
                 base: Some(base).filter(|_| self.below(2) == 0),
                 content: self.new_content(bench),
@@ -174,6 +202,7 @@ impl ChangeGenerator {
             client: self.below(2),
             change,
             mtime: None,
+            quota: QuotaRule::Strict,
         })
     }
 
@@ -189,7 +218,12 @@ impl ChangeGenerator {
 
     pub(super) fn range(&mut self) -> LockRange {
         LockRange {
-            space: [LockSpace::Flock, LockSpace::Record, LockSpace::Turn][self.below(3) as usize],
+            space: [
+                LockSpace::Flock,
+                LockSpace::Record,
+                LockSpace::Turn,
+                LockSpace::Open,
+            ][self.below(4) as usize],
             first: self.below(3),
             last: self.number(),
             kind: [LockKind::Shared, LockKind::Exclusive][self.below(2) as usize],

@@ -215,6 +215,7 @@ fn present_blocks(extent: &Extent) -> impl Iterator<Item = &ExtentBlock> {
 fn is_well_formed(record: &ExtentRecord) -> bool {
     let extent = &record.extent;
     match &extent.body {
+        ExtentBody::Hole | ExtentBody::Inline(_) if extent.slice.is_some() => false,
         ExtentBody::Hole => extent.size > 0,
         ExtentBody::Inline(content) => {
             content.len() as u64 == extent.size && (1..=INLINE_BYTES_MAX).contains(&content.len())
@@ -223,7 +224,9 @@ fn is_well_formed(record: &ExtentRecord) -> bool {
             let services: BTreeSet<BlockServiceId> =
                 present_blocks(extent).map(|b| b.service).collect();
             // An extent that was cut keeps its layout.
-            layout.can_hold(extent.size)
+            layout.can_hold(extent.stored_bytes())
+                && (1..=extent.stored_bytes().saturating_sub(extent.skipped_bytes()))
+                    .contains(&extent.size)
                 && blocks.len() == layout.scheme.blocks()
                 && services.len() == present_blocks(extent).count()
                 && services.len() >= layout.scheme.blocks_min()

@@ -52,7 +52,7 @@ pub enum DuringHold {
     /// It waits.
     Waits,
     /// It waits. If it began earlier, it ends before that recall, which has to find its draft or
-    /// loan.
+    /// loan. An edit that knows nothing of the cut must not change the pinned content.
     WaitsOrEndsFirst,
 }
 
@@ -61,6 +61,7 @@ pub enum DuringHold {
 pub fn during_hold(change: &C) -> DuringHold {
     match change {
         C::SaveDraft(_) => DuringHold::WaitsOrEndsFirst,
+        C::Commit(commit) if commit.change.place().is_some() => DuringHold::WaitsOrEndsFirst,
         C::Loan(batch) if batch.stage == LoanStage::Begin => DuringHold::WaitsOrEndsFirst,
         C::Loan(_)
         | C::EndDraft(_)

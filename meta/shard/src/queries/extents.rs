@@ -63,7 +63,16 @@ pub(crate) fn read_page(
     let mut page = ReplyPage::new(limit);
     match file.content {
         FileContent::Extents { .. } => fill_page(&mut page, read, id, offset)?,
-        FileContent::Whole(bytes) => fill_with_whole(&mut page, bytes, offset),
+        FileContent::Whole(_) => {
+            if let Some(extent) = file
+                .content
+                .to_inline_extent()
+                .filter(|it| offset < it.size)
+            {
+                let bytes = encoded_bytes(&extent);
+                let _the_only_one = page.add_entry(extent, bytes);
+            }
+        }
         FileContent::Target(_) => return Err(InvalidArgument::Kind.into()),
     }
     Ok(page)
@@ -92,19 +101,6 @@ fn fill_page(
         let bytes = encoded_bytes(&record.extent);
         Ok(page.add_entry(record.extent, bytes))
     })
-}
-
-fn fill_with_whole(page: &mut ReplyPage<Extent>, bytes: Vec<u8>, offset: u64) {
-    let size = bytes.len() as u64;
-    if offset < size {
-        let extent = Extent {
-            offset: 0,
-            size,
-            body: ExtentBody::Inline(bytes),
-        };
-        let bytes = encoded_bytes(&extent);
-        let _the_only_one = page.add_entry(extent, bytes);
-    }
 }
 
 fn check_right(file: &FileRecord, right: ReadRight) -> OpResult<()> {

@@ -216,6 +216,7 @@ fn content_that_is_kept_with_the_inode_is_shown_as_an_extent() {
         offset: 0,
         size,
         body: ExtentBody::Inline(b"content".to_vec()),
+        slice: None,
     };
     for (offset, extents) in [
         (0, vec![whole.clone()]),

@@ -50,6 +50,7 @@ pub(super) struct CachedForm {
     physical_bytes: u64,
     links: u32,
     version: Option<InodeId>,
+    generation: u32,
     mode: u32,
     uid: u32,
     gid: u32,
@@ -66,6 +67,7 @@ impl CachedForm {
             physical_bytes: cached.size_and_links.physical_bytes,
             links: cached.size_and_links.links,
             version: cached.size_and_links.version,
+            generation: cached.size_and_links.generation,
             mode: common.mode,
             uid: common.uid,
             gid: common.gid,
@@ -82,6 +84,7 @@ impl CachedForm {
                 physical_bytes: self.physical_bytes,
                 links: self.links,
                 version: self.version,
+                generation: self.generation,
             },
             attributes: self
                 .times

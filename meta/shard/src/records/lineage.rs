@@ -17,10 +17,25 @@ pub struct FileLineage {
     pub(crate) first: Option<InodeId>,
     /// The file that had the first content of this inode before.
     pub(crate) origin: Option<InodeId>,
-    /// When the file left its last old version.
-    pub(crate) kept: Option<Time>,
+    /// Set once the file has left an old version.
+    pub(crate) kept: Option<KeptVersion>,
+    /// See [`eggs_proto::Attributes::generation`].
+    pub(crate) generation: u32,
+    /// Whether a program has appended to the current content.
+    pub(crate) is_log: bool,
     /// Space of the extents that another file counts, in bytes: see `state/shared_space.rs`.
     pub(crate) shared_bytes: u64,
+}
+
+/// What decides when an edit leaves the next old version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptVersion {
+    /// The steady time from which on it does.
+    pub(crate) next_due: Time,
+    /// The [`cut_epoch`](crate::PrepareContext::cut_epoch) of the change that left the last one.
+    pub(crate) cut_epoch: u64,
+    /// The number of extents of the file, without those of later appends.
+    pub(crate) extents: u64,
 }
 
 impl FileRecord {

@@ -2,9 +2,9 @@
 
 use eggs_proto::shard::{DraftTerms, LockRange};
 use eggs_proto::{
-    AttributeChange, Attributes, BlockFacts, BlockId, Cookie, Extent, FileTime, InodeId,
-    InvalidArgument, MODE_MASK, Name, NewAttributes, NewTime, Policy, ReferenceId, Refusal,
-    SPECIAL_MASK, SpecialKind, Time, TransactionId,
+    AttributeChange, Attributes, BlockFacts, BlockId, Cookie, Extent, ExtentBody, FileTime,
+    InodeId, InvalidArgument, MODE_MASK, Name, NewAttributes, NewTime, Policy, ReferenceId,
+    Refusal, SPECIAL_MASK, SpecialKind, Time, TransactionId,
 };
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +20,7 @@ pub use cached_attributes::CacheOwner;
 pub(crate) use cached_attributes::CachedAttributes;
 use cached_attributes::{CachedForm, CommonForm};
 pub use holders::{FileHolders, LocalHolder};
-pub use lineage::FileLineage;
+pub use lineage::{FileLineage, KeptVersion};
 pub use version::VersionRecord;
 
 /// The largest file whose content is stored in its inode record, in bytes. A file of this size
@@ -57,7 +57,7 @@ pub struct FileRecord {
     pub(crate) lifecycle: FileLifecycle,
     /// The dentry that caches the attributes of this file, if one does.
     pub(crate) cache_owner: Option<CacheOwner>,
-    /// `None` unless the content was replaced, or is the replaced content of another file.
+    /// `None` unless the content has changed, or is the replaced content of another file.
     pub(crate) lineage: Option<FileLineage>,
     /// The directories that count the file. Writing the record keeps the stored ones, and a new
     /// inode has none. Only `state::holders` changes them.
@@ -354,17 +354,18 @@ impl Stored for LockBucket {
 }
 impl Stored for InodeRecord {
     const WHAT: &'static str = "inodes";
-    const VERSION: u8 = 2;
+    const VERSION: u8 = 3;
 }
 impl Stored for DentryRecord {
     const WHAT: &'static str = "dentries";
-    const VERSION: u8 = 2;
+    const VERSION: u8 = 3;
 }
 impl Stored for VersionRecord {
     const WHAT: &'static str = "versions";
 }
 impl Stored for ExtentRecord {
     const WHAT: &'static str = "extents";
+    const VERSION: u8 = 2;
 }
 impl Stored for GarbageRecord {
     const WHAT: &'static str = "garbage";
@@ -448,6 +449,7 @@ impl CommonAttributes {
             physical_bytes,
             links,
             version,
+            generation,
         } = size_and_links;
         Attributes {
             inode,
@@ -462,6 +464,7 @@ impl CommonAttributes {
             atime: self.atime,
             created: self.created,
             version: version.unwrap_or(inode),
+            generation,
         }
     }
 }
@@ -474,6 +477,7 @@ pub(crate) struct SizeAndLinks {
     pub(crate) links: u32,
     /// `None` for the first content.
     pub(crate) version: Option<InodeId>,
+    pub(crate) generation: u32,
 }
 
 /// Parses the device number of a special file, which is stored like the target of a symlink.
@@ -509,6 +513,7 @@ impl InodeRecord {
                     physical_bytes: 0,
                     links: 1,
                     version: None,
+                    generation: 0,
                 };
                 directory.attributes.to_stat(inode, size_and_links)
             }
@@ -550,6 +555,7 @@ impl FileRecord {
             physical_bytes: self.physical_bytes(),
             links: self.links(),
             version: self.lineage.and_then(|lineage| lineage.version),
+            generation: self.lineage.map_or(0, |lineage| lineage.generation),
         }
     }
 
@@ -596,6 +602,43 @@ impl FileRecord {
     /// The reply to `stat`.
     pub(crate) fn to_stat(&self, id: InodeId) -> Attributes {
         self.attributes.to_stat(id, self.size_and_links())
+    }
+}
+
+impl FileContent {
+    /// The bytes in the inode record as an extent, if there are any.
+    pub(crate) fn to_inline_extent(&self) -> Option<Extent> {
+        match self {
+            Self::Whole(bytes) if !bytes.is_empty() => Some(Extent {
+                offset: 0,
+                size: bytes.len() as u64,
+                body: ExtentBody::Inline(bytes.clone()),
+                slice: None,
+            }),
+            Self::Whole(_) | Self::Extents { .. } | Self::Target(_) => None,
+        }
+    }
+}
+
+impl ExtentRecord {
+    /// The record of an extent without blocks.
+    pub(crate) const fn unshared(extent: Extent) -> Self {
+        Self {
+            extent,
+            write_expiry: Time(0),
+            group: None,
+        }
+    }
+
+    /// The record of [`Extent::part_within`]. The slices of an extent are a group.
+    pub(crate) fn part_within(&self, range: &std::ops::Range<u64>) -> Option<Self> {
+        let extent = self.extent.part_within(range)?;
+        let of_slices = extent.slice.and_then(|_| extent.first_block());
+        Some(Self {
+            extent,
+            write_expiry: self.write_expiry,
+            group: self.group.or(of_slices),
+        })
     }
 }
 

@@ -89,6 +89,7 @@ impl Stored for CatalogRecord {
 }
 impl Stored for FrozenRecord {
     const WHAT: &'static str = "frozen inodes";
+    const VERSION: u8 = 2;
 }
 impl Stored for MemberRecord {
     const WHAT: &'static str = "members of snapshots";

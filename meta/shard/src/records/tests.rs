@@ -65,17 +65,17 @@ fn inode_records_are_pinned() {
     });
     check(
         &file(transient, extents),
-        expect!["0200a40301020c0503150007080009010a016e0b01818480808080800401720000000000"],
+        expect!["0300a40301020c0503150007080009010a016e0b01818480808080800401720000000000"],
     );
     let published = FileLifecycle::NAMED;
     check(
         &file(published, FileContent::Target(b"t".to_vec())),
-        expect!["0200a40301020c05031501017401010100000000"],
+        expect!["0300a40301020c05031501017401010100000000"],
     );
     let published = FileLifecycle::NAMED;
     check(
         &file(published, FileContent::Whole(b"w".to_vec())),
-        expect!["0200a40301020c05031502017701010100000000"],
+        expect!["0300a40301020c05031502017701010100000000"],
     );
     let mut directory = DirectoryRecord::new(COMMON, InodeId::ROOT, Some(TransactionId(12)));
     directory.policies.push(Policy::Inline(InlinePolicy {
@@ -84,7 +84,7 @@ fn inode_records_are_pinned() {
     directory.status = DirectoryStatus::Removed(TransactionId(14));
     check(
         &InodeRecord::Directory(directory),
-        expect!["0201a40301020c050315808080808080800401040d00000000010c020e00"],
+        expect!["0301a40301020c050315808080808080800401040d00000000010c020e00"],
     );
 }
 
@@ -99,13 +99,13 @@ fn name_records_are_pinned() {
         }),
         cached: None,
     };
-    check(&dentry, expect!["020181848080808080040101020200"]);
+    check(&dentry, expect!["030181848080808080040101020200"]);
     let reserved = DentryRecord {
         target: DentryTarget::Writer(FILE),
         lock: None,
         ..dentry
     };
-    check(&reserved, expect!["02028186808080808008010000"]);
+    check(&reserved, expect!["03028186808080808008010000"]);
     let cache_owner = |created, time| {
         let attributes = CommonAttributes {
             created: FileTime(time),
@@ -124,6 +124,7 @@ fn name_records_are_pinned() {
                     physical_bytes: 0,
                     links: 2,
                     version: None,
+                    generation: 0,
                 },
                 attributes,
             }),
@@ -131,7 +132,7 @@ fn name_records_are_pinned() {
     };
     check(
         &cache_owner(Time(1), 1_000_000),
-        expect!["0201818680808080800801000164000200a4030102000200fef685ffffffffffff01"],
+        expect!["030181868080808080080100016400020000a4030102000200fef685ffffffffffff01"],
     );
     // Times as far from each other as they can be.
     for created in [Time(0), Time(u64::MAX)] {
@@ -178,7 +179,7 @@ fn name_records_are_pinned() {
         lock: None,
         cached: None,
     };
-    check(&dentry, expect!["0203818680808080800805010000"]);
+    check(&dentry, expect!["0303818680808080800805010000"]);
     let reference = ReferenceRecord {
         named: true,
         since: Time(1),
@@ -220,13 +221,14 @@ fn block_records_are_pinned() {
         offset: 5,
         size: 6,
         body,
+        slice: None,
     };
     let record = ExtentRecord {
         extent,
         write_expiry,
         group: Some(BlockId(5)),
     };
-    check(&record, expect!["010506020101000180200102010302040105"]);
+    check(&record, expect!["02050602010100018020010201030200040105"]);
     check(&BlockCount(300), expect!["01ac02"]);
 }
 

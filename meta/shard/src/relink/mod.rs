@@ -5,8 +5,7 @@
 //!
 //! 1. A block that moved has kept its size and checksum. The extent adopts it.
 //! 2. An extent that was converted has a forward. The extent adopts the new encoding.
-//! 3. Other bytes are copied from where the forwards lead, because an extent cannot begin in the
-//!    middle of its blocks.
+//! 3. Other bytes are copied from where the forwards lead.
 //!
 //! The caller does all I/O. It lists the disks before it pins the state.
 //!

@@ -137,12 +137,14 @@ impl RelinkPlanner<'_> {
         let mut users: Vec<&ExtentUser> = extent.users.iter().collect();
         if !is_readable(own, &moved) {
             // A new encoding also goes to all sharers that use no more of it.
-            users.sort_by_key(|user| Reverse(user.extent.size));
+            users.sort_by_key(|user| Reverse(user.extent.stored_bytes()));
             let converted = users
                 .iter()
                 .find(|user| self.adopt_conversion(extent, user));
-            let covered = converted.map_or(0, |user| user.extent.size);
-            users.retain(|user| user.extent.size > covered && !self.plan_copy(own, present, user));
+            let covered = converted.map_or(0, |user| user.extent.stored_bytes());
+            users.retain(|user| {
+                user.extent.stored_bytes() > covered && !self.plan_copy(own, present, user)
+            });
             self.plan
                 .incomplete
                 .extend(users.iter().map(|user| user.file));
@@ -158,7 +160,7 @@ impl RelinkPlanner<'_> {
 
     /// Returns false unless a conversion has left enough blocks.
     fn adopt_conversion(&mut self, old: &IncompleteExtent, user: &ExtentUser) -> bool {
-        let size = user.extent.size;
+        let size = user.extent.stored_bytes();
         let is_whole = |forward: &ExtentForward| {
             let keeps_start = matches!(forward.to, ForwardTarget::Blocks { start: 0, .. });
             let covers = forward.start == 0 && forward.size >= size;
@@ -255,8 +257,8 @@ impl RelinkPlanner<'_> {
         let range = WantedRange {
             names: user.names.clone(),
             extent,
-            start: 0,
-            end: user.extent.size,
+            start: user.extent.skipped_bytes(),
+            end: user.extent.skipped_bytes() + user.extent.size,
         };
         let mut budget = FOLLOWED_MAX;
         let pieces = self.find_pieces(&range, present, &mut Vec::new(), &mut budget);

@@ -10,8 +10,8 @@ use eggs_proto::forward::{ContentPiece, ExtentFingerprint};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     AddExtent, BeginRepair, ContentChange, ConvertExtent, DiscardUnnamed, FinishRepair,
-    FoundContent, LastContent, NewContent, NewExtent, NewTransient, PlacedBlock, RelinkExtent,
-    RepairTarget, ShardQuery, ShardReply, ShareExtents, StartedFile,
+    FoundContent, KeepOld, LastContent, NewContent, NewExtent, NewTransient, PageEdit, PlacedBlock,
+    RelinkExtent, RepairTarget, ShardQuery, ShardReply, ShareExtents, StartedFile,
 };
 use eggs_proto::{
     BlockId, BlockState, Checksum, Extent, ExtentBlock, ExtentBody, ExtentLayout, InodeId, Refusal,
@@ -23,7 +23,7 @@ use super::{
 };
 use crate::ShardMachine;
 use crate::random::PlacementRandom;
-use crate::testing::{Bench, ROOT, proof};
+use crate::testing::{Bench, ROOT, place, proof};
 
 const PAGE: u64 = 4096;
 const SCHEMES: [Scheme; 3] = [
@@ -131,7 +131,7 @@ impl RestoreBench {
             offset: 0,
             from,
             from_cookie: None,
-            version: from,
+            version: self.bench.stat(from).unwrap().version,
             start: 0,
             end,
         };
@@ -158,12 +158,34 @@ impl RestoreBench {
         self.bench.commit(file, change).unwrap();
     }
 
+    /// Stores one page again. The old version keeps what a backup names.
+    fn edit(&mut self, file: InodeId, start: u64) {
+        let base = self.bench.stat(file).unwrap().content();
+        let NewTransient { file: page, cookie } =
+            self.store((self.streams[&file], start), PAGE, SCHEMES[0]);
+        let edit = PageEdit {
+            base,
+            kept: base.size,
+            size: base.size,
+            ranges: std::iter::once(start..start + PAGE).collect(),
+            content: NewContent {
+                file: page,
+                cookie,
+                last: LastContent::Proofs(Vec::new()),
+            },
+            place: place(&file.to_string()),
+            keep: KeepOld::Sometimes,
+        };
+        let change = ContentChange::Edit(Box::new(edit));
+        self.bench.commit(file, change).unwrap();
+    }
+
     fn convert(&mut self, file: InodeId, extent: &Extent, scheme: Scheme) {
-        let from = (self.streams[&file], extent.offset);
+        let from = (self.streams[&file], extent.offset - extent.skipped_bytes());
         let NewTransient {
             file: scratch,
             cookie,
-        } = self.store(from, extent.size, scheme);
+        } = self.store(from, extent.stored_bytes(), scheme);
         let convert = ConvertExtent {
             file,
             offset: extent.offset,
@@ -302,8 +324,13 @@ impl RestoreBench {
     }
 
     fn check_file(&self, file: InodeId) {
-        for Extent { offset, size, body } in self.bench.extents(file) {
-            let start = 0;
+        for extent in self.bench.extents(file) {
+            let (
+                start,
+                Extent {
+                    offset, size, body, ..
+                },
+            ) = (extent.skipped_bytes(), extent);
             self.check_bytes(file, offset, size, &[ContentPiece { body, start, size }]);
         }
     }
@@ -326,12 +353,13 @@ impl RestoreBench {
         let extent = &extents[below(extents.len() as u64) as usize];
         let pages = extents.last().unwrap().end() / PAGE;
         let scheme = SCHEMES[below(3) as usize];
-        match below(7) {
+        match below(9) {
             0 => drop(self.create(below(2), scheme)),
             1 => drop(self.share(file, (1 + below(pages)) * PAGE)),
             2 => self.extend(file, extent.offset, PAGE),
             3 => self.extend(file, below(pages + 1) * PAGE, PAGE),
             4 => self.convert(file, extent, scheme),
+            5 | 6 => self.edit(file, below(pages) * PAGE),
             _ => {
                 let finish = self.begin_move(file, extent, 1 + below(3) as u8);
                 self.bench.serve(finish).unwrap();
@@ -341,7 +369,7 @@ impl RestoreBench {
 }
 
 #[test]
-fn relink_recovers_all_files_after_any_moves_conversions_and_appends() {
+fn relink_recovers_all_files_after_any_moves_conversions_appends_and_edits() {
     let (mut steps, mut copies, mut swept) = (0, 0, 0);
     for seed in 0..150 {
         println!("seed {seed}");
@@ -349,6 +377,7 @@ fn relink_recovers_all_files_after_any_moves_conversions_and_appends() {
         test.create(0, SCHEMES[0]);
         (0..8).for_each(|_| test.change_something(&mut random));
         let (backup, files) = (test.bench.store.clone(), test.streams.clone());
+        test.bench.cut_epoch += 1;
         (0..25).for_each(|_| test.change_something(&mut random));
         test.restore(backup);
         let garbage = test.bench.garbage().len();

@@ -9,7 +9,7 @@ use eggs_machine::{Fault, ScanDirection, from_bytes};
 use eggs_proto::forward::ForwardCause;
 use eggs_proto::{
     Extent, ExtentBody, FILE_BYTES_MAX, InodeId, InvalidArgument, PAGE_BYTES, Refusal,
-    TAIL_BYTES_MAX, Time,
+    TAIL_BYTES_MAX,
 };
 
 use super::{FileOffset, KeyRange, ShardState, StateReader, visit_range};
@@ -126,13 +126,11 @@ impl ShardState<'_> {
         let kept = file.physical_bytes().saturating_sub(freed);
         let moved = self.move_extents(tail.from, FileOffset { file: id, start })?;
         let mut new: Vec<Extent> = moved.into_iter().map(|record| record.extent).collect();
-        if let FileContent::Whole(bytes) = &tail.content {
-            new.push(Extent {
-                offset: start,
-                size: tail.size(),
-                body: ExtentBody::Inline(bytes.clone()),
-            });
-        }
+        let whole = tail.content.to_inline_extent();
+        new.extend(whole.map(|whole| Extent {
+            offset: start,
+            ..whole
+        }));
         for old in &last {
             self.forward_overlaps(id, ForwardCause::Append, &old.extent, &new)?;
         }
@@ -153,7 +151,7 @@ impl ShardState<'_> {
     }
 
     /// Makes these extents end at `end`. Returns the space that the file no longer uses, in bytes.
-    /// An extent that is cut keeps its blocks.
+    /// An extent that is cut keeps its blocks. Only a slice counts less of them then.
     fn cut_extents(
         &mut self,
         id: InodeId,
@@ -168,7 +166,9 @@ impl ShardState<'_> {
                 record.write_expiry = record.write_expiry.max(self.date);
                 self.release_extent(id, &record)?;
             } else if record.extent.end() > end {
+                let before = record.extent.physical_bytes();
                 record.extent.size = end - record.extent.offset;
+                freed = freed.saturating_add(before - record.extent.physical_bytes());
                 if let ExtentBody::Inline(bytes) = &mut record.extent.body {
                     bytes.truncate(record.extent.size as usize);
                 }
@@ -180,16 +180,13 @@ impl ShardState<'_> {
 
     fn put_pages(&mut self, id: InodeId, start: u64, bytes: &[u8]) -> Result<(), Fault> {
         for (offset, page) in (start..).step_by(PAGE_BYTES).zip(bytes.chunks(PAGE_BYTES)) {
-            let record = ExtentRecord {
-                extent: Extent {
-                    offset,
-                    size: page.len() as u64,
-                    body: ExtentBody::Inline(page.to_vec()),
-                },
-                write_expiry: Time(0),
-                group: None,
+            let extent = Extent {
+                offset,
+                size: page.len() as u64,
+                body: ExtentBody::Inline(page.to_vec()),
+                slice: None,
             };
-            self.put_fresh_extent(id, &record)?;
+            self.put_fresh_extent(id, &ExtentRecord::unshared(extent))?;
         }
         Ok(())
     }

@@ -164,16 +164,21 @@ impl ShardState<'_> {
             (DraftFate::SetAside, _) => self.set_draft_aside(id, file, &terms.place),
             (DraftFate::Show, None) => self.name_draft(id, file, &terms.place),
             (DraftFate::Show, Some(replaced)) => {
+                let before = self.read().published_file(replaced)?;
+                let mut after = before.clone();
+                let lineage = after.lineage.get_or_insert_default();
+                if !lineage.is_log && before.size() > 0 && file.size() > 0 {
+                    lineage.generation = lineage.generation.wrapping_add(1);
+                }
+                let cut_epoch = lineage.kept.map_or(0, |kept| kept.cut_epoch);
                 let replacement = Replacement {
                     content: ArrivingContent {
                         from: id,
                         content: file.content,
                     },
                     place: &terms.place,
-                    old: OldContent::Kept,
+                    old: OldContent::Kept { cut_epoch },
                 };
-                let before = self.read().published_file(replaced)?;
-                let mut after = before.clone();
                 after.attributes.mtime = file.attributes.mtime;
                 after.attributes.ctime = self.now.into();
                 let shown = self.replace_content(replaced, &before, after, replacement)?;

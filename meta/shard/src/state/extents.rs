@@ -125,21 +125,12 @@ impl ShardState<'_> {
         let mut records = self.read().all_extents(from)?;
         let mut blocks: BTreeMap<BlockServiceId, i64> = BTreeMap::new();
         for record in &mut records {
-            for service in block_services(&record.extent) {
-                *blocks.entry(service).or_default() += 1;
-            }
             self.recount_extent(from, Some(record), None);
             self.list_sharer(from, Some(record), None);
             let key = keys::extent(from, record.extent.offset);
             self.store.delete(keys::EXTENTS, &key);
             record.extent.offset = record.extent.offset.saturating_add(start);
-            self.recount_extent(to, None, Some(record));
-            self.list_sharer(to, None, Some(record));
-            self.put(
-                keys::EXTENTS,
-                &keys::extent(to, record.extent.offset),
-                record,
-            );
+            self.enter_extent(to, record, &mut blocks);
         }
         self.count_blocks(
             from,
@@ -147,6 +138,39 @@ impl ShardState<'_> {
         )?;
         self.count_blocks(to, blocks)?;
         Ok(records)
+    }
+
+    /// Gives a file without extents those of another one, which keeps them. Returns them.
+    pub(super) fn copy_extents(
+        &mut self,
+        from: InodeId,
+        to: InodeId,
+    ) -> OpResult<Vec<ExtentRecord>> {
+        let mut blocks: BTreeMap<BlockServiceId, i64> = BTreeMap::new();
+        let mut copies = Vec::new();
+        for record in self.read().all_extents(from)? {
+            let record = self.share_extent(from, record)?;
+            self.enter_extent(to, &record, &mut blocks);
+            copies.push(record);
+        }
+        self.count_blocks(to, blocks)?;
+        Ok(copies)
+    }
+
+    /// Writes a new extent, and adds its blocks to counts that the caller puts into the index.
+    fn enter_extent(
+        &mut self,
+        file: InodeId,
+        record: &ExtentRecord,
+        blocks: &mut BTreeMap<BlockServiceId, i64>,
+    ) {
+        for service in block_services(&record.extent) {
+            *blocks.entry(service).or_default() += 1;
+        }
+        self.recount_extent(file, None, Some(record));
+        self.list_sharer(file, None, Some(record));
+        let key = keys::extent(file, record.extent.offset);
+        self.put(keys::EXTENTS, &key, record);
     }
 
     fn update_index(

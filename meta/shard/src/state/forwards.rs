@@ -55,7 +55,7 @@ impl ShardState<'_> {
                 files: files.clone(),
                 cause,
                 from: ExtentFingerprint::of_blocks(*layout, blocks),
-                start: start - old.offset,
+                start: old.skipped_bytes() + (start - old.offset),
                 size: end - start,
                 to: forward_target(extent, start - extent.offset, end - start),
             };
@@ -95,7 +95,7 @@ fn forward_target(extent: &Extent, start: u64, size: u64) -> ForwardTarget {
         } => ForwardTarget::Blocks {
             class: *class,
             extent: ExtentFingerprint::of_blocks(*layout, blocks),
-            start,
+            start: extent.skipped_bytes() + start,
         },
     }
 }

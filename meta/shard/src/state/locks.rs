@@ -1,12 +1,13 @@
 //! The rows of advisory locks. Files share [`BUCKETS`] rows.
 
 use eggs_machine::Fault;
-use eggs_proto::shard::LockRange;
-use eggs_proto::{InodeId, Time};
+use eggs_proto::shard::{LockRange, LockSpace};
+use eggs_proto::{InodeId, Refusal, Time};
 
 use super::{ShardState, StateReader};
 use crate::keys;
 use crate::records::{ClientLocks, LockBucket};
+use crate::result::OpResult;
 
 /// Part of the stored format.
 const BUCKETS: u64 = 4096;
@@ -20,6 +21,19 @@ impl StateReader<'_> {
     pub(crate) fn locks(self, file: InodeId) -> Result<Vec<ClientLocks>, Fault> {
         let row = self.get(keys::LOCKS, &key_of(file))?;
         Ok(row.map_or_else(Vec::new, |LockBucket(locks)| locks))
+    }
+
+    /// Refuses to collect a file that a mount has open. The collector tries again later.
+    pub(crate) fn check_closed(self, file: InodeId, now: Time) -> OpResult<()> {
+        let mut row = self.locks(file)?.into_iter();
+        let is_open = row.any(|held| {
+            let mut spaces = held.ranges.iter().map(|range| range.space);
+            held.file == file && now < held.deadline && spaces.any(|it| it == LockSpace::Open)
+        });
+        if is_open {
+            return Err(Refusal::Changed.into());
+        }
+        Ok(())
     }
 
     /// A lock of another client that conflicts with one of the wanted ones.

@@ -7,6 +7,7 @@ mod content;
 mod directory;
 mod draft_index;
 mod drafts;
+mod edits;
 mod extents;
 mod fix;
 mod forwards;

@@ -4,8 +4,9 @@
 //! version has taken over, so that a small edit of a large file adds little. The row in the table
 //! `sharers` marks such an extent.
 //!
-//! **Invariant:** each group of extents has one that is not omitted. So no block goes uncounted,
-//! in whatever order versions are restored or expire.
+//! **Invariant:** in each group, some file does not omit its extents. So no block goes uncounted,
+//! in whatever order versions are restored or expire. Of sliced blocks, the pages of that file
+//! count.
 //!
 //! **Invariant:** `shared_bytes` of a file is the space of its omitted extents.
 
@@ -65,13 +66,17 @@ impl ShardState<'_> {
         self.read().published_file(id)
     }
 
-    /// An extent has left a group. If all others are omitted, the last of them counts from now on.
-    /// Returns false if the group is empty.
+    /// An extent has left a group. If all others are omitted, those of the last file count from now
+    /// on. Returns false if the group is empty.
     pub(super) fn keep_group_counted(&mut self, group: BlockId) -> Result<bool, Fault> {
         let range = KeyRange::under(keys::SHARERS, &group.0.to_be_bytes());
-        let (mut is_counted, mut last) = (false, None);
+        let (mut is_counted, mut last) = (false, Vec::new());
         visit_range(self.read().store, &range, |key, value| {
-            last = Some(keys::parse_sharer(key)?);
+            let (_, file, offset) = keys::parse_sharer(key)?;
+            if last.first().is_some_and(|(earlier, _)| *earlier != file) {
+                last.clear();
+            }
+            last.push((file, offset));
             is_counted = value != OMITTED;
             Ok::<_, Fault>(if is_counted {
                 ControlFlow::Break(())
@@ -79,12 +84,12 @@ impl ShardState<'_> {
                 ControlFlow::Continue(())
             })
         })?;
-        if let (false, Some((_, file, offset))) = (is_counted, last)
-            && let Some(record) = self.read().extent(file, offset)?
-        {
-            self.count_extent(file, &record)?;
+        for &(file, offset) in last.iter().filter(|_| !is_counted) {
+            if let Some(record) = self.read().extent(file, offset)? {
+                self.count_extent(file, &record)?;
+            }
         }
-        Ok(last.is_some())
+        Ok(!last.is_empty())
     }
 
     /// Gives extents of one group the blocks of `new`, and updates the space of their files.
@@ -99,11 +104,15 @@ impl ShardState<'_> {
             omitted.push(self.count_extent(*id, old)?);
         }
         if !omitted.contains(&false) {
-            omitted.pop(); // the last one counts the new blocks
+            let counts = extents.last().map(|(id, _)| *id); // the new blocks
+            omitted = extents.iter().map(|(id, _)| Some(*id) != counts).collect();
         }
         for (at, (id, old)) in extents.iter().enumerate() {
             let mut record = new.clone();
             (record.extent.offset, record.extent.size) = (old.extent.offset, old.extent.size);
+            // A shorter encoding has only the bytes of this slice.
+            let stored = new.extent.stored_bytes();
+            record.extent.slice = old.extent.slice.filter(|slice| slice.stored <= stored);
             self.put_extent(*id, &record)?;
             let mut file = self.read().file(*id)?;
             if let FileContent::Extents { physical_bytes, .. } = &mut file.content

@@ -1,4 +1,4 @@
-//! Extents that share their blocks with other files.
+//! Extents that share their blocks: those of copies and versions, and the slices of one file.
 //!
 //! Each file has its own extent records, so readers see no difference. Records with the same blocks
 //! form a group.
@@ -8,7 +8,7 @@
 
 use eggs_machine::Fault;
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::{BlockId, ExtentBody, InodeId};
+use eggs_proto::{BlockId, InodeId};
 
 use super::{KeyRange, ShardState, StateReader};
 use crate::keys;
@@ -36,14 +36,9 @@ impl ShardState<'_> {
         file: InodeId,
         record: ExtentRecord,
     ) -> Result<ExtentRecord, Fault> {
-        let first = match &record.extent.body {
-            ExtentBody::Blocks { blocks, .. } => blocks.first(),
-            ExtentBody::Inline(_) | ExtentBody::Hole => None,
-        };
-        let (None, Some(first)) = (record.group, first) else {
+        let (None, group @ Some(_)) = (record.group, record.extent.first_block()) else {
             return Ok(record);
         };
-        let group = Some(first.block);
         let record = ExtentRecord { group, ..record };
         self.put_extent(file, &record)?;
         Ok(record)
@@ -56,6 +51,11 @@ impl ShardState<'_> {
         record: &ExtentRecord,
     ) -> Result<(), Fault> {
         self.remove_extent(file, record.extent.offset)?;
+        self.discard_unshared(record)
+    }
+
+    /// Makes garbage of the blocks of a removed extent, unless another extent shares them.
+    pub(super) fn discard_unshared(&mut self, record: &ExtentRecord) -> Result<(), Fault> {
         let is_shared = match record.group {
             Some(group) => self.keep_group_counted(group)?,
             None => false,

@@ -7,18 +7,25 @@ use std::collections::BTreeSet;
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::CommittedFile;
-use eggs_proto::{InodeId, InodeKind, Refusal, TRANSIENT_MS, Time};
+use eggs_proto::{InodeId, InodeKind, Refusal, TRANSIENT_MS, Time, VERSION_MS_MIN};
 
 use super::{ArrivingContent, FileOffset, ShardState, StateReader, shorten_note};
-use crate::records::{ExtentRecord, FileHolders, FileLineage, FileRecord, InodeRecord};
+use crate::queries::extents::encoded_bytes;
+use crate::records::{
+    ExtentRecord, FileHolders, FileLineage, FileRecord, InodeRecord, KeptVersion,
+};
 use crate::result::OpResult;
+
+/// An edited file leaves old versions with at most this many bytes of extents in
+/// [`VERSION_MS_MIN`].
+const VERSION_BYTES_MAX: u64 = 128 << 10;
 
 /// What becomes of replaced content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OldContent {
     /// It becomes an old version, unless it is empty or its directory is removed.
-    Kept,
-    /// Only open readers can use it, until it expires.
+    Kept { cut_epoch: u64 },
+    /// Only snapshots keep it. Open readers can use replaced content until it expires.
     Dropped,
 }
 
@@ -27,6 +34,17 @@ pub(crate) struct Replacement<'a> {
     pub(crate) content: ArrivingContent,
     pub(crate) place: &'a EntryName,
     pub(crate) old: OldContent,
+}
+
+/// A version that is no longer the content of its file.
+pub(super) struct RetiredContent<'a> {
+    /// The inode that has its extents.
+    pub(super) id: InodeId,
+    pub(super) extents: Vec<ExtentRecord>,
+    /// The extents that the file has now.
+    pub(super) new_extents: Vec<ExtentRecord>,
+    pub(super) place: &'a EntryName,
+    pub(super) fate: OldContent,
 }
 
 impl StateReader<'_> {
@@ -76,24 +94,57 @@ impl ShardState<'_> {
             old,
         }: Replacement<'_>,
     ) -> OpResult<CommittedFile> {
-        let mut lineage = before.lineage.unwrap_or_default();
-        let old_id = match lineage.version.replace(content.from) {
-            Some(version) => version,
-            None => *lineage.first.insert(self.fresh_inode(InodeKind::File)),
-        };
-        let is_kept = old == OldContent::Kept
-            && before.size() > 0
-            && self.read().keeps_versions(place.dir)?;
-        if is_kept {
-            lineage.kept = Some(self.steady);
-        }
-        lineage.shared_bytes = 0;
-        let old_extents = self.move_extents(id, FileOffset::start_of(old_id))?;
+        let old_id = self.begin_version(&mut after, content.from);
+        let extents = self.move_extents(id, FileOffset::start_of(old_id))?;
         let new_extents = self.move_extents(content.from, FileOffset::start_of(id))?;
         self.remove_inode(content.from)?;
-        self.move_holds(id, old_id)?;
         after.content = content.content;
-        after.lineage = Some(lineage);
+        after.lineage.get_or_insert_default().is_log = false;
+        let retired = RetiredContent {
+            id: old_id,
+            extents,
+            new_extents,
+            place,
+            fate: old,
+        };
+        self.retire_content(id, before, after, retired)
+    }
+
+    /// Gives a file the number of its next version. Returns the inode for the present one.
+    pub(super) fn begin_version(&mut self, file: &mut FileRecord, version: InodeId) -> InodeId {
+        let lineage = file.lineage.get_or_insert_default();
+        lineage.shared_bytes = 0;
+        match lineage.version.replace(version) {
+            Some(version) => version,
+            None => *lineage.first.insert(self.fresh_inode(InodeKind::File)),
+        }
+    }
+
+    /// Writes a file with its new version, and the inode that has the extents of the old one.
+    pub(super) fn retire_content(
+        &mut self,
+        id: InodeId,
+        before: &FileRecord,
+        mut after: FileRecord,
+        retired: RetiredContent<'_>,
+    ) -> OpResult<CommittedFile> {
+        let (old_id, place) = (retired.id, retired.place);
+        let mut is_kept = false;
+        if let OldContent::Kept { cut_epoch } = retired.fate
+            && before.size() > 0
+            && self.read().keeps_versions(place.dir)?
+        {
+            let rows = retired.new_extents.iter();
+            let bytes: usize = rows.map(|record| encoded_bytes(&record.extent)).sum();
+            let pause_ms = VERSION_MS_MIN * (bytes as u64).div_ceil(VERSION_BYTES_MAX).max(1);
+            after.lineage.get_or_insert_default().kept = Some(KeptVersion {
+                next_due: self.steady.plus_ms(pause_ms),
+                cut_epoch,
+                extents: retired.new_extents.len() as u64,
+            });
+            is_kept = true;
+        }
+        self.move_holds(id, old_id)?;
         let attributes = after.to_stat(id);
         self.put_file(id, after)?;
         let old = FileRecord {
@@ -104,7 +155,7 @@ impl ShardState<'_> {
             holders: FileHolders::default(),
             lineage: Some(FileLineage {
                 origin: Some(id),
-                shared_bytes: self.omit_shared(old_id, &old_extents, &new_extents),
+                shared_bytes: self.omit_shared(old_id, &retired.extents, &retired.new_extents),
                 ..FileLineage::default()
             }),
         };

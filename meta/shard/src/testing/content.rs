@@ -6,7 +6,7 @@ use eggs_proto::shard::{
     GrantedExtent, KeepOld, LastContent, NewContent, NewExtent, NewTransient, SaveDraft,
     ShardQuery, ShardReply,
 };
-use eggs_proto::{ExtentBody, ExtentLayout, InodeId, Refusal, Scheme};
+use eggs_proto::{ExtentBody, ExtentLayout, InodeId, QuotaRule, Refusal, Scheme};
 
 use super::{Bench, NEW, ROOT, extent_request, name, proofs};
 
@@ -26,6 +26,7 @@ pub(crate) const fn commit(file: InodeId, change: ContentChange) -> CommitConten
         client: 1,
         change,
         mtime: None,
+        quota: QuotaRule::Strict,
     }
 }
 
@@ -141,6 +142,7 @@ impl Bench {
             attributes: NEW,
             ctime: None,
             terms,
+            quota: QuotaRule::Strict,
         };
         self.change(save).map(drop)
     }

@@ -52,6 +52,7 @@ pub(crate) struct Bench {
     pub(crate) now: Time,
     /// How far the date of the cluster is ahead of `now`.
     pub(crate) date_ahead_ms: u64,
+    pub(crate) cut_epoch: u64,
     pub(crate) map: ClusterMap,
     pub(crate) sequence: u64,
     dangling_directories: bool,
@@ -110,6 +111,7 @@ impl Bench {
             store: MemoryStore::default(),
             now: Time(1_000_000),
             date_ahead_ms: 0,
+            cut_epoch: 0,
             map: map_of(16),
             sequence: 0,
             dangling_directories: false,
@@ -148,6 +150,7 @@ impl Bench {
         change: impl Into<ShardChange>,
     ) -> Result<ShardCommand, Refusal> {
         let context = PrepareContext {
+            cut_epoch: self.cut_epoch,
             map: &self.map,
             keys: &key_of,
             most_free: eggs_proto::MostFree::from_map(&self.map),
@@ -177,11 +180,11 @@ impl Bench {
         };
         let applied = apply_entry(&self.machine, &self.store, &entry).expect("no fault");
         self.store.commit(&applied.changes);
-        let mut violations = check(self.machine.shard, &self.store).expect("no fault");
-        if self.dangling_directories {
-            violations.retain(|found| found.code != FindingCode::NameWithoutInode);
-        }
         if !self.broken {
+            let mut violations = check(self.machine.shard, &self.store).expect("no fault");
+            if self.dangling_directories {
+                violations.retain(|found| found.code != FindingCode::NameWithoutInode);
+            }
             assert_eq!(violations, [], "after {command:?}");
         }
         let mut answer: Answer = decode(&applied.replies[0]).expect("a reply");
@@ -420,6 +423,7 @@ impl Bench {
             target,
             attributes: NEW,
             ctime: None,
+            quota: eggs_proto::QuotaRule::Strict,
         });
         match self.change(change)? {
             ShardReply::Published(NewDentry { inode, .. }) => Ok(inode),

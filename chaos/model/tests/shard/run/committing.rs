@@ -4,12 +4,12 @@ use eggs_model::{Entry, File, Piece, Target};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     CommitContent, ContentChange, DraftFate, DraftTerms, EndDraft, KeepOld, LastContent,
-    NewContent, NewTransient, RenewDraft, Replace, SaveDraft, ShardQuery, ShardReply,
+    NewContent, NewTransient, PageEdit, RenewDraft, Replace, SaveDraft, ShardQuery, ShardReply,
 };
-use eggs_proto::{InodeId, PAGE_BYTES, Refusal};
+use eggs_proto::{Checksum, InodeId, PAGE_BYTES, QuotaRule, Refusal};
 
-use super::{NEW, Outcome, Run};
-use crate::compare::{compare, extents, stat};
+use super::{COPIES, NEW, Outcome, Run};
+use crate::compare::{compare, extents, stat, versions};
 use crate::operation::ContentWay;
 
 impl Run {
@@ -27,6 +27,12 @@ impl Run {
         let Some(file) = file.checked_rem(published.len()).map(|at| *published[at].0) else {
             return (Err(Refusal::NotFound), Err(Refusal::NotFound));
         };
+        if let ContentWay::Edit(mut draws) = how {
+            for _ in 0..3 {
+                self.edit(file, at, &mut draws);
+            }
+            return (Ok(()), Ok(()));
+        }
         let base = stat(&self.cluster, file).unwrap().content();
         let last = LastContent::Proofs(Vec::new());
         let content = NewContent {
@@ -40,6 +46,7 @@ impl Run {
             client: 1,
             change,
             mtime: None,
+            quota: QuotaRule::Strict,
         };
         if !matches!(how, ContentWay::Append { .. }) {
             let proved = self.prove(NewTransient { file: new, cookie });
@@ -79,6 +86,7 @@ impl Run {
                 };
                 self.replace(file, new, at, |run| run.change(commit(change)))
             }
+            ContentWay::Edit(_) => unreachable!("it has its own content"),
             ContentWay::Draft { replaces, fate } => {
                 self.draft(content, at, replaces.then_some(file), fate)
             }
@@ -88,6 +96,69 @@ impl Run {
             self.cookies.remove(&new);
         }
         outcomes
+    }
+
+    /// Perhaps resizes a file, and writes one extent into two ranges of it.
+    fn edit(&mut self, file: InodeId, at: &Entry, draws: &mut u64) {
+        let mut below = |limit: u64| {
+            *draws = draws.wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(1);
+            (*draws >> 32) % limit
+        };
+        let (base, page) = (
+            stat(&self.cluster, file).unwrap().content(),
+            PAGE_BYTES as u64,
+        );
+        let first = below(3) * page..(3 + below(2)) * page;
+        let second = (5 + below(2)) * page..7 * page;
+        let (kept, size) = match base.size >= second.end && below(4) > 0 {
+            true => (base.size, base.size),
+            false => (
+                (base.size / page).min(below(10)) * page,
+                9 * page + below(2),
+            ),
+        };
+        let ranges = vec![first, second];
+        let bytes = ranges.iter().map(|range| range.end - range.start).sum();
+        let checksums = vec![Checksum(below(1000)); COPIES.blocks()];
+        let NewTransient { file: new, cookie } = self.encode_anew(bytes, &checksums, false);
+        let keep = [KeepOld::Always, KeepOld::Sometimes][usize::from(below(4) > 0)];
+        let edit = PageEdit {
+            base,
+            kept,
+            size,
+            ranges: ranges.clone(),
+            content: NewContent {
+                file: new,
+                cookie,
+                last: LastContent::Proofs(Vec::new()),
+            },
+            place: place(at),
+            keep,
+        };
+        let count_versions = |run: &Self| versions(&run.cluster, at.dir).map_or(0, |all| all.len());
+        let before = count_versions(self);
+        let commit = CommitContent {
+            file,
+            draft: None,
+            client: 1,
+            change: ContentChange::Edit(Box::new(edit)),
+            mtime: None,
+            quota: QuotaRule::Strict,
+        };
+        assert_eq!(self.change(commit), Ok(()));
+        let written = Piece::Blocks {
+            size: bytes,
+            skipped: 0,
+            checksums,
+        };
+        let content = self.model.edit(file, (kept, size), &ranges, vec![written]);
+        let (content, is_kept) = (content.unwrap(), count_versions(self) > before);
+        assert!(is_kept || keep == KeepOld::Sometimes || !self.model.keeps(at.dir, &content));
+        match self.unknown_file() {
+            Some(old) if is_kept => self.model.kept(at, file, old, content),
+            old => self.dropped.extend(old),
+        }
+        compare(&self.cluster, &self.model, &self.dropped);
     }
 
     fn draft(
@@ -127,6 +198,7 @@ impl Run {
             attributes: NEW,
             ctime: None,
             terms,
+            quota: QuotaRule::Strict,
         });
         if saved.is_err() || expected.is_err() {
             return (saved, expected);

@@ -23,7 +23,7 @@ impl Run {
         let NewTransient {
             file: scratch,
             cookie,
-        } = self.encode_anew(old.size, &checksums, which.is_multiple_of(4));
+        } = self.encode_anew(old.stored_bytes(), &checksums, which.is_multiple_of(4));
         let dir = self.model.holders(file).pop_first().unwrap();
         let before = stat(&self.cluster, file).unwrap();
         let seen = blocks.iter().map(|block| block.block);
@@ -39,7 +39,9 @@ impl Run {
             0 => Err(Refusal::NotCertified),
             1 => Err(Refusal::Changed),
             _ => {
-                let covered = sharers.iter().filter(|(_, extent)| extent.size <= old.size);
+                let covered = sharers
+                    .iter()
+                    .filter(|(_, extent)| extent.stored_bytes() <= old.stored_bytes());
                 let places: Vec<_> = covered.map(|(id, extent)| (*id, extent.offset)).collect();
                 self.model.convert(dir, file, &places, &checksums);
                 Ok(())
@@ -72,7 +74,7 @@ impl Run {
             .collect()
     }
 
-    fn encode_anew(
+    pub(super) fn encode_anew(
         &mut self,
         size: u64,
         checksums: &[Checksum],

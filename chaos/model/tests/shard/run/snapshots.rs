@@ -77,6 +77,7 @@ impl Run {
                 (*inode, facts)
             });
             self.facts.insert(id, facts.collect());
+            self.cluster.cuts += 1;
             let recorder = Recorder::new(&self.cluster, id);
             self.recorders.push((recorder, self.destroyed));
         });

@@ -54,7 +54,11 @@ impl Run {
                 blocks,
             }) => {
                 self.model.started(file);
-                let piece = Piece::Blocks { size, checksums };
+                let piece = Piece::Blocks {
+                    size,
+                    skipped: 0,
+                    checksums,
+                };
                 self.model.append(file, piece).unwrap();
                 self.cookies.insert(file, cookie);
                 self.placed
@@ -126,6 +130,7 @@ impl Run {
             target,
             attributes: NEW,
             ctime: None,
+            quota: eggs_proto::QuotaRule::Strict,
         }))
     }
 
@@ -189,7 +194,14 @@ impl Run {
                     certify: None,
                 });
                 let size = bytes;
-                (Piece::Blocks { size, checksums }, change)
+                (
+                    Piece::Blocks {
+                        size,
+                        skipped: 0,
+                        checksums,
+                    },
+                    change,
+                )
             }
         };
         let expected = self.model.append(file, piece);

@@ -214,6 +214,7 @@ pub(super) mod tests {
         atime: FileTime(0),
         created: FileTime(0),
         version: InodeId::ROOT,
+        generation: 0,
     };
 
     #[test]

@@ -1,10 +1,12 @@
 //! Changes of the content of a file. The file keeps its inode and all its names (ADR 67).
 
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 
 use super::{DraftFate, LastContent};
 use crate::cdc::EntryName;
-use crate::{Attributes, ContentStamp, Cookie, FileTime, InodeId};
+use crate::{Attributes, ContentStamp, Cookie, FileTime, InodeId, QuotaRule};
 
 /// Changes the content of a published file or of a draft, in one step.
 ///
@@ -23,6 +25,8 @@ pub struct CommitContent {
     pub change: ContentChange,
     /// The new time of the content; `None` for the time of this change.
     pub mtime: Option<FileTime>,
+    /// How quotas judge the change.
+    pub quota: QuotaRule,
 }
 
 /// The right to change a draft.
@@ -75,16 +79,64 @@ pub enum ContentChange {
         #[serde(with = "serde_bytes")]
         bytes: Vec<u8>,
     },
+    /// Changes some pages of a published file, at a cost that does not depend on its size.
+    Edit(Box<PageEdit>),
 }
 
-/// When replaced content becomes an old version. If it does not, open readers can still use it for
-/// [`TRANSIENT_MS`](crate::TRANSIENT_MS).
+impl ContentChange {
+    /// The transient file with the new bytes, unless the request has them.
+    pub fn new_content(&self) -> Option<&NewContent> {
+        match self {
+            Self::Append(_) | Self::AppendTo { .. } => None,
+            Self::Extend { content, .. } | Self::Replace { content, .. } => Some(content),
+            Self::Edit(edit) => Some(&edit.content),
+        }
+    }
+
+    /// The name under which the old content may be kept.
+    pub fn place(&self) -> Option<&EntryName> {
+        match self {
+            Self::Append(_) | Self::AppendTo { .. } | Self::Extend { .. } => None,
+            Self::Replace { place, .. } => Some(place),
+            Self::Edit(edit) => Some(&edit.place),
+        }
+    }
+}
+
+/// Gives a file a new version, whose number is that of the transient file (ADR 101). Unless the old
+/// version is kept, it cannot be opened any more.
+///
+/// Refused with `Unsupported` if more than [`SHARERS_MAX`](crate::SHARERS_MAX) extents would have
+/// the same blocks. The client then sends `Replace`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PageEdit {
+    /// The content that the client has changed.
+    pub base: ContentStamp,
+    /// The number of its first bytes that stay, apart from `ranges`. That is a multiple of
+    /// `PAGE_BYTES`, or both the old and the new size.
+    pub kept: u64,
+    /// The new size, in bytes. The file has holes from `kept` on, apart from `ranges`.
+    pub size: u64,
+    /// The changed bytes, in order: at most [`EDIT_RANGES_MAX`](crate::EDIT_RANGES_MAX) runs of
+    /// whole pages. Only the end of the file may end one within a page.
+    pub ranges: Vec<Range<u64>>,
+    /// The bytes of all ranges, one after the other.
+    pub content: NewContent,
+    /// The name under which the old content is kept as an old version.
+    pub place: EntryName,
+    /// Whether it is kept.
+    pub keep: KeepOld,
+}
+
+/// When content becomes an old version. If replaced content does not, open readers can still use it
+/// for [`TRANSIENT_MS`](crate::TRANSIENT_MS).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeepOld {
     /// Always.
     Always,
-    /// Unless the file has left an old version within [`VERSION_MS_MIN`](crate::VERSION_MS_MIN).
-    /// A database would otherwise leave one for each transaction.
+    /// If a snapshot or a backup may have the content, or the last old version is older than
+    /// [`VERSION_MS_MIN`](crate::VERSION_MS_MIN). That time is longer for a file with many extents.
+    /// A database would otherwise leave an old version for each transaction.
     Sometimes,
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::NewContent;
 use crate::cdc::EntryName;
-use crate::{Cookie, FileTime, InodeId, NewAttributes};
+use crate::{Cookie, FileTime, InodeId, NewAttributes, QuotaRule};
 
 /// How a draft ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +53,8 @@ pub struct SaveDraft {
     pub ctime: Option<FileTime>,
     /// Its owner and destination.
     pub terms: DraftTerms,
+    /// How quotas judge the change.
+    pub quota: QuotaRule,
 }
 
 /// Extends the deadline of a draft, and sets its terms. The shard accepts this also after the

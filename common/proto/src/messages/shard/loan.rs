@@ -111,6 +111,7 @@ impl LentChange {
                 target: PublishTarget::Name { dir, name, replace },
                 attributes: file.attributes,
                 ctime: Some(file.ctime),
+                quota: crate::QuotaRule::Accepted,
             }),
             Self::Unlink { name } => ShardChange::Unlink(UnlinkFile {
                 dir,

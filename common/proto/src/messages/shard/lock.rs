@@ -23,6 +23,8 @@ pub enum LockSpace {
     /// The turn to commit. A client takes it after a conflict, so that faster writers cannot starve
     /// it. The shard refuses the commits of other clients with `Locked` meanwhile.
     Turn,
+    /// A mount has the file open. The collector leaves it alone, whatever its retention is.
+    Open,
 }
 
 /// A lock of some bytes of a file.

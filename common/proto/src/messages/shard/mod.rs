@@ -32,7 +32,9 @@ pub use collect::{
     AbortForeign, AdvanceTime, BeginCollect, CollectVersion, DestroyTransient, DropReference,
     ErasedBlock, GarbageErased, RemoveDirectory,
 };
-pub use commit::{CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, NewContent};
+pub use commit::{
+    CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, NewContent, PageEdit,
+};
 pub use draft::{DraftFate, DraftTerms, EndDraft, RecallId, RecallRequest, RenewDraft, SaveDraft};
 pub use footprint::{ChangeFootprint, ChangeInput, Touched};
 pub use lease::{

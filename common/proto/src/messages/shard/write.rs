@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::Replace;
 use crate::{
     BlockServiceId, Checksum, ContentStamp, Cookie, ExtentLayout, FileTime, InodeId, MacTag, Name,
-    NewAttributes, Scheme, StorageClass,
+    NewAttributes, QuotaRule, Scheme, StorageClass,
 };
 
 /// Starts a transient file.
@@ -224,6 +224,8 @@ pub struct Publish {
     pub attributes: NewAttributes,
     /// When content or attributes were last changed; `None` for the time of this change.
     pub ctime: Option<FileTime>,
+    /// How quotas judge the file.
+    pub quota: QuotaRule,
 }
 
 /// Where a transient file is published.

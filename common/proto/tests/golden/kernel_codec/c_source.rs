@@ -174,6 +174,7 @@ impl<'a> CSource<'a> {
             Format::U8 => plain("u8", "u8 ", "u8(w, @)", "u8(r)"),
             Format::U32 => plain("u32", "u32 ", "int(w, @)", "int(r, 32)"),
             Format::U64 => plain("u64", "u64 ", "int(w, @)", "int(r, 64)"),
+            Format::U128 => plain("u128", "u64 ", "int(w, @)", "saturated(r)"),
             Format::I64 => plain("s64", "s64 ", "signed(w, @)", "signed(r)"),
             Format::Bytes | Format::Str => {
                 plain("bytes", "struct eggs_bytes ", "bytes(w, @)", "bytes(r)")
@@ -296,6 +297,7 @@ fn is_appended(format: &Format) -> bool {
 fn identifier(name: &str) -> String {
     match name.to_snake_case() {
         keyword if keyword == "inline" => "inlined".into(),
+        kernel_macro if kernel_macro == "current" => "present".into(),
         name => name,
     }
 }

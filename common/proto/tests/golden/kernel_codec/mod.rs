@@ -20,18 +20,19 @@ const SENT: &[(&str, &str)] = &[
     ("RegistryRequest", "GetMap"),
     ("RegistryCall", ""),
     ("BlockRequest", "Read Write"),
-    ("ShardRequest", "Query Change AwaitRecall"),
+    ("ShardRequest", "Query Change"),
     ("ShardCall", ""),
     (
         "ShardQuery",
-        "Lookup Stat List ReadLink Extents Directory GetXattr ListXattrs TestLock",
+        "Lookup Stat List ReadLink Extents Directory GetXattr ListXattrs TestLock Tree",
     ),
     (
         "ShardChange",
         "AddInline AddHole AddExtent ReplaceBlocks CertifyExtent Publish CreateFile Symlink \
          KeepAlive Abort Unlink HardLink Rename SetAttributes Reserve ReserveName SetXattr \
-         RemoveXattr SetLocks Commit SaveDraft RenewDraft EndDraft",
+         RemoveXattr SetLocks Commit SaveDraft EndDraft",
     ),
+    ("ContentChange", "Append AppendTo Extend Replace"),
     ("CdcRequest", "Run"),
     (
         "CdcOperation",
@@ -46,7 +47,7 @@ const RECEIVED: &[(&str, &str)] = &[
     (
         "ShardReply",
         "Done Dentry Attributes Listing Target Extents Directory Placed Published Reserved Xattr \
-         Xattrs Committed LockConflict Recall",
+         Xattrs Committed LockConflict Tree",
     ),
     ("CdcReply", "Done Made"),
     ("CallError", "NotLeader"),
@@ -75,7 +76,7 @@ fn the_kernel_codec_is_current() {
     trace! {
         FilePlace QueryRoute Replace XattrMode NewTime StorageClass BlockState ServiceState ExtentBody
         EditPolicy DurabilityPolicy Policy LastContent PublishTarget LockKind LockSpace DraftFate KeepOld
-        ContentChange ShardQuery ShardChange ShardRequest ShardCall ShardReply
+        QuotaRule ContentChange ShardQuery ShardChange ShardRequest ShardCall ShardReply
         CdcOperation CdcRequest CdcReply BlockRequest BlockReply BlockRefusal RegistryRequest
         RegistryCall RegistryReply CallError
     }
@@ -88,7 +89,7 @@ fn the_kernel_codec_is_current() {
         NAME_BYTES_MAX SYMLINK_BYTES_MAX INLINE_BYTES_MAX DATA_BLOCKS_MAX PARITY_BLOCKS_MAX
         STRIPES_MAX BLOCK_BYTES_MAX EXTENT_BYTES_MAX FILE_BYTES_MAX LIST_ENTRIES_MAX XATTRS_MAX
         XATTR_VALUE_BYTES_MAX TAIL_BYTES_MAX DRAFT_RENEW_MS LOCK_RENEW_MS LOCK_RANGES_MAX
-        PROTOCOL_VERSION
+        DEPTH_MAX QUOTAS_MAX PROTOCOL_VERSION
     }
     for (messages, usage) in [(SENT, CodecUse::Put), (RECEIVED, CodecUse::Get)] {
         for (name, _) in messages {

@@ -23,6 +23,7 @@ impl Operation for AbortForeign {
         };
         match file.lifecycle {
             FileLifecycle::Published { owners: 0, .. } => {
+                state.read().check_closed(self.inode, state.steady)?;
                 Ok(state.give_up_file(self.inode, file, state.steady, String::new())?)
             }
             FileLifecycle::Held { .. } => Ok(()),

@@ -58,6 +58,7 @@ pub(crate) fn find_version(
 /// source. The collection then has to wait, because removing the source only subtracts one owner.
 fn release_file(state: &mut ShardState<'_>, key: &VersionKey, inode: InodeId) -> OpResult<()> {
     let file = state.read().file(inode)?;
+    state.read().check_closed(inode, state.steady)?;
     match file.lifecycle {
         FileLifecycle::CrossLinked {
             owners,

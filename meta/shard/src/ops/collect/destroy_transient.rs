@@ -57,13 +57,17 @@ impl Operation for DestroyTransient {
 fn end_draft(
     state: &mut ShardState<'_>,
     id: InodeId,
-    file: FileRecord,
+    mut file: FileRecord,
     terms: &DraftTerms,
 ) -> OpResult<JobProgress> {
     let fate = match terms.at_deadline {
         DraftFate::Show if state.draft_obstacle(id, terms)?.is_none() => DraftFate::Show,
         DraftFate::Show | DraftFate::SetAside => DraftFate::SetAside,
     };
+    // The content appears only now. A program that has set the time has made the two differ.
+    if fate == DraftFate::Show && file.attributes.mtime == file.attributes.ctime {
+        (file.attributes.mtime, file.attributes.ctime) = (state.now.into(), state.now.into());
+    }
     let ended = state.end_draft(id, file, terms, fate)?;
     Ok(JobProgress {
         finished: ended.away != Some(id),

@@ -22,6 +22,7 @@ impl Operation for DropReference {
         let Some(known) = state.read().reference(self.file, self.reference)? else {
             return Ok(());
         };
+        state.read().check_closed(self.file, state.steady)?;
         state.remove_reference(self.file, self.reference);
         match file.lifecycle {
             FileLifecycle::CrossLinked {

@@ -7,7 +7,7 @@
 //! the conflicting ones have left the row, and those cannot be continued then.
 
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::shard::{LockRange, LockSpace, SetLocks};
+use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks};
 use eggs_proto::{InvalidArgument, LOCK_LEASE_MS, LOCK_RANGES_MAX, LOCKS_MAX, Refusal, TURN_MS};
 
 use crate::operation::{Growth, Operation, PeerRole};
@@ -28,7 +28,11 @@ impl Operation for SetLocks {
         if self.locks.len() > LOCK_RANGES_MAX {
             return Err(InvalidArgument::List.into());
         }
-        if self.locks.iter().any(|range| range.last < range.first) {
+        let is_invalid = |range: &LockRange| {
+            range.last < range.first
+                || (range.space, range.kind) == (LockSpace::Open, LockKind::Exclusive)
+        };
+        if self.locks.iter().any(is_invalid) {
             return Err(InvalidArgument::Range.into());
         }
         let mut row = read.locks(file)?;
@@ -42,7 +46,9 @@ impl Operation for SetLocks {
         }
         row.retain(|held| state.steady < held.deadline && !is_own(held));
         if !self.locks.is_empty() {
-            if row.len() >= LOCKS_MAX {
+            // The mounts that merely have a file open leave room for the locks of programs.
+            let is_open = self.locks.iter().all(|lock| lock.space == LockSpace::Open);
+            if row.len() >= if is_open { LOCKS_MAX / 2 } else { LOCKS_MAX } {
                 return Err(InvalidArgument::List.into());
             }
             let has_turn = self.locks.iter().any(|lock| lock.space == LockSpace::Turn);

@@ -103,6 +103,7 @@ impl Operation for BeginRepair {
             offset: 0,
             size: layout.block_bytes(),
             body,
+            slice: None,
         };
         scratch.append_extent(state, extent, expiry)?;
         let file = scratch.id;

@@ -51,7 +51,7 @@ impl Operation for RelinkExtent {
                 mut blocks,
                 holders,
             } => {
-                check_blocks(&layout, &blocks, old.extent.size)?;
+                check_blocks(&layout, &blocks, old.extent.stored_bytes())?;
                 if holders.len() > blocks.len() {
                     return Err(InvalidArgument::List.into());
                 }
@@ -161,7 +161,7 @@ fn replace_shared(
     let mut covered = Vec::new();
     for (sharer, offset) in state.read().sharers(group, SHARERS_MAX)? {
         if let Some(shared) = state.read().extent(sharer, offset)?
-            && shared.extent.size <= old.extent.size
+            && shared.extent.stored_bytes() <= old.extent.stored_bytes()
         {
             covered.push((sharer, shared));
         }

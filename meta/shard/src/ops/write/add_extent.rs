@@ -90,6 +90,7 @@ pub(crate) fn append_extent(
         offset: file.size,
         size: new.size,
         body,
+        slice: None,
     };
     file.append_extent(state, extent, expiry)?;
     Ok(placed)

@@ -22,6 +22,7 @@ impl Operation for AddHole {
             offset: self.offset,
             size: self.size,
             body: ExtentBody::Hole,
+            slice: None,
         };
         file.append_extent(state, extent, Time(0))?;
         file.close(state)?;

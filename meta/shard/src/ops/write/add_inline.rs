@@ -21,6 +21,7 @@ impl Operation for AddInline {
             offset: self.offset,
             size,
             body: ExtentBody::Inline(self.content),
+            slice: None,
         };
         file.append_extent(state, extent, Time(0))?;
         file.close(state)?;

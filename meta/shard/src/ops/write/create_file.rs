@@ -56,6 +56,7 @@ fn store_content(
         offset: 0,
         size,
         body: ExtentBody::Inline(content),
+        slice: None,
     };
     let record = ExtentRecord {
         extent,

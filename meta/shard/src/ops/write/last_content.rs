@@ -120,6 +120,7 @@ fn add_last(
                 offset: 0,
                 size: bytes.len() as u64,
                 body: ExtentBody::Inline(bytes),
+                slice: None,
             };
             let mtime = file.attributes.mtime;
             file.append_extent(state, extent, Time(0))?;

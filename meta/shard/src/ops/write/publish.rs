@@ -185,6 +185,7 @@ mod tests {
             target: named("a", Replace::Never),
             attributes: NEW,
             ctime: None,
+            quota: eggs_proto::QuotaRule::Strict,
         });
         let command = bench.prepare(PeerRole::Client, change.clone()).unwrap();
         let first = bench.apply(&command, 77);
@@ -298,6 +299,7 @@ mod tests {
                 ..NEW
             },
             ctime: Some(FileTime(6)),
+            quota: eggs_proto::QuotaRule::Strict,
         });
         bench.change(change).unwrap();
         let stat = bench.stat(file).unwrap();

@@ -1,11 +1,15 @@
 //! Appends extents of a published file, frozen file or draft to a transient one, without storing
 //! their blocks again. So a new version stores only what has changed, and a copy stores no blocks.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::shard::{ShareExtents, SharedExtents};
-use eggs_proto::{Extent, ExtentBody, PAGE_BYTES, Refusal, SHARE_EXTENTS_MAX, SHARERS_MAX};
+use eggs_proto::{
+    BlockId, Extent, ExtentBody, PAGE_BYTES, Refusal, SHARE_EXTENTS_MAX, SHARERS_MAX,
+};
 
 use crate::keys;
 use crate::operation::{Growth, Operation, PeerRole};
@@ -39,11 +43,14 @@ impl Operation for ShareExtents {
         if !is_readable || source.stamp(self.from).version != self.version {
             return Err(Refusal::Changed.into());
         }
-        let mut end = self.start;
+        let (mut end, mut sharers) = (self.start, BTreeMap::new());
         for record in requested_extents(state.read(), &self)? {
             let extent = &record.extent;
             let may_end = extent.end() <= self.end || may_be_cut(extent, self.end, frozen_size);
-            if extent.offset != end || !may_end || is_crowded(state.read(), &record)? {
+            if extent.offset != end
+                || !may_end
+                || !count_sharer(state.read(), &record, &mut sharers)?
+            {
                 break;
             }
             end = extent.end().min(self.end);
@@ -95,12 +102,21 @@ fn may_be_cut(extent: &Extent, end: u64, frozen_size: Option<u64>) -> bool {
     }
 }
 
-/// Returns true if the extent already has the largest number of sharers.
-fn is_crowded(read: StateReader<'_>, record: &ExtentRecord) -> Result<bool, Fault> {
-    Ok(match record.group {
-        Some(group) => read.sharers(group, SHARERS_MAX)?.len() == SHARERS_MAX,
-        None => false,
-    })
+/// Counts one more extent with the blocks of this one. Returns false if there are too many then.
+fn count_sharer(
+    read: StateReader<'_>,
+    record: &ExtentRecord,
+    counts: &mut BTreeMap<BlockId, usize>,
+) -> Result<bool, Fault> {
+    let Some(group) = record.group else {
+        return Ok(true);
+    };
+    let count = match counts.entry(group) {
+        Entry::Occupied(known) => known.into_mut(),
+        Entry::Vacant(new) => new.insert(read.sharers(group, SHARERS_MAX)?.len()),
+    };
+    *count += 1;
+    Ok(*count <= SHARERS_MAX)
 }
 
 #[cfg(test)]
@@ -211,6 +227,7 @@ mod tests {
     fn extent_with_too_many_sharers_is_copied() {
         let mut bench = Bench::new();
         let old = original(&mut bench);
+        bench.stay_broken(); // a check after each change would take minutes
         for _ in 1..SHARERS_MAX {
             let new = bench.create_transient();
             share(&mut bench, new, old, 0, EXTENT_SIZE).unwrap();

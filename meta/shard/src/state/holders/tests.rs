@@ -6,7 +6,7 @@ use eggs_proto::shard::{
     CommitContent, ContentChange, SettleTrees, ShardQuery, ShardReply, UnlinkFile, WatchFiles,
 };
 use eggs_proto::tree::{FileWatch, TreeReport, TreeTotals};
-use eggs_proto::{InodeId, InodeKind, ShardId, Time};
+use eggs_proto::{InodeId, InodeKind, QuotaRule, ShardId, Time};
 
 use crate::invariants::check;
 use crate::testing::{Bench, ROOT, directory_id, name};
@@ -21,6 +21,7 @@ fn growth(file: InodeId, bytes: usize) -> CommitContent {
         client: 1,
         change: ContentChange::Append(vec![1; bytes]),
         mtime: None,
+        quota: QuotaRule::Strict,
     }
 }
 

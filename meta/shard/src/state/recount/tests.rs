@@ -9,7 +9,7 @@ use eggs_proto::shard::{
     RenameDentry, Replace, ReportTrees, ShardChange, ShardReply, UnlinkFile,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
-use eggs_proto::{InodeId, InodeKind, Refusal, ShardId, TransactionId};
+use eggs_proto::{InodeId, InodeKind, QuotaRule, Refusal, ShardId, TransactionId};
 
 use crate::invariants::check;
 use crate::keys;
@@ -93,6 +93,7 @@ impl Crowd {
             client: 1,
             change: ContentChange::Append(vec![1; 1 + self.random.below(100) as usize]),
             mtime: None,
+            quota: QuotaRule::Strict,
         };
         drop(self.bench.change(commit));
     }

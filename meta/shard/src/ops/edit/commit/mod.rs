@@ -3,15 +3,16 @@
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::{
     CommitContent, CommittedFile, ContentChange, DraftTerms, KeepOld, LockKind, LockRange,
-    LockSpace,
+    LockSpace, PageEdit,
 };
 use eggs_proto::{
-    ContentStamp, FileTime, InodeId, InvalidArgument, PAGE_BYTES, REWRITE_BYTES_MAX, Refusal, Time,
-    VERSION_MS_MIN,
+    ContentStamp, EDIT_RANGES_MAX, FILE_BYTES_MAX, FileTime, InodeId, InvalidArgument, PAGE_BYTES,
+    REWRITE_BYTES_MAX, Refusal, Time,
 };
 
+use crate::command::CommitDecision;
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::ops::write::last_content::{LastProofs, growth_of, take_content, verify_last};
+use crate::ops::write::last_content::{growth_of, take_content, verify_last};
 use crate::prepare::PrepareContext;
 use crate::records::{FileRecord, InodeRecord};
 use crate::result::OpResult;
@@ -21,31 +22,36 @@ use crate::state::{OldContent, Replacement, ShardState, StateReader, check_place
 const TURN: LockRange = LockRange::whole(LockSpace::Turn, LockKind::Exclusive);
 
 impl Operation for CommitContent {
-    type Decision = LastProofs;
+    type Decision = CommitDecision;
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Grows;
 
     fn growth(&self) -> Growth {
-        match &self.change {
-            ContentChange::Append(_) | ContentChange::AppendTo { .. } => Self::GROWTH,
-            ContentChange::Extend { content, .. } | ContentChange::Replace { content, .. } => {
-                growth_of(&content.last)
-            }
-        }
+        let content = self.change.new_content();
+        content.map_or(Self::GROWTH, |content| growth_of(&content.last))
     }
 
-    fn prepare(&self, read: StateReader<'_>, context: &PrepareContext<'_>) -> OpResult<LastProofs> {
-        match &self.change {
-            ContentChange::Append(_) | ContentChange::AppendTo { .. } => Ok(None),
-            ContentChange::Extend { content, .. } | ContentChange::Replace { content, .. } => {
-                verify_last(read, context, content.file, &content.last)
-            }
-        }
+    fn prepare(
+        &self,
+        read: StateReader<'_>,
+        context: &PrepareContext<'_>,
+    ) -> OpResult<CommitDecision> {
+        let proved = match self.change.new_content() {
+            Some(content) => verify_last(read, context, content.file, &content.last)?,
+            None => None,
+        };
+        let cut_epoch = context.cut_epoch;
+        Ok(CommitDecision { proved, cut_epoch })
     }
 
-    fn apply(self, state: &mut ShardState<'_>, proved: LastProofs) -> OpResult<CommittedFile> {
+    fn apply(
+        self,
+        state: &mut ShardState<'_>,
+        CommitDecision { proved, cut_epoch }: CommitDecision,
+    ) -> OpResult<CommittedFile> {
         let id = self.file;
         let (before, mut after) = open_file(state, &self)?;
+        let is_log = before.size() > 0 || matches!(self.change, ContentChange::Append(_));
         after.content = match self.change {
             ContentChange::Append(bytes) => state.append_inline(id, &before, &bytes)?,
             ContentChange::AppendTo { base, bytes } => {
@@ -73,11 +79,25 @@ impl Operation for CommitContent {
                 let replacement = Replacement {
                     content: take_content(state, content, proved)?,
                     place: &place,
-                    old: old_content(&before, keep, state.steady),
+                    old: old_content(&before, keep, state.steady, cut_epoch),
                 };
                 return state.replace_content(id, &before, after, replacement);
             }
+            ContentChange::Edit(edit) => {
+                check_base(id, &before, edit.base)?;
+                check_place(&edit.place)?;
+                let replacement = Replacement {
+                    content: take_content(state, edit.content.clone(), proved)?,
+                    place: &edit.place,
+                    old: old_content(&before, edit.keep, state.steady, cut_epoch),
+                };
+                check_edit(&before, &edit, replacement.content.size())?;
+                return state.edit_content(id, &before, after, &edit, replacement);
+            }
         };
+        if is_log && self.draft.is_none() {
+            after.lineage.get_or_insert_default().is_log = true;
+        }
         let attributes = after.to_stat(id);
         state.put_over(
             id,
@@ -145,18 +165,44 @@ fn check_tail(file: &FileRecord, start: u64, tail_bytes: u64) -> Result<(), Inva
     }
 }
 
-fn old_content(file: &FileRecord, keep: KeepOld, now: Time) -> OldContent {
-    let kept = file.lineage.and_then(|lineage| lineage.kept);
-    let is_due = match keep {
-        KeepOld::Always => true,
-        KeepOld::Sometimes => kept.is_none_or(|kept| kept.plus_ms(VERSION_MS_MIN) <= now),
+/// Refuses an edit that would leave an extent within a page, or whose content has another size.
+fn check_edit(file: &FileRecord, edit: &PageEdit, bytes: u64) -> Result<(), InvalidArgument> {
+    if file.draft().is_some() {
+        return Err(InvalidArgument::Kind);
+    }
+    if edit.ranges.len() > EDIT_RANGES_MAX {
+        return Err(InvalidArgument::List);
+    }
+    let is_boundary = |at: u64| at.is_multiple_of(PAGE_BYTES as u64);
+    let (mut end, mut sum) = (0, 0);
+    for range in &edit.ranges {
+        let is_next = end <= range.start && range.start < range.end && range.end <= edit.size;
+        let has_pages =
+            is_boundary(range.start) && (is_boundary(range.end) || range.end == edit.size);
+        if !is_next || !has_pages {
+            return Err(InvalidArgument::Range);
+        }
+        (end, sum) = (range.end, sum + (range.end - range.start));
+    }
+    let keeps_all = [edit.kept, edit.size] == [file.size(); 2];
+    let is_cut = is_boundary(edit.kept) && edit.kept <= file.size().min(edit.size);
+    let is_valid = (keeps_all || is_cut) && sum == bytes && edit.size <= FILE_BYTES_MAX;
+    is_valid.then_some(()).ok_or(InvalidArgument::Range)
+}
+
+fn old_content(file: &FileRecord, keep: KeepOld, now: Time, cut_epoch: u64) -> OldContent {
+    let is_due = match (keep, file.lineage.and_then(|lineage| lineage.kept)) {
+        (KeepOld::Always, _) | (KeepOld::Sometimes, None) => true,
+        (KeepOld::Sometimes, Some(kept)) => kept.next_due <= now || kept.cut_epoch != cut_epoch,
     };
     if is_due && file.lifecycle.is_published() {
-        OldContent::Kept
+        OldContent::Kept { cut_epoch }
     } else {
         OldContent::Dropped
     }
 }
 
+#[cfg(test)]
+mod edit_tests;
 #[cfg(test)]
 mod tests;

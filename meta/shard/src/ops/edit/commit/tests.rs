@@ -4,7 +4,9 @@ use eggs_proto::shard::{
     NewTransient, Replace, SetLocks, SetXattr, ShardQuery, ShardReply, ShareExtents, UndeleteFile,
     UnlinkFile,
 };
-use eggs_proto::{ShardId, TAIL_BYTES_MAX, TRANSIENT_MS, TURN_MS, XattrMode, XattrName};
+use eggs_proto::{
+    ShardId, TAIL_BYTES_MAX, TRANSIENT_MS, TURN_MS, VERSION_MS_MIN, XattrMode, XattrName,
+};
 
 use super::*;
 use crate::testing::{Bench, EXTENT_SIZE, ROOT, T1, commit, directory_id, name, place, replace};

@@ -6,7 +6,7 @@ use eggs_proto::shard::{
     DraftAccess, DraftTerms, KeepOld, NewContent, NewTransient, RenewDraft, RepairTarget, Replace,
     ReserveName, SaveDraft, ShareExtents, UnlinkFile,
 };
-use eggs_proto::{Cookie, DRAFT_MS, ExtentBody, InodeId, ShardId, TRANSIENT_MS};
+use eggs_proto::{Cookie, DRAFT_MS, ExtentBody, InodeId, QuotaRule, ShardId, TRANSIENT_MS};
 
 use super::*;
 use crate::invariants::check;
@@ -277,6 +277,7 @@ fn saving_new_content_discards_the_previous_content() {
             attributes,
             ctime: None,
             terms,
+            quota: QuotaRule::Strict,
         })
         .unwrap();
     assert_eq!(bench.garbage().len(), 6);

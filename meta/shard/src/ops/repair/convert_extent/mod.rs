@@ -7,6 +7,8 @@
 //!
 //! **Invariant:** a file of another directory keeps its blocks, because it has other policies.
 
+use std::collections::BTreeSet;
+
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::ConvertExtent;
 use eggs_proto::{BlockId, BlockState, ExtentBlock, ExtentBody, InodeId, InvalidArgument, Refusal};
@@ -30,11 +32,15 @@ impl Operation for ConvertExtent {
         state.remove_extent(scratch.id, 0)?;
         state.remove_inode(scratch.id)?;
         if sharers.len() > 1 {
-            new.group = blocks_of(&new).first().map(|block| block.block);
+            new.group = new.extent.first_block();
         }
+        let mut forwarded = BTreeSet::new();
         for (id, ExtentRecord { extent, .. }) in &sharers {
-            (new.extent.offset, new.extent.size) = (extent.offset, extent.size);
-            state.forward_extent(*id, extent, std::slice::from_ref(&new.extent))?;
+            if forwarded.insert((*id, extent.stored_bytes())) {
+                let (stored, mut moved) = (extent.clone().unsliced(), new.extent.clone());
+                (moved.offset, moved.size) = (stored.offset, stored.size);
+                state.forward_extent(*id, &stored, &[moved])?;
+            }
         }
         if !state.reencode_extents(&sharers, &new)? {
             state.discard_extent(&old)?;
@@ -79,7 +85,7 @@ fn old_encoding(
     let record = record.ok_or(Refusal::Changed)?;
     let ids: Vec<BlockId> = blocks_of(&record).iter().map(|block| block.block).collect();
     let is_seen = ids == request.seen || planted(Bug::OutdatedConversionAccepted);
-    if ids.is_empty() || !is_seen || record.extent.size != size {
+    if ids.is_empty() || !is_seen || record.extent.stored_bytes() != size {
         return Err(Refusal::Changed.into());
     }
     Ok(record)
@@ -103,7 +109,7 @@ fn find_sharers(
         };
         let file = read.file(id)?;
         let has_policy = id == request.file || file.is_only_in(request.dir);
-        if has_policy && record.extent.size <= old.extent.size {
+        if has_policy && record.extent.stored_bytes() <= old.extent.stored_bytes() {
             found.push((id, record));
         }
     }

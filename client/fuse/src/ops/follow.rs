@@ -1,0 +1,244 @@
+//! Open files follow the changes of other hosts, and outlive their removal (ADR 103).
+//!
+//! A file follows whenever the mount learns its attributes. Programs that read from the kernel's
+//! cache cause no request, so a task also asks for the attributes of each open file once a second.
+//!
+//! **Invariant:** the base of a file never goes back in time. Versions have no order, so the mount
+//! asks for another one with the file locked.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use eggs_client::{FileReader, boot_time};
+use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks};
+use eggs_proto::{Attributes, InodeId, LOCK_LEASE_MS, OPEN_NOTICE_MS};
+
+use crate::attr::SeenAttributes;
+use crate::errno::{Errno, FsResult};
+use crate::file_system::FileSystem;
+use crate::node::{FileNode, FileState, NodeView};
+
+/// The time between two looks at an open file.
+const LOOK_PAUSE: Duration = Duration::from_secs(1);
+/// The time between two looks at its retention. Each is late by up to [`LOOK_PAUSE`].
+const RETENTION_PAUSE: Duration = Duration::from_millis(OPEN_NOTICE_MS / 2);
+/// The time between two renewals of the lock that keeps the collector away.
+const RENEW_PAUSE: Duration = Duration::from_millis(LOCK_LEASE_MS / 3);
+
+/// What the task knows about an open file.
+pub(crate) struct FileWatch {
+    /// When the collector may next have to be kept away.
+    next_guard: Instant,
+    /// The file, if the mount has locked it against the collector.
+    guarded: Option<InodeId>,
+}
+
+impl FileWatch {
+    pub(crate) fn new() -> Self {
+        Self {
+            next_guard: Instant::now(),
+            guarded: None,
+        }
+    }
+}
+
+impl FileSystem {
+    /// The attributes of an open file, after it has followed what the cluster has just shown.
+    pub(super) async fn open_attributes(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        current: Attributes,
+    ) -> FsResult<SeenAttributes> {
+        let view = node.view.lock().clone();
+        let is_current = view.following == Some(current.content());
+        let attributes = match (view.stored, view.attributes) {
+            (Some(_), _) if is_current => current,
+            (None, Some(own)) if is_current || view.following.is_none() => own,
+            (_, _) => {
+                let mut file = node.lock().await?;
+                self.follow_cluster(node, &mut file, current).await?;
+                Attributes {
+                    links: current.links,
+                    ..file.attributes
+                }
+            }
+        };
+        Ok(SeenAttributes::open(node.id, attributes))
+    }
+
+    /// Lets a file follow attributes that the mount may have got before it has locked the file.
+    pub(super) async fn follow_cluster(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        file: &mut FileState,
+        mut current: Attributes,
+    ) -> FsResult<()> {
+        let Some(base) = file.core.following_base() else {
+            return Ok(());
+        };
+        if current.version != base.version && current.generation == file.attributes.generation {
+            current = self.cluster.stat(file.attributes.inode).await?;
+        }
+        if current.version != base.version || current.size > base.size {
+            let (client, content) = (&self.cluster.client, current.content());
+            self.adopt_base(
+                node,
+                file,
+                current,
+                client.reader_for(current.inode, None, content),
+            );
+        }
+        Ok(())
+    }
+
+    /// Another host has edited the base away. Fails with `ESTALE` if it has replaced the file.
+    pub(super) async fn follow_edit(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        file: &mut FileState,
+        offset: u64,
+    ) -> FsResult<()> {
+        let inode = file.attributes.inode;
+        let reader = self.cluster.client.open_at(inode, offset).await?;
+        let current = self.cluster.stat(inode).await?;
+        if file.core.following_base() == Some(reader.content()) {
+            file.content.base = Some(reader);
+            return Ok(());
+        }
+        let follows = self.adopt_base(node, file, current, reader);
+        follows.then_some(()).ok_or(Errno::STALE)
+    }
+
+    /// Returns false if the file keeps its content.
+    fn adopt_base(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        file: &mut FileState,
+        current: Attributes,
+        reader: Arc<FileReader>,
+    ) -> bool {
+        let content = reader.content();
+        let continues = current.generation == file.attributes.generation || self.settings.gateway;
+        // A stream is all of the content, whatever the base has.
+        if !continues || file.content.is_streaming() || !file.core.follow_content(content) {
+            return false;
+        }
+        let earlier = file.content.base.replace(reader);
+        let own = std::mem::replace(&mut file.attributes, current);
+        file.attributes.version = content.version;
+        if file.core.unsaved().is_some() {
+            (file.attributes.mtime, file.attributes.ctime) = (own.mtime, own.ctime);
+        }
+        file.counted_bytes = content.size;
+        node.update_view(file);
+        if earlier
+            .as_ref()
+            .is_none_or(|it| it.content().version != content.version)
+        {
+            let mut view = node.view.lock();
+            view.earlier_base = view.earlier_base.take().or(earlier);
+            node.is_outdated.store(true, Ordering::Release);
+            let (fs, node) = (self.clone(), node.clone());
+            tokio::spawn(async move { fs.drop_outdated_pages(&node).await });
+        }
+        true
+    }
+
+    /// Starts the task that looks at all open files, unless it runs. It ends with the last file.
+    pub(crate) fn watch_open_files(self: &Arc<Self>) {
+        if self.is_watching.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        let fs = self.clone();
+        tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(LOOK_PAUSE).await;
+                fs.is_watching.store(false, Ordering::SeqCst);
+                let nodes = fs.files.all_nodes();
+                if nodes.is_empty() || fs.is_watching.swap(true, Ordering::SeqCst) {
+                    return;
+                }
+                nodes.into_iter().for_each(|node| fs.look_at_file(node));
+            }
+        });
+    }
+
+    fn look_at_file(self: &Arc<Self>, node: Arc<FileNode>) {
+        let (inode, opened) = {
+            let view = node.view.lock();
+            (view.attributes.map(|own| own.inode), view.opened)
+        };
+        let (Some(inode), Ok(mut watch)) = (inode, node.watch.clone().try_lock_owned()) else {
+            return;
+        };
+        if inode.is_read_only() || boot_time() < opened + LOOK_PAUSE / 2 {
+            return;
+        }
+        let fs = self.clone();
+        tokio::spawn(async move {
+            // An NFS server asks for the attributes itself. After a failure, the next look follows.
+            if node.view.lock().following.is_some()
+                && !fs.settings.gateway
+                && let Ok(current) = fs.cluster.client.stat(inode).await
+            {
+                let _ = fs.open_attributes(&node, current).await;
+            }
+            if watch.next_guard <= Instant::now() {
+                let is_guarded = fs.guard_file(&node, inode, &mut watch).await.is_some();
+                watch.next_guard = Instant::now()
+                    + if is_guarded {
+                        RENEW_PAUSE
+                    } else {
+                        RETENTION_PAUSE
+                    };
+            }
+        });
+    }
+
+    /// Locks a file against the collector if it may have been removed for as long as its retention.
+    async fn guard_file(
+        &self,
+        node: &FileNode,
+        file: InodeId,
+        watch: &mut FileWatch,
+    ) -> Option<()> {
+        self.files.get(node.id)?;
+        let known = self.names.lock().last_place(node.id).map(|place| place.dir);
+        let NodeView { dir, opened, .. } = *node.view.lock();
+        let dir = known.or(dir)?;
+        let policies = self.cluster.client.policies(self.cluster.to_cluster(dir));
+        let retention = policies.await.ok()?.retention;
+        let open_ms = boot_time().saturating_sub(opened).as_millis() + u128::from(OPEN_NOTICE_MS);
+        let is_short = retention
+            .keep_ms
+            .is_some_and(|ms| u128::from(ms) <= open_ms);
+        (is_short || retention.keep_versions.is_some()).then_some(())?;
+        watch.guarded = Some(file);
+        let lock = LockRange::whole(LockSpace::Open, LockKind::Shared);
+        self.set_open_locks(node, file, vec![lock]).await
+    }
+
+    /// The last handle of a file is gone, so the collector may take it.
+    pub(super) async fn stop_guarding(&self, node: &FileNode) {
+        let guarded = node.watch.lock().await.guarded.take();
+        if let Some(file) = guarded {
+            let _expires = self.set_open_locks(node, file, Vec::new()).await;
+        }
+    }
+
+    async fn set_open_locks(
+        &self,
+        node: &FileNode,
+        file: InodeId,
+        locks: Vec<LockRange>,
+    ) -> Option<()> {
+        let request = SetLocks {
+            file,
+            client: self.locks.client ^ node.id.0, // apart from the locks of programs
+            continues: false,
+            locks,
+        };
+        self.cluster.client.set_locks(request).await.ok().map(drop)
+    }
+}

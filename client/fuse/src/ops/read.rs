@@ -1,0 +1,102 @@
+//! Reading open files.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use eggs_client::SeekTarget;
+
+use crate::errno::{Errno, FsResult};
+use crate::file_system::FileSystem;
+use crate::mount_metrics;
+use crate::node::{FileNode, FileState, LockedFile};
+
+impl FileSystem {
+    /// Reads from an open file.
+    pub(crate) async fn read(
+        self: &Arc<Self>,
+        handle: u64,
+        offset: u64,
+        len: u32,
+    ) -> FsResult<Bytes> {
+        let open = self.use_handle(handle).await?;
+        (open.node.has_foreign_pages).store(false, Ordering::Release);
+        if self.settings.gateway {
+            self.follow_exported(&open.node).await?;
+        }
+        let (node, stored) = (&open.node, open.node.view.lock().stored.clone());
+        // The kernel asks for the size before it reads at the end, unless it bypasses its cache.
+        let (client, range) = (
+            &self.cluster.client,
+            offset..offset.saturating_add(len.into()),
+        );
+        let read = match stored.filter(|stored| !open.writes || range.end <= stored.size()) {
+            Some(stored) => match self
+                .walks
+                .read_prefetched(client, &stored, range.clone())
+                .await
+            {
+                Some(fetched) => Ok(fetched),
+                None => open.reader.read(&stored, offset, len).await,
+            },
+            None => {
+                let mut file = node.lock().await?;
+                if file.core.has_unsaved_appends() && range.end > file.core.base_size() {
+                    file.core.make_durable();
+                    file = self.settle_file(node, file).await?;
+                } else if !file.core.differs_from_cluster() {
+                    let current = self.cluster.stat(file.attributes.inode).await?;
+                    self.follow_cluster(node, &mut file, current).await?;
+                }
+                read_within(&mut file, range.clone()).await
+            }
+        };
+        let bytes = match read {
+            Err(Errno::STALE) => {
+                self.read_following(node, node.lock().await?, range)
+                    .await?
+                    .1
+            }
+            read => read?,
+        };
+        mount_metrics::add_to(|all| &all.read_bytes, bytes.len());
+        Ok(bytes)
+    }
+
+    /// Reads from a locked file, which follows if another host has edited its base away.
+    pub(super) async fn read_following(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        mut file: LockedFile,
+        range: Range<u64>,
+    ) -> FsResult<(LockedFile, Bytes)> {
+        match read_within(&mut file, range.clone()).await {
+            Err(Errno::STALE) => {}
+            read => return Ok((file, read?)),
+        }
+        if file.core.has_unsaved_appends() {
+            file.core.make_durable();
+            file = self.settle_file(node, file).await?;
+        }
+        self.follow_edit(node, &mut file, range.start).await?;
+        let bytes = read_within(&mut file, range).await?;
+        Ok((file, bytes))
+    }
+
+    /// Finds data or a hole in an open file.
+    pub(crate) async fn seek(&self, handle: u64, offset: u64, sought: SeekTarget) -> FsResult<u64> {
+        let file = self.handles.file(handle)?.node.lock().await?;
+        match (file.content.seek(&file.core, offset, sought).await, sought) {
+            // Another host is editing the file. It is always right to report no hole.
+            (Err(Errno::STALE), SeekTarget::Data) => Ok(offset),
+            (Err(Errno::STALE), SeekTarget::Hole) => Ok(file.core.size()),
+            (found, _) => found?.ok_or(Errno::NXIO),
+        }
+    }
+}
+
+pub(super) async fn read_within(file: &mut FileState, range: Range<u64>) -> FsResult<Bytes> {
+    let range = range.start..range.end.min(file.core.size());
+    file.content.read(&file.core, range).await
+}

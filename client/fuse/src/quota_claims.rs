@@ -1,0 +1,182 @@
+//! Checks quotas when a program writes, so that storing its bytes cannot fail later (ADR 102).
+//!
+//! The totals of the cluster lack what open files have not stored, and follow a store only after
+//! some seconds. So each open file *claims* its growth, and a claim that ends is remembered that
+//! long. Open claims can refuse a write. Recent ones only delay it, because the totals may have
+//! them already. A write also waits for room that the mount has just freed.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use eggs_client::Client;
+use eggs_proto::{InodeId, QuotaCharge, QuotaUse};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use crate::errno::{Errno, FsResult};
+
+/// The totals of a quota follow a change within this time.
+const TOTALS_LAG: Duration = Duration::from_secs(5);
+/// The time between two checks of a delayed write. Claims that end within it share an entry.
+const CHECK_PAUSE: Duration = Duration::from_millis(100);
+/// If a shard does not tell its totals within this time, the mount accepts the write.
+const TOTALS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The claims of a mount, by the directories with the quotas.
+#[derive(Clone, Default)]
+pub(crate) struct QuotaClaims(Arc<Mutex<HashMap<InodeId, ClaimSums>>>);
+
+#[derive(Default)]
+struct ClaimSums {
+    open: QuotaCharge,
+    ended: RecentCharges,
+    freed: RecentCharges,
+}
+
+/// Charges that the totals may or may not have yet, with their times, the oldest first.
+#[derive(Default)]
+struct RecentCharges(VecDeque<(Instant, QuotaCharge)>);
+
+impl RecentCharges {
+    fn add_charge(&mut self, mut charge: QuotaCharge) {
+        charge.old_bytes = 0; // few edits leave an old version
+        self.0.retain(|(at, _)| at.elapsed() < TOTALS_LAG);
+        match self.0.back_mut() {
+            _ if charge.is_empty() => {}
+            Some((at, sum)) if at.elapsed() < CHECK_PAUSE => *sum = sum.plus(charge),
+            Some(_) | None => self.0.push_back((Instant::now(), charge)),
+        }
+    }
+
+    fn sum(&self) -> QuotaCharge {
+        let since = Instant::now().checked_sub(TOTALS_LAG);
+        let recent = self.0.iter().filter(|(at, _)| since < Some(*at));
+        recent.fold(QuotaCharge::default(), |sum, (_, more)| sum.plus(*more))
+    }
+}
+
+/// What one file adds to its quotas, beyond what the cluster counts. It ends when it is dropped.
+#[derive(Default)]
+pub(crate) struct QuotaClaim {
+    claims: Option<QuotaClaims>,
+    /// The quotas may change while the file is open, so each has its own sum.
+    charges: Vec<(InodeId, QuotaCharge)>,
+}
+
+impl QuotaClaims {
+    /// Raises the claim of a file in `dir`. Fails with `EDQUOT` if a quota has no room for it.
+    pub(crate) async fn raise_claim(
+        &self,
+        client: &Client,
+        dir: InodeId,
+        claim: &mut QuotaClaim,
+        wanted: QuotaCharge,
+    ) -> FsResult<()> {
+        if wanted.is_empty() || !client.has_quotas() {
+            return Ok(());
+        }
+        let (client, began) = (client.with_timeout(TOTALS_TIMEOUT), Instant::now());
+        let mut has_refreshed = false;
+        while let Ok(quotas) = client.quotas(dir).await {
+            // Other writers must not delay this one for ever.
+            let may_wait = began.elapsed() < TOTALS_LAG + CHECK_PAUSE;
+            match self.try_claim(&quotas, claim, wanted, may_wait) {
+                Ok(true) => break,
+                Ok(false) => sleep(CHECK_PAUSE).await,
+                // The map of an idle mount is old, and an operator may have raised the limit since.
+                Err(_) if !std::mem::replace(&mut has_refreshed, true) => {
+                    let _keeps_the_old_one = client.cluster().refresh_map(TOTALS_TIMEOUT).await;
+                }
+                Err(errno) => return Err(errno),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns false if the caller has to wait for the totals.
+    fn try_claim(
+        &self,
+        quotas: &[QuotaUse],
+        claim: &mut QuotaClaim,
+        wanted: QuotaCharge,
+        may_wait: bool,
+    ) -> FsResult<bool> {
+        let (mut all, mut is_certain) = (self.0.lock(), true);
+        for quota in quotas {
+            let more = wanted.minus(claim.charge_in(quota.quota.dir));
+            let sums = all.entry(quota.quota.dir).or_default();
+            let used = quota.with_charge(sums.open);
+            let mut lowest = used;
+            if may_wait {
+                let freed = sums.freed.sum();
+                lowest.used.bytes = used.used.bytes.saturating_sub(freed.bytes);
+                lowest.used.files = used.used.files.saturating_sub(freed.files);
+            }
+            if !lowest.has_room(more) {
+                return Err(Errno::DQUOT);
+            }
+            is_certain &= used.with_charge(sums.ended.sum()).has_room(more);
+        }
+        if may_wait && !is_certain {
+            return Ok(false);
+        }
+        for dir in quotas.iter().map(|quota| quota.quota.dir) {
+            let (before, sums) = (claim.charge_in(dir), all.entry(dir).or_default());
+            let more = wanted.minus(before);
+            sums.open = sums.open.plus(more);
+            claim.charges.retain(|(known, _)| *known != dir);
+            claim.charges.push((dir, before.plus(more)));
+            claim.claims.get_or_insert_with(|| self.clone());
+        }
+        Ok(true)
+    }
+
+    /// A program has removed this much from a directory.
+    pub(crate) async fn note_freed(&self, client: &Client, dir: InodeId, freed: QuotaCharge) {
+        if freed.is_empty() || !client.has_quotas() {
+            return;
+        }
+        let quotas = client.with_timeout(TOTALS_TIMEOUT).quotas(dir).await;
+        let mut all = self.0.lock();
+        for quota in quotas.iter().flatten() {
+            all.entry(quota.quota.dir)
+                .or_default()
+                .freed
+                .add_charge(freed);
+        }
+    }
+
+    /// The use of a quota with the claims of open files.
+    pub(crate) fn with_open_files(&self, quota: QuotaUse) -> QuotaUse {
+        let all = self.0.lock();
+        let sums = all.get(&quota.quota.dir);
+        sums.map_or(quota, |sums| quota.with_charge(sums.open))
+    }
+}
+
+impl QuotaClaim {
+    fn charge_in(&self, quota: InodeId) -> QuotaCharge {
+        let found = self.charges.iter().find(|(dir, _)| *dir == quota);
+        found.map(|(_, charge)| *charge).unwrap_or_default()
+    }
+
+    /// Gives up all of the claim beyond this charge.
+    pub(crate) fn lower_to(&mut self, left: QuotaCharge) {
+        let Some(claims) = &self.claims else {
+            return;
+        };
+        let mut all = claims.0.lock();
+        for (dir, charge) in &mut self.charges {
+            let (ended, sums) = (charge.minus(left), all.entry(*dir).or_default());
+            (*charge, sums.open) = (charge.minus(ended), sums.open.minus(ended));
+            sums.ended.add_charge(ended);
+        }
+    }
+}
+
+impl Drop for QuotaClaim {
+    fn drop(&mut self) {
+        self.lower_to(QuotaCharge::default());
+    }
+}
