@@ -185,6 +185,11 @@ for part in "$@"; do
         need /usr/lib/python3/dist-packages/torch python3-torch
         need /usr/lib/python3*/ensurepip python3-venv
         ;;
+    databases)
+        need '/usr/lib/postgresql/*/bin/initdb' postgresql
+        need /usr/lib/python3*/ensurepip python3-venv
+        need unshare util-linux
+        ;;
     image)
         need mmdebstrap mmdebstrap
         need umoci umoci
@@ -229,9 +234,12 @@ if [ -n "$missing" ]; then
     $sudo apt-get update -q >/dev/null
     # shellcheck disable=SC2086 # a list of words
     $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends $missing >/dev/null
-    # The tests start their own Prometheus.
+    # The tests start their own Prometheus and PostgreSQL.
     case "$missing " in
     *' prometheus '*) [ ! -d /run/systemd/system ] || $sudo systemctl disable -q --now prometheus ;;
+    esac
+    case "$missing " in
+    *' postgresql '*) [ ! -d /run/systemd/system ] || $sudo systemctl disable -q --now postgresql ;;
     esac
     # And their own NFS server.
     case "$missing " in

@@ -46,3 +46,7 @@ applications: build ## runs the tools of the field on the mount, and writes docs
 
 applications-test: build ## the same, and leaves the page as it is
 	python3 chaos/applications/run.py --programs $(BIN) --check $(ARGS)
+
+databases-test: build ## takes SQLite, RocksDB, LMDB, DuckDB and PostgreSQL through faults; needs root; ARGS='--fault full_quota'
+	$(call require,$(IS_ROOT),root)
+	cd chaos/applications && python3 -B -m databases --programs $(BIN) $(ARGS)

@@ -7,8 +7,8 @@ CI_STAGES := test-programs +book +kmod-codec +checked-programs +raft-crash +sim-
 CHAOS_STAGES := chaos-content chaos-replicas chaos-faults
 # The cheaper ones come first. None runs in the background, so each has the machine to itself.
 ALL_STAGES := check doc-test book unit raft-crash sim-test sim-bugs promise-test fault-test cluster-test \
-	dist dist-test nfs-test s3-test python-test interfaces-test applications-test alerts-test otlp-test rocksdb-test fuzz \
-	deb-lint deb-test kubernetes-test kmod-test kmod-smp $(CHAOS_STAGES) chaos-bugs upgrade-test python-large-test tables-test
+	dist dist-test nfs-test s3-test python-test interfaces-test applications-test databases-test alerts-test otlp-test rocksdb-test \
+	fuzz deb-lint deb-test kubernetes-test kmod-test kmod-smp $(CHAOS_STAGES) chaos-bugs upgrade-test python-large-test tables-test
 
 # Shifts the seeds of all randomized tests: see chaos/seeds.
 SEED ?= 0
