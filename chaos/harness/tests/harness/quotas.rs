@@ -9,7 +9,7 @@ use eggs_harness::{TestCluster, until};
 use serde_json::Value;
 
 const LIMIT: usize = 1 << 20;
-/// The limit is a multiple of it, because `fs::write` hides errors of the last `close`.
+/// The limit is a multiple of it, so that such files leave no room.
 const FILE_BYTES: usize = LIMIT / 8;
 const EDQUOT: Option<i32> = Some(122);
 /// Far above what it takes on a loaded machine.
@@ -52,11 +52,7 @@ pub fn a_full_directory(cluster: &TestCluster) -> Result<()> {
     ensure!(shown[0]["bytes_max"] == LIMIT, "{shown}");
 
     for number in 0..files {
-        match fs::remove_file(file(number)) {
-            // It was refused at its close, and `fs::write` does not tell.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            removed => removed?,
-        }
+        fs::remove_file(file(number))?;
     }
     until("there is room again", BOUND, || write(0).is_ok())?;
     cluster
