@@ -188,6 +188,12 @@ static struct wire_new_content new_content(const struct eggs_new_content *conten
 	return new;
 }
 
+static struct wire_quota_rule quota_rule(bool is_accepted)
+{
+	return (struct wire_quota_rule){ is_accepted ? wire_quota_rule_is_accepted :
+						       wire_quota_rule_is_strict };
+}
+
 void eggs_put_publish(struct eggs_writer *w, const struct eggs_publication *p)
 {
 	EGGS_PUT(w, shard_change, publish, TRANSIENT(&p->content.transient),
@@ -195,7 +201,7 @@ void eggs_put_publish(struct eggs_writer *w, const struct eggs_publication *p)
 		 .target.kind = wire_publish_target_is_name,
 		 .target.name = { NAME(&p->name), .replace.kind = p->replace },
 		 .attributes = new_attributes(&p->attributes), .ctime = { true, p->ctime },
-		 .quota.kind = wire_quota_rule_is_accepted);
+		 .quota = quota_rule(p->is_accepted));
 }
 
 static struct wire_content_change content_change(const struct eggs_commit *c)
@@ -232,8 +238,7 @@ void eggs_put_commit(struct eggs_writer *w, const struct eggs_commit *c)
 {
 	EGGS_PUT(w, shard_change, commit, .file = c->file, .client = c->client,
 		 .change = content_change(c), .mtime = { c->has_mtime, c->mtime },
-		 .quota.kind = c->is_accepted ? wire_quota_rule_is_accepted :
-						wire_quota_rule_is_strict);
+		 .quota = quota_rule(c->is_accepted));
 }
 
 static struct wire_draft_terms draft_terms(const struct eggs_terms *terms)

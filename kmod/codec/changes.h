@@ -111,6 +111,7 @@ struct eggs_publication {
 	enum eggs_replace replace;
 	struct eggs_new_attributes attributes;
 	s64 ctime;
+	bool is_accepted; /* as in a commit */
 };
 
 enum eggs_commit_kind {

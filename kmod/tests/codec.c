@@ -176,7 +176,8 @@ static void changes_of_content(void)
 						.replace = EGGS_REPLACE_FILES,
 						.name = entry,
 						.attributes = new_attributes,
-						.ctime = 2 };
+						.ctime = 2,
+						.is_accepted = true };
 	struct eggs_proofs proofs = { .count = 1, .has = { true } };
 	u8 bytes[512], expected[64];
 	struct eggs_writer w;

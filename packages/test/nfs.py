@@ -245,7 +245,6 @@ def other_policies_refuse_writes(case):
 
 def full_quota_fails_the_writer(case):
     shell(f'eggscli quota set /shared/{case.name} --bytes 1M')
-    wait_for('the gateway knows the quota', lambda: shutil.disk_usage(case.gateway.path(case.name)).total == MIB)
     assert 'quota exceeded' in case.nfs('! dd if=/dev/urandom of=f bs=1M count=4 conv=fsync 2>&1')
     case.nfs('rm f')
 

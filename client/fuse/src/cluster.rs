@@ -49,8 +49,13 @@ pub struct Cluster {
 impl Cluster {
     /// The tree below a directory of the cluster that a client talks to.
     pub fn new(client: Client, root: InodeId) -> Self {
+        // An identity learns only the quotas of its roots. Without one, the mount checks none.
+        let rule = match client.identity().is_none() || client.has_quotas() {
+            true => QuotaRule::Accepted,
+            false => QuotaRule::Strict,
+        };
         Self {
-            client: client.with_quota_rule(QuotaRule::Accepted),
+            client: client.with_quota_rule(rule),
             claims: QuotaClaims::default(),
             root,
             is_read_only: root.is_read_only(),
