@@ -23,6 +23,13 @@ struct eggsfs_policy {
 
 #define EGGSFS_POLICIES_MAX 32
 
+/* What a shard has said about the quotas of a directory. */
+struct eggsfs_told_quotas {
+	u64 dir;
+	unsigned long taken; /* in jiffies */
+	struct eggs_quotas quotas;
+};
+
 struct eggsfs {
 	struct eggs_cluster cluster;
 	struct workqueue_struct *readers; /* of pages that are read ahead */
@@ -32,8 +39,9 @@ struct eggsfs {
 	spinlock_t policy_lock; /* guards the two below */
 	struct eggsfs_policy policies[EGGSFS_POLICIES_MAX];
 	unsigned int next_policy;
-	struct mutex quota_lock; /* guards the list below, see write/quotas.c */
+	struct mutex quota_lock; /* guards the two below, see write/quotas.c */
 	struct list_head quotas;
+	struct eggsfs_told_quotas last_quotas;
 	unsigned long last_removal; /* of a name, in jiffies */
 	struct net *net;
 	struct super_block *sb;

@@ -157,6 +157,25 @@ int eggs_ask(struct eggs_cluster *cluster, u64 inode, const struct eggs_question
 	return ask_shard(cluster, eggs_inode_shard(inode), &message, call, r);
 }
 
+int eggs_ask_quotas(struct eggs_cluster *cluster, u64 dir, struct eggs_quotas *quotas)
+{
+	struct eggs_question question;
+	struct eggs_message message;
+	struct eggs_call *call;
+	struct eggs_reader r;
+	int err;
+
+	eggs_question_init(&question);
+	eggs_put_quotas_call(&question.w, dir);
+	message = eggs_message_of(EGGS_KIND_SHARD, &question);
+	err = ask_shard(cluster, eggs_inode_shard(dir), &message, &call, &r);
+	if (err)
+		return err;
+	err = eggs_get_quotas_reply(&r, quotas);
+	eggs_call_end(call);
+	return err;
+}
+
 struct eggs_change *eggs_change_new(size_t more)
 {
 	size_t room = EGGS_CHANGE_BYTES + more;

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /* The map of the cluster. */
-#include <linux/bsearch.h>
 #include <linux/inet.h>
 #include <linux/mm.h>
 #include <linux/random.h>
@@ -45,7 +44,6 @@ static void free_map(struct kref *ref)
 	kvfree(map->nodes);
 	kvfree(map->services);
 	kvfree(map->groups);
-	kvfree(map->quotas);
 	kfree(map);
 }
 
@@ -125,29 +123,6 @@ static int read_groups(struct eggs_list groups, struct eggs_map *map)
 	return groups.items.bad ? -EPROTO : 0;
 }
 
-static int read_quotas(struct eggs_list quotas, struct eggs_map *map)
-{
-	map->quota_count = quotas.count;
-	map->quotas = kvcalloc(map->quota_count + 1, sizeof(*map->quotas), GFP_KERNEL);
-	if (!map->quotas)
-		return -ENOMEM;
-	for (u32 i = 0; i < map->quota_count; i++)
-		wire_get_quota(&quotas.items, &map->quotas[i]);
-	return 0;
-}
-
-static int compare_quota(const void *key, const void *item)
-{
-	u64 wanted = *(const u64 *)key, dir = ((const struct wire_quota *)item)->dir;
-
-	return wanted < dir ? -1 : wanted > dir;
-}
-
-const struct wire_quota *eggs_find_quota(const struct eggs_map *map, u64 dir)
-{
-	return bsearch(&dir, map->quotas, map->quota_count, sizeof(*map->quotas), compare_quota);
-}
-
 static noinline_for_stack struct eggs_map *read_map(struct eggs_cluster *cluster,
 						    struct eggs_reader *r)
 {
@@ -170,7 +145,7 @@ static noinline_for_stack struct eggs_map *read_map(struct eggs_cluster *cluster
 	if (!err)
 		err = read_groups(told.groups, map);
 	if (!err)
-		err = read_quotas(told.quotas, map);
+		map->has_quotas = told.quotas.count;
 	if (err) {
 		eggs_map_put(map);
 		return ERR_PTR(err);

@@ -30,13 +30,12 @@ struct eggs_map {
 	u32 node_count;
 	u32 service_count;
 	u32 group_count;
-	u32 quota_count;
+	bool has_quotas; /* an identity learns only those of its roots */
 	u64 capacity_bytes;
 	u64 available_bytes;
 	struct eggs_map_node *nodes;
 	struct eggs_map_service *services;
 	struct eggs_group *groups;
-	struct wire_quota *quotas; /* in the order of their directories */
 };
 
 /* A block service that did not answer in time is asked last for a while. */
@@ -99,8 +98,6 @@ void eggs_suspect_service(struct eggs_cluster *cluster, u64 service);
 void eggs_suspects(struct eggs_cluster *cluster, struct eggs_services *services);
 
 const struct eggs_map_node *eggs_find_node(const struct eggs_map *map, u64 node);
-/* The quota of this very directory, or NULL. */
-const struct wire_quota *eggs_find_quota(const struct eggs_map *map, u64 dir);
 
 /* places.c. Without memory a place is not noted, and the shard may then refuse the file. */
 
@@ -123,6 +120,8 @@ void eggs_put_placed_head(struct eggs_writer *w, struct eggs_cluster *cluster, u
  */
 int eggs_ask(struct eggs_cluster *cluster, u64 inode, const struct eggs_question *question,
 	     struct eggs_call **call, struct eggs_reader *r);
+/* The quotas that limit a directory, with their use. */
+int eggs_ask_quotas(struct eggs_cluster *cluster, u64 dir, struct eggs_quotas *quotas);
 
 /*
  * A change. It is done once, however often it had to be asked for. After an error, @refusal says

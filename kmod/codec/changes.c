@@ -188,12 +188,6 @@ static struct wire_new_content new_content(const struct eggs_new_content *conten
 	return new;
 }
 
-static struct wire_quota_rule quota_rule(bool is_accepted)
-{
-	return (struct wire_quota_rule){ is_accepted ? wire_quota_rule_is_accepted :
-						       wire_quota_rule_is_strict };
-}
-
 void eggs_put_publish(struct eggs_writer *w, const struct eggs_publication *p)
 {
 	EGGS_PUT(w, shard_change, publish, TRANSIENT(&p->content.transient),
@@ -201,7 +195,7 @@ void eggs_put_publish(struct eggs_writer *w, const struct eggs_publication *p)
 		 .target.kind = wire_publish_target_is_name,
 		 .target.name = { NAME(&p->name), .replace.kind = p->replace },
 		 .attributes = new_attributes(&p->attributes), .ctime = { true, p->ctime },
-		 .quota = quota_rule(p->is_accepted));
+		 .quota.kind = wire_quota_rule_is_accepted);
 }
 
 static struct wire_content_change content_change(const struct eggs_commit *c)
@@ -238,7 +232,8 @@ void eggs_put_commit(struct eggs_writer *w, const struct eggs_commit *c)
 {
 	EGGS_PUT(w, shard_change, commit, .file = c->file, .client = c->client,
 		 .change = content_change(c), .mtime = { c->has_mtime, c->mtime },
-		 .quota = quota_rule(c->is_accepted));
+		 .quota.kind = c->is_accepted ? wire_quota_rule_is_accepted :
+						wire_quota_rule_is_strict);
 }
 
 static struct wire_draft_terms draft_terms(const struct eggs_terms *terms)
@@ -284,9 +279,13 @@ void eggs_put_test_lock(struct eggs_writer *w, u64 file, u64 client,
 	EGGS_PUT(w, shard_query, test_lock, .file = file, .client = client, .wanted = *wanted);
 }
 
-void eggs_put_tree(struct eggs_writer *w, u64 dir)
+void eggs_put_quotas_call(struct eggs_writer *w, u64 dir)
 {
-	EGGS_PUT(w, shard_query, tree, .dir = dir);
+	struct wire_shard_call call = { .shard = eggs_inode_shard(dir),
+					.request.kind = wire_shard_request_is_quotas,
+					.request.quotas = dir };
+
+	wire_put_shard_call(w, &call);
 }
 
 void eggs_put_keep_alive(struct eggs_writer *w, const struct eggs_transient *transient)
@@ -460,15 +459,15 @@ int eggs_get_conflict_reply(struct eggs_reader *r, struct wire_lock_range *confl
 	return conflict->first <= conflict->last ? -EAGAIN : -EPROTO;
 }
 
-int eggs_get_tree_reply(struct eggs_reader *r, struct eggs_charge *used)
+int eggs_get_quotas_reply(struct eggs_reader *r, struct eggs_quotas *quotas)
 {
 	struct wire_shard_reply reply;
 
-	if (!EGGS_GET(r, shard_reply, tree, &reply))
+	if (!EGGS_GET(r, shard_reply, quotas, &reply))
 		return -EPROTO;
-	used->bytes = reply.tree.present.bytes;
-	used->old_bytes = reply.tree.old.bytes;
-	used->files = reply.tree.present.files + reply.tree.present.directories;
+	quotas->count = 0;
+	while (quotas->count < reply.quotas.count && quotas->count < EGGS_NESTED_QUOTAS_MAX)
+		wire_get_quota_use(&reply.quotas.items, &quotas->each[quotas->count++]);
 	return 0;
 }
 

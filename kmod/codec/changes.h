@@ -111,7 +111,6 @@ struct eggs_publication {
 	enum eggs_replace replace;
 	struct eggs_new_attributes attributes;
 	s64 ctime;
-	bool is_accepted; /* as in a commit */
 };
 
 enum eggs_commit_kind {
@@ -131,9 +130,9 @@ struct eggs_commit {
 	u64 start; /* of EGGS_EXTEND */
 	struct eggs_name place; /* where EGGS_REPLACE keeps the old version */
 	bool keeps_always;
-	bool is_accepted; /* the mount has checked the quotas, and write has returned */
 	bool has_mtime; /* else it is that of the change */
 	s64 mtime;
+	bool is_accepted; /* the mount has checked the quotas, and write has returned */
 };
 
 /* Where the servers set a draft aside. */
@@ -141,6 +140,15 @@ struct eggs_terms {
 	u64 owner;
 	struct eggs_name place;
 	u64 replaces; /* 0 for a new file */
+};
+
+/* The shard still checks quotas above these, with their overdraft. */
+#define EGGS_NESTED_QUOTAS_MAX 8
+
+/* The quotas that limit a directory, the nearest first. */
+struct eggs_quotas {
+	u32 count;
+	struct wire_quota_use each[EGGS_NESTED_QUOTAS_MAX];
 };
 
 /* What counts against a quota. */
@@ -226,8 +234,8 @@ void eggs_put_test_lock(struct eggs_writer *w, u64 file, u64 client,
 			const struct wire_lock_range *wanted);
 /* A question: what only directories have. */
 void eggs_put_directory(struct eggs_writer *w, u64 dir);
-/* A question: the totals below a directory. */
-void eggs_put_tree(struct eggs_writer *w, u64 dir);
+/* A whole request to a shard, with its head. */
+void eggs_put_quotas_call(struct eggs_writer *w, u64 dir);
 
 void eggs_put_write(struct eggs_writer *w, const struct eggs_placed *placed);
 
@@ -242,7 +250,7 @@ int eggs_get_directory_reply(struct eggs_reader *r, u64 *parent, struct eggs_pol
 int eggs_get_committed_reply(struct eggs_reader *r, struct wire_attributes *attributes, u64 *away);
 /* -EAGAIN if there is a conflict. */
 int eggs_get_conflict_reply(struct eggs_reader *r, struct wire_lock_range *conflict);
-int eggs_get_tree_reply(struct eggs_reader *r, struct eggs_charge *used);
+int eggs_get_quotas_reply(struct eggs_reader *r, struct eggs_quotas *quotas);
 /* Of the coordinator. */
 int eggs_get_moved_reply(struct eggs_reader *r);
 int eggs_get_made_reply(struct eggs_reader *r, u64 *dir);

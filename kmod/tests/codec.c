@@ -176,8 +176,7 @@ static void changes_of_content(void)
 						.replace = EGGS_REPLACE_FILES,
 						.name = entry,
 						.attributes = new_attributes,
-						.ctime = 2,
-						.is_accepted = true };
+						.ctime = 2 };
 	struct eggs_proofs proofs = { .count = 1, .has = { true } };
 	u8 bytes[512], expected[64];
 	struct eggs_writer w;
@@ -241,7 +240,10 @@ static void commits_drafts_and_locks(void)
 		len = golden(names[i], 0, expected);
 		check(!memcmp(bytes + w.len - 3 - len, expected, len), names[i]);
 	}
-	ASK("ShardQuery.Tree", eggs_put_tree(&w, DIR));
+	eggs_writer_init(&w, bytes, sizeof(bytes));
+	eggs_put_quotas_call(&w, DIR);
+	len = golden("ShardRequest.Quotas", 0, expected);
+	check(w.len == 1 + len && !memcmp(bytes + 1, expected, len), "ShardRequest.Quotas");
 }
 
 static int read_placed(struct eggs_reader *r)
@@ -321,7 +323,7 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 	struct eggs_transient reserved;
 	struct eggs_policies policies;
 	struct wire_lock_range conflict;
-	struct eggs_charge used;
+	struct eggs_quotas quotas;
 	u8 tag[EGGS_TAG_BYTES];
 	const u8 *text;
 	u32 text_len;
@@ -350,7 +352,7 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 	case 9:
 		return eggs_get_pages(&r, 1);
 	case 10:
-		return eggs_get_tree_reply(&r, &used);
+		return eggs_get_quotas_reply(&r, &quotas);
 	case 11:
 		return eggs_get_done_reply(&r);
 	case 12:
@@ -383,7 +385,7 @@ static const char *const answers[] = {
 	"RegistryReply.Map",
 	"CallError.NotLeader",
 	"BlockReply.Pages",
-	"ShardReply.Tree",
+	"ShardReply.Quotas",
 	"ShardReply.Done",
 	"ShardReply.Published",
 	"ShardReply.Reserved",

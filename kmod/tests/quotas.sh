@@ -19,3 +19,11 @@ for case in "${cases[@]}" open_refuses_a_file_too_many; do
 	check "${case//_/ }" guest "python3 $here/tests/hosts.py /mnt/quotas/{here,there}/quotas/$case/below $case"
 done
 check "unmount both" guest 'umount /mnt/quotas/{here,there}'
+
+mount_below_quota() {
+	set_quota above --bytes 100K && identity issue tenant --root /quotas/above/below --days 1 "$WORK/tenant.secret" &&
+		guest "for at in here there; do $mounter /mnt/quotas/\$at secret_file=/mnt/work/tenant.secret || exit; done"
+}
+check "mount an identity below a quota" mount_below_quota
+check "a quota above its root refuses in write" guest "python3 $here/tests/hosts.py /mnt/quotas/{here,there} ${cases[0]}"
+check "unmount the tenant" guest 'umount /mnt/quotas/{here,there}'

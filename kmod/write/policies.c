@@ -113,20 +113,6 @@ int eggsfs_policies(struct eggsfs *fs, u64 dir, struct eggs_policies *all)
 	return err;
 }
 
-int eggsfs_find_parent(struct eggsfs *fs, u64 dir, u64 *parent)
-{
-	struct eggsfs_policy *at = kmalloc(sizeof(*at), GFP_KERNEL);
-	int err;
-
-	if (!at)
-		return -ENOMEM;
-	err = find_known(fs, dir, at) ? 0 : ask(fs, dir, at);
-	if (!err)
-		*parent = at->parent;
-	kfree(at);
-	return err;
-}
-
 int eggsfs_check_rewritable(struct eggsfs *fs, u64 dir)
 {
 	struct eggs_policies policies;

@@ -20,7 +20,6 @@ struct eggsfs_quota {
 	struct list_head link;
 	struct wire_quota told;
 	unsigned int claims; /* that refer to it */
-	unsigned long asked; /* when the totals were, in jiffies */
 	struct eggs_charge used; /* by the totals */
 	struct eggs_charge open; /* the sum of the claims */
 	struct eggs_charge ended; /* the sum of those that have ended, until that has paused */
@@ -91,14 +90,13 @@ static bool has_room(const struct wire_quota_limits *limits, struct eggs_charge 
 	       fits(limits->files_max, used.files, more.files);
 }
 
-/* Lets a claim count against one more quota. Forgets the quotas that nothing needs any more. */
-static int join(struct eggsfs *fs, struct eggsfs_claim *claim, const struct wire_quota *told)
+/* Lets a claim count against one more quota, and forgets unused ones. The caller has the lock. */
+static void join(struct eggsfs *fs, struct eggsfs_claim *claim, const struct wire_quota_use *told)
 {
 	struct eggsfs_quota *quota, *next, *found = NULL;
 
-	mutex_lock(&fs->quota_lock);
 	list_for_each_entry_safe(quota, next, &fs->quotas, link) {
-		if (quota->told.dir == told->dir) {
+		if (quota->told.dir == told->quota.dir) {
 			found = quota;
 		} else if (!quota->claims && !is_recent(quota->last_end)) {
 			list_del(&quota->link);
@@ -108,18 +106,17 @@ static int join(struct eggsfs *fs, struct eggsfs_claim *claim, const struct wire
 	if (!found) {
 		found = kzalloc(sizeof(*found), GFP_KERNEL);
 		if (found) {
-			found->asked = eggsfs_long_ago();
 			found->last_end = before_the_lag();
 			list_add(&found->link, &fs->quotas);
 		}
 	}
 	if (found) {
-		found->told = *told;
+		found->told = told->quota;
+		found->used.bytes = told->used.bytes;
+		found->used.files = plus(told->used.files, told->used.directories);
 		found->claims++;
 		claim->quotas[claim->count++] = found;
 	}
-	mutex_unlock(&fs->quota_lock);
-	return found ? 0 : -ENOMEM;
 }
 
 /* Adds the charge of a claim to its quotas. The caller has the lock. */
@@ -138,59 +135,53 @@ static void leave(const struct eggsfs_claim *claim)
 	}
 }
 
-/* Moves a claim to the quotas that limit a directory now. It leaves out those it cannot find. */
-static void find_quotas(struct eggsfs *fs, struct eggsfs_claim *claim, u64 dir)
+static bool may_have_quotas(struct eggsfs *fs)
 {
-	struct eggsfs_claim found = { .charge = claim->charge, .dir = dir, .taken = jiffies };
 	struct eggs_map *map = eggs_map_get(&fs->cluster);
-	const struct wire_quota *told;
-	u64 below = 0;
+	bool has_quotas = map->has_quotas;
 
-	eggs_map_refresh_later(&fs->cluster);
-	for (u32 depth = 0; map->quota_count && depth < EGGS_DEPTH_MAX && dir != below; depth++) {
-		told = eggs_find_quota(map, dir);
-		if (told && (join(fs, &found, told) || found.count == EGGSFS_NESTED_QUOTAS_MAX))
-			break;
-		below = dir;
-		if (dir != EGGS_ROOT && eggsfs_find_parent(fs, below, &dir))
-			break;
-	}
 	eggs_map_put(map);
-	if (claim->count || found.count) {
-		mutex_lock(&fs->quota_lock);
-		leave(claim);
-		enter(&found, found.charge);
-		mutex_unlock(&fs->quota_lock);
-	}
-	*claim = found;
+	eggs_map_refresh_later(&fs->cluster);
+	return has_quotas || fs->cluster.is_restricted;
 }
 
-/* If the shard does not tell the totals, the last ones stay. */
-static void refresh_totals(struct eggsfs *fs, struct eggsfs_quota *quota)
+/*
+ * Moves a claim to the quotas that limit a directory, as a shard has told them after @since. If it
+ * does not answer, the claim keeps the ones that it has.
+ */
+static void find_quotas(struct eggsfs *fs, struct eggsfs_claim *claim, u64 dir, unsigned long since)
 {
-	struct eggs_question question;
-	struct eggs_charge used;
-	struct eggs_call *call;
-	struct eggs_reader r;
-	u64 dir = READ_ONCE(quota->told.dir);
-	int err;
+	struct eggsfs_claim found = { .charge = claim->charge, .dir = dir };
+	struct eggsfs_told_quotas *told;
 
-	if (eggsfs_is_fresh(READ_ONCE(quota->asked)))
+	if (claim->dir == dir && time_after(claim->taken, since))
 		return;
-	eggs_question_init(&question);
-	eggs_put_tree(&question.w, dir);
-	err = eggs_ask(&fs->cluster, dir, &question, &call, &r);
-	if (err == -EINTR)
+	claim->dir = dir;
+	claim->taken = jiffies;
+	if (!claim->count && !may_have_quotas(fs))
 		return;
-	if (!err) {
-		err = eggs_get_tree_reply(&r, &used);
-		eggs_call_end(call);
+	mutex_lock(&fs->quota_lock);
+	told = kmemdup(&fs->last_quotas, sizeof(*told), GFP_KERNEL);
+	mutex_unlock(&fs->quota_lock);
+	if (!told)
+		return;
+	if (told->dir != dir || !time_after(told->taken, since)) {
+		told->dir = dir;
+		told->taken = jiffies;
+		if (eggs_ask_quotas(&fs->cluster, dir, &told->quotas))
+			goto out;
 	}
 	mutex_lock(&fs->quota_lock);
-	if (!err)
-		quota->used = used;
-	WRITE_ONCE(quota->asked, jiffies);
+	fs->last_quotas = *told;
+	for (u32 i = 0; i < told->quotas.count; i++)
+		join(fs, &found, &told->quotas.each[i]);
+	leave(claim);
+	enter(&found, found.charge);
 	mutex_unlock(&fs->quota_lock);
+	found.taken = told->taken;
+	*claim = found;
+out:
+	kfree(told);
 }
 
 /* -EAGAIN if the caller has to wait for the totals. The caller has the lock. */
@@ -218,23 +209,21 @@ int eggsfs_raise_claim(struct eggsfs *fs, struct eggsfs_claim *claim, u64 dir,
 
 	if (!more.bytes && !more.old_bytes && !more.files)
 		return 0;
-	if (claim->dir != dir || !eggsfs_is_fresh(claim->taken))
-		find_quotas(fs, claim, dir);
-	while (claim->count) {
-		for (i = 0; i < claim->count; i++)
-			refresh_totals(fs, claim->quotas[i]);
+	for (;;) {
+		find_quotas(fs, claim, dir, jiffies - msecs_to_jiffies(EGGSFS_TTL_MS));
+		err = 0;
+		if (!claim->count)
+			break;
 		mutex_lock(&fs->quota_lock);
-		for (err = 0, i = 0; i < claim->count && !err; i++)
+		for (i = 0; i < claim->count && !err; i++)
 			err = check_room(fs, claim->quotas[i], more, is_recent(began));
 		if (!err)
 			enter(claim, more);
 		mutex_unlock(&fs->quota_lock);
-		/* The map may be old, and an operator may have raised the limit since. */
+		/* An operator may just have raised the limit. */
 		if (err == -EDQUOT && !has_refreshed) {
-			eggs_map_refresh(&fs->cluster, EGGSFS_TTL_MS);
-			find_quotas(fs, claim, dir);
+			find_quotas(fs, claim, dir, jiffies);
 			has_refreshed = true;
-			err = 0;
 			continue;
 		}
 		if (err != -EAGAIN)

@@ -15,12 +15,6 @@ static struct eggs_cluster *cluster_of(struct eggsfs_draft *draft)
 	return &draft->fs->cluster;
 }
 
-/* Whether write has checked the quotas. An identity learns only those of its roots. */
-static bool is_accepted(struct eggsfs_draft *draft)
-{
-	return !cluster_of(draft)->is_restricted || draft->claim.count;
-}
-
 static int keep_error(struct eggsfs_draft *draft, int err)
 {
 	if (err && err != -EINTR)
@@ -66,8 +60,7 @@ static void now_shown(struct eggsfs_draft *draft)
 static int publish(struct eggsfs_draft *draft, enum eggs_replace replace)
 {
 	struct eggs_publication publication = { .name = eggsfs_draft_name(draft),
-						.replace = replace,
-						.is_accepted = is_accepted(draft) };
+						.replace = replace };
 	struct eggs_change *change;
 	u64 file = 0;
 	int err;
@@ -104,7 +97,7 @@ static int send_commit(struct eggsfs_draft *draft, struct eggs_commit *commit,
 	commit->file = draft->file;
 	commit->client = cluster_of(draft)->client;
 	commit->place = eggsfs_draft_name(draft);
-	commit->is_accepted = is_accepted(draft);
+	commit->is_accepted = true;
 	commit->has_mtime = true;
 	commit->mtime = attributes.mtime;
 	err = eggsfs_commit(draft->fs, commit, eggsfs_change_to_the_end, result);

@@ -44,16 +44,13 @@ int eggsfs_send_attributes(struct eggsfs *fs, u64 inode, const struct eggs_attri
 			   struct wire_attributes *attributes);
 
 /* quotas.c */
-/* The shard still checks quotas above these, with their overdraft. */
-#define EGGSFS_NESTED_QUOTAS_MAX 8
-
 /* What a draft adds to its quotas, beyond what the servers count. It begins as zeros. */
 struct eggsfs_claim {
 	struct eggs_charge charge;
 	u64 dir; /* that these quotas limit */
 	unsigned long taken; /* when they were found, in jiffies */
 	unsigned int count;
-	struct eggsfs_quota *quotas[EGGSFS_NESTED_QUOTAS_MAX];
+	struct eggsfs_quota *quotas[EGGS_NESTED_QUOTAS_MAX];
 };
 
 void eggsfs_init_quotas(struct eggsfs *fs);
@@ -88,7 +85,6 @@ ssize_t eggsfs_append(struct inode *inode, u64 dir, struct iov_iter *from, loff_
 
 /* policies.c */
 int eggsfs_policies(struct eggsfs *fs, u64 dir, struct eggs_policies *all);
-int eggsfs_find_parent(struct eggsfs *fs, u64 dir, u64 *parent);
 /* -EPERM below a retention lock. The shard would refuse, but few programs look at close(). */
 int eggsfs_check_rewritable(struct eggsfs *fs, u64 dir);
 

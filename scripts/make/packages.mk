@@ -43,4 +43,4 @@ kubernetes-test: build ## installs both Helm charts on a Kubernetes node in name
 		python3 packages/test/kubernetes.py $$image $(BIN) $(EGGSFS_CACHE)/kubernetes
 
 crates: ## packs the client library and the crates below it for a Rust registry
-	cargo package --locked $(addprefix -p eggs-,proto machine trace rpc cluster authorize erasure fsck client object-store) $(ARGS)
+	cargo package --locked $(addprefix -p eggs-,proto machine trace rpc cluster erasure fsck client object-store) $(ARGS)

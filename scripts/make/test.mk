@@ -3,10 +3,10 @@
 # scripts/stages.sh runs targets one after the other, and those with a + beside them, with the processor time that is left.
 TEST_STAGES := deps-test test-programs +check +doc-test unit promise-test
 # What CI adds: the stages that find most for their time.
-CI_STAGES := test-programs +book +kmod-codec +checked-programs +raft-crash +sim-test fault-test
+CI_STAGES := test-programs +book +kmod-codec +checked-programs +raft-crash +sim-test +mount-bugs fault-test
 CHAOS_STAGES := chaos-content chaos-replicas chaos-faults
 # The cheaper ones come first. None runs in the background, so each has the machine to itself.
-ALL_STAGES := check doc-test book unit raft-crash sim-test sim-bugs promise-test fault-test cluster-test \
+ALL_STAGES := check doc-test book unit raft-crash sim-test sim-bugs mount-bugs promise-test fault-test cluster-test \
 	dist dist-test nfs-test s3-test python-test interfaces-test applications-test databases-test alerts-test otlp-test rocksdb-test \
 	fuzz deb-lint deb-test kubernetes-test kmod-test kmod-smp $(CHAOS_STAGES) chaos-bugs upgrade-test python-large-test tables-test
 
@@ -24,7 +24,7 @@ test-ci: ## runs what CI adds to `make test`
 
 STAGES ?= $(ALL_STAGES)
 # Each of these makes a stage test less, or other programs.
-NARROWING := ARGS PARTS PACKED OLD ROUNDS CHAOS_SECONDS FUZZ_SECONDS CRASH_SEEDS MOUNT_SEEDS MOUNT_SIM_SEEDS MOUNT_CHECKS EGGS_SEEDS \
+NARROWING := ARGS PARTS PACKED OLD ROUNDS CHAOS_SECONDS FUZZ_SECONDS CRASH_SEEDS MOUNT_SEEDS MOUNT_CHECKS EGGS_SEEDS \
 	EGGS_BIN_DIR EGGS_PROGRAMS EGGSFS_PROGRAMS MODULE UPDATE_EXPECT PYTEST_ADDOPTS PROPTEST_CASES
 test-all: #! runs each stage that has not passed on this source, with fresh seeds; needs root; STAGES='fuzz dist' for some
 	$(foreach name,$(NARROWING),$(if $(filter command environment,$(origin $(name))),$(error $(name) changes what a stage tests, \
@@ -92,6 +92,10 @@ sim-test: checked-programs ## simulates 10,000 seconds of clusters with faults
 
 sim-bugs: checked-programs ## plants bugs, each of which the simulation must find
 	cargo nextest run --profile sim-bugs $(CHECKED) -E 'binary(bugs)'
+
+mount-bugs: deps ## plants bugs in the mount, each of which its simulation must find
+	cargo build $(QUICK) --features eggs-mount-sim/bugs --bin eggs-mount-sim
+	$(BIN)/eggs-mount-sim bugs
 
 raft-crash: checked-programs ## runs Raft over disks that crash at each write; CRASH_SEEDS=500 searches longer
 	cargo nextest run --profile raft-crash $(CHECKED) -E 'binary(crash)'

@@ -76,6 +76,7 @@ fn answer(
         ShardRequest::Change { id, change, .. } => (id, change),
         ShardRequest::Lease(_) => return Ok(ShardReply::Leased(None)),
         ShardRequest::AwaitRecall(_) => return Ok(ShardReply::Recall(None)),
+        ShardRequest::Quotas(_) => return Ok(ShardReply::Quotas(Vec::new())),
     };
     let map = map();
     let context = PrepareContext {

@@ -34,6 +34,33 @@ def a_removed_file_stays_readable_whatever_the_retention():
     until(lambda: not old_sizes('ours') + old_sizes('theirs'))
 
 
+@check
+def a_replaced_file_stays_readable_whatever_the_retention():
+    need_cluster_secret()
+    cli('policy', 'set', inside(), 'retention', '--keep', '0s')
+    contents, readers = [unique_bytes(seed, 300_000 + seed) for seed in (1, 2)], []
+    for content in contents:
+        put('f', content)
+        readers.append(open(there('f'), 'rb'))
+    put('f', b'no reader has this'), put('f', b'last')
+    until(lambda: min(old_sizes('f'), default=300_000) >= 300_000)
+    same(sorted(old_sizes('f')), [300_001, 300_002])
+    for reader, content in zip(readers, contents):
+        same(reader.read(), content)
+        reader.close()
+    until(lambda: not old_sizes('f'))
+
+
+@check_with_edit('on')
+def a_cached_last_page_gets_the_appends_of_another_host():
+    put('f', b'a' * 100)
+    writer, reader = os.open('f', os.O_WRONLY), os.open('f', os.O_RDONLY)
+    same(os.pread(reader, 100, 0), b'a' * 100)
+    append(there('f'), b'b' * PAGE)
+    os.pwrite(writer, b'c', 100 + PAGE)  # the kernel now has the right size without asking for it
+    until(lambda: os.pread(reader, 200, 0) == b'a' * 100 + b'b' * 100)
+
+
 @check_with_edit('on')
 def cached_and_mapped_pages_follow_edits_and_truncations():
     put('f', b'a' * 3_000_000)

@@ -3,8 +3,8 @@ import os
 import shutil
 
 from calls import outcome, unique_bytes
-from .tools import (append, both, check_in_both_modes, check_with_edit, cli, create, fails,
-                    get, inside, need_cluster_secret, put, same, there, until)
+from .tools import (OwnMount, append, both, check_in_both_modes, check_with_edit, cli, create,
+                    fails, get, inside, local, need_cluster_secret, put, same, there, until)
 
 KIB = 1024
 
@@ -89,3 +89,20 @@ def a_raised_quota_applies_at_once():
     fails('EDQUOT', append, 'log', b'x')
     cli('quota', 'set', inside(), '--bytes', '8K')
     append('log', b'x')
+
+
+@check_in_both_modes
+def quotas_above_and_below_the_root_of_an_identity_refuse_in_write():
+    os.makedirs('root/below')
+    set_quota(100)
+    cli('quota', 'set', inside('root/below'), '--bytes', '40K')
+    secret = local('secret')
+    cli('identity', 'issue', f'tenant-{os.getpid()}', '--root', inside('root'), '--days', '1', secret)
+    top = OwnMount('--secret-file', secret).log.parent / 'mount'
+    writers = [create(top / 'below/f', b'x' * 40 * KIB)]
+    fails('EDQUOT', os.write, writers[0], b'x')
+    writers.append(create(top / 'f', b'x' * 60 * KIB))
+    fails('EDQUOT', os.write, writers[1], b'x')
+    os.close(writers[0]), os.close(writers[1])
+    same([len(get(name)) for name in ('root/below/f', 'root/f')], [40 * KIB, 60 * KIB])
+    assert b'/.. ' in cli('--secret-file', secret, 'quota', 'show', '/below')

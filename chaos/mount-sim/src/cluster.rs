@@ -1,233 +1,326 @@
-//! The real shard machine and leader.
+//! The servers: they execute the decisions of the shard's leader, collect, and take snapshots.
 
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use eggs_machine::{Command, CommandHeader, Entry, MemoryStore, apply_entry};
-use eggs_proto::cdc::EntryName;
+use eggs_client::snapshot::{
+    CaptureTarget, SnapshotInfo, SnapshotOrigin, SnapshotProgress, record_tree,
+};
+use eggs_machine::MemoryStore;
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{Dentry, ShardChange, ShardQuery, ShardReply, TransientInfo};
+use eggs_proto::shard::{
+    BeginSnapshot, CaptureQuery, CaptureReply, CollectVersion, DestroyTransient, LeaseRequest,
+    OldVersion, SetPolicy, ShardChange, ShardQuery, ShardReply, ShardRequest, SnapshotUpdate,
+    UpdateSnapshot,
+};
 use eggs_proto::{
-    Attributes, ClusterMap, ContentStamp, Cookie, ExtentBody, InodeId, LevelRange, MostFree, Name,
-    Refusal, RequestId, ShardId, Time, decode, encode,
+    CLOCK_SKEW_MS_MAX, CallError, CallResult, ExtentPolicy, ExtentRow, OPEN_NOTICE_MS, Policy,
+    Refusal, RequestId, RetentionPolicy, Scheme, ShardId,
 };
-use eggs_shard::leader::{ShardLeader, ShardView};
-use eggs_shard::{
-    DiskWeights, PrepareContext, QueryContext, ShardMachine, answer_query, prepare_command,
+use eggs_rpc::clock::wall;
+use eggs_shard::leader::{
+    Fate, LEASE_MAX, LeaderStep, PendingRequest, QuerySender, Reign, ShardLeader,
 };
+use eggs_shard::{CaptureStates, answer_capture};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 
-pub(crate) const SHARD: ShardId = ShardId(0);
-/// The names that programs use.
-pub(crate) const NAMES: [&str; 2] = ["a", "b"];
-pub(crate) const NO_FAULT: &str = "a shard in memory has no fault";
-/// The log time at which a run starts.
-const START: Time = Time(1_000_000);
+use crate::dice::{self, dawdle, sleep_ms};
+use crate::shard::{DIR, NO_FAULT, SHARD, SimShard, place, view_of};
 
-/// Why a request or a system call has failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum SimError {
-    Refused(Refusal),
-    TimedOut,
-    /// The policy `edit` forbids it.
-    ReadOnly,
-    /// The core has given its goal up.
-    NotStored,
+/// The time without a leader. It outlasts the ordinary leases of the last one.
+const ELECTION: Duration = Duration::from_millis(150);
+
+type ChangeObserver = Box<dyn Fn(&SimShard, &ShardChange, &ShardReply) + Send + Sync>;
+
+pub struct SimCluster {
+    pub shard: Mutex<SimShard>,
+    /// Sees the shard after each change.
+    pub observer: OnceLock<ChangeObserver>,
+    /// Wakes the requests that wait at the leader.
+    news: Notify,
 }
 
-impl From<Refusal> for SimError {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refused(refusal)
+impl SimCluster {
+    pub fn start() -> Arc<Self> {
+        let cluster = Arc::new(Self {
+            shard: Mutex::new(SimShard::new()),
+            observer: OnceLock::new(),
+            news: Notify::new(),
+        });
+        let row = ExtentRow {
+            extent_bytes_max: 1 << 20,
+            scheme: Scheme::new(1, 1).expect("a good scheme"),
+        };
+        cluster.set_policy(Policy::Extent(ExtentPolicy { rows: vec![row] }));
+        cluster.repeat_each(1000, Self::collect_transients);
+        cluster
     }
-}
 
-pub(crate) type SimResult<T> = Result<T, SimError>;
+    fn repeat_each(self: &Arc<Self>, ms: u64, work: fn(&Self)) {
+        let cluster = self.clone();
+        tokio::spawn(async move {
+            loop {
+                sleep_ms(ms).await;
+                work(&cluster);
+            }
+        });
+    }
 
-/// Where a reader finds content.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct StoredContent {
-    pub file: InodeId,
-    pub cookie: Option<Cookie>,
-    pub stamp: ContentStamp,
-}
+    pub fn set_policy(&self, policy: Policy) {
+        self.apply_as_server(SetPolicy { dir: DIR, policy })
+            .expect("the policy is valid");
+    }
 
-impl StoredContent {
-    pub const fn of(file: &Attributes) -> Self {
-        Self {
-            file: file.inode,
-            cookie: None,
-            stamp: file.content(),
+    /// From now on, the collector takes old versions and erases blocks as early as it may.
+    pub fn keep_no_versions(self: &Arc<Self>) {
+        self.set_policy(Policy::Retention(RetentionPolicy {
+            keep_ms: Some(0),
+            keep_versions: None,
+            versioned: false,
+        }));
+        self.repeat_each(1000, Self::collect_versions);
+    }
+
+    /// The next leader knows no lease and no recall.
+    pub fn change_leader(&self) {
+        tracing::info!("the leader changes");
+        let mut shard = self.shard.lock();
+        shard.leader = ShardLeader::new(SHARD, dice::below(u64::MAX));
+        shard.leads_since = Instant::now() + ELECTION;
+        shard.cut_epoch += 1;
+        self.news.notify_waiters();
+    }
+
+    pub async fn serve_request(
+        &self,
+        request: ShardRequest,
+        deadline: Instant,
+    ) -> CallResult<ShardReply> {
+        let since = self.shard.lock().leads_since;
+        tokio::time::sleep_until(since.into()).await;
+        self.require_leader(since)?;
+        match request {
+            ShardRequest::Query { route, query, .. } => {
+                let sender = QuerySender::of_route(route, PeerRole::Client);
+                let look = || {
+                    let shard = self.shard.lock();
+                    let answer = shard.query(PeerRole::Client, &query);
+                    let met = PendingRequest::for_query(
+                        view_of(&shard.store),
+                        sender,
+                        &query,
+                        answer.as_ref().ok(),
+                    );
+                    (answer, met.expect(NO_FAULT))
+                };
+                if let (_, Some(pending)) = look() {
+                    self.await_turn(pending, since, deadline).await?;
+                }
+                match look() {
+                    (_, Some(met)) if met.has_met_loan() => Err(Refusal::Locked.into()),
+                    (answer, _) => Ok(answer?),
+                }
+            }
+            ShardRequest::Change { id, change, .. } => {
+                let pending = PendingRequest::for_change(
+                    view_of(&self.shard.lock().store),
+                    since,
+                    id.client,
+                    &change,
+                );
+                let mut turn = self
+                    .await_turn(pending.expect(NO_FAULT), since, deadline)
+                    .await?;
+                dawdle().await; // other changes may overtake this one on the way to the log
+                self.require_leader(since)?;
+                turn.fate = Fate::Applied;
+                Ok(self.apply(PeerRole::Client, Some(id), change)?)
+            }
+            ShardRequest::AwaitRecall(poll) => {
+                let pending = PendingRequest::for_poll(poll, deadline - Instant::now());
+                match self.await_turn(pending, since, deadline).await?.step {
+                    LeaderStep::Recall(recall) => Ok(ShardReply::Recall(recall)),
+                    LeaderStep::Serve | LeaderStep::Wait(..) => Ok(ShardReply::Recall(None)),
+                }
+            }
+            ShardRequest::Lease(wanted) => Ok(self.grant_lease(&wanted)?),
+            ShardRequest::Quotas(_) => Ok(ShardReply::Quotas(self.shard.lock().quotas())),
         }
     }
-}
 
-pub(crate) fn place(name: &str) -> EntryName {
-    EntryName {
-        dir: InodeId::ROOT,
-        name: Name::new(name).expect("a good name"),
-    }
-}
-
-pub(crate) struct SimShard {
-    pub store: MemoryStore,
-    pub leader: ShardLeader,
-    map: ClusterMap,
-    /// Stands for time 0. Only differences count.
-    origin: Instant,
-    pub now: Time,
-}
-
-impl SimShard {
-    pub fn new() -> Self {
-        Self {
-            store: MemoryStore::default(),
-            leader: ShardLeader::new(SHARD, 0),
-            map: ClusterMap {
-                level: LevelRange::SUPPORTED.newest,
-                ..ClusterMap::default()
-            },
-            origin: Instant::now(),
-            now: START,
+    fn require_leader(&self, since: Instant) -> CallResult<()> {
+        match self.shard.lock().leads_since == since {
+            true => Ok(()),
+            false => Err(CallError::NotLeader { leader: None }),
         }
     }
 
-    pub fn set_clock(&mut self, now_ms: u64) {
-        self.now = START.plus_ms(now_ms);
-    }
-
-    pub fn view(&self) -> ShardView<'_> {
-        ShardView {
-            shard: SHARD,
-            store: &self.store,
-            steady: self.now,
+    async fn await_turn(
+        &self,
+        pending: PendingRequest,
+        since: Instant,
+        deadline: Instant,
+    ) -> CallResult<RequestTurn<'_>> {
+        let mut turn = RequestTurn {
+            cluster: self,
+            since,
+            pending: Some(pending),
+            step: LeaderStep::Serve,
+            fate: Fate::Dropped,
+        };
+        while Instant::now() < deadline {
+            self.require_leader(since)?;
+            let pending = turn.pending.as_mut().expect("only a drop takes it");
+            let step =
+                self.decide(|leader, store| leader.step_request(Instant::now(), store, pending));
+            turn.step = step.expect(NO_FAULT);
+            let LeaderStep::Wait(_, until) = turn.step else {
+                return Ok(turn);
+            };
+            let _ = tokio::time::timeout_at(until.min(deadline).into(), self.news.notified()).await;
         }
+        Err(CallError::Deadline)
     }
 
-    pub fn instant(&self) -> Instant {
-        self.origin + Duration::from_millis(self.now.0 - START.0)
+    fn decide<T>(&self, step: impl FnOnce(&mut ShardLeader, &MemoryStore) -> T) -> T {
+        let shard = &mut *self.shard.lock();
+        let decision = step(&mut shard.leader, &shard.store);
+        if !shard.leader.take_woken().is_empty() {
+            self.news.notify_waiters();
+        }
+        decision
     }
 
-    pub fn apply(
-        &mut self,
+    fn grant_lease(&self, wanted: &LeaseRequest) -> Result<ShardReply, Refusal> {
+        let now = Instant::now();
+        let reign = Reign {
+            epoch: (0, 0),
+            until: now + LEASE_MAX,
+        };
+        let reply =
+            self.decide(|leader, store| leader.grant_lease(now, view_of(store), reign, wanted));
+        let record =
+            self.decide(|leader, store| leader.wanted_record(view_of(store), wall(), wanted.dir));
+        if let Some(record) = record.expect(NO_FAULT) {
+            self.apply_as_server(record)?;
+        }
+        reply.expect(NO_FAULT)
+    }
+
+    fn apply(
+        &self,
         origin: PeerRole,
-        client: u64,
-        id: RequestId,
+        id: Option<RequestId>,
         change: ShardChange,
     ) -> Result<ShardReply, Refusal> {
-        let mut entropy = [0x5a; 32];
-        entropy[..8].copy_from_slice(&id.sequence.to_le_bytes());
-        let context = PrepareContext {
-            cut_epoch: 0,
-            map: &self.map,
-            keys: &|_| None,
-            most_free: MostFree::from_map(&self.map),
-            weights: &DiskWeights::ALL_FULL,
-            entropy,
-            origin,
-            now: self.now,
-        };
-        let command = prepare_command(SHARD, &self.store, &context, change).expect(NO_FAULT)?;
-        let command = command.on_behalf_of(client, SHARD, &self.store);
-        let body = encode(&command.expect(NO_FAULT));
-        let header = CommandHeader::at(self.now, Some(id));
-        let entry = Entry {
-            commands: vec![Command { header, body }],
-        };
-        let applied = apply_entry(&ShardMachine { shard: SHARD }, &self.store, &entry);
-        let applied = applied.expect(NO_FAULT);
-        self.store.commit(&applied.changes);
-        decode(&applied.replies[0]).expect("the machine has encoded it")
+        let mut shard = self.shard.lock();
+        let reply = shard.apply(origin, id, change.clone())?;
+        if let Some(observe) = self.observer.get() {
+            observe(&shard, &change, &reply);
+        }
+        Ok(reply)
     }
 
-    pub fn query(&self, origin: PeerRole, asked: &ShardQuery) -> Result<ShardReply, Refusal> {
-        let context = QueryContext {
-            keys: &|_| None,
-            origin,
-            now: self.now,
-        };
-        answer_query(SHARD, &self.store, &context, asked).expect(NO_FAULT)
+    fn apply_as_server(&self, change: impl Into<ShardChange>) -> Result<ShardReply, Refusal> {
+        self.apply(PeerRole::Server, None, change.into())
     }
 
-    /// The file that has a name now.
-    pub fn named(&self, name: &str) -> Option<InodeId> {
-        let EntryName { dir, name } = place(name);
-        let reply = self.query(PeerRole::Server, &ShardQuery::Lookup { dir, name });
-        Some(expected::<Dentry>(reply.ok()?).inode)
-    }
-
-    /// The current bytes of a file or draft.
-    pub fn bytes(&self, file: InodeId) -> Vec<u8> {
-        let reply = self.query(PeerRole::Server, &extents(file, None, None));
-        reply.map(bytes_of).unwrap_or_default()
-    }
-
-    pub fn is_published(&self, file: InodeId) -> bool {
-        self.query(PeerRole::Client, &extents(file, None, None))
-            .is_ok()
-    }
-
-    pub fn transients(&self) -> Vec<TransientInfo> {
-        let all = ShardQuery::VisitTransients {
-            after: None,
-            limit: 1000,
-        };
-        match self.query(PeerRole::Server, &all) {
-            Ok(ShardReply::Transients { transients, .. }) => transients,
-            other => panic!("{other:?}"),
+    /// Ends the drafts and other transient files whose deadlines have passed.
+    fn collect_transients(&self) {
+        let all = self.shard.lock().transients();
+        for due in all.iter().filter(|found| found.deadline <= wall()) {
+            if due.draft.is_some() {
+                tracing::info!("the collector ends the draft {}", due.file);
+            }
+            let _tries_again = self.apply_as_server(DestroyTransient { file: due.file });
         }
     }
 
-    /// The files under a name, the drafts, and the old versions that `undelete` brings back.
-    pub fn durable_files(&self) -> Vec<InodeId> {
-        let all = ShardQuery::Versions {
-            dir: InodeId::ROOT,
-            after: None,
-            limit: 1000,
+    fn collect_versions(&self) {
+        let mut due = self.shard.lock().old_versions();
+        due.retain(|old| old.removed_steady.plus_ms(OPEN_NOTICE_MS) <= wall());
+        for OldVersion { key, inode, .. } in due {
+            if self
+                .apply_as_server(CollectVersion {
+                    dir: DIR,
+                    key,
+                    inode,
+                })
+                .is_ok()
+            {
+                tracing::info!("the collector takes the old version {inode}");
+            }
+        }
+        let (mut shard, after, limit) = (self.shard.lock(), None, 1000);
+        if let Some(ShardReply::Garbage { blocks, .. }) =
+            shard.inspect(&ShardQuery::VisitGarbage { after, limit })
+        {
+            for garbage in blocks
+                .iter()
+                .filter(|it| it.write_expiry.plus_ms(CLOCK_SKEW_MS_MAX) < wall())
+            {
+                shard.blocks.remove(&garbage.facts.block);
+            }
+        }
+    }
+
+    /// Recalls all drafts and loans, and records the directory as `.snapshots/NAME`.
+    pub async fn take_snapshot(&self, name: &str) -> CallResult<()> {
+        let since = self.shard.lock().leads_since;
+        let met = PendingRequest::for_pin(view_of(&self.shard.lock().store));
+        if let Some(pending) = met.expect(NO_FAULT) {
+            self.await_turn(pending, since, Instant::now() + Duration::from_secs(30))
+                .await?;
+        }
+        let begin = BeginSnapshot {
+            tree: DIR,
+            name: place(name).name,
+            origin: SnapshotOrigin::Request,
         };
-        let Ok(ShardReply::Versions { versions, .. }) = self.query(PeerRole::Server, &all) else {
-            panic!("the root has a history");
-        };
-        let drafts = self
-            .transients()
-            .into_iter()
-            .filter(|found| found.draft.is_some());
-        let old = versions.iter().filter(|old| old.owned).map(|old| old.inode);
-        let named = NAMES.into_iter().filter_map(|name| self.named(name));
-        named
-            .chain(drafts.map(|draft| draft.file))
-            .chain(old)
-            .collect()
+        let begun = SnapshotInfo::try_from(self.apply_as_server(begin)?);
+        let snapshot = begun.expect("the reply fits the request").id;
+        self.shard.lock().cut_epoch += 1;
+        let pinned = PinnedShard(self, self.shard.lock().store.clone());
+        let sums = Box::pin(record_tree(&pinned, snapshot, &SnapshotProgress::default())).await?;
+        let update = SnapshotUpdate::Publish(sums);
+        self.apply_as_server(UpdateSnapshot { snapshot, update })?;
+        Ok(())
     }
 }
 
-pub(crate) fn expected<T: TryFrom<ShardReply>>(reply: ShardReply) -> T {
-    T::try_from(reply).unwrap_or_else(|_| panic!("the reply does not fit the request"))
+/// A request that the leader knows. It ends when this is dropped.
+struct RequestTurn<'a> {
+    cluster: &'a SimCluster,
+    since: Instant,
+    pending: Option<PendingRequest>,
+    step: LeaderStep,
+    fate: Fate,
 }
 
-pub(crate) const fn extents(
-    file: InodeId,
-    cookie: Option<Cookie>,
-    version: Option<InodeId>,
-) -> ShardQuery {
-    ShardQuery::Extents {
-        file,
-        offset: 0,
-        limit: 1000,
-        cookie,
-        version,
+impl Drop for RequestTurn<'_> {
+    fn drop(&mut self) {
+        if let (Some(pending), Ok(())) =
+            (self.pending.take(), self.cluster.require_leader(self.since))
+        {
+            (self.cluster)
+                .decide(|leader, _| leader.finish_request(Instant::now(), pending, self.fate));
+        }
     }
 }
 
-pub(crate) fn bytes_of(reply: ShardReply) -> Vec<u8> {
-    let ShardReply::Extents {
-        extents,
-        more: false,
-        ..
-    } = reply
-    else {
-        panic!("one reply has all extents");
-    };
-    let parts = extents.into_iter().map(|extent| match extent.body {
-        ExtentBody::Inline(bytes) => bytes,
-        ExtentBody::Hole | ExtentBody::Blocks { .. } => vec![0; extent.size as usize],
-    });
-    parts.collect::<Vec<_>>().concat()
+struct PinnedShard<'a>(&'a SimCluster, MemoryStore);
+
+impl CaptureTarget for PinnedShard<'_> {
+    type Error = Refusal;
+
+    async fn read_pinned(&self, _: ShardId, query: CaptureQuery) -> Result<CaptureReply, Refusal> {
+        let (pinned, current) = (&self.1, &self.0.shard.lock().store);
+        answer_capture(SHARD, CaptureStates { pinned, current }, &query).expect(NO_FAULT)
+    }
+
+    async fn apply_change(&self, _: ShardId, change: ShardChange) -> Result<ShardReply, Refusal> {
+        dawdle().await;
+        self.0.apply_as_server(change)
+    }
 }

@@ -1,26 +1,36 @@
 //! Random choices that depend only on the seed.
 
 use std::cell::RefCell;
+use std::time::Duration;
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
-pub(crate) struct Dice(RefCell<SplitMix64>);
+thread_local! {
+    static DICE: RefCell<SplitMix64> = RefCell::new(SplitMix64::seed_from_u64(0));
+}
 
-impl Dice {
-    pub fn new(seed: u64) -> Self {
-        Self(RefCell::new(SplitMix64::seed_from_u64(seed)))
-    }
+pub fn set_seed(seed: u64) {
+    DICE.set(SplitMix64::seed_from_u64(seed));
+}
 
-    pub fn below(&self, end: u64) -> u64 {
-        self.0.borrow_mut().next_u64() % end
-    }
+pub fn below(end: u64) -> u64 {
+    DICE.with_borrow_mut(|dice| dice.next_u64() % end)
+}
 
-    pub fn percent(&self, chance: u64) -> bool {
-        self.below(100) < chance
-    }
+pub fn percent(chance: u64) -> bool {
+    below(100) < chance
+}
 
-    pub fn pick<T: Copy>(&self, list: &[T]) -> T {
-        list[self.below(list.len() as u64) as usize]
-    }
+pub fn pick<T: Copy>(list: &[T]) -> T {
+    list[below(list.len() as u64) as usize]
+}
+
+pub async fn sleep_ms(ms: u64) {
+    tokio::time::sleep(Duration::from_millis(ms)).await;
+}
+
+/// Mostly a short delay, but sometimes one in which another host does several things.
+pub async fn dawdle() {
+    sleep_ms(below(pick(&[2, 2, 2, 2, 2, 2, 2, 8, 8, 40]))).await;
 }

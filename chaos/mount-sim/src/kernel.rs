@@ -1,443 +1,417 @@
-//! A model of Linux and of the programs on it.
+//! A model of Linux: it turns system calls into the requests of FUSE, and caches pages.
 //!
-//! Each process has descriptors of one open file. Each `close` sends FLUSH and waits. The last one
-//! also queues RELEASE, and returns before the mount has read that.
+//! Each `close` sends FLUSH and waits. The last one also queues RELEASE, and returns before the
+//! mount has read that. The model caches no names, and maps no files.
 
-use std::cell::Cell;
-use std::rc::Rc;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
-use eggs_open_file::{
-    DescriptorClose, HeldLock, LockRequest, TableOwner, WriteMode, WritePosition,
+use eggs_client::{Client, ClientConfig};
+use eggs_fuse::{
+    Caller, Cluster, Errno, FileSystem, FsResult, HostKernel, Ledger, MountSettings, OpenedAs,
+    OpenedFile, ProcessFacts, RenameRequest, SeenAttributes, SetattrRequest, WriteRequest,
+    to_inode,
 };
-use eggs_proto::Refusal;
-use eggs_proto::shard::{LockKind, LockRange, LockSpace};
+use eggs_open_file::{LockRequest, TableOwner};
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::Replace;
+use eggs_proto::{InodeId, PAGE_BYTES};
+use fuser::INodeNo;
+use futures::future::{BoxFuture, FutureExt as _};
+use libc::{O_CREAT, O_EXCL, O_RDONLY, O_TRUNC};
+use parking_lot::Mutex;
 
-use crate::cluster::{NAMES, SimResult};
-use crate::mount::{SimMount, SimNode};
-use crate::opened::{OpenFacts, OpenFlags};
-use crate::plan::Workload;
-use crate::world::World;
+use crate::cluster::SimCluster;
+use crate::dice::{self, dawdle, sleep_ms};
+use crate::network::HostLink;
+use crate::shard::{DIR, place};
+use crate::verdict::demand;
 
-/// What `open` makes, and what `dup` and `fork` share.
-pub(crate) struct FileDescription {
-    pub facts: OpenFacts,
-    pub node: Rc<SimNode>,
-    descriptors: Cell<u32>,
-    offset: Cell<u64>,
+const PAGE: u64 = PAGE_BYTES as u64;
+/// No simulated file is larger, in bytes.
+const FILE_BYTES_MAX: u32 = 16 << 20;
+
+/// A number for a host, a process or an open file. It is never 0.
+pub fn next_number() -> u64 {
+    static LAST: AtomicU32 = AtomicU32::new(1);
+    LAST.fetch_add(1, Ordering::Relaxed).into()
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum SystemCall {
-    Write,
-    Read,
-    Truncate,
-    Sync,
-    Dup,
-    Close,
-    /// Makes the file the standard output, as a shell does.
-    Redirect,
-    Fork,
-    /// Starts a child whose `exec` closes its descriptors.
-    ForkExec,
-    Lock,
-    Unlock,
-    /// Does nothing for a while.
-    Idle,
+pub enum HostKind {
+    Ordinary,
+    /// The mount runs in a container, where it cannot see processes.
+    Contained,
+    /// An NFS server exports the mount.
+    Gateway,
 }
 
-#[derive(Clone)]
-struct SimProcess {
-    mount: Rc<SimMount>,
-    id: u64,
-    file: Rc<FileDescription>,
-    descriptors: u32,
-    /// Whether its last descriptor is the standard output.
-    redirects: bool,
-    /// Whether it has an exclusive lock of the whole file.
-    holds_lock: bool,
+/// A host with its mount.
+pub struct SimHost {
+    pub id: u64,
+    pub kind: HostKind,
+    pub link: Arc<HostLink>,
+    /// The kernel's lock of the directory. Programs that race have to take it.
+    pub directory: tokio::sync::Mutex<()>,
+    fs: Arc<FileSystem>,
+    /// The handles whose RELEASE the mount has not read yet.
+    releases: Mutex<Vec<u64>>,
+    inodes: Mutex<BTreeMap<u64, Arc<KernelInode>>>,
+    closers: Mutex<BTreeMap<u32, ProcessFacts>>,
 }
 
-/// Runs one program after the other.
-pub(crate) async fn run_programs(mount: Rc<SimMount>, count: u64) {
-    let world = &*mount.world;
-    for _ in 0..count {
-        world.dawdle().await;
-        // Some programs start when the drafts of a paused mount have just ended.
-        let pause_left = world.paused.get().1.saturating_sub(world.now_ms.get());
-        if pause_left > 0 && world.dice.percent(40) {
-            world
-                .sleep(pause_left.saturating_sub(world.dice.below(1500)))
-                .await;
-        }
-        let name = NAMES[world.dice.below(world.plan.names) as usize];
-        if world.plan.moves && world.dice.percent(25) {
-            move_name(&mount, name).await;
-        }
-        let (id, flags) = (world.number(), draw_flags(world));
-        mount.note(|| format!("process {id} opens {name} with {flags:?}"));
-        match open(&mount, id, name, flags).await {
-            Ok(file) => {
-                mount.note(|| {
-                    format!(
-                        "process {id} has handle {} of {}",
-                        file.facts.handle, file.node.id
-                    )
-                });
-                let mount = mount.clone();
-                let process = SimProcess {
-                    mount,
-                    id,
-                    file,
-                    descriptors: 1,
-                    redirects: false,
-                    holds_lock: false,
-                };
-                process.run(1 + world.dice.below(8)).await;
-            }
-            Err(error) => mount.note(|| format!("process {id} gets {error:?}")),
-        }
+#[derive(Default)]
+pub struct KernelInode {
+    /// The kernel holds this during a write or a truncation.
+    pub changing: tokio::sync::Mutex<()>,
+    /// A read keeps its pages locked until the mount has answered.
+    cache: tokio::sync::Mutex<PageCache>,
+}
+
+#[derive(Default)]
+struct PageCache {
+    size: u64,
+    pages: BTreeMap<u64, Vec<u8>>,
+}
+
+impl PageCache {
+    fn drop_range(&mut self, range: &Range<u64>) {
+        let is_outside = |page: u64| (page + 1) * PAGE <= range.start || range.end <= page * PAGE;
+        self.pages
+            .retain(|page, _| !range.is_empty() && is_outside(*page));
     }
 }
 
-fn draw_flags(world: &World) -> OpenFlags {
-    use WriteMode::{Append, ReadWrite, WriteOnly};
-    let dice = &world.dice;
-    let (modes, truncates, is_exclusive): (&[_], _, _) = match world.plan.workload {
-        Workload::Logs => (&[Append], false, false),
-        Workload::Slots => (&[WriteOnly, ReadWrite], false, false),
-        Workload::Replacements => (&[WriteOnly, ReadWrite], true, dice.percent(15)),
-        Workload::Mixed if world.plan.empties => (
-            &[Append, WriteOnly, ReadWrite],
-            dice.percent(35),
-            dice.percent(10),
-        ),
-        Workload::Counters | Workload::Mixed => (&[Append, WriteOnly, ReadWrite], false, false),
-    };
-    OpenFlags {
-        mode: dice.percent(80).then(|| dice.pick(modes)),
-        truncates,
-        is_exclusive,
-    }
+/// What `open` makes, and what `dup` and `fork` share.
+pub struct FileDescription {
+    host: Arc<SimHost>,
+    pub node: INodeNo,
+    pub inode: Arc<KernelInode>,
+    pub opened: OpenedFile,
+    pub flags: i32,
 }
 
-async fn open(
-    mount: &Rc<SimMount>,
-    opener: u64,
-    name: &'static str,
-    mut flags: OpenFlags,
-) -> SimResult<Rc<FileDescription>> {
-    let world = &*mount.world;
-    let began = world.oracle.borrow_mut().tick();
-    let directory = mount.directory.ticket().wait(world).await;
-    send_request(mount).await;
-    mount.pass_gates().await;
-    let found = mount.lookup(name).await?;
-    let node = match (found, flags.mode) {
-        (None, None) => return Err(Refusal::NotFound.into()),
-        (Some(_), Some(_)) if flags.is_exclusive => return Err(Refusal::Exists.into()),
-        (None, Some(_)) => mount.create(name, flags, opener).await?,
-        (Some(id), _) => {
-            drop(directory);
-            send_request(mount).await;
-            mount.load(id, name).await?
-        }
-    };
-    flags.truncates &= found.is_some();
-    let (descriptors, offset, handle) = (Cell::new(1), Cell::new(0), world.number());
-    let mut file = FileDescription {
-        facts: OpenFacts {
-            handle,
-            node: node.id,
-            flags,
-            name,
-            opener,
-            session: 0,
-            began,
-        },
-        node,
-        descriptors,
-        offset,
-    };
-    let Some(mode) = flags.mode else {
-        return Ok(Rc::new(file));
-    };
-    mount.read_queue();
-    file.facts.session = world
-        .oracle
-        .borrow_mut()
-        .opened(mount.id, &file.facts, found);
-    let file = Rc::new(file);
-    let opened = mount.open_to_write(&file, mode).await;
-    opened.inspect_err(|_| queue_release(mount, &file))?;
-    Ok(file)
-}
-
-async fn move_name(mount: &Rc<SimMount>, name: &'static str) {
-    let world = &*mount.world;
-    let _directory = mount.directory.ticket().wait(world).await;
-    send_request(mount).await;
-    mount.pass_gates().await;
-    let names = world
-        .dice
-        .pick(&[Some(NAMES), Some([NAMES[1], NAMES[0]]), None]);
-    mount.note(|| {
-        names.map_or_else(
-            || format!("unlink {name}"),
-            |names| format!("rename {names:?}"),
-        )
-    });
-    let _may_be_missing = match names {
-        Some(names) => mount.rename(names).await,
-        None => mount.unlink(name).await,
-    };
-}
-
-async fn send_request(mount: &Rc<SimMount>) {
-    mount.world.dawdle().await;
-    mount.read_queue();
-}
-
-fn queue_release(mount: &Rc<SimMount>, file: &Rc<FileDescription>) {
-    mount.world.oracle.borrow_mut().released(&file.facts);
-    mount.releases.borrow_mut().push_back(file.clone());
-    let reader = mount.clone();
-    mount.world.spawn(mount.id, async move {
-        reader
-            .world
-            .sleep(reader.world.dice.pick(&[0, 0, 10, 100]))
-            .await;
-        reader.read_queue();
-    });
-}
-
-impl SimProcess {
-    async fn run(mut self, calls: u64) {
-        let world = self.mount.world.clone();
-        for _ in 0..calls {
-            let call = self.draw_call();
-            send_request(&self.mount).await;
-            self.mount
-                .note(|| format!("process {} calls {call:?}", self.id));
-            if let Err(error) = Box::pin(self.call(call)).await {
-                self.mount
-                    .note(|| format!("process {} gets {error:?}", self.id));
-            }
-            if self.descriptors == 0 {
-                return;
-            }
-        }
-        // An exiting process has no table of descriptors in `/proc`.
-        self.redirects = false;
-        let killed = world.dice.percent(15);
-        self.mount.note(|| {
-            format!(
-                "process {} {}",
-                self.id,
-                if killed { "is killed" } else { "exits" }
-            )
-        });
-        while self.descriptors > 0 {
-            send_request(&self.mount).await;
-            self.close(killed).await;
-        }
-    }
-
-    fn draw_call(&self) -> SystemCall {
-        use SystemCall::{
-            Close, Dup, Fork, ForkExec, Idle, Lock, Read, Redirect, Sync, Truncate, Unlock, Write,
+impl SimHost {
+    pub async fn start(cluster: &Arc<SimCluster>, kind: HostKind) -> Arc<Self> {
+        let id = next_number();
+        tracing::info!("host {id} is {kind:?}");
+        let link = Arc::new(HostLink::new(id, cluster.clone()));
+        let (registry, secret) = (
+            ([127, 0, 0, 1], 1).into(),
+            eggs_rpc::test_cluster::named("client"),
+        );
+        let mut config = ClientConfig::new(vec![registry], secret, "eggsfuse");
+        config.accepts_long_leases = true;
+        config.network = Some(link.clone());
+        let client = demand("mount", Client::connect(config).await);
+        let settings = MountSettings {
+            inode32: false,
+            gateway: kind == HostKind::Gateway,
+            spool_dir: std::env::temp_dir().into(),
+            subdirectory: String::new(),
         };
-        let (world, writes) = (&*self.mount.world, self.file.facts.flags.mode.is_some());
-        let may_lock = self.id == self.file.facts.opener;
-        let call = world.dice.pick(match world.plan.workload {
-            Workload::Counters if self.holds_lock => &[Write, Write, Write, Truncate, Unlock],
-            Workload::Counters => &[Lock, Lock, Lock, Lock, Unlock],
-            Workload::Mixed => &[Write, Write, Write, Write, Truncate, Lock, Unlock],
-            Workload::Logs | Workload::Slots | Workload::Replacements => &[Write],
+        let host = Arc::new(Self {
+            id,
+            kind,
+            link,
+            directory: tokio::sync::Mutex::default(),
+            fs: FileSystem::new(Cluster::new(client, DIR), settings, Ledger::default()),
+            releases: Mutex::default(),
+            inodes: Mutex::default(),
+            closers: Mutex::default(),
         });
-        match call {
-            _ if world.dice.percent(45) => world.dice.pick(&[
-                Read, Sync, Sync, Dup, Dup, Close, Redirect, Fork, ForkExec, Idle,
-            ]),
-            Write | Truncate if !writes => Read,
-            Lock | Unlock if !may_lock => Read,
-            call => call,
+        host.fs.set_kernel(host.clone());
+        host
+    }
+
+    /// The cluster never hears of this host again.
+    pub fn lose_power(&self) {
+        self.link.cut_off(u32::MAX.into());
+    }
+
+    fn caller(&self, process: u64) -> Caller {
+        let pid = if self.kind == HostKind::Contained {
+            0
+        } else {
+            process as u32
+        };
+        Caller {
+            pid,
+            uid: 0,
+            gid: 0,
         }
     }
 
-    async fn call(&mut self, call: SystemCall) -> SimResult<()> {
-        let (mount, file) = (self.mount.clone(), self.file.clone());
-        let world = &*mount.world;
-        match call {
-            SystemCall::Write => self.write().await?,
-            SystemCall::Read => drop(mount.read(&file).await?),
-            SystemCall::Truncate => {
-                let size = match world.plan.workload {
-                    Workload::Mixed if !world.plan.empties || world.dice.percent(50) => {
-                        world.dice.pick(&[10, 60, 5000])
-                    }
-                    _other => 0,
-                };
-                mount.note(|| format!("  to {size} bytes"));
-                mount.resize(&file, self.id, size).await?;
+    pub fn inode(&self, node: INodeNo) -> Arc<KernelInode> {
+        self.inodes.lock().entry(node.0).or_default().clone()
+    }
+
+    /// The mount reads the queue in order. `touched` is as in the adapter of `eggsfuse`.
+    async fn send_request(&self, touched: &[InodeId]) {
+        dawdle().await;
+        self.deliver_releases();
+        self.fs.wait_for_closes(touched).await;
+    }
+
+    fn deliver_releases(&self) {
+        for handle in std::mem::take(&mut *self.releases.lock()) {
+            let fs = self.fs.clone();
+            let mut release = Box::pin(async move { fs.release(handle).await });
+            if tokio::task::unconstrained(&mut release)
+                .now_or_never()
+                .is_none()
+            {
+                tokio::spawn(release);
             }
-            SystemCall::Sync if file.facts.flags.mode.is_none() => {}
-            SystemCall::Sync => {
-                let began = world.oracle.borrow_mut().syncs(&file.facts);
-                let synced = mount.sync(&file).await;
-                world.oracle.borrow_mut().acknowledge(
-                    &world.shard.borrow(),
-                    &file.facts,
-                    None,
-                    began,
-                    &synced,
-                );
-            }
-            SystemCall::Dup => self.add_descriptors(1),
-            SystemCall::Close => {
-                self.redirects &= self.descriptors > 1;
-                self.close(false).await;
-            }
-            SystemCall::Redirect => {
-                self.add_descriptors(1);
-                self.redirects = true;
-                self.close(false).await;
-            }
-            SystemCall::Fork | SystemCall::ForkExec => {
-                let mut child = Self {
-                    id: world.number(),
-                    descriptors: 0,
-                    holds_lock: false,
-                    ..self.clone()
-                };
-                child.add_descriptors(self.descriptors);
-                let calls = u64::from(call == SystemCall::Fork) * world.dice.below(4);
-                world.spawn(mount.id, child.run(calls));
-            }
-            SystemCall::Lock => self.lock().await?,
-            SystemCall::Unlock => {
-                let lock = self.draw_lock();
-                self.holds_lock = false;
-                world.oracle.borrow_mut().unlocks(lock.owner);
-                mount
-                    .change_locks(&file, LockRequest::End(lock.owner, lock.range))
-                    .await?;
-            }
-            SystemCall::Idle => world.sleep(world.dice.below(100)).await,
         }
+    }
+
+    /// Linux drops all pages of a file when it learns of another size.
+    async fn take_attributes(&self, seen: SeenAttributes) -> SeenAttributes {
+        let inode = self.inode(seen.node);
+        let mut cache = inode.cache.lock().await;
+        if std::mem::replace(&mut cache.size, seen.attributes.size) != seen.attributes.size {
+            cache.pages.clear();
+        }
+        seen
+    }
+
+    pub async fn lookup(&self, place: EntryName) -> FsResult<Option<SeenAttributes>> {
+        self.send_request(&[]).await;
+        match self.fs.lookup(self.caller(0), place).await {
+            Err(Errno::NOENT) => Ok(None),
+            found => Ok(Some(self.take_attributes(found?).await)),
+        }
+    }
+
+    async fn getattr(&self, node: INodeNo) -> FsResult<SeenAttributes> {
+        self.send_request(&[to_inode(node)?]).await;
+        Ok(self.take_attributes(self.fs.getattr(node).await?).await)
+    }
+
+    /// A whole `open`. After `ESTALE`, Linux looks the name up once more.
+    pub async fn open(
+        self: &Arc<Self>,
+        process: u64,
+        place: EntryName,
+        flags: i32,
+    ) -> FsResult<FileDescription> {
+        let attempt = || async {
+            let found = self.lookup(place.clone()).await?.map(|seen| seen.node);
+            Box::pin(self.open_found(process, place.clone(), found, flags)).await
+        };
+        match attempt().await {
+            Err(Errno::STALE) => attempt().await,
+            opened => opened,
+        }
+    }
+
+    /// The part of an `open` after its lookup.
+    pub async fn open_found(
+        self: &Arc<Self>,
+        process: u64,
+        place: EntryName,
+        found: Option<INodeNo>,
+        flags: i32,
+    ) -> FsResult<FileDescription> {
+        let who = self.caller(process);
+        let (node, opened) = match found {
+            None if flags & O_CREAT == 0 => return Err(Errno::NOENT),
+            Some(_) if flags & O_EXCL != 0 => return Err(Errno::EXIST),
+            None => {
+                self.send_request(&[]).await;
+                let (made, opened) = Box::pin(self.fs.create(who, place, 0o644, flags)).await?;
+                (self.take_attributes(made).await.node, opened)
+            }
+            Some(node) => {
+                self.getattr(node).await?; // for the check of permissions
+                self.send_request(&[to_inode(node)?]).await;
+                (node, Box::pin(self.fs.open(who, node, flags)).await?)
+            }
+        };
+        let (host, inode) = (self.clone(), self.inode(node));
+        if flags & O_TRUNC != 0 {
+            *inode.cache.lock().await = PageCache::default();
+        } else if matches!(opened.kind, OpenedAs::Direct | OpenedAs::CachedAnew) {
+            inode.cache.lock().await.pages.clear();
+        }
+        Ok(FileDescription {
+            host,
+            node,
+            inode,
+            opened,
+            flags,
+        })
+    }
+
+    /// Opens, reads and closes a file. `None` if the name is free.
+    pub async fn read_file(self: &Arc<Self>, place: EntryName) -> FsResult<Option<Vec<u8>>> {
+        let file = match self.open(next_number(), place, O_RDONLY).await {
+            Err(Errno::NOENT) => return Ok(None),
+            file => file?,
+        };
+        let bytes = file.read_all().await;
+        file.release();
+        bytes.map(Some)
+    }
+
+    pub async fn unlink(&self, name: &str) -> FsResult<()> {
+        self.lookup(place(name)).await?.ok_or(Errno::NOENT)?;
+        self.send_request(&[]).await;
+        Box::pin(self.fs.unlink(place(name))).await
+    }
+
+    pub async fn rename(&self, names: [&str; 2]) -> FsResult<()> {
+        let ([source, target], replace) = (names.map(place), Replace::Files);
+        self.lookup(source.clone()).await?.ok_or(Errno::NOENT)?;
+        self.lookup(target.clone()).await?;
+        self.send_request(&[]).await;
+        Box::pin(self.fs.rename(RenameRequest {
+            source,
+            target,
+            replace,
+        }))
+        .await
+    }
+
+    pub async fn sync_directory(&self) -> FsResult<()> {
+        self.send_request(&[DIR]).await;
+        self.fs.sync_directory(DIR).await
+    }
+}
+
+impl FileDescription {
+    async fn send_request(&self) -> &Arc<FileSystem> {
+        self.host.send_request(&[]).await;
+        &self.host.fs
+    }
+
+    /// With `O_APPEND`, the offset does not count.
+    pub async fn write(&self, process: u64, offset: u64, data: Vec<u8>) -> FsResult<()> {
+        let start = match self.flags & libc::O_APPEND {
+            0 => offset,
+            _ => self.inode.cache.lock().await.size,
+        };
+        let range = start..start + data.len() as u64;
+        self.inode.cache.lock().await.drop_range(&range);
+        let request = WriteRequest {
+            handle: self.opened.handle,
+            owner: Some(TableOwner(process)),
+            offset: start,
+            flags: self.flags,
+            data: data.into(),
+        };
+        let fs = self.send_request().await;
+        Box::pin(fs.write(self.host.caller(process), request)).await?;
+        let mut cache = self.inode.cache.lock().await;
+        cache.size = cache.size.max(range.end);
         Ok(())
     }
 
-    async fn write(&self) -> SimResult<()> {
-        let (world, file) = (&*self.mount.world, &*self.file);
-        if world.oracle.borrow().is_full() {
+    pub async fn truncate(&self, process: u64, size: u64) -> FsResult<()> {
+        let request = SetattrRequest {
+            size: Some(size),
+            handle: Some(self.opened.handle),
+            ..SetattrRequest::default()
+        };
+        self.host.send_request(&[to_inode(self.node)?]).await;
+        let seen = Box::pin(
+            self.host
+                .fs
+                .setattr(self.host.caller(process), self.node, request),
+        )
+        .await?;
+        self.host.take_attributes(seen).await;
+        Ok(())
+    }
+
+    /// Reads to the end of the file. Linux asks for its size first, and so does an NFS client.
+    pub async fn read_all(&self) -> FsResult<Vec<u8>> {
+        if self.opened.kind != OpenedAs::Direct || self.host.kind == HostKind::Gateway {
+            self.host.getattr(self.node).await?;
+        }
+        self.read_known().await
+    }
+
+    /// Reads as far as the kernel knows the file. Cached pages cause no request.
+    pub async fn read_known(&self) -> FsResult<Vec<u8>> {
+        let fetch = |offset, len| async move {
+            let fs = self.send_request().await;
+            Box::pin(fs.read(self.opened.handle, offset, len)).await
+        };
+        if self.opened.kind == OpenedAs::Direct {
+            return Ok(fetch(0, FILE_BYTES_MAX).await?.to_vec());
+        }
+        let mut cache = self.inode.cache.lock().await;
+        let count = cache.size.div_ceil(PAGE);
+        if let Some(first) = (0..count).find(|page| !cache.pages.contains_key(page)) {
+            let len = (count - first) * PAGE;
+            let mut bytes = fetch(first * PAGE, len as u32).await?.to_vec();
+            // Linux takes a short read for the end of the file.
+            cache.size = cache.size.min(first * PAGE + bytes.len() as u64);
+            bytes.resize(bytes.len().next_multiple_of(PAGE_BYTES), 0);
+            for (page, bytes) in (first..).zip(bytes.chunks(PAGE_BYTES)) {
+                cache.pages.entry(page).or_insert_with(|| bytes.to_vec());
+            }
+        }
+        let mut all = Vec::from_iter(cache.pages.values().map(Vec::as_slice)).concat();
+        all.truncate(cache.size as usize);
+        Ok(all)
+    }
+
+    pub async fn sync(&self) -> FsResult<()> {
+        self.send_request().await.sync(self.opened.handle).await
+    }
+
+    /// Fails with `EWOULDBLOCK` if another lock is in the way.
+    pub async fn set_lock(&self, request: LockRequest) -> FsResult<()> {
+        let fs = self.send_request().await;
+        Box::pin(fs.set_lock(self.opened.handle, request, None)).await
+    }
+
+    /// A process closes one descriptor.
+    pub async fn flush(&self, process: u64, facts: ProcessFacts) -> FsResult<()> {
+        if self.opened.kind == OpenedAs::Cached {
             return Ok(());
         }
-        let len = 1 + world
-            .dice
-            .below(if world.dice.percent(10) { 6000 } else { 30 });
-        let position = match world.plan.workload {
-            _ if file.facts.flags.mode == Some(WriteMode::Append) => WritePosition::End,
-            Workload::Slots => WritePosition::At(world.oracle.borrow_mut().take_slot(len)),
-            Workload::Mixed if world.dice.percent(25) => WritePosition::At(world.dice.below(100)),
-            Workload::Mixed | Workload::Counters if world.dice.percent(50) => {
-                WritePosition::At(self.mount.read(file).await?.len() as u64)
-            }
-            Workload::Logs | Workload::Replacements | Workload::Counters | Workload::Mixed => {
-                WritePosition::At(file.offset.replace(file.offset.get() + len))
-            }
-        };
-        self.mount.write(file, self.id, position, len).await
+        let who = self.host.caller(process);
+        self.host.closers.lock().insert(who.pid, facts);
+        let fs = self.send_request().await;
+        Box::pin(fs.flush(who, self.opened.handle, TableOwner(process))).await
     }
 
-    fn draw_lock(&self) -> HeldLock {
-        let world = &*self.mount.world;
-        let kind = if world.dice.percent(80) {
-            LockKind::Exclusive
-        } else {
-            LockKind::Shared
-        };
-        let mut range = LockRange::whole(world.plan.lock_space, kind);
-        let is_record = range.space == LockSpace::Record;
-        if is_record && world.dice.percent(25) {
-            range.first = world.dice.below(4);
-            range.last = range.first + world.dice.below(4);
-        }
-        let owner = if is_record {
-            self.id
-        } else {
-            self.file.facts.handle
-        };
-        HeldLock {
-            owner,
-            handle: self.file.facts.handle,
-            process: 0,
-            range,
-        }
+    /// The last descriptor is closed.
+    pub fn release(&self) {
+        self.host.releases.lock().push(self.opened.handle);
+        let host = self.host.clone();
+        tokio::spawn(async move {
+            sleep_ms(dice::pick(&[0, 0, 10, 100])).await;
+            host.deliver_releases();
+        });
+    }
+}
+
+impl HostKernel for SimHost {
+    fn read_queue(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move { self.send_request(&[]).await })
     }
 
-    async fn lock(&mut self) -> SimResult<()> {
-        let (world, lock) = (&*self.mount.world, self.draw_lock());
-        self.holds_lock = false;
-        world.oracle.borrow_mut().unlocks(lock.owner);
-        for _ in 0..4 {
-            let Some(inode) = self
-                .mount
-                .take_lock(&self.file, LockRequest::Take(lock))
-                .await?
-            else {
-                world.sleep(30).await;
-                continue;
-            };
-            self.mount
-                .note(|| format!("process {} has {:?}", self.id, lock.range));
-            world
-                .oracle
-                .borrow_mut()
-                .locked(self.mount.id, inode, &self.file.facts, lock);
-            self.holds_lock = lock.range == LockRange::whole(lock.range.space, LockKind::Exclusive);
-            let seen = self.mount.read(&self.file).await?;
-            world
-                .oracle
-                .borrow_mut()
-                .read_under_lock(self.file.facts.name, &seen);
-            break;
-        }
-        Ok(())
+    fn drop_pages(self: Arc<Self>, node: INodeNo, range: Range<u64>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            dawdle().await;
+            self.inode(node).cache.lock().await.drop_range(&range);
+        })
     }
 
-    fn add_descriptors(&mut self, count: u32) {
-        self.descriptors += count;
-        self.file
-            .descriptors
-            .set(self.file.descriptors.get() + count);
-    }
+    /// The model asks for attributes whenever Linux may.
+    fn drop_attributes(&self, _node: INodeNo) {}
 
-    async fn close(&mut self, killed: bool) {
-        let (world, file) = (&*self.mount.world, &self.file);
-        let close = DescriptorClose {
-            owner: TableOwner(self.id),
-            began: false,
-            killed,
-            redirects: self.redirects,
-        };
-        self.holds_lock &= world.plan.lock_space == LockSpace::Flock;
-        let began = world
-            .oracle
-            .borrow_mut()
-            .closes(&file.facts, close, self.mount.is_contained);
-        let closed = self.mount.flush(file, close).await;
-        self.mount
-            .note(|| format!("process {} has closed a descriptor: {closed:?}", self.id));
-        world.oracle.borrow_mut().acknowledge(
-            &world.shard.borrow(),
-            &file.facts,
-            Some(self.id),
-            began,
-            &closed,
-        );
-        self.descriptors -= 1;
-        if file.descriptors.replace(file.descriptors.get() - 1) == 1 {
-            queue_release(&self.mount, file);
+    fn inspect_closer(&self, thread: u32, creator: u32, _numbers: &[u64]) -> ProcessFacts {
+        ProcessFacts {
+            is_heir: creator != 0 && thread != creator,
+            ..self.closers.lock()[&thread]
         }
     }
 }

@@ -1,171 +1,144 @@
-//! The network between mounts and shard, which delays and loses messages.
+//! The network between one host and the cluster, which delays and loses messages.
 
-use eggs_proto::cdc::EntryName;
-use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{
-    ChangeRequest, CommitContent, ContentChange, Dentry, DestroyTransient, ShardChange, ShardQuery,
-    ShardReply, TransientInfo,
+use std::collections::BTreeSet;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
+use eggs_proto::registry::RegistryReply;
+use eggs_proto::shard::{ContentChange, ShardCall, ShardChange, ShardRequest};
+use eggs_proto::{
+    CallError, CallResult, Checksum, MessageKind, PAGE_BYTES, Statement, decode, encode,
 };
-use eggs_proto::{Attributes, InodeId, Refusal, RequestId};
-use eggs_shard::leader::{Fate, LeaderStep, PendingRequest, QuerySender};
+use eggs_rpc::{Delivery, MemoryNetwork, Reply, Request, RpcError};
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::time::Instant;
 
-use crate::cluster::{
-    NO_FAULT, SimError, SimResult, StoredContent, bytes_of, expected, extents, place,
-};
-use crate::world::World;
+use crate::cluster::SimCluster;
+use crate::dice::{self, dawdle};
+use crate::shard::DISK_KEY;
 
-impl World {
-    /// Sends a change. If its answer is lost, sends it again under the same id.
-    pub async fn change<C: ChangeRequest>(&self, client: u64, change: C) -> SimResult<C::Reply> {
-        let change: ShardChange = change.into();
-        let mut id = RequestId {
-            client,
-            sequence: self.number(),
-        };
-        // The mount waits for the answer to an append as long as the shard remembers it.
-        let may_wait = matches!(
-            change,
-            ShardChange::Commit(CommitContent {
-                change: ContentChange::Append(_) | ContentChange::Extend { .. },
-                ..
-            })
-        );
-        self.maybe_time_out(client)?;
-        loop {
-            self.dawdle().await;
-            let pending = PendingRequest::for_change(
-                self.shard.borrow().view(),
-                self.shard.borrow().instant(),
-                client,
-                &change,
-            );
-            self.pass_leader(pending.expect(NO_FAULT), |_| ()).await;
-            let reply = self.apply(PeerRole::Client, id, &change);
-            self.dawdle().await;
-            if self.dice.percent(3) {
-                self.note(client, || format!("loses the answer to {}", change.kind()));
-            } else if reply == Err(Refusal::Locked) {
-                id.sequence = self.number();
-                self.sleep(20).await;
-            } else {
-                if !may_wait {
-                    self.maybe_time_out(client)?;
-                }
-                return Ok(expected(reply?));
-            }
+pub struct HostLink {
+    host: u64,
+    cluster: Arc<SimCluster>,
+    /// No message passes before this time.
+    cut_until: Mutex<Instant>,
+    /// Whether some requests fail for good, before or after the shard has applied them.
+    pub is_flaky: AtomicBool,
+    appends: Mutex<BTreeSet<Bytes>>,
+}
+
+impl fmt::Debug for HostLink {
+    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(to, "host {}", self.host)
+    }
+}
+
+impl HostLink {
+    pub fn new(host: u64, cluster: Arc<SimCluster>) -> Self {
+        Self {
+            host,
+            cluster,
+            cut_until: Mutex::new(Instant::now()),
+            is_flaky: AtomicBool::new(false),
+            appends: Mutex::default(),
         }
     }
 
-    pub async fn ask(&self, client: u64, asked: ShardQuery) -> SimResult<ShardReply> {
-        self.maybe_time_out(client)?;
-        self.dawdle().await;
-        let pending = PendingRequest::for_query(
-            self.shard.borrow().view(),
-            QuerySender::Peer(PeerRole::Client),
-            &asked,
-            None,
-        );
-        if let Some(pending) = pending.expect(NO_FAULT) {
-            self.pass_leader(pending, |_| ()).await;
-        }
-        let reply = self.shard.borrow().query(PeerRole::Client, &asked);
-        self.dawdle().await;
-        Ok(reply?)
+    pub fn cut_off(&self, ms: u64) {
+        tracing::info!("{self:?} is cut off for {ms} ms");
+        *self.cut_until.lock() = Instant::now() + Duration::from_millis(ms);
     }
 
-    pub async fn stat(&self, client: u64, inode: InodeId) -> SimResult<Attributes> {
-        self.ask(client, ShardQuery::Stat { inode })
-            .await
-            .map(expected)
+    /// Takes the time of one message.
+    pub async fn travel(&self) {
+        dawdle().await;
+        let until = *self.cut_until.lock();
+        tokio::time::sleep_until(until).await;
     }
 
-    pub async fn look_up(&self, client: u64, name: &str) -> SimResult<Option<Attributes>> {
-        let EntryName { dir, name } = place(name);
-        match self.ask(client, ShardQuery::Lookup { dir, name }).await {
-            Err(SimError::Refused(Refusal::NotFound)) => Ok(None),
-            found => Ok(expected::<Dentry>(found?).attributes),
-        }
-    }
-
-    /// Reads content without any cache.
-    pub async fn fetch(&self, client: u64, content: StoredContent) -> SimResult<Vec<u8>> {
-        let StoredContent {
-            file,
-            cookie,
-            stamp,
-        } = content;
-        if stamp.size == 0 {
-            return Ok(Vec::new());
-        }
-        let mut bytes = bytes_of(
-            self.ask(client, extents(file, cookie, Some(stamp.version)))
-                .await?,
-        );
-        bytes.resize(stamp.size as usize, 0);
-        Ok(bytes)
-    }
-
-    /// Waits as long as the leader says, and reports its last step.
-    pub async fn pass_leader(
-        &self,
-        mut pending: PendingRequest,
-        mut report: impl FnMut(LeaderStep),
-    ) {
-        self.wait_until(|| {
-            let shard = &mut *self.shard.borrow_mut();
-            let step = shard
-                .leader
-                .step_request(shard.instant(), &shard.store, &mut pending);
-            let step = step.expect(NO_FAULT);
-            report(step);
-            !matches!(step, LeaderStep::Wait(..))
-        })
-        .await;
-        let shard = &mut *self.shard.borrow_mut();
-        shard
-            .leader
-            .finish_request(shard.instant(), pending, Fate::Applied);
-    }
-
-    /// Ends the drafts and other transient files whose deadlines have passed.
-    pub fn collect(&self) {
-        let mut due = self.shard.borrow().transients();
-        due.retain(|found| found.deadline <= self.shard.borrow().now);
-        for TransientInfo { file, draft, .. } in due {
-            if draft.is_some() {
-                self.note(0, || format!("the collector ends the draft {file}"));
-            }
-            let id = RequestId {
-                client: 0,
-                sequence: self.number(),
-            };
-            let ended = self.apply(PeerRole::Server, id, &DestroyTransient { file }.into());
-            ended.expect("its deadline has passed");
-        }
-    }
-
-    fn apply(
-        &self,
-        origin: PeerRole,
-        id: RequestId,
-        change: &ShardChange,
-    ) -> Result<ShardReply, Refusal> {
-        let shard = &mut *self.shard.borrow_mut();
-        let reply = shard.apply(origin, id.client, id, change.clone());
-        if let Ok(reply) = &reply {
-            for line in self.oracle.borrow_mut().observe(shard, change, reply) {
-                self.note(id.client, || format!("{}: {line}", change.kind()));
-            }
-        }
-        reply
-    }
-
-    fn maybe_time_out(&self, client: u64) -> SimResult<()> {
-        if self.plan.failures && self.dice.percent(2) {
-            self.note(client, || "a request times out".to_owned());
-            self.oracle.borrow_mut().is_disturbed = true;
-            return Err(SimError::TimedOut);
+    /// A real client gives up after 30 seconds, when its drafts have ended. This error makes it
+    /// give up at once.
+    fn maybe_fail(&self, address: SocketAddr) -> Result<(), RpcError> {
+        if self.is_flaky.load(Ordering::Relaxed) && dice::percent(2) {
+            let reason = "an injected fault".to_owned();
+            return Err(RpcError::Version { address, reason });
         }
         Ok(())
+    }
+
+    async fn ask_shard(&self, address: SocketAddr, sent: Request) -> Result<Vec<u8>, RpcError> {
+        let ShardCall { request, .. } = decode(&sent.body).expect("the client has encoded it");
+        // The mount waits for the answer to an append as long as the shard remembers it.
+        let is_append = matches!(&request, ShardRequest::Change { change: ShardChange::Commit(it), .. }
+            if matches!(it.change, ContentChange::Append(_) | ContentChange::Extend { .. }));
+        // That includes its further attempts.
+        let is_repeated = is_append && !self.appends.lock().insert(sent.body.clone());
+        if !is_repeated {
+            self.maybe_fail(address)?;
+        }
+        let (cluster, kind) = (self.cluster.clone(), request.kind());
+        // The server goes on if the client stops waiting.
+        let served =
+            tokio::spawn(async move { cluster.serve_request(request, sent.deadline.into()).await });
+        let answer = served.await.expect("a panic ends the process");
+        tracing::trace!("{self:?}: {kind} gets {:?}", answer.as_ref().map(drop));
+        if dice::percent(2) {
+            let delivery = Delivery::Unknown;
+            return Err(RpcError::Closed { address, delivery });
+        }
+        if !is_append {
+            self.maybe_fail(address)?;
+        }
+        Ok(encode(&answer))
+    }
+
+    fn ask_disk(&self, sent: Request, payload: &mut Bytes) -> BlockResult {
+        let blocks = &mut self.cluster.shard.lock().blocks;
+        match decode(&sent.body).expect("the client has encoded it") {
+            BlockRequest::Write { facts, .. } => {
+                blocks.insert(facts.block, sent.payload);
+                let proof = DISK_KEY.sign(Statement::Written, &facts);
+                Ok(BlockReply::Written { proof })
+            }
+            BlockRequest::Read {
+                block, page, pages, ..
+            } => {
+                let range = page as usize * PAGE_BYTES..(page + pages) as usize * PAGE_BYTES;
+                *payload = blocks
+                    .get(&block)
+                    .ok_or(BlockRefusal::NotFound)?
+                    .slice(range);
+                let checksums = Checksum::of_pages(block, page, payload).collect();
+                Ok(BlockReply::Pages { checksums })
+            }
+            _report => Ok(BlockReply::Noted),
+        }
+    }
+}
+
+impl MemoryNetwork for HostLink {
+    fn exchange(&self, to: SocketAddr, sent: Request) -> BoxFuture<'_, Result<Reply, RpcError>> {
+        Box::pin(async move {
+            self.travel().await;
+            let mut payload = Bytes::new();
+            let body = match sent.kind {
+                MessageKind::Shard => self.ask_shard(to, sent).await?,
+                MessageKind::Block => encode(&self.ask_disk(sent, &mut payload)),
+                MessageKind::Registry => {
+                    let map = self.cluster.shard.lock().map.clone();
+                    encode(&CallResult::Ok(RegistryReply::Map(map)))
+                }
+                _other => encode(&CallResult::<()>::Err(CallError::NotHosted)),
+            };
+            self.travel().await;
+            let body = body.into();
+            Ok(Reply { body, payload })
+        })
     }
 }

@@ -36,7 +36,7 @@ impl SeededTest {
     pub const fn failed_seeds(self) -> &'static [u64] {
         match self {
             Self::Simulation => &[],
-            Self::MountSimulation => &[100_126, 102_027],
+            Self::MountSimulation => &[2587, 3170, 3567, 5227, 6030, 100_126, 102_027],
             Self::MountModel => &[],
             Self::Transactions => &[676_903_295],
             Self::Fsx => &[],

@@ -40,9 +40,10 @@ impl World {
         self.check_rights(arrived)?;
         let (client, change) = match &arrived.call.request {
             ShardRequest::Query {
-                route: QueryRoute::LoanHolder(_),
+                route: QueryRoute::LoanHolder(_) | QueryRoute::Unrecalled,
                 ..
-            } => return Err(CallError::Malformed),
+            }
+            | ShardRequest::Quotas(_) => return Err(CallError::Malformed),
             ShardRequest::Query { query, .. } => {
                 let answer = self.shard_query(to, shard, query, arrived.origin)?;
                 let (origin, reply) = (arrived.origin, answer.as_ref().ok());
@@ -149,9 +150,10 @@ impl World {
                     Err(error) => Err(error),
                 }
             }
-            (Ok(LeaderStep::Serve), ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_)) => {
-                Err(CallError::Malformed)
-            }
+            (
+                Ok(LeaderStep::Serve),
+                ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_) | ShardRequest::Quotas(_),
+            ) => Err(CallError::Malformed),
             (Err(error), _) => Err(error),
         };
         self.finish(to, shard, pending, Fate::Dropped);

@@ -133,7 +133,8 @@ impl World {
                     }
                     ShardRequest::Query { .. }
                     | ShardRequest::Lease(_)
-                    | ShardRequest::AwaitRecall(_) => StepOutcome::Refused(Refusal::Unsupported),
+                    | ShardRequest::AwaitRecall(_)
+                    | ShardRequest::Quotas(_) => StepOutcome::Refused(Refusal::Unsupported),
                 }
             } else {
                 StepOutcome::Refused(Refusal::NotFound)

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use eggs_authorize::QuotaWatch;
 use eggs_cluster::{ClusterClient, Deadline};
 use eggs_proto::{ClusterMap, QuotaRule, RequestId};
 use eggs_rpc::ClientLimits;
@@ -45,7 +44,7 @@ pub(crate) struct Inner {
     pub(crate) reports: DamageReports,
     pub(crate) latencies: ReadLatency,
     pub(crate) policies: PolicyCache,
-    pub(crate) quotas: QuotaWatch,
+    pub(crate) quotas: crate::namespace::QuotaCache,
     pub(crate) statistics: StatisticsCache,
     pub(crate) inode_pools: InodePools,
     pub(crate) grant_pools: GrantPools,
@@ -101,12 +100,13 @@ impl Client {
 
     fn unconnected(config: ClientConfig) -> Result<Self, ClientError> {
         let limits = ClientLimits::default();
-        let rpc = eggs_rpc::Client::new(config.credentials.clone(), &config.program, limits);
+        let rpc = eggs_rpc::Client::new(config.credentials.clone(), &config.program, limits)
+            .with_network(config.network.clone());
         let timeout = config.timeout;
         let cluster = ClusterClient::new(rpc, config.registry.clone());
         let start = PathStart::new(&config.credentials, config.root.as_deref())?;
         let inner = Arc::new_cyclic(|weak_self| Inner {
-            quotas: QuotaWatch::new(cluster.clone()),
+            quotas: Default::default(),
             cluster,
             service_health: ServiceHealth::default(),
             reports: DamageReports::default(),

@@ -39,6 +39,8 @@ pub struct ClientConfig {
     /// They save requests. But after its process has ended, they delay other clients' changes of
     /// these directories by up to five seconds. So only mounts accept them. Default: false.
     pub accepts_long_leases: bool,
+    /// A simulated network in place of TCP. Default: none.
+    pub network: Option<std::sync::Arc<dyn eggs_rpc::MemoryNetwork>>,
 }
 
 impl ClientConfig {
@@ -56,6 +58,7 @@ impl ClientConfig {
             cache: None,
             root: None,
             accepts_long_leases: false,
+            network: None,
         }
     }
 

@@ -22,12 +22,13 @@ pub const NODES_MAX: u64 = 1 << (u64::BITS - INODE_BITS);
 
 /// Attributes, and the node that they belong to.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SeenAttributes {
+pub struct SeenAttributes {
     /// The inode is the number that programs see.
-    pub(crate) attributes: Attributes,
-    pub(crate) node: INodeNo,
+    pub attributes: Attributes,
+    /// The number by which the kernel knows the file.
+    pub node: INodeNo,
     /// Whether the kernel must ask again each time: the file is open, or has a further node.
-    pub(crate) is_volatile: bool,
+    pub is_volatile: bool,
 }
 
 impl SeenAttributes {

@@ -11,16 +11,19 @@ use eggs_proto::{
 };
 
 use crate::attr::now;
+use crate::bugs::{MountBug, planted};
 use crate::errno::{Errno, FsResult};
 use crate::quota_claims::{QuotaClaim, QuotaClaims};
 
 /// A rename.
 #[derive(Clone, Debug)]
-pub(crate) struct RenameRequest {
-    pub(crate) source: EntryName,
-    pub(crate) target: EntryName,
+pub struct RenameRequest {
+    /// The old name.
+    pub source: EntryName,
+    /// The new name.
+    pub target: EntryName,
     /// What to do if the target is taken.
-    pub(crate) replace: Replace,
+    pub replace: Replace,
 }
 
 /// Capacity and free space, for `statfs`.
@@ -49,10 +52,9 @@ pub struct Cluster {
 impl Cluster {
     /// The tree below a directory of the cluster that a client talks to.
     pub fn new(client: Client, root: InodeId) -> Self {
-        // An identity learns only the quotas of its roots. Without one, the mount checks none.
-        let rule = match client.identity().is_none() || client.has_quotas() {
-            true => QuotaRule::Accepted,
-            false => QuotaRule::Strict,
+        let rule = match planted(MountBug::AcceptedBytesRefused) {
+            true => QuotaRule::Strict,
+            false => QuotaRule::Accepted,
         };
         Self {
             client: client.with_quota_rule(rule),

@@ -1,6 +1,5 @@
 //! The file system behind the mount: what every operation shares.
 
-use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
@@ -13,11 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::attr::{short_number, to_node};
 use crate::cluster::Cluster;
-use crate::device::FuseDevice;
 use crate::drafts::RecallListeners;
 use crate::groups::InheritedGroups;
 use crate::handles::HandleTable;
-use crate::kernel_link::KernelLink;
+use crate::kernel_link::HostKernel;
 use crate::loans::MountLoans;
 use crate::locks::MountLocks;
 use crate::lookup_cache::LookupCache;
@@ -61,16 +59,18 @@ pub struct FileSystem {
     pub(crate) refusals: RefusalLog,
     pub(crate) ledger: Ledger,
     pub(crate) pause: MountPause,
-    kernel: OnceLock<Arc<KernelLink>>,
+    pub(crate) kernel: OnceLock<Arc<dyn HostKernel>>,
 }
 
 /// The process that makes a request.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Caller {
+pub struct Caller {
     /// The thread; 0 if the mount cannot see it.
-    pub(crate) pid: u32,
-    pub(crate) uid: u32,
-    pub(crate) gid: u32,
+    pub pid: u32,
+    /// Its user.
+    pub uid: u32,
+    /// Its group.
+    pub gid: u32,
 }
 
 impl FileSystem {
@@ -112,10 +112,25 @@ impl FileSystem {
     }
 
     /// Connects the file system to the kernel, once it is mounted.
-    pub(crate) fn set_kernel(&self, device: &FuseDevice, point: &Path) -> io::Result<()> {
-        // Set once per mount; a second one would be of the same mount.
-        let _ = self.kernel.set(KernelLink::new(device, point)?);
-        Ok(())
+    pub fn set_kernel(&self, kernel: Arc<dyn HostKernel>) {
+        self.kernel.get_or_init(|| kernel);
+    }
+
+    /// Waits until earlier RELEASEs have published their files in `touched`, and a borrowed
+    /// directory there has sent its queued changes.
+    pub fn wait_for_closes(
+        self: &Arc<Self>,
+        touched: &[InodeId],
+    ) -> impl Future<Output = ()> + use<> {
+        let waits = self.gates.pending_for(touched);
+        let dir = touched.iter().copied().find(|inode| inode.is_directory());
+        let lent = dir.map(|dir| (self.clone(), dir));
+        async move {
+            waits.wait().await;
+            if let Some((fs, dir)) = lent {
+                fs.loans.drain_directory(dir).await;
+            }
+        }
     }
 
     /// Returns when the mount has read all requests that the kernel has queued so far.

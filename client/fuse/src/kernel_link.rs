@@ -9,14 +9,39 @@ use std::path::Path;
 use std::sync::Arc;
 
 use fuser::INodeNo;
+use futures::future::{BoxFuture, FutureExt as _};
 
 use crate::device::{FuseDevice, invalidation};
 use crate::outside_call::OutsideCall;
+use crate::process;
 
 /// The mount answers this attribute at once, and the kernel checks no permission for it.
 pub(crate) const QUEUE_MARKER: &CStr = c"security.eggsfs";
 
-/// The kernel's side of one mount.
+/// The kernel below a mount: Linux, or its model in the simulator.
+pub trait HostKernel: Send + Sync {
+    /// Returns when the mount has read all requests that the kernel has queued so far.
+    fn read_queue(self: Arc<Self>) -> BoxFuture<'static, ()>;
+    /// Drops the pages of a range, or all with an empty one. That waits for reads of these pages.
+    fn drop_pages(self: Arc<Self>, node: INodeNo, range: Range<u64>) -> BoxFuture<'static, ()>;
+    /// Makes the kernel ask for the attributes of a node again. That never waits.
+    fn drop_attributes(&self, node: INodeNo);
+    /// Describes a thread that closes a hidden file with one of these inode numbers.
+    fn inspect_closer(&self, thread: u32, creator: u32, numbers: &[u64]) -> ProcessFacts;
+}
+
+/// What the kernel knows about a process that closes a hidden file.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ProcessFacts {
+    /// Whether the thread that has created or truncated the file belongs to another process.
+    pub is_heir: bool,
+    /// Whether a signal is killing it.
+    pub is_killed: bool,
+    /// Whether it still has the file as its standard output or error.
+    pub redirects: bool,
+}
+
+/// Linux's side of one mount.
 pub(crate) struct KernelLink {
     /// A clone from which no request is read, so that a blocked notification keeps none alive.
     notices: FuseDevice,
@@ -30,29 +55,35 @@ impl KernelLink {
             point: CString::new(point.as_os_str().as_bytes())?,
         }))
     }
+}
 
-    /// Returns when the mount has read all requests that the kernel has queued so far.
-    ///
+impl HostKernel for KernelLink {
     /// The kernel has no call for that. So this sends a request of its own through the mount point.
     /// The queue is first in, first out: when the answer arrives, all earlier requests were read.
-    pub(crate) async fn read_queue(self: Arc<Self>) {
+    fn read_queue(self: Arc<Self>) -> BoxFuture<'static, ()> {
         let ask = move || {
             let (path, name) = (&*self.point, QUEUE_MARKER);
             OutsideCall::GetXattr { path, name }.run();
         };
-        let _ = tokio::task::spawn_blocking(ask).await;
+        tokio::task::spawn_blocking(ask).map(drop).boxed()
     }
 
-    /// Drops the pages of a range, or all with an empty one. That waits for reads of these pages.
-    pub(crate) async fn drop_pages(self: Arc<Self>, node: INodeNo, range: Range<u64>) {
+    fn drop_pages(self: Arc<Self>, node: INodeNo, range: Range<u64>) -> BoxFuture<'static, ()> {
         // A file has at most 2^60 bytes.
         let notice = invalidation(node, range.start as i64, (range.end - range.start) as i64);
         let send = move || OutsideCall::Write(self.notices.as_fd(), &notice).run();
-        let _ = tokio::task::spawn_blocking(send).await;
+        tokio::task::spawn_blocking(send).map(drop).boxed()
     }
 
-    /// Makes the kernel ask for the attributes of a node again. That never waits.
-    pub(crate) fn drop_attributes(&self, node: INodeNo) {
+    fn inspect_closer(&self, thread: u32, creator: u32, numbers: &[u64]) -> ProcessFacts {
+        ProcessFacts {
+            is_heir: creator != 0 && !process::is_same(thread, creator),
+            is_killed: process::dies_by_signal(thread),
+            redirects: process::has_as_output(thread, numbers),
+        }
+    }
+
+    fn drop_attributes(&self, node: INodeNo) {
         let _may_be_forgotten = self.notices.send(&invalidation(node, -1, 0));
     }
 }

@@ -19,7 +19,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 // What is shipped has no deliberate bugs.
-const _: () = assert!(!eggs_client::BUGS);
+const _: () = assert!(!eggs_client::BUGS && !eggs_fuse::bugs::COMPILED_IN);
 
 /// How long requests under way may take when asked to stop; a little more than the client's own
 /// bound.

@@ -16,6 +16,7 @@ use xxhash_rust::xxh64::xxh64;
 use crate::adapter::{FuseAdapter, KernelHandshake};
 use crate::device::{DEVICE, FuseDevice, open_device};
 use crate::file_system::FileSystem;
+use crate::kernel_link::KernelLink;
 use crate::mount_point::{mounted_at, prepare_mount_point, raise_read_ahead, remove_mount};
 use crate::takeover::{
     DescriptorStore, KernelOffer, LedgerRecord, LockWaiter, MountHeader, StateFile, serve_device,
@@ -124,7 +125,7 @@ pub async fn mount(fs: Arc<FileSystem>, plan: &MountPlan) -> Result<Mount, Mount
     let session = session.map_err(refused)?;
     let device = FuseDevice(session.as_fd().try_clone_to_owned().map_err(refused)?);
     let offer = handshake.0.get().copied().unwrap_or_default();
-    fs.set_kernel(&device, &plan.point).map_err(refused)?;
+    fs.set_kernel(KernelLink::new(&device, &plan.point).map_err(refused)?);
     let mount = Mount::serve(fs.clone(), plan, &device, offer, &[]).map_err(refused)?;
     mount.probe_stat().await.map_err(refused)?;
     let number = mounted_at(&plan.point).map_or_else(String::new, |found| found.device);

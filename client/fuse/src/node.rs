@@ -31,9 +31,6 @@ use crate::xattrs::Xattrs;
 /// client's own bound.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(35);
 
-/// The next part of a system call that the kernel has split comes within this time.
-const SPLIT_PAUSE_MAX: Duration = Duration::from_secs(1);
-
 /// A writer that has seen the time of its last change keeps it, if it stores within this time.
 const SEEN_TIME_MAX: Duration = Duration::from_secs(1);
 
@@ -126,20 +123,12 @@ pub(crate) struct FileState {
     pub(crate) reservation: Option<eggs_proto::Cookie>,
     /// Set while a new file relies on the loan of its directory.
     pub(crate) lent: Option<LentFile>,
-    /// Whether a `close` may have succeeded without storing the file, which has no name yet.
-    pub(crate) was_deferred: bool,
     /// The thread that has created or truncated it; 0 if the mount cannot see it.
     pub(crate) began_by: u32,
     /// The users who have opened it for writing while it was new, with one thread for each.
     pub(crate) creators: Vec<Caller>,
     /// Whether a retention lock forbids a change of its content, once it has any.
     pub(crate) is_retention_locked: bool,
-    /// When the last write came, if it had the largest size. The kernel splits larger ones.
-    pub(crate) split_write: Option<Instant>,
-    /// Whether a task is going to store the appended bytes.
-    pub(crate) stores_soon: bool,
-    /// Whether that task has failed. The next write then stores again, and gets the error.
-    pub(crate) has_failed: bool,
     /// Keeps later requests waiting while the last close is carried out.
     pub(crate) closing: Option<PublishGate>,
 }
@@ -258,13 +247,9 @@ impl FileState {
             is_exclusive: false,
             reservation: None,
             lent: None,
-            was_deferred: false,
             began_by: 0,
             creators: Vec::new(),
             is_retention_locked: false,
-            split_write: None,
-            stores_soon: false,
-            has_failed: false,
             closing: None,
         }
     }
@@ -280,11 +265,6 @@ impl FileState {
             return Err(Errno::PERM);
         }
         Ok(())
-    }
-
-    /// Returns true if the kernel may be about to send the next part of the last write.
-    pub(crate) fn is_within_write(&self) -> bool {
-        (self.split_write).is_some_and(|at| at.elapsed() < SPLIT_PAUSE_MAX)
     }
 
     /// What the file adds to its quotas if it has this size.

@@ -14,13 +14,14 @@ use eggs_proto::{InodeId, QuotaCharge, QuotaUse};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
+use crate::bugs::{MountBug, planted};
 use crate::errno::{Errno, FsResult};
 
 /// The totals of a quota follow a change within this time.
 const TOTALS_LAG: Duration = Duration::from_secs(5);
 /// The time between two checks of a delayed write. Claims that end within it share an entry.
 const CHECK_PAUSE: Duration = Duration::from_millis(100);
-/// If a shard does not tell its totals within this time, the mount accepts the write.
+/// How long the mount waits for the newest totals before it refuses a write.
 const TOTALS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The claims of a mount, by the directories with the quotas.
@@ -30,6 +31,8 @@ pub(crate) struct QuotaClaims(Arc<Mutex<HashMap<InodeId, ClaimSums>>>);
 #[derive(Default)]
 struct ClaimSums {
     open: QuotaCharge,
+    /// The part of that which is being stored. The totals may have it already.
+    storing: QuotaCharge,
     ended: RecentCharges,
     freed: RecentCharges,
 }
@@ -73,20 +76,17 @@ impl QuotaClaims {
         claim: &mut QuotaClaim,
         wanted: QuotaCharge,
     ) -> FsResult<()> {
-        if wanted.is_empty() || !client.has_quotas() {
-            return Ok(());
-        }
-        let (client, began) = (client.with_timeout(TOTALS_TIMEOUT), Instant::now());
-        let mut has_refreshed = false;
-        while let Ok(quotas) = client.quotas(dir).await {
+        let (began, mut has_refreshed) = (Instant::now(), false);
+        while !wanted.is_empty() && !planted(MountBug::QuotaIgnored) {
+            let quotas = client.recent_quotas(dir).await;
             // Other writers must not delay this one for ever.
             let may_wait = began.elapsed() < TOTALS_LAG + CHECK_PAUSE;
             match self.try_claim(&quotas, claim, wanted, may_wait) {
                 Ok(true) => break,
                 Ok(false) => sleep(CHECK_PAUSE).await,
-                // The map of an idle mount is old, and an operator may have raised the limit since.
+                // An operator may just have raised the limit.
                 Err(_) if !std::mem::replace(&mut has_refreshed, true) => {
-                    let _keeps_the_old_one = client.cluster().refresh_map(TOTALS_TIMEOUT).await;
+                    let _is_cached = client.with_timeout(TOTALS_TIMEOUT).quotas(dir).await;
                 }
                 Err(errno) => return Err(errno),
             }
@@ -109,7 +109,7 @@ impl QuotaClaims {
             let used = quota.with_charge(sums.open);
             let mut lowest = used;
             if may_wait {
-                let freed = sums.freed.sum();
+                let freed = sums.freed.sum().plus(sums.storing);
                 lowest.used.bytes = used.used.bytes.saturating_sub(freed.bytes);
                 lowest.used.files = used.used.files.saturating_sub(freed.files);
             }
@@ -134,12 +134,12 @@ impl QuotaClaims {
 
     /// A program has removed this much from a directory.
     pub(crate) async fn note_freed(&self, client: &Client, dir: InodeId, freed: QuotaCharge) {
-        if freed.is_empty() || !client.has_quotas() {
+        if freed.is_empty() {
             return;
         }
-        let quotas = client.with_timeout(TOTALS_TIMEOUT).quotas(dir).await;
+        let quotas = client.recent_quotas(dir).await;
         let mut all = self.0.lock();
-        for quota in quotas.iter().flatten() {
+        for quota in quotas {
             all.entry(quota.quota.dir)
                 .or_default()
                 .freed
@@ -161,6 +161,13 @@ impl QuotaClaim {
         found.map(|(_, charge)| *charge).unwrap_or_default()
     }
 
+    /// Until the result is dropped, the claim delays other writes instead of refusing them.
+    pub(crate) fn begin_store(&self) -> Option<StoringClaim> {
+        let storing = StoringClaim(self.claims.clone()?, self.charges.clone());
+        storing.change_sums(QuotaCharge::plus);
+        Some(storing)
+    }
+
     /// Gives up all of the claim beyond this charge.
     pub(crate) fn lower_to(&mut self, left: QuotaCharge) {
         let Some(claims) = &self.claims else {
@@ -178,5 +185,22 @@ impl QuotaClaim {
 impl Drop for QuotaClaim {
     fn drop(&mut self) {
         self.lower_to(QuotaCharge::default());
+    }
+}
+
+/// A claim whose file is being stored.
+pub(crate) struct StoringClaim(QuotaClaims, Vec<(InodeId, QuotaCharge)>);
+
+impl StoringClaim {
+    fn change_sums(&self, change: fn(QuotaCharge, QuotaCharge) -> QuotaCharge) {
+        for (dir, charge) in &self.1 {
+            (self.0.0.lock().entry(*dir)).and_modify(|it| it.storing = change(it.storing, *charge));
+        }
+    }
+}
+
+impl Drop for StoringClaim {
+    fn drop(&mut self) {
+        self.change_sums(QuotaCharge::minus);
     }
 }

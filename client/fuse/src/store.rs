@@ -12,6 +12,7 @@ use eggs_proto::{
     Refusal, Xattr,
 };
 
+use crate::bugs::{MountBug, planted};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::mount_metrics;
@@ -79,11 +80,12 @@ impl FileSystem {
         mut file: LockedFile,
         first: FileStep,
     ) -> FsResult<LockedFile> {
-        let (mut next, mut turn, mut failure) = (Some(first), None, None);
+        let (mut next, mut turn, mut failure, mut outrun) = (Some(first), None, None, None);
         let known = self.names.lock().last_place(node.id).cloned();
         if let Some(place) = known.filter(|_| !file.core.is_new()) {
             file.place = place;
         }
+        let _storing = file.claim.begin_store();
         while let Some(step) = next {
             if step != FileStep::Publish {
                 self.leave_loan(&mut file).await;
@@ -97,8 +99,18 @@ impl FileSystem {
                 tracing::warn!(name = %file.place.name, file = %file.attributes.inode, %errno, "cannot store a file");
                 failure = failure.or(Some(errno));
             }
+            if step == FileStep::Join && !file.core.has_draft() {
+                outrun = file.draft.take();
+            }
             self.note_state(node, &mut file);
             next = file.core.next_step();
+        }
+        if let Some(draft) = outrun {
+            let ended = self
+                .cluster
+                .client
+                .end_draft(draft.saved().await, DraftFate::SetAside);
+            let _ends_by_its_deadline = ended.await;
         }
         self.note_state(node, &mut file);
         if node.is_outdated.load(Ordering::Acquire) {
@@ -123,7 +135,7 @@ impl FileSystem {
         if !file.core.has_draft() {
             file.draft = None;
         }
-        file.was_deferred &= file.core.is_new() || file.core.is_nameless();
+
         if file.core.is_nameless() {
             file.attributes.links = 0;
         }
@@ -210,7 +222,9 @@ impl FileSystem {
             FileStep::Reload => client.stat(inode).await?,
         };
         let before = file.content.base.as_ref().map(|base| base.content());
-        let is_known = before.is_some_and(|before| before.version == stored.version);
+        // If another host has appended, the last cached page has zeros in place of its bytes.
+        let is_known = before.is_some_and(|before| before.version == stored.version)
+            && stored.size == file.core.size();
         if !is_known && !matches!(step, FileStep::Replace(_)) {
             node.is_outdated.store(true, Ordering::Release);
         }
@@ -270,8 +284,9 @@ impl FileSystem {
             _of_draft => (None, KeepOld::Sometimes),
         };
         let expected = current.as_ref().or(base.as_ref()).map(|old| old.content());
+        let checks_base = target.draft.is_none() && !planted(MountBug::BaseOmitted);
         let old = ReplacedContent {
-            base: expected.filter(|_| target.draft.is_none()),
+            base: expected.filter(|_| checks_base),
             place: self.cluster.cluster_entry(&file.place),
             keep,
         };
@@ -280,7 +295,7 @@ impl FileSystem {
         {
             return Ok(stream.replace_content(target, old).await?);
         }
-        if target.draft.is_none() {
+        if checks_base {
             let edit = file
                 .content
                 .upload_edit(&file.core, current.clone(), (client, target));
@@ -308,7 +323,10 @@ impl FileSystem {
             &self.cluster.client,
             self.cluster.cluster_entry(&file.place),
         );
-        let replaces = (!file.core.is_new()).then_some(file.attributes.inode);
+        let mut replaces = (!file.core.is_new()).then_some(file.attributes.inode);
+        if planted(MountBug::EditMakesInode) && replaces.take().is_some() {
+            self.cluster.unlink(&file.place).await?;
+        }
         let near = replaces.unwrap_or(place.dir);
         let mut attributes = new_attributes(&file.attributes);
         attributes.mtime = node.chosen_time(file);
@@ -424,16 +442,12 @@ impl FileSystem {
         node: &Arc<FileNode>,
         file: &mut FileState,
     ) -> StepResult<ContentStamp> {
-        file.closing = None; // the other host may have to recall this one
-        let (client, place) = (
-            &self.cluster.client,
-            self.cluster.cluster_entry(&file.place),
-        );
-        let found = match client.lookup(place.dir, &place.name).await {
+        let place = self.cluster.cluster_entry(&file.place);
+        let found = match self.cluster.client.find_occupant(place).await {
             Err(error) if error.is_not_found() => {
                 return Err(ClientError::Refused(Refusal::Changed).into());
             }
-            found => found?.attributes.ok_or(Errno::IO)?,
+            found => found?,
         };
         if found.inode.kind() != eggs_proto::InodeKind::File {
             return Err(Errno::EXIST.into());
@@ -460,7 +474,7 @@ impl FileSystem {
     /// under way, so the caller must not lock the file, nor be answering a read or write of it.
     pub(crate) async fn drop_outdated_pages(&self, node: &FileNode) {
         let _dropping = node.dropping_pages.lock().await;
-        if node.is_outdated.swap(false, Ordering::AcqRel) {
+        if node.is_outdated.swap(false, Ordering::AcqRel) && !planted(MountBug::PagesKept) {
             self.drop_pages(node.id, 0..0).await;
             if !node.is_outdated.load(Ordering::Acquire) {
                 node.view.lock().earlier_base = None;

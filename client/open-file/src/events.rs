@@ -7,8 +7,9 @@ use eggs_proto::shard::DraftFate;
 use serde::{Deserialize, Serialize};
 
 use crate::access::{WriteAccess, WriteMode};
+use crate::appends::AppendTimer;
 use crate::changes::ChangedBytes;
-use crate::open_file::{FileNaming, OpenFile, StoreGoal, WriteConflict};
+use crate::open_file::{FileNaming, OpenFile, StoreDeferral, StoreGoal, WriteConflict};
 use crate::replacement::{CloseKind, Replacement};
 
 /// Most writers that are told apart. With more, each `close` stores.
@@ -32,8 +33,6 @@ pub enum WritePosition {
     At(u64),
     /// To the end of the file.
     End,
-    /// To the end, and the last request may have been the first part of the same system call.
-    EndContinued,
 }
 
 /// A process closes one descriptor: FLUSH. The kernel does not say whether it is the last one.
@@ -71,14 +70,17 @@ impl OpenFile {
         let base = self.base_size();
         let grown = unsaved.growth(base).map_or(0, |range| range.end - base);
         let is_due = match position {
-            WritePosition::EndContinued if self.appended => grown >= 4 * GROWTH_BYTES,
+            WritePosition::End if self.appended && self.split_write.is_some() => {
+                grown >= 4 * GROWTH_BYTES
+            }
             WritePosition::End if self.appended => grown >= GROWTH_BYTES,
             // Appends and other changes are merged differently, so they are not stored together.
             _ if self.appended != self.is_append(position) => true,
             // Without a base, the bytes stream into the cluster.
             _ => base > 0 && grown >= GROWTH_BYTES,
         };
-        if is_due {
+        // After a failure of the timer, the program gets the error.
+        if is_due || self.timer == AppendTimer::Failed {
             self.make_durable();
         }
     }
@@ -87,7 +89,7 @@ impl OpenFile {
     pub fn offset_of(&self, position: WritePosition) -> u64 {
         match position {
             WritePosition::At(offset) => offset,
-            WritePosition::End | WritePosition::EndContinued => self.size(),
+            WritePosition::End => self.size(),
         }
     }
 
@@ -188,7 +190,7 @@ impl OpenFile {
             } else {
                 CloseKind::InPeace
             });
-            if !self.is_deferred {
+            if !self.is_deferred() {
                 self.make_durable();
             }
         }
@@ -196,13 +198,25 @@ impl OpenFile {
 
     /// The new file is in a borrowed directory, where its name is free. A `close` stores nothing.
     pub fn defer_store(&mut self) {
-        self.is_deferred = true;
+        self.deferral = StoreDeferral::UntilBatch;
     }
 
     /// The file does without the loan. What a `close` would have stored is stored now.
     pub fn stop_deferring(&mut self) {
-        if std::mem::take(&mut self.is_deferred) && self.is_closed() {
+        if self.is_deferred() && self.is_closed() {
             self.make_durable();
+        }
+        self.deferral = self.deferral.min(StoreDeferral::Ended);
+    }
+
+    /// Earlier changes of the directory are lost, and so is a `close` that came after them and has
+    /// relied on the loan. Only a further `close` or an `fsync` shows the file.
+    pub fn on_lost_loan(&mut self) {
+        if self.is_deferred()
+            && self.is_closed()
+            && let Some(new) = &mut self.replacement
+        {
+            (new.closed, new.redirected) = (Some(CloseKind::Killed), false);
         }
     }
 
@@ -286,6 +300,11 @@ impl OpenFile {
 
     /// A program has removed the name of a new file, or has renamed another file over it.
     pub fn on_unlink(&mut self) {
+        self.deferral = StoreDeferral::None;
+        self.lose_name();
+    }
+
+    pub(crate) fn lose_name(&mut self) {
         if self.is_new() {
             self.naming = FileNaming::Nameless;
         }

@@ -4,22 +4,12 @@
 //! It calls `fsync` through any handle, and it does not pass the errors of `close` on.
 //! Otherwise it is a program like any other under the policy `edit on`.
 
-use eggs_proto::ContentStamp;
-
 use crate::open_file::OpenFile;
 
 impl OpenFile {
     /// Comes before each [`OpenFile::on_open`] by an NFS server.
     pub fn export(&mut self) {
         self.is_exported = true;
-    }
-
-    /// The cluster shows this content. The server's handles follow it, because a client may have
-    /// just opened the file.
-    pub fn follow_cluster(&mut self, content: ContentStamp) {
-        if self.base != Some(content) {
-            self.request_refresh();
-        }
     }
 
     /// Returns true if the last handle is gone, and its changes could not be stored. The shell

@@ -22,6 +22,7 @@
 //! another host has written elsewhere in the file.
 
 mod access;
+mod appends;
 mod changes;
 mod events;
 mod export;

@@ -87,7 +87,12 @@ impl DirectoryLoan {
 
     /// Returns true if a program may create, remove or rename a file in memory now.
     pub fn is_usable(&self, now: Duration) -> bool {
-        self.phase == LoanPhase::Open && now < self.renewed + USABLE
+        self.phase == LoanPhase::Open && self.is_exclusive(now)
+    }
+
+    /// Returns true if no other client can have changed the directory.
+    pub fn is_exclusive(&self, now: Duration) -> bool {
+        now < self.renewed + USABLE
     }
 
     /// Returns true if a name that no lookup finds may still be reserved by an open file.

@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
 use eggs_proto::shard::DraftFate;
 use eggs_proto::{ContentStamp, EditPolicy};
 use serde::{Deserialize, Serialize};
 
 use crate::access::WriteAccess;
+use crate::appends::AppendTimer;
 use crate::changes::ChangedBytes;
 use crate::events::TableOwner;
 use crate::replacement::Replacement;
@@ -21,8 +23,7 @@ pub struct OpenFile {
     pub(crate) naming: FileNaming,
     /// Whether a new file may not join another one with its name.
     pub(crate) needs_free_name: bool,
-    /// Whether a new file is first stored after its last close, with a batch of a loan.
-    pub(crate) is_deferred: bool,
+    pub(crate) deferral: StoreDeferral,
     /// Whether an NFS server writes the file for its clients.
     pub(crate) is_exported: bool,
     /// `None` until a new file is first stored, and after an empty draft was set aside.
@@ -33,6 +34,10 @@ pub struct OpenFile {
     pub(crate) unsaved: Option<ChangedBytes>,
     /// Whether the unsaved bytes belong at the end of the file, wherever that is by now.
     pub(crate) appended: bool,
+    #[serde(skip)] // the timer ends with its process
+    pub(crate) timer: AppendTimer,
+    /// When the last write came, if it had the largest size. The kernel splits larger ones.
+    pub(crate) split_write: Option<Duration>,
     /// The changes that other hosts do not see yet, saved or not.
     pub(crate) unshown: ChangedBytes,
     /// Set if the changes are hidden until the last close. Otherwise each store shows them.
@@ -73,6 +78,16 @@ pub(crate) enum FileNaming {
     Nameless,
 }
 
+/// Whether a `close` can succeed without storing a new file, because of a loan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum StoreDeferral {
+    None,
+    /// No longer, but an earlier one may have.
+    Ended,
+    /// The file is first stored after its last close, with a batch of the loan.
+    UntilBatch,
+}
+
 /// What the steps have to achieve. Each goal includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum StoreGoal {
@@ -108,7 +123,9 @@ impl OpenFile {
         Self {
             naming: FileNaming::Shown,
             needs_free_name: false,
-            is_deferred: false,
+            deferral: StoreDeferral::None,
+            timer: AppendTimer::Off,
+            split_write: None,
             is_exported: false,
             base: Some(content),
             has_foreign_base: false,
@@ -198,7 +215,12 @@ impl OpenFile {
 
     /// Returns true if the file is going to be stored with a batch of a loan.
     pub const fn is_deferred(&self) -> bool {
-        self.is_deferred
+        matches!(self.deferral, StoreDeferral::UntilBatch)
+    }
+
+    /// Returns true if a `close` may have relied on a loan that is not going to store the file.
+    pub fn has_left_loan(&self) -> bool {
+        self.deferral == StoreDeferral::Ended && self.naming != FileNaming::Shown
     }
 
     /// Returns true while there is a draft.

@@ -5,9 +5,10 @@ use std::ops::Range;
 use eggs_proto::ContentStamp;
 use eggs_proto::shard::{DraftFate, KeepOld};
 
+use crate::appends::AppendTimer;
 use crate::changes::ChangedBytes;
 use crate::events::GROWTH_BYTES;
-use crate::open_file::{FileNaming, OpenFile, StoreGoal, WriteConflict};
+use crate::open_file::{FileNaming, OpenFile, StoreDeferral, StoreGoal, WriteConflict};
 use crate::replacement::Replacement;
 
 /// Most conflicts on the way to one goal. After the first one the shell has the turn.
@@ -43,7 +44,8 @@ pub enum FileStep {
     /// Lay [`OpenFile::unshown`] over this content, and make that the next version of the file if
     /// it still has this content. The old version is kept.
     Merge(ContentStamp),
-    /// Look the name up. What it refers to is the file from now on. The base stays.
+    /// Look the name up. What it refers to is the file from now on. The base stays. If there
+    /// is a draft, the shell sets it aside after the last step.
     Join,
     /// Set the time of the file, which is empty already. The base stays.
     Touch,
@@ -90,7 +92,7 @@ impl OpenFile {
             }
             // Later changes are lost with it, so it must not appear. It is kept for `undelete`.
             _ if *step == FileStep::Publish => {
-                (self.is_deferred, self.goal) = (false, StoreGoal::SetAside);
+                (self.deferral, self.goal) = (StoreDeferral::Ended, StoreGoal::SetAside);
                 return false;
             }
             StepOutcome::Outdated if self.is_new() => None, // the name is free again
@@ -98,7 +100,7 @@ impl OpenFile {
             StepOutcome::NameTaken | StepOutcome::Failed
                 if self.needs_free_name && self.is_new() =>
             {
-                self.on_unlink();
+                self.lose_name();
                 return false;
             }
             StepOutcome::NameTaken => Some(WriteConflict::NameTaken),
@@ -119,6 +121,8 @@ impl OpenFile {
 
     fn resolving_step(&self) -> Option<FileStep> {
         Some(match self.conflict? {
+            // The last `close` has returned, and only the draft makes other hosts wait.
+            WriteConflict::NameTaken if self.handles.is_empty() => FileStep::Join,
             WriteConflict::NameTaken | WriteConflict::DraftEmptied if self.draft.is_some() => {
                 FileStep::EndDraft(DraftFate::SetAside)
             }
@@ -175,7 +179,7 @@ impl OpenFile {
         let fate = self.fate_at_deadline();
         let is_released = self.handles.is_empty() && self.goal == StoreGoal::Shown;
         match (self.draft, growth) {
-            (None, _) if self.is_deferred && is_released => FileStep::Publish,
+            (None, _) if self.is_deferred() && is_released => FileStep::Publish,
             (Some(_), Some(range)) => FileStep::Append(range, Some(fate)),
             (Some(_), None) => FileStep::ReplaceDraft(fate),
             (None, _) if is_unchanged && !self.is_new() => FileStep::Touch,
@@ -211,8 +215,8 @@ impl OpenFile {
             }
             FileStep::RenewDraft(fate) => self.draft = Some(fate),
             FileStep::EndDraft(DraftFate::Show) | FileStep::Publish => {
-                (self.draft, self.naming, self.is_deferred) = (None, FileNaming::Shown, false);
-                self.replacement = None;
+                (self.draft, self.naming, self.replacement) = (None, FileNaming::Shown, None);
+                self.deferral = StoreDeferral::None;
                 self.on_commit(content);
             }
             FileStep::EndDraft(DraftFate::SetAside) | FileStep::FindDraft => {
@@ -246,6 +250,7 @@ impl OpenFile {
     }
 
     fn on_commit(&mut self, content: ContentStamp) {
+        self.timer = self.timer.min(AppendTimer::Running);
         (self.base, self.unsaved, self.conflict) = (Some(content), None, None);
         self.unshown = ChangedBytes::default();
         if self.replacement.is_none() {
@@ -255,6 +260,10 @@ impl OpenFile {
 
     fn join_existing(&mut self, current: ContentStamp) {
         (self.naming, self.conflict) = (FileNaming::Shown, None);
+        if self.draft.take().is_some() {
+            self.base = self.base.filter(|base| base.size > 0);
+            self.unsaved.get_or_insert_default();
+        }
         if self.replacement.as_ref().is_some_and(|new| new.overwrites) {
             return;
         }
@@ -300,7 +309,7 @@ impl OpenFile {
     fn drop_changes(&mut self) {
         (self.unsaved, self.replacement) = (None, None);
         self.unshown = ChangedBytes::default();
-        self.on_unlink();
+        self.lose_name();
         self.reloads = !self.is_nameless();
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Maximum number of entries. With that many failures, the details no longer help.
+/// Maximum number of entries.
 const REMEMBERED_MAX: usize = 4096;
 
 type ExpiringEntries<K, V> = HashMap<K, (Instant, V)>;
@@ -22,7 +22,7 @@ impl<K, V> Default for ExpiringMap<K, V> {
     }
 }
 
-impl<K: Eq + Hash + Copy, V: Copy> ExpiringMap<K, V> {
+impl<K: Eq + Hash + Copy, V: Clone> ExpiringMap<K, V> {
     /// Inserts or replaces an entry that expires after `lifetime`. Drops it if the map is full.
     pub fn insert(&self, key: K, value: V, lifetime: Duration) {
         let mut all = self.0.lock();
@@ -39,6 +39,6 @@ impl<K: Eq + Hash + Copy, V: Copy> ExpiringMap<K, V> {
     pub fn get(&self, key: K) -> Option<V> {
         let all = self.0.lock();
         let (until, value) = all.get(&key)?;
-        (*until > Instant::now()).then_some(*value)
+        (*until > Instant::now()).then(|| value.clone())
     }
 }

@@ -54,6 +54,7 @@ impl ShardRequest {
             Self::Change { change, .. } => change.kind(),
             Self::Lease(_) => "Lease",
             Self::AwaitRecall(_) => "AwaitRecall",
+            Self::Quotas(_) => "Quotas",
         }
     }
 }

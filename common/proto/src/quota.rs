@@ -45,7 +45,7 @@ pub struct Quota {
 }
 
 /// A quota with its current use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotaUse {
     /// The quota.
     pub quota: Quota,

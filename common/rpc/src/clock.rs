@@ -26,13 +26,22 @@ pub fn wall() -> Time {
 
 /// The monotonic clock for steady time. NTP neither steps nor slews it, and it stands still while
 /// the host sleeps.
-#[allow(unsafe_code)]
 pub fn raw_monotonic() -> Duration {
+    read_clock(libc::CLOCK_MONOTONIC_RAW)
+}
+
+/// The time since the boot. This clock also runs while the host sleeps, because leases expire then.
+pub fn boot_time() -> Duration {
+    read_clock(libc::CLOCK_BOOTTIME)
+}
+
+#[allow(unsafe_code)]
+fn read_clock(clock: libc::clockid_t) -> Duration {
     let mut time = std::mem::MaybeUninit::<libc::timespec>::zeroed();
     // SAFETY: the pointer is valid for one `timespec`. All zeros are a valid `timespec`, too, so
     // the value is initialized even if the call fails.
     let time = unsafe {
-        libc::clock_gettime(libc::CLOCK_MONOTONIC_RAW, time.as_mut_ptr());
+        libc::clock_gettime(clock, time.as_mut_ptr());
         time.assume_init()
     };
     let seconds = Duration::from_secs(u64::try_from(time.tv_sec).unwrap_or(0));

@@ -78,7 +78,7 @@ mod transport;
 mod writer;
 
 pub use answer::{Answer, Bulk, PayloadSource};
-pub use client::{Client, Target};
+pub use client::{Client, MemoryNetwork, Target};
 pub use connection_table::{BusyGuard, ConnectionOwner, ConnectionPlace, ConnectionTable};
 pub use credentials::{
     BadCredential, CertifiedKey, Credentials, CredentialsError, ExistingFile, NewKey,

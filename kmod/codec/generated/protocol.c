@@ -96,6 +96,8 @@ void wire_put_query_route(struct eggs_writer *w, const struct wire_query_route *
 	case wire_query_route_is_loan_holder:
 		eggs_put_int(w, v->loan_holder);
 		break;
+	case wire_query_route_is_unrecalled:
+		break;
 	default:
 		w->bad = true;
 	}
@@ -151,6 +153,9 @@ void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_reque
 		break;
 	case wire_shard_request_is_change:
 		wire_put_shard_request_change(w, &v->change);
+		break;
+	case wire_shard_request_is_quotas:
+		eggs_put_int(w, v->quotas);
 		break;
 	default:
 		w->bad = true;
@@ -231,11 +236,6 @@ void wire_put_shard_query_list_xattrs(struct eggs_writer *w, const struct wire_s
 	eggs_put_int(w, v->inode);
 }
 
-void wire_put_shard_query_tree(struct eggs_writer *w, const struct wire_shard_query_tree *v)
-{
-	eggs_put_int(w, v->dir);
-}
-
 void wire_put_lock_space(struct eggs_writer *w, const struct wire_lock_space *v)
 {
 	eggs_put_int(w, v->kind);
@@ -308,9 +308,6 @@ void wire_put_shard_query(struct eggs_writer *w, const struct wire_shard_query *
 		break;
 	case wire_shard_query_is_list_xattrs:
 		wire_put_shard_query_list_xattrs(w, &v->list_xattrs);
-		break;
-	case wire_shard_query_is_tree:
-		wire_put_shard_query_tree(w, &v->tree);
 		break;
 	case wire_shard_query_is_test_lock:
 		wire_put_shard_query_test_lock(w, &v->test_lock);
@@ -1594,20 +1591,6 @@ void wire_get_list_xattr(struct eggs_reader *r, struct eggs_list *v)
 	v->items.end = r->at;
 }
 
-void wire_get_tree_sums(struct eggs_reader *r, struct wire_tree_sums *v)
-{
-	v->files = eggs_get_int(r, 64);
-	v->directories = eggs_get_int(r, 64);
-	v->bytes = eggs_get_saturated(r);
-	v->physical_bytes = eggs_get_saturated(r);
-}
-
-void wire_get_tree_totals(struct eggs_reader *r, struct wire_tree_totals *v)
-{
-	wire_get_tree_sums(r, &v->present);
-	wire_get_tree_sums(r, &v->old);
-}
-
 void wire_get_committed_file(struct eggs_reader *r, struct wire_committed_file *v)
 {
 	wire_get_attributes(r, &v->attributes);
@@ -1659,6 +1642,31 @@ void wire_get_option_lock_range(struct eggs_reader *r, struct wire_option_lock_r
 		wire_get_lock_range(r, &v->value);
 }
 
+void wire_get_tree_sums(struct eggs_reader *r, struct wire_tree_sums *v)
+{
+	v->files = eggs_get_int(r, 64);
+	v->directories = eggs_get_int(r, 64);
+	v->bytes = eggs_get_saturated(r);
+	v->physical_bytes = eggs_get_saturated(r);
+}
+
+void wire_get_quota_use(struct eggs_reader *r, struct wire_quota_use *v)
+{
+	wire_get_quota(r, &v->quota);
+	wire_get_tree_sums(r, &v->used);
+}
+
+void wire_get_list_quota_use(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_quota_use item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_quota_use(r, &item);
+	v->items.end = r->at;
+}
+
 void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v)
 {
 	v->kind = eggs_get_int(r, 32);
@@ -1698,14 +1706,14 @@ void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v)
 	case wire_shard_reply_is_xattrs:
 		wire_get_list_xattr(r, &v->xattrs);
 		break;
-	case wire_shard_reply_is_tree:
-		wire_get_tree_totals(r, &v->tree);
-		break;
 	case wire_shard_reply_is_committed:
 		wire_get_committed_file(r, &v->committed);
 		break;
 	case wire_shard_reply_is_lock_conflict:
 		wire_get_option_lock_range(r, &v->lock_conflict);
+		break;
+	case wire_shard_reply_is_quotas:
+		wire_get_list_quota_use(r, &v->quotas);
 		break;
 	default:
 		eggs_reader_fail(r);

@@ -23,7 +23,7 @@
 #define EGGS_LOCK_RANGES_MAX 256U
 #define EGGS_DEPTH_MAX 4096U
 #define EGGS_QUOTAS_MAX 10000U
-#define EGGS_PROTOCOL_VERSION 8U
+#define EGGS_PROTOCOL_VERSION 9U
 
 struct wire_option_u64 {
 	bool is_some;
@@ -175,6 +175,7 @@ enum {
 	wire_query_route_is_leader = 0,
 	wire_query_route_is_any_replica = 1,
 	wire_query_route_is_loan_holder = 2,
+	wire_query_route_is_unrecalled = 3,
 };
 
 struct wire_query_route {
@@ -229,6 +230,7 @@ enum {
 	wire_shard_request_is_change = 1,
 	wire_shard_request_is_lease = 2,
 	wire_shard_request_is_await_recall = 3,
+	wire_shard_request_is_quotas = 4,
 };
 
 struct wire_shard_request {
@@ -236,6 +238,7 @@ struct wire_shard_request {
 	union {
 		struct wire_shard_request_query query;
 		struct wire_shard_request_change change;
+		u64 quotas;
 	};
 };
 void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_request *v);
@@ -311,11 +314,6 @@ struct wire_shard_query_list_xattrs {
 	u64 inode;
 };
 void wire_put_shard_query_list_xattrs(struct eggs_writer *w, const struct wire_shard_query_list_xattrs *v);
-
-struct wire_shard_query_tree {
-	u64 dir;
-};
-void wire_put_shard_query_tree(struct eggs_writer *w, const struct wire_shard_query_tree *v);
 
 enum {
 	wire_lock_space_is_flock = 0,
@@ -397,7 +395,6 @@ struct wire_shard_query {
 		struct wire_shard_query_directory directory;
 		struct wire_shard_query_get_xattr get_xattr;
 		struct wire_shard_query_list_xattrs list_xattrs;
-		struct wire_shard_query_tree tree;
 		struct wire_shard_query_test_lock test_lock;
 	};
 };
@@ -1495,20 +1492,6 @@ struct wire_xattr {
 void wire_get_xattr(struct eggs_reader *r, struct wire_xattr *v);
 void wire_get_list_xattr(struct eggs_reader *r, struct eggs_list *v);
 
-struct wire_tree_sums {
-	u64 files;
-	u64 directories;
-	u64 bytes;
-	u64 physical_bytes;
-};
-void wire_get_tree_sums(struct eggs_reader *r, struct wire_tree_sums *v);
-
-struct wire_tree_totals {
-	struct wire_tree_sums present;
-	struct wire_tree_sums old;
-};
-void wire_get_tree_totals(struct eggs_reader *r, struct wire_tree_totals *v);
-
 struct wire_committed_file {
 	struct wire_attributes attributes;
 	struct wire_option_u64 away;
@@ -1523,6 +1506,21 @@ struct wire_option_lock_range {
 	struct wire_lock_range value;
 };
 void wire_get_option_lock_range(struct eggs_reader *r, struct wire_option_lock_range *v);
+
+struct wire_tree_sums {
+	u64 files;
+	u64 directories;
+	u64 bytes;
+	u64 physical_bytes;
+};
+void wire_get_tree_sums(struct eggs_reader *r, struct wire_tree_sums *v);
+
+struct wire_quota_use {
+	struct wire_quota quota;
+	struct wire_tree_sums used;
+};
+void wire_get_quota_use(struct eggs_reader *r, struct wire_quota_use *v);
+void wire_get_list_quota_use(struct eggs_reader *r, struct eggs_list *v);
 
 enum {
 	wire_shard_reply_is_done = 0,
@@ -1567,6 +1565,7 @@ enum {
 	wire_shard_reply_is_frozen_inodes = 39,
 	wire_shard_reply_is_frozen_entries = 40,
 	wire_shard_reply_is_held_space = 41,
+	wire_shard_reply_is_quotas = 42,
 };
 
 struct wire_shard_reply {
@@ -1583,9 +1582,9 @@ struct wire_shard_reply {
 		struct eggs_list reserved;
 		struct eggs_bytes xattr;
 		struct eggs_list xattrs;
-		struct wire_tree_totals tree;
 		struct wire_committed_file committed;
 		struct wire_option_lock_range lock_conflict;
+		struct eggs_list quotas;
 	};
 };
 void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v);

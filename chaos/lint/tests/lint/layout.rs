@@ -121,7 +121,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-rpc",
             "eggs-trace",
             "eggs-cluster",
-            "eggs-authorize",
             "eggs-erasure",
         ],
     ),
@@ -197,7 +196,16 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("eggs-model", &["eggs-proto"]),
     (
         "eggs-mount-sim",
-        &["eggs-proto", "eggs-machine", "eggs-shard", "eggs-open-file"],
+        &[
+            "eggs-proto",
+            "eggs-machine",
+            "eggs-shard",
+            "eggs-open-file",
+            "eggs-rpc",
+            "eggs-client",
+            "eggs-fuse",
+            "eggs-seeds",
+        ],
     ),
     ("eggs-crashfs", &[]),
     (
@@ -263,7 +271,6 @@ const PURE: &[&str] = &[
     "client/open-file",
     "chaos/model",
     "chaos/sim",
-    "chaos/mount-sim",
 ];
 
 /// What a pure crate may not even mention. Iteration over hash maps has no order; the rest is the

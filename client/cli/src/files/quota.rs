@@ -58,6 +58,7 @@ pub(crate) struct SetQuotaArgs {
 
 pub(super) async fn run(context: &VerbContext, verb: QuotaVerb) -> VerbResult {
     let client = &context.client;
+    let is_of_directory = matches!(verb, QuotaVerb::Show { .. });
     let quotas = match verb {
         QuotaVerb::Set(args) => {
             let limits = QuotaLimits {
@@ -84,7 +85,12 @@ pub(super) async fn run(context: &VerbContext, verb: QuotaVerb) -> VerbResult {
     let dirs: Vec<_> = quotas.iter().map(|quota| quota.quota.dir).collect();
     let paths = client.directory_paths(&dirs).await;
     let paths = paths.context("find the directories of the quotas")?;
-    let path = |quota: &QuotaUse| paths.get(&quota.quota.dir).map(Vec::as_slice);
+    // A quota above the root of an identity limits it, too.
+    let above = client
+        .identity()
+        .filter(|_| is_of_directory)
+        .map(|_| b"/..".as_slice());
+    let path = |quota: &QuotaUse| paths.get(&quota.quota.dir).map(Vec::as_slice).or(above);
     let rows = quotas.iter().map(|one| QuotaReport::new(one, path(one)));
     context.format.print(&TableReport(rows.collect()))
 }

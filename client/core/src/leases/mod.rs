@@ -22,10 +22,10 @@ use eggs_proto::shard::{
     PublishTarget, RenameDentry, ShardChange, ShardReply, Touched, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{InodeId, Name, ShardId, Time};
+pub use eggs_rpc::clock::boot_time;
 use parking_lot::Mutex;
 use rand::TryRng as _;
 use rand::rngs::SysRng;
-use rustix::time::{ClockId, clock_gettime};
 
 use crate::client::Inner;
 use crate::error::ClientError;
@@ -44,11 +44,6 @@ struct LeaseState {
     recall_owner: u64,
     /// The shards whose recalls a task awaits, each with the end of its last long lease.
     recallable: HashMap<ShardId, Duration>,
-}
-
-/// Returns the time of a clock that also runs while the machine sleeps, because leases expire then.
-pub fn boot_time() -> Duration {
-    Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
 }
 
 /// A number that no other client has. From the operating system: the generators of a thread go on

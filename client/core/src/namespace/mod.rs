@@ -29,6 +29,7 @@ pub use listing::Page;
 pub(crate) use loan::BorrowedDirectories;
 pub use locks::CommitTurn;
 pub(crate) use policy::PolicyCache;
+pub(crate) use quota::QuotaCache;
 pub use rename::RenameEntry;
 pub(crate) use statistics::StatisticsCache;
 pub use statistics::{ClassStatistics, Statistics};

@@ -1,18 +1,26 @@
 //! Quotas of directories.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use eggs_authorize::{QuotaDemand, QuotaVerdict};
-use eggs_cluster::Deadline;
+use eggs_cluster::{ExpiringMap, GroupCall};
 use eggs_proto::registry::SetQuota;
-use eggs_proto::shard::ListEntry;
+use eggs_proto::shard::{ListEntry, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::snapshot::CATALOG_NAME;
-use eggs_proto::{
-    DEPTH_MAX, InodeId, Name, QuotaCharge, QuotaLimits, QuotaRule, QuotaUse, Refusal,
-};
+use eggs_proto::{DEPTH_MAX, InodeId, Name, QuotaCharge, QuotaLimits, QuotaUse, Refusal};
 
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::raw::QUERY_ATTEMPT;
+use crate::raw::shard::unexpected_reply;
+
+/// For how long a writer uses the quotas that a shard has told.
+const QUOTAS_LIFETIME: Duration = Duration::from_millis(500);
+/// The longest time for which a writer waits for them.
+const QUOTAS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The quotas that limit the directories in which a client writes.
+pub(crate) type QuotaCache = ExpiringMap<InodeId, Vec<QuotaUse>>;
 
 impl Client {
     /// Returns the quotas that limit a directory, with their use: its own one and those above it,
@@ -21,14 +29,34 @@ impl Client {
     /// # Errors
     /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn quotas(&self, dir: InodeId) -> Result<Vec<QuotaUse>, ClientError> {
-        self.inner.cluster.refresh_if_stale();
-        let deadline = Deadline::after(self.timeout);
-        Ok(self.inner.quotas.quotas_above(dir, deadline).await?)
+        // The map of an identity has only the quotas of its roots.
+        if self.map().quotas.is_empty() && self.identity().is_none() {
+            return Ok(Vec::new());
+        }
+        let (shard, request) = (dir.shard(), ShardRequest::Quotas(dir));
+        let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
+        let reply = Box::pin(self.inner.cluster.call_group(&call, self.deadline()));
+        let ShardReply::Quotas(quotas) = reply.await? else {
+            return Err(unexpected_reply(shard));
+        };
+        self.inner
+            .quotas
+            .insert(dir, quotas.clone(), QUOTAS_LIFETIME);
+        Ok(quotas)
     }
 
-    /// Returns true if any directory of the cluster has a quota. Sends no request.
-    pub fn has_quotas(&self) -> bool {
-        self.inner.quotas.has_quotas()
+    /// Like [`Client::quotas`], for a check before each write. The answer may be half a second
+    /// older. It is empty if the shard does not answer within a second.
+    pub async fn recent_quotas(&self, dir: InodeId) -> Vec<QuotaUse> {
+        if let Some(known) = self.inner.quotas.get(dir) {
+            return known;
+        }
+        let told = self.with_timeout(QUOTAS_TIMEOUT).quotas(dir).await;
+        told.unwrap_or_else(|error| {
+            tracing::debug!(%error, %dir, "cannot check the quotas of a directory");
+            self.inner.quotas.insert(dir, Vec::new(), QUOTAS_LIFETIME);
+            Vec::new()
+        })
     }
 
     /// Sets the quota of a directory; `None` removes it. When this returns, each server that the
@@ -55,21 +83,19 @@ impl Client {
     /// published.
     ///
     /// # Errors
-    /// `QuotaExceeded` if there is no room. A retry is safe.
+    /// `QuotaExceeded` if there is no room. Also the [common errors](crate#errors). A retry is safe.
     pub async fn check_quota(&self, dir: InodeId, charge: QuotaCharge) -> Result<(), ClientError> {
-        if charge.is_empty() || !self.inner.quotas.has_quotas() {
+        let fits = |quotas: Vec<QuotaUse>| quotas.iter().all(|quota| quota.has_room(charge));
+        // An operator may just have raised the limit.
+        if charge.is_empty() || fits(self.recent_quotas(dir).await) || fits(self.quotas(dir).await?)
+        {
             return Ok(());
         }
-        self.inner.cluster.refresh_if_stale();
-        let rule = QuotaRule::Strict;
-        let demand = QuotaDemand::Adds { dir, charge, rule };
-        match self.inner.quotas.check_demand(demand).await {
-            QuotaVerdict::Fits => Ok(()),
-            QuotaVerdict::Exceeds => Err(Refusal::QuotaExceeded.into()),
-        }
+        Err(Refusal::QuotaExceeded.into())
     }
 
-    /// Finds the paths of directories. Removed directories are missing in the result.
+    /// Finds the paths of directories. Removed directories are missing in the result, and so are
+    /// those outside the roots of an identity.
     ///
     /// A directory does not know its name, so this lists the directories above it.
     ///
@@ -86,7 +112,7 @@ impl Client {
             while !paths.contains_key(&at) && way.len() <= DEPTH_MAX {
                 let parent = match self.directory_info(at).await {
                     Ok(info) if !info.removed && info.parent != at => info.parent,
-                    Ok(_) => break,
+                    Ok(_) | Err(ClientError::Refused(Refusal::Denied(_))) => break,
                     Err(error) if error.is_not_found() => break,
                     Err(error) => return Err(error),
                 };

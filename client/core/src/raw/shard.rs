@@ -114,7 +114,7 @@ impl Inner {
     }
 
     /// Repeats a query while a transaction locks the name.
-    async fn call_unlocked(
+    pub(crate) async fn call_unlocked(
         &self,
         call: &GroupCall,
         deadline: Deadline,

@@ -2,15 +2,19 @@
 
 use std::time::Duration;
 
+use eggs_cluster::GroupCall;
+use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    DraftFate, DraftTerms, EndDraft, RecallId, RecallRequest, RenewDraft, SaveDraft,
+    Dentry, DraftFate, DraftTerms, EndDraft, QueryRoute, RecallId, RecallRequest, RenewDraft,
+    SaveDraft, ShardCall, ShardQuery, ShardRequest,
 };
 use eggs_proto::{Attributes, Cookie, FileTime, InodeId, NewAttributes, RECALL_POLL_MS, ShardId};
 
 use super::writer::FileWriter;
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::poll_recall;
+use crate::raw::QUERY_ATTEMPT;
+use crate::raw::shard::{poll_recall, unexpected_reply};
 
 /// A saved draft. Its owner renews it every [`DRAFT_RENEW_MS`](eggs_proto::DRAFT_RENEW_MS), and
 /// answers recalls with [`Client::await_recall`].
@@ -115,6 +119,28 @@ impl Client {
         let ended = self.shard_change(draft.file.shard(), request).await?;
         self.set_aside_away(ended, place).await;
         Ok(ended.attributes)
+    }
+
+    /// Returns the attributes of the inode that has taken the name of a draft. Unlike
+    /// [`Client::lookup`], this waits for no draft of that name. Their owners may all be asking.
+    ///
+    /// # Errors
+    /// `NotFound` if the name is free again. Also the [common errors](crate#errors). A retry is
+    /// safe.
+    pub async fn find_occupant(&self, place: EntryName) -> Result<Attributes, ClientError> {
+        let (shard, EntryName { dir, name }) = (place.dir.shard(), place);
+        let query = ShardQuery::Lookup { dir, name };
+        let request = ShardRequest::query(QueryRoute::Unrecalled, query.clone());
+        let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
+        let reply = self.inner.call_unlocked(&call, self.deadline()).await?;
+        if let Some(places) = &self.inner.places {
+            places.learn_names(&query, &reply);
+        }
+        let found = Dentry::try_from(reply).map_err(|_| unexpected_reply(shard))?;
+        match found.attributes {
+            Some(attributes) => Ok(attributes),
+            None => self.stat(found.inode).await,
+        }
     }
 
     /// Answers a recall, and waits until another client meets a draft of the owner on a shard.

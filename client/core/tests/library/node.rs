@@ -89,21 +89,13 @@ impl Node {
             let leader = Some(NodeId::new(ProcessRole::Shard, leader as u32));
             return Err(CallError::NotLeader { leader });
         }
-        let what = match &call.request {
-            ShardRequest::Query { query, .. } => format!("{query:?}"),
-            ShardRequest::Change { change, .. } => {
-                format!("{change:?}")
-            }
-            ShardRequest::Lease(_) => "Lease".to_owned(),
-            ShardRequest::AwaitRecall(_) => "AwaitRecall".to_owned(),
-        };
-        let kind = what.chars().take_while(|c| c.is_alphabetic()).collect();
-        world.asked.lock().push(kind);
+        world.asked.lock().push(call.request.kind().to_owned());
         match call.request {
             ShardRequest::Query { query, .. } => {
                 Ok(world.shards.query(call.shard, PeerRole::Client, &query)?)
             }
             ShardRequest::Lease(_) => Ok(ShardReply::Leased(None)),
+            ShardRequest::Quotas(_) => Ok(ShardReply::Quotas(Vec::new())),
             ShardRequest::AwaitRecall(_) => Err(CallError::Unavailable(
                 "no leader recalls drafts here".into(),
             )),

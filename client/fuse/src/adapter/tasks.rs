@@ -11,30 +11,23 @@ use futures::FutureExt as _;
 use super::FuseAdapter;
 use crate::file_system::{Caller, FileSystem};
 use crate::mount_request::MountRequest;
-use crate::publish_barrier::BarrierWait;
 
 /// The work on one request, which ends by sending its reply.
 pub(super) trait Answering: Future<Output = ()> + Send + 'static {}
 impl<F: Future<Output = ()> + Send + 'static> Answering for F {}
 
 impl FuseAdapter {
-    /// Delays `work` until earlier RELEASEs have published their files in `touched`, and a borrowed
-    /// directory has sent its queued changes.
+    /// Delays `work` as [`FileSystem::wait_for_closes`] says.
     fn in_order<F: Answering>(
         &self,
         request: MountRequest,
         touched: &[InodeId],
         work: impl FnOnce(Arc<FileSystem>) -> F,
     ) -> impl Answering + 'static {
-        let waits: BarrierWait = self.fs.gates.pending_for(touched);
-        let dir = touched.iter().copied().find(|inode| inode.is_directory());
-        let lent = dir.map(|dir| (self.fs.clone(), dir));
+        let closes = self.fs.wait_for_closes(touched);
         let work = work(self.fs.clone());
         request.context().scope(async move {
-            waits.wait().await;
-            if let Some((fs, dir)) = lent {
-                fs.loans.drain_directory(dir).await;
-            }
+            closes.await;
             work.await;
             drop(request);
         })

@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{KeptDraft, RecallListener};
+use crate::bugs::{MountBug, planted};
 use crate::file_system::FileSystem;
 
 /// Most drafts end within this time, so they need no listener for recalls.
@@ -81,7 +82,9 @@ impl FileSystem {
             match self.cluster.client.await_recall(shard, request).await {
                 Ok(None) => {}
                 Ok(recall) => {
-                    self.read_kernel_queue().await;
+                    if !planted(MountBug::RecallAnsweredEarly) {
+                        self.read_kernel_queue().await;
+                    }
                     self.gates.all_pending().wait().await;
                     self.loans.recall_shard(shard).await;
                     self.recalls.answered.fetch_add(1, Ordering::AcqRel);

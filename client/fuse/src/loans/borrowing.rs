@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{BACKLOG_MAX, HeldLoan, LoanState, LoanUse};
 use crate::attr::to_node;
+
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::mount_metrics;

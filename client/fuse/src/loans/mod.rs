@@ -21,6 +21,7 @@ use tokio::sync::{Notify, OwnedRwLockReadGuard, RwLock};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::bugs::{MountBug, planted};
 use crate::errno::{Errno, FsResult};
 use crate::takeover::{Ledger, LedgerKey, LedgerRecord};
 
@@ -140,12 +141,18 @@ impl MountLoans {
     }
 
     /// What a name refers to after the queued changes. `None` if the cluster knows that.
-    pub(crate) fn lookup_name(&self, place: &EntryName) -> Option<Option<InodeId>> {
-        self.get(place.dir)?
+    pub(crate) async fn lookup_name(&self, place: &EntryName) -> Option<Option<InodeId>> {
+        let loan = self.get(place.dir)?;
+        if !loan
             .state
             .lock()
             .core
-            .lookup_name(&place.name)
+            .is_exclusive(eggs_client::boot_time())
+            && !planted(MountBug::LoanUsedTooLong)
+        {
+            self.drain_directory(place.dir).await; // the shard may refuse the queued changes
+        }
+        loan.state.lock().core.lookup_name(&place.name)
     }
 
     /// When a directory was last changed, if the cluster does not know that yet.

@@ -14,12 +14,13 @@ use crate::node::FileState;
 
 /// What is to be changed.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SetattrRequest {
-    pub(crate) size: Option<u64>,
+pub struct SetattrRequest {
+    /// The new size, in bytes.
+    pub size: Option<u64>,
     /// The open file, with `ftruncate`.
-    pub(crate) handle: Option<u64>,
+    pub handle: Option<u64>,
     /// Everything else.
-    pub(crate) attributes: AttributeChange,
+    pub attributes: AttributeChange,
 }
 
 impl FileSystem {
@@ -42,7 +43,7 @@ impl FileSystem {
     }
 
     /// Changes attributes, of a file also its size.
-    pub(crate) async fn setattr(
+    pub async fn setattr(
         self: &Arc<Self>,
         who: Caller,
         id: INodeNo,

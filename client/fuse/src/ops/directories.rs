@@ -6,6 +6,7 @@ use eggs_proto::InodeId;
 use eggs_proto::cdc::EntryName;
 
 use crate::attr::{SeenAttributes, to_node};
+use crate::bugs::{MountBug, planted};
 use crate::directory::{DirectoryItem, OpenDirectory};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
@@ -56,8 +57,9 @@ impl FileSystem {
     }
 
     /// Reports once that a directory has lost changes. The request has waited for its batches.
-    pub(crate) async fn sync_directory(&self, dir: InodeId) -> FsResult<()> {
+    pub async fn sync_directory(&self, dir: InodeId) -> FsResult<()> {
         match self.loans.take_loss(dir) {
+            Some(_) if planted(MountBug::LossUnreported) => Ok(()),
             Some(errno) => Err(errno),
             None if self.loans.has_further_losses() && self.may_borrow(dir).await? => {
                 Err(Errno::IO)

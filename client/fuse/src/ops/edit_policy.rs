@@ -8,6 +8,7 @@ use eggs_proto::{EditPolicy, InodeId};
 use parking_lot::Mutex;
 
 use crate::attr::to_node;
+use crate::bugs::{MountBug, planted};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::node::FileState;
@@ -43,7 +44,8 @@ impl FileSystem {
         mode: WriteMode,
     ) -> FsResult<WriteAccess> {
         let (size, unrestricted) = (file.core.size(), WriteAccess::unrestricted(policy, mode));
-        if size == 0 || file.core.is_replacement() || file.core.is_nameless() {
+        let is_hidden = file.core.is_replacement() || file.core.is_nameless();
+        if size == 0 || is_hidden || planted(MountBug::PolicyIgnored) {
             return Ok(unrestricted);
         }
         let access = WriteAccess::by_policy(policy, mode, size);

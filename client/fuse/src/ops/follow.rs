@@ -11,10 +11,11 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use eggs_client::{FileReader, boot_time};
-use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks};
+use eggs_proto::shard::{LockRange, SetLocks};
 use eggs_proto::{Attributes, InodeId, LOCK_LEASE_MS, OPEN_NOTICE_MS};
 
 use crate::attr::SeenAttributes;
+use crate::bugs::{MountBug, planted};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::node::{FileNode, FileState, NodeView};
@@ -30,8 +31,8 @@ const RENEW_PAUSE: Duration = Duration::from_millis(LOCK_LEASE_MS / 3);
 pub(crate) struct FileWatch {
     /// When the collector may next have to be kept away.
     next_guard: Instant,
-    /// The file, if the mount has locked it against the collector.
-    guarded: Option<InodeId>,
+    /// The file and its version, if the mount has locked them against the collector.
+    guarded: Option<(InodeId, InodeId)>,
 }
 
 impl FileWatch {
@@ -44,6 +45,12 @@ impl FileWatch {
 }
 
 impl FileSystem {
+    /// Returns true if the readers of a file follow it to this content. NFS clients know a file by
+    /// its node, so it cannot get a second one for a replacement.
+    pub(super) fn continues(&self, own: &Attributes, current: &Attributes) -> bool {
+        own.generation == current.generation || self.settings.gateway
+    }
+
     /// The attributes of an open file, after it has followed what the cluster has just shown.
     pub(super) async fn open_attributes(
         self: &Arc<Self>,
@@ -77,7 +84,7 @@ impl FileSystem {
         let Some(base) = file.core.following_base() else {
             return Ok(());
         };
-        if current.version != base.version && current.generation == file.attributes.generation {
+        if current.version != base.version && self.continues(&file.attributes, &current) {
             current = self.cluster.stat(file.attributes.inode).await?;
         }
         if current.version != base.version || current.size > base.size {
@@ -119,7 +126,7 @@ impl FileSystem {
         reader: Arc<FileReader>,
     ) -> bool {
         let content = reader.content();
-        let continues = current.generation == file.attributes.generation || self.settings.gateway;
+        let continues = self.continues(&file.attributes, &current);
         // A stream is all of the content, whatever the base has.
         if !continues || file.content.is_streaming() || !file.core.follow_content(content) {
             return false;
@@ -128,20 +135,16 @@ impl FileSystem {
         let own = std::mem::replace(&mut file.attributes, current);
         file.attributes.version = content.version;
         if file.core.unsaved().is_some() {
-            (file.attributes.mtime, file.attributes.ctime) = (own.mtime, own.ctime);
+            (file.attributes.mtime, file.attributes.ctime) =
+                (own.mtime, own.ctime.max(current.ctime));
         }
         file.counted_bytes = content.size;
         node.update_view(file);
-        if earlier
-            .as_ref()
-            .is_none_or(|it| it.content().version != content.version)
-        {
-            let mut view = node.view.lock();
-            view.earlier_base = view.earlier_base.take().or(earlier);
-            node.is_outdated.store(true, Ordering::Release);
-            let (fs, node) = (self.clone(), node.clone());
-            tokio::spawn(async move { fs.drop_outdated_pages(&node).await });
-        }
+        let mut view = node.view.lock();
+        view.earlier_base = view.earlier_base.take().or(earlier);
+        node.is_outdated.store(true, Ordering::Release);
+        let (fs, node) = (self.clone(), node.clone());
+        tokio::spawn(async move { fs.drop_outdated_pages(&node).await });
         true
     }
 
@@ -177,14 +180,19 @@ impl FileSystem {
         }
         let fs = self.clone();
         tokio::spawn(async move {
-            // An NFS server asks for the attributes itself. After a failure, the next look follows.
+            // After a failure, the next look follows.
             if node.view.lock().following.is_some()
-                && !fs.settings.gateway
                 && let Ok(current) = fs.cluster.client.stat(inode).await
             {
                 let _ = fs.open_attributes(&node, current).await;
+                // The lock has to name the version that a reader keeps.
+                let kept = node.view.lock().following.map(|base| base.version);
+                let is_unguarded = watch.guarded.is_some_and(|(_, it)| Some(it) != kept);
+                if is_unguarded && kept != Some(current.version) {
+                    watch.next_guard = Instant::now();
+                }
             }
-            if watch.next_guard <= Instant::now() {
+            if watch.next_guard <= Instant::now() && !planted(MountBug::OpenFileUnguarded) {
                 let is_guarded = fs.guard_file(&node, inode, &mut watch).await.is_some();
                 watch.next_guard = Instant::now()
                     + if is_guarded {
@@ -214,15 +222,16 @@ impl FileSystem {
             .keep_ms
             .is_some_and(|ms| u128::from(ms) <= open_ms);
         (is_short || retention.keep_versions.is_some()).then_some(())?;
-        watch.guarded = Some(file);
-        let lock = LockRange::whole(LockSpace::Open, LockKind::Shared);
+        let version = node.view.lock().following.map_or(file, |base| base.version);
+        watch.guarded = Some((file, version));
+        let lock = LockRange::open_version(version);
         self.set_open_locks(node, file, vec![lock]).await
     }
 
     /// The last handle of a file is gone, so the collector may take it.
     pub(super) async fn stop_guarding(&self, node: &FileNode) {
         let guarded = node.watch.lock().await.guarded.take();
-        if let Some(file) = guarded {
+        if let Some((file, _)) = guarded {
             let _expires = self.set_open_locks(node, file, Vec::new()).await;
         }
     }

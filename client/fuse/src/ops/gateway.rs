@@ -1,19 +1,17 @@
 //! A mount that an NFS server exports: `--gateway` (ADR 98).
 //!
-//! The server's clients know a file by its node. So a file has one node, which follows the cluster.
-//!
-//! **Invariant:** a read never gets older content than the attributes that were answered before it.
-//! NFS clients cache content under these attributes.
+//! The server is a program like any other under the policy `edit on`. But it closes files when it
+//! likes, and does not pass the errors of `close` on. So the mount keeps what it could not store.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_proto::{Attributes, EditPolicy, InodeId};
+use eggs_proto::{EditPolicy, InodeId};
 use fuser::INodeNo;
 use parking_lot::Mutex;
 
-use crate::attr::{SeenAttributes, to_inode};
+use crate::attr::to_inode;
 use crate::cluster::Cluster;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
@@ -53,47 +51,6 @@ impl FileSystem {
             return Err(Errno::IO);
         }
         Ok(())
-    }
-
-    /// Lets an open file follow the cluster, and returns its attributes.
-    pub(super) async fn follow_exported(
-        self: &Arc<Self>,
-        node: &Arc<FileNode>,
-    ) -> FsResult<SeenAttributes> {
-        let (inode, stored) = (self.inode_of(node.id)?, node.view.lock().stored.clone());
-        if let Some(stored) = stored {
-            let current = self.cluster.stat(inode).await?;
-            if current.content() == stored.content() {
-                return Ok(SeenAttributes::open(node.id, current));
-            }
-        }
-        // With the lock, no commit of this mount can pass for a change by another host.
-        let locked = node.lock().await;
-        let current = self.cluster.stat(inode).await?;
-        let mut file = match locked {
-            Err(Errno::STALE) => return Ok(SeenAttributes::open(node.id, current)), // not loaded
-            locked => locked?,
-        };
-        file.core.follow_cluster(current.content());
-        let followed = self.settle_file(node, file).await.map(drop);
-        let view = node.view.lock();
-        // `fsync` reports changes that cannot be stored. The file can still be removed.
-        if view.stored.is_some() {
-            followed?;
-        }
-        let own = view.attributes.unwrap_or(current);
-        let attributes = Attributes {
-            size: own.size,
-            mtime: own.mtime,
-            ctime: own.ctime.max(current.ctime),
-            ..current
-        };
-        Ok(SeenAttributes::open(node.id, attributes))
-    }
-
-    /// The open file with this number, if this mount is a gateway.
-    pub(super) fn exported_node(&self, id: INodeNo) -> Option<Arc<FileNode>> {
-        self.settings.gateway.then(|| self.files.get(id))?
     }
 
     /// Keeps a closed file in the mount until its changes are stored, or the file is removed.

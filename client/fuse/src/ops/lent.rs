@@ -14,7 +14,7 @@ use crate::attr::to_node;
 use crate::cluster::RenameRequest;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::loans::{LENT_FILE_BYTES_MAX, LENT_OPEN_MAX, LoanUse};
+use crate::loans::{LENT_FILE_BYTES_MAX, LENT_OPEN_MAX, LentFile, LoanUse};
 use crate::node::{FileNode, FileState};
 use crate::store::new_attributes;
 
@@ -58,7 +58,7 @@ impl FileSystem {
         // Another client may take the name `.snapshots` in spite of the loan.
         (!place.name.is_catalog()).then_some(())?;
         self.check_name_free(place).ok()?;
-        let found = match self.loans.lookup_name(place) {
+        let found = match self.loans.lookup_name(place).await {
             Some(None) => return Some(None),
             Some(Some(inode)) if self.queued_file(inode).is_some() => return Some(Some(inode)),
             Some(Some(inode)) => self.cluster.stat(inode).await.ok()?,
@@ -90,6 +90,11 @@ impl FileSystem {
 
     /// From now on a new file is stored and protected as in any other directory.
     pub(crate) async fn leave_loan(&self, file: &mut FileState) {
+        if let Some(LentFile { loan, .. }) = &file.lent
+            && self.loans.wait_for(loan, loan.flush_now()).await.is_err()
+        {
+            file.core.on_lost_loan();
+        }
         file.core.stop_deferring();
         let owes = file.lent.take().is_some_and(|lent| lent.owes_reservation);
         if owes && file.core.is_new() {

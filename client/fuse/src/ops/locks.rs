@@ -13,6 +13,7 @@ use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks};
 use eggs_proto::{InodeId, LOCK_RENEW_MS, Refusal};
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::bugs::{MountBug, planted};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::interrupts::InterruptWatch;
@@ -47,7 +48,7 @@ fn file_of(node: &FileNode) -> FsResult<InodeId> {
 impl FileSystem {
     /// Takes or ends a lock. With `signal`, waits for the lock until that comes, or until the next
     /// daemon has to: [`Errno::HANDED_OVER`].
-    pub(crate) async fn set_lock(
+    pub async fn set_lock(
         self: &Arc<Self>,
         handle: u64,
         request: LockRequest,
@@ -192,7 +193,8 @@ impl FileSystem {
             return Ok(false);
         };
         let (takes, mut result) = (matches!(request, LockRequest::Take(_)), Ok(true));
-        if held.table.releases_bytes(&next) && node.view.lock().lost.is_none() {
+        let shows = held.table.releases_bytes(&next) && !planted(MountBug::UnlockBeforeShowing);
+        if shows && node.view.lock().lost.is_none() {
             let mut open = node.lock().await?;
             open.core.prepare_unlock();
             result = self.settle_file(node, open).await.map(|_| true);

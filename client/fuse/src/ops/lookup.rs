@@ -13,7 +13,7 @@ use crate::node::FileNode;
 
 impl FileSystem {
     /// The inode of a name. A new file of this mount comes before what other clients see.
-    pub(crate) async fn lookup(
+    pub async fn lookup(
         self: &Arc<Self>,
         who: Caller,
         place: EntryName,
@@ -23,7 +23,7 @@ impl FileSystem {
         let new = self.files.new_file_at(&place);
         let new =
             new.and_then(|new| Some(SeenAttributes::open(new.id, new.view.lock().attributes?)));
-        let seen = match (new, self.loans.lookup_name(&place)) {
+        let seen = match (new, self.loans.lookup_name(&place).await) {
             (Some(seen), _) => seen,
             (None, Some(None)) => return Err(Errno::NOENT),
             (None, Some(Some(inode))) => match self.queued_file(inode) {
@@ -55,14 +55,11 @@ impl FileSystem {
         self: &Arc<Self>,
         current: Attributes,
     ) -> FsResult<SeenAttributes> {
-        if let Some(node) = self.exported_node(to_node(current.inode)) {
-            return self.follow_exported(&node).await;
-        }
         let mut nodes = match current.inode.kind() {
             InodeKind::File => self.files.nodes_of(current.inode),
             InodeKind::Directory | InodeKind::Symlink => Vec::new(),
         };
-        if nodes.is_empty() || self.settings.gateway {
+        if nodes.is_empty() {
             return Ok(SeenAttributes::closed(current));
         }
         nodes.sort_by_cached_key(|node| node.view.lock().writers == 0);
@@ -71,9 +68,7 @@ impl FileSystem {
                 continue; // its open has failed
             }
             let view = node.view.lock().clone();
-            let is_current = view
-                .attributes
-                .is_none_or(|own| own.generation == current.generation);
+            let is_current = (view.attributes).is_none_or(|own| self.continues(&own, &current));
             let is_current = is_current || view.stored.is_none();
             if !is_current && view.writers > 0 {
                 let mut file = node.lock().await?;
@@ -88,10 +83,11 @@ impl FileSystem {
                 return self.open_attributes(&node, current).await;
             }
         }
-        Ok(SeenAttributes::open(
-            self.files.unused_node(current.inode),
-            current,
-        ))
+        let id = match self.settings.gateway {
+            true => to_node(current.inode),
+            false => self.files.unused_node(current.inode),
+        };
+        Ok(SeenAttributes::open(id, current))
     }
 
     /// Stores the unsaved appends of a file if another host has changed it, so that it can follow.
@@ -102,7 +98,7 @@ impl FileSystem {
             .appended_to
             .is_some_and(|base| base != current.content())
             && let Ok(mut file) = node.lock().await
-            && !file.is_within_write()
+            && !file.core.is_within_append(eggs_client::boot_time())
         {
             file.core.make_durable();
             let _is_for_the_writer = self.settle_file(node, file).await;
@@ -145,9 +141,12 @@ impl FileSystem {
     }
 
     /// Attributes of a node.
-    pub(crate) async fn getattr(self: &Arc<Self>, id: INodeNo) -> FsResult<SeenAttributes> {
-        if let Some(node) = self.exported_node(id) {
-            return self.follow_exported(&node).await;
+    pub async fn getattr(self: &Arc<Self>, id: INodeNo) -> FsResult<SeenAttributes> {
+        // An NFS client asks for the attributes in place of each `open`.
+        if self.settings.gateway && self.files.get(id).is_some() {
+            return self
+                .choose_node(self.cluster.stat(to_inode(id)?).await?)
+                .await;
         }
         let view = self.files.get(id).map(|open| open.view.lock().clone());
         let mut seen = match view.map(|view| (view.attributes, view.stored)) {

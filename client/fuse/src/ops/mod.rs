@@ -15,10 +15,11 @@ mod release;
 mod write;
 mod xattrs;
 
-pub(crate) use attributes::SetattrRequest;
+pub use attributes::SetattrRequest;
 pub(crate) use edit_policy::RefusalLog;
 pub(crate) use follow::FileWatch;
 pub(crate) use gateway::StrandedFiles;
 pub(crate) use locks::lock_request;
-pub(crate) use open::{OpenedAs, OpenedFile};
-pub(crate) use write::{CopyRequest, WRITE_BYTES_MAX, WriteRequest};
+pub use open::{OpenedAs, OpenedFile};
+pub use write::WriteRequest;
+pub(crate) use write::{CopyRequest, WRITE_BYTES_MAX};

@@ -97,7 +97,7 @@ impl FileSystem {
     }
 
     /// Removes a file or symlink.
-    pub(crate) async fn unlink(self: &Arc<Self>, place: EntryName) -> FsResult<()> {
+    pub async fn unlink(self: &Arc<Self>, place: EntryName) -> FsResult<()> {
         self.cluster.check_changeable(place.dir)?;
         self.gates.pending_for(&[place.dir]).wait().await;
         match self.new_file_at(&place).await? {
@@ -130,7 +130,7 @@ impl FileSystem {
     }
 
     /// Renames.
-    pub(crate) async fn rename(self: &Arc<Self>, rename: RenameRequest) -> FsResult<()> {
+    pub async fn rename(self: &Arc<Self>, rename: RenameRequest) -> FsResult<()> {
         let (source, target) = (&rename.source, &rename.target);
         if source == target {
             return Ok(());
@@ -234,7 +234,7 @@ impl FileSystem {
         } else if let Some(stream) = file.content.transient().filter(|_| is_exclusive) {
             stream.reserve_name(&guard.name).await?; // it reserves only one name
         }
-        file.was_deferred = false;
+
         file.core.on_unlink();
         self.settle_file(node, file).await.map(drop)
     }

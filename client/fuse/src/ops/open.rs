@@ -13,6 +13,7 @@ use futures::future::OptionFuture;
 
 use super::write::NewSize;
 use crate::attr::{SeenAttributes, to_inode, to_node};
+use crate::bugs::{MountBug, planted};
 use crate::cluster::created_attributes;
 use crate::content::FileContent;
 use crate::errno::{Errno, FsResult};
@@ -27,15 +28,16 @@ const GUARD_AFTER: Duration = Duration::from_secs(1);
 
 /// An open file.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct OpenedFile {
+pub struct OpenedFile {
     /// Number of the handle.
-    pub(crate) handle: u64,
-    pub(crate) kind: OpenedAs,
+    pub handle: u64,
+    /// Whether the kernel caches its content.
+    pub kind: OpenedAs,
 }
 
 /// How the kernel should treat an open file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OpenedAs {
+pub enum OpenedAs {
     /// Read through the page cache.
     Cached,
     /// The same, and the kernel reports each `close`, which ends the record locks of its process.
@@ -72,7 +74,7 @@ pub(super) fn placeholder_name(dir: InodeId, file: InodeId) -> FsResult<EntryNam
 
 impl FileSystem {
     /// Opens a node.
-    pub(crate) async fn open(
+    pub async fn open(
         self: &Arc<Self>,
         who: Caller,
         id: INodeNo,
@@ -223,7 +225,7 @@ impl FileSystem {
     }
 
     /// Creates a file and opens it. The kernel has just looked the name up and found no file.
-    pub(crate) async fn create(
+    pub async fn create(
         self: &Arc<Self>,
         who: Caller,
         place: EntryName,
@@ -280,7 +282,10 @@ impl FileSystem {
         let (mut claim, charge) = (QuotaClaim::default(), QuotaCharge::of_file(1, None));
         self.cluster.raise_claim(dir, &mut claim, charge).await?;
         self.cluster.check_owner(who.uid)?;
-        let (policy, is_retention_locked) = self.write_policy(dir).await?;
+        let (mut policy, is_retention_locked) = self.write_policy(dir).await?;
+        if planted(MountBug::EditOnHides) {
+            policy = EditPolicy::Append;
+        }
         if is_retention_locked && mode == WriteMode::Append {
             return Err(Errno::PERM); // only its first commit would succeed
         }
@@ -375,7 +380,7 @@ impl FileSystem {
         node.touch(&mut state, who.pid);
         if let Some(loan) = lent.as_ref().map(|used| used.loan.clone()) {
             loan.apply_change(|_| state.core.defer_store());
-            state.was_deferred = true;
+
             state.lent = Some(LentFile {
                 loan,
                 owes_reservation,

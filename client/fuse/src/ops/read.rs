@@ -14,17 +14,10 @@ use crate::node::{FileNode, FileState, LockedFile};
 
 impl FileSystem {
     /// Reads from an open file.
-    pub(crate) async fn read(
-        self: &Arc<Self>,
-        handle: u64,
-        offset: u64,
-        len: u32,
-    ) -> FsResult<Bytes> {
+    pub async fn read(self: &Arc<Self>, handle: u64, offset: u64, len: u32) -> FsResult<Bytes> {
         let open = self.use_handle(handle).await?;
         (open.node.has_foreign_pages).store(false, Ordering::Release);
-        if self.settings.gateway {
-            self.follow_exported(&open.node).await?;
-        }
+
         let (node, stored) = (&open.node, open.node.view.lock().stored.clone());
         // The kernel asks for the size before it reads at the end, unless it bypasses its cache.
         let (client, range) = (

@@ -6,22 +6,23 @@ use eggs_open_file::{DescriptorClose, LockRequest, TableOwner};
 use eggs_proto::shard::{LockKind, LockRange, LockSpace};
 
 use crate::attr::SeenAttributes;
+use crate::bugs::{MountBug, planted};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::handles::Handle;
+use crate::mount_metrics;
 use crate::node::{FileNode, require_loaded};
-use crate::{mount_metrics, process};
 
 impl FileSystem {
     /// A process closes one descriptor of an open file, and waits. That also ends its record locks.
-    pub(crate) async fn flush(
+    pub async fn flush(
         self: &Arc<Self>,
         who: Caller,
         handle: u64,
         owner: TableOwner,
     ) -> FsResult<()> {
         let open = self.handles.any_file(handle)?;
-        let stored = if open.writes {
+        let stored = if open.writes && !planted(MountBug::FlushDropped) {
             self.store_at_close(who, &open.node, owner).await
         } else {
             open.check_intact()
@@ -42,11 +43,14 @@ impl FileSystem {
         let mut file = node.lock().await?;
         let is_seen = who.pid != 0 && file.core.is_replacement() && !file.core.is_nameless();
         let numbers = [node.id.0, self.shown_number(file.attributes.inode).0];
+        let kernel = self.kernel.get().filter(|_| is_seen);
+        let facts = kernel.map(|it| it.inspect_closer(who.pid, file.began_by, &numbers));
+        let facts = facts.unwrap_or_default();
         let close = DescriptorClose {
             owner,
-            began: !is_seen || file.began_by == 0 || process::is_same(who.pid, file.began_by),
-            killed: is_seen && process::dies_by_signal(who.pid),
-            redirects: is_seen && process::has_as_output(who.pid, &numbers),
+            began: !facts.is_heir,
+            killed: facts.is_killed && !planted(MountBug::KillOverlooked),
+            redirects: facts.redirects,
         };
         file.defer_only_if_small();
         file.core.on_close(close);
@@ -61,13 +65,16 @@ impl FileSystem {
     }
 
     /// Makes all that was written durable, and visible to other hosts.
-    pub(crate) async fn sync(self: &Arc<Self>, handle: u64) -> FsResult<()> {
+    pub async fn sync(self: &Arc<Self>, handle: u64) -> FsResult<()> {
         let node = &self.handles.file(handle)?.node.clone();
         let mut file = node.lock().await?;
-        file.core.make_visible();
+        match planted(MountBug::SyncHides) {
+            true => file.core.make_durable(),
+            false => file.core.make_visible(),
+        }
         let known = self.names.lock().last_place(node.id).map(|place| place.dir);
         let dir = known.unwrap_or(file.place.dir);
-        if file.was_deferred && file.core.is_nameless() {
+        if file.core.has_left_loan() && file.core.is_nameless() {
             return Err(Errno::IO); // it was lost with its loan
         }
         drop(self.settle_file(node, file).await?);
@@ -79,7 +86,7 @@ impl FileSystem {
     ///
     /// The thread that reads requests polls this first. So later requests find the gate closed, and
     /// lock the file after this one.
-    pub(crate) async fn release(self: &Arc<Self>, handle: u64) {
+    pub async fn release(self: &Arc<Self>, handle: u64) {
         let Some(Handle::File(open)) = self.handles.remove(handle) else {
             return;
         };
@@ -94,8 +101,7 @@ impl FileSystem {
                 file.core.on_release(handle);
                 file.closing = Some(gate);
                 // The loan itself reports a file that it loses.
-                let has_left = file.was_deferred && !file.core.is_deferred();
-                let unreported = has_left.then_some(file.place.dir);
+                let unreported = file.core.has_left_loan().then_some(file.place.dir);
                 match self.settle_file(node, file).await {
                     Ok(mut file) => {
                         // An open that is under way must not take the old number for the file.

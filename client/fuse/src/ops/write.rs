@@ -2,10 +2,10 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
-use eggs_client::SeekTarget;
+use eggs_client::{SeekTarget, boot_time};
 use eggs_open_file::{TableOwner, WritePosition};
 use eggs_proto::{AttributeChange, FILE_BYTES_MAX, PAGE_BYTES, QuotaCharge};
 
@@ -13,7 +13,7 @@ use super::read::read_within;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::mount_metrics;
-use crate::node::{FileNode, FileState, LockedFile};
+use crate::node::{FileNode, FileState, LockedFile, require_loaded};
 
 /// Largest write request, in bytes; the kernel's own limit.
 pub(crate) const WRITE_BYTES_MAX: u32 = 1 << 20;
@@ -24,15 +24,17 @@ const SET_GID: u32 = 0o2000;
 const GROUP_EXECUTE: u32 = 0o0010;
 
 /// One write of a process, or of pages that processes have mapped.
-pub(crate) struct WriteRequest {
-    pub(crate) handle: u64,
+pub struct WriteRequest {
+    /// The open file.
+    pub handle: u64,
     /// The process; `None` for mapped pages.
-    pub(crate) owner: Option<TableOwner>,
+    pub owner: Option<TableOwner>,
     /// Where in the file; ignored with `O_APPEND`.
-    pub(crate) offset: u64,
+    pub offset: u64,
     /// Flags of the open file.
-    pub(crate) flags: i32,
-    pub(crate) data: Bytes,
+    pub flags: i32,
+    /// The bytes, at most 1 MiB.
+    pub data: Bytes,
 }
 
 /// A part of a file that goes into another one.
@@ -60,11 +62,7 @@ pub(super) enum NewSize {
 
 impl FileSystem {
     /// Writes to an open file; at its end if that is how it was opened.
-    pub(crate) async fn write(
-        self: &Arc<Self>,
-        who: Caller,
-        mut write: WriteRequest,
-    ) -> FsResult<u32> {
+    pub async fn write(self: &Arc<Self>, who: Caller, mut write: WriteRequest) -> FsResult<u32> {
         let node = &self.node_to_change(write.handle).await?;
         let len = u32::try_from(write.data.len()).map_err(|_| Errno::INVAL)?;
         let mut file = node.lock().await?;
@@ -74,15 +72,12 @@ impl FileSystem {
         if write.data.is_empty() {
             return Ok(len);
         }
-        let position = match (write.owner, write.flags & libc::O_APPEND, file.split_write) {
-            (None, _, _) | (_, 0, _) => WritePosition::At(write.offset),
-            (_, _, None) => WritePosition::End,
-            (_, _, Some(_)) => WritePosition::EndContinued,
+        let position = match (write.owner, write.flags & libc::O_APPEND) {
+            (None, _) | (_, 0) => WritePosition::At(write.offset),
+            (Some(_), _) => WritePosition::End,
         };
         file.core.prepare_write(position);
-        if std::mem::take(&mut file.has_failed) {
-            file.core.make_durable();
-        }
+
         file = self.settle_file(node, file).await?;
         let offset = file.core.offset_of(position);
         let range = offset..offset.saturating_add(write.data.len() as u64);
@@ -102,7 +97,7 @@ impl FileSystem {
         file.core.on_write(owner, position, range.end - offset);
         node.touch(&mut file, who.pid);
         let is_full = len as usize > WRITE_BYTES_MAX as usize - PAGE_BYTES;
-        file.split_write = is_full.then(Instant::now);
+        file.core.note_split(is_full.then(boot_time));
         if write.flags & libc::O_DSYNC != 0 {
             file.core.make_visible();
         } else {
@@ -205,7 +200,7 @@ impl FileSystem {
 
     /// Starts the task that stores appended bytes, if there are any and it does not run.
     pub(crate) fn store_appends_soon(self: &Arc<Self>, node: &Arc<FileNode>, file: &mut FileState) {
-        if file.core.has_unsaved_appends() && !std::mem::replace(&mut file.stores_soon, true) {
+        if file.core.start_timer() {
             let task = self.clone().store_appends(node.clone());
             tokio::spawn(eggs_trace::inherit(task));
         }
@@ -216,17 +211,11 @@ impl FileSystem {
     async fn store_appends(self: Arc<Self>, node: Arc<FileNode>) -> FsResult<()> {
         loop {
             tokio::time::sleep(APPEND_DELAY).await;
-            let mut file = node.lock().await?;
-            if !file.core.has_unsaved_appends() {
-                file.stores_soon = false;
+            let mut file = require_loaded(node.lock_slot().await)?;
+            if !file.core.on_timer(boot_time()) {
                 return Ok(());
             }
-            if file.is_within_write() {
-                continue;
-            }
-            file.core.make_durable();
             if self.settle_file(&node, file).await.is_err() {
-                node.lock().await?.has_failed = true;
                 tokio::time::sleep(10 * APPEND_DELAY).await;
             }
         }
@@ -340,7 +329,7 @@ impl FileSystem {
     }
 
     /// Extends an open file. Space is never reserved, and punching holes is refused.
-    pub(crate) async fn allocate(
+    pub async fn allocate(
         self: &Arc<Self>,
         who: Caller,
         handle: u64,

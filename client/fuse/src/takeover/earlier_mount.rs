@@ -11,6 +11,7 @@ use fuser::InitFlags;
 use super::{DescriptorStore, Ledger, LedgerRecord, MountHeader, StateFile};
 use crate::device::FuseDevice;
 use crate::file_system::FileSystem;
+use crate::kernel_link::KernelLink;
 use crate::mount::{Mount, MountError, MountPlan};
 use crate::mount_point::abort_mount;
 
@@ -136,8 +137,7 @@ impl EarlierMount {
             tracing::warn!(reason, "taking over after a crash of the earlier daemon");
             self.recover_requests().map_err(MountError::Takeover)?;
         }
-        fs.set_kernel(&self.device, &plan.point)
-            .map_err(MountError::Takeover)?;
+        fs.set_kernel(KernelLink::new(&self.device, &plan.point).map_err(MountError::Takeover)?);
         let waiters = state.as_ref().ok().map(|state| state.waiters.clone());
         fs.restore(state.ok(), &self.state_file).await;
         self.state_file.erase().map_err(MountError::Takeover)?;

@@ -117,7 +117,6 @@ fn state_keeps_its_format() {
         counted_bytes: 8,
         xattrs: [].into(),
         is_exclusive: true,
-        was_deferred: false,
         began_by: 5,
         creators: vec![Caller {
             pid: 5,
@@ -125,8 +124,6 @@ fn state_keeps_its_format() {
             gid: 7,
         }],
         is_retention_locked: true,
-        is_within_write: true,
-        has_failed: false,
         is_outdated: true,
     };
     let (request, lock) = (6, LOCK);
@@ -136,5 +133,5 @@ fn state_keeps_its_format() {
         files: vec![file],
         waiters: vec![LockWaiter { request, lock }],
     };
-    assert_eq!((STATE_FORMAT, hash(&state)), (3, 0xbc80e522d224f4ac));
+    assert_eq!((STATE_FORMAT, hash(&state)), (4, 0xf7ba7af0655e6747));
 }

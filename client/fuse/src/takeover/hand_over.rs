@@ -89,8 +89,7 @@ impl FileSystem {
     /// Stores what can be stored, so that little is left to copy. A replacement stays hidden.
     async fn store_for_next(self: &Arc<Self>, node: &Arc<FileNode>) -> FsResult<LockedFile> {
         let mut file = node.lock().await?;
-        // The parts of one appending system call have to be stored together.
-        if file.core.has_unsaved_appends() && file.is_within_write() {
+        if file.core.is_within_append(eggs_client::boot_time()) {
             return Ok(file);
         }
         file.core.make_durable();
@@ -142,12 +141,9 @@ async fn describe_file(
         counted_bytes: file.counted_bytes,
         xattrs: file.xattrs.clone(),
         is_exclusive: file.is_exclusive,
-        was_deferred: file.was_deferred,
         began_by: file.began_by,
         creators: file.creators.clone(),
         is_retention_locked: file.is_retention_locked,
-        is_within_write: file.is_within_write(),
-        has_failed: file.has_failed,
         is_outdated: node.is_outdated.load(Ordering::Acquire)
             || node.dropping_pages.try_lock().is_err(),
     })

@@ -172,12 +172,9 @@ impl FileSystem {
             counted_bytes: handed.counted_bytes,
             xattrs: handed.xattrs,
             is_exclusive: handed.is_exclusive,
-            was_deferred: handed.was_deferred,
             began_by: handed.began_by,
             creators: handed.creators,
             is_retention_locked: handed.is_retention_locked,
-            split_write: handed.is_within_write.then(Instant::now),
-            has_failed: handed.has_failed,
             ..FileState::new(handed.core, content, handed.attributes, handed.place)
         };
         Ok((file, handed.is_outdated))

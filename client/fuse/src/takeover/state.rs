@@ -23,7 +23,7 @@ use crate::xattrs::Xattrs;
 
 /// The format of the file and of all types in it. With another one, the next daemon acts as after a
 /// crash.
-pub(super) const STATE_FORMAT: u64 = 3;
+pub(super) const STATE_FORMAT: u64 = 4;
 /// The format, and the offset and length of the [`MountState`].
 const HEADER_BYTES: usize = 24;
 
@@ -52,12 +52,9 @@ pub(super) struct HandedFile {
     pub(super) counted_bytes: u64,
     pub(super) xattrs: Xattrs,
     pub(super) is_exclusive: bool,
-    pub(super) was_deferred: bool,
     pub(super) began_by: u32,
     pub(super) creators: Vec<Caller>,
     pub(super) is_retention_locked: bool,
-    pub(super) is_within_write: bool,
-    pub(super) has_failed: bool,
     pub(super) is_outdated: bool,
 }
 

@@ -137,6 +137,7 @@ pub fn of_shard(request: &ShardRequest) -> Vec<AccessNeed> {
         ShardRequest::Query { query, .. } => of_query(query),
         ShardRequest::Change { change, .. } => of_change(change),
         ShardRequest::Lease(LeaseRequest { dir, .. }) => to_use_dir(*dir, List),
+        ShardRequest::Quotas(dir) => to_use_dir(*dir, Search),
         // Only the owner of drafts knows its number.
         ShardRequest::AwaitRecall(_) => Vec::new(),
     }

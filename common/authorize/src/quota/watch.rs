@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, Deadline, GroupError};
 use eggs_proto::shard::ShardQuery;
-use eggs_proto::{InodeId, Quota, QuotaUse};
+use eggs_proto::{InodeId, QuotaUse};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -52,22 +52,6 @@ impl QuotaWatch {
     /// Returns true if any directory has a quota.
     pub fn has_quotas(&self) -> bool {
         !self.cluster.map().quotas.is_empty()
-    }
-
-    /// Returns the quotas that limit a directory: its own one and those above it, the nearest
-    /// first.
-    pub async fn quotas_above(
-        &self,
-        dir: InodeId,
-        deadline: Deadline,
-    ) -> Result<Vec<QuotaUse>, GroupError> {
-        let map = self.cluster.map();
-        if let Some(known) = self.read_cached(dir, |view, since| {
-            view.quotas_above(&map.quotas, dir, since)
-        }) {
-            return Ok(known);
-        }
-        self.fetch_quotas(&map.quotas, dir, deadline).await
     }
 
     /// Returns whether a change fits into its quotas. If a shard does not answer in time, it does.
@@ -150,24 +134,24 @@ impl QuotaWatch {
         drop(state);
         let this = self.clone();
         self.cluster.runtime().spawn(async move {
-            let map = this.cluster.map();
             let deadline = Deadline::after(TIMEOUT);
-            if let Err(error) = this.fetch_quotas(&map.quotas, dir, deadline).await {
+            if let Err(error) = this.quotas_above(dir, deadline).await {
                 tracing::debug!(%error, %dir, "cannot refresh the quotas of a directory");
             }
             this.state.lock().refreshed.remove(&dir);
         });
     }
 
-    async fn fetch_quotas(
+    /// Returns the quotas that limit a directory: its own one and those above it, the nearest
+    /// first. Their use is half a second old at most.
+    pub async fn quotas_above(
         &self,
-        quotas: &[Quota],
         dir: InodeId,
         deadline: Deadline,
     ) -> Result<Vec<QuotaUse>, GroupError> {
-        let since = self.now().saturating_sub(FRESH);
+        let (map, since) = (self.cluster.map(), self.now().saturating_sub(FRESH));
         loop {
-            let next = self.state.lock().view.quotas_above(quotas, dir, since);
+            let next = self.state.lock().view.quotas_above(&map.quotas, dir, since);
             let query = match next {
                 Ok(found) => return Ok(found),
                 Err(query) => query,

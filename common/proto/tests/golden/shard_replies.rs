@@ -92,7 +92,7 @@ fn shard_replies_are_pinned() {
             Started, Reserved, Xattr, Xattrs, Fsck, Tree, TreesTaken, TreeFsck, Shared, Leased,
             Committed, LockConflict, Recall, Watched,
             Owners, Sorted, Lent,
-            Snapshot, Frozen, Catalog, Snapshots, FrozenInodes, FrozenEntries, HeldSpace,
+            Snapshot, Frozen, Catalog, Snapshots, FrozenInodes, FrozenEntries, HeldSpace, Quotas,
         ],
         [
             ShardReply::Done,
@@ -159,6 +159,7 @@ fn shard_replies_are_pinned() {
                 next: Some(vec![1]),
             }),
             ShardReply::HeldSpace(shard::HeldSpacePage { trees: vec![(DIR, Default::default())], next: Some((DIR, FILE)) }),
+            ShardReply::Quotas(vec![QuotaUse::new(Quota { dir: DIR, limits: QuotaLimits { bytes_max: Some(5), files_max: None, counts_old: true } }, TreeTotals::default())]),
         ],
         expect![[r#"
             Done 00
@@ -203,6 +204,7 @@ fn shard_replies_are_pinned() {
             FrozenInodes 270181868080808080081112021314152c2e3032818680808080800800818680808080800800010909090909090909090909090909090909090909090909090909090909090909
             FrozenEntries 2801016e818480808080800400010101
             HeldSpace 29018184808080808004000000000181848080808080048186808080808008
+            Quotas 2a0181848080808080040105000100000000
         "#]]
     );
 }
@@ -210,7 +212,7 @@ fn shard_replies_are_pinned() {
 #[test]
 fn shard_message_parts_are_pinned() {
     pin!(
-        ShardRequest[Query, Change, Lease, AwaitRecall],
+        ShardRequest[Query, Change, Lease, AwaitRecall, Quotas],
         [
             ShardRequest::Query {
                 route: QueryRoute::Leader,
@@ -225,21 +227,24 @@ fn shard_message_parts_are_pinned() {
             },
             ShardRequest::Lease(LeaseRequest { client: 8, dir: DIR, known: 9, names_max: 10, detail: shard::LeaseDetail::Extents, recall_owner: Some(11) }),
             ShardRequest::AwaitRecall(RecallRequest { owner: 8, answered: Some(RecallId(7)) }),
+            ShardRequest::Quotas(DIR),
         ],
         expect![[r#"
             Query 000001008184808080808004016e0c
             Change 01060700010104158184808080808004
             Lease 02088184808080808004090a01010b
             AwaitRecall 03080107
+            Quotas 048184808080808004
         "#]]
     );
     pin!(
-        QueryRoute[Leader, AnyReplica, LoanHolder],
-        [QueryRoute::Leader, QueryRoute::AnyReplica, QueryRoute::LoanHolder(8)],
+        QueryRoute[Leader, AnyReplica, LoanHolder, Unrecalled],
+        [QueryRoute::Leader, QueryRoute::AnyReplica, QueryRoute::LoanHolder(8), QueryRoute::Unrecalled],
         expect![[r#"
             Leader 00
             AnyReplica 01
             LoanHolder 0208
+            Unrecalled 03
         "#]]
     );
     pin!(

@@ -1,6 +1,7 @@
 //! The client: a pool of connections.
 
 mod connection;
+mod in_memory;
 mod pending;
 mod pooled_connection;
 
@@ -28,6 +29,8 @@ use crate::{
 use connection::{CallRequest, ClientConnection};
 use pooled_connection::PooledConnection;
 
+pub use in_memory::MemoryNetwork;
+
 /// An RPC client. Clones share its connections, which close when the last clone is dropped.
 ///
 /// The client connects on first use and reconnects after a failure. Concurrent calls to one address
@@ -37,6 +40,7 @@ use pooled_connection::PooledConnection;
 #[derive(Clone)]
 pub struct Client {
     pool: Arc<ConnectionPool>,
+    network: Option<Arc<dyn MemoryNetwork>>,
 }
 
 struct ConnectionPool {
@@ -105,7 +109,14 @@ impl Client {
                 addresses: RwLock::default(),
                 calls: AtomicU64::new(0),
             }),
+            network: None,
         }
+    }
+
+    /// Returns a client that sends its calls over this network; with `None`, over TCP.
+    #[must_use]
+    pub fn with_network(self, network: Option<Arc<dyn MemoryNetwork>>) -> Self {
+        Self { network, ..self }
     }
 
     /// Returns the credentials. After each of their updates, the client connects anew.
@@ -196,6 +207,9 @@ impl Client {
             self.pool.calls.fetch_add(1, Ordering::Relaxed);
         }
         let address = target.address;
+        if let Some(network) = &self.network {
+            return Box::pin(in_memory::call_in_memory(&**network, address, request)).await;
+        }
         let pooled = self.pool.connection_to(address);
         let connection = match pooled.get_open() {
             Some(connection) => connection,

@@ -88,7 +88,7 @@ impl ShardService {
             ShardRequest::Query { place, .. } | ShardRequest::Change { place, .. } => {
                 place.as_ref()
             }
-            ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_) => None,
+            ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_) | ShardRequest::Quotas(_) => None,
         };
         let needs = needs::of_shard(request);
         if needs

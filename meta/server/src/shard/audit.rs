@@ -27,9 +27,10 @@ impl ShardService {
                 client: Some(_), ..
             } => None,
             ShardRequest::Change { id, change, .. } => AuditedChange::of_shard(*id, change),
-            ShardRequest::Query { .. } | ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_) => {
-                None
-            }
+            ShardRequest::Query { .. }
+            | ShardRequest::Lease(_)
+            | ShardRequest::AwaitRecall(_)
+            | ShardRequest::Quotas(_) => None,
         };
         let read = subject_of(&request).filter(|_| peer.is_client);
         let answer = Box::pin(self.answer_request(call, peer, request));

@@ -64,7 +64,7 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
             return Some(("read", copy.from));
         }
         // No client gets a lease of an audited directory.
-        ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_) => {
+        ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_) | ShardRequest::Quotas(_) => {
             return None;
         }
     };

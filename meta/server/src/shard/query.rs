@@ -28,10 +28,7 @@ impl ShardService {
         route: QueryRoute,
         query: ShardQuery,
     ) -> CallResult<ShardReply> {
-        let sender = match route {
-            QueryRoute::Leader | QueryRoute::AnyReplica => QuerySender::Peer(call.origin),
-            QueryRoute::LoanHolder(holder) => QuerySender::Holder(holder),
-        };
+        let sender = QuerySender::of_route(route, call.origin);
         let needs_leader = matches!(
             query,
             ShardQuery::Fsck { .. } | ShardQuery::FsckTrees { .. } | ShardQuery::TestLock { .. }

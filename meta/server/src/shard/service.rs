@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use eggs_authorize::access::AccessWatch;
 use eggs_authorize::{AuditLog, QuotaWatch, RetentionWatch};
-use eggs_cluster::ClusterClient;
+use eggs_cluster::{ClusterClient, Deadline};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::shard::{LeaseDetail, ShardCall, ShardReply, ShardRequest};
@@ -144,6 +144,12 @@ impl ShardService {
                 }
                 let answer = self.grant_lease(call, &wanted).await;
                 (answer, MetadataOperation::Query)
+            }
+            ShardRequest::Quotas(dir) => {
+                let found = Box::pin(self.quotas.quotas_above(dir, Deadline::at(call.deadline)));
+                let answer = found.await.map(ShardReply::Quotas);
+                let unknown = |error| CallError::Unavailable(format!("find quotas: {error}"));
+                (answer.map_err(unknown), MetadataOperation::Query)
             }
             // It is not measured, because it waits on purpose.
             ShardRequest::AwaitRecall(poll) => {

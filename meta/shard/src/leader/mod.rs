@@ -258,7 +258,11 @@ impl ShardLeader {
         let may_inherit = match touched {
             Touched::None => false,
             Touched::One(_) | Touched::Any if until <= now => false,
-            Touched::One(dir) => change.steady < long_leases_until(read, dir)?,
+            // Readers wait for the end of a draft only briefly, so its owner must not wait here.
+            Touched::One(dir) => {
+                change.steady < long_leases_until(read, dir)?
+                    && !has_new_draft(read, dir, change.client)?
+            }
             Touched::Any => true,
         };
         if let Some(file) = change.file {
@@ -333,6 +337,18 @@ impl ShardLeader {
         self.last += 1;
         self.last
     }
+}
+
+/// Returns true if a client has the draft of a new file in a directory. No other client has a lease
+/// of it then: saving the draft has waited for them, and no leader has granted one since.
+fn has_new_draft(read: StateReader<'_>, dir: InodeId, client: u64) -> Result<bool, Fault> {
+    for own in read.drafts(dir)?.iter().filter(|it| it.owner == client) {
+        let terms = crate::draft_terms(read.shard, read.store, own.draft)?;
+        if terms.is_some_and(|terms| terms.replaces.is_none()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The steady time by which all long leases of a directory have ended.

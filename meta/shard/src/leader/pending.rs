@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    ChangeInput, CommitContent, LoanStage, RecallRequest, ShardChange as C, ShardQuery as Q,
-    ShardReply, Touched,
+    ChangeInput, CommitContent, LoanStage, QueryRoute, RecallRequest, ShardChange as C,
+    ShardQuery as Q, ShardReply, Touched,
 };
 use eggs_proto::{InodeId, Name, ShardId, Time};
 
@@ -36,6 +36,19 @@ pub enum QuerySender {
     Peer(PeerRole),
     /// The client that holds loans under this number.
     Holder(u64),
+    /// A client for which recalls may be waiting.
+    Recalled,
+}
+
+impl QuerySender {
+    /// The sender of a query with this route.
+    pub const fn of_route(route: QueryRoute, origin: PeerRole) -> Self {
+        match route {
+            QueryRoute::Leader | QueryRoute::AnyReplica => Self::Peer(origin),
+            QueryRoute::LoanHolder(holder) => Self::Holder(holder),
+            QueryRoute::Unrecalled => Self::Recalled,
+        }
+    }
 }
 
 /// A request that may have to wait. The caller passes it to [`ShardLeader`](super::ShardLeader).
@@ -111,7 +124,7 @@ impl PendingRequest {
         reply: Option<&ShardReply>,
     ) -> Result<Option<Self>, Fault> {
         let holder = match sender {
-            QuerySender::Peer(PeerRole::Server) => return Ok(None),
+            QuerySender::Peer(PeerRole::Server) | QuerySender::Recalled => return Ok(None),
             QuerySender::Peer(PeerRole::Client) => None,
             QuerySender::Holder(holder) => Some(holder),
         };

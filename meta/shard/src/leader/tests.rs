@@ -432,3 +432,14 @@ fn a_client_gets_no_long_lease_during_its_own_change() {
     assert_eq!(step, Serve);
     assert!(!b.lease_and_record().0);
 }
+
+#[test]
+fn a_new_leader_shows_a_closed_file_without_waiting_for_long_leases() {
+    let mut b = DraftBench::with_long_lease();
+    b.draft = b.bench.inline_content(b"new");
+    b.bench.change(unlink_f()).unwrap();
+    b.bench.save(&b.draft, terms(place("f"), None)).unwrap();
+    b.elect();
+    b.change_as_owner(b.end());
+    assert!(matches!(b.unlink(OWNER).1, Wait(..)));
+}

@@ -1,12 +1,12 @@
 //! The rows of advisory locks. Files share [`BUCKETS`] rows.
 
 use eggs_machine::Fault;
-use eggs_proto::shard::{LockRange, LockSpace};
+use eggs_proto::shard::{LockKind, LockRange, LockSpace};
 use eggs_proto::{InodeId, Refusal, Time};
 
 use super::{ShardState, StateReader};
 use crate::keys;
-use crate::records::{ClientLocks, LockBucket};
+use crate::records::{ClientLocks, FileLineage, InodeRecord, LockBucket};
 use crate::result::OpResult;
 
 /// Part of the stored format.
@@ -16,6 +16,9 @@ fn key_of(file: InodeId) -> [u8; 2] {
     keys::lock_bucket((file.counter() % BUCKETS) as u16)
 }
 
+/// Clients draw their numbers at random, so none has this one.
+const NO_CLIENT: u64 = 0;
+
 impl StateReader<'_> {
     /// The locks in the row of a file. Some may be of other files, or may have expired.
     pub(crate) fn locks(self, file: InodeId) -> Result<Vec<ClientLocks>, Fault> {
@@ -23,17 +26,38 @@ impl StateReader<'_> {
         Ok(row.map_or_else(Vec::new, |LockBucket(locks)| locks))
     }
 
-    /// Refuses to collect a file that a mount has open. The collector tries again later.
-    pub(crate) fn check_closed(self, file: InodeId, now: Time) -> OpResult<()> {
-        let mut row = self.locks(file)?.into_iter();
-        let is_open = row.any(|held| {
-            let mut spaces = held.ranges.iter().map(|range| range.space);
-            held.file == file && now < held.deadline && spaces.any(|it| it == LockSpace::Open)
-        });
-        if is_open {
-            return Err(Refusal::Changed.into());
+    /// Refuses to collect a file or an old version that a mount has open. The collector tries
+    /// again later.
+    pub(crate) fn check_closed(self, inode: InodeId, now: Time) -> OpResult<()> {
+        let any_version = LockRange::whole(LockSpace::Open, LockKind::Exclusive);
+        let mut wanted = vec![(inode, any_version)];
+        if let Some(origin) = self.lineage_of(inode)?.origin {
+            let is_first = self.lineage_of(origin)?.first == Some(inode);
+            let version = LockRange::open_version(if is_first { origin } else { inode });
+            wanted.push((
+                origin,
+                LockRange {
+                    kind: LockKind::Exclusive,
+                    ..version
+                },
+            ));
+        }
+        for (file, range) in wanted {
+            if self
+                .lock_conflict(file, NO_CLIENT, &[range], now)?
+                .is_some()
+            {
+                return Err(Refusal::Changed.into());
+            }
         }
         Ok(())
+    }
+
+    fn lineage_of(self, inode: InodeId) -> Result<FileLineage, Fault> {
+        Ok(match self.inode(inode)? {
+            Some(InodeRecord::File(file)) => file.lineage.unwrap_or_default(),
+            Some(InodeRecord::Directory(_)) | None => FileLineage::default(),
+        })
     }
 
     /// A lock of another client that conflicts with one of the wanted ones.

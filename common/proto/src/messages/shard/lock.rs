@@ -41,6 +41,16 @@ pub struct LockRange {
 }
 
 impl LockRange {
+    /// The lock of a mount that has a file open. It keeps the file and this version of it.
+    pub const fn open_version(version: InodeId) -> Self {
+        Self {
+            space: LockSpace::Open,
+            first: version.get(),
+            last: version.get(),
+            kind: LockKind::Shared,
+        }
+    }
+
     /// A lock of a whole file.
     pub const fn whole(space: LockSpace, kind: LockKind) -> Self {
         Self {

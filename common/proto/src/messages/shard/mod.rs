@@ -24,7 +24,7 @@ mod write;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{RequestId, ShardId};
+use crate::{InodeId, RequestId, ShardId};
 
 pub use attributes::{ClearPolicy, RemoveXattr, SetAttributes, SetPolicy, SetXattr};
 pub use change::{ChangeRequest, ShardChange};
@@ -117,6 +117,8 @@ pub enum ShardRequest {
     Lease(LeaseRequest),
     /// Waits until another client needs a draft or loan of the sender. → `Recall`
     AwaitRecall(RecallRequest),
+    /// The quotas that limit a directory. The server gathers them from other shards. → `Quotas`
+    Quotas(InodeId),
 }
 
 /// Which replica answers a query.
@@ -129,6 +131,8 @@ pub enum QueryRoute {
     AnyReplica,
     /// The leader, without recalling the loan that this client holds.
     LoanHolder(u64),
+    /// The leader, without any recall. A client needs this while recalls wait for it.
+    Unrecalled,
 }
 
 impl ShardRequest {

@@ -11,7 +11,7 @@ use crate::snapshot::{SnapshotCatalog, SnapshotId, SnapshotInfo};
 use crate::tree::{TreeReport, TreeTotals};
 use crate::{
     Attributes, BlockFacts, ContentStamp, Cookie, Extent, FileTime, InodeId, MacTag, Name,
-    NameHash, Policy, ReferenceId, Refusal, Time, UnexpectedReply, Xattr,
+    NameHash, Policy, QuotaUse, ReferenceId, Refusal, Time, UnexpectedReply, Xattr,
 };
 
 /// Answers of a shard.
@@ -144,6 +144,8 @@ pub enum ShardReply {
     FrozenEntries(FrozenPage),
     /// The space that only snapshots hold.
     HeldSpace(HeldSpacePage),
+    /// The quota of a directory and those above it, the nearest first.
+    Quotas(Vec<QuotaUse>),
 }
 
 variants! {
@@ -155,6 +157,7 @@ variants! {
     FrozenEntries(FrozenPage)
     FrozenInodes(Vec<FrozenInode>)
     HeldSpace(HeldSpacePage)
+    Quotas(Vec<QuotaUse>)
     Snapshot(SnapshotInfo)
     Snapshots(Vec<SnapshotId>)
     Fsck(FsckPage)

@@ -20,11 +20,11 @@ const SENT: &[(&str, &str)] = &[
     ("RegistryRequest", "GetMap"),
     ("RegistryCall", ""),
     ("BlockRequest", "Read Write"),
-    ("ShardRequest", "Query Change"),
+    ("ShardRequest", "Query Change Quotas"),
     ("ShardCall", ""),
     (
         "ShardQuery",
-        "Lookup Stat List ReadLink Extents Directory GetXattr ListXattrs TestLock Tree",
+        "Lookup Stat List ReadLink Extents Directory GetXattr ListXattrs TestLock",
     ),
     (
         "ShardChange",
@@ -47,7 +47,7 @@ const RECEIVED: &[(&str, &str)] = &[
     (
         "ShardReply",
         "Done Dentry Attributes Listing Target Extents Directory Placed Published Reserved Xattr \
-         Xattrs Committed LockConflict Tree",
+         Xattrs Committed LockConflict Quotas",
     ),
     ("CdcReply", "Done Made"),
     ("CallError", "NotLeader"),

@@ -204,7 +204,7 @@ fn open_file_is_collected_only_after_its_lock_ends() {
         file,
         client: 2,
         continues: false,
-        locks: vec![LockRange::whole(LockSpace::Open, LockKind::Shared)],
+        locks: vec![LockRange::open_version(file)],
     };
     bench.change(lock).unwrap();
     let (dir, name, expected) = (ROOT, name("a"), None);

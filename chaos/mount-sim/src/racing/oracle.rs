@@ -1,48 +1,33 @@
-//! Judges a run by what programs were told and what the shard stores. It never asks the core.
+//! Judges a run by what programs were told and what the shard stores. It never asks a mount.
 //!
 //! Durability, inodes, the policy, merging and exclusion are checked under all faults. That content
-//! becomes visible at the right moment is checked only until the first time-out, pause or crash.
+//! becomes visible at the right moment is checked only while no request can fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use eggs_open_file::{DescriptorClose, HeldLock, WriteMode};
-use eggs_proto::shard::{ShardChange, ShardReply};
+use eggs_fuse::{FsResult, ProcessFacts, to_inode};
+use eggs_open_file::HeldLock;
+use eggs_proto::shard::{ContentChange, ShardChange, ShardReply};
 use eggs_proto::{EditPolicy, InodeId};
+use fuser::INodeNo;
+use libc::{O_APPEND, O_RDONLY, O_TRUNC};
 
-use crate::cluster::{NAMES, SHARD, SimResult, SimShard};
-use crate::opened::{NodeId, OpenFacts};
-use crate::plan::{RunPlan, Workload};
+use super::NAMES;
+use super::plan::{RunPlan, Workload};
+use crate::shard::SimShard;
+use crate::verdict::{MountPromise, count_judged, demand, fail};
 
-/// What a mount promises: see `docs/use/mount.md`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MountPromise {
-    /// What `close` or `fsync` has acknowledged is in a file, a draft or an old version.
-    Durable,
-    /// Other hosts see a replacement after its last `close`, not before, and not after a kill,
-    /// unless a program has synced it.
-    Whole,
-    /// They see all earlier writes after an `fsync`, and under `edit on` after each `close`.
-    Visible,
-    /// A file keeps its inode.
-    SameInode,
-    /// The policy `edit` protects stored bytes, and no commit fails without a fault.
-    Policy,
-    /// Two hosts never lose or blend each other's writes.
-    Merged,
-    /// Locks exclude, and a holder sees what the last one wrote.
-    Locks,
-    /// The run ends, and leaves a sound shard.
-    Sound,
-}
-
-/// A broken promise.
-#[derive(Clone, Debug)]
-pub struct Violation {
-    /// Which one.
-    pub promise: MountPromise,
-    /// What has happened.
-    pub text: String,
+/// One `open`.
+pub struct OpenFacts {
+    pub host: u64,
+    pub handle: u64,
+    pub flags: i32,
+    pub name: &'static str,
+    /// The process.
+    pub opener: u64,
+    pub session: usize,
+    pub began: u64,
 }
 
 /// The ranges of some content that are not zeros, with the value of their bytes.
@@ -50,9 +35,9 @@ type ByteRuns = Vec<(u8, Range<u64>)>;
 
 /// The time in which the kernel has handles that write to one node.
 #[derive(Default)]
-pub(crate) struct WriteSession {
+struct WriteSession {
     mount: u64,
-    node: Option<NodeId>,
+    node: Option<INodeNo>,
     name: &'static str,
     began: u64,
     opens: u32,
@@ -69,17 +54,6 @@ pub(crate) struct WriteSession {
     ends_killed: bool,
     /// Whether it was redirected output, or the mount cannot see a kill.
     survives_kill: bool,
-    /// Whether a program of this host has renamed the file, which shows it.
-    pub renamed: bool,
-    /// Whether a program of this host has removed the file before the cluster knew it.
-    pub removed: bool,
-}
-
-impl WriteSession {
-    /// Returns true if a program has made the file an ordinary one before its last `close`.
-    const fn is_published(&self) -> bool {
-        self.renamed || self.is_synced
-    }
 }
 
 struct WriteRecord {
@@ -87,6 +61,8 @@ struct WriteRecord {
     process: u64,
     is_append: bool,
     at: u64,
+    /// When the call has succeeded.
+    ended: Option<u64>,
     len: u64,
     /// Where it was written, and where it was found later.
     places: Vec<Range<u64>>,
@@ -97,17 +73,18 @@ struct WriteRecord {
     shown: Option<u64>,
 }
 
-pub(crate) struct Oracle {
+pub struct Oracle {
     plan: RunPlan,
-    pub violation: Option<Violation>,
-    /// Whether a request has timed out, or a mount has paused or crashed.
+
+    /// Whether requests fail, or a host was cut off or has crashed.
     pub is_disturbed: bool,
-    /// New files whose name another host has created at the same time. Their mount saves them
-    /// again, and readers may see the other file meanwhile.
-    pub raced: BTreeSet<(u64, NodeId)>,
+    /// The nodes that a program of their host has renamed, which publishes them.
+    renamed: BTreeSet<(u64, INodeNo)>,
+    /// The nodes that it has removed. A program may lose what it writes to those.
+    removed: BTreeSet<(u64, INodeNo)>,
     clock: u64,
     sessions: Vec<WriteSession>,
-    last_sessions: BTreeMap<(u64, NodeId), usize>,
+    last_sessions: BTreeMap<(u64, INodeNo), usize>,
     /// By the value of their bytes.
     writes: BTreeMap<u8, WriteRecord>,
     /// Truncations to sizes other than zero: session, time and size.
@@ -115,6 +92,9 @@ pub(crate) struct Oracle {
     names: BTreeMap<&'static str, InodeId>,
     /// When a name was last renamed or removed.
     moved: u64,
+    /// When a commit last edited a file in place, and that time as of the last replacement.
+    last_edit: u64,
+    replaced_edit: u64,
     contents: BTreeMap<InodeId, ByteRuns>,
     locks: Vec<(u64, InodeId, &'static str, HeldLock)>,
     /// The last write to each name, unless the file was emptied afterwards.
@@ -127,9 +107,9 @@ impl Oracle {
     pub fn new(plan: RunPlan) -> Self {
         Self {
             plan,
-            violation: None,
-            is_disturbed: false,
-            raced: BTreeSet::new(),
+            is_disturbed: plan.failures,
+            renamed: BTreeSet::new(),
+            removed: BTreeSet::new(),
             clock: 0,
             sessions: vec![WriteSession::default()], // for handles that only read
             last_sessions: BTreeMap::new(),
@@ -137,6 +117,8 @@ impl Oracle {
             cuts: Vec::new(),
             names: BTreeMap::new(),
             moved: 0,
+            last_edit: 0,
+            replaced_edit: 0,
             contents: BTreeMap::new(),
             locks: Vec::new(),
             last_writes: BTreeMap::new(),
@@ -149,20 +131,9 @@ impl Oracle {
         self.clock
     }
 
-    pub fn fail(&mut self, promise: MountPromise, text: String) {
-        self.violation.get_or_insert(Violation { promise, text });
-    }
-
     /// Returns true if the values of a byte are nearly used up.
     pub fn is_full(&self) -> bool {
         self.writes.len() > 200
-    }
-
-    pub fn acknowledged(&self) -> usize {
-        self.writes
-            .values()
-            .filter(|write| write.is_acknowledged)
-            .count()
     }
 
     /// An offset for bytes that no other write overlaps.
@@ -171,71 +142,103 @@ impl Oracle {
         self.slots_end - len
     }
 
-    pub fn session_at(&mut self, mount: u64, node: NodeId) -> &mut WriteSession {
-        &mut self.sessions[self.last_sessions.get(&(mount, node)).copied().unwrap_or(0)]
+    pub fn renames(&mut self, host: u64, node: INodeNo) {
+        self.renamed.insert((host, node));
     }
 
-    /// Returns the session. `found` is the result of the lookup.
-    pub fn opened(&mut self, mount: u64, file: &OpenFacts, found: Option<NodeId>) -> usize {
-        if self.session_at(mount, file.node).handles.is_empty() {
-            self.last_sessions
-                .insert((mount, file.node), self.sessions.len());
-            let (node, name, began) = (Some(file.node), file.name, file.began);
+    pub fn removes(&mut self, host: u64, node: INodeNo) {
+        self.removed.insert((host, node));
+    }
+
+    /// Returns true if a program has made the file an ordinary one before its last `close`.
+    fn is_published(&self, session: &WriteSession) -> bool {
+        session.is_synced
+            || session
+                .node
+                .is_some_and(|node| self.renamed.contains(&(session.mount, node)))
+    }
+
+    fn is_removed(&self, session: &WriteSession) -> bool {
+        session
+            .node
+            .is_some_and(|node| self.removed.contains(&(session.mount, node)))
+    }
+
+    /// A program begins to open a node. This sets its session.
+    pub fn opened(&mut self, file: &mut OpenFacts, node: INodeNo) {
+        if file.flags == O_RDONLY {
+            return;
+        }
+        let last = self.last_sessions.entry((file.host, node)).or_default();
+        if self.sessions[*last].handles.is_empty() {
+            *last = self.sessions.len();
             self.sessions.push(WriteSession {
-                mount,
-                node,
-                name,
-                began,
+                mount: file.host,
+                node: Some(node),
+                name: file.name,
+                began: file.began,
                 ..WriteSession::default()
             });
         }
-        let session = self.session_at(mount, file.node);
-        session.handles.insert(file.handle);
-        session.opens += 1;
-        session.is_created |= found.is_none();
-        self.last_sessions[&(mount, file.node)]
+        file.session = *last;
+        self.sessions[*last].handles.insert(file.handle);
+        self.sessions[*last].opens += 1;
+        if file.flags & O_TRUNC != 0 {
+            self.resized(file, 0);
+        }
     }
 
-    /// Returns the value for the bytes.
-    pub fn wrote(
-        &mut self,
-        file: &OpenFacts,
-        process: u64,
-        inode: InodeId,
-        range: Range<u64>,
-    ) -> u8 {
-        let is_append = file.flags.mode == Some(WriteMode::Append);
-        let value = self.writes.len() as u8 + 1;
-        let WriteSession {
-            is_created,
-            is_emptied,
-            ..
-        } = self.sessions[file.session];
-        let is_protected = self.plan.policy != EditPolicy::On && !is_created && !is_emptied;
-        let mut stored = self.contents.get(&inode).into_iter().flatten();
-        let hit = stored.find(|(old, place)| {
-            overlap(place, &range) && self.writes[old].shown.is_some_and(|at| at < file.began)
-        });
-        if let Some((old, _)) = hit.filter(|_| is_protected && !is_append) {
-            self.fail(
-                MountPromise::Policy,
-                format!("#{value} may overwrite #{old}"),
-            );
-        }
+    pub fn created(&mut self, file: &mut OpenFacts, node: INodeNo) {
+        self.opened(file, node);
+        self.sessions[file.session].is_created = true;
+    }
+
+    /// Returns the value for the bytes. Only the length of an append counts.
+    pub fn begin_write(&mut self, file: &OpenFacts, process: u64, range: Range<u64>) -> u8 {
+        let (value, is_append) = (self.writes.len() as u8 + 1, file.flags & O_APPEND != 0);
         let write = WriteRecord {
             session: file.session,
             process,
             is_append,
             at: self.tick(),
+            ended: None,
             len: range.end - range.start,
-            places: vec![range],
+            places: Vec::from_iter((!is_append).then_some(range)),
             is_acknowledged: false,
             is_emptied: false,
             shown: None,
         };
         self.writes.insert(value, write);
-        self.last_writes.insert(file.name, value);
         value
+    }
+
+    pub fn end_write(&mut self, file: &OpenFacts, value: u8) {
+        let now = self.tick();
+        self.writes
+            .entry(value)
+            .and_modify(|write| write.ended = Some(now));
+        self.last_writes.insert(file.name, value);
+        let (write, session) = (&self.writes[&value], &self.sessions[file.session]);
+        if self.plan.policy == EditPolicy::On
+            || session.is_created
+            || session.is_emptied
+            || write.is_append
+        {
+            return;
+        }
+        let stored = session
+            .node
+            .and_then(|node| self.contents.get(&to_inode(node).ok()?));
+        for (old, place) in stored.into_iter().flatten() {
+            if overlap(place, &write.places[0])
+                && self.writes[old].shown.is_some_and(|at| at < file.began)
+            {
+                fail(
+                    MountPromise::Policy,
+                    format!("#{value} may overwrite #{old}"),
+                );
+            }
+        }
     }
 
     pub fn resized(&mut self, file: &OpenFacts, size: u64) {
@@ -261,18 +264,24 @@ impl Oracle {
     }
 
     /// Returns the time at which the call begins.
-    pub fn closes(&mut self, file: &OpenFacts, close: DescriptorClose, is_unseen: bool) -> u64 {
-        let process = close.owner.0;
+    pub fn closes(
+        &mut self,
+        file: &OpenFacts,
+        process: u64,
+        close: ProcessFacts,
+        is_unseen: bool,
+    ) -> u64 {
         let wrote = self.writes.values().any(|write| write.process == process);
         let session = &mut self.sessions[file.session];
         session.closing += 1;
-        session.has_kill |= close.killed;
+        session.has_kill |= close.is_killed;
         session.survives_kill |= close.redirects || is_unseen;
         // Two closes at once may reach the mount in either order.
+        session.survives_kill |= close.is_killed && session.closing > 1;
         session.survives_kill |=
-            !close.killed && session.has_kill && (wrote || process == file.opener);
+            !close.is_killed && session.has_kill && (wrote || process == file.opener);
         if wrote || process == file.opener {
-            session.ends_killed = close.killed;
+            session.ends_killed = close.is_killed;
         }
         self.unlocks(process);
         self.tick()
@@ -291,55 +300,59 @@ impl Oracle {
         file: &OpenFacts,
         process: Option<u64>,
         began: u64,
-        result: &SimResult<()>,
+        result: FsResult<()>,
     ) {
-        self.demand_success(result);
+        self.demand_success("close or fsync", result);
         let (now, session) = (self.tick(), &mut self.sessions[file.session]);
         if process.is_some() {
             (session.closing, session.closed) = (session.closing - 1, now);
         }
-        if result.is_err() || session.removed {
+        if result.is_err() || self.is_removed(&self.sessions[file.session]) {
             return;
         }
         let mut is_news = false;
         for write in self.writes.values_mut() {
             let is_meant =
                 write.session == file.session && process.is_none_or(|id| id == write.process);
-            if is_meant && write.at < began && !write.is_emptied {
+            if is_meant && write.ended.is_some_and(|at| at < began) && !write.is_emptied {
                 is_news |= !std::mem::replace(&mut write.is_acknowledged, true);
             }
         }
         if is_news {
+            count_judged();
             self.demand_durable(shard);
         }
-        let writes = file.flags.mode.is_some();
+        let writes = file.flags != O_RDONLY;
         if process.is_none() || (writes && self.plan.policy == EditPolicy::On) {
             self.demand_visible(file, began);
         }
     }
 
-    pub fn demand_success(&mut self, result: &SimResult<()>) {
-        if result.is_err() && !self.is_disturbed {
-            self.fail(
-                MountPromise::Policy,
-                "a store has failed without a fault".to_owned(),
-            );
+    /// Returns true if, since this `open`, a commit has changed a file without leaving an old
+    /// version, and a replacement has followed. The reader can then neither keep nor follow it.
+    pub fn may_lack_version(&self, file: &OpenFacts) -> bool {
+        file.began < self.replaced_edit
+    }
+
+    pub fn demand_success(&self, call: &str, result: FsResult<()>) {
+        if !self.is_disturbed {
+            demand(call, result);
         }
     }
 
-    pub fn locked(&mut self, mount: u64, inode: InodeId, file: &OpenFacts, lock: HeldLock) {
+    pub fn locked(&mut self, inode: InodeId, file: &OpenFacts, lock: HeldLock) {
         let is_unmoved = !self.plan.moves && self.moved == 0;
         let conflict = self.locks.iter().find(|(_, other, name, held)| {
             let is_same_file = *other == inode || (is_unmoved && *name == file.name);
             is_same_file && held.range.conflicts_with(&lock.range)
         });
         if let Some((.., held)) = conflict {
-            self.fail(
+            fail(
                 MountPromise::Locks,
                 format!("{lock:?} is granted beside {held:?}"),
             );
         }
-        self.locks.push((mount, inode, file.name, lock));
+        self.locks.push((file.host, inode, file.name, lock));
     }
 
     /// From now on, an owner does not rely on any of its locks.
@@ -358,28 +371,33 @@ impl Oracle {
             && !self.sessions[self.writes[last].session].has_kill
             && !seen.contains(last)
         {
-            self.fail(MountPromise::Locks, format!("the holder misses #{last}"));
+            fail(MountPromise::Locks, format!("the holder misses #{last}"));
         }
     }
 }
 
 /// What the shard stores.
 impl Oracle {
-    /// Looks at the shard after a change. Returns lines for the trace.
-    pub fn observe(
-        &mut self,
-        shard: &SimShard,
-        change: &ShardChange,
-        reply: &ShardReply,
-    ) -> Vec<String> {
+    /// Looks at the shard after a change.
+    pub fn observe(&mut self, shard: &SimShard, change: &ShardChange, reply: &ShardReply) {
         let mut files = match reply {
             ShardReply::Committed(committed) => BTreeSet::from([committed.attributes.inode]),
             ShardReply::Attributes(draft) => BTreeSet::from([draft.inode]),
-            ShardReply::Transient(_) | ShardReply::LockConflict(_) => return Vec::new(),
+            ShardReply::Transient(_) | ShardReply::LockConflict(_) => return,
             _other => BTreeSet::new(),
         };
-        let moves = matches!(change, ShardChange::Rename(_) | ShardChange::Unlink(_));
-        let (now, mut lines) = (self.tick(), Vec::new());
+        let moves =
+            self.plan.moves && matches!(change, ShardChange::Rename(_) | ShardChange::Unlink(_));
+        let now = self.tick();
+        match change {
+            ShardChange::Commit(it) if matches!(it.change, ContentChange::Edit(_)) => {
+                self.last_edit = now
+            }
+            ShardChange::EndDraft(it) if it.new_name.is_none() => {
+                self.replaced_edit = self.last_edit
+            }
+            _other => {}
+        }
         let named = NAMES
             .into_iter()
             .filter_map(|name| Some((name, shard.named(name)?)));
@@ -390,30 +408,23 @@ impl Oracle {
             .iter()
             .find(|(name, old)| self.names.get(*name) != Some(old))
         {
-            self.fail(
+            fail(
                 MountPromise::SameInode,
                 format!("{name} has lost its inode"),
             );
         }
         if before != self.names {
-            lines.extend(
-                self.names
-                    .iter()
-                    .map(|(name, file)| format!("{name} is {file}")),
-            );
+            tracing::info!("the names are {:?}", self.names);
         }
         if before != self.names || matches!(change, ShardChange::DestroyTransient(_)) {
             files.extend(self.names.values());
         }
         for file in files {
             let runs = runs_of(&shard.bytes(file));
+            tracing::info!("{}: {file} has {runs:?}", change.kind());
             self.judge_content(file, &runs);
-            if self.contents.get(&file) != Some(&runs) {
-                lines.push(format!("{file} has {runs:?}"));
-                self.contents.insert(file, runs);
-            }
+            self.contents.insert(file, runs);
         }
-        lines
     }
 
     fn judge_content(&mut self, file: InodeId, runs: &ByteRuns) {
@@ -436,7 +447,7 @@ impl Oracle {
                 self.judge_showing(*value);
             }
             if is_torn || is_repeated {
-                self.fail(
+                fail(
                     MountPromise::Merged,
                     format!("{file} has #{value} twice, or torn"),
                 );
@@ -450,7 +461,7 @@ impl Oracle {
             && is_named
             && let Some((lost, _)) = before.find(is_lost)
         {
-            self.fail(MountPromise::Merged, format!("{file} has lost #{lost}"));
+            fail(MountPromise::Merged, format!("{file} has lost #{lost}"));
         }
         let sessions: BTreeSet<_> = runs
             .iter()
@@ -459,9 +470,9 @@ impl Oracle {
         let is_blend = sessions.len() > 1
             && !sessions
                 .iter()
-                .any(|one| self.sessions[*one].is_published());
+                .any(|one| self.is_published(&self.sessions[*one]));
         if workload == Workload::Replacements && is_blend {
-            self.fail(
+            fail(
                 MountPromise::Merged,
                 format!("{file} blends two replacements"),
             );
@@ -473,14 +484,15 @@ impl Oracle {
         let session = &self.sessions[write.session];
         // A second open shows what was closed before its truncation.
         let is_plain = self.plan.workload == Workload::Replacements && session.opens == 1;
-        if !is_plain || session.is_published() || (self.is_disturbed && self.plan.failures) {
+        if !is_plain || self.is_published(session) || (self.is_disturbed && self.plan.failures) {
             return;
         }
         let mut own = self
             .writes
             .values()
             .filter(|other| other.session == write.session);
-        let is_unfinished = session.closing == 0 && own.any(|other| other.at > session.closed);
+        let is_unfinished =
+            session.closing == 0 && own.any(|other| other.ended > Some(session.closed));
         let is_killed = session.ends_killed && !session.survives_kill;
         let problem = match self.is_disturbed {
             false if !session.handles.is_empty() => "before its last close",
@@ -488,31 +500,38 @@ impl Oracle {
             true if is_unfinished => "although its writer has not finished",
             true | false => return,
         };
-        self.fail(MountPromise::Whole, format!("#{value} is shown {problem}"));
+        fail(MountPromise::Whole, format!("#{value} is shown {problem}"));
     }
 
     /// The writes of other mounts that a lookup must not miss if it begins now.
     pub fn due_writes(&self, mount: u64, name: &str) -> Vec<u8> {
         let due = self.writes.iter().filter(|(_, write)| {
             let session = &self.sessions[write.session];
-            let is_closed = session.handles.is_empty() && !session.has_kill && !session.removed;
+            let is_closed = session.handles.is_empty()
+                && !session.has_kill
+                && !self.is_removed(session)
+                && write.ended.is_some();
             is_closed && session.mount != mount && session.name == name && write.shown.is_none()
         });
         due.map(|(value, _)| *value).collect()
     }
 
-    pub fn demand_shown(&mut self, due: &[u8]) {
+    /// A lookup has found this node. If that is a new file of its own host, it has asked no server.
+    pub fn demand_shown(&self, host: u64, found: Option<INodeNo>, due: &[u8]) {
+        let own = found.and_then(|node| self.last_sessions.get(&(host, node)));
+        if own.is_some_and(|own| {
+            self.sessions[*own].is_created && !self.sessions[*own].handles.is_empty()
+        }) {
+            return;
+        }
         let missed = due.iter().find(|value| {
             let write = &self.writes[value];
             let session = &self.sessions[write.session];
-            let raced = session
-                .node
-                .is_some_and(|node| self.raced.contains(&(session.mount, node)));
-            let is_excused = raced || self.moved > session.began || write.is_emptied;
+            let is_excused = self.moved > session.began || write.is_emptied;
             write.shown.is_none() && !is_excused && !self.may_be_overwritten(write)
         });
         if let Some(value) = missed.filter(|_| !self.is_disturbed) {
-            self.fail(
+            fail(
                 MountPromise::Whole,
                 format!("#{value} is hidden after its last close"),
             );
@@ -521,14 +540,16 @@ impl Oracle {
 
     /// Other hosts see what was written before a call began.
     fn demand_visible(&mut self, file: &OpenFacts, began: u64) {
-        let is_excused = self.moved > 0 || self.sessions[file.session].removed;
+        let is_excused = self.moved > 0 || self.is_removed(&self.sessions[file.session]);
         let hidden = self.writes.iter().find(|(_, write)| {
-            let is_due = write.session == file.session && write.at < began && !write.is_emptied;
+            let is_due = write.session == file.session
+                && write.ended.is_some_and(|at| at < began)
+                && !write.is_emptied;
             is_due && write.shown.is_none() && !self.may_be_overwritten(write)
         });
         if let Some((value, _)) = hidden.filter(|_| !is_excused) {
             let text = format!("#{value} is hidden after an fsync, or a close under `edit on`");
-            self.fail(MountPromise::Visible, text);
+            fail(MountPromise::Visible, text);
         }
     }
 
@@ -538,7 +559,15 @@ impl Oracle {
             .iter()
             .filter(|(_, write)| write.is_acknowledged);
         let mut missing: Vec<_> = acknowledged.collect();
-        for file in shard.durable_files() {
+        let drafts = shard
+            .transients()
+            .into_iter()
+            .filter_map(|it| it.draft.and(Some(it.file)));
+        let old = shard
+            .old_versions()
+            .into_iter()
+            .filter_map(|it| it.owned.then_some(it.inode));
+        for file in self.names.values().copied().chain(drafts).chain(old) {
             if !missing.is_empty() {
                 let runs = runs_of(&shard.bytes(file));
                 missing.retain(|(value, write)| bytes_of(&runs, **value) < write.len);
@@ -548,7 +577,7 @@ impl Oracle {
             .iter()
             .find(|(_, write)| !self.may_be_overwritten(write))
         {
-            self.fail(
+            fail(
                 MountPromise::Durable,
                 format!("#{value} was acknowledged, and is nowhere"),
             );
@@ -558,7 +587,10 @@ impl Oracle {
     /// Edits need not leave an old version. But emptying a file does, so that is no excuse.
     fn may_be_overwritten(&self, write: &WriteRecord) -> bool {
         let may_follow = |session, at| at > write.at || session != write.session;
-        let hits = |range: &Range<u64>| write.places.iter().any(|place| overlap(place, range));
+        // An append has no place until it is stored.
+        let hits = |range: &Range<u64>| {
+            write.places.is_empty() || write.places.iter().any(|place| overlap(place, range))
+        };
         let is_cut = |&(session, at, size): &_| may_follow(session, at) && hits(&(size..u64::MAX));
         let is_same_content = |other: &WriteRecord| {
             self.plan.workload != Workload::Replacements || other.session == write.session
@@ -577,13 +609,9 @@ impl Oracle {
     /// All programs have ended, and so have all drafts.
     pub fn finish(&mut self, shard: &SimShard) {
         self.demand_durable(shard);
-        self.raced.clear();
+
         for name in NAMES {
-            self.demand_shown(&self.due_writes(0, name));
-        }
-        let findings = eggs_shard::invariants::check(SHARD, &shard.store);
-        if !findings.as_ref().is_ok_and(Vec::is_empty) {
-            self.fail(MountPromise::Sound, format!("{findings:?}"));
+            self.demand_shown(0, None, &self.due_writes(0, name));
         }
     }
 }

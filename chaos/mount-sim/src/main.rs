@@ -1,0 +1,101 @@
+//! Mounts and one shard in one thread, from one seed (ADR 104).
+//!
+//! Each mount is the `FileSystem` of `eggsfuse`, over the client library. The shard is the real
+//! state machine with its leader. The kernel, the programs, the network and the disks are models.
+//! A seed draws one of three kinds of run, each with its own oracle: [`racing`], [`ordered`] and
+//! [`loans`]. All names are in one directory.
+
+mod cluster;
+mod dice;
+mod kernel;
+mod loans;
+mod network;
+mod ordered;
+mod racing;
+mod search;
+mod shard;
+mod verdict;
+mod virtual_time;
+
+use std::process::ExitCode;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use clap::Parser;
+use eggs_fuse::bugs::{COMPILED_IN, MountBug, PLANTED};
+use tracing_subscriber::fmt::format::Writer;
+
+use crate::verdict::{JUDGED, MountPromise, fail};
+
+/// No run takes this much simulated time.
+const RUN_MAX: Duration = Duration::from_secs(24 * 3600);
+
+/// Simulate mounts of EggsFS, and check their promises.
+#[derive(Parser)]
+enum SimCommand {
+    /// Run one seed, and print what happens
+    Run {
+        seed: u64,
+        /// Plant this bug. The program needs the feature `bugs`
+        #[arg(long)]
+        bug: Option<MountBug>,
+        /// Print only the broken promise, or the number of judged calls
+        #[arg(long)]
+        quiet: bool,
+    },
+    /// Run COUNT seeds from $EGGS_SEED on, and those that have ever failed
+    Search { count: u64 },
+    /// Plant each bug, and demand that a seed finds it. The program needs the feature `bugs`
+    Bugs,
+}
+
+fn main() -> ExitCode {
+    let is_sound = match SimCommand::parse() {
+        SimCommand::Run { bug: Some(_), .. } | SimCommand::Bugs if !COMPILED_IN => {
+            eprintln!("this program cannot plant bugs: `make mount-bugs` builds one that can");
+            false
+        }
+        SimCommand::Run { seed, bug, quiet } => {
+            bug.map(|bug| PLANTED.set(bug));
+            if !quiet {
+                print_events();
+            }
+            // Tokio would hide the panic of a task.
+            std::panic::set_hook(Box::new(|panic| fail(MountPromise::Sound, panic)));
+            virtual_time::simulate(seed, run_programs());
+            println!("{}", JUDGED.load(Ordering::Relaxed));
+            true
+        }
+        SimCommand::Search { count } => search::check_seeds(count),
+        SimCommand::Bugs => search::find_planted_bugs(),
+    };
+    ExitCode::from(u8::from(!is_sound))
+}
+
+fn print_events() {
+    let timer: fn(&mut Writer<'_>) -> _ =
+        |to| write!(to, "{:7} ms", virtual_time::elapsed().as_millis());
+    let format = tracing_subscriber::fmt().with_timer(timer).with_ansi(false);
+    format
+        .with_target(false)
+        .with_max_level(tracing::Level::TRACE)
+        .init();
+}
+
+async fn run_programs() {
+    let cluster = cluster::SimCluster::start();
+    let run = async {
+        match dice::below(10) {
+            0..5 => Box::pin(racing::run_programs(&cluster)).await,
+            5..9 => Box::pin(ordered::run_programs(&cluster)).await,
+            _ => Box::pin(loans::run_programs(&cluster)).await,
+        }
+    };
+    if tokio::time::timeout(RUN_MAX, run).await.is_err() {
+        fail(MountPromise::Sound, "the run does not end");
+    }
+    let findings = eggs_shard::invariants::check(shard::SHARD, &cluster.shard.lock().store);
+    if !findings.as_ref().is_ok_and(Vec::is_empty) {
+        fail(MountPromise::Sound, format!("{findings:?}"));
+    }
+}

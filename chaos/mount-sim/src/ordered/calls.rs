@@ -1,0 +1,372 @@
+//! Draws a system call, makes it, and does the same in the model. Each host runs one process.
+
+use std::time::Instant;
+
+use eggs_fuse::{Errno, FsResult, ProcessFacts};
+use eggs_open_file::{HeldLock, LockRequest};
+use eggs_proto::EditPolicy;
+use eggs_proto::shard::{LockKind, LockRange, LockSpace};
+use libc::{O_APPEND, O_CREAT, O_RDONLY, O_RDWR, O_TRUNC};
+use tracing::info;
+
+use super::model::{
+    FileChange, HiddenFile, ModelFile, STALE_MAX, describe_bytes, has_allowed_pages,
+};
+use super::{NAMES, OrderedRun};
+use crate::dice;
+use crate::kernel::FileDescription;
+use crate::shard::place;
+use crate::verdict::{MountPromise, count_judged, demand, fail};
+
+const DESCRIPTORS_MAX: usize = 7;
+const PROCESS: u64 = 1;
+
+pub struct OpenDescriptor {
+    open: FileDescription,
+    host: usize,
+    file: usize,
+    /// What it may read since the other host has replaced the file.
+    kept: Option<Vec<Vec<u8>>>,
+}
+
+impl OpenDescriptor {
+    const fn writes(&self) -> bool {
+        self.open.flags != O_RDONLY
+    }
+}
+
+impl OrderedRun {
+    pub async fn make_call(&mut self) {
+        let (host, name) = (dice::below(2) as usize, dice::pick(&NAMES));
+        let count = self.descriptors.len();
+        if count == 0 || (count < DESCRIPTORS_MAX && dice::percent(22)) {
+            return self.open_file(host, name).await;
+        }
+        let at = dice::below(count as u64) as usize;
+        let OpenDescriptor { host, file, .. } = self.descriptors[at];
+        let may_lock = self.is_named(file)
+            && self.files[file].is_free_for(host)
+            && self.descriptors[at].kept.is_none();
+        let may_change = may_lock && self.descriptors[at].writes();
+        match dice::below(100) {
+            0..40 if may_change => self.change_file(at).await,
+            40..50 if may_change => {
+                info!("{} syncs", self.describe(at));
+                demand("fsync", self.descriptors[at].open.sync().await);
+                self.sync_changes(host, file).await;
+            }
+            50..55 if may_lock => self.lock_and_unlock(at).await,
+            55..67 => self.close_file(at, ProcessFacts::default()).await,
+            67..69 => self.kill_process(host).await,
+            69..74 => self.move_name(host, name).await,
+            _ => self.read_file(at).await,
+        }
+    }
+
+    fn describe(&self, at: usize) -> String {
+        let OpenDescriptor {
+            open, host, file, ..
+        } = &self.descriptors[at];
+        format!(
+            "host {}, handle {} of file {file}",
+            self.hosts[*host].id, open.opened.handle
+        )
+    }
+
+    fn is_named(&self, file: usize) -> bool {
+        self.names.values().any(|named| *named == file)
+    }
+
+    async fn open_file(&mut self, host: usize, name: &'static str) {
+        let known = self.names.get(name).copied();
+        let is_write_once = self.policy != EditPolicy::On;
+        let mut flags = O_CREAT | O_RDWR | dice::pick(&[0, 0, O_APPEND, O_TRUNC]);
+        // The racing programs have several writers of one hidden file.
+        let has_writer = self
+            .descriptors
+            .iter()
+            .any(|it| Some(it.file) == known && it.writes());
+        let is_contended = known.is_some_and(|file| {
+            let file = &self.files[file];
+            let may_share = !is_write_once || (flags & O_APPEND != 0 && file.hidden.is_none());
+            !file.is_free_for(host) || (has_writer && !may_share)
+        });
+        if is_contended || dice::percent(30) {
+            flags = O_RDONLY;
+        }
+        let is_plain = is_write_once && flags == O_CREAT | O_RDWR;
+        let expected = match known.map(|file| &self.files[file]) {
+            None if flags == O_RDONLY => Err(Errno::NOENT),
+            Some(file) if file.is_unknown_to(host) => Err(Errno::NOENT),
+            Some(file) if is_plain && file.bytes.iter().any(|byte| *byte != 0) => Err(Errno::ROFS),
+            Some(file) if is_plain && !file.bytes.is_empty() => return, // it may be a hole or not
+            Some(_) | None => Ok(()),
+        };
+        info!("host {} opens {name} with {flags:#o}", self.hosts[host].id);
+        let began = Instant::now();
+        let open = match (
+            self.hosts[host].open(PROCESS, place(name), flags).await,
+            expected,
+        ) {
+            (Err(Errno::DQUOT), _) if known.is_none() => {
+                return self.judge_growth(host, began, 1, Err(Errno::DQUOT));
+            }
+            (Err(errno), Err(expected)) if errno == expected => return,
+            (Ok(_), Err(Errno::ROFS)) => fail(MountPromise::Policy, "open succeeds"),
+            (Ok(_), Err(_)) => fail(MountPromise::Whole, "open finds a file"),
+            (Err(Errno::NOENT), _) => fail(MountPromise::Whole, "open misses a file"),
+            (opened, _) => demand("open", opened),
+        };
+        let file = *self.names.entry(name).or_insert_with(|| {
+            self.files.push(ModelFile::default());
+            self.files.len() - 1
+        });
+        self.descriptors.push(OpenDescriptor {
+            open,
+            host,
+            file,
+            kept: None,
+        });
+        info!("{} is open", self.describe(self.descriptors.len() - 1));
+        let model = &mut self.files[file];
+        model.refresh_host(host);
+        if is_write_once && flags & O_APPEND == 0 && (known.is_none() || flags & O_TRUNC != 0) {
+            let shown = known.map(|_| std::mem::take(&mut model.bytes));
+            model.hidden = Some(HiddenFile { host, shown });
+        } else if flags & O_TRUNC != 0 {
+            model.apply_change(host, FileChange::Truncate(0));
+            self.sync_changes(host, file).await;
+        }
+    }
+
+    fn draw_change(&mut self, at: usize) -> FileChange {
+        let OpenDescriptor { open, file, .. } = &self.descriptors[at];
+        let (size, appends) = (self.files[*file].bytes.len(), open.flags & O_APPEND != 0);
+        let anywhere = dice::below(self.scale) as usize;
+        let offset = dice::pick(&[
+            size,
+            size,
+            anywhere,
+            anywhere,
+            anywhere % (size + 1),
+            anywhere / 4096 * 4096,
+        ]);
+        if dice::percent(18) && (self.policy == EditPolicy::On || !appends) {
+            return FileChange::Truncate(offset);
+        }
+        self.writes += 1;
+        let len = 1 + dice::below(dice::pick(&[20, self.scale / 10, self.scale / 2])) as usize;
+        FileChange::Write {
+            offset: (!appends).then_some(offset),
+            len,
+            value: self.writes,
+        }
+    }
+
+    async fn change_file(&mut self, at: usize) {
+        let (change, began) = (self.draw_change(at), Instant::now());
+        info!("{}: {change:?}", self.describe(at));
+        let OpenDescriptor {
+            ref open,
+            host,
+            file,
+            ..
+        } = self.descriptors[at];
+        let result = match change {
+            FileChange::Write { offset, len, value } => {
+                open.write(PROCESS, offset.unwrap_or(0) as u64, vec![value; len])
+                    .await
+            }
+            FileChange::Truncate(size) => open.truncate(PROCESS, size as u64).await,
+        };
+        let (model, size) = (&self.files[file], self.files[file].bytes.len());
+        let growth = model
+            .charged_bytes(change.size_after(size))
+            .saturating_sub(model.charged_bytes(size));
+        self.judge_growth(host, began, growth, result);
+        if result.is_ok() {
+            self.last_change[host] = Instant::now();
+            self.files[file].has_stale_writer |= began < self.last_change[1 - host] + STALE_MAX;
+            self.files[file].apply_change(host, change);
+            if matches!(change, FileChange::Truncate(_)) && self.files[file].hidden.is_none() {
+                self.sync_changes(host, file).await;
+            }
+        }
+    }
+
+    /// A host knows the use of the quota if the other one has synced all its changes a while ago.
+    fn judge_growth(&self, host: usize, began: Instant, growth: usize, result: FsResult<()>) {
+        let (Some(limit), Ok(()) | Err(Errno::DQUOT)) = (self.quota_bytes, result) else {
+            return demand("a change", result);
+        };
+        let is_synced = self
+            .files
+            .iter()
+            .all(|file| file.is_free_for(host) && !file.has_stale_writer);
+        if !is_synced || began < self.last_change[1 - host] + STALE_MAX {
+            return;
+        }
+        let charge = |file: &usize| self.files[*file].charged_bytes(self.files[*file].bytes.len());
+        let used: usize = self.names.values().map(charge).sum();
+        // A removed file may count until it is closed.
+        let unnamed = self.descriptors.iter().filter(|it| !self.is_named(it.file));
+        let removed: usize = unnamed.map(|it| charge(&it.file)).sum();
+        let fits = |used| growth == 0 || used + growth <= limit;
+        count_judged();
+        if if result.is_ok() {
+            !fits(used)
+        } else {
+            fits(used + removed)
+        } {
+            fail(
+                MountPromise::Quota,
+                format!("{result:?} for {growth} more bytes, with {used} of {limit} in use"),
+            );
+        }
+    }
+
+    /// The other host's readers of a replaced file keep their content, unless that was empty or a
+    /// log. The model does not know for certain what a log is, so those readers close the file.
+    async fn sync_changes(&mut self, host: usize, file: usize) {
+        self.last_change[host] = Instant::now();
+        let model = &mut self.files[file];
+        let replaced = model
+            .hidden
+            .as_ref()
+            .filter(|it| it.host == host)
+            .and_then(|it| it.shown.as_ref());
+        let is_replaced = replaced.is_some_and(|old| !old.is_empty()) && !model.bytes.is_empty();
+        let (may_be_log, old) = (model.may_be_log, model.contents_for(1 - host));
+        model.sync_changes(host);
+        let is_reader = |it: &OpenDescriptor| {
+            is_replaced && it.host != host && it.file == file && it.kept.is_none()
+        };
+        while let Some(at) = self.descriptors.iter().position(is_reader) {
+            self.descriptors[at].kept = Some(old.clone());
+            if may_be_log {
+                Box::pin(self.close_file(at, ProcessFacts::default())).await;
+            }
+        }
+    }
+
+    async fn read_file(&mut self, at: usize) {
+        let OpenDescriptor {
+            open,
+            host,
+            file,
+            kept,
+        } = &self.descriptors[at];
+        let allowed = kept
+            .clone()
+            .unwrap_or_else(|| self.files[*file].contents_for(*host));
+        let is_whole = dice::percent(60);
+        info!("{} reads; to the end: {is_whole}", self.describe(at));
+        let read = demand(
+            "read",
+            if is_whole {
+                open.read_all().await
+            } else {
+                open.read_known().await
+            },
+        );
+        let mut sizes = allowed.iter().map(Vec::len);
+        let has_size = sizes.any(|size| size == read.len() || (!is_whole && size > read.len()));
+        count_judged();
+        if !has_size || !has_allowed_pages(&read, &allowed) {
+            let allowed = Vec::from_iter(allowed.iter().map(|it| describe_bytes(it)));
+            fail(
+                MountPromise::Fresh,
+                format!(
+                    "a read gets {:?}, not one of {allowed:?}",
+                    describe_bytes(&read)
+                ),
+            );
+        }
+    }
+
+    async fn lock_and_unlock(&mut self, at: usize) {
+        info!("{} locks and unlocks", self.describe(at));
+        let OpenDescriptor {
+            ref open,
+            host,
+            file,
+            ..
+        } = self.descriptors[at];
+        let (handle, range) = (
+            open.opened.handle,
+            LockRange::whole(LockSpace::Flock, LockKind::Exclusive),
+        );
+        let lock = HeldLock {
+            owner: handle,
+            handle,
+            process: 0,
+            range,
+        };
+        demand("lock", open.set_lock(LockRequest::Take(lock)).await);
+        demand(
+            "unlock",
+            open.set_lock(LockRequest::End(handle, range)).await,
+        );
+        self.files[file].refresh_host(host);
+        self.sync_changes(host, file).await;
+    }
+
+    async fn close_file(&mut self, at: usize, facts: ProcessFacts) {
+        info!("{} closes; killed: {}", self.describe(at), facts.is_killed);
+        let closed = self.descriptors.remove(at);
+        demand("close", closed.open.flush(PROCESS, facts).await);
+        closed.open.release();
+        // A program may lose what it has written to a removed file.
+        if !closed.writes() || !self.is_named(closed.file) {
+            return;
+        }
+        let model = &mut self.files[closed.file];
+        match model.hidden.take_if(|_| facts.is_killed).map(|it| it.shown) {
+            Some(Some(shown)) => model.bytes = shown,
+            Some(None) => self.names.retain(|_, file| *file != closed.file),
+            None => self.sync_changes(closed.host, closed.file).await,
+        }
+    }
+
+    async fn kill_process(&mut self, host: usize) {
+        let facts = ProcessFacts {
+            is_killed: true,
+            ..ProcessFacts::default()
+        };
+        while let Some(at) = self.descriptors.iter().position(|it| it.host == host) {
+            self.close_file(at, facts).await;
+        }
+    }
+
+    async fn move_name(&mut self, host: usize, target: &'static str) {
+        let source = dice::pick(&NAMES);
+        let is_free = |name| {
+            self.names
+                .get(name)
+                .is_none_or(|file| self.files[*file].is_free_for(host))
+        };
+        let is_replaced = |file: &usize| {
+            self.files[*file]
+                .hidden
+                .as_ref()
+                .is_some_and(|it| it.shown.is_some())
+        };
+        if !is_free(source) || !is_free(target) || self.names.get(target).is_some_and(is_replaced) {
+            return;
+        }
+        let Some(file) = self.names.remove(source) else {
+            return;
+        };
+        let kernel = &self.hosts[host];
+        if source == target {
+            info!("host {} removes {source}", kernel.id);
+            demand("unlink", kernel.unlink(source).await);
+        } else {
+            info!("host {} renames {source} to {target}", kernel.id);
+            demand("rename", kernel.rename([source, target]).await);
+            self.names.insert(target, file);
+            self.sync_changes(host, file).await;
+        }
+        self.last_change[host] = Instant::now();
+    }
+}

@@ -1,0 +1,28 @@
+//! Runs the simulator. `make mount-bugs` shows that it can fail.
+
+use std::process::Command;
+
+fn simulate(arguments: &[&str]) -> String {
+    // The shell around rustc drops the variable with this path, because its name has hyphens.
+    let test = std::env::current_exe().expect("the test has a path");
+    let mut simulator = Command::new(test.with_file_name("../eggs-mount-sim"));
+    let output = simulator.args(arguments).output().expect("it is built");
+    let said = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{said}");
+    said
+}
+
+#[test]
+fn two_mounts_keep_their_promises() {
+    simulate(&["search", "1500"]);
+}
+
+#[test]
+fn a_seed_repeats_its_run() {
+    for seed in 0..30 {
+        let trace = || simulate(&["run", &seed.to_string()]);
+        let first = trace();
+        assert!(first.lines().count() > 10);
+        assert!(first == trace(), "seed {seed} has run in two ways");
+    }
+}

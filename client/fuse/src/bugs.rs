@@ -1,0 +1,46 @@
+//! Deliberate bugs, each of which `chaos/mount-sim` must find. `eggsfuse` cannot be built with them.
+
+/// Whether this build can have a bug.
+pub const COMPILED_IN: bool = cfg!(feature = "bugs");
+
+/// The bug of this process.
+pub static PLANTED: std::sync::OnceLock<MountBug> = std::sync::OnceLock::new();
+
+/// A deliberate bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum MountBug {
+    /// `close` does not store.
+    FlushDropped,
+    /// The mount answers a recall without reading the kernel's queue.
+    RecallAnsweredEarly,
+    /// The mount does not notice that a writer was killed.
+    KillOverlooked,
+    /// A replacement puts a new inode under the name.
+    EditMakesInode,
+    /// Each handle may overwrite stored bytes.
+    PolicyIgnored,
+    /// An edit is committed without a look at the current content.
+    BaseOmitted,
+    /// The mount unlocks before it shows its changes.
+    UnlockBeforeShowing,
+    /// A new file is hidden under `edit on`.
+    EditOnHides,
+    /// `fsync` only saves a draft.
+    SyncHides,
+    /// The kernel keeps its pages when a file follows another host.
+    PagesKept,
+    /// The mount does not keep the collector away from open files.
+    OpenFileUnguarded,
+    /// `write` checks no quota.
+    QuotaIgnored,
+    /// The shard may refuse what `write` has accepted.
+    AcceptedBytesRefused,
+    /// The holder of a loan does not look at its clock.
+    LoanUsedTooLong,
+    /// `fsync` of a directory does not report lost changes.
+    LossUnreported,
+}
+
+pub(crate) fn planted(bug: MountBug) -> bool {
+    COMPILED_IN && PLANTED.get() == Some(&bug)
+}
