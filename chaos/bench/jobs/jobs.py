@@ -10,6 +10,7 @@ import mmap
 import os
 import random
 import shutil
+import sqlite3
 import statistics
 import subprocess
 import sys
@@ -17,11 +18,13 @@ import tempfile
 import time
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 NOISE = random.Random(1).randbytes(8 << 20)
 SAMPLES, SAMPLE_BYTES, CLASSES, THREADS = 2000, 110_000, 20, 8
 TENSORS = 64  # of the size of NOISE
+ROWS, COMMITS = 64_000, 200  # a row has 1,000 bytes
 IDLE_SECONDS = 30
 
 
@@ -83,6 +86,19 @@ class Jobs:
             for start in random.sample(range(0, len(model), len(NOISE)), TENSORS):
                 assert model[start : start + len(NOISE)] == NOISE
 
+    def fill_database(self):
+        with closing(sqlite3.connect(self.top / "edited/db")) as database, database:
+            database.execute("create table rows (number integer primary key, content)")
+            database.executemany("insert into rows values (?, ?)", ((row, NOISE[row : row + 1000]) for row in range(ROWS)))
+
+    def commit_rows(self, journal):
+        with closing(sqlite3.connect(self.top / "edited/db", isolation_level=None)) as database:
+            assert database.execute(f"pragma journal_mode={journal}").fetchone() == (journal,)
+            database.execute("pragma synchronous=full")
+            for row in random.sample(range(ROWS), COMMITS):
+                changed = database.execute("update rows set content = randomblob(1000) where number = ?", [row])
+                assert changed.rowcount == 1
+
 
 def cold_and_again(name, job):
     return [(f"{name}, cold", job), (f"{name}, again", job)]
@@ -102,6 +118,9 @@ JOBS = [
     ("save model", Jobs.save),
     ("load model, cold", Jobs.load),
     ("load model by mmap, cold", Jobs.load_mapped),
+    ("SQLite, fill", Jobs.fill_database),
+    ("SQLite, commits with a journal", lambda jobs: jobs.commit_rows("delete")),
+    ("SQLite, commits with WAL", lambda jobs: jobs.commit_rows("wal")),
 ]
 
 
@@ -133,15 +152,21 @@ def sync_directories(top):
         os.close(descriptor)
 
 
+def make_folder(prefix, jobs, name, policy):
+    if not (jobs.top / name).exists():
+        (jobs.top / name).mkdir()
+        if prefix == "eggs":
+            run(f"eggscli policy set /{jobs.top.name}/{name} {policy}")
+    return jobs.top / name
+
+
 def measure_job(prefix, jobs, name, job):
     """The jobs that change many names run once more in a lent directory, where the time includes a final fsync."""
+    if name.startswith("SQLite"):
+        make_folder(prefix, jobs, "edited", "edit on")
     if not name.endswith("lent"):
         return measure(prefix, lambda: job(jobs))
-    lent = Jobs(jobs.top / "lent", jobs.archive, jobs.files)
-    if not lent.top.exists():
-        lent.top.mkdir()
-        if prefix == "eggs":
-            run(f"eggscli policy set /{jobs.top.name}/lent durability fsync")
+    lent = Jobs(make_folder(prefix, jobs, "lent", "durability fsync"), jobs.archive, jobs.files)
     return measure(prefix, lambda: (job(lent), sync_directories(lent.top)))
 
 
