@@ -1,4 +1,4 @@
-//! Deliberate bugs, each of which `chaos/mount-sim` must find. `eggsfuse` cannot be built with them.
+//! Deliberate bugs, which `chaos/mount-sim` must find. `eggsfuse` cannot be built with them.
 
 /// Whether this build can have a bug.
 pub const COMPILED_IN: bool = cfg!(feature = "bugs");

@@ -307,7 +307,10 @@ impl Cluster {
     }
 
     pub(crate) async fn free_space(&self, dir: InodeId) -> FsResult<FreeSpace> {
-        let mut quotas = self.client.quotas(self.to_cluster(dir)).await?;
+        let mut quotas = match self.client.quotas(self.to_cluster(dir)).await {
+            Err(ClientError::Refused(_)) => Vec::new(), // an identity may not search the directory
+            quotas => quotas?,
+        };
         for quota in &mut quotas {
             *quota = self.claims.with_open_files(*quota);
         }

@@ -1,7 +1,7 @@
 //! A local file system with close-to-open caching.
 //!
-//! A file has one true content. Each host may also see earlier ones, until the host that has changed
-//! the file has closed or synced it, and then for [`STALE_MAX`] or until its next `open` or lock.
+//! A file has one true content. A host may also see earlier ones until the writer has closed or
+//! synced the file, and then for [`STALE_MAX`] or until its own next `open` or lock.
 
 use std::time::{Duration, Instant};
 

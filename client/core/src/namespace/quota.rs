@@ -83,7 +83,7 @@ impl Client {
     /// published.
     ///
     /// # Errors
-    /// `QuotaExceeded` if there is no room. Also the [common errors](crate#errors). A retry is safe.
+    /// `QuotaExceeded` without room. Also the [common errors](crate#errors). A retry is safe.
     pub async fn check_quota(&self, dir: InodeId, charge: QuotaCharge) -> Result<(), ClientError> {
         let fits = |quotas: Vec<QuotaUse>| quotas.iter().all(|quota| quota.has_room(charge));
         // An operator may just have raised the limit.

@@ -134,6 +134,7 @@ impl FileSystem {
         }
         if state.core.has_ended() && state.core.backlog() > 0 {
             self.note_loss(dir, state.core.backlog(), state.errno);
+            state.awaited = state.core.last_change(); // so that each later wait fails
             state.core.drop_backlog();
         }
         self.loans.progress.notify_waiters();

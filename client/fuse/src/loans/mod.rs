@@ -114,7 +114,7 @@ impl HeldLoan {
     /// Sends the queued changes without waiting for more. Returns the last of them.
     pub(crate) fn flush_now(&self) -> ChangeNumber {
         let mut state = self.state.lock();
-        state.awaited = state.core.last_change();
+        state.awaited = state.awaited.max(state.core.last_change());
         self.news.notify_one();
         state.awaited
     }
