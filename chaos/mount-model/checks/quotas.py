@@ -106,3 +106,11 @@ def quotas_above_and_below_the_root_of_an_identity_refuse_in_write():
     os.close(writers[0]), os.close(writers[1])
     same([len(get(name)) for name in ('root/below/f', 'root/f')], [40 * KIB, 60 * KIB])
     assert b'/.. ' in cli('--secret-file', secret, 'quota', 'show', '/below')
+
+
+@check_with_edit('on')
+def a_hard_link_needs_room_in_any_directory():
+    os.mkdir('below'), put('f', b'x' * 60 * KIB)
+    set_quota(100), wait_for_use(60)
+    for name in 'link', 'below/link':
+        fails('EDQUOT', os.link, 'f', name)

@@ -188,7 +188,9 @@ impl SimHost {
 
     async fn getattr(&self, node: INodeNo) -> FsResult<SeenAttributes> {
         self.send_request(&[to_inode(node)?]).await;
-        Ok(self.take_attributes(self.fs.getattr(node).await?).await)
+        Ok(self
+            .take_attributes(self.fs.getattr_by(self.caller(0), node).await?)
+            .await)
     }
 
     /// A whole `open`. After `ESTALE`, Linux looks the name up once more.
@@ -332,6 +334,18 @@ impl FileDescription {
         if self.opened.kind != OpenedAs::Direct || self.host.kind == HostKind::Gateway {
             self.host.getattr(self.node).await?;
         }
+        self.read_known().await
+    }
+
+    /// Reads just when Linux has taken a new size and not yet dropped its pages.
+    pub async fn read_racing(&self) -> FsResult<Vec<u8>> {
+        self.host.send_request(&[to_inode(self.node)?]).await;
+        let seen = self
+            .host
+            .fs
+            .getattr_by(self.host.caller(0), self.node)
+            .await?;
+        self.inode.cache.lock().await.size = seen.attributes.size;
         self.read_known().await
     }
 

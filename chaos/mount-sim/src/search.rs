@@ -74,7 +74,7 @@ const fn promise_against(bug: MountBug) -> MountPromise {
         MountBug::UnlockBeforeShowing => MountPromise::Locks,
         MountBug::EditOnHides => MountPromise::Visible,
         MountBug::SyncHides => MountPromise::PowerCut,
-        MountBug::PagesKept => MountPromise::Fresh,
+        MountBug::PagesKept | MountBug::SizeBeforePages => MountPromise::Fresh,
         MountBug::OpenFileUnguarded | MountBug::AcceptedBytesRefused => MountPromise::Available,
         MountBug::QuotaIgnored => MountPromise::Quota,
         MountBug::LoanUsedTooLong | MountBug::LossUnreported => MountPromise::Loans,

@@ -29,6 +29,8 @@ pub enum MountBug {
     SyncHides,
     /// The kernel keeps its pages when a file follows another host.
     PagesKept,
+    /// The kernel learns a larger size while it still has the former last page.
+    SizeBeforePages,
     /// The mount does not keep the collector away from open files.
     OpenFileUnguarded,
     /// `write` checks no quota.

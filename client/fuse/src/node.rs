@@ -5,7 +5,7 @@
 //! a generation that another host has replaced. Programs see the same inode number in both.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use eggs_client::FileReader;
@@ -109,6 +109,8 @@ pub(crate) struct FileState {
     pub(crate) mtime: Option<FileTime>,
     /// Since when it is open, as a time since the boot.
     pub(crate) opened: Duration,
+    /// Whether the base has got bytes of another host since the view was last updated.
+    pub(crate) outdates_pages: bool,
     /// Whether the kernel has written pages of a mapping back.
     pub(crate) is_mapped: bool,
     /// The size with which the quotas of the cluster count the file, in bytes.
@@ -210,6 +212,9 @@ impl FileNode {
         let record = || LedgerRecord::Node(self.id.0, NodeRecord::of_file(state));
         self.ledger.lock().put(record);
         let mut view = self.view.lock();
+        // In one step with the view, so that the kernel drops its pages neither early nor late.
+        self.is_outdated
+            .fetch_or(std::mem::take(&mut state.outdates_pages), Ordering::AcqRel);
         view.attributes = Some(state.attributes);
         view.loan = state.lent.as_ref().map(|lent| lent.loan.clone());
         (view.dir, view.opened) = (Some(state.place.dir), state.opened);
@@ -235,6 +240,7 @@ impl FileState {
         Self {
             opened: eggs_client::boot_time(),
             is_mapped: false,
+            outdates_pages: false,
             counted_bytes: core.base_size(),
             claim: QuotaClaim::default(),
             core,

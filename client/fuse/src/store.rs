@@ -226,7 +226,7 @@ impl FileSystem {
         let is_known = before.is_some_and(|before| before.version == stored.version)
             && stored.size == file.core.size();
         if !is_known && !matches!(step, FileStep::Replace(_)) {
-            node.is_outdated.store(true, Ordering::Release);
+            file.outdates_pages = true;
         }
         file.attributes = stored;
         let content = self.rebase_content(file, &stored, None);

@@ -17,6 +17,7 @@ use super::{NAMES, RacingHost};
 use crate::dice::{self, dawdle, sleep_ms};
 use crate::kernel::{FileDescription, HostKind, next_number};
 use crate::shard::place;
+use crate::verdict::{MountPromise, fail};
 
 struct SharedFile {
     open: FileDescription,
@@ -236,6 +237,11 @@ impl SimProcess {
         let (run, file) = (self.host.run.clone(), self.file.clone());
         match call {
             SystemCall::Write => self.write().await?,
+            SystemCall::Read if run.plan.workload == Workload::Logs => {
+                if file.open.read_racing().await?.contains(&0) {
+                    fail(MountPromise::Fresh, "a log has zeros that no program wrote");
+                }
+            }
             SystemCall::Read => drop(file.open.read_all().await?),
             SystemCall::Truncate => {
                 let size = match run.plan.workload {

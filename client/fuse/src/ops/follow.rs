@@ -138,11 +138,11 @@ impl FileSystem {
             (file.attributes.mtime, file.attributes.ctime) =
                 (own.mtime, own.ctime.max(current.ctime));
         }
-        file.counted_bytes = content.size;
-        node.update_view(file);
+        (file.counted_bytes, file.outdates_pages) = (content.size, true);
         let mut view = node.view.lock();
         view.earlier_base = view.earlier_base.take().or(earlier);
-        node.is_outdated.store(true, Ordering::Release);
+        drop(view);
+        node.update_view(file);
         let (fs, node) = (self.clone(), node.clone());
         tokio::spawn(async move { fs.drop_outdated_pages(&node).await });
         true

@@ -7,6 +7,7 @@ use eggs_proto::{Attributes, InodeId, InodeKind};
 use fuser::INodeNo;
 
 use crate::attr::{SeenAttributes, to_inode, to_node};
+use crate::bugs::{MountBug, planted};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::node::FileNode;
@@ -40,6 +41,7 @@ impl FileSystem {
                 .await?
             }
         };
+        let seen = self.with_current_pages(seen).await;
         self.groups.record_directory(&seen.attributes);
         self.names.lock().record_lookup(place, &seen);
         // One thread of an NFS server works for many clients.
@@ -119,7 +121,7 @@ impl FileSystem {
     }
 
     /// Attributes of a node, perhaps those that the same thread has just been told.
-    pub(crate) async fn getattr_by(
+    pub async fn getattr_by(
         self: &Arc<Self>,
         who: Caller,
         id: INodeNo,
@@ -136,12 +138,23 @@ impl FileSystem {
             .map(SeenAttributes::closed)
         {
             Some(seen) if seen.node == id && self.files.get(id).is_none() => Ok(seen),
-            Some(_) | None => self.getattr(id).await,
+            Some(_) | None => Ok(self.with_current_pages(self.getattr(id).await?).await),
         }
     }
 
+    /// Linux takes a larger size first, and drops its pages afterwards. In between, other readers
+    /// would get the zeros behind the former end. So the pages go before Linux learns the size.
+    async fn with_current_pages(&self, seen: SeenAttributes) -> SeenAttributes {
+        if let Some(node) = self.files.get(seen.node)
+            && !planted(MountBug::SizeBeforePages)
+        {
+            self.drop_outdated_pages(&node).await;
+        }
+        seen
+    }
+
     /// Attributes of a node.
-    pub async fn getattr(self: &Arc<Self>, id: INodeNo) -> FsResult<SeenAttributes> {
+    pub(crate) async fn getattr(self: &Arc<Self>, id: INodeNo) -> FsResult<SeenAttributes> {
         // An NFS client asks for the attributes in place of each `open`.
         if self.settings.gateway && self.files.get(id).is_some() {
             return self

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use eggs_client::{SeekTarget, boot_time};
 use eggs_open_file::{TableOwner, WritePosition};
 use eggs_proto::{AttributeChange, FILE_BYTES_MAX, PAGE_BYTES, QuotaCharge};
+use futures::future::OptionFuture;
 
 use super::read::read_within;
 use crate::errno::{Errno, FsResult};
@@ -65,6 +66,9 @@ impl FileSystem {
     pub async fn write(self: &Arc<Self>, who: Caller, mut write: WriteRequest) -> FsResult<u32> {
         let node = &self.node_to_change(write.handle).await?;
         let len = u32::try_from(write.data.len()).map_err(|_| Errno::INVAL)?;
+        // No reader may learn the new size before its last page is dropped.
+        let has_readers = write.owner.is_some() && node.view.lock().readers > 0;
+        let _dropping = OptionFuture::from(has_readers.then(|| node.dropping_pages.lock())).await;
         let mut file = node.lock().await?;
         if write.owner.is_none() {
             file = self.drop_unchanged(node, file, &mut write).await?;

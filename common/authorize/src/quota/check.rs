@@ -21,6 +21,13 @@ pub enum QuotaDemand {
         /// Whether it may use the overdraft.
         rule: QuotaRule,
     },
+    /// It gives a file one more name. Each name counts.
+    Links {
+        /// A name that the file has.
+        source: EntryName,
+        /// The directory of the new name.
+        dir: InodeId,
+    },
     /// It moves a file or a tree. Only quotas of one of both directories count.
     Moves {
         /// The old name.
@@ -75,14 +82,10 @@ impl QuotaDemand {
                 target: target.clone(),
                 replace: *replace,
             }),
-            // A new name counts like a file that moves to its directory.
-            CdcOperation::Link { source, target, .. } => {
-                (source.dir != target.dir).then(|| Self::Moves {
-                    source: source.clone(),
-                    target: target.clone(),
-                    replace: Replace::Never,
-                })
-            }
+            CdcOperation::Link { source, target, .. } => Some(Self::Links {
+                source: source.clone(),
+                dir: target.dir,
+            }),
             CdcOperation::RemoveDirectory { .. } | CdcOperation::SetAside { .. } => None,
         }
     }
@@ -97,11 +100,11 @@ impl QuotaCheck {
         }
     }
 
-    /// The directory whose quotas alone decide; `None` for a move.
+    /// The directory whose quotas alone decide; `None` for a link or a move.
     pub(super) const fn dir(&self) -> Option<InodeId> {
         match &self.demand {
             QuotaDemand::Adds { dir, .. } => Some(*dir),
-            QuotaDemand::Moves { .. } => None,
+            QuotaDemand::Links { .. } | QuotaDemand::Moves { .. } => None,
         }
     }
 
@@ -124,6 +127,10 @@ impl QuotaCheck {
                 }
                 Ok(check_quotas(&above, &[], *charge))
             }
+            QuotaDemand::Links { source, dir } => match view.quotas_above(quotas, *dir, since)? {
+                above if above.is_empty() => Ok(QuotaVerdict::Fits),
+                above => Ok(check_quotas(&above, &[], self.charge_of(source)?)),
+            },
             QuotaDemand::Moves {
                 source,
                 target,

@@ -65,12 +65,16 @@ fn contains(world: &World, above: InodeId, dir: InodeId) -> bool {
 
 /// The verdict by definition.
 fn exact(world: &World, quotas: &[Quota], demand: &QuotaDemand) -> QuotaVerdict {
+    let charge_of = |name| {
+        world
+            .lookup(name)
+            .map_or(QuotaCharge::default(), |inode| size(world, inode))
+    };
     let (dir, from, charge) = match demand {
+        QuotaDemand::Links { source, dir } => (*dir, None, charge_of(source)),
         QuotaDemand::Adds { dir, charge, .. } => (*dir, None, *charge),
         QuotaDemand::Moves { source, target, .. } => {
-            let moved = world.lookup(source);
-            let charge = moved.map_or(QuotaCharge::default(), |inode| size(world, inode));
-            (target.dir, Some(source.dir), charge)
+            (target.dir, Some(source.dir), charge_of(source))
         }
     };
     let counts = |quota: &&Quota| {
@@ -143,6 +147,7 @@ fn run(seed: u64, knowledge: Knowledge) -> (usize, usize) {
         let demand = some_demand(&mut forest);
         let dirs = match &demand {
             QuotaDemand::Adds { dir, .. } => [*dir, *dir],
+            QuotaDemand::Links { source, dir } => [source.dir, *dir],
             QuotaDemand::Moves { source, target, .. } => [source.dir, target.dir],
         };
         let is_there = |dir| contains(&forest.world, InodeId::ROOT, dir);
