@@ -114,3 +114,11 @@ def a_hard_link_needs_room_in_any_directory():
     set_quota(100), wait_for_use(60)
     for name in 'link', 'below/link':
         fails('EDQUOT', os.link, 'f', name)
+
+
+@check_with_edit('on')
+def a_quota_limits_a_new_directory_at_once():
+    set_quota(100)
+    for number in range(20):
+        os.mkdir(str(number))
+        fails('EDQUOT', put, f'{number}/f', b'x' * 101 * KIB)

@@ -141,6 +141,8 @@ impl ShardService {
                 }
                 // A draft is charged before it counts, so its directory is not known here.
                 (ShardChange::EndDraft(_), Touched::None) => true,
+                // A look before the directory exists would be remembered as "no quota".
+                (ShardChange::CreateDirectory(new), _) => is_covered(new.parent),
                 (_, Touched::One(dir)) => is_covered(dir),
                 (_, Touched::None | Touched::Any) => charged.is_some_and(is_covered),
             };
