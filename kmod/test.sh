@@ -144,7 +144,7 @@ settings="root=/dev/root ro init=$here/tests/guest.sh panic=-1 log_buf_len=8M WO
 settings+=" random.trust_bootloader=on random.trust_cpu=on" # or handshakes wait for entropy
 start_uml() {
 	# shellcheck disable=SC2086 # several words
-	TMPDIR=$WORK/tmp "$linux" $settings rootfstype=hostfs rootflags=/ mem=512M con=null ssl=null con0=null,fd:1 ${CONSOLE:-} \
+	TMPDIR=$WORK/tmp "$here/tests/start-uml.sh" "$linux" $settings rootfstype=hostfs rootflags=/ mem=512M con=null ssl=null con0=null,fd:1 ${CONSOLE:-} \
 		vec0:transport=tap,ifname=tap0,depth=128,gro=1
 }
 start_qemu() {

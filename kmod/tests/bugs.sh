@@ -38,7 +38,7 @@ if ! make -C "$here/.." module KDIR="$1" KARGS="ARCH=um SUBARCH=x86_64 EGGS_BUGS
 	tail -n 20 "$WORK/build.log"
 	exit 1
 fi
-TMPDIR=$WORK timeout 200 "$1/linux" root=/dev/root rootfstype=hostfs rootflags=/ ro mem=256M init="$here/bugs.sh" con=null ssl=null con0=null,fd:1 \
+TMPDIR=$WORK timeout 200 "$here/start-uml.sh" "$1/linux" root=/dev/root rootfstype=hostfs rootflags=/ ro mem=256M init="$here/bugs.sh" con=null ssl=null con0=null,fd:1 \
 	panic=-1 "WORK=$WORK" </dev/null >"$WORK/log" 2>&1 &
 wait $! 2>/dev/null
 grep -aE '^(ok|FAILED) ' "$WORK/log"

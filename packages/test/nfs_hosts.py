@@ -107,7 +107,8 @@ class Guest:
         settings = f"""root=/dev/root ro init={ROOT}/kmod/tests/guest.sh panic=-1 WORK={work} UML=/nonexistent PROGRAMS={work}/bin
             rootfstype=hostfs rootflags=/ mem=512M con=null ssl=null con0=null,fd:1 vec0:transport=tap,ifname=tap0,depth=128,gro=1"""
         with (work / 'guest.log').open('w') as log:
-            subprocess.Popen(['linux.uml', *settings.split()], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+            subprocess.Popen([f'{ROOT}/kmod/tests/start-uml.sh', 'linux.uml', *settings.split()],
+                             stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                              env={**os.environ, 'TMPDIR': str(work / 'tmp')}, start_new_session=True)
         self.run_as_root(f"""hostname guest; ip route del 127.0.0.0/8; ip addr add 127.0.0.1/8 dev lo; mount -t tmpfs tmpfs /var/tmp
             for module in {MODULES}; do insmod $(find /usr/lib/uml/modules/$(uname -r) -name $module.ko); done

@@ -1,0 +1,9 @@
+#!/bin/sh
+# SPDX-License-Identifier: GPL-2.0-only
+# Starts User-mode Linux: start-uml.sh PROGRAM OPTION... The caller removes the folder TMPDIR.
+set -eu
+if grep -q amx_tile /proc/cpuinfo; then
+	cc -O2 -shared -fPIC -Wl,-z,now -o "$TMPDIR/whole_xstate.so" "${0%/*}/whole_xstate.c"
+	export LD_PRELOAD="$TMPDIR/whole_xstate.so"
+fi
+exec "$@"
