@@ -356,7 +356,8 @@ impl HandCluster {
 
     /// Runs a test. If it fails, prints the end of each log.
     pub fn with_logs(mut self, test: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
-        test(&mut self).inspect_err(|_| {
+        test(&mut self).inspect_err(|error| {
+            eprintln!("{error:#}"); // a reader of a shortened output needs this first
             let files = fs::read_dir(self.home.path()).into_iter().flatten();
             for path in files.flatten().map(|file| file.path()) {
                 if path.extension().is_some_and(|end| end == "log") {

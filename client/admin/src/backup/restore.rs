@@ -282,6 +282,7 @@ async fn restore_settings(client: &Client, image: &BackupImage) -> AdminResult<(
             set.await.context(format!("restore the quota of {dir}"))?;
         }
     }
+    client.announce_change().await;
     // The image is a backup of the present state. Further images may follow it from now on.
     let noted = client.change_setting(SettingChange::NoteBackup).await;
     noted.context("record the restore")

@@ -16,7 +16,7 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
 impl Client {
     /// Waits until the metadata servers enforce what this client has just changed in the registry.
     /// A server that does not answer learns of it when it reaches the registry again.
-    pub(crate) async fn announce_change(&self) {
+    pub async fn announce_change(&self) {
         let cluster = &self.inner.cluster;
         if let Err(error) = Box::pin(cluster.refresh_map(REFRESH_TIMEOUT)).await {
             tracing::debug!(%error, "cannot look for new servers");

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use eggs_harness::{HandCluster, OperatorPage, eventually};
 
 const PAGE: OperatorPage<'_> = OperatorPage(include_str!("../../../../../docs/operate/backup.md"));
@@ -37,7 +37,7 @@ fn added_by(cluster: &HandCluster, step: impl FnOnce() -> Result<()>) -> Result<
 }
 
 fn shell(cluster: &HandCluster, line: &str) -> Result<()> {
-    cluster.run(line)?.ok().map(drop)
+    cluster.run(line)?.ok().map(drop).context(line.to_owned())
 }
 
 /// Appends to `/log`, and to a local copy.
