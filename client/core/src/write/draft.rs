@@ -18,7 +18,7 @@ use crate::raw::shard::{poll_recall, unexpected_reply};
 
 /// A saved draft. Its owner renews it every [`DRAFT_RENEW_MS`](eggs_proto::DRAFT_RENEW_MS), and
 /// answers recalls with [`Client::await_recall`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct SavedDraft {
     /// Its inode.
     pub file: InodeId,
