@@ -36,7 +36,9 @@ impl SeededTest {
     pub const fn failed_seeds(self) -> &'static [u64] {
         match self {
             Self::Simulation => &[],
-            Self::MountSimulation => &[2587, 3170, 3567, 5227, 6030, 100_126, 102_027],
+            Self::MountSimulation => &[
+                2587, 3170, 3567, 5227, 6030, 100_126, 102_027, 503_489, 507_840,
+            ],
             Self::MountModel => &[],
             Self::Transactions => &[676_903_295],
             Self::Fsx => &[],

@@ -79,6 +79,8 @@ pub(crate) struct NodeView {
     pub(crate) writers: u32,
     /// The number of handles that read through the kernel's page cache.
     pub(crate) readers: u32,
+    /// Whether the kernel has filled pages since the last write that had no readers.
+    pub(crate) was_read: bool,
     /// The loan that a new file relies on.
     pub(crate) loan: Option<Arc<HeldLoan>>,
     /// Whether the file is closed, and waits for a batch of that loan.

@@ -8,8 +8,8 @@ use eggs_client::{ClientError, CommitTarget, CommitTurn, ReplacedContent};
 use eggs_open_file::{FileStep, StepOutcome};
 use eggs_proto::shard::{DraftAccess, DraftFate, DraftTerms, KeepOld};
 use eggs_proto::{
-    AttributeChange, Attributes, ContentStamp, Cookie, InodeId, NewAttributes, NewTime, REPLY_MS,
-    Refusal, Xattr,
+    AttributeChange, Attributes, ContentStamp, Cookie, InodeId, NewAttributes, NewTime,
+    QuotaCharge, REPLY_MS, Refusal, Xattr,
 };
 
 use crate::bugs::{MountBug, planted};
@@ -85,6 +85,8 @@ impl FileSystem {
         if let Some(place) = known.filter(|_| !file.core.is_new()) {
             file.place = place;
         }
+        let freed = QuotaCharge::of_file(file.counted_bytes.into(), Some(file.core.size().into()));
+        self.cluster.note_freed(file.place.dir, freed).await;
         let _storing = file.claim.begin_store();
         while let Some(step) = next {
             if step != FileStep::Publish {

@@ -18,6 +18,7 @@ impl FileSystem {
         let open = self.use_handle(handle).await?;
         (open.node.has_foreign_pages).store(false, Ordering::Release);
 
+        open.node.view.lock().was_read |= !open.writes;
         let (node, stored) = (&open.node, open.node.view.lock().stored.clone());
         // The kernel asks for the size before it reads at the end, unless it bypasses its cache.
         let (client, range) = (

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_client::{SeekTarget, boot_time};
 use eggs_open_file::{TableOwner, WritePosition};
-use eggs_proto::{AttributeChange, FILE_BYTES_MAX, PAGE_BYTES, QuotaCharge};
+use eggs_proto::{AttributeChange, FILE_BYTES_MAX, PAGE_BYTES};
 use futures::future::OptionFuture;
 
 use super::read::read_within;
@@ -99,6 +99,10 @@ impl FileSystem {
         self.keep_bytes(&mut file, position, write.data).await?;
         let owner = write.owner.unwrap_or(TableOwner::UNKNOWN);
         file.core.on_write(owner, position, range.end - offset);
+        if write.owner.is_some() && !has_readers {
+            // A reader may have come or gone since the kernel has dropped the pages for this write.
+            file.outdates_pages |= std::mem::take(&mut node.view.lock().was_read);
+        }
         node.touch(&mut file, who.pid);
         let is_full = len as usize > WRITE_BYTES_MAX as usize - PAGE_BYTES;
         file.core.note_split(is_full.then(boot_time));
@@ -110,7 +114,7 @@ impl FileSystem {
         drop(self.settle_file(node, file).await?);
         mount_metrics::add_to(|all| &all.written_bytes, len as usize);
         // The kernel drops these pages before a write that bypasses them, but not always after it.
-        if write.owner.is_some() && node.view.lock().readers > 0 {
+        if has_readers || (write.owner.is_some() && node.view.lock().readers > 0) {
             self.drop_pages(node.id, range).await;
         }
         Ok(len)
@@ -262,9 +266,6 @@ impl FileSystem {
         }
         if size > current {
             self.claim_room(&mut file, current..size).await?;
-        } else if !file.core.is_replacement() {
-            let freed = QuotaCharge::of_file(current.into(), Some(size.into()));
-            self.cluster.note_freed(file.place.dir, freed).await;
         }
         self.drop_privileges(who, node, &mut file).await?;
         let state = &mut *file;
