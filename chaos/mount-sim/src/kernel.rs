@@ -8,17 +8,16 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use eggs_client::{Client, ClientConfig};
+use eggs_client::{Client, ClientConfig, RenameEntry};
 use eggs_fuse::{
-    Caller, Cluster, Errno, FileSystem, FsResult, HostKernel, Ledger, MountSettings, OpenedAs,
-    OpenedFile, ProcessFacts, RenameRequest, SeenAttributes, SetattrRequest, WriteRequest,
-    to_inode,
+    Caller, Errno, FileSystem, FsResult, HostKernel, Ledger, MountSettings, OpenedFile,
+    ProcessFacts, SeenAttributes, SetattrRequest, WriteRequest, to_inode,
 };
 use eggs_open_file::{LockRequest, TableOwner};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
 use eggs_proto::{InodeId, PAGE_BYTES};
-use fuser::INodeNo;
+use fuser::{FopenFlags, INodeNo};
 use futures::future::{BoxFuture, FutureExt as _};
 use libc::{O_CREAT, O_EXCL, O_RDONLY, O_TRUNC};
 use parking_lot::Mutex;
@@ -108,6 +107,7 @@ impl SimHost {
         let client = demand("mount", Client::connect(config).await);
         let settings = MountSettings {
             inode32: false,
+            read_only: false,
             gateway: kind == HostKind::Gateway,
             spool_dir: std::env::temp_dir().into(),
             subdirectory: String::new(),
@@ -117,7 +117,7 @@ impl SimHost {
             kind,
             link,
             directory: tokio::sync::Mutex::default(),
-            fs: FileSystem::new(Cluster::new(client, DIR), settings, Ledger::default()),
+            fs: FileSystem::new(client, DIR, settings, Ledger::default()),
             releases: Mutex::default(),
             inodes: Mutex::default(),
             closers: Mutex::default(),
@@ -236,7 +236,7 @@ impl SimHost {
         let (host, inode) = (self.clone(), self.inode(node));
         if flags & O_TRUNC != 0 {
             *inode.cache.lock().await = PageCache::default();
-        } else if matches!(opened.kind, OpenedAs::Direct | OpenedAs::CachedAnew) {
+        } else if !opened.flags.contains(FopenFlags::FOPEN_KEEP_CACHE) {
             inode.cache.lock().await.pages.clear();
         }
         Ok(FileDescription {
@@ -270,12 +270,7 @@ impl SimHost {
         self.lookup(source.clone()).await?.ok_or(Errno::NOENT)?;
         self.lookup(target.clone()).await?;
         self.send_request(&[]).await;
-        Box::pin(self.fs.rename(RenameRequest {
-            source,
-            target,
-            replace,
-        }))
-        .await
+        Box::pin(self.fs.rename(RenameEntry { source, target }, replace)).await
     }
 
     pub async fn sync_directory(&self) -> FsResult<()> {
@@ -285,6 +280,10 @@ impl SimHost {
 }
 
 impl FileDescription {
+    fn is_direct(&self) -> bool {
+        self.opened.flags.contains(FopenFlags::FOPEN_DIRECT_IO)
+    }
+
     async fn send_request(&self) -> &Arc<FileSystem> {
         self.host.send_request(&[]).await;
         &self.host.fs
@@ -298,6 +297,9 @@ impl FileDescription {
         };
         let range = start..start + data.len() as u64;
         self.inode.cache.lock().await.drop_range(&range);
+        if self.flags & libc::O_APPEND != 0 && dice::percent(5) {
+            let _is_not_judged = Box::pin(self.let_reader_pass()).await;
+        }
         let request = WriteRequest {
             handle: self.opened.handle,
             owner: Some(TableOwner(process)),
@@ -310,6 +312,17 @@ impl FileDescription {
         let mut cache = self.inode.cache.lock().await;
         cache.size = cache.size.max(range.end);
         Ok(())
+    }
+
+    /// Another process opens, reads and closes the file while a write is on its way to the mount.
+    async fn let_reader_pass(&self) -> FsResult<()> {
+        let opened = self
+            .host
+            .open_found(next_number(), place("any"), Some(self.node), O_RDONLY);
+        let reader = opened.await?;
+        let read = reader.read_known().await;
+        reader.release();
+        read.map(drop)
     }
 
     pub async fn truncate(&self, process: u64, size: u64) -> FsResult<()> {
@@ -331,7 +344,7 @@ impl FileDescription {
 
     /// Reads to the end of the file. Linux asks for its size first, and so does an NFS client.
     pub async fn read_all(&self) -> FsResult<Vec<u8>> {
-        if self.opened.kind != OpenedAs::Direct || self.host.kind == HostKind::Gateway {
+        if !self.is_direct() || self.host.kind == HostKind::Gateway {
             self.host.getattr(self.node).await?;
         }
         self.read_known().await
@@ -355,7 +368,7 @@ impl FileDescription {
             let fs = self.send_request().await;
             Box::pin(fs.read(self.opened.handle, offset, len)).await
         };
-        if self.opened.kind == OpenedAs::Direct {
+        if self.is_direct() {
             return Ok(fetch(0, FILE_BYTES_MAX).await?.to_vec());
         }
         let mut cache = self.inode.cache.lock().await;
@@ -387,7 +400,7 @@ impl FileDescription {
 
     /// A process closes one descriptor.
     pub async fn flush(&self, process: u64, facts: ProcessFacts) -> FsResult<()> {
-        if self.opened.kind == OpenedAs::Cached {
+        if self.opened.flags.contains(FopenFlags::FOPEN_NOFLUSH) {
             return Ok(());
         }
         let who = self.host.caller(process);

@@ -74,7 +74,9 @@ const fn promise_against(bug: MountBug) -> MountPromise {
         MountBug::UnlockBeforeShowing => MountPromise::Locks,
         MountBug::EditOnHides => MountPromise::Visible,
         MountBug::SyncHides => MountPromise::PowerCut,
-        MountBug::PagesKept | MountBug::SizeBeforePages => MountPromise::Fresh,
+        MountBug::PagesKept | MountBug::SizeBeforePages | MountBug::DepartedReaderIgnored => {
+            MountPromise::Fresh
+        }
         MountBug::OpenFileUnguarded | MountBug::AcceptedBytesRefused => MountPromise::Available,
         MountBug::QuotaIgnored => MountPromise::Quota,
         MountBug::LoanUsedTooLong | MountBug::LossUnreported => MountPromise::Loans,

@@ -4,26 +4,19 @@
 const VERSION: u32 = 2;
 const ENTRY_BYTES: usize = 8;
 /// Tags of the owner, the group and all others.
-const TAGS: [u16; 3] = [0x01, 0x04, 0x20];
+const TAGS: [u8; 3] = [0x01, 0x04, 0x20];
 
 /// The permission bits that equal an ACL, as the kernel passes it. `None` if it names users or
 /// groups.
 pub fn permission_bits(acl: &[u8]) -> Option<u32> {
-    let (version, entries) = acl.split_first_chunk::<4>()?;
-    let is_plain = entries.len() == TAGS.len() * ENTRY_BYTES;
-    if u32::from_le_bytes(*version) != VERSION || !is_plain {
+    let entries = acl.strip_prefix(&VERSION.to_le_bytes())?;
+    let (entries @ [_, _, _], []) = entries.as_chunks::<ENTRY_BYTES>() else {
         return None;
-    }
-    let mut mode = 0;
-    for (entry, expected) in entries.chunks_exact(ENTRY_BYTES).zip(TAGS) {
-        let tag = u16::from_le_bytes([entry[0], entry[1]]);
-        let bits = u16::from_le_bytes([entry[2], entry[3]]);
-        if tag != expected || bits > 7 {
-            return None;
-        }
-        mode = mode << 3 | u32::from(bits);
-    }
-    Some(mode)
+    };
+    std::iter::zip(entries, TAGS).try_fold(0, |mode, (entry, expected)| match *entry {
+        [tag, 0, bits @ 0..8, 0, ..] if tag == expected => Some(mode << 3 | u32::from(bits)),
+        _ => None,
+    })
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use eggs_proto::{
     AttributeChange, Attributes, FileTime, INLINE_BYTES_MAX, InodeId, InodeKind, MODE_MASK,
-    NewTime, SpecialKind,
+    NewAttributes, NewTime, SpecialKind,
 };
 use fuser::{FileAttr, FileType, INodeNo, TimeOrNow};
 
@@ -51,13 +51,9 @@ impl SeenAttributes {
     }
 }
 
-/// The number by which the kernel knows an inode.
-pub fn to_node(inode: InodeId) -> INodeNo {
-    if inode == InodeId::ROOT {
-        INodeNo::ROOT
-    } else {
-        INodeNo(inode.get())
-    }
+/// The first node of an inode.
+pub const fn to_node(inode: InodeId) -> INodeNo {
+    INodeNo(inode.get())
 }
 
 /// A node of an inode. The first one is [`to_node`].
@@ -65,18 +61,8 @@ pub fn further_node(inode: InodeId, number: u64) -> INodeNo {
     INodeNo(to_node(inode).0 | number << INODE_BITS)
 }
 
-/// A nonzero number for programs that need 32-bit inode numbers. Files that one shard made one
-/// after the other have different ones.
-pub const fn short_number(node: INodeNo) -> INodeNo {
-    let folded = node.0 as u32 ^ (node.0 >> 32) as u32;
-    INodeNo(if folded == 0 { 1 } else { folded as u64 })
-}
-
 /// The inode of a FUSE node id.
 pub fn to_inode(node: INodeNo) -> FsResult<InodeId> {
-    if node == INodeNo::ROOT {
-        return Ok(InodeId::ROOT);
-    }
     InodeId::try_from(node.0 % (1 << INODE_BITS)).map_err(|_| Errno::STALE)
 }
 
@@ -94,20 +80,19 @@ pub const fn file_type(kind: InodeKind, mode: u32) -> FileType {
 }
 
 /// Attributes for the kernel.
-pub fn file_attr(attributes: &Attributes) -> FileAttr {
+pub fn file_attr(ino: INodeNo, attributes: &Attributes) -> FileAttr {
     let kind = attributes.inode.kind();
     let (size, device) = match SpecialKind::of_mode(attributes.mode) {
         Some(_) => (0, attributes.size),
         None => (attributes.size, 0),
     };
+    // For tools that look for sparse files. Parity does not count, and inline content does.
+    let inline = size.min(INLINE_BYTES_MAX as u64);
+    let data_bytes = attributes.physical_bytes.clamp(inline, size);
     FileAttr {
-        ino: to_node(attributes.inode),
+        ino,
         size,
-        blocks: if size == 0 {
-            0
-        } else {
-            data_bytes(attributes).div_ceil(512)
-        },
+        blocks: data_bytes.div_ceil(512),
         atime: system_time(attributes.atime),
         mtime: system_time(attributes.mtime),
         ctime: system_time(attributes.ctime),
@@ -123,11 +108,32 @@ pub fn file_attr(attributes: &Attributes) -> FileAttr {
     }
 }
 
-/// Bytes of a file that are no holes, for tools that look for sparse files. Parity does not count,
-/// and content within the metadata does, as far as this can be told from the bytes on disks.
-fn data_bytes(attributes: &Attributes) -> u64 {
-    let inline = attributes.size.min(INLINE_BYTES_MAX as u64);
-    attributes.physical_bytes.clamp(inline, attributes.size)
+/// The attributes of a new inode, computed without a request. The kernel does not cache them.
+pub(crate) fn created_attributes(inode: InodeId, size: u64, new: NewAttributes) -> Attributes {
+    let time = now();
+    Attributes {
+        inode,
+        size,
+        physical_bytes: 0,
+        links: 1,
+        mode: new.mode,
+        uid: new.uid,
+        gid: new.gid,
+        mtime: new.mtime.unwrap_or(time),
+        ctime: time,
+        atime: new.atime.unwrap_or(time),
+        created: time,
+        version: inode,
+        generation: 0,
+    }
+}
+
+/// The change that only sets the time of the content.
+pub(crate) fn mtime_change(time: NewTime) -> AttributeChange {
+    AttributeChange {
+        mtime: Some(time),
+        ..AttributeChange::default()
+    }
 }
 
 /// A time for the kernel.
@@ -193,11 +199,9 @@ mod tests {
     }
 
     #[test]
-    fn only_the_root_has_another_number() {
-        assert_eq!(to_node(InodeId::ROOT).0, 1);
-        assert_eq!(to_inode(INodeNo(1)), Ok(InodeId::ROOT));
+    fn each_node_names_its_inode() {
         let file = InodeId::new(InodeKind::File, eggs_proto::ShardId(7), 42);
-        assert_eq!(to_inode(to_node(file)), Ok(file));
+        assert_eq!(to_inode(further_node(file, NODES_MAX - 1)), Ok(file));
         assert_eq!(to_inode(INodeNo(2)), Err(Errno::STALE));
     }
 }

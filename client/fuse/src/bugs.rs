@@ -31,6 +31,8 @@ pub enum MountBug {
     PagesKept,
     /// The kernel learns a larger size while it still has the former last page.
     SizeBeforePages,
+    /// A write leaves the pages that a reader has filled just before its `close`.
+    DepartedReaderIgnored,
     /// The mount does not keep the collector away from open files.
     OpenFileUnguarded,
     /// `write` checks no quota.

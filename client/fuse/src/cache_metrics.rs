@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use eggs_client::{CacheStatistics, ReadCache};
-use eggs_obs::metric_table;
+use eggs_obs::{Counter, metric_table};
 
 /// The interval between two updates of the metrics.
 const LOOK: Duration = Duration::from_secs(2);
@@ -26,29 +26,24 @@ metric_table! {
 
 /// Copies the counters of a cache into the metrics, for as long as the process lives.
 pub async fn export_cache_metrics(metrics: CacheMetrics, cache: ReadCache) {
-    let mut shown = CacheStatistics::default();
     loop {
-        let now = cache.statistics();
-        metrics.add_delta(&shown, &now);
-        shown = now;
+        metrics.show_statistics(&cache.statistics());
         tokio::time::sleep(LOOK).await;
     }
 }
 
 impl CacheMetrics {
-    fn add_delta(&self, before: &CacheStatistics, now: &CacheStatistics) {
-        self.hits.inc_by(now.hits - before.hits);
-        self.hit_bytes.inc_by(now.hit_bytes - before.hit_bytes);
-        self.misses.inc_by(now.misses - before.misses);
-        let filled = now.filled_bytes - before.filled_bytes;
-        self.filled_bytes.inc_by(filled);
-        let dropped = now.dropped_bytes - before.dropped_bytes;
-        self.dropped_bytes.inc_by(dropped);
-        self.evicted.inc_by(now.evicted - before.evicted);
-        self.damaged.inc_by(now.damaged - before.damaged);
-        self.failures.inc_by(now.failures - before.failures);
-        self.used
-            .set(i64::try_from(now.used_bytes).unwrap_or(i64::MAX));
+    fn show_statistics(&self, now: &CacheStatistics) {
+        let raise = |counter: &Counter, total: u64| counter.inc_by(total - counter.get());
+        raise(&self.hits, now.hits);
+        raise(&self.hit_bytes, now.hit_bytes);
+        raise(&self.misses, now.misses);
+        raise(&self.filled_bytes, now.filled_bytes);
+        raise(&self.dropped_bytes, now.dropped_bytes);
+        raise(&self.evicted, now.evicted);
+        raise(&self.damaged, now.damaged);
+        raise(&self.failures, now.failures);
+        self.used.set(now.used_bytes.try_into().unwrap_or(i64::MAX));
     }
 }
 
@@ -58,28 +53,13 @@ mod tests {
 
     #[test]
     fn counters_follow_the_cache() {
-        let metrics = eggs_obs::Metrics::new("test");
-        let table = CacheMetrics::register(&metrics);
-        let first = CacheStatistics {
-            hits: 3,
-            used_bytes: 10,
-            ..CacheStatistics::default()
-        };
-        let second = CacheStatistics {
-            hits: 5,
-            damaged: 1,
-            used_bytes: 7,
-            ..first
-        };
-        table.add_delta(&CacheStatistics::default(), &first);
-        table.add_delta(&first, &second);
-        let text = metrics.encode();
-        for line in [
-            "eggs_cache_hits_total 5",
-            "eggs_cache_damaged_slots_total 1",
-            "eggs_cache_used_bytes 7",
-        ] {
-            assert!(text.contains(line), "{line} is missing in\n{text}");
+        let table = CacheMetrics::register(&eggs_obs::Metrics::new("test"));
+        let mut now = CacheStatistics::default();
+        for figures in [(3, 0, 10), (5, 1, 7)] {
+            (now.hits, now.damaged, now.used_bytes) = figures;
+            table.show_statistics(&now);
         }
+        let shown = (table.hits.get(), table.damaged.get(), table.used.get());
+        assert_eq!(shown, (5, 1, 7));
     }
 }

@@ -30,13 +30,13 @@ const HOLE_BYTES: u64 = 256 << 10;
 pub(crate) const COPY_BYTES: u64 = 4 * HOLE_BYTES;
 
 /// The bytes of one open file.
+#[derive(Default)]
 pub(crate) struct FileContent {
     /// The stored content below the changes.
     pub(crate) base: Option<Arc<FileReader>>,
     /// The transient file that a new file is going to be, unless `written` streams into it.
     pub(crate) inode: Option<FileWriter>,
     written: WrittenBytes,
-    spool_dir: Arc<Path>,
 }
 
 enum WrittenBytes {
@@ -69,13 +69,17 @@ struct ContentStream {
     is_sealed: bool,
 }
 
-impl WrittenBytes {
-    const NONE: Self = Self::Memory {
-        start: 0,
-        bytes: Vec::new(),
-        sequential: true,
-    };
+impl Default for WrittenBytes {
+    fn default() -> Self {
+        Self::Memory {
+            start: 0,
+            bytes: Vec::new(),
+            sequential: true,
+        }
+    }
+}
 
+impl WrittenBytes {
     async fn read(&mut self, range: Range<u64>) -> FsResult<Bytes> {
         let len = (range.end - range.start) as usize;
         match self {
@@ -93,15 +97,6 @@ impl WrittenBytes {
 }
 
 impl FileContent {
-    pub(crate) const fn new(spool_dir: Arc<Path>) -> Self {
-        Self {
-            base: None,
-            inode: None,
-            written: WrittenBytes::NONE,
-            spool_dir,
-        }
-    }
-
     /// Keeps written bytes. `stream` starts a transient file, if the content may go into one.
     pub(crate) async fn write(
         &mut self,
@@ -109,6 +104,7 @@ impl FileContent {
         offset: u64,
         data: Bytes,
         stream: Option<impl FnOnce() -> FileWriter>,
+        spool: &Path,
     ) -> FsResult<()> {
         let end = offset + data.len() as u64;
         let base = file.base_size();
@@ -133,11 +129,13 @@ impl FileContent {
                     Some(stream) if kept == 0 || is_hole(self.base.as_deref()).await => {
                         self.begin_stream(stream).await?;
                     }
-                    Some(_) | None => self.spill_to_disk(file).await?,
+                    Some(_) | None => self.spill_to_disk(file, spool).await?,
                 }
             }
             WrittenBytes::Stream(open) if !open.is_sealed && offset >= open.writer.len() => {}
-            WrittenBytes::Stream(_) | WrittenBytes::Copied(_) => self.spill_to_disk(file).await?,
+            WrittenBytes::Stream(_) | WrittenBytes::Copied(_) => {
+                self.spill_to_disk(file, spool).await?
+            }
             WrittenBytes::Spool(_) | WrittenBytes::Lost(_) => {}
         }
         match &self.written {
@@ -164,11 +162,16 @@ impl FileContent {
     }
 
     /// The file is about to be cut to this size.
-    pub(crate) async fn truncate(&mut self, file: &OpenFile, size: u64) -> FsResult<()> {
+    pub(crate) async fn truncate(
+        &mut self,
+        file: &OpenFile,
+        size: u64,
+        spool: &Path,
+    ) -> FsResult<()> {
         match &mut self.written {
-            _ if size == 0 => self.replace_written(WrittenBytes::NONE),
+            _ if size == 0 => self.replace_written(WrittenBytes::default()),
             WrittenBytes::Stream(open) if size < open.writer.len() => {
-                self.spill_to_disk(file).await?
+                self.spill_to_disk(file, spool).await?
             }
             WrittenBytes::Memory { start, bytes, .. } => {
                 bytes.truncate(size.saturating_sub(*start) as usize);
@@ -188,7 +191,7 @@ impl FileContent {
 
     /// Forgets the written bytes, because they are stored or dropped.
     pub(crate) fn clear(&mut self) {
-        self.written = WrittenBytes::NONE;
+        self.written = WrittenBytes::default();
     }
 
     /// Reads a range that lies within the file.
@@ -240,16 +243,12 @@ impl FileContent {
 
     /// The transient file that a new file is going to be.
     pub(crate) fn transient(&mut self) -> Option<&mut FileWriter> {
-        match &mut self.written {
-            WrittenBytes::Stream(open) => {
-                let stream = open.is_inode.then_some(&mut open.writer);
-                stream.or(self.inode.as_mut())
-            }
-            WrittenBytes::Memory { .. }
-            | WrittenBytes::Spool(_)
-            | WrittenBytes::Copied(_)
-            | WrittenBytes::Lost(_) => self.inode.as_mut(),
+        if let WrittenBytes::Stream(open) = &mut self.written
+            && open.is_inode
+        {
+            return Some(&mut open.writer);
         }
+        self.inode.as_mut()
     }
 
     /// Completes the stream, if it can be the whole content of a file on the shard of `near`.
@@ -283,13 +282,8 @@ impl FileContent {
     ) -> FsResult<()> {
         let (changes, base) = self.changes_over(file, current);
         let all = 0..changes.size(base.as_ref().map_or(0, |base| base.size()));
-        let zeros = self.upload_range(
-            file,
-            (&changes, base.as_ref()),
-            all,
-            writer,
-            KeptBytes::Shared,
-        );
+        let layers = (&changes, base.as_ref());
+        let zeros = self.upload_range(file, layers, all, writer, KeptBytes::Shared);
         match zeros.await? {
             0 => Ok(()),
             zeros => Ok(writer.end_with_hole(zeros).await?),
@@ -408,8 +402,8 @@ impl FileContent {
     }
 
     /// Moves the written bytes to a local file.
-    async fn spill_to_disk(&mut self, file: &OpenFile) -> FsResult<()> {
-        let spool = SpoolFile::create(self.spool_dir.clone()).await?;
+    async fn spill_to_disk(&mut self, file: &OpenFile, dir: &Path) -> FsResult<()> {
+        let spool = SpoolFile::create(dir.into()).await?;
         for piece in file.unsaved_pieces(COPY_BYTES) {
             let offset = piece.start;
             spool.write(offset, self.written.read(piece).await?).await?;

@@ -6,13 +6,17 @@
 //!
 //! Files that only this mount knows are merged in at their places.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use eggs_proto::shard::{DirectoryCursor, ListEntry};
-use eggs_proto::{InodeId, NameHash};
+use eggs_client::Page;
+use eggs_proto::shard::DirectoryCursor;
+use eggs_proto::{InodeId, Name, NameHash};
+use futures::future::OptionFuture;
 
-use crate::cluster::Cluster;
+use crate::attr::to_node;
 use crate::errno::FsResult;
+use crate::file_system::FileSystem;
 
 /// Entries fetched at once.
 const FETCH: u32 = 1000;
@@ -21,147 +25,91 @@ const AFTER_DOT: u64 = 1;
 /// Offset after `..`.
 const AFTER_DOTS: u64 = 2;
 
-/// An open directory.
-pub struct OpenDirectory {
-    /// Its inode.
-    pub dir: InodeId,
-    /// What `..` shows.
-    pub parent: InodeId,
-    cursor: tokio::sync::Mutex<Cursor>,
-}
-
+/// How far a handle has read its directory.
 #[derive(Default)]
-struct Cursor {
+pub(crate) struct ListingCursor {
     /// Offset of the entry before the first buffered one.
     position: u64,
-    buffered: VecDeque<ListEntry>,
+    /// With their modes, or 0 for files that were moved here from another directory.
+    buffered: BTreeMap<(NameHash, Name), (InodeId, u32)>,
     /// The position of the next page.
     after: Option<DirectoryCursor>,
     finished: bool,
 }
 
-/// An entry for the kernel.
-pub struct DirectoryItem<'a> {
-    pub name: &'a [u8],
-    pub inode: InodeId,
-    /// 0 if it is not known, as of files that were moved here from another directory.
-    pub mode: u32,
-    /// The offset at which the listing continues after this entry.
-    pub offset: u64,
-}
-
-impl OpenDirectory {
-    /// Opens a directory.
-    pub fn new(dir: InodeId, parent: InodeId) -> Self {
-        Self {
-            dir,
-            parent,
-            cursor: tokio::sync::Mutex::default(),
-        }
-    }
-
-    /// Passes the entries after `offset` to `fits`, until it returns false. `new_files` returns the
-    /// files that only this mount knows, right before each request to the cluster.
-    pub(crate) async fn read_entries<F: Future<Output = Vec<ListEntry>>>(
+impl FileSystem {
+    /// Passes the entries after `offset` to `fits`, until it returns false. Each has its name, its
+    /// inode, its mode, and the offset at which the listing continues after it.
+    pub(crate) async fn read_directory(
         &self,
-        cluster: &Cluster,
-        new_files: impl Fn() -> F,
+        handle: u64,
+        dir: InodeId,
         offset: u64,
-        mut fits: impl FnMut(DirectoryItem<'_>) -> bool,
+        mut fits: impl FnMut(&[u8], InodeId, u32, u64) -> bool,
     ) -> FsResult<()> {
-        let mut cursor = self.cursor.lock().await;
-        for (name, inode, next) in [(".", self.dir, AFTER_DOT), ("..", self.parent, AFTER_DOTS)] {
-            let item = DirectoryItem {
-                name: name.as_bytes(),
-                inode,
-                mode: 0,
-                offset: next,
-            };
-            if offset < next && !fits(item) {
+        let cursor = Arc::clone(self.handles.directories.lock().entry(handle).or_default());
+        let mut cursor = cursor.lock().await;
+        let parent = self.last_dir(to_node(dir)).unwrap_or(dir);
+        for (name, inode, next) in [(".", dir, AFTER_DOT), ("..", parent, AFTER_DOTS)] {
+            if offset < next && !fits(name.as_bytes(), inode, 0, next) {
                 return Ok(());
             }
         }
         // After rewinddir, the buffered entries are outdated.
         if offset < AFTER_DOTS || cursor.position != offset {
-            cursor.seek(offset.max(AFTER_DOTS));
+            let hash = NameHash(offset.saturating_add(1));
+            *cursor = ListingCursor {
+                position: offset.max(AFTER_DOTS),
+                after: (offset > AFTER_DOTS).then_some(DirectoryCursor { hash, name: None }),
+                ..ListingCursor::default()
+            };
         }
         loop {
-            while let Some(entry) = cursor.buffered.front() {
-                let next = offset_of(entry);
-                let item = DirectoryItem {
-                    name: entry.name.as_bytes(),
-                    inode: entry.dentry.inode,
-                    mode: entry.dentry.attributes.map_or(0, |known| known.mode),
-                    offset: next,
-                };
-                if !fits(item) {
+            while let Some(((hash, name), &(inode, mode))) = cursor.buffered.first_key_value() {
+                let next = hash.0.max(AFTER_DOTS + 1); // smaller offsets are reserved
+                if !fits(name.as_bytes(), inode, mode, next) {
                     return Ok(());
                 }
                 cursor.position = next;
-                cursor.buffered.pop_front();
+                cursor.buffered.pop_first();
             }
             if cursor.finished {
                 return Ok(());
             }
-            let from = cursor.after.clone();
-            // Taken first: a file that is queued or shown meanwhile is in one of the two.
-            let new_files = new_files().await;
-            cursor.fetch_page(cluster, self.dir).await?;
-            cursor.merge_local(new_files, from.as_ref());
+            self.fetch_page(dir, &mut cursor).await?;
         }
     }
-}
 
-impl Cursor {
-    fn seek(&mut self, offset: u64) {
-        let from_hash = |hash| DirectoryCursor {
-            hash: NameHash(hash),
-            name: None,
-        };
-        *self = Self {
-            position: offset,
-            after: (offset > AFTER_DOTS).then(|| from_hash(offset + 1)),
-            ..Self::default()
-        };
-    }
-
-    async fn fetch_page(&mut self, cluster: &Cluster, dir: InodeId) -> FsResult<()> {
-        let listing = cluster.list(dir, self.after.clone(), FETCH).await?;
-        self.after = listing.cursor().or(self.after.take());
-        self.finished = !listing.more;
-        self.buffered = listing.entries.into();
-        Ok(())
-    }
-
-    /// Adds the files that only this mount knows to the page that begins after `from`.
-    fn merge_local(&mut self, mut written: Vec<ListEntry>, from: Option<&DirectoryCursor>) {
-        written.retain(|new| {
-            let begun = from.is_none_or(|from| is_after(new, from));
-            let reached = self.finished || !self.after.as_ref().is_some_and(|to| is_after(new, to));
-            begun && reached
+    /// The first page is all of a small directory.
+    async fn fetch_page(&self, dir: InodeId, cursor: &mut ListingCursor) -> FsResult<()> {
+        // Taken first: a file that is queued or shown meanwhile is in one of the two.
+        let new_files = self.files.map_new_files(dir, |name, node| {
+            Some((name.clone(), node.view.lock().attributes?))
         });
-        for entry in written {
-            let place = (entry.hash, &entry.name);
-            let at = self
-                .buffered
-                .partition_point(|other| (other.hash, &other.name) < place);
-            match self.buffered.get_mut(at) {
-                Some(other) if (other.hash, &other.name) == place => *other = entry,
-                Some(_) | None => self.buffered.insert(at, entry),
+        self.loans.drain_directory(dir).await;
+        let from = cursor.after.clone();
+        let leased = OptionFuture::from(from.is_none().then(|| self.client.list_leased(dir)));
+        let page = match leased.await.flatten() {
+            Some(entries) => Page {
+                entries,
+                more: false,
+            },
+            None => self.client.list(dir, from.clone(), FETCH).await?,
+        };
+        (cursor.after, cursor.finished) = (page.cursor().or(from.clone()), !page.more);
+        let stored = page.entries.into_iter().map(|it| {
+            let mode = it.dentry.attributes.map_or(0, |known| known.mode);
+            ((it.hash, it.name), (it.dentry.inode, mode))
+        });
+        cursor.buffered = stored.collect();
+        for (name, file) in new_files {
+            let hash = name.hash_in(dir);
+            let is_after = |at: &DirectoryCursor| (hash, Some(&name)) > (at.hash, at.name.as_ref());
+            let is_beyond = page.more && cursor.after.as_ref().is_some_and(is_after);
+            if from.as_ref().is_none_or(is_after) && !is_beyond {
+                cursor.buffered.insert((hash, name), (file.inode, 0));
             }
         }
+        Ok(())
     }
-}
-
-/// Whether a name comes after a cursor.
-fn is_after(entry: &ListEntry, cursor: &DirectoryCursor) -> bool {
-    match &cursor.name {
-        None => entry.hash >= cursor.hash,
-        Some(last) => (entry.hash, &entry.name) > (cursor.hash, last),
-    }
-}
-
-/// Two hashes of 2^63 would collide with the reserved offsets.
-fn offset_of(entry: &ListEntry) -> u64 {
-    entry.hash.0.max(AFTER_DOTS + 1)
 }

@@ -8,60 +8,28 @@ use crate::mount_metrics;
 
 /// An errno value of Linux. The reasons behind it are logged where they are known.
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("{}", std::io::Error::from_raw_os_error(*.0))]
 pub struct Errno(pub i32);
 
 /// The result of an operation of the mount.
 pub type FsResult<T> = Result<T, Errno>;
 
+macro_rules! errnos {
+    ($($name:ident)*) => {$(
+        #[doc = concat!("`E", stringify!($name), "` of errno(3).")]
+        pub const $name: Self = Self(rustix::io::Errno::$name.raw_os_error());
+    )*};
+}
+
 impl Errno {
-    /// Not permitted.
-    pub const PERM: Self = Self(libc::EPERM);
+    errnos!(BADF BUSY DQUOT EXIST FBIG INTR INVAL IO NODATA NOENT NOLCK NOSPC NOTEMPTY NXIO);
+    errnos!(OPNOTSUPP PERM RANGE ROFS);
     /// Permission denied.
     pub const ACCES: Self = Self(libc::EACCES);
-    /// No such file or directory.
-    pub const NOENT: Self = Self(libc::ENOENT);
-    /// A signal came first.
-    pub const INTR: Self = Self(libc::EINTR);
-    /// An I/O error.
-    pub const IO: Self = Self(libc::EIO);
-    /// Not an open file of the right kind.
-    pub const BADF: Self = Self(libc::EBADF);
-    /// Another handle is writing the file.
-    pub const BUSY: Self = Self(libc::EBUSY);
-    /// The name is taken.
-    pub const EXIST: Self = Self(libc::EEXIST);
-    /// No data, or no hole, there.
-    pub const NXIO: Self = Self(libc::ENXIO);
-    /// Invalid argument.
-    pub const INVAL: Self = Self(libc::EINVAL);
-    /// Too large.
-    pub const FBIG: Self = Self(libc::EFBIG);
-    /// No such extended attribute.
-    pub const NODATA: Self = Self(libc::ENODATA);
-    /// A quota has no room.
-    pub const DQUOT: Self = Self(libc::EDQUOT);
-    /// No room.
-    pub const NOSPC: Self = Self(libc::ENOSPC);
-    /// Too long or too large.
-    pub const RANGE: Self = Self(libc::ERANGE);
-    /// The policy `edit` forbids the change, or the file system is read-only.
-    pub const ROFS: Self = Self(libc::EROFS);
-    /// A lock cannot be had, or was lost.
-    pub const NOLCK: Self = Self(libc::ENOLCK);
-    /// Not empty.
-    pub const NOTEMPTY: Self = Self(libc::ENOTEMPTY);
-    /// Not supported.
-    pub const OPNOTSUPP: Self = Self(libc::EOPNOTSUPP);
     /// The kernel holds an outdated inode and should look the name up again.
     pub const STALE: Self = Self(libc::ESTALE);
     /// No program gets this: the next daemon answers the request.
     pub const HANDED_OVER: Self = Self(libc::ERESTART);
-}
-
-impl fmt::Display for Errno {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        std::io::Error::from_raw_os_error(self.0).fmt(f)
-    }
 }
 
 impl fmt::Debug for Errno {

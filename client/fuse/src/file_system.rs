@@ -1,19 +1,20 @@
 //! The file system behind the mount: what every operation shares.
 
+use std::collections::HashSet;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
-use eggs_proto::InodeId;
+use eggs_client::Client;
+use eggs_proto::{InodeId, QuotaRule};
 use fuser::INodeNo;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 
-use crate::attr::{short_number, to_node};
-use crate::cluster::Cluster;
+use crate::attr::to_node;
+use crate::bugs::{MountBug, planted};
 use crate::drafts::RecallListeners;
-use crate::groups::InheritedGroups;
 use crate::handles::HandleTable;
 use crate::kernel_link::HostKernel;
 use crate::loans::MountLoans;
@@ -21,8 +22,8 @@ use crate::locks::MountLocks;
 use crate::lookup_cache::LookupCache;
 use crate::names::NameTable;
 use crate::open_files::OpenFiles;
-use crate::ops::{RefusalLog, StrandedFiles};
 use crate::publish_barrier::PublishBarrier;
+use crate::quota_claims::QuotaClaims;
 use crate::takeover::{Ledger, MountPause};
 use crate::walk_ahead::WalkAhead;
 
@@ -33,6 +34,8 @@ pub struct MountSettings {
     pub inode32: bool,
     /// Whether an NFS server exports the mount.
     pub gateway: bool,
+    /// Whether the mount refuses each change.
+    pub read_only: bool,
     /// Where changes of large files are kept until they are stored.
     pub spool_dir: Arc<Path>,
     /// The path of the mounted directory, for messages; empty for the root.
@@ -41,11 +44,13 @@ pub struct MountSettings {
 
 /// The file system.
 pub struct FileSystem {
-    pub(crate) cluster: Cluster,
+    pub(crate) client: Client,
+    /// The mounted directory. Only the adapter knows that the kernel has another number for it.
+    pub(crate) root: InodeId,
+    pub(crate) claims: QuotaClaims,
     pub(crate) settings: MountSettings,
     pub(crate) names: Mutex<NameTable>,
     pub(crate) files: OpenFiles,
-    pub(crate) groups: InheritedGroups,
     pub(crate) handles: HandleTable,
     pub(crate) locks: MountLocks,
     pub(crate) loans: MountLoans,
@@ -55,38 +60,41 @@ pub struct FileSystem {
     pub(crate) walks: WalkAhead,
     /// Whether the task runs that lets open files follow other hosts.
     pub(crate) is_watching: AtomicBool,
-    pub(crate) stranded: StrandedFiles,
-    pub(crate) refusals: RefusalLog,
+    /// The closed files of an NFS server whose changes the mount still has to store.
+    pub(crate) stranded: Mutex<HashSet<INodeNo>>,
+    /// When the mount last logged a refusal by the policy `edit`.
+    pub(crate) last_refusal: Mutex<Option<Instant>>,
     pub(crate) ledger: Ledger,
     pub(crate) pause: MountPause,
     pub(crate) kernel: OnceLock<Arc<dyn HostKernel>>,
 }
 
-/// The process that makes a request.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Caller {
-    /// The thread; 0 if the mount cannot see it.
-    pub pid: u32,
-    /// Its user.
-    pub uid: u32,
-    /// Its group.
-    pub gid: u32,
-}
-
 impl FileSystem {
     /// A file system without open files. It continues the handles and locks of the ledger.
-    pub fn new(cluster: Cluster, settings: MountSettings, ledger: Ledger) -> Arc<Self> {
+    pub fn new(
+        client: Client,
+        root: InodeId,
+        settings: MountSettings,
+        ledger: Ledger,
+    ) -> Arc<Self> {
         let (generation, lock_client) = match ledger.header() {
             Some(header) => (header.generation, header.lock_client),
-            None => (0, cluster.client.id()),
+            None => (0, client.id()),
         };
+        let rule = match planted(MountBug::AcceptedBytesRefused) {
+            true => QuotaRule::Strict,
+            false => QuotaRule::Accepted,
+        };
+        let mut names = NameTable::default();
+        names.add_reference(to_node(root));
         Arc::new(Self {
-            files: OpenFiles::new(cluster.root, ledger.clone()),
+            files: OpenFiles::default(),
             locks: MountLocks::new(lock_client),
-            cluster,
+            client: client.with_quota_rule(rule),
+            root,
             settings,
-            names: Mutex::default(),
-            groups: InheritedGroups::default(),
+            names: Mutex::new(names),
+            claims: QuotaClaims::default(),
             handles: HandleTable::new(generation, ledger.clone()),
             loans: MountLoans::new(ledger.clone()),
             gates: PublishBarrier::default(),
@@ -94,21 +102,26 @@ impl FileSystem {
             recent: LookupCache::default(),
             walks: WalkAhead::default(),
             is_watching: AtomicBool::new(false),
-            stranded: StrandedFiles::default(),
-            refusals: RefusalLog::default(),
+            stranded: Mutex::default(),
+            last_refusal: Mutex::default(),
             ledger,
             pause: MountPause::default(),
             kernel: OnceLock::new(),
         })
     }
 
-    /// The inode number that programs see.
-    pub(crate) fn shown_number(&self, inode: InodeId) -> INodeNo {
-        if self.settings.inode32 {
-            short_number(to_node(inode))
-        } else {
-            to_node(inode)
-        }
+    pub(crate) const fn is_read_only(&self) -> bool {
+        self.settings.read_only || self.root.is_read_only()
+    }
+
+    /// The directory in which the kernel has last seen a node.
+    pub(crate) fn last_dir(&self, id: INodeNo) -> Option<InodeId> {
+        self.names.lock().last_place(id).map(|place| place.dir)
+    }
+
+    /// The path of a directory in the cluster, for people. It is empty for the root.
+    pub(crate) fn path_of(&self, dir: InodeId) -> String {
+        self.settings.subdirectory.clone() + &self.names.lock().path_of(dir)
     }
 
     /// Connects the file system to the kernel, once it is mounted.
@@ -126,7 +139,7 @@ impl FileSystem {
         let dir = touched.iter().copied().find(|inode| inode.is_directory());
         let lent = dir.map(|dir| (self.clone(), dir));
         async move {
-            waits.wait().await;
+            waits.await;
             if let Some((fs, dir)) = lent {
                 fs.loans.drain_directory(dir).await;
             }
@@ -144,7 +157,7 @@ impl FileSystem {
     /// reads of these pages.
     pub(crate) async fn drop_pages(&self, node: INodeNo, range: Range<u64>) {
         if let Some(kernel) = self.kernel.get() {
-            let _counted = self.pause.page_drops.begin();
+            let _counted = self.pause.page_drops.token();
             kernel.clone().drop_pages(node, range).await;
         }
     }
@@ -152,7 +165,7 @@ impl FileSystem {
     /// Makes the kernel ask for the attributes of a node again. That never waits.
     pub(crate) fn drop_attributes(&self, node: INodeNo) {
         if let Some(kernel) = self.kernel.get() {
-            kernel.drop_attributes(node);
+            kernel.drop_attributes(self.kernel_node(node));
         }
     }
 }

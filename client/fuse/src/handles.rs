@@ -4,10 +4,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use eggs_open_file::WriteAccess;
 use parking_lot::Mutex;
 
-use crate::directory::OpenDirectory;
+use crate::directory::ListingCursor;
 use crate::errno::{Errno, FsResult};
 use crate::node::FileNode;
 use crate::reading::HandleReader;
@@ -15,13 +14,6 @@ use crate::takeover::{HandleRecord, HandleStanding, Ledger, LedgerKey, LedgerRec
 
 /// Each daemon of a mount has 2 to the power of this many numbers.
 const NUMBER_BITS: u32 = 44;
-
-/// What is open.
-#[derive(Clone)]
-pub(crate) enum Handle {
-    File(Arc<FileHandle>),
-    Directory(Arc<OpenDirectory>),
-}
 
 /// One open of a file. All duplicates of its descriptor share it.
 pub(crate) struct FileHandle {
@@ -46,16 +38,6 @@ impl FileHandle {
         }
     }
 
-    pub(crate) const fn for_writing(mut self) -> Self {
-        self.writes = true;
-        self
-    }
-
-    pub(crate) const fn with_standing(mut self, standing: HandleStanding) -> Self {
-        self.standing = standing;
-        self
-    }
-
     /// Fails if the handle has lost content or a lock with an earlier daemon.
     pub(crate) fn check_intact(&self) -> FsResult<()> {
         match self.standing {
@@ -64,19 +46,21 @@ impl FileHandle {
         }
     }
 
-    fn record(&self, standing: HandleStanding) -> HandleRecord {
-        HandleRecord {
-            node: self.node.id.0,
-            opener: self.opener,
-            standing,
-        }
+    /// The handle no longer counts as a reader or writer of its node.
+    pub(crate) fn leave_node(&self) {
+        let mut view = self.node.view.lock();
+        view.writers -= u32::from(self.writes);
+        view.readers -= u32::from(!self.writes);
     }
 }
 
 /// All handles. The ledger has those of files.
+#[derive(Default)]
 pub(crate) struct HandleTable {
     next: AtomicU64,
-    open: Mutex<HashMap<u64, Handle>>,
+    files: Mutex<HashMap<u64, Arc<FileHandle>>>,
+    /// A listing continues by its offset alone, so no daemon has to hand these over.
+    pub(crate) directories: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<ListingCursor>>>>,
     ledger: Ledger,
 }
 
@@ -85,41 +69,34 @@ impl HandleTable {
     pub(crate) fn new(generation: u32, ledger: Ledger) -> Self {
         Self {
             next: AtomicU64::new(u64::from(generation) << NUMBER_BITS),
-            open: Mutex::default(),
             ledger,
+            ..Self::default()
         }
     }
 
-    /// Adds the handle of a file and numbers it.
-    pub(crate) fn add_file(&self, open: FileHandle) -> u64 {
-        let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let record = open.record(HandleStanding::Usable);
-        self.restore_file(number, open, record);
-        number
+    pub(crate) fn next_number(&self) -> u64 {
+        self.next.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Adds the handle of a file under a given number.
-    pub(crate) fn restore_file(&self, number: u64, open: FileHandle, record: HandleRecord) {
-        self.ledger.put(|| LedgerRecord::Handle(number, record));
+    /// Adds or replaces the handle of a file.
+    pub(crate) fn put_file(&self, number: u64, open: FileHandle, after_crash: HandleStanding) {
         let mut view = open.node.view.lock();
         view.writers += u32::from(open.writes);
         view.readers += u32::from(!open.writes);
         drop(view);
-        (self.open.lock()).insert(number, Handle::File(Arc::new(open)));
+        let replaced = self.files.lock().insert(number, Arc::new(open));
+        replaced.inspect(|old| old.leave_node());
+        self.record_standing(number, after_crash);
     }
 
-    /// Puts a writer in the place of a dormant one.
-    pub(crate) fn replace_file(&self, number: u64, woken: FileHandle) {
-        let mut view = woken.node.view.lock();
-        (view.writers, view.readers) = (view.writers + 1, view.readers - 1);
-        drop(view);
-        (self.open.lock()).insert(number, Handle::File(Arc::new(woken)));
-    }
-
-    /// Records the rights with which a handle can write after a crash.
-    pub(crate) fn record_access(&self, number: u64, access: WriteAccess) {
+    /// Records what a handle can do after a crash.
+    pub(crate) fn record_standing(&self, number: u64, standing: HandleStanding) {
         if let Ok(open) = self.any_file(number) {
-            let record = open.record(HandleStanding::Dormant(access));
+            let record = HandleRecord {
+                node: open.node.id.0,
+                opener: open.opener,
+                standing,
+            };
             self.ledger.put(|| LedgerRecord::Handle(number, record));
         }
     }
@@ -132,34 +109,12 @@ impl HandleTable {
 
     /// The handle of a file, also if it is lost.
     pub(crate) fn any_file(&self, number: u64) -> FsResult<Arc<FileHandle>> {
-        match self.open.lock().get(&number) {
-            Some(Handle::File(file)) => Ok(file.clone()),
-            Some(Handle::Directory(_)) | None => Err(Errno::BADF),
-        }
+        self.files.lock().get(&number).cloned().ok_or(Errno::BADF)
     }
 
-    /// A number for a directory. It gets its state when it is first read.
-    pub(crate) fn number_directory(&self) -> u64 {
-        self.next.fetch_add(1, Ordering::Relaxed)
-    }
-
-    /// The state of a directory. A listing continues by its offset alone, so no daemon has to hand
-    /// this over.
-    pub(crate) fn directory(
-        &self,
-        number: u64,
-        open: impl FnOnce() -> OpenDirectory,
-    ) -> FsResult<Arc<OpenDirectory>> {
-        let first = || Handle::Directory(Arc::new(open()));
-        match self.open.lock().entry(number).or_insert_with(first) {
-            Handle::Directory(directory) => Ok(directory.clone()),
-            Handle::File(_) => Err(Errno::BADF),
-        }
-    }
-
-    /// Ends a handle.
-    pub(crate) fn remove(&self, number: u64) -> Option<Handle> {
+    /// Ends the handle of a file. [`FileHandle::leave_node`] must follow.
+    pub(crate) fn remove_file(&self, number: u64) -> Option<Arc<FileHandle>> {
         self.ledger.remove(LedgerKey::Handle(number));
-        self.open.lock().remove(&number)
+        self.files.lock().remove(&number)
     }
 }

@@ -8,29 +8,25 @@ use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
 
-use crate::process;
 use fuser::{Request, RequestId};
-use futures::future::{self, Either};
+use futures::future;
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
-/// Requests under way that a signal may end.
-#[derive(Clone, Debug, Default)]
+use crate::process;
+
+/// Requests under way that a signal may end. Each has the thread that has to be dying for that, or
+/// `None` if any signal counts.
+#[derive(Clone, Default)]
 pub struct RequestInterrupts(Arc<Mutex<HashMap<RequestId, WaitingRequest>>>);
 
-#[derive(Debug)]
-struct WaitingRequest {
-    /// The thread that has to be dying; `None` if any signal counts.
-    thread: Option<u32>,
-    interrupted: oneshot::Sender<()>,
-}
+type WaitingRequest = (Option<u32>, CancellationToken);
 
-/// Resolves when the request is interrupted; forgets the request when dropped.
-#[derive(Debug)]
+/// Watches a request until it is dropped.
 pub struct InterruptWatch {
     interrupts: RequestInterrupts,
     request: RequestId,
-    interrupted: oneshot::Receiver<()>,
+    pub(crate) signal: CancellationToken,
 }
 
 impl RequestInterrupts {
@@ -44,60 +40,32 @@ impl RequestInterrupts {
         let (interrupts, id, thread) = (self.clone(), request.request_id(), request.pid());
         async move {
             let mut work = pin!(work);
-            if future::poll_immediate(&mut work).await.is_some() {
-                return;
-            }
-            let mut killed = pin!(interrupts.watch_request(id, Some(thread)).wait());
-            match future::select(work, &mut killed).await {
-                Either::Left(((), _)) => {}
-                Either::Right(((), _)) => {
-                    tracing::debug!(thread, "a process was killed while it waited")
+            if future::poll_immediate(&mut work).await.is_none() {
+                let watch = interrupts.watch_request(id, Some(thread));
+                if watch.signal.run_until_cancelled(work).await.is_none() {
+                    tracing::debug!(thread, "a process was killed while it waited");
                 }
             }
         }
     }
 
-    /// Watches a request for any signal. Has to be called before the handler of the request
-    /// returns.
-    pub fn watch_signals(&self, request: &Request) -> InterruptWatch {
-        self.watch_request(request.request_id(), None)
-    }
-
-    fn watch_request(&self, request: RequestId, thread: Option<u32>) -> InterruptWatch {
-        let (sender, receiver) = oneshot::channel();
-        let waiting = WaitingRequest {
-            thread,
-            interrupted: sender,
-        };
-        self.0.lock().insert(request, waiting);
+    /// Watches a request for the end of a thread, or with `None` for any signal.
+    pub fn watch_request(&self, request: RequestId, thread: Option<u32>) -> InterruptWatch {
+        let signal = CancellationToken::new();
+        self.0.lock().insert(request, (thread, signal.clone()));
         InterruptWatch {
             interrupts: self.clone(),
             request,
-            interrupted: receiver,
+            signal,
         }
     }
 
-    /// INTERRUPT. Returns false if the process goes on waiting, and may be killed later.
-    pub fn interrupt(&self, request: RequestId) -> bool {
-        let thread = match self.0.lock().get(&request) {
-            Some(waiting) => waiting.thread,
-            None => return false,
-        };
-        let ends = thread.is_none_or(process::is_being_killed);
-        if ends && let Some(waiting) = self.0.lock().remove(&request) {
-            // The request may have been answered meanwhile.
-            let _ = waiting.interrupted.send(());
-        }
-        ends
-    }
-}
-
-impl InterruptWatch {
-    /// Waits until the request is interrupted.
-    pub async fn wait(mut self) {
-        if (&mut self.interrupted).await.is_err() {
-            future::pending::<()>().await;
-        }
+    /// INTERRUPT. `EAGAIN` makes the kernel ask again, because the process may be killed later.
+    pub fn interrupt(&self, request: RequestId) -> Result<(), fuser::Errno> {
+        let waiting = self.0.lock().get(&request).cloned();
+        let ended = waiting.filter(|(thread, _)| thread.is_none_or(process::is_being_killed));
+        ended.ok_or(fuser::Errno::EAGAIN)?.1.cancel();
+        Ok(())
     }
 }
 

@@ -8,6 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use eggs_open_file::ProcessFacts;
 use fuser::INodeNo;
 use futures::future::{BoxFuture, FutureExt as _};
 
@@ -28,17 +29,6 @@ pub trait HostKernel: Send + Sync {
     fn drop_attributes(&self, node: INodeNo);
     /// Describes a thread that closes a hidden file with one of these inode numbers.
     fn inspect_closer(&self, thread: u32, creator: u32, numbers: &[u64]) -> ProcessFacts;
-}
-
-/// What the kernel knows about a process that closes a hidden file.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct ProcessFacts {
-    /// Whether the thread that has created or truncated the file belongs to another process.
-    pub is_heir: bool,
-    /// Whether a signal is killing it.
-    pub is_killed: bool,
-    /// Whether it still has the file as its standard output or error.
-    pub redirects: bool,
 }
 
 /// Linux's side of one mount.
@@ -76,11 +66,7 @@ impl HostKernel for KernelLink {
     }
 
     fn inspect_closer(&self, thread: u32, creator: u32, numbers: &[u64]) -> ProcessFacts {
-        ProcessFacts {
-            is_heir: creator != 0 && !process::is_same(thread, creator),
-            is_killed: process::dies_by_signal(thread),
-            redirects: process::has_as_output(thread, numbers),
-        }
+        process::inspect_closer(thread, creator, numbers)
     }
 
     fn drop_attributes(&self, node: INodeNo) {

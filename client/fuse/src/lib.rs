@@ -1,6 +1,6 @@
 //! `eggsfuse`: EggsFS as a directory of this machine.
 //!
-//! The file system itself is [`FileSystem`], over a [`Cluster`]. The module `adapter` is the thin
+//! The file system itself is [`FileSystem`]. The module `adapter` is the thin
 //! layer that FUSE calls, and [`mount`] puts it into the directory tree. The crate `eggs-open-file`
 //! decides when an open file is stored and shown, and the module `store` executes its steps.
 //! `docs/use/mount.md` says what programs see, and `docs/design/life-of-a-file.md` how it works.
@@ -13,10 +13,10 @@
 
 mod acl;
 mod adapter;
-mod answers;
 mod attr;
 pub mod bugs;
 pub mod cache_metrics;
+mod caller;
 mod cluster;
 mod content;
 mod device;
@@ -24,7 +24,6 @@ mod directory;
 mod drafts;
 mod errno;
 mod file_system;
-mod groups;
 mod handles;
 mod interrupts;
 mod kernel_link;
@@ -34,18 +33,18 @@ mod lookup_cache;
 pub mod mount;
 pub mod mount_metrics;
 mod mount_point;
-mod mount_request;
 mod names;
 mod node;
 mod open_files;
 mod ops;
 mod outside_call;
-mod permissions;
 mod pidfd;
 mod process;
 mod publish_barrier;
 mod quota_claims;
 mod reading;
+#[cfg(test)]
+mod samples;
 mod spool;
 mod store;
 mod takeover;
@@ -53,9 +52,10 @@ mod walk_ahead;
 mod xattrs;
 
 pub use attr::{SeenAttributes, to_inode};
-pub use cluster::{Cluster, RenameRequest};
+pub use caller::Caller;
+pub use eggs_open_file::ProcessFacts;
 pub use errno::{Errno, FsResult};
-pub use file_system::{Caller, FileSystem, MountSettings};
-pub use kernel_link::{HostKernel, ProcessFacts};
-pub use ops::{OpenedAs, OpenedFile, SetattrRequest, WriteRequest};
+pub use file_system::{FileSystem, MountSettings};
+pub use kernel_link::HostKernel;
+pub use ops::{OpenedFile, SetattrRequest, WriteRequest};
 pub use takeover::{EarlierMount, Inheritance, Ledger};

@@ -57,28 +57,13 @@ impl LookupCache {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{FileTime, InodeKind, ShardId};
 
     use super::*;
 
     #[test]
     fn an_answer_is_for_one_thread_and_one_inode() {
-        let inode = |n| InodeId::new(InodeKind::File, ShardId(0), n);
-        let attributes = Attributes {
-            inode: inode(1),
-            version: inode(1),
-            size: 0,
-            physical_bytes: 0,
-            links: 1,
-            mode: 0,
-            uid: 0,
-            gid: 0,
-            mtime: FileTime(0),
-            ctime: FileTime(0),
-            atime: FileTime(0),
-            created: FileTime(0),
-            generation: 0,
-        };
+        let file = |counter| crate::samples::attributes(counter, 1);
+        let (attributes, inode) = (file(1), |counter| file(counter).inode);
         let recent = LookupCache::default();
         recent.put(7, attributes);
         assert_eq!(recent.get(8, inode(1)), None);

@@ -1,19 +1,20 @@
 //! `eggsfuse`: mounts an EggsFS.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Arc;
+
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::{CommandFactory as _, Parser};
 use eggs_client::{Client, ClientConfig, FollowLast, InodeId, ReadCache, ReadFrom, parse_size};
 use eggs_fuse::cache_metrics::{CacheMetrics, export_cache_metrics};
-use eggs_fuse::mount::{Access, Mount, MountPlan, mount};
-use eggs_fuse::{Cluster, FileSystem, Inheritance, Ledger, MountSettings, mount_metrics};
+use eggs_fuse::mount::{Mount, MountPlan, mount};
+use eggs_fuse::{FileSystem, Inheritance, Ledger, MountSettings, mount_metrics};
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
+use fuser::SessionACL;
 use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -119,26 +120,32 @@ async fn serve_mount(arguments: Arguments, stop: CancellationToken) -> anyhow::R
         let routes = routes(metrics.clone(), health.clone());
         tokio::spawn(server.run(routes, stop.clone()));
     }
-    check_spool(&arguments.spool_dir)?;
+    let spool = arguments.spool_dir.as_path();
+    let unusable = || format!("--spool-dir {} cannot be written to", spool.display());
+    tempfile::tempfile_in(spool).with_context(unusable)?;
     let cache = match &arguments.cache {
         Some(dir) => ReadCache::open_unless_in_use(dir, arguments.cache_size).context("--cache")?,
         None => None,
     };
     if let Some(cache) = &cache {
-        tokio::spawn(export_cache_metrics(
-            CacheMetrics::register(&metrics),
-            cache.clone(),
-        ));
+        let table = CacheMetrics::register(&metrics);
+        tokio::spawn(export_cache_metrics(table, cache.clone()));
     }
+    let settings = MountSettings {
+        inode32: arguments.inode32,
+        gateway: arguments.gateway,
+        read_only: arguments.read_only,
+        spool_dir: spool.into(),
+        subdirectory: subdirectory_of(&arguments),
+    };
     let (config, is_new) = (client_config(&arguments, cache)?, earlier.is_none());
     let mount = if let Some(earlier) = earlier {
         // Programs are waiting. Without the cluster, their calls fail after the usual time.
         let client = Client::connect_anyway(config).await?;
-        let cluster = cluster_at(&arguments, client, earlier.root());
-        let fs = FileSystem::new(cluster, mount_settings(&arguments), earlier.ledger());
-        earlier.take_over(fs, &plan).await?
+        let taken = earlier.take_over(client, settings, &plan).await;
+        taken.context("cannot take over the mount")?
     } else {
-        let Some(cluster) = stop.run_until_cancelled(connect(&arguments, config)).await else {
+        let Some(connected) = stop.run_until_cancelled(connect(&arguments, config)).await else {
             return Ok(());
         };
         // Under the next daemon, an NFS server would not notice that it has lost writes.
@@ -146,8 +153,8 @@ async fn serve_mount(arguments: Arguments, stop: CancellationToken) -> anyhow::R
             true => Ledger::default(),
             false => Ledger::for_new_mount().context("create the ledger for the next daemon")?,
         };
-        let fs = FileSystem::new(cluster?, mount_settings(&arguments), ledger);
-        mount(fs, &plan).await?
+        let (client, root) = connected?;
+        mount(FileSystem::new(client, root, settings, ledger), &plan).await?
     };
     if let Err(error) = write_ready_file(&arguments) {
         if is_new {
@@ -208,9 +215,9 @@ fn plan_mount(arguments: &Arguments) -> anyhow::Result<MountPlan> {
     Ok(MountPlan {
         point: point.components().collect(),
         access: if is_shared {
-            Access::All
+            SessionACL::All
         } else {
-            Access::Owner
+            SessionACL::Owner
         },
         options: format!(
             "{}\0{}\0{}\0{}",
@@ -229,15 +236,6 @@ fn subdirectory_of(arguments: &Arguments) -> String {
     names.flat_map(|name| ["/", name]).collect()
 }
 
-fn mount_settings(arguments: &Arguments) -> MountSettings {
-    MountSettings {
-        inode32: arguments.inode32,
-        gateway: arguments.gateway,
-        spool_dir: Arc::from(arguments.spool_dir.as_path()),
-        subdirectory: subdirectory_of(arguments),
-    }
-}
-
 fn client_config(arguments: &Arguments, cache: Option<ReadCache>) -> anyhow::Result<ClientConfig> {
     let (registry, secret) = (arguments.registry.clone(), arguments.secret_file.as_deref());
     let mut config = ClientConfig::from_secret_file(registry, secret, "eggsfuse")?;
@@ -249,7 +247,7 @@ fn client_config(arguments: &Arguments, cache: Option<ReadCache>) -> anyhow::Res
 }
 
 /// Connects, and finds the directory to mount.
-async fn connect(arguments: &Arguments, config: ClientConfig) -> anyhow::Result<Cluster> {
+async fn connect(arguments: &Arguments, config: ClientConfig) -> anyhow::Result<(Client, InodeId)> {
     let Some(first) = arguments.registry.first() else {
         bail!("--registry needs an address");
     };
@@ -262,23 +260,5 @@ async fn connect(arguments: &Arguments, config: ClientConfig) -> anyhow::Result<
         let found = client.resolve(format!("{path}/"), FollowLast::Yes).await;
         root = (found.with_context(|| format!("cannot mount the subdirectory {path}"))?).inode;
     }
-    let cluster = cluster_at(arguments, client, root);
-    if arguments.gateway && !cluster.is_read_only() {
-        cluster.check_exportable().await?;
-    }
-    Ok(cluster)
-}
-
-fn cluster_at(arguments: &Arguments, client: Client, root: InodeId) -> Cluster {
-    let cluster = Cluster::new(client, root);
-    match arguments.read_only {
-        true => cluster.read_only(),
-        false => cluster,
-    }
-}
-
-fn check_spool(dir: &Path) -> anyhow::Result<()> {
-    tempfile::tempfile_in(dir)
-        .map(drop)
-        .with_context(|| format!("--spool-dir {} cannot be written to", dir.display()))
+    Ok((client, root))
 }

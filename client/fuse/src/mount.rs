@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context;
 use fuser::{Config, MountOption, Session, SessionACL};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -27,7 +28,7 @@ pub struct MountPlan {
     /// An absolute path without a trailing slash.
     pub point: PathBuf,
     /// Which users may use the mount.
-    pub access: Access,
+    pub access: SessionACL,
     /// The options that decide what is mounted. All daemons of one mount need the same.
     pub options: String,
 }
@@ -39,116 +40,67 @@ impl MountPlan {
     }
 }
 
-/// Which users may use the mount.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
-    /// Only the user that mounted it.
-    Owner,
-    /// All users, as permissions allow.
-    All,
-}
-
-/// Why there is no mount. Each is a sentence for the operator.
-#[derive(Debug, thiserror::Error)]
-pub enum MountError {
-    /// No FUSE.
-    #[error(
-        "{DEVICE} cannot be opened ({0}): load the kernel module with `modprobe fuse`, or pass the device to the container"
-    )]
-    Device(#[source] io::Error),
-    /// No such directory.
-    #[error("the mount point {} cannot be used: {source}", point.display())]
-    Unusable {
-        /// The mount point.
-        point: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// The mount point contains files.
-    #[error("the mount point {} is not an empty directory", .0.display())]
-    NotEmpty(PathBuf),
-    /// It is mounted.
-    #[error("an EggsFS is mounted at {} already: unmount it with `umount {}`", .0.display(), .0.display())]
-    AlreadyMounted(PathBuf),
-    /// The mounted file system does not answer.
-    #[error("the file system mounted at {} does not respond: remove it with `umount -l {}`", .0.display(), .0.display())]
-    Hung(PathBuf),
-    /// The kernel refused.
-    #[error("cannot mount at {}: {source}", point.display())]
-    Refused {
-        /// The mount point.
-        point: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// The supervisor's descriptor store does not work.
-    #[error("cannot use the descriptor store at $NOTIFY_SOCKET: {0}")]
-    Store(#[source] io::Error),
-    /// The earlier daemon has mounted something else.
-    #[error(
-        "cannot take over a mount with another --mount, --root, --subdirectory, --read-only or --gateway: use the same options, or unmount first"
-    )]
-    OtherTerms,
-    /// The mount still has no daemon.
-    #[error("cannot take over the mount: {0}")]
-    Takeover(#[source] io::Error),
-}
-
 /// A mounted file system.
 pub struct Mount {
     fs: Arc<FileSystem>,
     point: PathBuf,
     /// `major:minor`, which tells it from a later mount at the same place.
-    device: String,
+    pub(crate) device: String,
     ended: oneshot::Receiver<io::Result<()>>,
     tasks: TaskTracker,
-    store: DescriptorStore,
+    pub(crate) store: DescriptorStore,
     /// `None` if no daemon can take over.
-    state_file: Option<StateFile>,
+    pub(crate) state_file: Option<StateFile>,
 }
 
 /// Mounts. A dead mount of an earlier process at the same place is removed first.
-pub async fn mount(fs: Arc<FileSystem>, plan: &MountPlan) -> Result<Mount, MountError> {
-    open_device().map_err(MountError::Device)?;
+pub async fn mount(fs: Arc<FileSystem>, plan: &MountPlan) -> anyhow::Result<Mount> {
+    fs.check_exportable().await?;
+    open_device().map_err(|error| {
+        anyhow::anyhow!(
+            "{DEVICE} cannot be opened ({error}): load the kernel module with `modprobe fuse`, \
+             or pass the device to the container"
+        )
+    })?;
     prepare_mount_point(&plan.point)?;
-    let refused = |source| MountError::Refused {
-        point: plan.point.clone(),
-        source,
+    let mounted = start_session(fs, plan).await;
+    mounted.with_context(|| format!("cannot mount at {}", plan.point.display()))
+}
+
+async fn start_session(fs: Arc<FileSystem>, plan: &MountPlan) -> anyhow::Result<Mount> {
+    let (offer, point) = (Arc::default(), plan.point.clone());
+    let handshake = KernelHandshake {
+        fs: fs.clone(),
+        offer: Arc::clone(&offer),
     };
-    let handshake = KernelHandshake::new(&fs);
     // Until it is forgotten, dropping this session unmounts.
-    let session = Session::new(
-        handshake.clone(),
-        &plan.point,
-        &mount_config(&fs, plan.access),
-    );
-    let session = session.map_err(refused)?;
-    let device = FuseDevice(session.as_fd().try_clone_to_owned().map_err(refused)?);
-    let offer = handshake.0.get().copied().unwrap_or_default();
-    fs.set_kernel(KernelLink::new(&device, &plan.point).map_err(refused)?);
-    let mount = Mount::serve(fs.clone(), plan, &device, offer, &[]).map_err(refused)?;
-    mount.probe_stat().await.map_err(refused)?;
-    let number = mounted_at(&plan.point).map_or_else(String::new, |found| found.device);
-    raise_read_ahead(&number);
+    let session = Session::new(handshake, &point, &mount_config(&fs, plan))?;
+    let device = FuseDevice(session.as_fd().try_clone_to_owned()?);
+    let offer = offer.get().copied().unwrap_or_default();
+    fs.set_kernel(KernelLink::new(&device, &point)?);
+    let mut mount = Mount::serve(fs.clone(), plan, &device, offer, &[])?;
+    tokio::fs::metadata(&point).await?; // the mount answers
+    mount.device = mounted_at(&point).unwrap_or_default().0;
+    raise_read_ahead(&mount.device);
     let header = MountHeader {
         offer,
         generation: 0,
         lock_client: fs.locks.client,
-        root: fs.cluster.root,
+        root: fs.root,
         terms: plan.terms(),
-        device: number.clone(),
+        device: mount.device.clone(),
     };
     fs.ledger.put(|| LedgerRecord::Header(header));
     let state_file = (fs.ledger.header()).map(|_| StateFile::create(&fs.settings.spool_dir));
-    let state_file = state_file.transpose().map_err(refused)?;
-    let mut store = DescriptorStore::default();
-    let kept = store.keep_mount(&device, &fs.ledger, state_file.as_ref());
-    kept.map_err(MountError::Store)?;
+    mount.state_file = state_file.transpose()?;
+    let state_file = mount.state_file.as_ref();
+    let kept = mount.store.keep_mount(&device, &fs.ledger, state_file);
+    kept.context(DescriptorStore::UNUSABLE)?;
     std::mem::forget(session);
-    Ok(mount.kept_in(store, state_file, number))
+    Ok(mount)
 }
 
-fn mount_config(fs: &FileSystem, access: Access) -> Config {
+fn mount_config(fs: &FileSystem, plan: &MountPlan) -> Config {
     let mut config = Config::default();
     config.mount_options = vec![
         MountOption::FSName("eggsfs".to_owned()),
@@ -156,13 +108,10 @@ fn mount_config(fs: &FileSystem, access: Access) -> Config {
         MountOption::DefaultPermissions,
         MountOption::NoAtime,
     ];
-    if fs.cluster.is_read_only() {
+    if fs.is_read_only() {
         config.mount_options.push(MountOption::RO);
     }
-    config.acl = match access {
-        Access::Owner => SessionACL::Owner,
-        Access::All => SessionACL::All,
-    };
+    config.acl = plan.access;
     config.n_threads = Some(1); // the publish barrier needs requests in the kernel's order
     config
 }
@@ -178,7 +127,7 @@ impl Mount {
     ) -> io::Result<Self> {
         let tasks = TaskTracker::new();
         let adapter = FuseAdapter::new(fs.clone(), Handle::current(), tasks.clone());
-        let config = mount_config(&fs, plan.access);
+        let config = mount_config(&fs, plan);
         Ok(Self {
             ended: serve_device(adapter, config, device, offer, waiters)?,
             fs,
@@ -188,20 +137,6 @@ impl Mount {
             store: DescriptorStore::default(),
             state_file: None,
         })
-    }
-
-    pub(crate) fn kept_in(
-        self,
-        store: DescriptorStore,
-        state_file: Option<StateFile>,
-        device: String,
-    ) -> Self {
-        Self {
-            device,
-            store,
-            state_file,
-            ..self
-        }
     }
 
     /// Returns true if a supervisor keeps the mount for the next daemon.
@@ -231,20 +166,8 @@ impl Mount {
 
     /// Resolves when the directory is unmounted from outside.
     pub async fn wait_unmounted(&mut self) -> io::Result<()> {
-        match (&mut self.ended).await {
-            Ok(result) => result,
-            Err(_) => Err(io::Error::other("the thread that reads requests panicked")),
-        }
-    }
-
-    /// Sends one `stat` through the mount and waits for the answer.
-    async fn probe_stat(&self) -> io::Result<()> {
-        let point = self.point.clone();
-        let asked = tokio::task::spawn_blocking(move || std::fs::metadata(point).map(drop));
-        match asked.await {
-            Ok(result) => result,
-            Err(_) => Err(io::Error::other("the check of the mount was cancelled")),
-        }
+        let panicked = |_| io::Error::other("the thread that reads requests panicked");
+        (&mut self.ended).await.map_err(panicked)?
     }
 
     /// Waits for requests, stores open files and ends locks; each at most for `timeout`. Then makes
@@ -267,7 +190,7 @@ impl Mount {
         self.tasks.close();
         let _ = tokio::time::timeout(timeout, self.tasks.wait()).await;
         let is_other = |found: String| !self.device.is_empty() && found != self.device;
-        let is_there = !mounted_at(&self.point).is_some_and(|found| is_other(found.device));
+        let is_there = !mounted_at(&self.point).is_some_and(|found| is_other(found.0));
         if is_there && remove_mount(&self.point) {
             let _ = tokio::time::timeout(Duration::from_secs(1), self.wait_unmounted()).await;
         }

@@ -12,7 +12,6 @@ macro_rules! operations {
         pub(crate) enum MountOperation {
             $($operation,)*
         }
-
         impl MountOperation {
             /// The names in metrics, in order.
             pub(crate) const LABELS: &'static [&'static str] = &[$($label),*];

@@ -1,17 +1,15 @@
 //! The place of a mount in the directory tree: what is there, and how it is removed.
 
-use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt;
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::Command;
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use anyhow::{Context, bail};
 use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
-
-use crate::mount::MountError;
 
 /// How long a mount point may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
@@ -22,33 +20,31 @@ const DEAD_MAX: usize = 16;
 const READ_AHEAD_KIB: u32 = 512;
 
 /// Makes sure that the mount point is an empty directory without a working mount.
-pub(crate) fn prepare_mount_point(point: &Path) -> Result<(), MountError> {
+pub(crate) fn prepare_mount_point(point: &Path) -> anyhow::Result<()> {
+    let at = point.display();
     for _ in 0..DEAD_MAX {
-        let path = point.to_owned();
-        match run_with_timeout(move || std::fs::metadata(path)) {
-            None => return Err(MountError::Hung(point.to_owned())),
-            Some(Err(error)) if error.raw_os_error() == Some(libc::ENOTCONN) => {
-                tracing::info!(point = %point.display(), "removing the dead mount of an earlier process");
-                unmount(point, UnmountFlags::DETACH).map_err(|errno| MountError::Refused {
-                    point: point.to_owned(),
-                    source: errno.into(),
-                })?;
-            }
-            Some(_) => break,
+        // The call may hang on a dead mount. Its thread is abandoned then.
+        let (path, (sender, answer)) = (point.to_owned(), mpsc::channel());
+        thread::spawn(move || drop(sender.send(std::fs::metadata(path))));
+        let Ok(answer) = answer.recv_timeout(ANSWER_MAX) else {
+            bail!(
+                "the file system mounted at {at} does not respond: remove it with `umount -l {at}`"
+            );
+        };
+        if !answer.is_err_and(|error| error.raw_os_error() == Some(libc::ENOTCONN)) {
+            break;
         }
+        tracing::info!(point = %at, "removing the dead mount of an earlier process");
+        unmount(point, UnmountFlags::DETACH).context(format!("cannot mount at {at}"))?;
     }
-    if mounted_at(point).is_some_and(|found| found.kind == "fuse.eggsfs") {
-        return Err(MountError::AlreadyMounted(point.to_owned()));
+    if is_mounted(point) {
+        bail!("an EggsFS is mounted at {at} already: unmount it with `umount {at}`");
     }
-    let unusable = |source| MountError::Unusable {
-        point: point.to_owned(),
-        source,
-    };
-    let mut entries = std::fs::read_dir(point).map_err(unusable)?;
-    match entries.next() {
-        None => Ok(()),
-        Some(_) => Err(MountError::NotEmpty(point.to_owned())),
+    let entries = std::fs::read_dir(point).context(format!("the mount point {at} cannot be used"));
+    if entries?.next().is_some() {
+        bail!("the mount point {at} is not an empty directory");
     }
+    Ok(())
 }
 
 /// Unmounts, lazily if the mount is in use. Returns true if the connection ends at once.
@@ -67,7 +63,7 @@ pub(crate) fn remove_mount(point: &Path) -> bool {
 
 /// Ends a mount that has no daemon. The calls that wait for it fail.
 pub(crate) fn abort_mount(point: &Path) {
-    let is_there = mounted_at(point).is_some_and(|found| found.kind == "fuse.eggsfs");
+    let is_there = is_mounted(point);
     if is_there && unmount(point, UnmountFlags::FORCE | UnmountFlags::DETACH) == Err(Errno::PERM) {
         unmount_as_user(point);
     }
@@ -87,13 +83,6 @@ fn unmount_as_user(point: &Path) -> bool {
     is_done
 }
 
-/// Runs a call that may hang on a dead mount. After the time-out, abandons its thread.
-fn run_with_timeout<T: Send + 'static>(ask: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    let (sender, receiver) = mpsc::channel();
-    thread::spawn(move || drop(sender.send(ask())));
-    receiver.recv_timeout(ANSWER_MAX).ok()
-}
-
 /// Lets the kernel read ahead further than it does for FUSE; only root may, and reading works
 /// without.
 pub(crate) fn raise_read_ahead(device: &str) {
@@ -103,73 +92,44 @@ pub(crate) fn raise_read_ahead(device: &str) {
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct MountEntry {
-    pub(crate) device: String,
-    kind: String,
+fn is_mounted(point: &Path) -> bool {
+    mounted_at(point).is_some_and(|(_, kind)| kind == "fuse.eggsfs")
 }
 
-/// What is mounted at a place, topmost.
-pub(crate) fn mounted_at(point: &Path) -> Option<MountEntry> {
+/// The `major:minor` and the type of the topmost mount at a place.
+pub(crate) fn mounted_at(point: &Path) -> Option<(String, String)> {
     let table = std::fs::read("/proc/self/mountinfo").ok()?;
     let canonical = point.canonicalize().unwrap_or_else(|_| point.to_owned());
     find_mount(&table, &canonical)
 }
 
 /// See proc_pid_mountinfo(5).
-fn find_mount(table: &[u8], point: &Path) -> Option<MountEntry> {
-    let text = |field: &[u8]| String::from_utf8_lossy(field).into_owned();
+fn find_mount(table: &[u8], point: &Path) -> Option<(String, String)> {
+    let escape = |byte: &u8| match byte {
+        b' ' | b'\t' | b'\n' | b'\\' => format!("\\{byte:03o}").into_bytes(),
+        _ => vec![*byte],
+    };
+    let point = Vec::from_iter(point.as_os_str().as_bytes().iter().flat_map(escape));
     let lines = table.split(|byte| *byte == b'\n');
-    let mut matching = lines.filter_map(|line| {
-        let fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
-        let dash = fields.iter().position(|field| *field == b"-")?;
-        let at = unescape_octal(fields.get(4)?);
-        (Path::new(&at) == point).then_some(MountEntry {
-            device: text(fields.get(2)?),
-            kind: text(fields.get(dash + 1)?),
-        })
-    });
-    matching.next_back()
-}
-
-/// Space, tab, newline and backslash are written as `\ooo`.
-fn unescape_octal(field: &[u8]) -> OsString {
-    let mut bytes = Vec::with_capacity(field.len());
-    let mut rest = field;
-    while let [first, tail @ ..] = rest {
-        let octal = tail.get(..3).filter(|_| *first == b'\\');
-        let value = octal
-            .and_then(|digits| std::str::from_utf8(digits).ok())
-            .and_then(|digits| u8::from_str_radix(digits, 8).ok());
-        match value {
-            Some(value) => {
-                bytes.push(value);
-                rest = &tail[3..];
-            }
-            None => {
-                bytes.push(*first);
-                rest = tail;
-            }
-        }
-    }
-    OsString::from_vec(bytes)
+    let mut rows = lines.map(|line| Vec::from_iter(line.split(|byte| *byte == b' ')));
+    let fields = rows.rfind(|fields| fields.get(4) == Some(&point.as_slice()))?;
+    let text = |index: usize| Some(String::from_utf8_lossy(fields.get(index)?).into_owned());
+    text(2).zip(text(fields.iter().position(|field| *field == b"-")? + 1))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::ffi::OsStrExt;
 
     use super::*;
 
     #[test]
     fn the_topmost_mount_counts_and_names_are_unescaped() {
         let table = b"29 1 254:0 / / rw - ext4 /dev/vda rw\n\
-            50 29 0:44 / /mnt/a\\040b rw,nosuid shared:7 - tmpfs none rw\n\
-            51 50 0:45 / /mnt/a\\040b rw,nosuid - fuse.eggsfs eggsfs rw,user_id=0\n";
-        let found = find_mount(table, Path::new("/mnt/a b")).unwrap();
-        assert_eq!((&*found.device, &*found.kind), ("0:45", "fuse.eggsfs"));
+            50 29 0:44 / /mnt/a\\040\\134 rw,nosuid shared:7 - tmpfs none rw\n\
+            51 50 0:45 / /mnt/a\\040\\134 rw,nosuid - fuse.eggsfs eggsfs rw,user_id=0\n";
+        let found = find_mount(table, Path::new("/mnt/a \\")).unwrap();
+        assert_eq!((&*found.0, &*found.1), ("0:45", "fuse.eggsfs"));
         assert_eq!(find_mount(table, Path::new("/mnt")), None);
-        assert_eq!(unescape_octal(b"a\\134b\\").as_bytes(), b"a\\b\\");
     }
 
     #[test]
@@ -177,19 +137,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         assert!(prepare_mount_point(dir.path()).is_ok());
         std::fs::write(dir.path().join("x"), "x").unwrap();
-        assert!(matches!(
-            prepare_mount_point(dir.path()),
-            Err(MountError::NotEmpty(_))
-        ));
-        let inside = dir.path().join("x");
-        assert!(matches!(
-            prepare_mount_point(&inside),
-            Err(MountError::Unusable { .. })
-        ));
-        let missing = dir.path().join("y");
-        assert!(matches!(
-            prepare_mount_point(&missing),
-            Err(MountError::Unusable { .. })
-        ));
+        for (name, reason) in [("", "not an empty"), ("x", "be used"), ("y", "be used")] {
+            let error = prepare_mount_point(&dir.path().join(name)).unwrap_err();
+            assert!(error.to_string().contains(reason), "{error}");
+        }
     }
 }

@@ -6,7 +6,7 @@
 //! **Invariant:** an entry lives as long as the kernel remembers a node of the inode (lookups minus
 //! forgets), so memory is bounded by the kernel's own cache.
 
-use std::collections::HashMap;
+use std::collections::hash_map::{Entry, HashMap};
 use std::time::Instant;
 
 use eggs_proto::cdc::EntryName;
@@ -84,17 +84,16 @@ impl NameTable {
         }
     }
 
-    /// The kernel dropped references. Returns the inode if it has none left.
-    pub(crate) fn forget(&mut self, id: INodeNo, lookups: u64) -> Option<InodeId> {
-        let (inode, known) = (to_inode(id).ok()?, self.known_mut(id)?);
-        known.lookups = known.lookups.saturating_sub(lookups);
-        if known.lookups > 0 {
-            return None;
+    /// The kernel dropped references.
+    pub(crate) fn forget(&mut self, id: INodeNo, lookups: u64) {
+        if let Ok(Entry::Occupied(mut known)) = to_inode(id).map(|it| self.inodes.entry(it)) {
+            known.get_mut().lookups = known.get().lookups.saturating_sub(lookups);
+            if known.get().lookups == 0 {
+                for place in known.remove().places {
+                    self.places.remove(&place);
+                }
+            }
         }
-        for place in self.inodes.remove(&inode)?.places {
-            self.places.remove(&place);
-        }
-        Some(inode)
     }
 
     /// The table of an earlier daemon is lost. The kernel may use its names until this time.
@@ -128,10 +127,9 @@ impl NameTable {
         known.places.last().or(known.former.as_ref())
     }
 
-    /// The same, with the attributes that the kernel was last told.
-    pub(crate) fn last_seen(&self, id: INodeNo) -> (Option<EntryName>, Option<Attributes>) {
-        let attributes = self.known(id).and_then(|known| known.attributes);
-        (self.last_place(id).cloned(), attributes)
+    /// The attributes that the kernel was last told.
+    pub(crate) fn last_attributes(&self, id: INodeNo) -> Option<Attributes> {
+        self.known(id)?.attributes
     }
 
     /// A name of a node, if possible in this directory.
@@ -143,10 +141,10 @@ impl NameTable {
             .or(places.last())
     }
 
-    /// The path of a name from the root of the mount, for people.
-    pub(crate) fn path(&self, place: &EntryName) -> String {
-        let above = |place: &&EntryName| self.last_place(to_node(place.dir));
-        let names = std::iter::successors(Some(place), above).take(DEPTH_MAX);
+    /// The path of a directory from the root of the mount.
+    pub(crate) fn path_of(&self, dir: InodeId) -> String {
+        let place = |dir| self.last_place(to_node(dir));
+        let names = std::iter::successors(place(dir), |below| place(below.dir)).take(DEPTH_MAX);
         names.fold(String::new(), |path, place| {
             format!("/{}{path}", place.name)
         })
@@ -159,8 +157,7 @@ impl NameTable {
 
     /// The name was removed, not given to another inode.
     pub(crate) fn record_unlink(&mut self, place: &EntryName) {
-        let inode = self.inode_at(place);
-        self.clear_place(place);
+        let inode = self.clear_place(place);
         if let Some(known) = inode.and_then(|inode| self.inodes.get_mut(&inode)) {
             known.removed = known.places.is_empty();
         }
@@ -173,8 +170,7 @@ impl NameTable {
 
     /// The inode of `source` is now at `target`.
     pub(crate) fn record_rename(&mut self, source: &EntryName, target: EntryName) {
-        let moved = self.inode_at(source);
-        self.clear_place(source);
+        let moved = self.clear_place(source);
         self.record_unlink(&target);
         if let Some(inode) = moved {
             self.assign_place(target, inode);
@@ -183,29 +179,22 @@ impl NameTable {
 
     /// Both places changed their inodes.
     pub(crate) fn record_exchange(&mut self, a: &EntryName, b: &EntryName) {
-        let (at_a, at_b) = (self.inode_at(a), self.inode_at(b));
-        self.clear_place(a);
-        self.clear_place(b);
-        if let Some(inode) = at_a {
-            self.assign_place(b.clone(), inode);
-        }
-        if let Some(inode) = at_b {
-            self.assign_place(a.clone(), inode);
+        for (moved, target) in [(self.clear_place(a), b), (self.clear_place(b), a)] {
+            if let Some(inode) = moved {
+                self.assign_place(target.clone(), inode);
+            }
         }
     }
 
-    /// The place refers to no inode now.
-    fn clear_place(&mut self, place: &EntryName) {
-        if let Some(inode) = self.places.remove(place)
-            && let Some(known) = self.inodes.get_mut(&inode)
-        {
-            known.places.retain(|known| known != place);
-        }
+    /// The place refers to no inode now. Returns the one that it had.
+    fn clear_place(&mut self, place: &EntryName) -> Option<InodeId> {
+        let inode = self.places.remove(place)?;
+        self.inodes.get_mut(&inode)?.places.retain(|it| it != place);
+        Some(inode)
     }
 
     fn assign_place(&mut self, place: EntryName, inode: InodeId) {
-        let before = self.inode_at(&place);
-        self.clear_place(&place);
+        let before = self.clear_place(&place);
         if let Some(known) = before.and_then(|before| self.inodes.get_mut(&before)) {
             known.former = Some(place.clone());
         }
@@ -224,32 +213,12 @@ impl NameTable {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{InodeKind, Name, NewAttributes, ShardId};
-
     use super::*;
-    use crate::attr::{SeenAttributes, further_node};
-
-    fn place(name: &str) -> EntryName {
-        EntryName {
-            dir: InodeId::ROOT,
-            name: Name::new(name).unwrap(),
-        }
-    }
+    use crate::attr::further_node;
+    use crate::samples::{attributes, place};
 
     fn file(counter: u64, links: u32) -> SeenAttributes {
-        let new = NewAttributes {
-            mode: 0,
-            uid: 0,
-            gid: 0,
-            mtime: None,
-            atime: None,
-        };
-        let made = crate::cluster::created_attributes(
-            InodeId::new(InodeKind::File, ShardId(0), counter),
-            0,
-            new,
-        );
-        SeenAttributes::closed(Attributes { links, ..made })
+        SeenAttributes::closed(attributes(counter, links))
     }
 
     #[test]
@@ -262,8 +231,9 @@ mod tests {
             names.record_lookup(place(&number.to_string()), &first);
         }
         assert_eq!(names.places.len(), NAMES_MAX);
-        assert_eq!(names.forget(first.node, 100), None);
-        assert_eq!(names.forget(second.node, 1), Some(first.attributes.inode));
+        names.forget(first.node, 100);
+        assert_eq!(names.inodes.len(), 1);
+        names.forget(second.node, 1);
         assert!(names.inodes.is_empty() && names.places.is_empty());
     }
 
@@ -277,7 +247,7 @@ mod tests {
         assert!(names.is_removed(loser.node) && !names.is_removed(winner.node));
         names.forget(loser.node, 1);
         assert_eq!(names.inode_at(&place("b")), Some(winner.attributes.inode));
-        assert_eq!(names.path(&place("b")), "/b");
+        assert_eq!(names.path_of(winner.attributes.inode), "/b");
     }
 
     #[test]

@@ -5,24 +5,25 @@
 //! a generation that another host has replaced. Programs see the same inode number in both.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use eggs_client::FileReader;
+use eggs_client::{FileReader, SavedDraft};
 use eggs_open_file::OpenFile;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::{Attributes, ContentStamp, FileTime, InodeId, QuotaCharge};
 use fuser::INodeNo;
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedMutexGuard;
+use tokio_util::sync::DropGuard;
 
+use crate::bugs::{MountBug, planted};
+use crate::caller::Caller;
 use crate::content::FileContent;
 use crate::drafts::KeptDraft;
 use crate::errno::{Errno, FsResult};
-use crate::file_system::Caller;
 use crate::loans::{HeldLoan, LentFile};
 use crate::ops::FileWatch;
-use crate::publish_barrier::PublishGate;
 use crate::quota_claims::QuotaClaim;
 use crate::takeover::{Ledger, LedgerKey, LedgerRecord, NodeRecord};
 use crate::xattrs::Xattrs;
@@ -44,12 +45,8 @@ pub(crate) struct FileNode {
     state: Arc<tokio::sync::Mutex<Option<FileState>>>,
     /// Set while an append has held the mutex for longer than [`WAIT_MAX`].
     pub(crate) is_stalled: tokio::sync::watch::Sender<bool>,
-    /// Whether the kernel may have pages of other content.
-    pub(crate) is_outdated: AtomicBool,
-    /// Held while the kernel drops such pages.
+    /// Held while the kernel drops outdated pages.
     pub(crate) dropping_pages: tokio::sync::Mutex<()>,
-    /// Whether a crashed daemon may have left pages. Each open drops them, until the first read.
-    pub(crate) has_foreign_pages: AtomicBool,
     /// Held while the mount looks whether other hosts have changed the file.
     pub(crate) watch: Arc<tokio::sync::Mutex<FileWatch>>,
     /// Off once the file is closed: another node may have its number then.
@@ -79,8 +76,12 @@ pub(crate) struct NodeView {
     pub(crate) writers: u32,
     /// The number of handles that read through the kernel's page cache.
     pub(crate) readers: u32,
-    /// Whether the kernel has filled pages since the last write that had no readers.
+    /// Whether the kernel has filled pages since the last write .
     pub(crate) was_read: bool,
+    /// Whether the kernel may have pages of other content.
+    pub(crate) is_outdated: bool,
+    /// Whether a crashed daemon may have left pages. Each open drops them, until the first read.
+    pub(crate) has_foreign_pages: bool,
     /// The loan that a new file relies on.
     pub(crate) loan: Option<Arc<HeldLoan>>,
     /// Whether the file is closed, and waits for a batch of that loan.
@@ -98,14 +99,17 @@ pub(crate) struct LastChange {
     pub(crate) is_seen: bool,
 }
 
-/// All that the mount knows about an open file.
+/// All that the mount knows about an open file. The next daemon gets its plain data.
+#[derive(Serialize, Deserialize)]
 pub(crate) struct FileState {
     pub(crate) core: OpenFile,
+    #[serde(skip)]
     pub(crate) content: FileContent,
     /// As programs see them. The inode is that of the file in the cluster.
     pub(crate) attributes: Attributes,
     /// Its name; for a nameless file only the directory counts.
     pub(crate) place: EntryName,
+    #[serde(skip)]
     pub(crate) draft: Option<KeptDraft>,
     /// The time that a program has set for content that other hosts do not see yet.
     pub(crate) mtime: Option<FileTime>,
@@ -118,14 +122,17 @@ pub(crate) struct FileState {
     /// The size with which the quotas of the cluster count the file, in bytes.
     pub(crate) counted_bytes: u64,
     /// What the file adds to that.
+    #[serde(skip)]
     pub(crate) claim: QuotaClaim,
     /// The extended attributes of a new file, until it is first stored.
     pub(crate) xattrs: Xattrs,
     /// Whether a new file has reserved its own name.
     pub(crate) is_exclusive: bool,
     /// The cookie of the transient file that has reserved the name, for the next daemon.
+    #[serde(skip)]
     pub(crate) reservation: Option<eggs_proto::Cookie>,
     /// Set while a new file relies on the loan of its directory.
+    #[serde(skip)]
     pub(crate) lent: Option<LentFile>,
     /// The thread that has created or truncated it; 0 if the mount cannot see it.
     pub(crate) began_by: u32,
@@ -134,7 +141,8 @@ pub(crate) struct FileState {
     /// Whether a retention lock forbids a change of its content, once it has any.
     pub(crate) is_retention_locked: bool,
     /// Keeps later requests waiting while the last close is carried out.
-    pub(crate) closing: Option<PublishGate>,
+    #[serde(skip)]
+    pub(crate) closing: Option<DropGuard>,
 }
 
 /// Exclusive access to the state of an open file.
@@ -147,10 +155,8 @@ impl FileNode {
             view: Mutex::default(),
             state: Arc::default(),
             is_stalled: tokio::sync::watch::Sender::new(false),
-            is_outdated: AtomicBool::new(false),
             dropping_pages: tokio::sync::Mutex::default(),
-            has_foreign_pages: AtomicBool::new(false),
-            watch: Arc::new(tokio::sync::Mutex::new(FileWatch::new())),
+            watch: Arc::default(),
             ledger: Mutex::new(ledger),
         }
     }
@@ -203,6 +209,12 @@ impl FileNode {
         file.mtime.or(is_seen.then_some(file.attributes.mtime))
     }
 
+    /// Returns true if a reader may have filled pages since the kernel dropped those of a write.
+    pub(crate) fn may_have_pages(&self) -> bool {
+        let view = self.view.lock();
+        view.readers > 0 || (view.was_read && !planted(MountBug::DepartedReaderIgnored))
+    }
+
     /// The file is closed.
     pub(crate) fn leave_ledger(&self) {
         std::mem::take(&mut *self.ledger.lock()).remove(LedgerKey::Node(self.id.0));
@@ -215,8 +227,7 @@ impl FileNode {
         self.ledger.lock().put(record);
         let mut view = self.view.lock();
         // In one step with the view, so that the kernel drops its pages neither early nor late.
-        self.is_outdated
-            .fetch_or(std::mem::take(&mut state.outdates_pages), Ordering::AcqRel);
+        view.is_outdated |= std::mem::take(&mut state.outdates_pages);
         view.attributes = Some(state.attributes);
         view.loan = state.lent.as_ref().map(|lent| lent.loan.clone());
         (view.dir, view.opened) = (Some(state.place.dir), state.opened);
@@ -233,12 +244,7 @@ pub(crate) fn require_loaded(slot: OwnedMutexGuard<Option<FileState>>) -> FsResu
 }
 
 impl FileState {
-    pub(crate) fn new(
-        core: OpenFile,
-        content: FileContent,
-        attributes: Attributes,
-        place: EntryName,
-    ) -> Self {
+    pub(crate) fn new(core: OpenFile, attributes: Attributes, place: EntryName) -> Self {
         Self {
             opened: eggs_client::boot_time(),
             is_mapped: false,
@@ -246,7 +252,7 @@ impl FileState {
             counted_bytes: core.base_size(),
             claim: QuotaClaim::default(),
             core,
-            content,
+            content: FileContent::default(),
             attributes,
             place,
             draft: None,
@@ -260,6 +266,20 @@ impl FileState {
             is_retention_locked: false,
             closing: None,
         }
+    }
+
+    /// A file whose content the cluster has.
+    pub(crate) fn of_stored(base: Arc<FileReader>, known: Attributes, place: EntryName) -> Self {
+        let mut file = Self::new(OpenFile::existing(base.content()), known, place);
+        file.content.base = Some(base);
+        file
+    }
+
+    /// The draft, with its present fate.
+    pub(crate) fn saved_draft(&self) -> Option<SavedDraft> {
+        let mut draft = self.draft.as_ref()?.saved.clone();
+        draft.terms.at_deadline = self.core.draft_fate()?;
+        Some(draft)
     }
 
     /// Returns true if the cluster has no inode with the attributes of the file.

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{Dentry, ListEntry};
-use eggs_proto::{FileTime, InodeId, Name, NameHash, Time};
+use eggs_proto::{FileTime, InodeId, Name};
 use fuser::INodeNo;
 use parking_lot::Mutex;
 
@@ -14,19 +13,15 @@ use crate::node::FileNode;
 use crate::takeover::Ledger;
 
 /// The open files.
+#[derive(Default)]
 pub(crate) struct OpenFiles(Mutex<FileTables>);
 
-type NewFiles = BTreeMap<(NameHash, Name), Arc<FileNode>>;
-
+#[derive(Default)]
 struct FileTables {
-    /// The directory that the mount calls [`InodeId::ROOT`]. Listings order its names by their
-    /// hashes in this directory.
-    root: InodeId,
     nodes: HashMap<INodeNo, UsedNode>,
     inodes: HashMap<InodeId, Vec<Arc<FileNode>>>,
     /// By directory.
-    new_files: HashMap<InodeId, NewFiles>,
-    ledger: Ledger,
+    new_files: HashMap<InodeId, BTreeMap<Name, Arc<FileNode>>>,
 }
 
 struct UsedNode {
@@ -37,22 +32,11 @@ struct UsedNode {
 }
 
 impl OpenFiles {
-    /// No files, of a mount with this root.
-    pub(crate) fn new(root: InodeId, ledger: Ledger) -> Self {
-        Self(Mutex::new(FileTables {
-            root,
-            nodes: HashMap::new(),
-            inodes: HashMap::new(),
-            new_files: HashMap::new(),
-            ledger,
-        }))
-    }
-
     /// Counts a user of a node. It refers to `inode` if it is not open yet.
-    pub(crate) fn acquire_node(&self, id: INodeNo, inode: InodeId) -> Arc<FileNode> {
+    pub(crate) fn acquire_node(&self, id: INodeNo, inode: InodeId, log: &Ledger) -> Arc<FileNode> {
         let tables = &mut *self.0.lock();
         let used = tables.nodes.entry(id).or_insert_with(|| {
-            let node = Arc::new(FileNode::new(id, tables.ledger.clone()));
+            let node = Arc::new(FileNode::new(id, log.clone()));
             tables.inodes.entry(inode).or_default().push(node.clone());
             let users = 0;
             UsedNode { node, inode, users }
@@ -109,20 +93,21 @@ impl OpenFiles {
     /// Enters the name of a new file. Returns false if another one has it.
     pub(crate) fn enter_name(&self, place: &EntryName, node: &Arc<FileNode>) -> bool {
         let mut tables = self.0.lock();
-        let key = tables.name_key(place);
         let files = tables.new_files.entry(place.dir).or_default();
-        files.entry(key).or_insert_with(|| node.clone()).id == node.id
+        files.entry(place.name.clone()).or_insert(node.clone()).id == node.id
     }
 
     /// Removes the name of a file that is no longer new.
     pub(crate) fn leave_name(&self, place: &EntryName, node: &FileNode) {
         let mut tables = self.0.lock();
-        let key = tables.name_key(place);
         let Some(files) = tables.new_files.get_mut(&place.dir) else {
             return;
         };
-        if files.get(&key).is_some_and(|known| known.id == node.id) {
-            files.remove(&key);
+        if files
+            .get(&place.name)
+            .is_some_and(|known| known.id == node.id)
+        {
+            files.remove(&place.name);
         }
         if files.is_empty() {
             tables.new_files.remove(&place.dir);
@@ -132,25 +117,18 @@ impl OpenFiles {
     /// The new file with this name.
     pub(crate) fn new_file_at(&self, place: &EntryName) -> Option<Arc<FileNode>> {
         let tables = self.0.lock();
-        let files = tables.new_files.get(&place.dir)?;
-        files.get(&tables.name_key(place)).cloned()
+        tables.new_files.get(&place.dir)?.get(&place.name).cloned()
     }
 
-    /// The new files of a directory, in the order of listings.
-    pub(crate) fn in_directory(&self, dir: InodeId) -> Vec<ListEntry> {
+    /// Collects what `pick` finds in the new files of a directory.
+    pub(crate) fn map_new_files<T>(
+        &self,
+        dir: InodeId,
+        pick: impl Fn(&Name, &Arc<FileNode>) -> Option<T>,
+    ) -> Vec<T> {
         let tables = self.0.lock();
         let files = tables.new_files.get(&dir).into_iter().flatten();
-        let seen = files.filter_map(|((hash, name), node)| {
-            let attributes = node.view.lock().attributes;
-            let dentry = Dentry {
-                inode: attributes?.inode,
-                created: Time(0),
-                attributes,
-            };
-            let (hash, name) = (*hash, name.clone());
-            Some(ListEntry { hash, name, dentry })
-        });
-        seen.collect()
+        files.filter_map(|(name, node)| pick(name, node)).collect()
     }
 
     /// The number of new files in a directory.
@@ -160,41 +138,24 @@ impl OpenFiles {
 
     /// The new files of a directory that rely on its loan.
     pub(crate) fn lent_nodes(&self, dir: InodeId) -> Vec<Arc<FileNode>> {
-        let tables = self.0.lock();
-        let files = tables.new_files.get(&dir).into_iter().flatten();
-        let lent = files.filter(|(_, node)| node.view.lock().loan.is_some());
-        lent.map(|(_, node)| node.clone()).collect()
+        self.map_new_files(dir, |_, node| {
+            node.view.lock().loan.is_some().then(|| node.clone())
+        })
     }
 
     /// When the latest new file of a directory was created.
     pub(crate) fn last_creation(&self, dir: InodeId) -> Option<FileTime> {
-        let tables = self.0.lock();
-        let files = tables.new_files.get(&dir)?.values();
-        let created = files.filter_map(|node| Some(node.view.lock().attributes?.created));
-        created.max()
+        let times = self.map_new_files(dir, |_, node| Some(node.view.lock().attributes?.created));
+        times.into_iter().max()
     }
 
     /// All open files.
     pub(crate) fn all_nodes(&self) -> Vec<Arc<FileNode>> {
-        let tables = self.0.lock();
-        tables
-            .nodes
-            .values()
-            .map(|used| used.node.clone())
-            .collect()
+        self.0.lock().inodes.values().flatten().cloned().collect()
     }
 }
 
 impl FileTables {
-    fn name_key(&self, place: &EntryName) -> (NameHash, Name) {
-        let dir = if place.dir == InodeId::ROOT {
-            self.root
-        } else {
-            place.dir
-        };
-        (place.name.hash_in(dir), place.name.clone())
-    }
-
     fn leave_inode(&mut self, inode: InodeId, id: INodeNo) {
         if let Some(nodes) = self.inodes.get_mut(&inode) {
             nodes.retain(|node| node.id != id);

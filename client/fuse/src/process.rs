@@ -10,15 +10,12 @@
 
 use std::path::Path;
 
+use eggs_open_file::ProcessFacts;
+
 /// SIGKILL in a mask of signals, where signal 1 is the lowest bit.
 const SIGKILL_BIT: u64 = 1 << (libc::SIGKILL - 1);
 /// `PF_EXITING` of the kernel's `task_struct.flags`.
 const PF_EXITING: u64 = 0x4;
-
-/// Returns true if both threads belong to one process.
-pub(crate) fn is_same(thread: u32, other: u32) -> bool {
-    thread == other || Path::new(&format!("/proc/{thread}/task/{other}")).exists()
-}
 
 /// Returns true if a signal is about to end the process of a thread. The kernel then marks SIGKILL
 /// as pending for each of its threads.
@@ -31,31 +28,32 @@ pub(crate) fn is_being_killed(thread: u32) -> bool {
 
 /// Returns true if a thread exits because of a signal. It gives up its memory before its
 /// descriptors.
-pub(crate) fn dies_by_signal(thread: u32) -> bool {
+fn dies_by_signal(thread: u32) -> bool {
     status_value(&read_proc_file(thread, "status"), "VmSize:").is_none()
         && ends_by_signal(&read_proc_file(thread, "stat"))
 }
 
-/// Returns true if the standard output or error of a thread has one of these inode numbers.
-pub(crate) fn has_as_output(thread: u32, numbers: &[u64]) -> bool {
-    ["fdinfo/1", "fdinfo/2"].iter().any(|descriptor| {
-        let number = status_value(&read_proc_file(thread, descriptor), "ino:")
-            .and_then(|text| text.parse().ok());
-        number.is_some_and(|number| numbers.contains(&number))
-    })
+/// Describes a thread that closes a file with one of these inode numbers.
+pub(crate) fn inspect_closer(thread: u32, creator: u32, numbers: &[u64]) -> ProcessFacts {
+    let is_sibling = || Path::new(&format!("/proc/{thread}/task/{creator}")).exists();
+    let number_of = |file| {
+        status_value(&read_proc_file(thread, file), "ino:")?
+            .parse()
+            .ok()
+    };
+    let mut outputs = ["fdinfo/1", "fdinfo/2"].into_iter().filter_map(number_of);
+    ProcessFacts {
+        is_heir: creator != 0 && creator != thread && !is_sibling(),
+        is_killed: dies_by_signal(thread),
+        redirects: outputs.any(|number| numbers.contains(&number)),
+    }
 }
 
 /// The user and the group as which a thread accesses files. `None` if the mount cannot see it.
 pub(crate) fn file_system_ids(thread: u32) -> Option<(u32, u32)> {
     crate::pidfd::file_system_ids(thread).or_else(|| {
         let status = read_proc_file(thread, "status");
-        let last = |key| {
-            status_value(&status, key)?
-                .rsplit('\t')
-                .next()?
-                .parse()
-                .ok()
-        };
+        let last = |key| status_numbers(&status, key)?.pop();
         last("Uid:").zip(last("Gid:"))
     })
 }
@@ -63,11 +61,13 @@ pub(crate) fn file_system_ids(thread: u32) -> Option<(u32, u32)> {
 /// The supplementary groups of a thread. `None` unless it is there, and accesses files as `uid`.
 pub(crate) fn supplementary_groups(thread: u32, uid: u32) -> Option<Vec<u32>> {
     let status = read_proc_file(thread, "status");
-    let numbers = |key| -> Option<Vec<u32>> {
-        let words = status_value(&status, key)?.split_ascii_whitespace();
-        words.map(|word| word.parse().ok()).collect()
-    };
-    numbers("Groups:").filter(|_| numbers("Uid:").is_some_and(|ids| ids.last() == Some(&uid)))
+    let is_same_user = status_numbers(&status, "Uid:")?.pop() == Some(uid);
+    status_numbers(&status, "Groups:").filter(|_| is_same_user)
+}
+
+fn status_numbers(status: &str, key: &str) -> Option<Vec<u32>> {
+    let words = status_value(status, key)?.split_ascii_whitespace();
+    words.map(|word| word.parse().ok()).collect()
 }
 
 /// Empty if the mount cannot see the thread. The name of a process need not be UTF-8.

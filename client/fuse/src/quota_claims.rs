@@ -5,17 +5,17 @@
 //! long. Open claims can refuse a write. Recent ones only delay it, because the totals may have
 //! them already. A write also waits for room that the mount has just freed.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_client::Client;
 use eggs_proto::{InodeId, QuotaCharge, QuotaUse};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::bugs::{MountBug, planted};
 use crate::errno::{Errno, FsResult};
+use crate::file_system::FileSystem;
 
 /// The totals of a quota follow a change within this time.
 const TOTALS_LAG: Duration = Duration::from_secs(5);
@@ -64,29 +64,28 @@ impl RecentCharges {
 pub(crate) struct QuotaClaim {
     claims: Option<QuotaClaims>,
     /// The quotas may change while the file is open, so each has its own sum.
-    charges: Vec<(InodeId, QuotaCharge)>,
+    charges: BTreeMap<InodeId, QuotaCharge>,
 }
 
-impl QuotaClaims {
+impl FileSystem {
     /// Raises the claim of a file in `dir`. Fails with `EDQUOT` if a quota has no room for it.
     pub(crate) async fn raise_claim(
         &self,
-        client: &Client,
         dir: InodeId,
         claim: &mut QuotaClaim,
         wanted: QuotaCharge,
     ) -> FsResult<()> {
         let (began, mut has_refreshed) = (Instant::now(), false);
         while !wanted.is_empty() && !planted(MountBug::QuotaIgnored) {
-            let quotas = client.recent_quotas(dir).await;
+            let quotas = self.client.recent_quotas(dir).await;
             // Other writers must not delay this one for ever.
             let may_wait = began.elapsed() < TOTALS_LAG + CHECK_PAUSE;
-            match self.try_claim(&quotas, claim, wanted, may_wait) {
+            match self.claims.try_claim(&quotas, claim, wanted, may_wait) {
                 Ok(true) => break,
                 Ok(false) => sleep(CHECK_PAUSE).await,
                 // An operator may just have raised the limit.
                 Err(_) if !std::mem::replace(&mut has_refreshed, true) => {
-                    let _is_cached = client.with_timeout(TOTALS_TIMEOUT).quotas(dir).await;
+                    let _is_cached = self.client.with_timeout(TOTALS_TIMEOUT).quotas(dir).await;
                 }
                 Err(errno) => return Err(errno),
             }
@@ -94,6 +93,16 @@ impl QuotaClaims {
         Ok(())
     }
 
+    /// A program has removed this much from a directory.
+    pub(crate) async fn note_freed(&self, dir: InodeId, freed: QuotaCharge) {
+        for QuotaUse { quota, .. } in self.client.recent_quotas(dir).await {
+            let mut all = self.claims.0.lock();
+            all.entry(quota.dir).or_default().freed.add_charge(freed);
+        }
+    }
+}
+
+impl QuotaClaims {
     /// Returns false if the caller has to wait for the totals.
     fn try_claim(
         &self,
@@ -104,7 +113,8 @@ impl QuotaClaims {
     ) -> FsResult<bool> {
         let (mut all, mut is_certain) = (self.0.lock(), true);
         for quota in quotas {
-            let more = wanted.minus(claim.charge_in(quota.quota.dir));
+            let own = claim.charges.get(&quota.quota.dir).copied();
+            let more = wanted.minus(own.unwrap_or_default());
             let sums = all.entry(quota.quota.dir).or_default();
             let used = quota.with_charge(sums.open);
             let mut lowest = used;
@@ -122,45 +132,24 @@ impl QuotaClaims {
             return Ok(false);
         }
         for dir in quotas.iter().map(|quota| quota.quota.dir) {
-            let (before, sums) = (claim.charge_in(dir), all.entry(dir).or_default());
-            let more = wanted.minus(before);
-            sums.open = sums.open.plus(more);
-            claim.charges.retain(|(known, _)| *known != dir);
-            claim.charges.push((dir, before.plus(more)));
+            let own = claim.charges.entry(dir).or_default();
+            let (more, sums) = (wanted.minus(*own), all.entry(dir).or_default());
+            (*own, sums.open) = (own.plus(more), sums.open.plus(more));
             claim.claims.get_or_insert_with(|| self.clone());
         }
         Ok(true)
     }
 
-    /// A program has removed this much from a directory.
-    pub(crate) async fn note_freed(&self, client: &Client, dir: InodeId, freed: QuotaCharge) {
-        if freed.is_empty() {
-            return;
-        }
-        let quotas = client.recent_quotas(dir).await;
-        let mut all = self.0.lock();
+    /// Adds the claims of open files to the use of quotas.
+    pub(crate) fn add_open_files(&self, quotas: &mut [QuotaUse]) {
         for quota in quotas {
-            all.entry(quota.quota.dir)
-                .or_default()
-                .freed
-                .add_charge(freed);
+            let open = self.0.lock().get(&quota.quota.dir).map(|sums| sums.open);
+            *quota = quota.with_charge(open.unwrap_or_default());
         }
-    }
-
-    /// The use of a quota with the claims of open files.
-    pub(crate) fn with_open_files(&self, quota: QuotaUse) -> QuotaUse {
-        let all = self.0.lock();
-        let sums = all.get(&quota.quota.dir);
-        sums.map_or(quota, |sums| quota.with_charge(sums.open))
     }
 }
 
 impl QuotaClaim {
-    fn charge_in(&self, quota: InodeId) -> QuotaCharge {
-        let found = self.charges.iter().find(|(dir, _)| *dir == quota);
-        found.map(|(_, charge)| *charge).unwrap_or_default()
-    }
-
     /// Until the result is dropped, the claim delays other writes instead of refusing them.
     pub(crate) fn begin_store(&self) -> Option<StoringClaim> {
         let storing = StoringClaim(self.claims.clone()?, self.charges.clone());
@@ -189,7 +178,7 @@ impl Drop for QuotaClaim {
 }
 
 /// A claim whose file is being stored.
-pub(crate) struct StoringClaim(QuotaClaims, Vec<(InodeId, QuotaCharge)>);
+pub(crate) struct StoringClaim(QuotaClaims, BTreeMap<InodeId, QuotaCharge>);
 
 impl StoringClaim {
     fn change_sums(&self, change: fn(QuotaCharge, QuotaCharge) -> QuotaCharge) {

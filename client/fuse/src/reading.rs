@@ -23,13 +23,7 @@ const FAILURES_MAX: usize = 16;
 #[derive(Default)]
 pub(crate) struct HandleReader {
     own: Mutex<Option<Arc<FileReader>>>,
-    failed: Mutex<Vec<FailedRead>>,
-}
-
-struct FailedRead {
-    range: Range<u64>,
-    errno: Errno,
-    at: Instant,
+    failed: Mutex<Vec<(Range<u64>, Errno, Instant)>>,
 }
 
 impl HandleReader {
@@ -49,17 +43,15 @@ impl HandleReader {
         read.map_err(Errno::from).inspect_err(|&errno| {
             let mut failed = self.failed.lock();
             if failed.len() < FAILURES_MAX {
-                let at = Instant::now();
-                failed.push(FailedRead { range, errno, at });
+                failed.push((range, errno, Instant::now()));
             }
         })
     }
 
     fn recent_failure(&self, range: &Range<u64>) -> Option<Errno> {
         let mut failed = self.failed.lock();
-        failed.retain(|failed| failed.at.elapsed() < REPEAT_MAX);
-        let overlaps =
-            |failed: &&FailedRead| failed.range.start < range.end && range.start < failed.range.end;
-        failed.iter().find(overlaps).map(|failed| failed.errno)
+        failed.retain(|(_, _, at)| at.elapsed() < REPEAT_MAX);
+        let overlaps = |other: &Range<u64>| other.start < range.end && range.start < other.end;
+        Some(failed.iter().find(|(other, ..)| overlaps(other))?.1)
     }
 }

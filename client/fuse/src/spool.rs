@@ -12,20 +12,9 @@ use crate::errno::{Errno, FsResult};
 
 /// The local file. It disappears with its last user, also when the process is killed.
 #[derive(Clone, Debug)]
-pub struct SpoolFile(Arc<File>);
-
-impl From<File> for SpoolFile {
-    fn from(file: File) -> Self {
-        Self(Arc::new(file))
-    }
-}
+pub struct SpoolFile(pub(crate) Arc<File>);
 
 impl SpoolFile {
-    /// The file itself.
-    pub fn as_file(&self) -> &File {
-        &self.0
-    }
-
     /// Makes an empty one in `dir`.
     pub async fn create(dir: Arc<Path>) -> FsResult<Self> {
         run_blocking(move || Ok(Self(Arc::new(tempfile::tempfile_in(dir)?)))).await
@@ -52,8 +41,6 @@ impl SpoolFile {
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> FsResult<T> {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(result) => result.map_err(Errno::from),
-        Err(_) => Err(Errno::IO),
-    }
+    let ended = tokio::task::spawn_blocking(work).await;
+    Ok(ended.map_err(|_| Errno::IO)??)
 }

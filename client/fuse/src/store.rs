@@ -1,49 +1,52 @@
 //! Executes the steps that [`eggs_open_file::OpenFile`] asks for. No decisions here.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use eggs_client::{ClientError, CommitTarget, CommitTurn, ReplacedContent};
-use eggs_open_file::{FileStep, StepOutcome};
+use eggs_open_file::{FileStep, OpenFile, StepOutcome};
 use eggs_proto::shard::{DraftAccess, DraftFate, DraftTerms, KeepOld};
 use eggs_proto::{
-    AttributeChange, Attributes, ContentStamp, Cookie, InodeId, NewAttributes, NewTime,
-    QuotaCharge, REPLY_MS, Refusal, Xattr,
+    Attributes, ContentStamp, Cookie, InodeId, NewAttributes, NewTime, QuotaCharge, REPLY_MS,
+    Refusal,
 };
 
+use crate::attr::mtime_change;
 use crate::bugs::{MountBug, planted};
+use crate::drafts::RENEW_PAUSE;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::mount_metrics;
 use crate::node::{FileNode, FileState, LockedFile, WAIT_MAX};
 use crate::quota_claims::QuotaClaim;
+use crate::xattrs::copy_xattrs;
 
 /// How long the mount asks for the outcome of an append. The shard remembers it a little longer, so
 /// the bytes are appended once.
 const APPEND_MAX: Duration = Duration::from_millis(REPLY_MS - 60_000);
 
 /// Why a step has not succeeded.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
 enum StepError {
-    Cluster(ClientError),
-    Local(Errno),
-}
-
-impl From<ClientError> for StepError {
-    fn from(error: ClientError) -> Self {
-        Self::Cluster(error)
-    }
-}
-
-impl From<Errno> for StepError {
-    fn from(errno: Errno) -> Self {
-        Self::Local(errno)
-    }
+    Cluster(#[from] ClientError),
+    Local(#[from] Errno),
 }
 
 type StepResult<T> = Result<T, StepError>;
 
 impl FileSystem {
+    /// Locks a file, tells it of an event, and executes the steps that follow.
+    pub(crate) async fn settle_after(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        event: fn(&mut OpenFile),
+    ) -> FsResult<LockedFile> {
+        let mut file = node.lock().await?;
+        event(&mut file.core);
+        self.settle_file(node, file).await
+    }
+
     /// Executes all steps that are due. If an append takes too long, this fails, and the append
     /// continues in the background with the file locked.
     pub(crate) async fn settle_file(
@@ -85,8 +88,11 @@ impl FileSystem {
         if let Some(place) = known.filter(|_| !file.core.is_new()) {
             file.place = place;
         }
-        let freed = QuotaCharge::of_file(file.counted_bytes.into(), Some(file.core.size().into()));
-        self.cluster.note_freed(file.place.dir, freed).await;
+        let cut = file.counted_bytes.saturating_sub(file.core.size());
+        if cut > 0 {
+            let freed = QuotaCharge::of_file(cut.into(), Some(0));
+            self.note_freed(file.place.dir, freed).await;
+        }
         let _storing = file.claim.begin_store();
         while let Some(step) = next {
             if step != FileStep::Publish {
@@ -108,14 +114,10 @@ impl FileSystem {
             next = file.core.next_step();
         }
         if let Some(draft) = outrun {
-            let ended = self
-                .cluster
-                .client
-                .end_draft(draft.saved().await, DraftFate::SetAside);
-            let _ends_by_its_deadline = ended.await;
+            let _ends_by_its_deadline = draft.end_with(DraftFate::SetAside).await;
         }
         self.note_state(node, &mut file);
-        if node.is_outdated.load(Ordering::Acquire) {
+        if node.view.lock().is_outdated {
             let (fs, node) = (self.clone(), node.clone());
             tokio::spawn(async move { fs.drop_outdated_pages(&node).await });
         }
@@ -137,7 +139,6 @@ impl FileSystem {
         if !file.core.has_draft() {
             file.draft = None;
         }
-
         if file.core.is_nameless() {
             file.attributes.links = 0;
         }
@@ -154,9 +155,9 @@ impl FileSystem {
         step: &FileStep,
         turn: &mut Option<CommitTurn>,
     ) -> StepResult<ContentStamp> {
-        let (client, inode) = (&self.cluster.client, file.attributes.inode);
+        let (client, inode) = (&self.client, file.attributes.inode);
         let mut target = CommitTarget {
-            dir: self.cluster.to_cluster(file.place.dir),
+            dir: file.place.dir,
             file: inode,
             draft: None,
             turn: turn.as_ref(),
@@ -166,11 +167,8 @@ impl FileSystem {
             FileStep::SaveDraft(fate) => return self.save_draft(node, file, fate).await,
             FileStep::Publish => return Ok(self.publish_lent(node, file).await?),
             FileStep::RenewDraft(fate) => {
-                file.draft
-                    .as_ref()
-                    .ok_or(Errno::IO)?
-                    .renew_with(fate)
-                    .await?;
+                let draft = file.draft.as_ref().ok_or(Errno::IO)?;
+                draft.renew_with(fate).await?;
                 return Ok(file.attributes.content());
             }
             FileStep::EndDraft(fate) => return self.end_draft(node, file, fate).await,
@@ -187,8 +185,8 @@ impl FileSystem {
             }
             FileStep::Append(_, Some(fate)) | FileStep::ReplaceDraft(fate) => {
                 let draft = file.draft.as_ref().ok_or(Errno::IO)?;
-                let (at_deadline, cookie) = (fate, draft.cookie);
-                target.file = draft.file;
+                let (at_deadline, cookie) = (fate, draft.saved.cookie);
+                target.file = draft.saved.file;
                 target.draft = Some(DraftAccess {
                     cookie,
                     at_deadline,
@@ -210,10 +208,7 @@ impl FileSystem {
             }
             FileStep::Join => return self.join_existing(node, file).await,
             FileStep::Touch => {
-                let change = AttributeChange {
-                    mtime: Some(target.mtime.map_or(NewTime::Now, NewTime::At)),
-                    ..AttributeChange::default()
-                };
+                let change = mtime_change(target.mtime.map_or(NewTime::Now, NewTime::At));
                 file.attributes = match client.set_attributes(inode, change).await {
                     // An identity may truncate a file that it does not own.
                     Err(ClientError::Refused(Refusal::Denied(_))) => client.stat(inode).await?,
@@ -250,11 +245,7 @@ impl FileSystem {
         let is_same =
             base.is_some_and(|base| (base.inode(), base.content()) == (of.inode, of.content()));
         if !is_same || cookie.is_some() || file.draft.is_some() {
-            file.content.base = Some(self.cluster.client.reader_for(
-                of.inode,
-                cookie,
-                of.content(),
-            ));
+            file.content.base = Some(self.client.reader_for(of.inode, cookie, of.content()));
         }
         of.content()
     }
@@ -265,7 +256,7 @@ impl FileSystem {
         step: &FileStep,
         target: CommitTarget<'_>,
     ) -> StepResult<Attributes> {
-        let client = &self.cluster.client;
+        let client = &self.client;
         let base = file.content.base.clone();
         let (current, keep) = match step {
             FileStep::Append(range, _) => {
@@ -289,7 +280,7 @@ impl FileSystem {
         let checks_base = target.draft.is_none() && !planted(MountBug::BaseOmitted);
         let old = ReplacedContent {
             base: expected.filter(|_| checks_base),
-            place: self.cluster.cluster_entry(&file.place),
+            place: file.place.clone(),
             keep,
         };
         if current.is_none()
@@ -321,13 +312,10 @@ impl FileSystem {
         file: &mut FileState,
         at_deadline: DraftFate,
     ) -> StepResult<ContentStamp> {
-        let (client, place) = (
-            &self.cluster.client,
-            self.cluster.cluster_entry(&file.place),
-        );
+        let (client, place) = (&self.client, file.place.clone());
         let mut replaces = (!file.core.is_new()).then_some(file.attributes.inode);
         if planted(MountBug::EditMakesInode) && replaces.take().is_some() {
-            self.cluster.unlink(&file.place).await?;
+            client.unlink(place.dir, &place.name, None).await?;
         }
         let near = replaces.unwrap_or(place.dir);
         let mut attributes = new_attributes(&file.attributes);
@@ -358,13 +346,8 @@ impl FileSystem {
                 Some(inode) => (inode, Some(content)),
                 None => (content, None),
             };
-            for (name, value) in file
-                .xattrs
-                .clone()
-                .into_iter()
-                .filter(|_| replaces.is_none())
-            {
-                draft.set_xattr(Xattr { name, value }).await?;
+            if replaces.is_none() {
+                copy_xattrs(&file.xattrs, draft).await?;
             }
             StepResult::Ok(draft.save_draft(content, attributes, ctime, terms).await?)
         };
@@ -383,7 +366,7 @@ impl FileSystem {
             self.become_inode(node, file, saved.inode);
         }
         let cookie = draft.cookie;
-        file.draft = Some(self.keep_draft(draft));
+        file.draft = Some(self.keep_draft(draft, RENEW_PAUSE));
         Ok(self.rebase_on_draft(file, &saved, cookie))
     }
 
@@ -409,15 +392,11 @@ impl FileSystem {
         let draft = file.draft.as_ref().ok_or(Errno::IO)?;
         let is_late = fate == DraftFate::Show && draft.is_shown_late(&self.recalls);
         if is_late && node.chosen_time(file).is_none() {
-            let touch = AttributeChange {
-                mtime: Some(NewTime::Now),
-                ..AttributeChange::default()
-            };
+            let touch = mtime_change(NewTime::Now);
             // The next request finds out what is wrong.
-            let _ = self.cluster.client.set_attributes(draft.file, touch).await;
+            let _ = self.client.set_attributes(draft.saved.file, touch).await;
         }
-        let draft = draft.saved().await;
-        let ended = self.cluster.client.end_draft(draft, fate).await?;
+        let ended = draft.end_with(fate).await?;
         match fate {
             DraftFate::Show => {
                 self.become_inode(node, file, ended.inode);
@@ -425,8 +404,7 @@ impl FileSystem {
             }
             DraftFate::SetAside if file.core.is_abandoning_draft() && ended.size > 0 => {
                 mount_metrics::add_to(|all| &all.set_aside, 1);
-                let inside = self.names.lock().path(&file.place);
-                let path = format!("{}{inside}", self.settings.subdirectory);
+                let path = format!("{}/{}", self.path_of(file.place.dir), file.place.name);
                 let replace = if file.core.is_new() { "" } else { " --replace" };
                 tracing::warn!(
                     bytes = ended.size,
@@ -444,8 +422,8 @@ impl FileSystem {
         node: &Arc<FileNode>,
         file: &mut FileState,
     ) -> StepResult<ContentStamp> {
-        let place = self.cluster.cluster_entry(&file.place);
-        let found = match self.cluster.client.find_occupant(place).await {
+        let place = file.place.clone();
+        let found = match self.client.find_occupant(place).await {
             Err(error) if error.is_not_found() => {
                 return Err(ClientError::Refused(Refusal::Changed).into());
             }
@@ -476,11 +454,11 @@ impl FileSystem {
     /// under way, so the caller must not lock the file, nor be answering a read or write of it.
     pub(crate) async fn drop_outdated_pages(&self, node: &FileNode) {
         let _dropping = node.dropping_pages.lock().await;
-        if node.is_outdated.swap(false, Ordering::AcqRel) && !planted(MountBug::PagesKept) {
+        let is_outdated = std::mem::take(&mut node.view.lock().is_outdated);
+        if is_outdated && !planted(MountBug::PagesKept) {
             self.drop_pages(node.id, 0..0).await;
-            if !node.is_outdated.load(Ordering::Acquire) {
-                node.view.lock().earlier_base = None;
-            }
+            let view = &mut *node.view.lock();
+            view.earlier_base.take_if(|_| !view.is_outdated);
         }
     }
 }

@@ -8,12 +8,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use eggs_client::{Client, FileReader};
-use eggs_proto::{ContentStamp, InodeId};
+use eggs_client::FileReader;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
+
+use crate::file_system::FileSystem;
 
 /// The number of files that the mount prefetches for a walk.
 const AHEAD: usize = 4;
@@ -30,49 +31,40 @@ pub(crate) struct WalkAhead(Mutex<VecDeque<ExpectedFile>>);
 
 /// A file that follows one that a program has read.
 struct ExpectedFile {
-    file: InodeId,
-    content: ContentStamp,
+    reader: Arc<FileReader>,
     /// Set once two files have been read in order.
     bytes: Option<FetchedBytes>,
 }
 
-impl WalkAhead {
+impl FileSystem {
     /// Notes a read. Returns its bytes if they were fetched ahead.
     pub(crate) async fn read_prefetched(
         &self,
-        client: &Client,
         reader: &FileReader,
         range: Range<u64>,
     ) -> Option<Bytes> {
-        let whole = self.record_read(client, reader, range.start)?.await?;
+        let whole = self.record_read(reader, range.start)?.await?;
         let within = |offset: u64| offset.min(whole.len() as u64) as usize;
         Some(whole.slice(within(range.start)..within(range.end)))
     }
 
-    fn record_read(
-        &self,
-        client: &Client,
-        reader: &FileReader,
-        offset: u64,
-    ) -> Option<FetchedBytes> {
-        let mut expected = self.0.lock();
+    fn record_read(&self, reader: &FileReader, offset: u64) -> Option<FetchedBytes> {
+        let mut expected = self.walks.0.lock();
         let own = expected.iter().find(|it| it.is_same_content(reader));
         let (is_in_order, bytes) = (own.is_some(), own.and_then(|it| it.bytes.clone()));
         if offset > 0 {
             return bytes;
         }
         let count = if is_in_order { AHEAD } else { 1 };
-        for next in client.following_files(reader.inode(), count) {
+        for next in self.client.following_files(reader.inode(), count) {
             let known = expected.iter().position(|it| it.is_same_content(&next));
             let mut bytes = known.and_then(|at| expected.remove(at)?.bytes);
-            let (file, content) = (next.inode(), next.content());
             if bytes.is_none() && is_in_order && next.size() <= FILE_BYTES_MAX {
-                bytes = Some(prefetch_file(next));
+                bytes = Some(prefetch_file(next.fork()));
             }
             expected.truncate(FILES_MAX - 1);
             expected.push_front(ExpectedFile {
-                file,
-                content,
+                reader: next,
                 bytes,
             });
         }
@@ -82,7 +74,7 @@ impl WalkAhead {
 
 impl ExpectedFile {
     fn is_same_content(&self, reader: &FileReader) -> bool {
-        (self.file, self.content) == (reader.inode(), reader.content())
+        (self.reader.inode(), self.reader.content()) == (reader.inode(), reader.content())
     }
 }
 

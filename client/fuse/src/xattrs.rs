@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 
+use eggs_client::{ClientError, FileWriter};
 use eggs_proto::{XATTR_VALUE_BYTES_MAX, Xattr, XattrMode, XattrName, xattrs_fit};
 
 use crate::errno::{Errno, FsResult};
@@ -15,53 +16,23 @@ use crate::errno::{Errno, FsResult};
 /// Names and values.
 pub type Xattrs = BTreeMap<XattrName, Vec<u8>>;
 
-/// Which users may see and set an attribute.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum XattrNamespace {
-    /// Stored, visible to all users.
-    User,
-    /// Kept, for administrators; the kernel checks that, but not for lists.
-    Trusted,
-    /// Never stored, so reads return `ENODATA`.
-    Security,
-    /// Not supported.
-    Other,
+fn is_in_namespace(name: &[u8], prefix: &[u8]) -> bool {
+    name.starts_with(prefix) && name.len() > prefix.len()
 }
 
-impl XattrNamespace {
-    /// Returns the namespace of a name.
-    pub fn from_name(name: &[u8]) -> Self {
-        let belongs = |prefix: &[u8]| name.starts_with(prefix) && name.len() > prefix.len();
-        if belongs(b"user.") {
-            Self::User
-        } else if belongs(b"trusted.") {
-            Self::Trusted
-        } else if belongs(b"security.") {
-            Self::Security
-        } else {
-            Self::Other
-        }
+/// Checks a name for `getxattr`.
+pub fn readable_name(name: &[u8]) -> FsResult<XattrName> {
+    if is_in_namespace(name, b"security.") {
+        return Err(Errno::NODATA);
     }
-
-    /// Checks a name for `getxattr`.
-    pub fn readable_name(name: &[u8]) -> FsResult<XattrName> {
-        match Self::from_name(name) {
-            Self::User | Self::Trusted => xattr_name(name),
-            Self::Security => Err(Errno::NODATA),
-            Self::Other => Err(Errno::OPNOTSUPP),
-        }
-    }
-
-    /// Checks a name for `setxattr` or `removexattr`.
-    pub fn writable_name(name: &[u8]) -> FsResult<XattrName> {
-        match Self::from_name(name) {
-            Self::User | Self::Trusted => xattr_name(name),
-            Self::Security | Self::Other => Err(Errno::OPNOTSUPP),
-        }
-    }
+    writable_name(name)
 }
 
-fn xattr_name(name: &[u8]) -> FsResult<XattrName> {
+/// Checks a name for `setxattr` or `removexattr`.
+pub fn writable_name(name: &[u8]) -> FsResult<XattrName> {
+    if !is_in_namespace(name, b"user.") && !is_in_namespace(name, b"trusted.") {
+        return Err(Errno::OPNOTSUPP);
+    }
     XattrName::new(name).map_err(|_| Errno::RANGE)
 }
 
@@ -75,21 +46,20 @@ pub fn parse_mode(flags: i32) -> FsResult<XattrMode> {
     }
 }
 
-/// What `listxattr` returns: names that end with NUL.
+/// What `listxattr` returns: names that end with NUL. The kernel does not hide `trusted.*` here.
 pub fn encode_list<'a>(names: impl Iterator<Item = &'a XattrName>, uid: u32) -> Vec<u8> {
-    let mut list = Vec::new();
-    for name in names {
-        let shown = match XattrNamespace::from_name(name.as_bytes()) {
-            XattrNamespace::User => true,
-            XattrNamespace::Trusted => uid == 0,
-            XattrNamespace::Security | XattrNamespace::Other => false, // set by other means
-        };
-        if shown {
-            list.extend_from_slice(name.as_bytes());
-            list.push(0);
-        }
+    let shown = names.map(XattrName::as_bytes).filter(|name| {
+        is_in_namespace(name, b"user.") || (uid == 0 && is_in_namespace(name, b"trusted."))
+    });
+    shown.flat_map(|name| [name, b"\0"].concat()).collect()
+}
+
+/// Gives the attributes of a new file to its transient file.
+pub async fn copy_xattrs(all: &Xattrs, to: &mut FileWriter) -> Result<(), ClientError> {
+    for (name, value) in all.clone() {
+        to.set_xattr(Xattr { name, value }).await?;
     }
-    list
+    Ok(())
 }
 
 /// Sets an attribute of a new file in memory, with the same checks as a shard.
@@ -120,31 +90,18 @@ mod tests {
         XattrName::new(text).unwrap()
     }
 
-    fn xattr(text: &str, len: usize) -> Xattr {
-        Xattr {
-            name: name(text),
-            value: vec![1; len],
-        }
-    }
-
     #[test]
     fn only_two_namespaces_are_kept() {
-        assert_eq!(XattrNamespace::readable_name(b"user.a"), Ok(name("user.a")));
-        assert_eq!(
-            XattrNamespace::writable_name(b"trusted.a"),
-            Ok(name("trusted.a"))
-        );
-        assert_eq!(
-            XattrNamespace::readable_name(b"security.capability"),
-            Err(Errno::NODATA)
-        );
-        let set = XattrNamespace::writable_name(b"security.capability");
+        assert_eq!(readable_name(b"user.a"), Ok(name("user.a")));
+        assert_eq!(writable_name(b"trusted.a"), Ok(name("trusted.a")));
+        assert_eq!(readable_name(b"security.capability"), Err(Errno::NODATA));
+        let set = writable_name(b"security.capability");
         assert_eq!(set, Err(Errno::OPNOTSUPP));
         for other in [&b"system.posix_acl_access"[..], b"user.", b"a", b""] {
-            assert_eq!(XattrNamespace::readable_name(other), Err(Errno::OPNOTSUPP));
+            assert_eq!(readable_name(other), Err(Errno::OPNOTSUPP));
         }
         let long = [b"user.".as_slice(), &[b'x'; 255]].concat();
-        assert_eq!(XattrNamespace::readable_name(&long), Err(Errno::RANGE));
+        assert_eq!(readable_name(&long), Err(Errno::RANGE));
     }
 
     #[test]
@@ -156,29 +113,23 @@ mod tests {
 
     #[test]
     fn flags_and_limits_are_those_of_the_servers() {
-        let mut all = Xattrs::new();
-        let replace = parse_mode(libc::XATTR_REPLACE).unwrap();
-        assert_eq!(
-            set_local(&mut all, xattr("user.a", 1), replace),
-            Err(Errno::NODATA)
-        );
-        let create = parse_mode(libc::XATTR_CREATE).unwrap();
-        assert_eq!(set_local(&mut all, xattr("user.a", 1), create), Ok(()));
-        assert_eq!(
-            set_local(&mut all, xattr("user.a", 1), create),
-            Err(Errno::EXIST)
-        );
-        assert_eq!(set_local(&mut all, xattr("user.a", 2), replace), Ok(()));
-        assert_eq!(parse_mode(3), Err(Errno::INVAL));
-        let large = XATTR_VALUE_BYTES_MAX;
-        let any = parse_mode(0).unwrap();
-        let refused = set_local(&mut all, xattr("user.b", large + 1), any);
-        assert_eq!(refused, Err(Errno::RANGE));
-        for text in ["user.a", "user.b", "user.c"] {
-            assert_eq!(set_local(&mut all, xattr(text, large), any), Ok(()));
+        let (mut all, large) = (Xattrs::new(), XATTR_VALUE_BYTES_MAX);
+        for (text, len, flags, expected) in [
+            ("user.a", 1, libc::XATTR_REPLACE, Err(Errno::NODATA)),
+            ("user.a", 1, libc::XATTR_CREATE, Ok(())),
+            ("user.a", 1, libc::XATTR_CREATE, Err(Errno::EXIST)),
+            ("user.a", 2, libc::XATTR_REPLACE, Ok(())),
+            ("user.a", 2, 3, Err(Errno::INVAL)),
+            ("user.b", large + 1, 0, Err(Errno::RANGE)),
+            ("user.a", large, 0, Ok(())),
+            ("user.b", large, 0, Ok(())),
+            ("user.c", large, 0, Ok(())),
+            ("user.d", large, 0, Err(Errno::NOSPC)),
+        ] {
+            let (name, value) = (name(text), vec![1; len]);
+            let set = |mode| set_local(&mut all, Xattr { name, value }, mode);
+            assert_eq!(parse_mode(flags).and_then(set), expected, "{text}, {len}");
         }
-        let full = set_local(&mut all, xattr("user.d", large), any);
-        assert_eq!(full, Err(Errno::NOSPC));
         assert_eq!(all.len(), 3);
     }
 }

@@ -35,15 +35,14 @@ pub enum WritePosition {
     End,
 }
 
-/// A process closes one descriptor: FLUSH. The kernel does not say whether it is the last one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DescriptorClose {
-    /// The process.
-    pub owner: TableOwner,
-    /// Whether it has created or truncated the file. True if the mount cannot see it.
-    pub began: bool,
-    /// Whether a signal is killing it. False if the mount cannot see it.
-    pub killed: bool,
+/// What the kernel knows about a process that closes a hidden file. All is false if the mount
+/// cannot see the process.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ProcessFacts {
+    /// Whether another process has created or truncated the file.
+    pub is_heir: bool,
+    /// Whether a signal is killing it.
+    pub is_killed: bool,
     /// Whether it still has the file as its standard output or error.
     pub redirects: bool,
 }
@@ -110,8 +109,8 @@ impl OpenFile {
         // Another host may have filled the empty file. Its bytes have to be cut off, too.
         let is_stored = self.naming == FileNaming::Shown && self.draft.is_none();
         self.reloads |= size == 0 && self.size() == 0 && is_stored && self.unsaved.is_none();
-        match &mut self.replacement {
-            Some(old) if size == 0 && self.draft.is_some() && self.base.is_some_and(has_bytes) => {
+        match &self.replacement {
+            Some(old) if size == 0 && self.draft.is_some() && self.base_size() > 0 => {
                 if old.at_deadline() == DraftFate::Show {
                     self.make_visible();
                 } else {
@@ -163,10 +162,10 @@ impl OpenFile {
         }
     }
 
-    /// FLUSH. The close of a writer stores. That of a process that has only inherited the
-    /// descriptor costs nothing, except under the policy `edit on`.
-    pub fn on_close(&mut self, close: DescriptorClose) {
-        let wrote = [close.owner, TableOwner::UNKNOWN];
+    /// FLUSH, which may or may not be the last one. The close of a writer stores. That of a process
+    /// that has only inherited the descriptor costs nothing, except under the policy `edit on`.
+    pub fn on_close(&mut self, owner: TableOwner, close: ProcessFacts) {
+        let wrote = [owner, TableOwner::UNKNOWN];
         let wrote = wrote.iter().any(|owner| self.writers.contains(owner));
         let is_empty = self.size() == 0;
         let Some(replacement) = &mut self.replacement else {
@@ -179,13 +178,13 @@ impl OpenFile {
         // A shell has just moved the descriptor. There is nothing to save, and a close follows.
         let is_redirection = close.redirects && is_empty;
         // A killed process that may only have inherited the descriptor takes no close back.
-        let is_bystander = !close.began && !self.writers.contains(&close.owner);
+        let is_bystander = close.is_heir && !self.writers.contains(&owner);
         let is_finished = replacement.closed == Some(CloseKind::InPeace);
-        if close.killed && is_bystander && is_finished {
+        if close.is_killed && is_bystander && is_finished {
             return;
         }
-        if (wrote || close.began) && !is_redirection {
-            replacement.closed = Some(if close.killed {
+        if (wrote || !close.is_heir) && !is_redirection {
+            replacement.closed = Some(if close.is_killed {
                 CloseKind::Killed
             } else {
                 CloseKind::InPeace
@@ -353,8 +352,4 @@ impl OpenFile {
             owner
         });
     }
-}
-
-const fn has_bytes(content: ContentStamp) -> bool {
-    content.size > 0
 }

@@ -36,7 +36,7 @@ mod tests;
 
 pub use access::{WriteAccess, WriteMode};
 pub use changes::{ByteSource, ChangedBytes};
-pub use events::{DescriptorClose, TableOwner, WritePosition};
+pub use events::{ProcessFacts, TableOwner, WritePosition};
 pub use loan::{ChangeNumber, DirectoryLoan, LOAN_RENEWAL};
 pub use locks::{FileLocks, HeldLock, LockRequest};
 pub use open_file::{NewFile, OpenFile};

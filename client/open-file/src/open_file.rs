@@ -18,7 +18,7 @@ use crate::replacement::Replacement;
 ///
 /// Its content is a stored *base* with *unsaved* changes on top. The base is the draft if there is
 /// one, and otherwise the file as this mount last saw it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenFile {
     pub(crate) naming: FileNaming,
     /// Whether a new file may not join another one with its name.
@@ -68,9 +68,10 @@ pub enum NewFile {
     Nameless,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum FileNaming {
     /// The cluster knows the file.
+    #[default]
     Shown,
     /// Only this mount knows its name.
     New,
@@ -79,8 +80,9 @@ pub(crate) enum FileNaming {
 }
 
 /// Whether a `close` can succeed without storing a new file, because of a loan.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum StoreDeferral {
+    #[default]
     None,
     /// No longer, but an earlier one may have.
     Ended,
@@ -89,8 +91,9 @@ pub(crate) enum StoreDeferral {
 }
 
 /// What the steps have to achieve. Each goal includes those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum StoreGoal {
+    #[default]
     None,
     /// All changes are durable.
     Durable,
@@ -121,47 +124,24 @@ impl OpenFile {
     /// A file that the cluster has, with this content.
     pub fn existing(content: ContentStamp) -> Self {
         Self {
-            naming: FileNaming::Shown,
-            needs_free_name: false,
-            deferral: StoreDeferral::None,
-            timer: AppendTimer::Off,
-            split_write: None,
-            is_exported: false,
             base: Some(content),
-            has_foreign_base: false,
-            unsaved: None,
-            appended: false,
-            unshown: ChangedBytes::default(),
-            replacement: None,
-            draft: None,
-            handles: BTreeMap::new(),
-            writers: BTreeSet::new(),
-            goal: StoreGoal::None,
-            conflict: None,
-            conflicts: 0,
-            reloads: false,
-            waits: false,
+            ..Self::default()
         }
     }
 
     /// An empty file that only this mount knows so far.
     pub fn new(how: NewFile) -> Self {
-        let nothing = ContentStamp {
-            version: eggs_proto::InodeId::ROOT,
-            size: 0,
-        };
         Self {
             naming: match how {
                 NewFile::Overwriting | NewFile::Merging => FileNaming::New,
                 NewFile::Nameless => FileNaming::Nameless,
             },
-            base: None,
             unsaved: Some(ChangedBytes::default()),
             replacement: Some(Replacement {
                 overwrites: how != NewFile::Merging,
                 ..Replacement::default()
             }),
-            ..Self::existing(nothing)
+            ..Self::default()
         }
     }
 

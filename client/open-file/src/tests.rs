@@ -4,17 +4,16 @@ use eggs_proto::shard::{DraftFate, KeepOld, LockKind, LockRange, LockSpace};
 use eggs_proto::{ContentStamp, EditPolicy, InodeId};
 
 use crate::{
-    ByteSource, ChangedBytes, DescriptorClose, FileLocks, FileStep, HeldLock, LockRequest, NewFile,
-    OpenFile, StepOutcome, TableOwner, WriteAccess, WriteMode, WritePosition,
+    ByteSource, ChangedBytes, FileLocks, FileStep, HeldLock, LockRequest, NewFile, OpenFile,
+    ProcessFacts, StepOutcome, TableOwner, WriteAccess, WriteMode, WritePosition,
 };
 
 const WRITE_ONCE: WriteAccess = WriteAccess::unrestricted(EditPolicy::Append, WriteMode::WriteOnly);
 const IN_PLACE: WriteAccess = WriteAccess::unrestricted(EditPolicy::On, WriteMode::WriteOnly);
 /// The close of a killed process that has only inherited the descriptor.
-const KILLED: DescriptorClose = DescriptorClose {
-    owner: TableOwner(2),
-    began: false,
-    killed: true,
+const KILLED: ProcessFacts = ProcessFacts {
+    is_heir: true,
+    is_killed: true,
     redirects: false,
 };
 
@@ -67,43 +66,24 @@ fn truncated(size: u64) -> OpenFile {
 #[test]
 fn unlock_and_conversion_split_a_lock() {
     use LockKind::{Exclusive, Shared};
-    let whole = FileLocks::default()
-        .after_request(take(1, record(0, 99, Exclusive)))
-        .unwrap();
-    let split = whole
-        .after_request(LockRequest::End(1, record(10, 19, Shared)))
-        .unwrap();
-    assert_eq!(
-        split.ranges(),
-        [record(0, 9, Exclusive), record(20, 99, Exclusive)]
-    );
+    let after = |locks: &FileLocks, request| locks.after_request(request).unwrap();
+    let whole = after(&FileLocks::default(), take(1, record(0, 99, Exclusive)));
+    let split = after(&whole, LockRequest::End(1, record(10, 19, Shared)));
+    let ends = [record(0, 9, Exclusive), record(20, 99, Exclusive)];
+    assert_eq!(split.ranges(), ends);
     assert!(whole.releases_bytes(&split));
     assert!(!split.releases_bytes(&whole));
 
-    let converted = whole
-        .after_request(take(1, record(50, 99, Shared)))
-        .unwrap();
-    assert_eq!(
-        converted.ranges(),
-        [record(50, 99, Shared), record(0, 49, Exclusive)]
-    );
+    let converted = after(&whole, take(1, record(50, 99, Shared)));
+    let halves = [record(50, 99, Shared), record(0, 49, Exclusive)];
+    assert_eq!(converted.ranges(), halves);
     assert!(whole.releases_bytes(&converted));
-    assert!(
-        converted
-            .after_request(take(2, record(49, 50, Shared)))
-            .is_err()
-    );
-    assert!(
-        converted
-            .after_request(take(2, record(50, 50, Shared)))
-            .is_ok()
-    );
+    let share = |first| converted.after_request(take(2, record(first, 50, Shared)));
+    assert!(share(49).is_err() && share(50).is_ok());
 
-    let filled = split
-        .after_request(take(2, record(10, 19, Exclusive)))
-        .unwrap();
+    let filled = after(&split, take(2, record(10, 19, Exclusive)));
     assert_eq!(filled.ranges(), whole.ranges());
-    assert_eq!(filled.after_request(LockRequest::Release(2)), Ok(split));
+    assert_eq!(after(&filled, LockRequest::Release(2)), split);
 }
 
 #[test]
@@ -163,10 +143,7 @@ fn policy_fixes_stored_bytes() {
 #[test]
 fn empty_replacement_ignores_writes_of_another_host() {
     let mut file = truncated(0);
-    run_steps(
-        &mut file,
-        &[(FileStep::Touch, StepOutcome::Done(sized(50)))],
-    );
+    run_steps(&mut file, &[(FileStep::Touch, done(50))]);
     assert!(!file.follow_content(sized(60)));
     file.on_write(TableOwner(1), WritePosition::At(0), 5);
     assert_eq!(file.size(), 5);
@@ -201,7 +178,7 @@ fn draft_is_replaced_after_a_change_with_an_unknown_outcome() {
 #[test]
 fn truncation_survives_the_deadline_of_its_empty_draft() {
     use DraftFate::{SetAside, Show};
-    let (mut file, empty) = (truncated(50), StepOutcome::Done(sized(0)));
+    let (mut file, empty) = (truncated(50), done(0));
     run_steps(&mut file, &[(FileStep::SaveDraft(SetAside), empty)]);
     file.on_release(1);
     let steps = [
@@ -224,8 +201,8 @@ fn published_file_is_never_hidden_again() {
             &mut file,
             &steps.map(|step| (step(DraftFate::Show), done(0))),
         );
-        file.on_write(KILLED.owner, WritePosition::At(0), 5);
-        file.on_close(KILLED);
+        file.on_write(TableOwner(2), WritePosition::At(0), 5);
+        file.on_close(TableOwner(2), KILLED);
         run_steps(&mut file, &[(FileStep::Extend(0..5), done(5))]);
         file.on_release(1);
         run_steps(&mut file, &[]);
@@ -276,7 +253,7 @@ fn edit_on_commits_a_truncation_at_once_and_writes_at_any_close() {
     run_steps(&mut file, &[(FileStep::Replace(KeepOld::Always), done(0))]);
     file.on_write(TableOwner(1), WritePosition::At(0), 5);
     run_steps(&mut file, &[]);
-    file.on_close(KILLED);
+    file.on_close(TableOwner(2), KILLED);
     run_steps(&mut file, &[(FileStep::Extend(0..5), done(5))]);
 }
 
@@ -302,5 +279,5 @@ fn exported_file_keeps_changes_that_its_last_close_could_not_store() {
     assert!(file.has_stranded_changes());
     file.on_open(2, IN_PLACE);
     file.make_visible();
-    run_steps(&mut file, &[(extend, StepOutcome::Done(sized(55)))]);
+    run_steps(&mut file, &[(extend, done(55))]);
 }

@@ -16,40 +16,18 @@ const BACKGROUND_MAX: u16 = 4096;
 const CONGESTION: u16 = 64;
 
 /// Answers the kernel's FUSE_INIT, and notes what it offers. Each daemon then reads a copy of it.
-#[derive(Clone)]
-pub(crate) struct KernelHandshake(pub(crate) Arc<OnceLock<KernelOffer>>, CallerIds);
-
-/// Whether programs may bind the mount with a mapping of user ids.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum CallerIds {
-    Mappable,
-    /// The mount cannot ask for the user of a process in another container, such as an NFS server.
-    InEachRequest,
-}
-
-impl CallerIds {
-    pub(super) fn of_mount(fs: &FileSystem) -> Self {
-        let has_own_container = std::process::id() == 1;
-        match fs.settings.gateway || has_own_container {
-            true => Self::InEachRequest,
-            false => Self::Mappable,
-        }
-    }
-}
-
-impl KernelHandshake {
-    pub(crate) fn new(fs: &FileSystem) -> Self {
-        Self(Arc::default(), CallerIds::of_mount(fs))
-    }
+pub(crate) struct KernelHandshake {
+    pub(crate) fs: Arc<FileSystem>,
+    pub(crate) offer: Arc<OnceLock<KernelOffer>>,
 }
 
 impl Filesystem for KernelHandshake {
     fn init(&mut self, _req: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        let missing = negotiate_capabilities(config, self.1);
+        let missing = negotiate_capabilities(config, &self.fs);
         if !missing.is_empty() {
             tracing::warn!(?missing, "this kernel's FUSE lacks a capability");
         }
-        self.0.get_or_init(|| KernelOffer {
+        self.offer.get_or_init(|| KernelOffer {
             capabilities: config.capabilities().bits(),
             minor_version: config.kernel_abi().1,
         });
@@ -58,7 +36,7 @@ impl Filesystem for KernelHandshake {
 }
 
 /// Asks the kernel for all capabilities that the mount uses. Returns those that it lacks.
-pub(super) fn negotiate_capabilities(config: &mut KernelConfig, ids: CallerIds) -> InitFlags {
+pub(super) fn negotiate_capabilities(config: &mut KernelConfig, fs: &FileSystem) -> InitFlags {
     let wanted = [
         InitFlags::FUSE_ATOMIC_O_TRUNC,
         InitFlags::FUSE_PARALLEL_DIROPS,
@@ -71,7 +49,9 @@ pub(super) fn negotiate_capabilities(config: &mut KernelConfig, ids: CallerIds) 
     ];
     let refused = wanted.map(|flag| config.add_capabilities(flag).err());
     // Linux 6.12, on a mount for all users. The kernel then names a user only as an owner.
-    if ids == CallerIds::Mappable {
+    // The mount cannot ask for the user of a process in another container, such as an NFS server.
+    let has_own_container = std::process::id() == 1;
+    if !fs.settings.gateway && !has_own_container {
         let _ = config.add_capabilities(InitFlags::FUSE_ALLOW_IDMAP);
     }
     // A setter that refuses a value returns the nearest one that the kernel allows.

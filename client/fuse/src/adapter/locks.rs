@@ -7,11 +7,10 @@ use eggs_proto::shard::{LockKind, LockRange, LockSpace};
 use fuser::{FileHandle, LockOwner, ReplyEmpty, ReplyLock, Request};
 
 use super::FuseAdapter;
-use crate::answers::answer_empty;
-use crate::errno::Errno;
-use crate::mount_metrics::MountOperation;
-use crate::mount_request::MountRequest;
-use crate::ops::lock_request;
+use super::answers::answer_empty;
+use super::tasks::RequestSubject;
+use crate::errno::{Errno, FsResult};
+use crate::mount_metrics::MountOperation as Op;
 use crate::takeover::LockWaiter;
 
 /// A lock as the kernel describes it, without its kind.
@@ -35,6 +34,25 @@ pub(super) const fn lock_of(
     }
 }
 
+/// Reads the `l_type` of a request for a lock.
+fn lock_request(mut lock: HeldLock, kind: i32) -> FsResult<LockRequest> {
+    lock.range.kind = match kind {
+        libc::F_RDLCK => LockKind::Shared,
+        libc::F_WRLCK => LockKind::Exclusive,
+        libc::F_UNLCK => return Ok(LockRequest::End(lock.owner, lock.range)),
+        _ => return Err(Errno::INVAL),
+    };
+    Ok(LockRequest::Take(lock))
+}
+
+/// The `l_type` of a lock.
+pub(crate) const fn lock_type(kind: LockKind) -> i32 {
+    match kind {
+        LockKind::Shared => libc::F_RDLCK,
+        LockKind::Exclusive => libc::F_WRLCK,
+    }
+}
+
 impl FuseAdapter {
     /// Takes or ends a lock. With `waits`, the process blocks until it has the lock.
     pub(super) fn set_lock(
@@ -45,19 +63,13 @@ impl FuseAdapter {
         waits: bool,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::of_file(
-            MountOperation::Lock,
-            req,
-            &self.fs.handles,
-            FileHandle(lock.handle),
-        );
-        let signal = waits.then(|| self.interrupts.watch_signals(req));
-        let (wanted, number) = (lock_request(lock, kind), req.request_id().0);
-        self.answer_inline(request, &[], |fs| async move {
+        let file = RequestSubject::File(FileHandle(lock.handle));
+        let signal = waits.then(|| self.interrupts.watch_request(req.request_id(), None));
+        let (wanted, request) = (lock_request(lock, kind), req.request_id().0);
+        self.serve(Op::Lock, req, file, |fs, _| async move {
             let set = async { fs.set_lock(lock.handle, wanted?, signal).await };
             match (set.await, wanted) {
                 (Err(Errno::HANDED_OVER), Ok(LockRequest::Take(lock))) => {
-                    let request = number;
                     fs.pause.waiters.lock().push(LockWaiter { request, lock });
                     std::mem::forget(reply); // dropping it would answer
                 }
@@ -68,27 +80,18 @@ impl FuseAdapter {
 
     /// Finds a lock that is in the way.
     pub(super) fn test_lock(&self, req: &Request, lock: HeldLock, kind: i32, reply: ReplyLock) {
-        let request = MountRequest::of_file(
-            MountOperation::Lock,
-            req,
-            &self.fs.handles,
-            FileHandle(lock.handle),
-        );
+        let file = RequestSubject::File(FileHandle(lock.handle));
         let Ok(LockRequest::Take(wanted)) = lock_request(lock, kind) else {
             return reply.error(Errno::INVAL.into());
         };
-        self.answer_query(request, req, &[], |fs| async move {
-            match fs.test_lock(&wanted).await {
-                Ok(None) => reply.locked(0, 0, libc::F_UNLCK, 0),
-                Ok(Some(HeldLock { range, process, .. })) => {
-                    let kind = match range.kind {
-                        LockKind::Shared => libc::F_RDLCK,
-                        LockKind::Exclusive => libc::F_WRLCK,
-                    };
-                    reply.locked(range.first, range.last.min(i64::MAX as u64), kind, process);
-                }
-                Err(errno) => reply.error(errno.into()),
-            }
+        self.serve(Op::Lock, req, file, |fs, _| {
+            self.interrupts.until_killed(req, async move {
+                let Some(held) = take!(fs.test_lock(&wanted).await, reply) else {
+                    return reply.locked(0, 0, libc::F_UNLCK, 0);
+                };
+                let (first, last) = (held.range.first, held.range.last.min(i64::MAX as u64));
+                reply.locked(first, last, lock_type(held.range.kind), held.process);
+            })
         });
     }
 }

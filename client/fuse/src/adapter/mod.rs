@@ -7,11 +7,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use answers::{
+    STATFS_BYTES, answer_attributes, answer_created, answer_empty, answer_lookup, answer_made,
+    answer_xattr,
+};
 use bytes::Bytes;
-use eggs_client::SeekTarget;
+use eggs_client::{RenameEntry, SeekTarget};
 use eggs_open_file::TableOwner;
 use eggs_proto::shard::{LockSpace, Replace};
-use eggs_proto::{AttributeChange, SpecialKind, Xattr};
+use eggs_proto::{AttributeChange, InodeId, SpecialKind, Xattr};
 use fuser::{
     BsdFileFlags, CopyFileRangeFlags, FileHandle, Filesystem, FopenFlags, INodeNo, IoctlFlags,
     KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
@@ -21,29 +25,20 @@ use fuser::{
 use tokio::runtime::Handle;
 use tokio_util::task::TaskTracker;
 
-use crate::acl;
-use crate::answers::{
-    STATFS_BYTES, answer_attributes, answer_created, answer_empty, answer_lookup, answer_made,
-    answer_xattr, entry_name, open_flags,
-};
 use crate::attr::{file_type, new_time, to_inode};
-use crate::cluster::RenameRequest;
-use crate::directory::DirectoryItem;
 use crate::errno::Errno;
-use crate::file_system::{Caller, FileSystem};
+use crate::file_system::FileSystem;
 use crate::interrupts::RequestInterrupts;
 use crate::kernel_link::QUEUE_MARKER;
-use crate::mount_metrics::MountOperation;
-use crate::mount_request::MountRequest;
+use crate::mount_metrics::MountOperation as Op;
 use crate::ops::{CopyRequest, SetattrRequest, WriteRequest};
-use crate::xattrs::{self, XattrNamespace};
-
-mod kernel_options;
-mod locks;
-mod tasks;
+use crate::{acl, xattrs};
+use locks::lock_of;
+use tasks::RequestSubject::{File, Nodes};
+use tasks::RequestTimer;
 
 pub(crate) use kernel_options::KernelHandshake;
-use locks::lock_of;
+pub(crate) use locks::lock_type;
 
 /// Writes up to this size go into memory in the thread that reads requests, in bytes.
 const AT_ONCE_BYTES_MAX: usize = 64 << 10;
@@ -59,6 +54,11 @@ macro_rules! take {
         }
     };
 }
+
+mod answers;
+mod kernel_options;
+mod locks;
+mod tasks;
 
 /// What FUSE calls.
 pub struct FuseAdapter {
@@ -82,53 +82,43 @@ impl FuseAdapter {
 
 impl Filesystem for FuseAdapter {
     fn init(&mut self, _req: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        kernel_options::negotiate_capabilities(
-            config,
-            kernel_options::CallerIds::of_mount(&self.fs),
-        );
+        kernel_options::negotiate_capabilities(config, &self.fs);
         Ok(())
     }
 
     fn interrupt(&self, _req: &Request, request: RequestId) -> Result<(), fuser::Errno> {
-        if self.interrupts.interrupt(request) {
-            Ok(())
-        } else {
-            Err(fuser::Errno::EAGAIN) // asks again while the request is not answered
-        }
+        self.interrupts.interrupt(request)
     }
 
-    fn lookup(&self, req: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let request = MountRequest::new(MountOperation::Lookup, req);
+    fn lookup(&self, req: &Request, dir: INodeNo, name: &OsStr, reply: ReplyEntry) {
         if name == "." || name == ".." {
             // The kernel asks for these to resolve a file handle, as NFS servers keep them.
-            let (inode, wants_parent) = (take!(to_inode(parent), reply), name == "..");
-            return self.answer_query(request, req, &[inode], |fs| async move {
+            let (ino, wants_parent) = (self.fs.own_node(dir), name == "..");
+            return self.serve(Op::Lookup, req, Nodes(&[ino]), |fs, _| async move {
                 match wants_parent {
-                    true => answer_made(reply, fs.lookup_parent(inode).await),
-                    false => answer_made(reply, fs.lookup_node(parent).await),
+                    true => answer_made(&fs, reply, fs.lookup_parent(ino).await),
+                    false => answer_made(&fs, reply, fs.lookup_node(ino).await),
                 }
             });
         }
-        let place = take!(entry_name(parent, name), reply);
-        let caller = Caller::from_request(req);
-        self.answer_query(request, req, &[], |fs| async move {
-            answer_lookup(&fs, reply, &place, fs.lookup(caller, place.clone()).await);
+        let place = take!(self.fs.entry_name(dir, name), reply);
+        self.serve(Op::Lookup, req, Nodes(&[]), |fs, who| async move {
+            answer_lookup(&fs, reply, &place, fs.lookup(who, place.clone()).await);
         });
     }
 
     fn forget(&self, req: &Request, ino: INodeNo, nlookup: u64) {
-        let _request = MountRequest::new(MountOperation::Forget, req);
-        self.fs.forget(ino, nlookup);
+        let _timer = RequestTimer::start(Op::Forget, req);
+        self.fs.names.lock().forget(ino, nlookup);
     }
 
     fn getattr(&self, req: &Request, ino: INodeNo, _fh: Option<FileHandle>, reply: ReplyAttr) {
-        let request = MountRequest::new(MountOperation::Getattr, req);
-        let inode = take!(to_inode(ino), reply);
-        let caller = Caller::from_request(req);
+        let ino = self.fs.own_node(ino);
         // Each path leads through directories, so those do not wait for the closes in them.
-        let file = Some(inode).filter(|inode| !inode.is_directory());
-        self.answer_query(request, req, file.as_slice(), |fs| async move {
-            answer_attributes(&fs, reply, fs.getattr_by(caller, ino).await);
+        let is_directory = take!(to_inode(ino), reply).is_directory();
+        let touched: &[_] = if is_directory { &[] } else { &[ino] };
+        self.serve(Op::Getattr, req, Nodes(touched), |fs, who| async move {
+            answer_attributes(&fs, reply, fs.getattr_by(who, ino).await);
         });
     }
 
@@ -151,9 +141,7 @@ impl Filesystem for FuseAdapter {
         _kill_suid_gid: bool,
         reply: ReplyAttr,
     ) {
-        let request = MountRequest::new(MountOperation::Setattr, req);
-        let inode = take!(to_inode(ino), reply);
-        let caller = self.caller(req);
+        let ino = self.fs.own_node(ino);
         let attributes = AttributeChange {
             mode: mode.map(|mode| mode & eggs_proto::MODE_MASK),
             uid,
@@ -167,17 +155,15 @@ impl Filesystem for FuseAdapter {
             handle,
             attributes,
         };
-        self.answer_later(request, &[inode], |fs| async move {
-            answer_attributes(&fs, reply, fs.setattr(caller, ino, change).await);
+        self.serve(Op::Setattr, req, Nodes(&[ino]), |fs, who| async move {
+            answer_attributes(&fs, reply, fs.setattr(who, ino, change).await);
         });
     }
 
     fn readlink(&self, req: &Request, ino: INodeNo, reply: ReplyData) {
-        let request = MountRequest::new(MountOperation::Readlink, req);
         let inode = take!(to_inode(ino), reply);
-        self.caller(req);
-        self.answer_query(request, req, &[inode], |fs| async move {
-            let target = take!(fs.cluster.client.read_link(inode).await, reply);
+        self.serve(Op::Readlink, req, Nodes(&[ino]), |fs, _| async move {
+            let target = take!(fs.client.read_link(inode).await, reply);
             reply.data(&target);
         });
     }
@@ -185,7 +171,7 @@ impl Filesystem for FuseAdapter {
     fn mknod(
         &self,
         req: &Request,
-        parent: INodeNo,
+        dir: INodeNo,
         name: &OsStr,
         mode: u32,
         _umask: u32,
@@ -193,50 +179,44 @@ impl Filesystem for FuseAdapter {
         _owner: Owner,
         reply: ReplyEntry,
     ) {
-        let request = MountRequest::new(MountOperation::Mknod, req);
-        let place = take!(entry_name(parent, name), reply);
-        let caller = self.caller(req);
-        self.answer_later(request, &[place.dir], |fs| async move {
+        let place = take!(self.fs.entry_name(dir, name), reply);
+        self.serve(Op::Mknod, req, Nodes(&[dir]), |fs, who| async move {
+            let number = rdev.to_string();
+            let device = (number.as_bytes(), rdev.into());
             let made = match SpecialKind::of_mode(mode) {
-                Some(_) => fs.make_special(caller, place, mode, rdev).await,
-                None => fs.make_file(caller, place, mode).await,
+                Some(_) => fs.make_symlink(who, place, mode, device).await,
+                None => fs.make_file(who, place, mode).await,
             };
-            answer_made(reply, made);
+            answer_made(&fs, reply, made);
         });
     }
 
     fn mkdir(
         &self,
         req: &Request,
-        parent: INodeNo,
+        dir: INodeNo,
         name: &OsStr,
         mode: u32,
         _umask: u32,
         _owner: Owner,
         reply: ReplyEntry,
     ) {
-        let request = MountRequest::new(MountOperation::Mkdir, req);
-        let place = take!(entry_name(parent, name), reply);
-        let caller = self.caller(req);
-        self.answer_later(request, &[place.dir], |fs| async move {
-            answer_made(reply, fs.make_directory(caller, place, mode).await);
+        let place = take!(self.fs.entry_name(dir, name), reply);
+        self.serve(Op::Mkdir, req, Nodes(&[dir]), |fs, who| async move {
+            answer_made(&fs, reply, fs.make_directory(who, place, mode).await);
         });
     }
 
-    fn unlink(&self, req: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let request = MountRequest::new(MountOperation::Unlink, req);
-        let place = take!(entry_name(parent, name), reply);
-        self.caller(req);
-        self.answer_inline(request, &[], |fs| async move {
+    fn unlink(&self, req: &Request, dir: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let place = take!(self.fs.entry_name(dir, name), reply);
+        self.serve(Op::Unlink, req, Nodes(&[]), |fs, _| async move {
             answer_empty(reply, fs.unlink(place).await);
         });
     }
 
-    fn rmdir(&self, req: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let request = MountRequest::new(MountOperation::Rmdir, req);
-        let place = take!(entry_name(parent, name), reply);
-        self.caller(req);
-        self.answer_later(request, &[place.dir], |fs| async move {
+    fn rmdir(&self, req: &Request, dir: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let place = take!(self.fs.entry_name(dir, name), reply);
+        self.serve(Op::Rmdir, req, Nodes(&[dir]), |fs, _| async move {
             answer_empty(reply, fs.remove_directory(place).await);
         });
     }
@@ -244,52 +224,42 @@ impl Filesystem for FuseAdapter {
     fn symlink(
         &self,
         req: &Request,
-        parent: INodeNo,
+        dir: INodeNo,
         link_name: &OsStr,
         target: &Path,
         _owner: Owner,
         reply: ReplyEntry,
     ) {
-        let request = MountRequest::new(MountOperation::Symlink, req);
-        let place = take!(entry_name(parent, link_name), reply);
+        let place = take!(self.fs.entry_name(dir, link_name), reply);
         let target = target.as_os_str().as_bytes().to_vec();
-        let caller = self.caller(req);
-        self.answer_later(request, &[place.dir], |fs| async move {
-            answer_made(reply, fs.symlink(caller, place, target).await);
+        self.serve(Op::Symlink, req, Nodes(&[dir]), |fs, who| async move {
+            let made = fs.make_symlink(who, place, 0o777, (&target, target.len() as u64));
+            answer_made(&fs, reply, made.await);
         });
     }
 
     fn rename(
         &self,
         req: &Request,
-        parent: INodeNo,
+        dir: INodeNo,
         name: &OsStr,
-        newparent: INodeNo,
-        newname: &OsStr,
+        to_dir: INodeNo,
+        to_name: &OsStr,
         flags: RenameFlags,
         _owner: Option<Owner>,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::new(MountOperation::Rename, req);
-        let source = take!(entry_name(parent, name), reply);
-        self.caller(req);
-        let target = take!(entry_name(newparent, newname), reply);
-        let replace = if flags.is_empty() {
-            Replace::Files
-        } else if flags == RenameFlags::RENAME_NOREPLACE {
-            Replace::Never
-        } else if flags == RenameFlags::RENAME_EXCHANGE {
-            Replace::Exchange
-        } else {
-            return reply.error(Errno::INVAL.into());
+        let source = take!(self.fs.entry_name(dir, name), reply);
+        let target = take!(self.fs.entry_name(to_dir, to_name), reply);
+        let replace = match flags.bits() {
+            0 => Replace::Files,
+            libc::RENAME_NOREPLACE => Replace::Never,
+            libc::RENAME_EXCHANGE => Replace::Exchange,
+            _ => return reply.error(Errno::INVAL.into()),
         };
-        let rename = RenameRequest {
-            source,
-            target,
-            replace,
-        };
-        self.answer_inline(request, &[], |fs| async move {
-            answer_empty(reply, fs.rename(rename).await);
+        let names = RenameEntry { source, target };
+        self.serve(Op::Rename, req, Nodes(&[]), |fs, _| async move {
+            answer_empty(reply, fs.rename(names, replace).await);
         });
     }
 
@@ -297,16 +267,13 @@ impl Filesystem for FuseAdapter {
         &self,
         req: &Request,
         ino: INodeNo,
-        newparent: INodeNo,
-        newname: &OsStr,
+        to_dir: INodeNo,
+        to_name: &OsStr,
         reply: ReplyEntry,
     ) {
-        let request = MountRequest::new(MountOperation::Link, req);
-        let inode = take!(to_inode(ino), reply);
-        let target = take!(entry_name(newparent, newname), reply);
-        self.caller(req);
-        self.answer_later(request, &[inode, target.dir], |fs| async move {
-            answer_made(reply, fs.link(ino, target).await);
+        let target = take!(self.fs.entry_name(to_dir, to_name), reply);
+        self.serve(Op::Link, req, Nodes(&[ino, to_dir]), |fs, _| async move {
+            answer_made(&fs, reply, fs.link(ino, target).await);
         });
     }
 
@@ -318,19 +285,16 @@ impl Filesystem for FuseAdapter {
         _kill_suid_gid: bool,
         reply: ReplyOpen,
     ) {
-        let request = MountRequest::new(MountOperation::Open, req);
-        let inode = take!(to_inode(ino), reply);
-        let caller = self.caller(req);
-        self.answer_inline(request, &[inode], |fs| async move {
-            let opened = take!(fs.open(caller, ino, flags.0).await, reply);
-            reply.opened(FileHandle(opened.handle), open_flags(opened.kind));
+        self.serve(Op::Open, req, Nodes(&[ino]), |fs, who| async move {
+            let opened = take!(fs.open(who, ino, flags.0).await, reply);
+            reply.opened(FileHandle(opened.handle), opened.flags);
         });
     }
 
     fn create(
         &self,
         req: &Request,
-        parent: INodeNo,
+        dir: INodeNo,
         name: &OsStr,
         mode: u32,
         _umask: u32,
@@ -339,18 +303,16 @@ impl Filesystem for FuseAdapter {
         _owner: Owner,
         reply: ReplyCreate,
     ) {
-        let request = MountRequest::new(MountOperation::Create, req);
-        let place = take!(entry_name(parent, name), reply);
-        let caller = self.caller(req);
-        self.answer_inline(request, &[], |fs| async move {
-            answer_created(reply, fs.create(caller, place, mode, flags).await);
+        let place = take!(self.fs.entry_name(dir, name), reply);
+        self.serve(Op::Create, req, Nodes(&[]), |fs, who| async move {
+            answer_created(reply, fs.create(who, place, mode, flags).await);
         });
     }
 
     fn tmpfile(
         &self,
         req: &Request,
-        parent: INodeNo,
+        dir: INodeNo,
         mode: u32,
         _umask: u32,
         flags: i32,
@@ -358,11 +320,9 @@ impl Filesystem for FuseAdapter {
         _owner: Owner,
         reply: ReplyCreate,
     ) {
-        let request = MountRequest::new(MountOperation::Create, req);
-        let dir = take!(to_inode(parent), reply);
-        let caller = self.caller(req);
-        self.answer_inline(request, &[], |fs| async move {
-            answer_created(reply, fs.create_unnamed(caller, dir, mode, flags).await);
+        let dir = take!(to_inode(self.fs.own_node(dir)), reply);
+        self.serve(Op::Create, req, Nodes(&[]), |fs, who| async move {
+            answer_created(reply, fs.create_unnamed(who, dir, mode, flags).await);
         });
     }
 
@@ -377,10 +337,8 @@ impl Filesystem for FuseAdapter {
         _lock_owner: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let request = MountRequest::of_file(MountOperation::Read, req, &self.fs.handles, fh);
         let interrupts = &self.interrupts;
-        // Not in the thread that reads requests: it decodes and copies.
-        self.answer_later(request, &[], |fs| {
+        self.serve(Op::Read, req, File(fh), |fs, _| {
             interrupts.until_killed(req, async move {
                 let data = take!(fs.read(fh.0, offset, size).await, reply);
                 reply.data(&data);
@@ -400,8 +358,6 @@ impl Filesystem for FuseAdapter {
         lock_owner: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let request = MountRequest::of_file(MountOperation::Write, req, &self.fs.handles, fh);
-        let caller = self.caller(req);
         let write = WriteRequest {
             handle: fh.0,
             // Pages that the kernel writes back belong to no process.
@@ -411,15 +367,13 @@ impl Filesystem for FuseAdapter {
             flags: flags.0,
             data: Bytes::copy_from_slice(data),
         };
-        let work = |fs: Arc<FileSystem>| async move {
-            let written = take!(fs.write(caller, write).await, reply);
+        self.serve(Op::Write, req, File(fh), |fs, who| async move {
+            if write.data.len() > AT_ONCE_BYTES_MAX {
+                tokio::task::yield_now().await; // a task continues
+            }
+            let written = take!(fs.write(who, write).await, reply);
             reply.written(written);
-        };
-        if data.len() <= AT_ONCE_BYTES_MAX {
-            self.answer_inline(request, &[], work)
-        } else {
-            self.answer_later(request, &[], work)
-        }
+        });
     }
 
     fn flush(
@@ -430,11 +384,9 @@ impl Filesystem for FuseAdapter {
         lock_owner: LockOwner,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::of_file(MountOperation::Flush, req, &self.fs.handles, fh);
-        let caller = self.caller(req);
         let owner = TableOwner(lock_owner.0);
-        self.answer_later(request, &[], |fs| async move {
-            answer_empty(reply, fs.flush(caller, fh.0, owner).await);
+        self.serve(Op::Flush, req, File(fh), |fs, who| async move {
+            answer_empty(reply, fs.flush(who, fh.0, owner).await);
         });
     }
 
@@ -448,8 +400,7 @@ impl Filesystem for FuseAdapter {
         _flush: bool,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::of_file(MountOperation::Release, req, &self.fs.handles, fh);
-        self.answer_inline(request, &[], |fs| async move {
+        self.serve(Op::Release, req, File(fh), |fs, _| async move {
             fs.release(fh.0).await;
             reply.ok();
         });
@@ -511,15 +462,14 @@ impl Filesystem for FuseAdapter {
         _datasync: bool,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::of_file(MountOperation::Fsync, req, &self.fs.handles, fh);
-        self.answer_later(request, &[], |fs| async move {
+        self.serve(Op::Fsync, req, File(fh), |fs, _| async move {
             answer_empty(reply, fs.sync(fh.0).await);
         });
     }
 
     fn opendir(&self, req: &Request, _ino: INodeNo, _flags: OpenFlags, reply: ReplyOpen) {
-        let _request = MountRequest::new(MountOperation::Opendir, req);
-        let handle = self.fs.handles.number_directory();
+        let _timer = RequestTimer::start(Op::Opendir, req);
+        let handle = self.fs.handles.next_number();
         reply.opened(FileHandle(handle), FopenFlags::empty());
     }
 
@@ -533,16 +483,13 @@ impl Filesystem for FuseAdapter {
         offset: u64,
         mut reply: ReplyDirectory,
     ) {
-        let request = MountRequest::new(MountOperation::Readdir, req);
-        let inode = take!(to_inode(ino), reply);
-        let directory = take!(self.fs.open_directory(fh.0, inode), reply);
-        self.answer_query(request, req, &[inode], |fs| async move {
-            let fits = |item: DirectoryItem<'_>| {
-                let (number, name) = (fs.shown_number(item.inode), OsStr::from_bytes(item.name));
-                let kind = file_type(item.inode.kind(), item.mode);
-                !reply.add(number, item.offset, kind, name)
+        let inode = take!(to_inode(self.fs.own_node(ino)), reply);
+        self.serve(Op::Readdir, req, Nodes(&[ino]), |fs, _| async move {
+            let fits = |name: &[u8], inode: InodeId, mode, next| {
+                let (number, kind) = (fs.shown_number(inode), file_type(inode.kind(), mode));
+                !reply.add(number, next, kind, OsStr::from_bytes(name))
             };
-            take!(fs.read_directory(&directory, offset, fits).await, reply);
+            take!(fs.read_directory(fh.0, inode, offset, fits).await, reply);
             reply.ok();
         });
     }
@@ -555,8 +502,8 @@ impl Filesystem for FuseAdapter {
         _flags: OpenFlags,
         reply: ReplyEmpty,
     ) {
-        let _request = MountRequest::new(MountOperation::Releasedir, req);
-        self.fs.handles.remove(fh.0);
+        let _timer = RequestTimer::start(Op::Releasedir, req);
+        self.fs.handles.directories.lock().remove(&fh.0);
         reply.ok();
     }
 
@@ -568,30 +515,18 @@ impl Filesystem for FuseAdapter {
         _datasync: bool,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::new(MountOperation::Fsyncdir, req);
-        let inode = take!(to_inode(ino), reply);
-        self.answer_inline(request, &[inode], |fs| async move {
+        let inode = take!(to_inode(self.fs.own_node(ino)), reply);
+        self.serve(Op::Fsyncdir, req, Nodes(&[ino]), |fs, _| async move {
             answer_empty(reply, fs.sync_directory(inode).await);
         });
     }
 
     fn statfs(&self, req: &Request, ino: INodeNo, reply: ReplyStatfs) {
-        let request = MountRequest::new(MountOperation::Statfs, req);
-        self.answer_query(request, req, &[], |fs| async move {
-            let space = take!(fs.free_space(ino).await, reply);
-            let unit = u64::from(STATFS_BYTES);
-            let free = space.free_bytes / unit;
-            let free_files = space.free_files.unwrap_or(u64::from(u32::MAX));
-            reply.statfs(
-                space.total_bytes / unit,
-                free,
-                free,
-                space.files.saturating_add(free_files),
-                free_files,
-                STATFS_BYTES,
-                eggs_proto::NAME_BYTES_MAX as u32,
-                STATFS_BYTES,
-            );
+        self.serve(Op::Statfs, req, Nodes(&[]), |fs, _| async move {
+            let [bytes, files] = take!(fs.free_space(fs.own_node(ino)).await, reply);
+            let (unit, name) = (STATFS_BYTES, eggs_proto::NAME_BYTES_MAX as u32);
+            let [total, free] = [bytes.total, bytes.free].map(|it| it / u64::from(unit));
+            reply.statfs(total, free, free, files.total, files.free, unit, name, unit);
         });
     }
 
@@ -605,20 +540,18 @@ impl Filesystem for FuseAdapter {
         _position: u32,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::new(MountOperation::Setxattr, req);
-        let inode = take!(to_inode(ino), reply);
-        let caller = self.caller(req);
+        let ino = self.fs.own_node(ino);
         if name == "system.posix_acl_access"
             && let Some(permissions) = acl::permission_bits(value)
         {
-            return self.answer_later(request, &[inode], |fs| async move {
-                answer_empty(reply, fs.set_permissions(caller, ino, permissions).await);
+            return self.serve(Op::Setxattr, req, Nodes(&[ino]), |fs, who| async move {
+                answer_empty(reply, fs.set_permissions(who, ino, permissions).await);
             });
         }
-        let name = take!(XattrNamespace::writable_name(name.as_bytes()), reply);
+        let name = take!(xattrs::writable_name(name.as_bytes()), reply);
         let mode = take!(xattrs::parse_mode(flags), reply);
         let value = value.to_vec();
-        self.answer_later(request, &[inode], |fs| async move {
+        self.serve(Op::Setxattr, req, Nodes(&[ino]), |fs, _| async move {
             let xattr = Xattr { name, value };
             answer_empty(reply, fs.set_xattr(ino, xattr, mode).await);
         });
@@ -630,33 +563,29 @@ impl Filesystem for FuseAdapter {
             reply.error(Errno::NODATA.into());
             return self.fs.pause.pass_marker();
         }
-        let request = MountRequest::new(MountOperation::Getxattr, req);
-        let name = take!(XattrNamespace::readable_name(name.as_bytes()), reply);
-        let inode = take!(to_inode(ino), reply);
-        self.caller(req);
-        self.answer_query(request, req, &[inode], |fs| async move {
+        let count = |_: &Errno| drop(RequestTimer::start(Op::Getxattr, req));
+        let name = xattrs::readable_name(name.as_bytes()).inspect_err(count);
+        let name = take!(name, reply);
+        let ino = self.fs.own_node(ino);
+        self.serve(Op::Getxattr, req, Nodes(&[ino]), |fs, _| async move {
             answer_xattr(reply, size, fs.get_xattr(ino, &name).await);
         });
     }
 
     fn listxattr(&self, req: &Request, ino: INodeNo, size: u32, reply: ReplyXattr) {
-        let request = MountRequest::new(MountOperation::Listxattr, req);
-        let inode = take!(to_inode(ino), reply);
-        let caller = self.caller(req);
-        self.answer_query(request, req, &[inode], |fs| async move {
-            answer_xattr(reply, size, fs.list_xattrs(caller, ino).await);
+        let ino = self.fs.own_node(ino);
+        self.serve(Op::Listxattr, req, Nodes(&[ino]), |fs, who| async move {
+            answer_xattr(reply, size, fs.list_xattrs(who, ino).await);
         });
     }
 
     fn removexattr(&self, req: &Request, ino: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let request = MountRequest::new(MountOperation::Removexattr, req);
         if name.as_bytes().starts_with(b"system.posix_acl_") {
             return reply.ok(); // there is none
         }
-        let name = take!(XattrNamespace::writable_name(name.as_bytes()), reply);
-        let inode = take!(to_inode(ino), reply);
-        self.caller(req);
-        self.answer_later(request, &[inode], |fs| async move {
+        let name = take!(xattrs::writable_name(name.as_bytes()), reply);
+        let ino = self.fs.own_node(ino);
+        self.serve(Op::Removexattr, req, Nodes(&[ino]), |fs, _| async move {
             answer_empty(reply, fs.remove_xattr(ino, &name).await);
         });
     }
@@ -671,11 +600,9 @@ impl Filesystem for FuseAdapter {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::of_file(MountOperation::Fallocate, req, &self.fs.handles, fh);
-        let caller = self.caller(req);
         let end = offset.saturating_add(length);
-        self.answer_later(request, &[], |fs| async move {
-            answer_empty(reply, fs.allocate(caller, fh.0, end, mode).await);
+        self.serve(Op::Fallocate, req, File(fh), |fs, who| async move {
+            answer_empty(reply, fs.allocate(who, fh.0, end, mode).await);
         });
     }
 
@@ -692,9 +619,6 @@ impl Filesystem for FuseAdapter {
         _flags: CopyFileRangeFlags,
         reply: ReplyWrite,
     ) {
-        let request =
-            MountRequest::of_file(MountOperation::CopyFileRange, req, &self.fs.handles, fh_in);
-        let who = self.caller(req);
         let copy = CopyRequest {
             source: fh_in.0,
             source_offset: offset_in,
@@ -702,7 +626,7 @@ impl Filesystem for FuseAdapter {
             target_offset: offset_out,
             len: len.min(COPY_BYTES_MAX.into()),
         };
-        self.answer_later(request, &[], |fs| async move {
+        self.serve(Op::CopyFileRange, req, File(fh_in), |fs, who| async move {
             let copied = take!(fs.copy_range(who, copy).await, reply);
             reply.written(copied as u32); // as limited above
         });
@@ -717,7 +641,6 @@ impl Filesystem for FuseAdapter {
         whence: i32,
         reply: ReplyLseek,
     ) {
-        let request = MountRequest::of_file(MountOperation::Lseek, req, &self.fs.handles, fh);
         let sought = match whence {
             libc::SEEK_DATA => SeekTarget::Data,
             libc::SEEK_HOLE => SeekTarget::Hole,
@@ -726,7 +649,7 @@ impl Filesystem for FuseAdapter {
         let Ok(offset) = u64::try_from(offset) else {
             return reply.error(Errno::NXIO.into());
         };
-        self.answer_later(request, &[], |fs| async move {
+        self.serve(Op::Lseek, req, File(fh), |fs, _| async move {
             let found = take!(fs.seek(fh.0, offset, sought).await, reply);
             // A file has at most `FILE_BYTES_MAX` bytes.
             reply.offset(found as i64);
@@ -744,7 +667,7 @@ impl Filesystem for FuseAdapter {
         _out_size: u32,
         reply: ReplyIoctl,
     ) {
-        let _request = MountRequest::new(MountOperation::Ioctl, req);
+        let _timer = RequestTimer::start(Op::Ioctl, req);
         reply.error(fuser::Errno::ENOTTY);
     }
 }

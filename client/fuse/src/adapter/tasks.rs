@@ -1,89 +1,116 @@
-//! Where requests are worked on: in the thread that reads them, or in tasks.
+//! The life of a request: it is timed, gets an id that all processes log, waits for earlier closes,
+//! and runs in the thread that reads requests or in a task.
 //!
 //! A request that is dropped without an answer fails with `EIO`.
 
 use std::sync::Arc;
+use std::time::Instant;
 
-use eggs_proto::InodeId;
-use fuser::Request;
+use eggs_trace::TraceContext;
+use fuser::{FileHandle, INodeNo, Request};
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 
 use super::FuseAdapter;
-use crate::file_system::{Caller, FileSystem};
-use crate::mount_request::MountRequest;
+use crate::attr::to_inode;
+use crate::caller::{Caller, OVERFLOW_ID, UNNAMED_ID};
+use crate::file_system::FileSystem;
+use crate::mount_metrics::{self, MountOperation as Op};
 
-/// The work on one request, which ends by sending its reply.
-pub(super) trait Answering: Future<Output = ()> + Send + 'static {}
-impl<F: Future<Output = ()> + Send + 'static> Answering for F {}
+/// Marks a request that a crashed daemon has read before: `FUSE_UNIQUE_RESEND`.
+const RESENT: u64 = 1 << 63;
+
+/// What a request is about.
+#[derive(Clone, Copy)]
+pub(super) enum RequestSubject<'a> {
+    /// It waits for these nodes as [`FileSystem::wait_for_closes`] says.
+    Nodes(&'a [INodeNo]),
+    /// All requests for an open file have one id, and the user who opened it: the kernel does not
+    /// name one for all of them.
+    File(FileHandle),
+}
+
+/// Counts and logs a request when it is dropped.
+pub(super) struct RequestTimer(Op, u32, Instant);
+
+impl RequestTimer {
+    pub(super) fn start(operation: Op, request: &Request) -> Self {
+        Self(operation, request.pid(), Instant::now())
+    }
+}
+
+impl Drop for RequestTimer {
+    fn drop(&mut self) {
+        let (operation, process, took) = (self.0, self.1, self.2.elapsed());
+        mount_metrics::time_request(operation, took);
+        eggs_trace::log_request(&operation, &format_args!("process {process}"), took);
+    }
+}
+
+/// Returns true if a second execution could do harm, or fail because of the first one.
+const fn must_happen_once(operation: Op) -> bool {
+    matches!(operation, Op::Create | Op::Mknod | Op::Mkdir | Op::Symlink)
+        || matches!(operation, Op::Link | Op::Unlink | Op::Rmdir | Op::Rename)
+        || matches!(operation, Op::Write | Op::Setxattr | Op::Removexattr)
+}
 
 impl FuseAdapter {
-    /// Delays `work` as [`FileSystem::wait_for_closes`] says.
-    fn in_order<F: Answering>(
+    /// Starts the work on a request, unless a crashed daemon may have done it.
+    pub(super) fn serve<F: Future<Output = ()> + Send + 'static>(
         &self,
-        request: MountRequest,
-        touched: &[InodeId],
-        work: impl FnOnce(Arc<FileSystem>) -> F,
-    ) -> impl Answering + 'static {
-        let closes = self.fs.wait_for_closes(touched);
-        let work = work(self.fs.clone());
-        request.context().scope(async move {
+        op: Op,
+        request: &Request,
+        subject: RequestSubject<'_>,
+        work: impl FnOnce(Arc<FileSystem>, Caller) -> F,
+    ) {
+        let (fs, timer) = (&self.fs, RequestTimer::start(op, request));
+        if request.request_id().0 & RESENT != 0 && must_happen_once(op) {
+            return;
+        }
+        let who = Caller {
+            pid: request.pid(),
+            uid: request.uid().unwrap_or(UNNAMED_ID),
+            gid: request.gid().unwrap_or(UNNAMED_ID),
+        };
+        if !matches!(op, Op::Lookup | Op::Getattr) {
+            fs.recent.forget_thread(who.pid); // the system call that made the lookup has ended
+        }
+        // The audit log has no line for these, and they are too frequent to ask for their user.
+        let is_audited = !matches!(op, Op::Lookup | Op::Getattr | Op::Getxattr | Op::Statfs);
+        let (id, uid, touched) = match subject {
+            RequestSubject::Nodes(nodes) => {
+                let inodes = nodes.iter().flat_map(|it| to_inode(fs.own_node(*it)));
+                let uid = is_audited.then(|| who.identified().uid);
+                (eggs_trace::new_id(), uid, inodes.collect())
+            }
+            RequestSubject::File(FileHandle(file)) => {
+                let opener = fs.handles.any_file(file).ok().and_then(|open| open.opener);
+                (eggs_trace::id_of_file(file), opener, Vec::new())
+            }
+        };
+        let uid = uid.or(request.uid()).unwrap_or(OVERFLOW_ID);
+        let context = TraceContext::sampled(id, Op::LABELS[op as usize]).for_user(uid);
+        let (closes, work) = (fs.wait_for_closes(&touched), work(fs.clone(), who));
+        let task = context.scope(async move {
             closes.await;
             work.await;
-            drop(request);
-        })
+            drop(timer);
+        });
+        self.run_task(op, request, task.boxed());
     }
 
-    /// Answers a request in a task of the runtime.
-    pub(super) fn answer_later<F: Answering>(
-        &self,
-        request: MountRequest,
-        touched: &[InodeId],
-        work: impl FnOnce(Arc<FileSystem>) -> F,
-    ) {
-        if request.is_safe {
-            let task = self.in_order(request, touched, work);
-            self.tasks.spawn_on(task, &self.runtime);
+    fn run_task(&self, op: Op, request: &Request, mut task: BoxFuture<'static, ()>) {
+        let only_reads = matches!(op, Op::Lookup | Op::Getattr | Op::Readlink | Op::Readdir)
+            || matches!(op, Op::Statfs | Op::Getxattr | Op::Listxattr);
+        let may_be_local = matches!(op, Op::Open | Op::Create | Op::Write | Op::Release)
+            || matches!(op, Op::Lock | Op::Unlink | Op::Rename | Op::Fsyncdir);
+        if only_reads {
+            task = self.interrupts.until_killed(request, task).boxed();
         }
-    }
-
-    /// Starts on a request in the thread that reads requests, because waking another thread costs
-    /// more than a cached answer. If the request has to wait, a task continues it.
-    pub(super) fn answer_inline<F: Answering>(
-        &self,
-        request: MountRequest,
-        touched: &[InodeId],
-        work: impl FnOnce(Arc<FileSystem>) -> F,
-    ) {
-        if request.is_safe {
-            self.start_task(self.in_order(request, touched, work));
-        }
-    }
-
-    /// The same for a request that only reads. It ends when the process that waits for it is
-    /// killed.
-    pub(super) fn answer_query<F: Answering>(
-        &self,
-        request: MountRequest,
-        sent: &Request,
-        touched: &[InodeId],
-        work: impl FnOnce(Arc<FileSystem>) -> F,
-    ) {
-        let task = self.in_order(request, touched, work);
-        self.start_task(self.interrupts.until_killed(sent, task));
-    }
-
-    /// Returns the calling process, and drops its entry in the lookup cache: the system call that
-    /// made the lookup has ended.
-    pub(super) fn caller(&self, request: &Request) -> Caller {
-        self.fs.recent.forget_thread(request.pid());
-        Caller::from_request(request)
-    }
-
-    fn start_task(&self, task: impl Answering) {
-        let mut task = Box::pin(task);
+        // These start here, because waking another thread costs more than an answer from memory.
         let _runtime = self.runtime.enter();
-        if (&mut task).now_or_never().is_none() {
-            self.tasks.spawn_on(task, &self.runtime);
+        if !(only_reads || may_be_local) || (&mut task).now_or_never().is_none() {
+            self.tasks.spawn(task);
         }
     }
 }

@@ -12,8 +12,6 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{BACKLOG_MAX, HeldLoan, LoanState, LoanUse};
-use crate::attr::to_node;
-
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::mount_metrics;
@@ -29,11 +27,11 @@ const IDLE: Duration = Duration::from_millis(500);
 impl FileSystem {
     /// Returns true if the policy of a directory and the identity of the mount allow a loan.
     pub(crate) async fn may_borrow(&self, dir: InodeId) -> FsResult<bool> {
-        let client = &self.cluster.client;
+        let client = &self.client;
         if client.identity().is_some() || dir.is_read_only() || self.settings.gateway {
             return Ok(false);
         }
-        match client.policies(self.cluster.to_cluster(dir)).await {
+        match client.policies(dir).await {
             // As in NFS, each change of such a directory is durable.
             Ok(policies) if policies.edit == EditPolicy::On => Ok(false),
             Ok(policies) => Ok(policies.durability == DurabilityPolicy::Fsync),
@@ -62,11 +60,10 @@ impl FileSystem {
         if is_shunned || tables.is_leaving || tables.held.len() >= LOANS_MAX {
             return None;
         }
-        let (inside, holder) = (self.cluster.to_cluster(dir), self.cluster.client.id());
+        let holder = self.client.id();
         let loan = Arc::new(HeldLoan {
-            shard: inside.shard(),
             state: Mutex::new(LoanState {
-                core: DirectoryLoan::new(inside, holder),
+                core: DirectoryLoan::new(dir, holder),
                 awaited: ChangeNumber::default(),
                 used: now,
                 changed: None,
@@ -94,7 +91,7 @@ impl FileSystem {
         self.send_batch(dir, &loan).await;
         drop(beginning);
         if !loan.state.lock().core.has_ended() {
-            let _listener = self.recall_listener(loan.shard, holder);
+            let _listener = self.recall_listener(dir.shard(), holder);
             tokio::join!(self.send_batches(dir, &loan), self.finish_loan(dir, &loan));
         }
         self.ledger.remove(LedgerKey::Loan(dir));
@@ -122,7 +119,7 @@ impl FileSystem {
         let Some(batch) = loan.state.lock().core.next_batch(boot_time()) else {
             return false;
         };
-        let reply = self.cluster.client.send_loan_batch(batch).await;
+        let reply = self.client.send_loan_batch(batch).await;
         let mut state = loan.state.lock();
         state.core.on_reply(reply.as_ref().ok());
         if let Err(error) = reply {
@@ -144,16 +141,11 @@ impl FileSystem {
     /// Reports lost changes of a directory in the log, in the metrics and to its next `fsync`.
     pub(crate) fn note_loss(&self, dir: InodeId, changes: usize, errno: Errno) {
         mount_metrics::add_to(|all| &all.lost_changes, changes);
-        let names = self.names.lock();
-        let path = names
-            .last_place(to_node(dir))
-            .map(|place| names.path(place));
-        drop(names);
         tracing::warn!(
             %errno,
             "the last {changes} changes of {}/ were not stored, and its next fsync fails; \
              new files are kept as old versions if possible: see `eggscli history`",
-            path.unwrap_or_default()
+            self.path_of(dir)
         );
         self.loans.record_loss(dir, errno);
     }
@@ -171,7 +163,7 @@ impl FileSystem {
         // A closed file belongs in the queue. Otherwise it could outlast the loss of earlier ones.
         if !self.files.lent_nodes(dir).is_empty() {
             self.read_kernel_queue().await;
-            self.gates.pending_for(&[dir]).wait().await;
+            self.gates.pending_for(&[dir]).await;
         }
         let _alone = loan.operations.write().await;
         loan.state.lock().core.on_recall();

@@ -13,6 +13,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use eggs_client::boot_time;
 use eggs_open_file::{ChangeNumber, DirectoryLoan};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::{FileTime, InodeId, ShardId};
@@ -59,7 +60,6 @@ struct LoanTables {
 
 /// One borrowed directory.
 pub(crate) struct HeldLoan {
-    shard: ShardId,
     state: Mutex<LoanState>,
     /// Operations share it. The task holds it alone while the loan begins and ends.
     operations: Arc<RwLock<()>>,
@@ -143,13 +143,8 @@ impl MountLoans {
     /// What a name refers to after the queued changes. `None` if the cluster knows that.
     pub(crate) async fn lookup_name(&self, place: &EntryName) -> Option<Option<InodeId>> {
         let loan = self.get(place.dir)?;
-        if !loan
-            .state
-            .lock()
-            .core
-            .is_exclusive(eggs_client::boot_time())
-            && !planted(MountBug::LoanUsedTooLong)
-        {
+        let is_exclusive = loan.state.lock().core.is_exclusive(boot_time());
+        if !is_exclusive && !planted(MountBug::LoanUsedTooLong) {
             self.drain_directory(place.dir).await; // the shard may refuse the queued changes
         }
         loan.state.lock().core.lookup_name(&place.name)
@@ -214,9 +209,9 @@ impl MountLoans {
     }
 
     /// Returns the directories that `is_meant` selects, and waits for that.
-    pub(crate) async fn return_loans(&self, is_meant: impl Fn(InodeId, &HeldLoan) -> bool) {
+    pub(crate) async fn return_loans(&self, is_meant: impl Fn(InodeId) -> bool) {
         let mut loans = Vec::from_iter(self.tables.lock().held.clone());
-        loans.retain(|(dir, loan)| is_meant(*dir, loan));
+        loans.retain(|(dir, _)| is_meant(*dir));
         loans.iter().for_each(|(_, loan)| loan.ending.cancel());
         for (dir, loan) in loans {
             let is_held = || self.get(dir).is_some_and(|held| Arc::ptr_eq(&held, &loan));
@@ -226,11 +221,11 @@ impl MountLoans {
 
     /// Returns the directories of a shard, because another client waits for one of them.
     pub(crate) async fn recall_shard(&self, shard: ShardId) {
-        self.return_loans(|dir, loan| {
-            if loan.shard == shard {
+        self.return_loans(|dir| {
+            if dir.shard() == shard {
                 self.pause_borrowing(dir);
             }
-            loan.shard == shard
+            dir.shard() == shard
         })
         .await;
     }

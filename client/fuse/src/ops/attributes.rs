@@ -1,4 +1,4 @@
-//! `chmod`, `chown`, `utimensat`, `truncate`, `statfs`.
+//! `chmod`, `chown`, `utimensat`, `truncate`.
 
 use std::sync::Arc;
 
@@ -6,10 +6,10 @@ use eggs_proto::{AttributeChange, InodeId, InodeKind, NewAttributes, NewTime};
 use fuser::INodeNo;
 
 use super::write::NewSize;
-use crate::attr::{SeenAttributes, to_inode, with_change};
-use crate::cluster::FreeSpace;
+use crate::attr::{SeenAttributes, mtime_change, to_inode, to_node, with_change};
+use crate::caller::Caller;
 use crate::errno::{Errno, FsResult};
-use crate::file_system::{Caller, FileSystem};
+use crate::file_system::FileSystem;
 use crate::node::FileState;
 
 /// What is to be changed.
@@ -31,8 +31,8 @@ impl FileSystem {
         dir: InodeId,
         mode: u32,
     ) -> FsResult<NewAttributes> {
-        self.cluster.check_changeable(dir)?;
-        let group = self.groups.find_group(&self.cluster, dir).await?;
+        self.check_changeable(dir)?;
+        let group = self.inherited_group(dir).await?;
         Ok(NewAttributes {
             mode: mode & eggs_proto::MODE_MASK,
             uid: who.uid,
@@ -42,6 +42,16 @@ impl FileSystem {
         })
     }
 
+    /// The group that a directory passes on to new inodes, if it has the setgid bit.
+    pub(super) async fn inherited_group(&self, dir: InodeId) -> FsResult<Option<u32>> {
+        let known = self.names.lock().last_attributes(to_node(dir));
+        let dir = match known {
+            Some(known) => known,
+            None => self.stat_inode(dir).await?,
+        };
+        Ok((dir.mode & libc::S_ISGID != 0).then_some(dir.gid))
+    }
+
     /// Changes attributes, of a file also its size.
     pub async fn setattr(
         self: &Arc<Self>,
@@ -49,10 +59,13 @@ impl FileSystem {
         id: INodeNo,
         change: SetattrRequest,
     ) -> FsResult<SeenAttributes> {
-        self.cluster.check_changeable(to_inode(id)?)?;
-        self.refuse_lost(id)?;
+        self.check_node_changeable(id)?;
         match (change.size, change.handle) {
-            (Some(size), Some(handle)) => self.truncate_handle(who, handle, size).await?,
+            (Some(size), Some(handle)) => {
+                let node = &self.node_to_change(handle).await?;
+                let new = NewSize::Exactly { handle, size };
+                drop(self.resize(who, node, node.lock().await?, new).await?);
+            }
             (Some(size), None) => self.truncate(who, id, size).await?,
             (None, _) => {}
         }
@@ -67,25 +80,12 @@ impl FileSystem {
             drop(file);
             return self.getattr(id).await;
         }
-        let attributes = self
-            .cluster
-            .set_attributes(to_inode(id)?, change.attributes)
-            .await?;
-        self.groups.record_directory(&attributes);
-        Ok(SeenAttributes::open(id, attributes))
-    }
-
-    async fn truncate_handle(
-        self: &Arc<Self>,
-        who: Caller,
-        handle: u64,
-        size: u64,
-    ) -> FsResult<()> {
-        let node = &self.node_to_change(handle).await?;
-        let file = node.lock().await?;
-        self.resize(who, node, file, NewSize::Exactly { handle, size })
-            .await
-            .map(drop)
+        let changed = self.client.set_attributes(to_inode(id)?, change.attributes);
+        let seen = SeenAttributes::open(id, changed.await?);
+        if seen.attributes.inode.is_directory() {
+            self.names.lock().note_attributes(&seen);
+        }
+        Ok(seen)
     }
 
     /// `truncate(2)` is an open, a change and a close in one.
@@ -96,10 +96,8 @@ impl FileSystem {
         let handle = self.open(who, id, libc::O_WRONLY).await?.handle;
         let truncated = async {
             let node = &self.handles.file(handle)?.node.clone();
-            let file = node.lock().await?;
-            let mut file = self
-                .resize(who, node, file, NewSize::Exactly { handle, size })
-                .await?;
+            let new = NewSize::Exactly { handle, size };
+            let mut file = self.resize(who, node, node.lock().await?, new).await?;
             if file.core.has_one_writer() {
                 file.core.make_visible();
             } else {
@@ -124,30 +122,15 @@ impl FileSystem {
         }
         if file.core.unsaved().is_some() {
             rest.mtime = None;
-        } else if let Some(draft) = file.draft.as_ref().filter(|_| !file.core.is_new()) {
-            let time = AttributeChange {
-                mtime: rest.mtime.take(),
-                ..AttributeChange::default()
-            };
-            if time.mtime.is_some() {
-                self.cluster.set_attributes(draft.file, time).await?;
-            }
+        } else if let Some(draft) = file.draft.as_ref().filter(|_| !file.core.is_new())
+            && let Some(time) = rest.mtime.take().map(mtime_change)
+        {
+            self.client.set_attributes(draft.saved.file, time).await?;
         }
         if rest != AttributeChange::default() && !file.keeps_attributes() {
-            self.cluster
-                .set_attributes(file.attributes.inode, rest)
-                .await?;
+            self.client.set_attributes(after.inode, rest).await?;
         }
         file.attributes = after;
         Ok(())
-    }
-
-    /// The free space of a directory, or of the directory of a file.
-    pub(crate) async fn free_space(&self, id: INodeNo) -> FsResult<FreeSpace> {
-        let place = self.names.lock().last_place(id).map(|place| place.dir);
-        let dir = Some(to_inode(id)?).filter(|inode| inode.is_directory());
-        self.cluster
-            .free_space(dir.or(place).unwrap_or(InodeId::ROOT))
-            .await
     }
 }

@@ -1,15 +1,13 @@
-//! Making, removing and reading directories.
-
-use std::sync::Arc;
+//! Making, removing and syncing directories.
 
 use eggs_proto::InodeId;
 use eggs_proto::cdc::EntryName;
 
-use crate::attr::{SeenAttributes, to_node};
+use crate::attr::{SeenAttributes, created_attributes};
 use crate::bugs::{MountBug, planted};
-use crate::directory::{DirectoryItem, OpenDirectory};
+use crate::caller::Caller;
 use crate::errno::{Errno, FsResult};
-use crate::file_system::{Caller, FileSystem};
+use crate::file_system::FileSystem;
 
 impl FileSystem {
     /// Makes a directory.
@@ -21,24 +19,18 @@ impl FileSystem {
     ) -> FsResult<SeenAttributes> {
         self.check_name_free(&place)?;
         let mut new = self.new_file_attributes(who, place.dir, mode).await?;
-        if self
-            .groups
-            .find_group(&self.cluster, place.dir)
-            .await?
-            .is_some()
-        {
+        if self.inherited_group(place.dir).await?.is_some() {
             new.mode |= libc::S_ISGID;
         }
-        let attributes = self.cluster.make_directory(&place, new).await?;
-        self.groups.record_directory(&attributes);
-        Ok(self.record_created(place, attributes))
+        let made = self.client.make_directory(place.dir, &place.name, new);
+        Ok(self.record_created(&place, created_attributes(made.await?, 0, new)))
     }
 
     /// Removes an empty directory.
     pub(crate) async fn remove_directory(&self, place: EntryName) -> FsResult<()> {
         self.check_removable(&place)?;
         self.wait_until_empty(&place).await?;
-        self.cluster.remove_directory(&place).await?;
+        self.client.remove_directory(place.dir, &place.name).await?;
         let removed = self.names.lock().inode_at(&place);
         let _no_fsync_follows = removed.and_then(|dir| self.loans.take_loss(dir));
         self.names.lock().record_unlink(&place);
@@ -48,8 +40,8 @@ impl FileSystem {
     /// Waits for the closes at a name. Fails if it is a directory with a new file of this mount.
     pub(super) async fn wait_until_empty(&self, place: &EntryName) -> FsResult<()> {
         let known = self.names.lock().inode_at(place);
-        self.gates.pending_for(known.as_slice()).wait().await;
-        self.loans.return_loans(|dir, _| Some(dir) == known).await;
+        self.gates.pending_for(known.as_slice()).await;
+        self.loans.return_loans(|dir| Some(dir) == known).await;
         match known.and_then(|dir| self.files.last_creation(dir)) {
             Some(_) => Err(Errno::NOTEMPTY),
             None => Ok(()),
@@ -66,28 +58,5 @@ impl FileSystem {
             }
             None => Ok(()),
         }
-    }
-
-    /// Passes the entries after `offset` to `fits`, until it returns false.
-    pub(crate) async fn read_directory(
-        &self,
-        open: &OpenDirectory,
-        offset: u64,
-        fits: impl FnMut(DirectoryItem<'_>) -> bool,
-    ) -> FsResult<()> {
-        let new_files = || async {
-            let new_files = self.files.in_directory(open.dir);
-            self.loans.drain_directory(open.dir).await;
-            new_files
-        };
-        open.read_entries(&self.cluster, new_files, offset, fits)
-            .await
-    }
-
-    /// The state of an open directory.
-    pub(crate) fn open_directory(&self, handle: u64, dir: InodeId) -> FsResult<Arc<OpenDirectory>> {
-        let place = self.names.lock().last_place(to_node(dir)).map(|at| at.dir);
-        let open = || OpenDirectory::new(dir, place.unwrap_or(dir));
-        self.handles.directory(handle, open)
     }
 }

@@ -2,12 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use eggs_client::SeekTarget;
+use eggs_client::{ClientError, SeekTarget};
 use eggs_open_file::{WriteAccess, WriteMode};
-use eggs_proto::{EditPolicy, InodeId};
-use parking_lot::Mutex;
+use eggs_proto::{EditPolicy, InodeId, Refusal};
 
-use crate::attr::to_node;
 use crate::bugs::{MountBug, planted};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
@@ -21,16 +19,22 @@ const ZIP_END_SIGNATURE: &[u8] = b"PK\x05\x06";
 const ZIP_END_BYTES: u64 = 22;
 const ZIP_COMMENT_BYTES_MAX: u64 = 0xffff;
 
-/// When the mount last logged a refusal.
-#[derive(Default)]
-pub(crate) struct RefusalLog(Mutex<Option<Instant>>);
-
 impl FileSystem {
     /// The policy `edit` of a directory, and whether it is below a retention lock. Such a lock lets
     /// only the first commit of a file pass, so new files stay hidden until they are complete.
     pub(super) async fn write_policy(&self, dir: InodeId) -> FsResult<(EditPolicy, bool)> {
-        let is_locked = self.cluster.is_retention_locked(dir).await?;
-        Ok(match self.cluster.edit_policy(dir).await? {
+        let asked = async {
+            let is_locked = self.client.is_retention_locked(dir).await?;
+            Ok((self.client.policies(dir).await?.edit, is_locked))
+        };
+        let (policy, is_locked) = match asked.await {
+            Err(ClientError::Refused(Refusal::NotFound)) => (EditPolicy::Append, false),
+            answer => answer?,
+        };
+        if self.settings.gateway {
+            self.check_exported_write(dir, policy)?;
+        }
+        Ok(match policy {
             EditPolicy::On if is_locked && !self.settings.gateway => (EditPolicy::Append, true),
             policy => (policy, is_locked),
         })
@@ -71,12 +75,10 @@ impl FileSystem {
 
     /// Returns the error for a change that the policy of a directory forbids, and logs the remedy.
     pub(super) fn refuse_edit(&self, dir: InodeId) -> Errno {
-        let mut logged = self.refusals.0.lock();
+        let mut logged = self.last_refusal.lock();
         if logged.is_none_or(|at| at.elapsed() >= LOG_PAUSE) {
             *logged = Some(Instant::now());
-            let names = self.names.lock();
-            let inside = names.last_place(to_node(dir)).map(|at| names.path(at));
-            let path = self.settings.subdirectory.clone() + &inside.unwrap_or_default();
+            let path = self.path_of(dir);
             let path = if path.is_empty() { "/" } else { &path };
             tracing::warn!(
                 "the policy `edit` has refused a change of a file in {path}: \

@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use eggs_client::{FileReader, boot_time};
 use eggs_proto::shard::{LockRange, SetLocks};
@@ -28,20 +28,12 @@ const RETENTION_PAUSE: Duration = Duration::from_millis(OPEN_NOTICE_MS / 2);
 const RENEW_PAUSE: Duration = Duration::from_millis(LOCK_LEASE_MS / 3);
 
 /// What the task knows about an open file.
+#[derive(Default)]
 pub(crate) struct FileWatch {
-    /// When the collector may next have to be kept away.
-    next_guard: Instant,
+    /// When the collector may next have to be kept away, as a time since the boot.
+    next_guard: Duration,
     /// The file and its version, if the mount has locked them against the collector.
     guarded: Option<(InodeId, InodeId)>,
-}
-
-impl FileWatch {
-    pub(crate) fn new() -> Self {
-        Self {
-            next_guard: Instant::now(),
-            guarded: None,
-        }
-    }
 }
 
 impl FileSystem {
@@ -85,16 +77,12 @@ impl FileSystem {
             return Ok(());
         };
         if current.version != base.version && self.continues(&file.attributes, &current) {
-            current = self.cluster.stat(file.attributes.inode).await?;
+            current = self.stat_inode(file.attributes.inode).await?;
         }
         if current.version != base.version || current.size > base.size {
-            let (client, content) = (&self.cluster.client, current.content());
-            self.adopt_base(
-                node,
-                file,
-                current,
-                client.reader_for(current.inode, None, content),
-            );
+            let (inode, content) = (current.inode, current.content());
+            let reader = self.client.reader_for(inode, None, content);
+            self.adopt_base(node, file, current, reader);
         }
         Ok(())
     }
@@ -107,8 +95,8 @@ impl FileSystem {
         offset: u64,
     ) -> FsResult<()> {
         let inode = file.attributes.inode;
-        let reader = self.cluster.client.open_at(inode, offset).await?;
-        let current = self.cluster.stat(inode).await?;
+        let reader = self.client.open_at(inode, offset).await?;
+        let current = self.stat_inode(inode).await?;
         if file.core.following_base() == Some(reader.content()) {
             file.content.base = Some(reader);
             return Ok(());
@@ -182,24 +170,19 @@ impl FileSystem {
         tokio::spawn(async move {
             // After a failure, the next look follows.
             if node.view.lock().following.is_some()
-                && let Ok(current) = fs.cluster.client.stat(inode).await
+                && let Ok(current) = fs.client.stat(inode).await
             {
                 let _ = fs.open_attributes(&node, current).await;
                 // The lock has to name the version that a reader keeps.
                 let kept = node.view.lock().following.map(|base| base.version);
                 let is_unguarded = watch.guarded.is_some_and(|(_, it)| Some(it) != kept);
                 if is_unguarded && kept != Some(current.version) {
-                    watch.next_guard = Instant::now();
+                    watch.next_guard = boot_time();
                 }
             }
-            if watch.next_guard <= Instant::now() && !planted(MountBug::OpenFileUnguarded) {
-                let is_guarded = fs.guard_file(&node, inode, &mut watch).await.is_some();
-                watch.next_guard = Instant::now()
-                    + if is_guarded {
-                        RENEW_PAUSE
-                    } else {
-                        RETENTION_PAUSE
-                    };
+            if watch.next_guard <= boot_time() && !planted(MountBug::OpenFileUnguarded) {
+                let guarded = fs.guard_file(&node, inode, &mut watch).await;
+                watch.next_guard = boot_time() + guarded.map_or(RETENTION_PAUSE, |()| RENEW_PAUSE);
             }
         });
     }
@@ -212,11 +195,9 @@ impl FileSystem {
         watch: &mut FileWatch,
     ) -> Option<()> {
         self.files.get(node.id)?;
-        let known = self.names.lock().last_place(node.id).map(|place| place.dir);
         let NodeView { dir, opened, .. } = *node.view.lock();
-        let dir = known.or(dir)?;
-        let policies = self.cluster.client.policies(self.cluster.to_cluster(dir));
-        let retention = policies.await.ok()?.retention;
+        let dir = self.last_dir(node.id).or(dir)?;
+        let retention = self.client.policies(dir).await.ok()?.retention;
         let open_ms = boot_time().saturating_sub(opened).as_millis() + u128::from(OPEN_NOTICE_MS);
         let is_short = retention
             .keep_ms
@@ -248,6 +229,6 @@ impl FileSystem {
             continues: false,
             locks,
         };
-        self.cluster.client.set_locks(request).await.ok().map(drop)
+        self.client.set_locks(request).await.ok().map(drop)
     }
 }

@@ -4,19 +4,19 @@
 
 use std::sync::Arc;
 
-use eggs_client::FileWriter;
+use eggs_client::{FileWriter, RenameEntry};
 use eggs_open_file::DirectoryLoan;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{FinishedFile, Replace};
-use eggs_proto::{ContentStamp, InodeId, Xattr};
+use eggs_proto::{ContentStamp, InodeId};
 
 use crate::attr::to_node;
-use crate::cluster::RenameRequest;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::loans::{LENT_FILE_BYTES_MAX, LENT_OPEN_MAX, LentFile, LoanUse};
 use crate::node::{FileNode, FileState};
 use crate::store::new_attributes;
+use crate::xattrs::copy_xattrs;
 
 impl FileSystem {
     /// Borrows the directory of a name that is free.
@@ -35,12 +35,16 @@ impl FileSystem {
     }
 
     /// Renames a file within its directory, in memory. Returns `None` if the cluster has to.
-    pub(super) async fn rename_lent(self: &Arc<Self>, rename: &RenameRequest) -> Option<()> {
-        let (source, target) = (&rename.source, &rename.target);
+    pub(super) async fn rename_lent(
+        self: &Arc<Self>,
+        of: &RenameEntry,
+        how: Replace,
+    ) -> Option<()> {
+        let (source, target) = (&of.source, &of.target);
         let used = self.borrow_directory(source.dir).await?;
         let inode = self.plain_name(source).await??;
         let replaced = self.plain_name(target).await?;
-        let is_certain = match rename.replace {
+        let is_certain = match how {
             Replace::Files => true,
             Replace::Never => replaced.is_none() && !used.loan.has_reservations(),
             Replace::Exchange => false,
@@ -61,24 +65,19 @@ impl FileSystem {
         let found = match self.loans.lookup_name(place).await {
             Some(None) => return Some(None),
             Some(Some(inode)) if self.queued_file(inode).is_some() => return Some(Some(inode)),
-            Some(Some(inode)) => self.cluster.stat(inode).await.ok()?,
+            Some(Some(inode)) => self.stat_inode(inode).await.ok()?,
             None => {
                 // A lookup would recall the draft of such a writer.
                 let known = self.names.lock().inode_at(place);
-                known.is_none_or(|it| !self.has_writers(it)).then_some(())?;
-                match self.cluster.lookup(place).await {
+                self.written_nodes(known).is_empty().then_some(())?;
+                match self.stat_name(place).await {
                     Err(Errno::NOENT) => return Some(None),
                     found => found.ok()?,
                 }
             }
         };
         let is_plain = !found.inode.is_directory() && found.links == 1;
-        (is_plain && !self.has_writers(found.inode)).then_some(Some(found.inode))
-    }
-
-    fn has_writers(&self, inode: InodeId) -> bool {
-        let nodes = self.files.nodes_of(inode);
-        nodes.iter().any(|node| node.view.lock().writers > 0)
+        (is_plain && self.written_nodes(Some(found.inode)).is_empty()).then_some(Some(found.inode))
     }
 
     /// The attributes of a closed file that waits for its batch.
@@ -115,10 +114,8 @@ impl FileSystem {
         node: &FileNode,
         file: &mut FileState,
     ) -> FsResult<ContentStamp> {
-        let (loan, inode) = (
-            file.lent.take().ok_or(Errno::IO)?.loan,
-            file.attributes.inode,
-        );
+        let loan = file.lent.take().ok_or(Errno::IO)?.loan;
+        let inode = file.attributes.inode;
         let mut writer = file.content.inode.take().ok_or(Errno::IO)?;
         let published = async {
             node.view.lock().is_queued = true;
@@ -144,7 +141,7 @@ impl FileSystem {
         }
         writer.disarm_abort();
         let content = file.attributes.content();
-        file.content.base = Some(self.cluster.client.reader_for(inode, None, content));
+        file.content.base = Some(self.client.reader_for(inode, None, content));
         Ok(content)
     }
 }
@@ -152,11 +149,7 @@ impl FileSystem {
 impl FileState {
     /// A large file is stored when it is closed, so that the queue needs little memory.
     pub(super) fn defer_only_if_small(&mut self) {
-        let is_unsent = self
-            .content
-            .inode
-            .as_ref()
-            .is_some_and(FileWriter::is_empty);
+        let is_unsent = matches!(&self.content.inode, Some(writer) if writer.is_empty());
         if !is_unsent || self.core.size() > LENT_FILE_BYTES_MAX {
             self.core.stop_deferring();
         }
@@ -165,9 +158,7 @@ impl FileState {
 
 async fn finish_file(file: &mut FileState, writer: &mut FileWriter) -> FsResult<FinishedFile> {
     file.content.upload_all(&file.core, None, writer).await?;
-    for (name, value) in file.xattrs.clone() {
-        writer.set_xattr(Xattr { name, value }).await?;
-    }
+    copy_xattrs(&file.xattrs, writer).await?;
     Ok(FinishedFile {
         content: writer.new_content().await?,
         attributes: new_attributes(&file.attributes),

@@ -3,13 +3,12 @@
 //! **Invariant:** the shard has granted what the table of a file holds. The mount shows its changes
 //! before it gives up an exclusive lock, and fetches the current content after it has got a lock.
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_client::ClientError;
-use eggs_open_file::{FileLocks, HeldLock, LockRequest};
-use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks};
+use eggs_open_file::{FileLocks, HeldLock, LockRequest, OpenFile};
+use eggs_proto::shard::{LockRange, LockSpace, SetLocks};
 use eggs_proto::{InodeId, LOCK_RENEW_MS, Refusal};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -27,17 +26,6 @@ const PAUSE_MAX: Duration = Duration::from_millis(64);
 /// `close` returns before the mount ends the `flock` of the file. So a process that does not want
 /// to wait still gives the holder's mount this much time.
 const CLOSE_DELAY: Duration = Duration::from_millis(50);
-
-/// Reads the `l_type` of a request for a lock.
-pub(crate) fn lock_request(mut lock: HeldLock, kind: i32) -> FsResult<LockRequest> {
-    lock.range.kind = match kind {
-        libc::F_RDLCK => LockKind::Shared,
-        libc::F_WRLCK => LockKind::Exclusive,
-        libc::F_UNLCK => return Ok(LockRequest::End(lock.owner, lock.range)),
-        _ => return Err(Errno::INVAL),
-    };
-    Ok(LockRequest::Take(lock))
-}
 
 fn file_of(node: &FileNode) -> FsResult<InodeId> {
     let view = node.view.lock();
@@ -60,16 +48,13 @@ impl FileSystem {
             return self.unlock(node, request).await.and(open.check_intact());
         };
         open.check_intact()?;
-        let mut file = node.lock().await?;
-        file.core.prepare_lock();
-        drop(self.settle_file(node, file).await?);
+        drop(self.settle_after(node, OpenFile::prepare_lock).await?);
         if !self.change_locks(node, request).await? {
             self.wait_for_lock(node, wanted, signal).await?;
         }
         if let Err(errno) = self.refresh_after_lock(node).await {
-            let _ = self
-                .unlock(node, LockRequest::End(wanted.owner, wanted.range))
-                .await;
+            let undo = LockRequest::End(wanted.owner, wanted.range);
+            let _is_logged = self.unlock(node, undo).await;
             return Err(errno);
         }
         self.drop_outdated_pages(node).await;
@@ -79,11 +64,9 @@ impl FileSystem {
     /// The holder of a lock sees what the last one has written, and whether it has removed the
     /// file.
     async fn refresh_after_lock(self: &Arc<Self>, node: &Arc<FileNode>) -> FsResult<()> {
-        let mut file = node.lock().await?;
-        file.core.request_refresh();
-        file = self.settle_file(node, file).await?;
+        let mut file = self.settle_after(node, OpenFile::request_refresh).await?;
         if file.core.differs_from_cluster() && !file.keeps_attributes() {
-            file.attributes.links = self.cluster.stat(file.attributes.inode).await?.links;
+            file.attributes.links = self.stat_inode(file.attributes.inode).await?.links;
             node.update_view(&mut file);
         }
         Ok(())
@@ -104,23 +87,21 @@ impl FileSystem {
         }
         let (began, mut pause, waits) = (Instant::now(), PAUSE_MIN, signal.is_some());
         eggs_trace::expect_waiting();
-        let _counted = waits.then(|| self.pause.lock_waits.begin());
-        let mut signal = pin!(async {
-            match signal {
-                Some(signal) => signal.wait().await,
-                None => std::future::pending().await,
-            }
-        });
+        let _counted = waits.then(|| self.pause.lock_waits.token());
+        let signal = signal
+            .as_ref()
+            .map(|it| it.signal.clone())
+            .unwrap_or_default();
         while waits || (is_flock && began.elapsed() < CLOSE_DELAY) {
             tokio::select! {
                 biased;
-                () = &mut signal => return Err(Errno::INTR),
+                () = signal.cancelled() => return Err(Errno::INTR),
                 () = self.pause.ends_waits.cancelled(), if waits => return Err(Errno::HANDED_OVER),
                 () = self.locks.freed.notified() => {}
                 () = tokio::time::sleep(pause) => pause = PAUSE_MAX.min(2 * pause),
             }
             // Test first: unlike taking the lock, that needs no Raft commit.
-            if self.find_conflict(node, &wanted).await?.is_none()
+            if self.test_lock(&wanted).await?.is_none()
                 && self.change_locks(node, LockRequest::Take(wanted)).await?
             {
                 return Ok(());
@@ -131,30 +112,13 @@ impl FileSystem {
 
     /// A lock that is in the way: `F_GETLK`. One of another host has the process number 0.
     pub(crate) async fn test_lock(&self, wanted: &HeldLock) -> FsResult<Option<HeldLock>> {
-        let node = self.handles.file(wanted.handle)?.node.clone();
-        self.find_conflict(&node, wanted).await
-    }
-
-    async fn find_conflict(
-        &self,
-        node: &FileNode,
-        wanted: &HeldLock,
-    ) -> FsResult<Option<HeldLock>> {
-        let file = file_of(node)?;
-        if let Some(held) = self
-            .locks
-            .lock_file(file)
-            .await
-            .ranges
-            .table
-            .find_conflict(wanted)
-        {
+        let file = file_of(&self.handles.file(wanted.handle)?.node)?;
+        let turn = self.locks.lock_file(file).await;
+        if let Some(held) = turn.ranges.table.find_conflict(wanted) {
             return Ok(Some(held));
         }
-        let found = self
-            .cluster
-            .client
-            .test_lock(file, self.locks.client, wanted.range);
+        drop(turn);
+        let found = self.client.test_lock(file, self.locks.client, wanted.range);
         let found = found.await.map_err(|error| lock_errno(file, &error))?;
         Ok(found.map(|range| HeldLock {
             range,
@@ -261,7 +225,7 @@ impl FileSystem {
             continues: held.renewal.is_some(),
             locks,
         };
-        match self.cluster.client.set_locks(request).await {
+        match self.client.set_locks(request).await {
             Ok(None) => {
                 let renew = || AbortOnDropHandle::new(tokio::spawn(self.clone().renew_locks(file)));
                 held.renewal.get_or_insert_with(renew);

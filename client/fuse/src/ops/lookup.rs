@@ -8,8 +8,9 @@ use fuser::INodeNo;
 
 use crate::attr::{SeenAttributes, to_inode, to_node};
 use crate::bugs::{MountBug, planted};
+use crate::caller::Caller;
 use crate::errno::{Errno, FsResult};
-use crate::file_system::{Caller, FileSystem};
+use crate::file_system::FileSystem;
 use crate::node::FileNode;
 
 impl FileSystem {
@@ -20,7 +21,7 @@ impl FileSystem {
         place: EntryName,
     ) -> FsResult<SeenAttributes> {
         let known = self.names.lock().inode_at(&place);
-        self.gates.pending_for(known.as_slice()).wait().await;
+        self.gates.pending_for(known.as_slice()).await;
         let new = self.files.new_file_at(&place);
         let new =
             new.and_then(|new| Some(SeenAttributes::open(new.id, new.view.lock().attributes?)));
@@ -29,20 +30,16 @@ impl FileSystem {
             (None, Some(None)) => return Err(Errno::NOENT),
             (None, Some(Some(inode))) => match self.queued_file(inode) {
                 Some(queued) => SeenAttributes::open(to_node(inode), queued),
-                None => self.choose_node(self.cluster.stat(inode).await?).await?,
+                None => self.choose_node(self.stat_inode(inode).await?).await?,
             },
             (None, None) => {
                 let created = known.and_then(|dir| self.last_change(dir));
-                let found = self.cluster.lookup(&place).await?;
-                self.choose_node(with_creation(
-                    found,
-                    created.filter(|_| known == Some(found.inode)),
-                ))
-                .await?
+                let found = self.stat_name(&place).await?;
+                let created = created.filter(|_| known == Some(found.inode));
+                self.choose_node(with_creation(found, created)).await?
             }
         };
         let seen = self.with_current_pages(seen).await;
-        self.groups.record_directory(&seen.attributes);
         self.names.lock().record_lookup(place, &seen);
         // One thread of an NFS server works for many clients.
         if !seen.is_volatile && !self.settings.gateway {
@@ -94,11 +91,8 @@ impl FileSystem {
 
     /// Stores the unsaved appends of a file if another host has changed it, so that it can follow.
     async fn store_outrun_appends(self: &Arc<Self>, node: &Arc<FileNode>, current: &Attributes) {
-        if node
-            .view
-            .lock()
-            .appended_to
-            .is_some_and(|base| base != current.content())
+        let base = node.view.lock().appended_to;
+        if base.is_some_and(|base| base != current.content())
             && let Ok(mut file) = node.lock().await
             && !file.core.is_within_append(eggs_client::boot_time())
         {
@@ -109,15 +103,21 @@ impl FileSystem {
 
     /// Finds a node again that the kernel, or an NFS client, knows by its number.
     pub(crate) async fn lookup_node(self: &Arc<Self>, id: INodeNo) -> FsResult<SeenAttributes> {
+        if to_inode(id)? == InodeId::ROOT && self.root != InodeId::ROOT {
+            return Err(Errno::STALE); // it is above the mounted directory
+        }
         let seen = self.getattr(id).await?;
         self.names.lock().add_reference(id);
         Ok(seen)
     }
 
-    /// The parent of a directory.
-    pub(crate) async fn lookup_parent(self: &Arc<Self>, dir: InodeId) -> FsResult<SeenAttributes> {
-        self.lookup_node(to_node(self.cluster.parent(dir).await?))
-            .await
+    /// The parent of a directory. The root of the mount is its own parent.
+    pub(crate) async fn lookup_parent(self: &Arc<Self>, id: INodeNo) -> FsResult<SeenAttributes> {
+        let parent = match to_inode(id)? {
+            dir if dir == self.root => dir,
+            dir => self.client.directory_info(dir).await?.parent,
+        };
+        self.lookup_node(to_node(parent)).await
     }
 
     /// Attributes of a node, perhaps those that the same thread has just been told.
@@ -132,11 +132,8 @@ impl FileSystem {
         {
             last.is_seen |= last.thread == who.pid;
         }
-        match self
-            .recent
-            .get(who.pid, to_inode(id)?)
-            .map(SeenAttributes::closed)
-        {
+        let recent = self.recent.get(who.pid, to_inode(id)?);
+        match recent.map(SeenAttributes::closed) {
             Some(seen) if seen.node == id && self.files.get(id).is_none() => Ok(seen),
             Some(_) | None => Ok(self.with_current_pages(self.getattr(id).await?).await),
         }
@@ -158,7 +155,7 @@ impl FileSystem {
         // An NFS client asks for the attributes in place of each `open`.
         if self.settings.gateway && self.files.get(id).is_some() {
             return self
-                .choose_node(self.cluster.stat(to_inode(id)?).await?)
+                .choose_node(self.stat_inode(to_inode(id)?).await?)
                 .await;
         }
         let view = self.files.get(id).map(|open| open.view.lock().clone());
@@ -170,9 +167,8 @@ impl FileSystem {
                     self.refuse_moved(id)?;
                 }
                 let created = self.last_change(inode);
-                let found = self.cluster.stat(inode).await;
+                let found = self.stat_inode(inode).await;
                 let current = found.map_err(|errno| self.stale_if_gone(id, errno))?;
-                self.groups.record_directory(&current);
                 match self.files.get(id) {
                     Some(open) => self.open_attributes(&open, current).await?,
                     None if to_node(inode) == id => {
@@ -200,10 +196,7 @@ impl FileSystem {
 
     /// The inode in the cluster that a node refers to.
     pub(crate) fn inode_of(&self, id: INodeNo) -> FsResult<InodeId> {
-        let open = self
-            .files
-            .get(id)
-            .and_then(|open| open.view.lock().attributes);
+        let open = self.files.get(id).and_then(|it| it.view.lock().attributes);
         open.map_or_else(|| to_inode(id), |open| Ok(open.inode))
     }
 
@@ -220,7 +213,7 @@ impl FileSystem {
 
     /// The same for a closed node whose own number is that of an old version by now.
     pub(super) fn refuse_moved(&self, id: INodeNo) -> FsResult<()> {
-        let (own, (_, known)) = (to_inode(id)?, self.names.lock().last_seen(id));
+        let (own, known) = (to_inode(id)?, self.names.lock().last_attributes(id));
         if !own.is_directory() && known.is_some_and(|known| known.inode != own) {
             return Err(Errno::STALE);
         }
@@ -228,21 +221,10 @@ impl FileSystem {
     }
 
     /// The kernel is told of an inode that this mount has just made.
-    pub(super) fn record_created(
-        &self,
-        place: EntryName,
-        attributes: Attributes,
-    ) -> SeenAttributes {
-        let seen = SeenAttributes::open(to_node(attributes.inode), attributes);
-        self.names.lock().record_lookup(place, &seen);
+    pub(super) fn record_created(&self, place: &EntryName, made: Attributes) -> SeenAttributes {
+        let seen = SeenAttributes::open(to_node(made.inode), made);
+        self.names.lock().record_lookup(place.clone(), &seen);
         seen
-    }
-
-    /// The kernel dropped references to a node.
-    pub(crate) fn forget(&self, id: INodeNo, lookups: u64) {
-        if let Some(inode) = self.names.lock().forget(id, lookups) {
-            self.groups.forget_inode(inode);
-        }
     }
 }
 

@@ -16,10 +16,7 @@ mod write;
 mod xattrs;
 
 pub use attributes::SetattrRequest;
-pub(crate) use edit_policy::RefusalLog;
 pub(crate) use follow::FileWatch;
-pub(crate) use gateway::StrandedFiles;
-pub(crate) use locks::lock_request;
-pub use open::{OpenedAs, OpenedFile};
+pub use open::OpenedFile;
 pub use write::WriteRequest;
 pub(crate) use write::{CopyRequest, WRITE_BYTES_MAX};

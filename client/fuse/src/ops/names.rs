@@ -6,47 +6,34 @@
 
 use std::sync::Arc;
 
+use eggs_client::RenameEntry;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
 use eggs_proto::{InodeId, QuotaCharge, SPECIAL_MASK};
 use fuser::INodeNo;
 
 use super::open::placeholder_name;
-use crate::attr::{SeenAttributes, to_node};
-use crate::cluster::RenameRequest;
+use crate::attr::{SeenAttributes, created_attributes, to_node};
+use crate::caller::Caller;
 use crate::errno::{Errno, FsResult};
-use crate::file_system::{Caller, FileSystem};
+use crate::file_system::FileSystem;
 use crate::node::{FileNode, LockedFile};
 
 impl FileSystem {
-    /// Makes a symlink.
-    pub(crate) async fn symlink(
-        &self,
-        who: Caller,
-        place: EntryName,
-        target: Vec<u8>,
-    ) -> FsResult<SeenAttributes> {
-        self.check_name_free(&place)?;
-        let new = self.new_file_attributes(who, place.dir, 0o777).await?;
-        let attributes = self.cluster.symlink(&place, &target, new).await?;
-        Ok(self.record_created(place, attributes))
-    }
-
-    /// Makes a named pipe, a socket or a device.
-    pub(crate) async fn make_special(
+    /// Makes a symlink. A named pipe, a socket or a device is one with its kind in the mode, and
+    /// with its number as target and size.
+    pub(crate) async fn make_symlink(
         &self,
         who: Caller,
         place: EntryName,
         mode: u32,
-        device: u32,
+        (target, size): (&[u8], u64),
     ) -> FsResult<SeenAttributes> {
         self.check_name_free(&place)?;
         let mut new = self.new_file_attributes(who, place.dir, mode).await?;
         new.mode |= mode & SPECIAL_MASK;
-        let target = device.to_string();
-        let mut made = self.cluster.symlink(&place, target.as_bytes(), new).await?;
-        made.size = device.into();
-        Ok(self.record_created(place, made))
+        let inode = self.client.symlink(place.dir, &place.name, target, new);
+        Ok(self.record_created(&place, created_attributes(inode.await?, size, new)))
     }
 
     /// Gives a file one more name.
@@ -55,15 +42,16 @@ impl FileSystem {
         id: INodeNo,
         target: EntryName,
     ) -> FsResult<SeenAttributes> {
-        self.cluster.check_changeable(target.dir)?;
+        self.check_changeable(target.dir)?;
         self.check_name_free(&target)?;
         self.refuse_lost(id)?;
         if let Some(node) = self.files.get(id) {
-            let file = node.lock().await?;
+            let mut file = node.lock().await?;
             if file.core.is_nameless() {
                 return self.link_nameless(&node, file, target).await;
             }
-            self.make_visible(&node, file).await?;
+            file.core.make_visible();
+            drop(self.settle_file(&node, file).await?);
         }
         let source = self.names.lock().place_near(id, target.dir).cloned();
         if source.is_none() && self.settings.gateway {
@@ -71,7 +59,7 @@ impl FileSystem {
         }
         let (source, inode) = (source.ok_or(Errno::NOENT)?, self.inode_of(id)?);
         self.loans.drain_directory(source.dir).await;
-        self.cluster.hard_link(&source, inode, &target).await?;
+        self.client.hard_link(source, target.clone(), inode).await?;
         self.count_links(Some(inode)).await;
         let seen = self.getattr(id).await?;
         self.names.lock().record_lookup(target, &seen);
@@ -86,8 +74,7 @@ impl FileSystem {
         target: EntryName,
     ) -> FsResult<SeenAttributes> {
         // A draft would take the name from a file that another host has created with `O_EXCL`.
-        let dir = self.cluster.to_cluster(target.dir);
-        let mut claim = self.cluster.client.create_content(dir, dir);
+        let mut claim = self.client.create_content(target.dir, target.dir);
         claim.reserve_name(&target.name).await?;
         (file.place, file.attributes.links) = (target.clone(), 1);
         file.core.on_link();
@@ -98,16 +85,16 @@ impl FileSystem {
 
     /// Removes a file or symlink.
     pub async fn unlink(self: &Arc<Self>, place: EntryName) -> FsResult<()> {
-        self.cluster.check_changeable(place.dir)?;
-        self.gates.pending_for(&[place.dir]).wait().await;
+        self.check_changeable(place.dir)?;
+        self.gates.pending_for(&[place.dir]).await;
         match self.new_file_at(&place).await? {
             Some((node, file)) => self.unlink_new(&node, file).await?,
             None => {
                 let known = self.names.lock().inode_at(&place);
-                self.gates.pending_for(known.as_slice()).wait().await;
+                self.gates.pending_for(known.as_slice()).await;
                 if !self.may_borrow(place.dir).await? || self.unlink_lent(&place).await.is_none() {
                     self.loans.drain_directory(place.dir).await;
-                    self.cluster.unlink(&place).await?;
+                    self.client.unlink(place.dir, &place.name, None).await?;
                     self.count_links(known).await;
                 }
             }
@@ -119,49 +106,44 @@ impl FileSystem {
 
     /// The file with this name is gone, so its quotas are about to have more room.
     async fn note_removal(&self, place: &EntryName) {
-        let known = {
-            let names = self.names.lock();
-            (names.inode_at(place)).and_then(|inode| names.last_seen(to_node(inode)).1)
-        };
+        let inode = self.names.lock().inode_at(place);
+        let known = inode.and_then(|it| self.names.lock().last_attributes(to_node(it)));
         if let Some(file) = known {
             let freed = QuotaCharge::of_file(file.size.into(), None);
-            self.cluster.note_freed(place.dir, freed).await;
+            self.note_freed(place.dir, freed).await;
         }
     }
 
     /// Renames.
-    pub async fn rename(self: &Arc<Self>, rename: RenameRequest) -> FsResult<()> {
+    pub async fn rename(self: &Arc<Self>, rename: RenameEntry, replace: Replace) -> FsResult<()> {
         let (source, target) = (&rename.source, &rename.target);
         if source == target {
             return Ok(());
         }
         self.check_removable(source)?;
-        self.cluster.check_changeable(target.dir)?;
-        self.gates
-            .pending_for(&[source.dir, target.dir])
-            .wait()
-            .await;
+        self.check_changeable(target.dir)?;
+        self.gates.pending_for(&[source.dir, target.dir]).await;
         let may_borrow = source.dir == target.dir && self.may_borrow(source.dir).await?;
-        if may_borrow && self.rename_lent(&rename).await.is_some() {
+        if may_borrow && self.rename_lent(&rename, replace).await.is_some() {
             self.names.lock().record_rename(source, target.clone());
             return Ok(());
         }
         self.loans.drain_directory(source.dir).await;
         self.loans.drain_directory(target.dir).await;
         self.make_visible_at(source).await?;
-        match rename.replace {
+        match replace {
             Replace::Exchange => self.make_visible_at(target).await?,
             Replace::Never => self.check_name_free(target)?,
             Replace::Files => self.wait_until_empty(target).await?,
         }
         // Locking a new file at the target keeps it from taking the name back.
         let replaced = self.new_file_at(target).await?;
-        self.cluster.rename(&rename).await?;
+        self.client.rename(rename.clone(), replace).await?;
         self.note_removal(target).await;
         if let Some((node, file)) = replaced {
             self.unlink_new(&node, file).await?;
         }
-        match rename.replace {
+        match replace {
             Replace::Exchange => self.names.lock().record_exchange(source, target),
             Replace::Never | Replace::Files => {
                 self.names.lock().record_rename(source, target.clone())
@@ -170,13 +152,17 @@ impl FileSystem {
         Ok(())
     }
 
+    /// The nodes of an inode that have writers.
+    pub(super) fn written_nodes(&self, inode: Option<InodeId>) -> Vec<Arc<FileNode>> {
+        let nodes = inode.into_iter().flat_map(|it| self.files.nodes_of(it));
+        nodes.filter(|node| node.view.lock().writers > 0).collect()
+    }
+
     /// A file with unsaved changes shows its own attributes, so these have to follow its names.
     async fn count_links(&self, inode: Option<InodeId>) {
-        let mut nodes = inode.map_or_else(Vec::new, |inode| self.files.nodes_of(inode));
-        nodes.retain(|node| node.view.lock().writers > 0);
-        for node in nodes {
+        for node in self.written_nodes(inode) {
             if let Ok(mut file) = node.lock().await
-                && let Ok(current) = self.cluster.stat(file.attributes.inode).await
+                && let Ok(current) = self.stat_inode(file.attributes.inode).await
             {
                 file.attributes.links = current.links;
                 if current.links == 0 {
@@ -189,25 +175,17 @@ impl FileSystem {
 
     async fn make_visible_at(self: &Arc<Self>, place: &EntryName) -> FsResult<()> {
         let known = self.names.lock().inode_at(place);
-        let mut nodes = known.map_or_else(Vec::new, |inode| self.files.nodes_of(inode));
-        nodes.extend(self.files.new_file_at(place));
-        nodes.retain(|node| node.view.lock().writers > 0);
-        for node in nodes {
-            match node.lock().await {
-                Err(Errno::STALE) => {} // its open has failed, so nothing was written
-                file => self.make_visible(&node, file?).await?,
-            }
+        let new = self.files.new_file_at(place);
+        let new = new.filter(|node| node.view.lock().writers > 0);
+        for node in self.written_nodes(known).into_iter().chain(new) {
+            let mut file = match node.lock().await {
+                Err(Errno::STALE) => continue, // its open has failed, so nothing was written
+                file => file?,
+            };
+            file.core.make_visible();
+            drop(self.settle_file(&node, file).await?);
         }
         Ok(())
-    }
-
-    async fn make_visible(
-        self: &Arc<Self>,
-        node: &Arc<FileNode>,
-        mut file: LockedFile,
-    ) -> FsResult<()> {
-        file.core.make_visible();
-        self.settle_file(node, file).await.map(drop)
     }
 
     /// Finds and locks the file with this name, if only this mount knows the name.
@@ -234,7 +212,6 @@ impl FileSystem {
         } else if let Some(stream) = file.content.transient().filter(|_| is_exclusive) {
             stream.reserve_name(&guard.name).await?; // it reserves only one name
         }
-
         file.core.on_unlink();
         self.settle_file(node, file).await.map(drop)
     }
@@ -242,7 +219,7 @@ impl FileSystem {
     /// Refuses `.snapshots` and all names below it. The kernel has just looked the name up.
     pub(super) fn check_removable(&self, place: &EntryName) -> FsResult<()> {
         let known = self.names.lock().inode_at(place);
-        self.cluster.check_changeable(known.unwrap_or(place.dir))
+        self.check_changeable(known.unwrap_or(place.dir))
     }
 
     /// Refuses names of files that only this mount knows; the cluster refuses all others.

@@ -1,51 +1,39 @@
 //! Opening and creating files.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use eggs_open_file::{NewFile, OpenFile, WriteAccess, WriteMode};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
 use eggs_proto::{AttributeChange, EditPolicy, InodeId, InodeKind, Name, QuotaCharge};
-use fuser::INodeNo;
+use fuser::{FopenFlags, INodeNo};
 use futures::future::OptionFuture;
 
 use super::write::NewSize;
-use crate::attr::{SeenAttributes, to_inode, to_node};
+use crate::attr::{SeenAttributes, created_attributes, to_inode, to_node};
 use crate::bugs::{MountBug, planted};
-use crate::cluster::created_attributes;
-use crate::content::FileContent;
+use crate::caller::Caller;
 use crate::errno::{Errno, FsResult};
-use crate::file_system::{Caller, FileSystem};
+use crate::file_system::FileSystem;
 use crate::handles::FileHandle;
 use crate::loans::LentFile;
 use crate::node::{FileNode, FileState, LockedFile, require_loaded};
 use crate::quota_claims::QuotaClaim;
+use crate::takeover::HandleStanding;
 
 /// A new file that is still open after this time keeps other hosts from removing its directory.
 const GUARD_AFTER: Duration = Duration::from_secs(1);
+/// Each read and write of such a handle asks the mount.
+const UNCACHED: FopenFlags = FopenFlags::FOPEN_DIRECT_IO;
 
 /// An open file.
 #[derive(Clone, Copy, Debug)]
 pub struct OpenedFile {
     /// Number of the handle.
     pub handle: u64,
-    /// Whether the kernel caches its content.
-    pub kind: OpenedAs,
-}
-
-/// How the kernel should treat an open file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OpenedAs {
-    /// Read through the page cache.
-    Cached,
-    /// The same, and the kernel reports each `close`, which ends the record locks of its process.
-    CachedWithLocks,
-    /// The same, after the kernel has dropped the pages that it has.
-    CachedAnew,
-    /// Being written: each read and write asks the mount.
-    Direct,
+    /// Whether the kernel caches its content, and reports each `close`.
+    pub flags: FopenFlags,
 }
 
 /// What applies to a process that creates a file in order to write it.
@@ -81,7 +69,7 @@ impl FileSystem {
         flags: i32,
     ) -> FsResult<OpenedFile> {
         if write_mode(flags).is_some() {
-            self.cluster.check_changeable(to_inode(id)?)?;
+            self.check_changeable(to_inode(id)?)?;
         }
         self.refuse_lost(id)?;
         let (node, handle) = self.add_handle(id, flags)?;
@@ -90,33 +78,42 @@ impl FileSystem {
             Some(mode) => {
                 let truncates = flags & libc::O_TRUNC != 0;
                 let opened = self.open_to_write(who, &node, handle, mode, truncates);
-                opened.await.map(|()| OpenedAs::Direct)
+                opened.await.map(|()| UNCACHED)
             }
         };
         self.finish_open(handle, opened).await
     }
 
     fn add_handle(self: &Arc<Self>, id: INodeNo, flags: i32) -> FsResult<(Arc<FileNode>, u64)> {
-        let node = self.files.acquire_node(id, to_inode(id)?);
+        let node = self.files.acquire_node(id, to_inode(id)?, &self.ledger);
         self.watch_open_files();
-        let open = FileHandle::new(node.clone(), eggs_trace::current_uid());
-        let open = match write_mode(flags) {
-            Some(_) => open.for_writing(),
-            None => open,
-        };
-        Ok((node, self.handles.add_file(open)))
+        let mut open = FileHandle::new(node.clone(), eggs_trace::current_uid());
+        open.writes = write_mode(flags).is_some();
+        let number = self.handles.next_number();
+        self.handles.put_file(number, open, HandleStanding::Usable);
+        Ok((node, number))
+    }
+
+    /// Gives a handle the right to write, also for the time after a crash.
+    fn add_writer(&self, file: &mut FileState, handle: u64, access: WriteAccess) {
+        if self.settings.gateway {
+            file.core.export();
+        }
+        file.core.on_open(handle, access);
+        let after_crash = HandleStanding::Dormant(access);
+        self.handles.record_standing(handle, after_crash);
     }
 
     /// The kernel sends no RELEASE after a failed open.
     async fn finish_open(
         self: &Arc<Self>,
         handle: u64,
-        kind: FsResult<OpenedAs>,
+        flags: FsResult<FopenFlags>,
     ) -> FsResult<OpenedFile> {
-        if kind.is_err() {
+        if flags.is_err() {
             self.release(handle).await;
         }
-        kind.map(|kind| OpenedFile { handle, kind })
+        flags.map(|flags| OpenedFile { handle, flags })
     }
 
     /// Returns the state of a node, and true if this call has fetched it.
@@ -124,50 +121,48 @@ impl FileSystem {
         let mut slot = node.lock_slot().await;
         let is_first = slot.is_none();
         if is_first {
-            let (file, client) = (to_inode(node.id)?, &self.cluster.client);
+            let (file, client) = (to_inode(node.id)?, &self.client);
             let opened = client.open(file).await.map_err(Errno::from);
             let mut base = opened.map_err(|errno| self.stale_if_gone(node.id, errno))?;
-            let (place, known) = self.names.lock().last_seen(node.id);
+            let place = self.names.lock().last_place(node.id).cloned();
+            let known = self.names.lock().last_attributes(node.id);
             self.refuse_moved(node.id)?;
-            let place = place.map_or_else(|| placeholder_name(InodeId::ROOT, file), Ok)?;
+            let place = place.map_or_else(|| placeholder_name(self.root, file), Ok)?;
             let attributes = match known.filter(|known| known.content() == base.content()) {
                 Some(known) => known,
                 None => {
                     self.drop_attributes(node.id);
-                    self.cluster.stat(file).await?
+                    self.stat_inode(file).await?
                 }
             };
             if attributes.version != base.content().version {
                 base = client.reader_for(file, None, attributes.content()); // replaced in between
             }
             let is_foreign = self.names.lock().may_have_foreign_pages(node.id);
-            node.has_foreign_pages.store(is_foreign, Ordering::Release);
+            node.view.lock().has_foreign_pages = is_foreign;
             let is_outdated = self.names.lock().renew_pages(node.id, Some(base.content()));
-            node.is_outdated.store(is_outdated, Ordering::Release);
-            let core = OpenFile::existing(base.content());
-            let mut content = FileContent::new(self.settings.spool_dir.clone());
-            content.base = Some(base);
-            node.update_view(slot.insert(FileState::new(core, content, attributes, place)));
+            node.view.lock().is_outdated = is_outdated;
+            node.update_view(slot.insert(FileState::of_stored(base, attributes, place)));
         }
         Ok((require_loaded(slot)?, is_first))
     }
 
     /// A reader that finds the node open shares its content. The lookup has just chosen the node
     /// for having the current one.
-    async fn open_to_read(&self, node: &FileNode) -> FsResult<OpenedAs> {
+    async fn open_to_read(&self, node: &FileNode) -> FsResult<FopenFlags> {
         if node.view.lock().attributes.is_none() {
             drop(self.load_node(node).await?);
         }
         if self.settings.gateway {
-            return Ok(OpenedAs::Direct); // the NFS clients cache
+            return Ok(UNCACHED); // the NFS clients cache
         }
         self.drop_outdated_pages(node).await;
-        Ok(if node.has_foreign_pages.load(Ordering::Acquire) {
-            OpenedAs::CachedAnew
+        Ok(if node.view.lock().has_foreign_pages {
+            FopenFlags::empty()
         } else if self.has_locks(node) {
-            OpenedAs::CachedWithLocks
+            FopenFlags::FOPEN_KEEP_CACHE // a `close` ends the record locks of its process
         } else {
-            OpenedAs::Cached
+            FopenFlags::FOPEN_KEEP_CACHE | FopenFlags::FOPEN_NOFLUSH
         })
     }
 
@@ -183,8 +178,8 @@ impl FileSystem {
         if file.core.is_nameless() && !file.core.has_writers() {
             return Err(Errno::STALE); // its writer was killed: the kernel looks the name up again
         }
-        if !file.core.has_writers() {
-            self.cluster.check_writable(file.attributes.inode).await?;
+        if !file.core.has_writers() && self.client.identity().is_some() {
+            self.client.take_turn(file.attributes.inode).await?; // it needs the right to commit
         }
         if !is_first && !file.core.differs_from_cluster() {
             file.core.request_refresh();
@@ -206,17 +201,12 @@ impl FileSystem {
                 file.creators.push(who);
             }
         }
-        if self.settings.gateway {
-            self.check_exported_write(file.place.dir).await?;
-            file.core.export();
-        }
         let access = if truncates {
             WriteAccess::unrestricted(policy, mode)
         } else {
             self.access_by_policy(&mut file, policy, mode).await?
         };
-        file.core.on_open(handle, access);
-        self.handles.record_access(handle, access);
+        self.add_writer(&mut file, handle, access);
         if truncates {
             file = self.resize(who, node, file, NewSize::Replaced).await?;
         }
@@ -232,9 +222,9 @@ impl FileSystem {
         mode: u32,
         flags: i32,
     ) -> FsResult<(SeenAttributes, OpenedFile)> {
-        self.cluster.check_changeable(place.dir)?;
+        self.check_changeable(place.dir)?;
         if self.settings.gateway {
-            self.check_exported_write(place.dir).await?;
+            self.write_policy(place.dir).await?; // an NFS server may create a file only to read it
         }
         let terms = self.creation_terms(who, place.dir, flags);
         let terms = OptionFuture::from(write_mode(flags).map(|_| terms)).await;
@@ -268,7 +258,8 @@ impl FileSystem {
             }
             Err(errno) => return Err(errno),
         };
-        Ok((seen, opened.inspect_err(|_| self.forget(seen.node, 1))?))
+        let opened = opened.inspect_err(|_| self.names.lock().forget(seen.node, 1));
+        Ok((seen, opened?))
     }
 
     /// Refuses a new file now if its `close` would fail, because few programs look at that result.
@@ -280,8 +271,11 @@ impl FileSystem {
     ) -> FsResult<CreationTerms> {
         let mode = write_mode(flags).ok_or(Errno::INVAL)?;
         let (mut claim, charge) = (QuotaClaim::default(), QuotaCharge::of_file(1, None));
-        self.cluster.raise_claim(dir, &mut claim, charge).await?;
-        self.cluster.check_owner(who.uid)?;
+        self.raise_claim(dir, &mut claim, charge).await?;
+        let identity = self.client.identity();
+        if identity.is_some_and(|it| it.obeys_modes() && !it.may_own(who.uid)) {
+            return Err(Errno::ACCES);
+        }
         let (mut policy, is_retention_locked) = self.write_policy(dir).await?;
         if planted(MountBug::EditOnHides) {
             policy = EditPolicy::Append;
@@ -309,19 +303,13 @@ impl FileSystem {
         let mut slot = node.lock_slot().await;
         let file = slot.get_or_insert_with(|| {
             self.names.lock().renew_pages(node.id, Some(empty));
-            let mut content = FileContent::new(self.settings.spool_dir.clone());
-            content.base = Some(self.cluster.client.reader_for(inode, None, empty));
-            FileState::new(OpenFile::existing(empty), content, made.attributes, place)
+            let base = self.client.reader_for(inode, None, empty);
+            FileState::of_stored(base, made.attributes, place)
         });
-        if self.settings.gateway {
-            file.core.export();
-        }
         file.is_retention_locked = terms.is_retention_locked;
-        file.core.on_open(handle, terms.access);
-        self.handles.record_access(handle, terms.access);
+        self.add_writer(file, handle, terms.access);
         let settled = self.settle_file(&node, require_loaded(slot)?).await;
-        self.finish_open(handle, settled.map(|_| OpenedAs::Direct))
-            .await
+        self.finish_open(handle, settled.map(|_| UNCACHED)).await
     }
 
     /// Creates a file without a name and opens it: `O_TMPFILE`. It follows the policies of `dir`.
@@ -333,7 +321,7 @@ impl FileSystem {
         flags: i32,
     ) -> FsResult<(SeenAttributes, OpenedFile)> {
         let (place, flags) = (placeholder_name(dir, dir)?, flags & !libc::O_EXCL);
-        self.cluster.check_changeable(dir)?;
+        self.check_changeable(dir)?;
         let terms = self.creation_terms(who, dir, flags).await?;
         self.create_hidden(place, mode, flags, NewFile::Nameless, terms)
             .await
@@ -349,11 +337,7 @@ impl FileSystem {
     ) -> FsResult<(SeenAttributes, OpenedFile)> {
         let CreationTerms { who, access, .. } = terms;
         let new = self.new_file_attributes(who, place.dir, mode).await?;
-        let dir = self.cluster.to_cluster(place.dir);
-        let mut writer = self
-            .cluster
-            .client
-            .create(dir, new, &place.name.to_string());
+        let mut writer = self.client.create(place.dir, new, &place.name.to_string());
         let may_defer = how != NewFile::Nameless
             && access.mode != WriteMode::Append
             && self.may_borrow(place.dir).await?;
@@ -371,16 +355,14 @@ impl FileSystem {
             reservation = Some(writer.cookie().await?);
         }
         let (node, handle) = self.add_handle(to_node(attributes.inode), flags)?;
-        let mut content = FileContent::new(self.settings.spool_dir.clone());
-        content.inode = Some(writer);
-        let mut state = FileState::new(OpenFile::new(how), content, attributes, place.clone());
+        let mut state = FileState::new(OpenFile::new(how), attributes, place.clone());
+        state.content.inode = Some(writer);
         (state.began_by, state.is_exclusive) = (who.pid, is_exclusive);
         (state.creators, state.is_retention_locked) = (vec![who], terms.is_retention_locked);
         state.reservation = reservation;
         node.touch(&mut state, who.pid);
         if let Some(loan) = lent.as_ref().map(|used| used.loan.clone()) {
             loan.apply_change(|_| state.core.defer_store());
-
             state.lent = Some(LentFile {
                 loan,
                 owes_reservation,
@@ -394,15 +376,12 @@ impl FileSystem {
                 file.core.on_unlink();
                 return Err(Errno::STALE); // the kernel looks the other file up
             }
-            file.core.on_open(handle, access);
-            self.handles.record_access(handle, access);
+            self.add_writer(&mut file, handle, access);
             Ok(self.settle_file(&node, file).await?.attributes)
         };
         let created = created.await;
         drop(lent);
-        let opened = self
-            .finish_open(handle, created.map(|_| OpenedAs::Direct))
-            .await?;
+        let opened = self.finish_open(handle, created.map(|_| UNCACHED)).await?;
         let seen = SeenAttributes::open(node.id, created?);
         if how == NewFile::Nameless {
             self.names.lock().add_reference(node.id);
@@ -423,13 +402,10 @@ impl FileSystem {
         self.check_name_free(&place)?;
         self.loans.drain_directory(place.dir).await;
         let new = self.new_file_attributes(who, place.dir, mode).await?;
-        let mut writer = self
-            .cluster
-            .client
-            .create(self.cluster.to_cluster(place.dir), new, "");
+        let mut writer = self.client.create(place.dir, new, "");
         let published = writer.publish_as(&place.name, Replace::Never, AttributeChange::default());
         let attributes = created_attributes(published.await?.inode, 0, new);
-        Ok(self.record_created(place, attributes))
+        Ok(self.record_created(&place, attributes))
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use eggs_client::SeekTarget;
@@ -16,21 +15,15 @@ impl FileSystem {
     /// Reads from an open file.
     pub async fn read(self: &Arc<Self>, handle: u64, offset: u64, len: u32) -> FsResult<Bytes> {
         let open = self.use_handle(handle).await?;
-        (open.node.has_foreign_pages).store(false, Ordering::Release);
-
-        open.node.view.lock().was_read |= !open.writes;
-        let (node, stored) = (&open.node, open.node.view.lock().stored.clone());
+        let (node, stored) = {
+            let mut view = open.node.view.lock();
+            (view.has_foreign_pages, view.was_read) = (false, view.was_read || !open.writes);
+            (&open.node, view.stored.clone())
+        };
         // The kernel asks for the size before it reads at the end, unless it bypasses its cache.
-        let (client, range) = (
-            &self.cluster.client,
-            offset..offset.saturating_add(len.into()),
-        );
+        let range = offset..offset.saturating_add(len.into());
         let read = match stored.filter(|stored| !open.writes || range.end <= stored.size()) {
-            Some(stored) => match self
-                .walks
-                .read_prefetched(client, &stored, range.clone())
-                .await
-            {
+            Some(stored) => match self.read_prefetched(&stored, range.clone()).await {
                 Some(fetched) => Ok(fetched),
                 None => open.reader.read(&stored, offset, len).await,
             },
@@ -40,7 +33,7 @@ impl FileSystem {
                     file.core.make_durable();
                     file = self.settle_file(node, file).await?;
                 } else if !file.core.differs_from_cluster() {
-                    let current = self.cluster.stat(file.attributes.inode).await?;
+                    let current = self.stat_inode(file.attributes.inode).await?;
                     self.follow_cluster(node, &mut file, current).await?;
                 }
                 read_within(&mut file, range.clone()).await
@@ -48,9 +41,8 @@ impl FileSystem {
         };
         let bytes = match read {
             Err(Errno::STALE) => {
-                self.read_following(node, node.lock().await?, range)
-                    .await?
-                    .1
+                let file = node.lock().await?;
+                self.read_following(node, file, range).await?.1
             }
             read => read?,
         };

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use eggs_open_file::{DescriptorClose, LockRequest, TableOwner};
+use eggs_open_file::{LockRequest, OpenFile, TableOwner};
 use eggs_proto::shard::{LockKind, LockRange, LockSpace};
 
 use crate::attr::SeenAttributes;
 use crate::bugs::{MountBug, planted};
+use crate::caller::Caller;
 use crate::errno::{Errno, FsResult};
-use crate::file_system::{Caller, FileSystem};
-use crate::handles::Handle;
+use crate::file_system::FileSystem;
 use crate::mount_metrics;
 use crate::node::{FileNode, require_loaded};
 
@@ -45,20 +45,15 @@ impl FileSystem {
         let numbers = [node.id.0, self.shown_number(file.attributes.inode).0];
         let kernel = self.kernel.get().filter(|_| is_seen);
         let facts = kernel.map(|it| it.inspect_closer(who.pid, file.began_by, &numbers));
-        let facts = facts.unwrap_or_default();
-        let close = DescriptorClose {
-            owner,
-            began: !facts.is_heir,
-            killed: facts.is_killed && !planted(MountBug::KillOverlooked),
-            redirects: facts.redirects,
-        };
+        let mut closer = facts.unwrap_or_default();
+        closer.is_killed &= !planted(MountBug::KillOverlooked);
         file.defer_only_if_small();
-        file.core.on_close(close);
+        file.core.on_close(owner, closer);
         if file.core.is_deferred() && node.chosen_time(&file).is_none() {
             node.touch(&mut file, who.pid); // other hosts wait for its batch from now on
         }
         let is_exposed = file.core.is_new() && file.draft.is_some() && !file.is_exclusive;
-        if is_exposed && !close.killed && self.cluster.lookup(&file.place).await.is_ok() {
+        if is_exposed && !closer.is_killed && self.stat_name(&file.place).await.is_ok() {
             file.core.on_lost_name();
         }
         self.settle_file(node, file).await.map(drop)
@@ -72,8 +67,7 @@ impl FileSystem {
             true => file.core.make_durable(),
             false => file.core.make_visible(),
         }
-        let known = self.names.lock().last_place(node.id).map(|place| place.dir);
-        let dir = known.unwrap_or(file.place.dir);
+        let dir = self.last_dir(node.id).unwrap_or(file.place.dir);
         if file.core.has_left_loan() && file.core.is_nameless() {
             return Err(Errno::IO); // it was lost with its loan
         }
@@ -87,12 +81,12 @@ impl FileSystem {
     /// The thread that reads requests polls this first. So later requests find the gate closed, and
     /// lock the file after this one.
     pub async fn release(self: &Arc<Self>, handle: u64) {
-        let Some(Handle::File(open)) = self.handles.remove(handle) else {
+        let Some(open) = self.handles.remove_file(handle) else {
             return;
         };
         let node = &open.node;
         if open.writes {
-            let dir = self.names.lock().last_place(node.id).map(|place| place.dir);
+            let dir = self.last_dir(node.id);
             let inode = node.view.lock().attributes.map(|seen| seen.inode);
             let gate = self.gates.block_inodes(dir.into_iter().chain(inode));
             self.names.lock().renew_pages(node.id, None);
@@ -117,21 +111,16 @@ impl FileSystem {
                         if !self.settings.gateway || self.keep_stranded(node.id).is_err() {
                             mount_metrics::add_to(|all| &all.lost_files, 1);
                         }
-                        drop(
-                            require_loaded(node.lock_slot().await)
-                                .map(|mut file| file.closing.take()),
-                        );
+                        if let Some(file) = &mut *node.lock_slot().await {
+                            file.closing = None;
+                        }
                     }
                 }
             }
         }
         // The failure is logged, and the locks expire.
         let _ = self.unlock(node, LockRequest::Release(handle)).await;
-        {
-            let mut view = node.view.lock();
-            view.writers -= u32::from(open.writes);
-            view.readers -= u32::from(!open.writes);
-        }
+        open.leave_node();
         if self.files.release_node(node) {
             self.stop_guarding(node).await;
         }
@@ -139,11 +128,9 @@ impl FileSystem {
 
     /// Stores what programs have written, because the mount ends. They cannot close it any more.
     pub(crate) async fn store_open_files(self: &Arc<Self>) {
-        self.loans.return_loans(|_, _| true).await;
+        self.loans.return_loans(|_| true).await;
         let stores = self.files.all_nodes().into_iter().map(async |node| {
-            let mut file = node.lock().await?;
-            file.core.make_durable();
-            self.settle_file(&node, file).await.map(drop)
+            let _is_logged = self.settle_after(&node, OpenFile::make_durable).await;
         });
         futures::future::join_all(stores).await;
     }

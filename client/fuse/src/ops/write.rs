@@ -7,12 +7,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_client::{SeekTarget, boot_time};
 use eggs_open_file::{TableOwner, WritePosition};
-use eggs_proto::{AttributeChange, FILE_BYTES_MAX, PAGE_BYTES};
+use eggs_proto::{AttributeChange, FILE_BYTES_MAX, NewTime, PAGE_BYTES};
 use futures::future::OptionFuture;
 
 use super::read::read_within;
+use crate::attr::mtime_change;
+use crate::caller::Caller;
 use crate::errno::{Errno, FsResult};
-use crate::file_system::{Caller, FileSystem};
+use crate::file_system::FileSystem;
 use crate::mount_metrics;
 use crate::node::{FileNode, FileState, LockedFile, require_loaded};
 
@@ -20,9 +22,6 @@ use crate::node::{FileNode, FileState, LockedFile, require_loaded};
 pub(crate) const WRITE_BYTES_MAX: u32 = 1 << 20;
 /// Appended bytes are stored after this time, so that other hosts can follow the file.
 const APPEND_DELAY: Duration = Duration::from_millis(400);
-const SET_UID: u32 = 0o4000;
-const SET_GID: u32 = 0o2000;
-const GROUP_EXECUTE: u32 = 0o0010;
 
 /// One write of a process, or of pages that processes have mapped.
 pub struct WriteRequest {
@@ -67,7 +66,7 @@ impl FileSystem {
         let node = &self.node_to_change(write.handle).await?;
         let len = u32::try_from(write.data.len()).map_err(|_| Errno::INVAL)?;
         // No reader may learn the new size before its last page is dropped.
-        let has_readers = write.owner.is_some() && node.view.lock().readers > 0;
+        let has_readers = write.owner.is_some() && node.may_have_pages();
         let _dropping = OptionFuture::from(has_readers.then(|| node.dropping_pages.lock())).await;
         let mut file = node.lock().await?;
         if write.owner.is_none() {
@@ -81,28 +80,20 @@ impl FileSystem {
             (Some(_), _) => WritePosition::End,
         };
         file.core.prepare_write(position);
-
         file = self.settle_file(node, file).await?;
         let offset = file.core.offset_of(position);
         let range = offset..offset.saturating_add(write.data.len() as u64);
-        self.check_write(
-            node,
-            &mut file,
-            write.owner.map(|_| write.handle),
-            position,
-            &range,
-        )
-        .await?;
+        let handle = write.owner.map(|_| write.handle);
+        self.check_write(node, &mut file, handle, position, &range)
+            .await?;
         if write.owner.is_some() {
             self.drop_privileges(who, node, &mut file).await?;
         }
         self.keep_bytes(&mut file, position, write.data).await?;
         let owner = write.owner.unwrap_or(TableOwner::UNKNOWN);
         file.core.on_write(owner, position, range.end - offset);
-        if write.owner.is_some() && !has_readers {
-            // A reader may have come or gone since the kernel has dropped the pages for this write.
-            file.outdates_pages |= std::mem::take(&mut node.view.lock().was_read);
-        }
+        // The first reader may have come in the course of this write.
+        file.outdates_pages |= write.owner.is_some() && !has_readers && node.may_have_pages();
         node.touch(&mut file, who.pid);
         let is_full = len as usize > WRITE_BYTES_MAX as usize - PAGE_BYTES;
         file.core.note_split(is_full.then(boot_time));
@@ -114,7 +105,8 @@ impl FileSystem {
         drop(self.settle_file(node, file).await?);
         mount_metrics::add_to(|all| &all.written_bytes, len as usize);
         // The kernel drops these pages before a write that bypasses them, but not always after it.
-        if has_readers || (write.owner.is_some() && node.view.lock().readers > 0) {
+        if write.owner.is_some() && node.may_have_pages() {
+            node.view.lock().was_read &= is_full; // a further part of the call may follow
             self.drop_pages(node.id, range).await;
         }
         Ok(len)
@@ -155,10 +147,8 @@ impl FileSystem {
         if range.start >= file.counted_bytes && !file.core.is_replacement() {
             wanted.old_bytes = 0; // growth leaves no old version
         }
-        let claimed = self
-            .cluster
-            .raise_claim(file.place.dir, &mut file.claim, wanted);
-        claimed.await
+        self.raise_claim(file.place.dir, &mut file.claim, wanted)
+            .await
     }
 
     async fn keep_bytes(
@@ -167,16 +157,14 @@ impl FileSystem {
         position: WritePosition,
         data: Bytes,
     ) -> FsResult<()> {
-        let (dir, inode) = (
-            self.cluster.to_cluster(file.place.dir),
-            file.attributes.inode,
-        );
-        let stream = || self.cluster.client.create_content(dir, inode);
+        let (dir, inode) = (file.place.dir, file.attributes.inode);
+        let stream = || self.client.create_content(dir, inode);
         // A failed stream loses its bytes, and an NFS client would repeat its COMMIT for ever.
         let may_stream = !file.core.is_append(position) && !self.settings.gateway;
         let stream = may_stream.then_some(stream);
         let offset = file.core.offset_of(position);
-        file.content.write(&file.core, offset, data, stream).await
+        let (core, spool) = (&file.core, &self.settings.spool_dir);
+        file.content.write(core, offset, data, stream, spool).await
     }
 
     /// Clears the set-id bits of a file whose content changes. The kernel leaves this to the file
@@ -188,12 +176,8 @@ impl FileSystem {
         file: &mut FileState,
     ) -> FsResult<()> {
         let mode = file.attributes.mode;
-        let bits = SET_UID
-            | if mode & GROUP_EXECUTE == 0 {
-                0
-            } else {
-                SET_GID
-            };
+        let is_program = mode & libc::S_IXGRP != 0;
+        let bits = libc::S_ISUID | if is_program { libc::S_ISGID } else { 0 };
         if mode & bits == 0 || who.identified().uid == 0 {
             return Ok(());
         }
@@ -261,7 +245,7 @@ impl FileSystem {
         }
         let may_be_outdated = file.core.differs_from_cluster() && !file.keeps_attributes();
         if size == 0 && file.core.base_size() == 0 && may_be_outdated && file.draft.is_none() {
-            let current = self.cluster.stat(file.attributes.inode).await?;
+            let current = self.stat_inode(file.attributes.inode).await?;
             file.core.set_replaced(current.content());
         }
         if size > current {
@@ -270,7 +254,8 @@ impl FileSystem {
         self.drop_privileges(who, node, &mut file).await?;
         let state = &mut *file;
         if size < state.core.size() || size == 0 {
-            state.content.truncate(&state.core, size).await?;
+            let spool = &self.settings.spool_dir;
+            state.content.truncate(&state.core, size, spool).await?;
         }
         match handle {
             Some(handle) => state.core.on_resize(handle, size),
@@ -280,10 +265,7 @@ impl FileSystem {
             state.began_by = who.pid;
         }
         node.touch(state, who.pid);
-        let touch = AttributeChange {
-            mtime: Some(eggs_proto::NewTime::Now),
-            ..AttributeChange::default()
-        };
+        let touch = mtime_change(NewTime::Now);
         match self.change_open_file(state, touch).await {
             // An identity may truncate a file that it does not own.
             Ok(()) | Err(Errno::ACCES | Errno::PERM) => self.settle_file(node, file).await,
@@ -334,7 +316,7 @@ impl FileSystem {
     }
 
     /// Extends an open file. Space is never reserved, and punching holes is refused.
-    pub async fn allocate(
+    pub(crate) async fn allocate(
         self: &Arc<Self>,
         who: Caller,
         handle: u64,

@@ -14,6 +14,8 @@ use sd_notify::NotifyState;
 pub(crate) struct DescriptorStore(Vec<String>);
 
 impl DescriptorStore {
+    pub(crate) const UNUSABLE: &str = "cannot use the descriptor store at $NOTIFY_SOCKET";
+
     /// Returns true if a supervisor listens. `sd-notify` cannot reach an abstract socket.
     pub(crate) fn exists() -> bool {
         std::env::var_os("NOTIFY_SOCKET").is_some_and(|path| Path::new(&path).is_absolute())

@@ -3,16 +3,17 @@
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
-use std::sync::Arc;
 
-use eggs_proto::InodeId;
+use anyhow::Context;
+use eggs_client::Client;
 use fuser::InitFlags;
 
-use super::{DescriptorStore, Ledger, LedgerRecord, MountHeader, StateFile};
+use super::records::LedgerRecord;
+use super::{DescriptorStore, Ledger, MountHeader, StateFile};
 use crate::device::FuseDevice;
-use crate::file_system::FileSystem;
+use crate::file_system::{FileSystem, MountSettings};
 use crate::kernel_link::KernelLink;
-use crate::mount::{Mount, MountError, MountPlan};
+use crate::mount::{Mount, MountPlan};
 use crate::mount_point::abort_mount;
 
 /// The names in the store. That of the device ends with the generation that has opened it.
@@ -42,8 +43,9 @@ pub struct EarlierMount {
 impl Inheritance {
     /// Looks at the descriptors that this process was started with. Ends a mount that no daemon of
     /// this version can take over.
-    pub fn receive(plan: &MountPlan) -> Result<Self, MountError> {
-        let (mut store, mut received) = DescriptorStore::receive().map_err(MountError::Store)?;
+    pub fn receive(plan: &MountPlan) -> anyhow::Result<Self> {
+        let (mut store, mut received) =
+            DescriptorStore::receive().context(DescriptorStore::UNUSABLE)?;
         if received.is_empty() {
             return Ok(Self::Nothing);
         }
@@ -65,9 +67,11 @@ impl Inheritance {
                 return Ok(Self::Nothing);
             }
         };
-        if header.terms != plan.terms() {
-            return Err(MountError::OtherTerms);
-        }
+        anyhow::ensure!(
+            header.terms == plan.terms(),
+            "cannot take over a mount with another --mount, --root, --subdirectory, --read-only or \
+             --gateway: use the same options, or unmount first"
+        );
         ledger.put(|| LedgerRecord::Header(header.clone()));
         Ok(Self::Mount(Box::new(EarlierMount {
             store,
@@ -116,36 +120,29 @@ impl DescriptorStore {
 }
 
 impl EarlierMount {
-    /// The directory that is mounted.
-    pub const fn root(&self) -> InodeId {
-        self.header.root
-    }
-
-    /// The ledger that the file system has to continue.
-    pub fn ledger(&self) -> Ledger {
-        self.ledger.clone()
-    }
-
     /// Serves the mount. That needs no answer of the cluster.
     pub async fn take_over(
         mut self: Box<Self>,
-        fs: Arc<FileSystem>,
+        client: Client,
+        settings: MountSettings,
         plan: &MountPlan,
-    ) -> Result<Mount, MountError> {
+    ) -> io::Result<Mount> {
+        let fs = FileSystem::new(client, self.header.root, settings, self.ledger.clone());
         let state = self.state_file.load().await;
         if let Err(reason) = state {
             tracing::warn!(reason, "taking over after a crash of the earlier daemon");
-            self.recover_requests().map_err(MountError::Takeover)?;
+            self.recover_requests()?;
         }
-        fs.set_kernel(KernelLink::new(&self.device, &plan.point).map_err(MountError::Takeover)?);
+        fs.set_kernel(KernelLink::new(&self.device, &plan.point)?);
         let waiters = state.as_ref().ok().map(|state| state.waiters.clone());
         fs.restore(state.ok(), &self.state_file).await;
-        self.state_file.erase().map_err(MountError::Takeover)?;
+        self.state_file.erase()?;
         let (offer, waiters) = (self.header.offer, waiters.unwrap_or_default());
-        let mount = Mount::serve(fs.clone(), plan, &self.device, offer, &waiters);
-        let mount = mount.map_err(MountError::Takeover)?;
+        let mut mount = Mount::serve(fs.clone(), plan, &self.device, offer, &waiters)?;
+        (mount.store, mount.state_file) = (self.store, Some(self.state_file));
+        mount.device = self.header.device;
         tokio::spawn(fs.drop_inherited_pages());
-        Ok(mount.kept_in(self.store, Some(self.state_file), self.header.device))
+        Ok(mount)
     }
 
     /// Gets the requests back that the dead daemon has read and not answered. An older kernel

@@ -1,9 +1,9 @@
 //! Leaves the mount to the next daemon: finishes the requests under way, and writes the state.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use eggs_open_file::OpenFile;
 use eggs_proto::shard::DraftFate;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
@@ -31,7 +31,7 @@ impl FileSystem {
         // Returning a directory needs the thread that reads requests.
         self.loans.stop_borrowing();
         let drained = async {
-            self.loans.return_loans(|_, _| true).await;
+            self.loans.return_loans(|_| true).await;
             self.finish_requests(tasks).await;
         };
         if timeout(2 * WAIT_MAX, drained).await.is_err() {
@@ -53,11 +53,12 @@ impl FileSystem {
         }
         let state = MountState {
             names: std::mem::take(&mut self.names.lock()),
-            places: self.cluster.client.file_places(),
+            places: self.client.file_places(),
             files,
             waiters: self.pause.waiters.lock().clone(),
         };
         let saved = state_file.save(&state).await;
+        std::mem::forget(state); // a dropped writer would abort its transient file
         saved.map_err(|errno| format!("cannot write to --spool-dir: {errno}"))
     }
 
@@ -77,11 +78,11 @@ impl FileSystem {
                     return;
                 }
                 // Last of all, because this daemon could no longer pass a signal on to them.
-                if tasks.len() <= pause.lock_waits.get() {
+                if tasks.len() <= pause.lock_waits.len() {
                     pause.ends_waits.cancel();
                 }
                 sleep(POLL).await;
-                dropping = (dropping + 1) * u32::from(pause.page_drops.get() > 0);
+                dropping = (dropping + 1) * u32::from(!pause.page_drops.is_empty());
             }
         }
     }
@@ -123,28 +124,13 @@ async fn describe_file(
         let bytes = file.content.read(&file.core, piece).await?;
         state_file.append(bytes).await?;
     }
-    let draft = match &file.draft {
-        Some(draft) => Some(draft.saved().await),
-        None => None,
-    };
-    let base = file.content.base.as_ref();
+    file.outdates_pages |= node.view.lock().is_outdated || node.dropping_pages.try_lock().is_err();
+    let empty = FileState::new(OpenFile::default(), file.attributes, file.place.clone());
     Ok(HandedFile {
         node: node.id.0,
-        core: file.core.clone(),
-        attributes: file.attributes,
-        place: file.place.clone(),
-        base: base.map(|base| (base.inode(), base.content())),
-        draft: draft.map(|draft| (draft.file, draft.cookie, draft.terms)),
+        base: (file.content.base.as_ref()).map(|base| (base.inode(), base.content())),
+        draft: file.saved_draft(),
         unsaved_at,
-        mtime: file.mtime,
-        opened: file.opened,
-        counted_bytes: file.counted_bytes,
-        xattrs: file.xattrs.clone(),
-        is_exclusive: file.is_exclusive,
-        began_by: file.began_by,
-        creators: file.creators.clone(),
-        is_retention_locked: file.is_retention_locked,
-        is_outdated: node.is_outdated.load(Ordering::Acquire)
-            || node.dropping_pages.try_lock().is_err(),
+        state: std::mem::replace(file, empty),
     })
 }

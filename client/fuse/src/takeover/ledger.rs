@@ -138,8 +138,7 @@ impl LedgerFile {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::cdc::EntryName;
-    use eggs_proto::{Attributes, FileTime, InodeId, InodeKind, NAME_BYTES_MAX, Name, ShardId};
+    use eggs_proto::{InodeId, NAME_BYTES_MAX};
 
     use super::super::records::{NodeRecord, StoredContent, WritersFate};
     use super::*;
@@ -149,28 +148,11 @@ mod tests {
     }
 
     fn largest_record(node: u64) -> LedgerRecord {
-        let inode = InodeId::new(InodeKind::File, ShardId(255), (1 << 40) - 1);
-        let time = FileTime(i64::MIN);
-        let attributes = Attributes {
-            inode,
-            version: inode,
-            size: u64::MAX,
-            physical_bytes: u64::MAX,
-            links: u32::MAX,
-            mode: u32::MAX,
-            uid: u32::MAX,
-            gid: u32::MAX,
-            mtime: time,
-            ctime: time,
-            atime: time,
-            created: time,
-            generation: 0,
-        };
-        let name = Name::new("n".repeat(NAME_BYTES_MAX)).unwrap();
+        let attributes = crate::samples::attributes((1 << 40) - 1, u32::MAX);
         let content = StoredContent {
             attributes,
-            place: EntryName { dir: inode, name },
-            base: (inode, attributes.content()),
+            place: crate::samples::place(&"n".repeat(NAME_BYTES_MAX)),
+            base: (attributes.inode, attributes.content()),
         };
         LedgerRecord::Node(node, NodeRecord::Stored(content, WritersFate::Lose))
     }

@@ -1,9 +1,8 @@
 //! Stops the thread that reads requests, so that further ones wait in the kernel.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-
 use parking_lot::{Condvar, Mutex};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 use super::LockWaiter;
 
@@ -17,9 +16,9 @@ pub(crate) struct MountPause {
     /// These requests.
     pub(crate) waiters: Mutex<Vec<LockWaiter>>,
     /// The requests that still wait for a lock.
-    pub(crate) lock_waits: ActivityCount,
+    pub(crate) lock_waits: TaskTracker,
     /// The notifications that may wait for a request which the mount has not read.
-    pub(crate) page_drops: ActivityCount,
+    pub(crate) page_drops: TaskTracker,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -29,13 +28,6 @@ enum ReadingState {
     StopsAtMarker,
     Stopped,
 }
-
-/// Counts what is under way.
-#[derive(Default)]
-pub(crate) struct ActivityCount(AtomicUsize);
-
-/// Counts until it is dropped.
-pub(crate) struct CountedActivity<'a>(&'a AtomicUsize);
 
 impl MountPause {
     /// The thread that reads requests has answered a `QUEUE_MARKER`. It may have to stay here.
@@ -55,22 +47,5 @@ impl MountPause {
 
     pub(super) fn is_stopped(&self) -> bool {
         *self.reading.lock() == ReadingState::Stopped
-    }
-}
-
-impl ActivityCount {
-    pub(crate) fn begin(&self) -> CountedActivity<'_> {
-        self.0.fetch_add(1, Ordering::SeqCst);
-        CountedActivity(&self.0)
-    }
-
-    pub(super) fn get(&self) -> usize {
-        self.0.load(Ordering::SeqCst)
-    }
-}
-
-impl Drop for CountedActivity<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::SeqCst);
     }
 }

@@ -1,8 +1,8 @@
 //! What the ledger says about a mount, and how an open file is described in it.
 
+use eggs_client::SavedDraft;
 use eggs_open_file::{HeldLock, WriteAccess};
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::DraftFate;
 use eggs_proto::{Attributes, ContentStamp, Cookie, InodeId};
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use crate::node::FileState;
 
 /// The format of the ledger. A daemon cannot take over a mount with another one, so a change costs
 /// every user an unmount. The capabilities in `kernel_options` are part of it.
-pub(super) const LEDGER_FORMAT: u32 = 3;
+pub(super) const LEDGER_FORMAT: u32 = 4;
 
 /// What the kernel has offered in FUSE_INIT.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,8 +102,8 @@ pub(crate) enum HandleStanding {
 pub(crate) enum NodeRecord {
     /// The cluster has all that readers have seen.
     Stored(StoredContent, WritersFate),
-    /// Readers may have seen content that only the daemon had.
-    Unsaved(InodeId, Option<DraftRecord>),
+    /// Readers may have seen content that only the daemon had. The next one ends the draft.
+    Unsaved(InodeId, Option<SavedDraft>),
     /// The same for a new file without a draft, whose transient file has reserved its name.
     Reserved(InodeId, Cookie),
 }
@@ -127,16 +127,6 @@ pub(crate) enum WritersFate {
     Lose,
 }
 
-/// A draft. After a crash the next daemon ends it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct DraftRecord {
-    pub(crate) file: InodeId,
-    pub(crate) cookie: Cookie,
-    pub(crate) place: EntryName,
-    pub(crate) replaces: Option<InodeId>,
-    pub(crate) fate: DraftFate,
-}
-
 impl NodeRecord {
     /// Describes an open file.
     pub(crate) fn of_file(file: &FileState) -> Self {
@@ -149,19 +139,11 @@ impl NodeRecord {
             core.is_empty_here_and_there().then_some(WritersFate::Stop)
         };
         let Some((writers, base)) = writers.zip(file.content.base.as_ref()) else {
-            let draft = file.draft.as_ref().zip(core.draft_fate());
-            let draft = draft.map(|(draft, fate)| DraftRecord {
-                file: draft.file,
-                cookie: draft.cookie,
-                place: file.place.clone(),
-                replaces: (!core.is_new()).then_some(file.attributes.inode),
-                fate,
-            });
             return match file.reservation {
                 Some(cookie) if core.is_new() && file.draft.is_none() => {
                     Self::Reserved(file.attributes.inode, cookie)
                 }
-                Some(_) | None => Self::Unsaved(file.attributes.inode, draft),
+                Some(_) | None => Self::Unsaved(file.attributes.inode, file.saved_draft()),
             };
         };
         let content = StoredContent {

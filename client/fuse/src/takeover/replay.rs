@@ -6,17 +6,16 @@
 
 #![allow(unsafe_code)]
 
-use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
-use std::thread;
+use std::{io, thread};
 
-use eggs_proto::shard::{LockKind, LockSpace};
+use eggs_proto::shard::LockSpace;
 use fuser::{Config, Session};
 use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType, socketpair};
 use tokio::sync::oneshot;
 
 use super::{KernelOffer, LockWaiter};
-use crate::adapter::FuseAdapter;
+use crate::adapter::{FuseAdapter, lock_type};
 use crate::device::FuseDevice;
 
 const FUSE_FORGET: u32 = 2;
@@ -113,10 +112,7 @@ fn init_body(offer: KernelOffer) -> Vec<u8> {
 
 /// `fuse_lk_in`.
 fn lock_body(LockWaiter { lock, .. }: &LockWaiter) -> Vec<u8> {
-    let kind = match lock.range.kind {
-        LockKind::Shared => libc::F_RDLCK,
-        LockKind::Exclusive => libc::F_WRLCK,
-    };
+    let kind = lock_type(lock.range.kind);
     let is_flock = lock.range.space == LockSpace::Flock;
     let long = [lock.handle, lock.owner, lock.range.first, lock.range.last];
     let short = [kind.cast_unsigned(), lock.process, is_flock.into(), 0];

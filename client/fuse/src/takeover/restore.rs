@@ -2,21 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use eggs_client::SavedDraft;
-use eggs_open_file::{HeldLock, OpenFile};
-use eggs_proto::shard::{AbortTransient, DraftFate, DraftTerms, FilePlace};
+use eggs_open_file::HeldLock;
+use eggs_proto::shard::{AbortTransient, DraftFate, FilePlace};
 use eggs_proto::{InodeId, LONG_LEASE_MS};
 use fuser::INodeNo;
 use futures::future::join_all;
 
-use super::records::{DraftRecord, StoredContent, WritersFate};
+use super::records::WritersFate;
 use super::state::{HandedFile, MountState};
 use super::{HandleRecord, HandleStanding, LedgerKey, LedgerRecord, NodeRecord, StateFile};
 use crate::attr::{SeenAttributes, to_inode};
-use crate::content::{COPY_BYTES, FileContent};
+use crate::content::COPY_BYTES;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::handles::FileHandle;
@@ -68,7 +67,7 @@ impl FileSystem {
             let mut file = handed.remove(&id);
             for (number, handle) in open.iter_mut().filter(|(it, _)| unlocked.contains(it)) {
                 handle.standing = HandleStanding::Lost;
-                file.take_if(|file| file.core.has_handle(*number));
+                file.take_if(|file| file.state.core.has_handle(*number));
             }
             let file = match file {
                 Some(file) => self.rebuild_file(file, bytes).await.ok(),
@@ -94,7 +93,7 @@ impl FileSystem {
         state: Option<MountState>,
         nodes: &BTreeMap<u64, NodeRecord>,
     ) -> BTreeMap<u64, HandedFile> {
-        let client = &self.cluster.client;
+        let client = &self.client;
         if let Some(state) = state {
             *self.names.lock() = state.names;
             for (file, place) in state.places {
@@ -105,7 +104,7 @@ impl FileSystem {
         for (id, record) in nodes {
             if let NodeRecord::Stored(content, _) = record {
                 let seen = SeenAttributes::open(INodeNo(*id), content.attributes);
-                let place = FilePlace::Name(self.cluster.cluster_entry(&content.place));
+                let place = FilePlace::Name(content.place.clone());
                 client.note_file_place(content.attributes.inode, place);
                 let mut names = self.names.lock();
                 names.record_lookup(content.place.clone(), &seen);
@@ -132,14 +131,13 @@ impl FileSystem {
         join_all(resumed).await.into_iter().flatten().collect()
     }
 
-    /// Returns the state of a file, and true if the kernel may have pages of other content.
     async fn rebuild_file(
         self: &Arc<Self>,
         handed: HandedFile,
         bytes: &StateFile,
-    ) -> FsResult<(FileState, bool)> {
-        let mut content = FileContent::new(self.settings.spool_dir.clone());
-        let pieces = handed.core.unsaved_pieces(COPY_BYTES);
+    ) -> FsResult<FileState> {
+        let mut file = handed.state;
+        let pieces = file.core.unsaved_pieces(COPY_BYTES);
         if !pieces.is_empty() {
             let spool = SpoolFile::create(self.settings.spool_dir.clone()).await?;
             let mut offset = handed.unsaved_at;
@@ -149,52 +147,35 @@ impl FileSystem {
                 spool.write(piece.start, data).await?;
                 offset += len;
             }
-            content.adopt_spool(spool);
+            file.content.adopt_spool(spool);
         }
-        content.base = handed.base.map(|(inode, stamp)| {
-            let draft = handed.draft.as_ref().filter(|(file, ..)| *file == inode);
-            let cookie = draft.map(|(_, cookie, _)| *cookie);
-            self.cluster.client.reader_for(inode, cookie, stamp)
+        file.content.base = handed.base.map(|(inode, stamp)| {
+            let draft = handed.draft.as_ref().filter(|draft| draft.file == inode);
+            let cookie = draft.map(|draft| draft.cookie);
+            self.client.reader_for(inode, cookie, stamp)
         });
-        let draft = handed.draft.zip(handed.core.draft_fate());
-        let draft = draft.map(|((file, cookie, mut terms), fate)| {
-            terms.at_deadline = fate;
-            self.resume_draft(SavedDraft {
-                file,
-                cookie,
-                terms,
-            })
-        });
-        let file = FileState {
-            draft,
-            mtime: handed.mtime,
-            opened: handed.opened,
-            counted_bytes: handed.counted_bytes,
-            xattrs: handed.xattrs,
-            is_exclusive: handed.is_exclusive,
-            began_by: handed.began_by,
-            creators: handed.creators,
-            is_retention_locked: handed.is_retention_locked,
-            ..FileState::new(handed.core, content, handed.attributes, handed.place)
-        };
-        Ok((file, handed.is_outdated))
+        file.draft = handed.draft.map(|it| self.keep_draft(it, Duration::ZERO));
+        Ok(file)
     }
 
     async fn restore_node(
         self: &Arc<Self>,
         id: INodeNo,
         record: NodeRecord,
-        handed: Option<(FileState, bool)>,
+        handed: Option<FileState>,
         handles: NodeHandles,
     ) {
         if handed.is_none() {
             self.names.lock().renew_pages(id, None);
         }
         let (inode, file, writers) = match (handed, record) {
-            (Some(file), _) => (file.0.attributes.inode, Some(file), WritersFate::Continue),
-            (None, NodeRecord::Stored(content, writers)) => {
-                let inode = content.attributes.inode;
-                (inode, Some((self.stored_file(content), true)), writers)
+            (Some(file), _) => (file.attributes.inode, Some(file), WritersFate::Continue),
+            (None, NodeRecord::Stored(stored, writers)) => {
+                let base = self.client.reader_for(stored.base.0, None, stored.base.1);
+                let mut file = FileState::of_stored(base, stored.attributes, stored.place);
+                // It may be as old as any retention.
+                (file.opened, file.outdates_pages) = (Duration::ZERO, true);
+                (stored.attributes.inode, Some(file), writers)
             }
             (None, NodeRecord::Unsaved(inode, _) | NodeRecord::Reserved(inode, _)) => {
                 (inode, None, WritersFate::Lose)
@@ -209,16 +190,14 @@ impl FileSystem {
                 (standing, _) => standing,
             };
             has_lost |= standing == HandleStanding::Lost && standing != handle.standing;
-            let writes = (file.as_ref()).is_some_and(|(file, _)| file.core.has_handle(number));
-            let open = FileHandle::new(self.files.acquire_node(id, inode), handle.opener);
-            let open = match writes {
-                true => open.for_writing(),
-                false => open.with_standing(standing),
-            };
-            node = Some(open.node.clone());
+            let shared = node.insert(self.files.acquire_node(id, inode, &self.ledger));
+            let mut open = FileHandle::new(shared.clone(), handle.opener);
+            open.writes = file.as_ref().is_some_and(|it| it.core.has_handle(number));
+            if !open.writes {
+                open.standing = standing;
+            }
             // Before the record of the node, which is about to say that nothing is lost.
-            let record = HandleRecord { standing, ..handle };
-            self.handles.restore_file(number, open, record);
+            self.handles.put_file(number, open, standing);
         }
         let Some(node) = node else {
             return self.ledger.remove(LedgerKey::Node(id.0));
@@ -227,10 +206,9 @@ impl FileSystem {
             mount_metrics::add_to(|all| &all.lost_files, 1);
             tracing::warn!(file = %inode, "unsaved content is lost, so its programs get an error");
         }
-        let Some((file, is_outdated)) = file else {
+        let Some(file) = file else {
             return node.mark_lost(inode);
         };
-        node.is_outdated.store(is_outdated, Ordering::Release);
         let mut slot = node.lock_slot().await;
         let file = slot.insert(file);
         node.update_view(file);
@@ -241,30 +219,18 @@ impl FileSystem {
         self.watch_open_files();
     }
 
-    fn stored_file(&self, stored: StoredContent) -> FileState {
-        let (inode, stamp) = stored.base;
-        let mut content = FileContent::new(self.settings.spool_dir.clone());
-        content.base = Some(self.cluster.client.reader_for(inode, None, stamp));
-        let core = OpenFile::existing(stamp);
-        FileState {
-            opened: Duration::ZERO, // it may be as old as any retention
-            ..FileState::new(core, content, stored.attributes, stored.place)
-        }
-    }
-
     /// Ends the draft or the reserved name of a file that had these writers in a crashed daemon.
     async fn end_leftovers(self: &Arc<Self>, record: NodeRecord, writers: Vec<u64>) {
         match record {
             NodeRecord::Stored(..) | NodeRecord::Unsaved(_, None) => {}
             NodeRecord::Reserved(file, cookie) => {
                 let abort = AbortTransient { file, cookie };
-                let aborted: Result<(), _> =
-                    self.cluster.client.shard_change(file.shard(), abort).await;
+                let aborted: Result<(), _> = self.client.shard_change(file.shard(), abort).await;
                 if let Err(error) = aborted {
                     tracing::debug!(%file, %error, "a reserved name ends by its deadline");
                 }
             }
-            NodeRecord::Unsaved(_, Some(left)) if left.replaces.is_none() => {
+            NodeRecord::Unsaved(_, Some(left)) if left.terms.replaces.is_none() => {
                 self.end_left_draft(left).await;
             }
             // Only the kernel's queue tells whether the last `close` was the end of the file. A
@@ -274,7 +240,7 @@ impl FileSystem {
                 tokio::spawn(async move {
                     fs.read_kernel_queue().await;
                     if writers.iter().any(|it| fs.handles.any_file(*it).is_ok()) {
-                        left.fate = DraftFate::SetAside;
+                        left.terms.at_deadline = DraftFate::SetAside;
                     }
                     fs.end_left_draft(left).await;
                 });
@@ -283,20 +249,10 @@ impl FileSystem {
     }
 
     /// A file that was closed appears now, and no other host waits for the recall of a draft.
-    async fn end_left_draft(&self, left: DraftRecord) {
-        let client = &self.cluster.client;
-        let draft = SavedDraft {
-            file: left.file,
-            cookie: left.cookie,
-            terms: DraftTerms {
-                owner: client.id(),
-                place: self.cluster.cluster_entry(&left.place),
-                replaces: left.replaces,
-                at_deadline: left.fate,
-            },
-        };
-        if let Err(error) = client.end_draft(draft, left.fate).await {
-            tracing::debug!(file = %left.file, %error, "a draft ends by its deadline");
+    async fn end_left_draft(&self, left: SavedDraft) {
+        let (file, fate) = (left.file, left.terms.at_deadline);
+        if let Err(error) = self.client.end_draft(left, fate).await {
+            tracing::debug!(%file, %error, "a draft ends by its deadline");
         }
     }
 
@@ -326,8 +282,9 @@ impl FileSystem {
         let mut file = open.node.lock().await?;
         if !file.core.has_handle(number) {
             file.core.on_open(number, access);
-            let woken = FileHandle::new(open.node.clone(), open.opener).for_writing();
-            self.handles.replace_file(number, woken);
+            let mut woken = FileHandle::new(open.node.clone(), open.opener);
+            woken.writes = true;
+            self.handles.put_file(number, woken, open.standing);
         }
         drop(self.settle_file(&open.node, file).await?);
         self.handles.file(number)

@@ -9,21 +9,20 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::path::Path;
 
 use bytes::Bytes;
-use eggs_open_file::{HeldLock, OpenFile};
-use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{DraftTerms, FilePlace};
-use eggs_proto::{Attributes, ContentStamp, Cookie, FileTime, InodeId};
+use eggs_client::SavedDraft;
+use eggs_open_file::HeldLock;
+use eggs_proto::shard::FilePlace;
+use eggs_proto::{ContentStamp, InodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::errno::{Errno, FsResult};
-use crate::file_system::Caller;
 use crate::names::NameTable;
+use crate::node::FileState;
 use crate::spool::SpoolFile;
-use crate::xattrs::Xattrs;
 
 /// The format of the file and of all types in it. With another one, the next daemon acts as after a
 /// crash.
-pub(super) const STATE_FORMAT: u64 = 4;
+pub(super) const STATE_FORMAT: u64 = 5;
 /// The format, and the offset and length of the [`MountState`].
 const HEADER_BYTES: usize = 24;
 
@@ -36,26 +35,15 @@ pub(super) struct MountState {
     pub(super) waiters: Vec<LockWaiter>,
 }
 
-/// An open file. See `FileState` for the fields.
+/// An open file.
 #[derive(Serialize, Deserialize)]
 pub(super) struct HandedFile {
     pub(super) node: u64,
-    pub(super) core: OpenFile,
-    pub(super) attributes: Attributes,
-    pub(super) place: EntryName,
+    pub(super) state: FileState,
     pub(super) base: Option<(InodeId, ContentStamp)>,
-    pub(super) draft: Option<(InodeId, Cookie, DraftTerms)>,
+    pub(super) draft: Option<SavedDraft>,
     /// Where its unsaved ranges begin in the file of the state, one after the other.
     pub(super) unsaved_at: u64,
-    pub(super) mtime: Option<FileTime>,
-    pub(super) opened: std::time::Duration,
-    pub(super) counted_bytes: u64,
-    pub(super) xattrs: Xattrs,
-    pub(super) is_exclusive: bool,
-    pub(super) began_by: u32,
-    pub(super) creators: Vec<Caller>,
-    pub(super) is_retention_locked: bool,
-    pub(super) is_outdated: bool,
 }
 
 /// A request for a lock that is not answered yet.
@@ -74,7 +62,7 @@ pub(crate) struct StateFile {
 
 impl AsFd for StateFile {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.file.as_file().as_fd()
+        self.file.0.as_fd()
     }
 }
 
@@ -86,7 +74,7 @@ impl StateFile {
 
     pub(super) fn new(file: File) -> Self {
         Self {
-            file: file.into(),
+            file: SpoolFile(file.into()),
             end: HEADER_BYTES as u64,
         }
     }
@@ -119,7 +107,7 @@ impl StateFile {
     pub(super) async fn load(&self) -> Result<MountState, &'static str> {
         let header = self.read(0, HEADER_BYTES).await.unwrap_or_default();
         let numbers = header.as_chunks().0.iter().copied().map(u64::from_le_bytes);
-        let size = self.file.as_file().metadata().map_or(0, |file| file.len());
+        let size = self.file.0.metadata().map_or(0, |file| file.len());
         match numbers.collect::<Vec<_>>()[..] {
             [] | [0, ..] => Err("it has ended without handing over"),
             [STATE_FORMAT, offset, len] if len <= size => {
@@ -132,6 +120,6 @@ impl StateFile {
 
     /// Empties the file, because the state is about to be outdated.
     pub(super) fn erase(&self) -> io::Result<()> {
-        self.file.as_file().set_len(0)
+        self.file.0.set_len(0)
     }
 }

@@ -1,17 +1,42 @@
-//! Permissions on a file that the kernel has not seen.
+//! The process that makes a request, and its permissions on a file that the kernel has not seen.
 //!
 //! The kernel checks the modes of all files that it opens. But for a new name it checks only the
 //! directory, and another host may take that name first. The program then writes that host's file.
 
 use eggs_proto::Attributes;
+use serde::{Deserialize, Serialize};
 
-use crate::file_system::Caller;
 use crate::process;
 
 const READ_WRITE: u32 = 0o6;
 const SET_IDS: u32 = 0o6000;
+/// The kernel's number for users and groups that have none.
+pub(crate) const OVERFLOW_ID: u32 = 65534;
+/// Stands for an id that the kernel has left out.
+pub(crate) const UNNAMED_ID: u32 = u32::MAX;
+
+/// The process that makes a request.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Caller {
+    /// The thread; 0 if the mount cannot see it.
+    pub pid: u32,
+    /// Its user.
+    pub uid: u32,
+    /// Its group.
+    pub gid: u32,
+}
 
 impl Caller {
+    /// The caller with its ids. If the mount can be id-mapped, the kernel sends them only with
+    /// requests that create an inode.
+    pub(crate) fn identified(self) -> Self {
+        if self.uid != UNNAMED_ID {
+            return self;
+        }
+        let (uid, gid) = process::file_system_ids(self.pid).unwrap_or((OVERFLOW_ID, OVERFLOW_ID));
+        Self { uid, gid, ..self }
+    }
+
     /// Returns true if a file that the caller has created may become this one. As in NFS, its owner
     /// needs no permission: two hosts may both copy a read-only file.
     pub(crate) fn may_join(self, file: &Attributes) -> bool {

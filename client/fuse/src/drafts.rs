@@ -1,0 +1,152 @@
+//! Keeps the drafts of this mount alive, and answers when another host meets one (ADR 67).
+//!
+//! **Invariant:** the mount answers a recall only after it has ended the drafts of all files that
+//! were closed before the recall came. Linux queues RELEASE before `close` returns, so reading the
+//! kernel's queue to its end finds them all, without a timer.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use eggs_client::{Client, ClientError, SavedDraft};
+use eggs_proto::shard::{DraftFate, RecallRequest};
+use eggs_proto::{Attributes, DRAFT_RENEW_MS, ShardId};
+use parking_lot::Mutex;
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::bugs::{MountBug, planted};
+use crate::file_system::FileSystem;
+
+/// The kernel releases a file within this time after its last close.
+const RELEASE_DELAY_MAX: Duration = Duration::from_millis(250);
+/// The time between two renewals of a draft.
+pub(crate) const RENEW_PAUSE: Duration = Duration::from_millis(DRAFT_RENEW_MS);
+/// Most drafts end within this time, so they need no listener for recalls.
+const LISTEN_AFTER: Duration = Duration::from_millis(20);
+/// The pause after a shard has not answered.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// A draft that is renewed until this is dropped.
+pub(crate) struct KeptDraft {
+    /// As it was first saved.
+    pub(crate) saved: SavedDraft,
+    client: Client,
+    /// Held during a renewal, so that an older fate never overtakes a newer one.
+    renewed: Arc<tokio::sync::Mutex<SavedDraft>>,
+    /// When its content was last saved, and the number of answered recalls then.
+    last_save: (Instant, u64),
+    _keeper: AbortOnDropHandle<()>,
+}
+
+/// The tasks that wait for recalls, by shard and owner. Each lives as long as a draft or loan needs
+/// it.
+#[derive(Default)]
+pub(crate) struct RecallListeners {
+    tasks: Mutex<HashMap<(ShardId, u64), Weak<RecallListener>>>,
+    /// The number of recalls that they have answered.
+    answered: AtomicU64,
+}
+
+pub(crate) type RecallListener = AbortOnDropHandle<()>;
+
+impl KeptDraft {
+    pub(crate) fn note_save(&mut self, recalls: &RecallListeners) {
+        self.last_save = (Instant::now(), recalls.answered.load(Ordering::Acquire));
+    }
+
+    /// Returns true if the time of the last save is no longer that at which the content appears:
+    /// another host may have been given the old content since.
+    pub(crate) fn is_shown_late(&self, recalls: &RecallListeners) -> bool {
+        let (at, answered) = self.last_save;
+        at.elapsed() > RELEASE_DELAY_MAX || answered != recalls.answered.load(Ordering::Acquire)
+    }
+
+    /// Ends the draft, after a renewal that is under way.
+    pub(crate) async fn end_with(&self, fate: DraftFate) -> Result<Attributes, ClientError> {
+        let draft = self.renewed.lock().await.clone();
+        self.client.end_draft(draft, fate).await
+    }
+
+    /// Sets what the shard does when the draft expires. The next renewal sends it.
+    pub(crate) async fn set_fate(&self, fate: DraftFate) {
+        self.renewed.lock().await.terms.at_deadline = fate;
+    }
+
+    /// Like [`KeptDraft::set_fate`], and renews the draft at once.
+    pub(crate) async fn renew_with(&self, fate: DraftFate) -> Result<(), ClientError> {
+        let mut saved = self.renewed.lock().await;
+        saved.terms.at_deadline = fate;
+        self.client.renew_draft(saved.clone()).await
+    }
+}
+
+impl FileSystem {
+    /// Keeps a draft. Its first renewal comes after `pause`.
+    pub(crate) fn keep_draft(self: &Arc<Self>, saved: SavedDraft, pause: Duration) -> KeptDraft {
+        let (file, owner) = (saved.file, saved.terms.owner);
+        let renewed = Arc::new(tokio::sync::Mutex::new(saved.clone()));
+        let (fs, shared) = (self.clone(), renewed.clone());
+        let keeper = tokio::spawn(eggs_trace::inherit(async move {
+            sleep(LISTEN_AFTER).await;
+            let _listener = fs.recall_listener(file.shard(), owner);
+            for pause in std::iter::successors(Some(pause), |_| Some(RENEW_PAUSE)) {
+                sleep(pause).await;
+                let draft = shared.lock().await;
+                match fs.client.renew_draft(draft.clone()).await {
+                    Ok(()) => {}
+                    // The next store finds out what has become of it.
+                    Err(ClientError::Refused(_)) => return,
+                    Err(error) => tracing::debug!(%file, %error, "cannot renew a draft"),
+                }
+            }
+        }));
+        KeptDraft {
+            renewed,
+            client: self.client.clone(),
+            saved,
+            last_save: (Instant::now(), u64::MAX),
+            _keeper: AbortOnDropHandle::new(keeper),
+        }
+    }
+
+    pub(crate) fn recall_listener(
+        self: &Arc<Self>,
+        shard: ShardId,
+        owner: u64,
+    ) -> Arc<RecallListener> {
+        let mut listeners = self.recalls.tasks.lock();
+        listeners.retain(|_, listener| listener.strong_count() > 0);
+        if let Some(listener) = listeners.get(&(shard, owner)).and_then(Weak::upgrade) {
+            return listener;
+        }
+        let task = tokio::spawn(self.clone().answer_recalls(shard, owner));
+        let listener = Arc::new(AbortOnDropHandle::new(task));
+        listeners.insert((shard, owner), Arc::downgrade(&listener));
+        listener
+    }
+
+    async fn answer_recalls(self: Arc<Self>, shard: ShardId, owner: u64) {
+        let mut answered = None;
+        loop {
+            let request = RecallRequest { owner, answered };
+            match self.client.await_recall(shard, request).await {
+                Ok(None) => {}
+                Ok(recall) => {
+                    if !planted(MountBug::RecallAnsweredEarly) {
+                        self.read_kernel_queue().await;
+                    }
+                    self.gates.all_pending().await;
+                    self.loans.recall_shard(shard).await;
+                    self.recalls.answered.fetch_add(1, Ordering::AcqRel);
+                    answered = recall;
+                }
+                Err(error) => {
+                    tracing::debug!(%shard, %error, "cannot wait for recalls");
+                    sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+    }
+}
