@@ -42,6 +42,10 @@ struct WriteSession {
     began: u64,
     opens: u32,
     handles: BTreeSet<u64>,
+    /// The part of them whose `open` has returned.
+    usable: BTreeSet<u64>,
+    /// Whether the last `close` or `fsync` has failed.
+    has_failed: bool,
     is_emptied: bool,
     is_created: bool,
     is_synced: bool,
@@ -67,6 +71,8 @@ struct WriteRecord {
     /// Where it was written, and where it was found later.
     places: Vec<Range<u64>>,
     is_acknowledged: bool,
+    /// Whether the last `close` of its file has told the program that it is lost.
+    is_refused: bool,
     /// Whether a program has emptied the file afterwards, in the same session.
     is_emptied: bool,
     /// When it first was in a file with a name.
@@ -193,6 +199,10 @@ impl Oracle {
         self.sessions[file.session].is_created = true;
     }
 
+    pub fn end_open(&mut self, file: &OpenFacts) {
+        self.sessions[file.session].usable.insert(file.handle);
+    }
+
     /// Returns the value for the bytes. Only the length of an append counts.
     pub fn begin_write(&mut self, file: &OpenFacts, process: u64, range: Range<u64>) -> u8 {
         let (value, is_append) = (self.writes.len() as u8 + 1, file.flags & O_APPEND != 0);
@@ -205,6 +215,7 @@ impl Oracle {
             len: range.end - range.start,
             places: Vec::from_iter((!is_append).then_some(range)),
             is_acknowledged: false,
+            is_refused: false,
             is_emptied: false,
             shown: None,
         };
@@ -226,9 +237,13 @@ impl Oracle {
         {
             return;
         }
-        let stored = session
-            .node
-            .and_then(|node| self.contents.get(&to_inode(node).ok()?));
+        // A new file that has joined another host's keeps its node, but not its inode.
+        let own = session.node.and_then(|node| to_inode(node).ok());
+        let inode = match self.moved {
+            0 => self.names.get(file.name),
+            _ => self.names.values().find(|named| Some(**named) == own),
+        };
+        let stored = inode.and_then(|inode| self.contents.get(inode));
         for (old, place) in stored.into_iter().flatten() {
             if overlap(place, &write.places[0])
                 && self.writes[old].shown.is_some_and(|at| at < file.began)
@@ -289,7 +304,13 @@ impl Oracle {
 
     /// The last descriptor of a handle is closed.
     pub fn released(&mut self, file: &OpenFacts) {
-        self.sessions[file.session].handles.remove(&file.handle);
+        let session = &mut self.sessions[file.session];
+        session.handles.remove(&file.handle);
+        if session.usable.remove(&file.handle) && session.usable.is_empty() && session.has_failed {
+            for write in self.writes.values_mut() {
+                write.is_refused |= write.session == file.session && !write.is_acknowledged;
+            }
+        }
         self.unlocks(file.handle);
     }
 
@@ -304,6 +325,7 @@ impl Oracle {
     ) {
         self.demand_success("close or fsync", result);
         let (now, session) = (self.tick(), &mut self.sessions[file.session]);
+        session.has_failed = result.is_err();
         if process.is_some() {
             (session.closing, session.closed) = (session.closing - 1, now);
         }
@@ -314,7 +336,11 @@ impl Oracle {
         for write in self.writes.values_mut() {
             let is_meant =
                 write.session == file.session && process.is_none_or(|id| id == write.process);
-            if is_meant && write.ended.is_some_and(|at| at < began) && !write.is_emptied {
+            if is_meant
+                && !write.is_refused
+                && write.ended.is_some_and(|at| at < began)
+                && !write.is_emptied
+            {
                 is_news |= !std::mem::replace(&mut write.is_acknowledged, true);
             }
         }
@@ -545,7 +571,7 @@ impl Oracle {
             let is_due = write.session == file.session
                 && write.ended.is_some_and(|at| at < began)
                 && !write.is_emptied;
-            is_due && write.shown.is_none() && !self.may_be_overwritten(write)
+            is_due && !write.is_refused && write.shown.is_none() && !self.may_be_overwritten(write)
         });
         if let Some((value, _)) = hidden.filter(|_| !is_excused) {
             let text = format!("#{value} is hidden after an fsync, or a close under `edit on`");

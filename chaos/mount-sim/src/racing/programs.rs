@@ -77,6 +77,7 @@ pub(super) async fn run_series(host: RacingHost, count: u64) {
         match open_file(&host, id, name, flags).await {
             Ok(file) => {
                 info!("process {id} has node {:x}", file.open.node.0);
+                host.run.oracle.lock().end_open(&file.facts);
                 let process = SimProcess {
                     host: host.clone(),
                     id,

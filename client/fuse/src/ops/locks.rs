@@ -64,10 +64,10 @@ impl FileSystem {
     /// The holder of a lock sees what the last one has written, and whether it has removed the
     /// file.
     async fn refresh_after_lock(self: &Arc<Self>, node: &Arc<FileNode>) -> FsResult<()> {
-        let mut file = self.settle_after(node, OpenFile::request_refresh).await?;
+        let file = self.settle_after(node, OpenFile::request_refresh).await?;
         if file.core.differs_from_cluster() && !file.keeps_attributes() {
-            file.attributes.links = self.stat_inode(file.attributes.inode).await?.links;
-            node.update_view(&mut file);
+            drop(file);
+            drop(self.refresh_links(node).await?);
         }
         Ok(())
     }

@@ -161,16 +161,22 @@ impl FileSystem {
     /// A file with unsaved changes shows its own attributes, so these have to follow its names.
     async fn count_links(&self, inode: Option<InodeId>) {
         for node in self.written_nodes(inode) {
-            if let Ok(mut file) = node.lock().await
-                && let Ok(current) = self.stat_inode(file.attributes.inode).await
+            if let Ok(mut file) = self.refresh_links(&node).await
+                && file.attributes.links == 0
             {
-                file.attributes.links = current.links;
-                if current.links == 0 {
-                    file.core.on_last_unlink();
-                }
+                file.core.on_last_unlink();
                 node.update_view(&mut file);
             }
         }
+    }
+
+    /// Asks before it locks the file: the shard may recall its draft, and that waits for a RELEASE.
+    pub(super) async fn refresh_links(&self, node: &FileNode) -> FsResult<LockedFile> {
+        let links = self.stat_inode(self.inode_of(node.id)?).await?.links;
+        let mut file = node.lock().await?;
+        file.attributes.links = links;
+        node.update_view(&mut file);
+        Ok(file)
     }
 
     async fn make_visible_at(self: &Arc<Self>, place: &EntryName) -> FsResult<()> {

@@ -53,7 +53,8 @@ impl FileSystem {
             node.touch(&mut file, who.pid); // other hosts wait for its batch from now on
         }
         let is_exposed = file.core.is_new() && file.draft.is_some() && !file.is_exclusive;
-        if is_exposed && !closer.is_killed && self.stat_name(&file.place).await.is_ok() {
+        let occupant = || self.client.find_occupant(file.place.clone());
+        if is_exposed && !closer.is_killed && occupant().await.is_ok() {
             file.core.on_lost_name();
         }
         self.settle_file(node, file).await.map(drop)
