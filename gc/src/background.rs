@@ -45,6 +45,7 @@ pub(crate) async fn repair_loop(
     let timeout = Duration::from_secs(args.repair_after_s);
     let interval = Duration::from_millis(args.repair_interval_ms);
     let (mut memory, mut complained) = (repair::RepairMemory::default(), false);
+    let mut ended = Instant::now();
     loop {
         let began = Instant::now();
         let stats = repair::run_pass(&repairer, timeout, &mut memory).await;
@@ -66,7 +67,8 @@ pub(crate) async fn repair_loop(
             );
         }
         complained = stats.failures > 0;
-        let pause = stats.next_pause(interval);
+        let pause = stats.next_pause(interval, began - ended);
+        ended = Instant::now();
         tokio::time::sleep(pause.min(interval)).await;
         let rest = pause.saturating_sub(interval);
         let _or_woken = tokio::time::timeout(rest, wakeups.repair.notified()).await;

@@ -63,7 +63,7 @@ impl AddAssign for PassStats {
     }
 }
 
-/// Intervals until the next attempt if all blocks wait for space or for other blocks.
+/// Most intervals until the next attempt if all blocks wait for space or for other blocks.
 const REST_INTERVALS: u32 = 8;
 
 /// Statistics of repair.
@@ -93,12 +93,13 @@ impl RepairStats {
         self.failure.get_or_insert_with(|| failure.to_string());
     }
 
-    /// The pause after the pass. It is longer if all lost blocks wait for space or other blocks.
-    pub fn next_pause(&self, interval: Duration) -> Duration {
+    /// The pause after the pass. While all lost blocks wait for space or other blocks, it is twice
+    /// the `last` one. So a short fault delays repair only for a short time.
+    pub fn next_pause(&self, interval: Duration, last: Duration) -> Duration {
         if self.unfinished {
             Duration::ZERO
         } else if self.blocks == 0 && self.waiting + self.failures > 0 {
-            interval * REST_INTERVALS
+            (2 * last).clamp(interval, interval * REST_INTERVALS)
         } else {
             interval
         }
@@ -129,4 +130,18 @@ pub(crate) struct ScrubStats {
     pub damaged: u64,
     /// Statistics of their repair.
     pub repaired: RepairStats,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pause_of_repair_grows_with_the_fault() {
+        let (mut stats, seconds) = (RepairStats::default(), Duration::from_secs);
+        assert_eq!(stats.next_pause(seconds(15), seconds(60)), seconds(15));
+        stats.record_failure("the disk is full");
+        let pause = |last| stats.next_pause(seconds(15), seconds(last)).as_secs();
+        assert_eq!([0, 15, 30, 120].map(pause), [15, 30, 60, 120]);
+    }
 }

@@ -12,6 +12,7 @@ use std::ops::Range;
 pub const FAILED_CHAOS_RUNS: &[&str] = &[
     "--workload all --nemesis reset --time 10 --seed 853981024",
     "--workload all --nemesis roll --time 30 --seed 245014432",
+    "--workload files --nemesis filled --time 60 --seed 826101889",
 ];
 
 /// A randomized test. Those that use proptest keep their failures in `proptest-regressions`.

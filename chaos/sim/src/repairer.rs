@@ -29,11 +29,12 @@ const FAILS_PERMILLE: u64 = 50;
 pub(crate) async fn repair_for_ever(client: Client) {
     let cluster = SimulatedRepairer(client);
     let mut memory = eggs_gc::RepairMemory::default();
+    let mut pause = INTERVAL;
     loop {
         let stats = eggs_gc::repair_pass(&cluster, SILENCE_MAX, &mut memory).await;
         let sim = &cluster.0.sim;
         sim.with(|world| world.note_repair(&stats));
-        let pause = stats.next_pause(INTERVAL);
+        pause = stats.next_pause(INTERVAL, pause);
         sim.sleep_us(pause.as_micros() as u64).await;
     }
 }
