@@ -145,14 +145,19 @@ f.write(b'end'); f.close()""")
         case.expect('synced', noise(program, 3 * MIB) + b'end')
 
 
-def write_unstable(case, fault):
-    """Calls `fault` while only the gateway has some writes. Returns what `fsync` then tells the client."""
+def sync_client(case):
+    """If `close` meets a new write verifier, Linux 6.1 only marks the pages as dirty again. `fsync` also sends them."""
+    case.nfs('sync')
+
+
+def write_unstable(case, fault, call='fsync'):
+    """Calls `fault` while only the gateway has some writes. Returns what `call` then tells the client."""
     point = '/mnt/eager'  # with this option the client sends each write at once, and no COMMIT
     case.guest.mount(case.version, point, ',write=wait,nosharecache')
     finish = case.python(f"""f = os.open('f', os.O_WRONLY | os.O_CREAT | os.O_TRUNC); os.write(f, b'start'); os.fsync(f)
 os.write(f, random.Random(1).randbytes(4 * {MIB})); pause('sent')
 try:
-    os.fsync(f); print('stable')
+    os.{call}(f); print('stable')
 except OSError as error:
     print(error)""", f'{point}/{case.name}')
 
@@ -162,6 +167,8 @@ except OSError as error:
         fault()
     case.at_pause('sent', check_and_break)
     told = finish()
+    if call == 'close':
+        sync_client(case)
     case.guest.run_as_root(f'umount -l {point}')
     return told
 
@@ -170,6 +177,11 @@ def client_repeats_unstable_writes(case):
     for fault in (lambda: case.restart('ganesha.nfsd')), (lambda: case.restart('eggsfuse')), case.fail_over:
         assert write_unstable(case, fault) == 'stable'
         case.expect('f', b'start' + noise(1, 4 * MIB))
+
+
+def client_repeats_writes_after_its_close(case):
+    assert write_unstable(case, lambda: case.restart('eggsfuse'), 'close') == 'stable'
+    case.expect('f', b'start' + noise(1, 4 * MIB))
 
 
 def surviving_ganesha_reports_lost_writes(case):
@@ -208,6 +220,7 @@ os.rmdir('/mnt/work/flags/enough'); print(number)""")
     (case.work / 'flags/enough').mkdir()
     count = int(finish())
     case.expect('log', b''.join(b'%d\n' % number for number in range(count)))
+    sync_client(case)
     for number in range(count):
         case.expect(f'f{number}', noise(number, 3 * MIB // 2))
 
@@ -330,7 +343,7 @@ def fsx_finds_nothing(case):
 CASES = [
     close_shows_each_kind_of_change, fsync_shows_an_open_file, large_file_reads_back, client_sees_changes_of_other_hosts,
     locks_exclude_other_hosts, tar_and_git_work, sqlite_works_on_two_hosts, fsx_finds_nothing, full_quota_fails_the_writer,
-    acknowledged_writes_survive_kills, client_repeats_unstable_writes, busy_writer_survives_kills,
+    acknowledged_writes_survive_kills, client_repeats_unstable_writes, client_repeats_writes_after_its_close, busy_writer_survives_kills,
     second_gateway_takes_over_handles, surviving_ganesha_reports_lost_writes, other_policies_refuse_writes, fsync_covers_a_failed_close,
 ]
 
