@@ -58,6 +58,8 @@ impl World {
         };
         let dirs = match (change, change.footprint().touched) {
             (C::EndDraft(_), _) => return, // the cookie is enough
+            // A root has its name above itself.
+            (C::Commit(CommitContent { file, .. }), _) if file.is_directory() => vec![*file],
             (C::Commit(CommitContent { file, .. }), _) => {
                 let places = self.oracle.names.places(*file).iter();
                 places.map(|place| place.dir).collect()
