@@ -115,6 +115,8 @@ OVERVIEW = {
     "second start until healthy and mounted": None,
 }
 JOBS = {
+    "SQLite, commits with a journal": 1,
+    "SQLite, commits with WAL": 1,
     "save model": 0.3,
     "load model, cold": 0.7,
     "load model by mmap, cold": 0.6,
