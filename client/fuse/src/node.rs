@@ -76,7 +76,7 @@ pub(crate) struct NodeView {
     pub(crate) writers: u32,
     /// The number of handles that read through the kernel's page cache.
     pub(crate) readers: u32,
-    /// Whether the kernel has filled pages since the last write .
+    /// Whether the kernel has filled pages since the last write.
     pub(crate) was_read: bool,
     /// Whether the kernel may have pages of other content.
     pub(crate) is_outdated: bool,
