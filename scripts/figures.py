@@ -80,6 +80,12 @@ def tabulate_jobs(page, wanted, measures):
     return format_table(["job", "our time ÷ MooseFS's", "target", *header], rows) + run.cite(page)
 
 
+def tabulate_counts(page):
+    run, counts = SavedRun("bench-jobs"), ["entries", "queries", "block requests", "FUSE requests"]
+    rows = ([job, *(f"{run[f'{job}: eggs: {count}']:,.0f}" for count in counts)] for job in JOBS)
+    return format_table(["job", *counts], rows) + run.cite(page)
+
+
 def tabulate_ci(page, what, unit):
     run = SavedRun("bench-ci", "quick")
     rows = ([name, f"{value:.1f}"] for name, (value, own) in run.figures.items() if own == unit)
@@ -139,6 +145,7 @@ TABLES = {
     "overview": lambda page: tabulate_figures(page, "bench", OVERVIEW),
     "builds": tabulate_builds,
     "jobs": lambda page: tabulate_jobs(page, JOBS, ["time", "CPU", "flushes"]),
+    "counts of jobs": tabulate_counts,
     "main jobs": lambda page: tabulate_jobs(page, ["save model", "load model, cold", "tar x", "rm -r"], ["time"]),
     "stages": lambda page: tabulate_ci(page, "stage", "minutes"),
     "slowest tests": lambda page: tabulate_ci(page, "test", "s"),

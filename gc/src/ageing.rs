@@ -14,6 +14,7 @@ use eggs_proto::{Extent, InodeId, InodeKind, Refusal, ShardId, StorageClass, Tim
 use crate::control::WorkControl;
 use crate::planning::{AgeingStep, SettledShard, blocks_of};
 use crate::position_file::PositionFile;
+use crate::quiet::QuietAnswers;
 use crate::repairer::ScrubCluster;
 use crate::shard_reader::{ExtentPages, InodeList, extent_at, is_outdated, read_usages};
 use crate::stats::RepairStats;
@@ -67,6 +68,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
         mut self,
         position: &PositionFile,
         memory: &mut AgeingMemory,
+        known: &mut QuietAnswers<Usage>,
     ) -> Duration {
         let (began, repairer) = (Instant::now(), self.repairer);
         let now = repairer
@@ -75,7 +77,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
             .unwrap_or_else(|_| repairer.map())
             .time;
         let first = position.load();
-        let (usages, counts) = self.read_usages().await;
+        let (usages, counts) = self.read_usages(known).await;
         if counts.age_policies > 0 {
             // A walk with older policies than these counts would settle a shard wrongly.
             self.moving += POLICY_DELAY;
@@ -131,9 +133,12 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     }
 
     /// The counters of the shards that answer, and the sum of their counts of changes.
-    async fn read_usages(&mut self) -> (BTreeMap<ShardId, Usage>, ChangeCounts) {
+    async fn read_usages(
+        &mut self,
+        known: &mut QuietAnswers<Usage>,
+    ) -> (BTreeMap<ShardId, Usage>, ChangeCounts) {
         let (mut usages, mut counts) = (BTreeMap::new(), ChangeCounts::default());
-        for (shard, answer) in read_usages(self.repairer).await {
+        for (shard, answer) in read_usages(self.repairer, known).await {
             let noted = answer.map(|usage: Usage| {
                 counts = counts.plus(usage.counts);
                 usages.insert(shard, usage);

@@ -17,6 +17,7 @@ use crate::control::WorkControl;
 use crate::metrics::{GcMetrics, timestamp};
 use crate::planning::{RecentAttempts, ServerProbes};
 use crate::position_file::PositionFile;
+use crate::quiet::QuietAnswers;
 use crate::repair;
 use crate::repairer::{RemoteRepairCluster, ScrubCluster as _};
 use crate::reported;
@@ -150,13 +151,16 @@ pub(crate) async fn ageing_loop(client: &Client, args: &Args, work: &WorkControl
         return;
     }
     let repairer = RemoteRepairCluster::new(client, args.node(), work);
-    let mut memory = AgeingMemory::default();
+    let (mut memory, mut usages) = (AgeingMemory::default(), QuietAnswers::default());
     loop {
         wait_to_move(args, work).await;
         let file = PositionFile::new(&args.dir, "ageing");
-        let searched =
-            Box::pin(AgeingRound::new(client, &repairer, work).move_due_files(&file, &mut memory))
-                .await;
+        let searched = Box::pin(AgeingRound::new(client, &repairer, work).move_due_files(
+            &file,
+            &mut memory,
+            &mut usages,
+        ))
+        .await;
         tokio::time::sleep((searched * AGEING_REST_FACTOR).min(AGEING_REST_MAX)).await;
     }
 }

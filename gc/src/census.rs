@@ -1,17 +1,20 @@
 //! Keeps the registry's count of damaged files current (ADR 74).
 //!
-//! The count derives from the metadata and the cluster map. The collector remembers nothing, so
+//! The count derives from the metadata and the cluster map. The collector stores nothing, so
 //! another one can take over its shards at any time. An operator cannot pause this work.
 
 use std::time::Duration;
 
+use eggs_client::ClientError;
 use eggs_client::{Client, DamageCensus};
+use eggs_proto::damage::{DataNews, ShardDamage};
 use eggs_proto::{BlockServiceId, ServiceState, ShardId};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use crate::Args;
 use crate::planning::is_shard_of;
+use crate::quiet::QuietAnswers;
 
 /// Timeout of a request. A shard that does not answer keeps its last count.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,14 +35,52 @@ pub(crate) struct Wakeups {
     pub repair: Notify,
 }
 
+/// The shards that have no file on any of the suspect disks.
+#[derive(Default)]
+struct IntactShards {
+    suspects: Vec<BlockServiceId>,
+    counts: QuietAnswers<ShardDamage>,
+}
+
+impl IntactShards {
+    /// Reports the counts of all these shards. Returns those that it had to count again.
+    async fn count_others(
+        &mut self,
+        client: &Client,
+        shards: impl Iterator<Item = ShardId>,
+    ) -> Result<DamageCensus, ClientError> {
+        let facts = client.disk_facts().await?;
+        if facts.suspects() != self.suspects {
+            (self.suspects, self.counts) = (facts.suspects().to_vec(), QuietAnswers::default());
+        }
+        self.counts.begin_round(client.quiet_shards().await);
+        let (mut kept, mut others) = (Vec::new(), Vec::new());
+        for shard in shards {
+            match self.counts.kept_answer(shard) {
+                Some((count, _)) if count.lost_disks == facts.lost_disks() => {
+                    kept.push((shard, count.clone()))
+                }
+                Some(_) | None => others.push(shard),
+            }
+        }
+        // The registry may have lost them.
+        client.report_data(DataNews::Counted(kept)).await?;
+        let census = client.report_damage(&others).await?;
+        for (shard, count) in census.shards.iter().filter(|_| census.examined == 0) {
+            self.counts.keep_answer(*shard, count.clone());
+        }
+        Ok(census)
+    }
+}
+
 pub(crate) async fn census_loop(client: &Client, args: &Args, wakeups: &Wakeups) {
     let client = client.with_timeout(TIMEOUT);
     let interval = Duration::from_millis(args.repair_interval_ms);
-    let mut before = None;
+    let (mut before, mut intact) = (None, IntactShards::default());
     loop {
         let (map, states) = (client.map(), disk_states(&client));
         let mine = ShardId::all().filter(|shard| is_shard_of(&map, args.node(), *shard));
-        let census = client.report_damage(&mine.collect::<Vec<_>>()).await;
+        let census = intact.count_others(&client, mine).await;
         let census = census.unwrap_or_else(|error| DamageCensus {
             failure: Some(error),
             ..DamageCensus::default()

@@ -9,6 +9,7 @@ use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::forward::ExtentForward;
 use eggs_proto::registry::GetSettings;
 use eggs_proto::retention::RetentionLocks;
+use eggs_proto::shard::QuietShard;
 use eggs_proto::shard::{ChangeRequest, GarbageBlock, ShardChange, ShardQuery, ShardReply};
 use eggs_proto::{BlockServiceId, InodeId, MacTag, NodeId, ServiceState, ShardId};
 
@@ -107,6 +108,10 @@ impl RemoteCluster {
 impl ShardReader for RemoteCluster {
     async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError> {
         self.client.shard_query(shard, query).await
+    }
+
+    async fn quiet_shards(&self) -> Vec<QuietShard> {
+        self.client.quiet_shards().await
     }
 }
 

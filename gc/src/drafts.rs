@@ -11,6 +11,7 @@ use eggs_proto::{DRAFT_MS, InodeId, SHARD_COUNT, ShardId, Time};
 use futures::{StreamExt, stream};
 
 use crate::cluster::Cluster;
+use crate::quiet::QuietAnswers;
 use crate::shard_reader::unexpected_reply;
 use crate::stats::PassStats;
 use crate::transients::end_drafts;
@@ -36,14 +37,22 @@ struct ShardWatch {
     /// All drafts up to this place in the index have ended. Expired files may pile up there. If a
     /// wrong clock puts a draft before it, the passes end that one.
     after: Option<(Time, InodeId)>,
+    /// The last query has found no transient file beyond `after`.
+    is_empty: bool,
 }
 
 /// Watches the deadlines of drafts on all shards.
-pub(crate) struct DraftWatch(Vec<ShardWatch>);
+pub(crate) struct DraftWatch {
+    shards: Vec<ShardWatch>,
+    without_transients: QuietAnswers<()>,
+}
 
 impl Default for DraftWatch {
     fn default() -> Self {
-        Self(vec![ShardWatch::default(); SHARD_COUNT])
+        Self {
+            shards: vec![ShardWatch::default(); SHARD_COUNT],
+            without_transients: QuietAnswers::default(),
+        }
     }
 }
 
@@ -54,11 +63,25 @@ impl DraftWatch {
         cluster: &impl Cluster,
         now: Duration,
     ) -> PassStats {
-        let shards = ShardId::all().zip(&mut self.0);
+        let known = &mut self.without_transients;
+        let is_due = |shard, watch: &ShardWatch| watch.due <= now && cluster.is_mine(shard);
+        if ShardId::all()
+            .zip(&self.shards)
+            .any(|(shard, watch)| is_due(shard, watch) && watch.is_empty)
+        {
+            known.begin_round(cluster.quiet_shards().await);
+            for (shard, watch) in ShardId::all().zip(&mut self.shards) {
+                if known.kept_answer(shard).is_some() {
+                    watch.due = now + LOOK_EVERY;
+                }
+            }
+        }
+        let shards = ShardId::all().zip(&mut self.shards);
         let looks = shards
             .filter(|(_, watch)| watch.due <= now)
             .map(|(shard, watch)| async move {
                 let mut stats = PassStats::default();
+                watch.is_empty = false;
                 let pause = match cluster.is_mine(shard) {
                     true => watch.end_due_drafts(cluster, shard, &mut stats).await,
                     false => Ok(RETRY), // another collector may leave it to this one
@@ -68,19 +91,22 @@ impl DraftWatch {
                     RETRY
                 });
                 watch.due = now + pause.clamp(PAUSE, LOOK_EVERY);
-                stats
+                (stats, watch.is_empty.then_some(shard))
             });
         let mut looks = stream::iter(looks).buffer_unordered(SHARDS_PARALLEL);
         let mut all = PassStats::default();
-        while let Some(stats) = looks.next().await {
+        while let Some((stats, empty)) = looks.next().await {
             all += stats;
+            if let Some(shard) = empty {
+                known.keep_answer(shard, ());
+            }
         }
         all
     }
 
     /// When the next look is due.
     pub(crate) fn next_due(&self) -> Duration {
-        let due = self.0.iter().map(|watch| watch.due).min();
+        let due = self.shards.iter().map(|watch| watch.due).min();
         due.unwrap_or_default()
     }
 }
@@ -104,6 +130,7 @@ impl ShardWatch {
             else {
                 return Err(unexpected_reply(shard));
             };
+            self.is_empty = transients.is_empty() && after == self.after;
             let expired = transients.partition_point(|info| info.deadline <= now);
             let (expired, waiting) = transients.split_at(expired);
             end_drafts(cluster, expired, stats).await;

@@ -46,6 +46,7 @@ mod metrics;
 mod pass;
 pub mod planning;
 mod position_file;
+mod quiet;
 mod repair;
 mod repair_limits;
 mod repairer;

@@ -9,7 +9,8 @@ use futures::{StreamExt, stream};
 use crate::cluster::Cluster;
 use crate::directories::DirectoryCache;
 use crate::planning::{InheritanceVersion, KnownSchedules, PassFacts, ShardMemory};
-use crate::shard_reader::read_usages;
+use crate::quiet::QuietAnswers;
+use crate::shard_reader::{read_usage, read_usages};
 use crate::shard_visit::{PassContext, visit_shard};
 use crate::snapshots::CatalogCache;
 use crate::stats::PassStats;
@@ -20,12 +21,14 @@ const VISITS_PARALLEL: usize = 8;
 /// The state between passes. Without it, a pass visits every shard completely.
 pub struct PassMemory {
     shards: Vec<ShardMemory>,
+    usages: QuietAnswers<Usage>,
 }
 
 impl Default for PassMemory {
     fn default() -> Self {
         Self {
             shards: vec![ShardMemory::default(); SHARD_COUNT],
+            usages: QuietAnswers::default(),
         }
     }
 }
@@ -53,7 +56,15 @@ pub async fn run_pass(cluster: &impl Cluster, memory: &mut PassMemory) -> PassRe
     let started = Instant::now();
     let mut stats = PassStats::default();
     let mut usages: Vec<Option<Usage>> = vec![None; SHARD_COUNT];
-    for (shard, answer) in read_usages(cluster).await {
+    for (shard, mut answer) in read_usages(cluster, &mut memory.usages).await {
+        // The time in a kept answer is an estimate. Only the shard's clock ends a snapshot.
+        let due = memory.shards[usize::from(shard.0)].snapshots.next_deadline;
+        if answer
+            .as_ref()
+            .is_ok_and(|usage| due.is_some_and(|due| due <= usage.now))
+        {
+            answer = read_usage(cluster, shard).await;
+        }
         match answer {
             Ok(usage) => usages[usize::from(shard.0)] = Some(usage),
             Err(error) => stats.record_failure(error),

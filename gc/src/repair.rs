@@ -21,6 +21,7 @@ use futures::{StreamExt, stream};
 use tokio::sync::mpsc;
 
 use crate::planning::{LostServices, ShardAssignment, next_batch};
+use crate::quiet::QuietAnswers;
 use crate::repair_limits::RepairSlots;
 use crate::repairer::RepairCluster;
 use crate::shard_reader::{ExtentPages, InodeList, InodePages, is_outdated};
@@ -39,9 +40,14 @@ const PASS_DIVISOR: u64 = 8;
 const PASS_BLOCKS_MIN: u64 = 2048;
 const PASS_BLOCKS_MAX: u64 = 65_536;
 
-/// Where a pass has ended early. The next one need not search for smaller margins again.
-#[derive(Debug, Default)]
-pub struct RepairMemory(Option<(LostServices, ShardAssignment, u8)>);
+/// What the last pass has learned. It holds while the lost disks and the assignment stay the same.
+#[derive(Default)]
+pub struct RepairMemory {
+    scope: Option<(LostServices, ShardAssignment)>,
+    /// Where the pass has ended early. The next one need not search for smaller margins again.
+    margin: u8,
+    without_losses: QuietAnswers<()>,
+}
 
 /// Repairs lost blocks of this collector's files. A disk is lost after it was silent for `grace`.
 pub async fn run_pass(
@@ -68,14 +74,13 @@ pub async fn run_pass(
         knows_all_endangered: Cell::new(true),
         next_margin: Cell::new(None),
     };
-    let known = memory
-        .0
-        .take()
-        .filter(|(lost, assignment, _)| *lost == pass.lost && *assignment == pass.assignment);
-    let margin = pass.run(known.map_or(0, |(.., margin)| margin)).await;
-    memory.0 = pass
-        .is_over()
-        .then_some((pass.lost, pass.assignment, margin));
+    let scope = memory.scope.take();
+    if scope.is_none_or(|(lost, assignment)| lost != pass.lost || assignment != pass.assignment) {
+        *memory = RepairMemory::default();
+    }
+    let margin = pass.run(memory.margin, &mut memory.without_losses).await;
+    memory.margin = if pass.is_over() { margin } else { 0 };
+    memory.scope = Some((pass.lost, pass.assignment));
     pass.stats.into_inner()
 }
 
@@ -133,8 +138,8 @@ struct LostFiles {
 
 impl<H: RepairCluster> RepairPass<'_, H> {
     /// Begins with all margins up to this one. Returns the margin that it has reached.
-    async fn run(&self, margin: u8) -> u8 {
-        let found = self.find_lost_files().await;
+    async fn run(&self, margin: u8, without_losses: &mut QuietAnswers<()>) -> u8 {
+        let found = self.find_lost_files(without_losses).await;
         let listed = self.files_left.get();
         self.repairer.note_files_left(listed);
         let files = self.stats.borrow().files;
@@ -196,9 +201,12 @@ impl<H: RepairCluster> RepairPass<'_, H> {
     }
 
     /// Asks all shards which files are on lost disks.
-    async fn find_lost_files(&self) -> LostFiles {
+    async fn find_lost_files(&self, without_losses: &mut QuietAnswers<()>) -> LostFiles {
         let mut all = LostFiles::default();
-        let mut answers = stream::iter(self.assignment.shards())
+        without_losses.begin_round(self.repairer.quiet_shards().await);
+        let mut shards = Vec::from_iter(self.assignment.shards());
+        shards.retain(|shard| without_losses.kept_answer(*shard).is_none());
+        let mut answers = stream::iter(shards)
             .map(|shard| async move { (shard, self.find_in_shard(shard).await) })
             .buffer_unordered(SHARDS_PARALLEL);
         while let Some((shard, answer)) = answers.next().await {
@@ -209,6 +217,9 @@ impl<H: RepairCluster> RepairPass<'_, H> {
                     continue;
                 }
             };
+            if files.is_empty() && self.lost.leaving.is_empty() {
+                without_losses.keep_answer(shard, ());
+            }
             all.shards.push(shard);
             all.services.extend(services);
             self.stats.borrow_mut().files += files.len() as u64;

@@ -8,6 +8,7 @@ use bytes::Bytes;
 pub(crate) use eggs_client::BlockCondition;
 use eggs_client::{Client, ClientError, Repaired};
 use eggs_proto::block::{BlockReply, BlockRequest, DamagedBlock};
+use eggs_proto::shard::QuietShard;
 use eggs_proto::shard::{MarkBlocks, ShardQuery, ShardReply};
 use eggs_proto::{
     BlockId, BlockServiceId, ClusterMap, Extent, ExtentBlock, InodeId, NodeId, ShardId,
@@ -95,6 +96,10 @@ impl<'a> RemoteRepairCluster<'a> {
 impl ShardReader for RemoteRepairCluster<'_> {
     async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError> {
         self.client.shard_query(shard, query).await
+    }
+
+    async fn quiet_shards(&self) -> Vec<QuietShard> {
+        self.client.quiet_shards().await
     }
 }
 

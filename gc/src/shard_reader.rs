@@ -1,12 +1,15 @@
 //! Reads of shards, page by page. Collection, repair and all other work share them.
 
 use eggs_client::ClientError;
+use eggs_proto::shard::QuietShard;
 use eggs_proto::shard::{FileOwners, ShardQuery, ShardReply, Usage};
 use eggs_proto::snapshot::SnapshotCatalog;
 use eggs_proto::{BlockServiceId, DistinctBlocks, Extent, GroupId, InodeId, Refusal, ShardId};
 use futures::{StreamExt as _, stream};
 
 use crate::planning::blocks_of;
+
+use crate::quiet::QuietAnswers;
 
 const EXTENTS_PER_QUERY: u32 = 64;
 /// Shards that are asked for their counters at the same time.
@@ -16,6 +19,11 @@ const USAGE_PARALLEL: usize = 16;
 pub trait ShardReader {
     /// Performs a linearizable read.
     async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError>;
+
+    /// The shards that are known to be quiesced.
+    async fn quiet_shards(&self) -> Vec<QuietShard> {
+        Vec::new()
+    }
 }
 
 /// The error for a reply that does not fit the request.
@@ -37,10 +45,30 @@ pub(crate) async fn read_usage(
 /// Reads the counters of all shards, in any order.
 pub(crate) async fn read_usages(
     shards: &impl ShardReader,
+    known: &mut QuietAnswers<Usage>,
 ) -> Vec<(ShardId, Result<Usage, ClientError>)> {
+    known.begin_round(shards.quiet_shards().await);
+    let (mut all, mut unknown) = (Vec::new(), Vec::new());
+    for shard in ShardId::all() {
+        match known.kept_answer(shard) {
+            Some((usage, age)) => {
+                let now = usage.now.plus_ms(age.as_millis() as u64);
+                all.push((shard, Ok(Usage { now, ..*usage })));
+            }
+            None => unknown.push(shard),
+        }
+    }
     let read = async |shard| (shard, read_usage(shards, shard).await);
-    let reads = stream::iter(ShardId::all()).map(read);
-    reads.buffer_unordered(USAGE_PARALLEL).collect().await
+    let mut reads = stream::iter(unknown)
+        .map(read)
+        .buffer_unordered(USAGE_PARALLEL);
+    while let Some((shard, answer)) = reads.next().await {
+        if let Ok(usage) = &answer {
+            known.keep_answer(shard, *usage);
+        }
+        all.push((shard, answer));
+    }
+    all
 }
 
 /// Reads the snapshots and the schedule of a directory. A directory that is gone has none.

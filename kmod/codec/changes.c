@@ -315,7 +315,12 @@ int eggs_get_done_reply(struct eggs_reader *r)
 {
 	struct wire_shard_reply reply;
 
-	return EGGS_GET(r, shard_reply, done, &reply) ? 0 : -EPROTO;
+	wire_get_shard_reply(r, &reply);
+	if (!eggs_reader_done(r))
+		return -EPROTO;
+	/* The times in the last two are for clients with leases. */
+	return reply.kind == wire_shard_reply_is_done || reply.kind == wire_shard_reply_is_removed ||
+	       reply.kind == wire_shard_reply_is_renamed ? 0 : -EPROTO;
 }
 
 int eggs_get_published_reply(struct eggs_reader *r, enum eggs_inode_kind kind, u64 *inode)

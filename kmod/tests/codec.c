@@ -148,12 +148,12 @@ static void changes_of_names(void)
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_shard_head(&w, 1, &(struct wire_request_id){ 6, 7 }, NULL);
 	golden("ShardRequest.Change", 0, expected);
-	check(w.len == 6 && bytes[0] == 1 && !memcmp(bytes + 1, expected, 4) && bytes[5] == 0,
+	check(w.len == 7 && bytes[0] == 1 && !memcmp(bytes + 1, expected, 4) && bytes[5] == 0,
 	      "ShardRequest.Change");
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_shard_head(&w, 1, &(struct wire_request_id){ 6, 7 },
 			    &(struct wire_file_place){ wire_file_place_is_writer, .writer = 4 });
-	check(w.len == 8 && !memcmp(bytes + 1, expected, 7), "a change with a place");
+	check(w.len == 9 && !memcmp(bytes + 1, expected, 8), "a change with a place");
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_shard_head(&w, 1, NULL, NULL);
 	golden("ShardRequest.Query", 0, expected);

@@ -15,6 +15,7 @@ use eggs_proto::{
     AdmissionVerdict, BlockId, BlockServiceId, CallError, CallResult, Checksum, ClientIdentity,
     MessageKind, PAYLOAD_BYTES_MAX, Refusal, decode_request, encode,
 };
+use eggs_proto::{MacTag, WRITE_BLOCKS_MAX};
 use eggs_rpc::{Answer, Bulk, Handler, Peer, Request, clock};
 use eggs_trace::name_request;
 use tokio::time::Instant;
@@ -130,7 +131,12 @@ impl BlockService {
         {
             return (kind, Err(BlockRefusal::Denied(identity.name.clone())));
         }
-        if !request.payload.is_empty() && !matches!(message, BlockRequest::Write { .. }) {
+        if !request.payload.is_empty()
+            && !matches!(
+                message,
+                BlockRequest::Write { .. } | BlockRequest::WriteMany { .. }
+            )
+        {
             return (kind, Err(BlockRefusal::Malformed));
         }
         (kind, self.dispatch_request(peer, message, request).await)
@@ -161,7 +167,17 @@ impl BlockService {
                     expiry,
                     certificate,
                 };
-                self.write_block(peer, order, payload, deadline).await?
+                let written = self.write_blocks(peer, vec![order], payload, deadline);
+                let proof = written.await?.swap_remove(0)?;
+                BlockReply::Written { proof }
+            }
+            BlockRequest::WriteMany { orders } => {
+                let proofs = self.write_blocks(peer, orders, payload, deadline).await?;
+                proofs
+                    .iter()
+                    .flat_map(|it| it.as_ref().err())
+                    .for_each(|it| self.count_refusal(peer, it));
+                BlockReply::WrittenMany { proofs }
             }
             BlockRequest::Read {
                 service,
@@ -251,14 +267,19 @@ impl BlockService {
         Ok((reply, Bulk::default()))
     }
 
-    async fn write_block(
+    /// Returns one result for each order.
+    async fn write_blocks(
         &self,
         peer: &Peer,
-        order: WriteOrder,
+        orders: Vec<WriteOrder>,
         payload: Bytes,
         deadline: Instant,
-    ) -> Result<BlockReply, BlockRefusal> {
-        let service = order.facts.service;
+    ) -> Result<Vec<Result<MacTag, BlockRefusal>>, BlockRefusal> {
+        let latest = orders.iter().copied().max_by_key(|order| order.expiry);
+        let order = latest
+            .filter(|_| orders.len() <= WRITE_BLOCKS_MAX)
+            .ok_or(BlockRefusal::Malformed)?;
+        let (service, written) = (order.facts.service, self.metrics.written.clone());
         let bytes = payload.len() as u64;
         // The payload is in memory already. Without this limit, a slow disk would take the memory
         // of the others.
@@ -273,13 +294,43 @@ impl BlockService {
         let run = move |disk: &Disk| {
             let _held_until_written = (reservation, of_repair);
             disk.allow_packs();
-            disk.write(&order, &payload, date)
+            let mut results = disk.write_many(&split_payload(&orders, &payload), date);
+            if let [Err(_)] = results[..] {
+                results.swap_remove(0)?; // a refusal does not count in the latencies
+            }
+            let stored = results.iter().zip(&orders).filter(|(it, _)| it.is_ok());
+            written.inc_by(stored.map(|(_, order)| order.facts.size).sum());
+            Ok(results.into_iter().map(|it| Ok(it?)).collect())
         };
         let served = self.disks.get(service).ok_or(BlockRefusal::WrongService)?;
-        let proof = served.run_job(work, deadline, run).await?;
-        self.metrics.written.inc_by(bytes);
-        Ok(BlockReply::Written { proof })
+        served.run_job(work, deadline, run).await
     }
+
+    fn count_refusal(&self, peer: &Peer, refusal: &BlockRefusal) {
+        let labels = [("reason", refusal_label(refusal))];
+        self.metrics.refusals.get_or_create(&labels).inc();
+        if refusal.is_suspicious() {
+            peer.log_violation(refusal);
+        }
+    }
+}
+
+/// Gives each order its bytes, and the last one all that are left. The disk checks their lengths.
+fn split_payload<'a>(
+    orders: &'a [WriteOrder],
+    mut rest: &'a [u8],
+) -> Vec<(&'a WriteOrder, &'a [u8])> {
+    let mut blocks = Vec::with_capacity(orders.len());
+    for order in orders {
+        let is_last = blocks.len() + 1 == orders.len();
+        let parts = rest
+            .split_at_checked(order.facts.size as usize)
+            .filter(|_| !is_last);
+        let (block, later) = parts.unwrap_or((rest, &[]));
+        blocks.push((order, block));
+        rest = later;
+    }
+    blocks
 }
 
 impl From<Overloaded> for BlockRefusal {
@@ -312,11 +363,7 @@ impl Handler for BlockService {
         let (result, payload): (BlockResult, Bulk) = match result {
             Ok((reply, payload)) => (Ok(reply), payload),
             Err(refusal) => {
-                let labels = [("reason", refusal_label(&refusal))];
-                self.metrics.refusals.get_or_create(&labels).inc();
-                if refusal.is_suspicious() {
-                    peer.log_violation(&refusal);
-                }
+                self.count_refusal(peer, &refusal);
                 (Err(refusal), Bulk::default())
             }
         };
@@ -339,7 +386,7 @@ impl Handler for BlockService {
 
 const fn request_label(message: &BlockRequest) -> &'static str {
     match message {
-        BlockRequest::Write { .. } => "write",
+        BlockRequest::Write { .. } | BlockRequest::WriteMany { .. } => "write",
         BlockRequest::Read { .. } => "read",
         BlockRequest::Erase { .. } => "erase",
         BlockRequest::Check { .. } => "check",

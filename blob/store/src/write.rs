@@ -1,5 +1,6 @@
 //! Writes a block: checks the certificate, verifies the payload, makes it durable, and proves it.
 
+use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt;
@@ -8,6 +9,7 @@ use std::sync::atomic::Ordering;
 
 use eggs_durable::sync_directory;
 use eggs_proto::block::BlockRefusal;
+pub use eggs_proto::block::WriteOrder;
 use eggs_proto::{
     BlockFacts, BlockId, MacTag, Statement, Time, WritePermission, is_certificate_valid,
 };
@@ -18,15 +20,12 @@ use crate::usage::counted_bytes;
 use crate::write_contents::{WriteMode, write_contents};
 use crate::{BlockSummary, Disk, StoreError};
 
-/// A certified order to write a block.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WriteOrder {
-    /// The block to store.
-    pub facts: BlockFacts,
-    /// When the certificate expires.
-    pub expiry: Time,
-    /// The permission to write it.
-    pub certificate: MacTag,
+/// A write that the disk accepts.
+pub(crate) struct CheckedWrite<'a> {
+    pub(crate) order: &'a WriteOrder,
+    pub(crate) payload: &'a [u8],
+    pub(crate) trailer: Vec<u8>,
+    _claim: Option<ClaimedBlock<'a>>,
 }
 
 /// What a disk has of a block before a write.
@@ -69,9 +68,48 @@ impl Disk {
         payload: &[u8],
         now: Time,
     ) -> Result<MacTag, StoreError> {
+        self.write_many(&[(order, payload)], now).swap_remove(0)
+    }
+
+    /// Like [`Disk::write`], with one result for each block. Small blocks share one flush. A second
+    /// order for the same block is refused.
+    pub fn write_many(
+        &self,
+        blocks: &[(&WriteOrder, &[u8])],
+        now: Time,
+    ) -> Vec<Result<MacTag, StoreError>> {
+        let (mut seen, mut results, mut places, mut packed) =
+            (BTreeSet::new(), Vec::new(), Vec::new(), Vec::new());
+        for (index, (order, payload)) in blocks.iter().enumerate() {
+            let begun = match seen.insert(order.facts.block) {
+                true => self.begin_write(order, payload, now),
+                false => Err(BlockRefusal::Malformed.into()),
+            };
+            places.extend(matches!(begun, Ok(Some(_))).then_some(index));
+            results.push(begun.map(|write| packed.extend(write)));
+        }
+        for (index, result) in places.into_iter().zip(self.write_packed(&packed)) {
+            results[index] = result;
+        }
+        let prove = |(written, (order, _)): (Result<(), StoreError>, &(&WriteOrder, _))| {
+            written?;
+            self.check_writable()?;
+            self.presence.note_write();
+            Ok(self.label.key.sign(Statement::Written, &order.facts))
+        };
+        results.into_iter().zip(blocks).map(prove).collect()
+    }
+
+    /// Stores a block in a file of its own, or returns it if it belongs into a pack.
+    fn begin_write<'a>(
+        &'a self,
+        order: &'a WriteOrder,
+        payload: &'a [u8],
+        now: Time,
+    ) -> Result<Option<CheckedWrite<'a>>, StoreError> {
         let facts = &order.facts;
         let permission = self.admit_write(order, payload, now)?;
-        let _writing = self.claim_block(facts.block, permission)?;
+        let _claim = self.claim_block(facts.block, permission)?;
         let (trailer, checksum) = build_trailer(facts.block, payload);
         if checksum != facts.checksum {
             return Err(BlockRefusal::BadPayload.into());
@@ -83,7 +121,12 @@ impl Disk {
         }
         let is_packed = self.packs.find_block(facts.block).is_some();
         if is_packed || (found == StoredCopy::Missing && self.should_pack(facts.size)) {
-            self.write_packed(order, payload, &trailer)?;
+            return Ok(Some(CheckedWrite {
+                order,
+                payload,
+                trailer,
+                _claim,
+            }));
         } else if found == StoredCopy::Whole {
             // An earlier write may have been interrupted before its name was durable.
             self.sync_slot(facts.block)?;
@@ -94,9 +137,7 @@ impl Disk {
             self.publish_block(order, &mut temporary, length)?;
             self.sync_slot(facts.block)?;
         }
-        self.check_writable()?;
-        self.presence.note_write();
-        Ok(self.label.key.sign(Statement::Written, facts))
+        Ok(None)
     }
 
     /// Checks the order before any work with the disk or the payload's content.

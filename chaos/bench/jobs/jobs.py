@@ -21,11 +21,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
+from counters import read_counters
+
 NOISE = random.Random(1).randbytes(8 << 20)
 SAMPLES, SAMPLE_BYTES, CLASSES, THREADS = 2000, 110_000, 20, 8
 TENSORS = 64  # of the size of NOISE
 ROWS, COMMITS = 64_000, 200  # a row has 1,000 bytes
 IDLE_SECONDS = 30
+COUNTS = "entries", "queries", "block requests", "FUSE requests", "bytes fetched"
 
 
 def run(command, **environment):
@@ -138,10 +141,19 @@ def counters(prefix):
     return time.monotonic(), ticks / os.sysconf("SC_CLK_TCK"), flushes
 
 
+def own_counts(prefix):
+    """What only EggsFS counts. `run.sh` names the dashboard and the metrics of the mount."""
+    if prefix != "eggs" or "EGGS_COUNTERS" not in os.environ:
+        return []
+    found = read_counters(*os.environ["EGGS_COUNTERS"].split())
+    return [found[name] for name in COUNTS]
+
+
 def measure(prefix, work):
-    before = counters(prefix)
+    counts = own_counts(prefix)
+    before = [*counters(prefix), *counts]
     work()
-    return [after - earlier for after, earlier in zip(counters(prefix), before)]
+    return [after - earlier for after, earlier in zip([*counters(prefix), *own_counts(prefix)], before)]
 
 
 def sync_directories(top):
@@ -192,19 +204,20 @@ def measure_rounds(mounts, packages, rounds, only):
 
 
 def print_table(results, prefixes):
-    print(f"| job: seconds (CPU seconds, flushes) | {' | '.join(prefixes)} | first ÷ last |")
-    print("|---" * (len(prefixes) + 2) + "|")
+    print(f"| job: seconds (CPU seconds, flushes) | {' | '.join(prefixes)} | first ÷ last | {', '.join(COUNTS)} |")
+    print("|---" * (len(prefixes) + 3) + "|")
     for name, by_mount in results.items():
-        cells = (f"{seconds:.2f} ({cpu:.2f}, {flushes:.0f})" for seconds, cpu, flushes in by_mount.values())
-        times = [seconds for seconds, _, _ in by_mount.values()]
-        print(f"| {name} | {' | '.join(cells)} | {times[0] / times[-1]:.2f} |")
+        cells = (f"{seconds:.2f} ({cpu:.2f}, {flushes:.0f})" for seconds, cpu, flushes, *_ in by_mount.values())
+        times = [seconds for seconds, *_ in by_mount.values()]
+        counts = ", ".join(f"{count:.0f}" for count in by_mount[prefixes[0]][3:])
+        print(f"| {name} | {' | '.join(cells)} | {times[0] / times[-1]:.2f} | {counts} |")
 
 
 def list_figures(results):
     """The rows that `eggsbench --json` prints, too."""
     for name, by_mount in results.items():
         for prefix, values in by_mount.items():
-            for value, (what, unit) in zip(values, [("time", "s"), ("CPU", "s"), ("flushes", "")]):
+            for value, (what, unit) in zip(values, [("time", "s"), ("CPU", "s"), *((it, "") for it in ("flushes", *COUNTS))]):
                 yield {"what": f"{name}: {prefix}: {what}", "value": value, "unit": unit}
 
 

@@ -14,6 +14,11 @@ pub fn block(bytes: &[u8]) {
             expiry,
             certificate,
         }) => unsigned(&facts, Statement::MayWrite(expiry), certificate),
+        Some(BlockRequest::WriteMany { orders }) => {
+            for it in orders {
+                unsigned(&it.facts, Statement::MayWrite(it.expiry), it.certificate);
+            }
+        }
         Some(BlockRequest::Erase {
             facts,
             write_expiry,

@@ -207,6 +207,7 @@ fn change_content() -> Vec<u8> {
             cookie,
             fate: DraftFate::Show,
             new_name: None,
+            is_unrecalled: false,
         }),
     ] {
         session

@@ -76,6 +76,8 @@ fn answer(
         ShardRequest::Change { id, change, .. } => (id, change),
         ShardRequest::Lease(_) => return Ok(ShardReply::Leased(None)),
         ShardRequest::AwaitRecall(_) => return Ok(ShardReply::Recall(None)),
+        ShardRequest::Leases(_) => return Ok(ShardReply::ManyLeased(Vec::new())),
+        ShardRequest::QuietShards => return Ok(ShardReply::Quiet(Vec::new())),
         ShardRequest::Quotas(_) => return Ok(ShardReply::Quotas(Vec::new())),
     };
     let map = map();

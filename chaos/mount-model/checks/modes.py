@@ -261,6 +261,34 @@ def each_change_of_content_clears_set_id_bits():
 
 
 @check_in_both_modes
+def an_open_right_after_chmod_knows_the_new_mode():
+    for number in range(10):
+        name = str(number)
+        put(name, b'old')
+        held = os.open(name, os.O_RDONLY) if number % 2 else None
+        os.chmod(name, 0o600)
+        if held:
+            os.close(held)
+        descriptor = os.open(name, os.O_WRONLY | os.O_TRUNC)
+        os.write(descriptor, b'secret')
+        same(os.fstat(descriptor).st_mode & 0o777, 0o600)
+        os.close(descriptor)
+    same({os.stat(there(str(number))).st_mode & 0o777 for number in range(10)}, {0o600})
+
+
+@check
+def an_operator_sees_a_queued_directory():
+    need_cluster_secret()
+    cli('policy', 'set', inside(), 'durability', 'fsync')
+    for top in 'abcd':
+        os.mkdir(top)
+        for number in range(5):
+            put(f'{top}/{number}', b'x' * 900_000)
+        os.mkdir(f'{top}/limited')
+        cli('quota', 'set', inside(f'{top}/limited'), '--files', '10')
+
+
+@check_in_both_modes
 def a_retention_lock_refuses_the_write_after_an_fsync():
     need_cluster_secret()
     cli('retention', 'lock', inside(), '--keep', '1h', '--yes')

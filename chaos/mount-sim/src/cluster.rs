@@ -8,6 +8,7 @@ use eggs_client::snapshot::{
 };
 use eggs_machine::MemoryStore;
 use eggs_proto::hello::PeerRole;
+use eggs_proto::shard::Urgency;
 use eggs_proto::shard::{
     BeginSnapshot, CaptureQuery, CaptureReply, CollectVersion, DestroyTransient, LeaseRequest,
     OldVersion, SetPolicy, ShardChange, ShardQuery, ShardReply, ShardRequest, SnapshotUpdate,
@@ -122,7 +123,12 @@ impl SimCluster {
                     (answer, _) => Ok(answer?),
                 }
             }
-            ShardRequest::Change { id, change, .. } => {
+            ShardRequest::Change {
+                id,
+                urgency,
+                change,
+                ..
+            } => {
                 let pending = PendingRequest::for_change(
                     view_of(&self.shard.lock().store),
                     since,
@@ -132,6 +138,9 @@ impl SimCluster {
                 let mut turn = self
                     .await_turn(pending.expect(NO_FAULT), since, deadline)
                     .await?;
+                if urgency == Urgency::Deferred {
+                    sleep_ms(dice::below(eggs_proto::DEFERRAL_MS)).await;
+                }
                 dawdle().await; // other changes may overtake this one on the way to the log
                 self.require_leader(since)?;
                 turn.fate = Fate::Applied;
@@ -139,12 +148,25 @@ impl SimCluster {
             }
             ShardRequest::AwaitRecall(poll) => {
                 let pending = PendingRequest::for_poll(poll, deadline - Instant::now());
-                match self.await_turn(pending, since, deadline).await?.step {
+                match self
+                    .await_turn(pending, since, deadline)
+                    .await?
+                    .step
+                    .clone()
+                {
                     LeaderStep::Recall(recall) => Ok(ShardReply::Recall(recall)),
                     LeaderStep::Serve | LeaderStep::Wait(..) => Ok(ShardReply::Recall(None)),
                 }
             }
             ShardRequest::Lease(wanted) => Ok(self.grant_lease(&wanted)?),
+            ShardRequest::QuietShards => Ok(ShardReply::Quiet(Vec::new())),
+            ShardRequest::Leases(all) => {
+                let grant = |wanted| match self.grant_lease(wanted) {
+                    Ok(ShardReply::Leased(lease)) => lease,
+                    _refused => None,
+                };
+                Ok(ShardReply::ManyLeased(all.iter().map(grant).collect()))
+            }
             ShardRequest::Quotas(_) => Ok(ShardReply::Quotas(self.shard.lock().quotas())),
         }
     }

@@ -259,23 +259,52 @@ impl SimHost {
         bytes.map(Some)
     }
 
-    pub async fn unlink(&self, name: &str) -> FsResult<()> {
-        self.lookup(place(name)).await?.ok_or(Errno::NOENT)?;
+    /// Walks to the last name of a path.
+    pub async fn resolve(&self, path: &str) -> FsResult<EntryName> {
+        let mut names = path.split('/').map(place);
+        let mut at = names.next().ok_or(Errno::NOENT)?;
+        for EntryName { name, .. } in names {
+            let dir = self.lookup(at).await?.ok_or(Errno::NOENT)?.attributes.inode;
+            at = EntryName { dir, name };
+        }
+        Ok(at)
+    }
+
+    /// Removes a file or a directory.
+    pub async fn unlink(&self, path: &str) -> FsResult<()> {
+        let place = self.resolve(path).await?;
+        let found = self.lookup(place.clone()).await?.ok_or(Errno::NOENT)?;
         self.send_request(&[]).await;
-        Box::pin(self.fs.unlink(place(name))).await
+        match found.attributes.inode.is_directory() {
+            true => Box::pin(self.fs.remove_directory(place)).await,
+            false => Box::pin(self.fs.unlink(place)).await,
+        }
+    }
+
+    /// Makes a directory with this mode, or gives it the mode. Returns its inode.
+    pub async fn ensure_directory(&self, path: &str, mode: u32) -> FsResult<InodeId> {
+        let (place, who) = (self.resolve(path).await?, self.caller(0));
+        let mut change = SetattrRequest::default();
+        change.attributes.mode = Some(mode);
+        let seen = match self.lookup(place.clone()).await? {
+            Some(found) => Box::pin(self.fs.setattr(who, found.node, change)).await,
+            None => Box::pin(self.fs.make_directory(who, place, mode)).await,
+        };
+        Ok(seen?.attributes.inode)
     }
 
     pub async fn rename(&self, names: [&str; 2]) -> FsResult<()> {
-        let ([source, target], replace) = (names.map(place), Replace::Files);
+        let (source, target) = (self.resolve(names[0]).await?, self.resolve(names[1]).await?);
+        let replace = Replace::Files;
         self.lookup(source.clone()).await?.ok_or(Errno::NOENT)?;
         self.lookup(target.clone()).await?;
         self.send_request(&[]).await;
         Box::pin(self.fs.rename(RenameEntry { source, target }, replace)).await
     }
 
-    pub async fn sync_directory(&self) -> FsResult<()> {
-        self.send_request(&[DIR]).await;
-        self.fs.sync_directory(DIR).await
+    pub async fn sync_directory(&self, dir: InodeId) -> FsResult<()> {
+        self.send_request(&[dir]).await;
+        self.fs.sync_directory(dir).await
     }
 }
 

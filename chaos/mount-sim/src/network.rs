@@ -8,9 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use eggs_proto::block::WriteOrder;
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
+use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::registry::RegistryReply;
 use eggs_proto::shard::{ContentChange, ShardCall, ShardChange, ShardRequest};
+use eggs_proto::shard::{MakeSubdirectory, NewDentry};
 use eggs_proto::{
     CallError, CallResult, Checksum, MessageKind, PAGE_BYTES, Statement, decode, encode,
 };
@@ -98,6 +101,30 @@ impl HostLink {
         Ok(encode(&answer))
     }
 
+    /// The only shard makes all directories, so it can do everything else alone.
+    async fn ask_coordinator(&self, sent: Request) -> CallResult<CdcReply> {
+        let Ok(CdcRequest::Run {
+            id,
+            operation:
+                CdcOperation::MakeDirectory {
+                    entry, attributes, ..
+                },
+        }) = decode(&sent.body)
+        else {
+            return Err(CallError::NotHosted);
+        };
+        let make = MakeSubdirectory {
+            entry,
+            attributes,
+            reserved: None,
+        };
+        let served = self
+            .cluster
+            .serve_request(ShardRequest::change(id, make.into()), sent.deadline.into());
+        let made = NewDentry::try_from(served.await?).expect("the reply fits the request");
+        Ok(CdcReply::Made(made.inode))
+    }
+
     fn ask_disk(&self, sent: Request, payload: &mut Bytes) -> BlockResult {
         let blocks = &mut self.cluster.shard.lock().blocks;
         match decode(&sent.body).expect("the client has encoded it") {
@@ -105,6 +132,15 @@ impl HostLink {
                 blocks.insert(facts.block, sent.payload);
                 let proof = DISK_KEY.sign(Statement::Written, &facts);
                 Ok(BlockReply::Written { proof })
+            }
+            BlockRequest::WriteMany { orders } => {
+                let mut rest = sent.payload;
+                let write = |WriteOrder { facts, .. }| {
+                    blocks.insert(facts.block, rest.split_to(facts.size as usize));
+                    Ok(DISK_KEY.sign(Statement::Written, &facts))
+                };
+                let proofs = orders.into_iter().map(write).collect();
+                Ok(BlockReply::WrittenMany { proofs })
             }
             BlockRequest::Read {
                 block, page, pages, ..
@@ -129,6 +165,7 @@ impl MemoryNetwork for HostLink {
             let mut payload = Bytes::new();
             let body = match sent.kind {
                 MessageKind::Shard => self.ask_shard(to, sent).await?,
+                MessageKind::Cdc => encode(&self.ask_coordinator(sent).await),
                 MessageKind::Block => encode(&self.ask_disk(sent, &mut payload)),
                 MessageKind::Registry => {
                     let map = self.cluster.shard.lock().map.clone();

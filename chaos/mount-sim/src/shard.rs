@@ -17,7 +17,7 @@ use eggs_rpc::clock::wall;
 use eggs_shard::leader::{ShardLeader, ShardView};
 use eggs_shard::{
     DiskWeights, PrepareContext, QueryContext, ShardCommand, ShardMachine, answer_query,
-    prepare_command, quota_charge, quota_rule, sign_reply,
+    prepare_command, quota_charges, quota_rule, sign_reply,
 };
 
 use crate::dice;
@@ -103,8 +103,8 @@ impl SimShard {
                 QuotaRule::Strict => quota,
                 QuotaRule::Accepted => quota.with_overdraft(),
             };
-            let charge = quota_charge(SHARD, &self.store, change).expect(NO_FAULT);
-            charge.is_none_or(|(_, charge)| quota.has_room(charge))
+            let charge = quota_charges(SHARD, &self.store, change).expect(NO_FAULT);
+            charge.into_values().all(|charge| quota.has_room(charge))
         })
     }
 

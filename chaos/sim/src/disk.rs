@@ -91,6 +91,7 @@ impl Disk {
             BlockRequest::StoreForwards { .. } => Ok(BlockReply::Noted),
             BlockRequest::Read { .. }
             | BlockRequest::List { .. }
+            | BlockRequest::WriteMany { .. }
             | BlockRequest::Locate { .. }
             | BlockRequest::Describe { .. }
             | BlockRequest::ReadForwards { .. }

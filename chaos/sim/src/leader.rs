@@ -43,6 +43,8 @@ impl World {
                 route: QueryRoute::LoanHolder(_) | QueryRoute::Unrecalled,
                 ..
             }
+            | ShardRequest::Leases(_)
+            | ShardRequest::QuietShards
             | ShardRequest::Quotas(_) => return Err(CallError::Malformed),
             ShardRequest::Query { query, .. } => {
                 let answer = self.shard_query(to, shard, query, arrived.origin)?;
@@ -152,7 +154,11 @@ impl World {
             }
             (
                 Ok(LeaderStep::Serve),
-                ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_) | ShardRequest::Quotas(_),
+                ShardRequest::Lease(_)
+                | ShardRequest::AwaitRecall(_)
+                | ShardRequest::Leases(_)
+                | ShardRequest::QuietShards
+                | ShardRequest::Quotas(_),
             ) => Err(CallError::Malformed),
             (Err(error), _) => Err(error),
         };

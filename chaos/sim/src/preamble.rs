@@ -134,6 +134,8 @@ impl World {
                     ShardRequest::Query { .. }
                     | ShardRequest::Lease(_)
                     | ShardRequest::AwaitRecall(_)
+                    | ShardRequest::Leases(_)
+                    | ShardRequest::QuietShards
                     | ShardRequest::Quotas(_) => StepOutcome::Refused(Refusal::Unsupported),
                 }
             } else {

@@ -333,6 +333,7 @@ impl World {
     fn serve_block(&mut self, caller: Caller, to: NodeId, request: BlockRequest) {
         let service = match &request {
             BlockRequest::Write { facts, .. } | BlockRequest::Erase { facts, .. } => facts.service,
+            BlockRequest::WriteMany { orders } => orders[0].facts.service,
             BlockRequest::Read { service, .. }
             | BlockRequest::Check { service, .. }
             | BlockRequest::List { service, .. }

@@ -107,6 +107,7 @@ bugs! {
     detach_ignores_entries: DetachIgnoresEntries, 120;
     replaced_file_not_owned: ReplacedFileNotOwned, 120;
     parent_not_noted: ParentNotNoted, 120;
+    ancestors_not_traced: AncestorsNotTraced, 240;
     refusal_leaves_traces: RefusalLeavesTraces, 120;
     tombstone_forgotten: TombstoneForgotten, 120;
     xattr_mode_ignored: XattrModeIgnored, 120;

@@ -1,6 +1,7 @@
 //! The client handle and the state that all operations share.
 
 use std::sync::Arc;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -15,12 +16,14 @@ use crate::config::ClientConfig;
 use crate::error::ClientError;
 use crate::frozen_cache::FrozenCache;
 use crate::health::ServiceHealth;
+use crate::leases::ChangeQueue;
 use crate::leases::DirectoryLeases;
-use crate::namespace::{BorrowedDirectories, PolicyCache, StatisticsCache};
+use crate::namespace::{DirectoryPlacement, PolicyCache, StatisticsCache};
 use crate::path::PathStart;
 use crate::places::FilePlaces;
 use crate::read::{BufferPool, ReadLatency};
 use crate::reports::DamageReports;
+use crate::write::BlockQueues;
 use crate::write::{ChunkPool, GrantPools, InodePools};
 
 /// A connection to one EggsFS cluster. Clones share connections, caches and memory limits.
@@ -56,7 +59,10 @@ pub(crate) struct Inner {
     pub(crate) runtime: Handle,
     pub(crate) leases: DirectoryLeases,
     pub(crate) frozen: FrozenCache,
-    pub(crate) borrowed: BorrowedDirectories,
+    /// Only of a mount.
+    pub(crate) queue: OnceLock<Arc<dyn ChangeQueue>>,
+    pub(crate) placement: DirectoryPlacement,
+    pub(crate) block_queues: BlockQueues,
     pub(crate) start: PathStart,
     /// Only of a restricted client.
     pub(crate) places: Option<FilePlaces>,
@@ -123,7 +129,9 @@ impl Client {
             runtime: Handle::current(),
             leases: DirectoryLeases::new(),
             frozen: FrozenCache::default(),
-            borrowed: BorrowedDirectories::default(),
+            queue: OnceLock::new(),
+            placement: DirectoryPlacement::default(),
+            block_queues: BlockQueues::default(),
             start,
             places: config.credentials.identity().map(|_| FilePlaces::default()),
             replica_seed: rand::random(),

@@ -146,9 +146,10 @@ pub use damage::{
     marks_for,
 };
 pub use error::{ClientError, ClosedReason};
-pub use leases::boot_time;
+pub use leases::{ChangeQueue, QueueNeed, boot_time};
 pub use namespace::{
-    ClassStatistics, CommitTurn, Page, RenameEntry, Statistics, VersionPage, was_shown,
+    ClassStatistics, CommitTurn, POLICY_LIFETIME, Page, RenameEntry, Statistics, VersionPage,
+    was_shown,
 };
 pub use path::{FollowLast, NewEntry, PathVersions, Resolved, Versions, WayDirectory};
 pub use read::{FileReader, RebuiltBlock, SeekTarget};

@@ -121,6 +121,9 @@ impl FilePlaces {
             | ShardReply::Started(StartedFile { file, cookie, .. }) => {
                 self.put_writer(*file, *cookie);
             }
+            ShardReply::Granted(grants) => grants
+                .iter()
+                .for_each(|it| self.put_writer(it.file, it.cookie)),
             ShardReply::Reserved(files) => {
                 for (file, cookie) in files {
                     self.put_writer(*file, *cookie);

@@ -27,12 +27,12 @@ pub struct SeenAttributes {
     pub attributes: Attributes,
     /// The number by which the kernel knows the file.
     pub node: INodeNo,
-    /// Whether the kernel must ask again each time: the file is open, or has a further node.
+    /// Whether the kernel must ask again each time: the file is written, or has a further node.
     pub is_volatile: bool,
 }
 
 impl SeenAttributes {
-    /// Of an inode that is not open.
+    /// Of an inode that no program here writes.
     pub(crate) fn closed(attributes: Attributes) -> Self {
         Self {
             attributes,
@@ -110,21 +110,9 @@ pub fn file_attr(ino: INodeNo, attributes: &Attributes) -> FileAttr {
 
 /// The attributes of a new inode, computed without a request. The kernel does not cache them.
 pub(crate) fn created_attributes(inode: InodeId, size: u64, new: NewAttributes) -> Attributes {
-    let time = now();
     Attributes {
-        inode,
         size,
-        physical_bytes: 0,
-        links: 1,
-        mode: new.mode,
-        uid: new.uid,
-        gid: new.gid,
-        mtime: new.mtime.unwrap_or(time),
-        ctime: time,
-        atime: new.atime.unwrap_or(time),
-        created: time,
-        version: inode,
-        generation: 0,
+        ..Attributes::of_new(inode, new, now())
     }
 }
 
@@ -166,25 +154,6 @@ pub fn new_time(time: TimeOrNow) -> NewTime {
 /// The clock of this machine, for files that are being written here.
 pub fn now() -> FileTime {
     file_time(SystemTime::now())
-}
-
-/// Attributes after a change that this mount makes now.
-pub fn with_change(old: Attributes, change: AttributeChange) -> Attributes {
-    let now = now();
-    let known = |time: Option<NewTime>, old| match time {
-        Some(NewTime::At(time)) => time,
-        Some(NewTime::Now) => now,
-        None => old,
-    };
-    Attributes {
-        mode: change.mode.unwrap_or(old.mode),
-        uid: change.uid.unwrap_or(old.uid),
-        gid: change.gid.unwrap_or(old.gid),
-        mtime: known(change.mtime, old.mtime),
-        atime: known(change.atime, old.atime),
-        ctime: now,
-        ..old
-    }
 }
 
 #[cfg(test)]

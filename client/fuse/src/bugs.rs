@@ -43,6 +43,8 @@ pub enum MountBug {
     LoanUsedTooLong,
     /// `fsync` of a directory does not report lost changes.
     LossUnreported,
+    /// A request does not wait for the queued changes of its directory.
+    QueueOvertaken,
 }
 
 pub(crate) fn planted(bug: MountBug) -> bool {

@@ -10,10 +10,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use eggs_client::Page;
+use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::DirectoryCursor;
 use eggs_proto::{InodeId, Name, NameHash};
 use futures::future::OptionFuture;
 
+use crate::attr::SeenAttributes;
 use crate::attr::to_node;
 use crate::errno::FsResult;
 use crate::file_system::FileSystem;
@@ -37,16 +39,45 @@ pub(crate) struct ListingCursor {
     finished: bool,
 }
 
+/// An entry of a listing.
+#[derive(Clone, Copy)]
+pub(crate) struct ListedEntry<'a> {
+    pub(crate) name: &'a [u8],
+    pub(crate) inode: InodeId,
+    pub(crate) mode: u32,
+    /// The offset at which the listing continues after it.
+    pub(crate) next: u64,
+}
+
 impl FileSystem {
-    /// Passes the entries after `offset` to `fits`, until it returns false. Each has its name, its
-    /// inode, its mode, and the offset at which the listing continues after it.
+    /// What a lookup of a listed name would return, if that needs no request and no open file.
+    pub(crate) fn leased_entry(&self, place: &EntryName, inode: InodeId) -> Option<SeenAttributes> {
+        let is_closed = self.files.nodes_of(inode).is_empty()
+            && self.files.new_count(inode) == 0
+            && self.files.new_file_at(place).is_none();
+        let leased = self.client.leased_entry(place.dir, &place.name);
+        leased
+            .filter(|it| is_closed && it.inode == inode)
+            .map(SeenAttributes::closed)
+    }
+
+    /// Passes the entries after `offset` to `fits`, until it returns false.
     pub(crate) async fn read_directory(
         &self,
         handle: u64,
         dir: InodeId,
         offset: u64,
-        mut fits: impl FnMut(&[u8], InodeId, u32, u64) -> bool,
+        mut fits: impl FnMut(ListedEntry<'_>) -> bool,
     ) -> FsResult<()> {
+        let mut fits = |name: &[u8], inode, mode, next| {
+            fits(ListedEntry {
+                name,
+                inode,
+                mode,
+                next,
+            })
+        };
+        let mut has_entries = false;
         let cursor = Arc::clone(self.handles.directories.lock().entry(handle).or_default());
         let mut cursor = cursor.lock().await;
         let parent = self.last_dir(to_node(dir)).unwrap_or(dir);
@@ -70,10 +101,11 @@ impl FileSystem {
                 if !fits(name.as_bytes(), inode, mode, next) {
                     return Ok(());
                 }
-                cursor.position = next;
+                (cursor.position, has_entries) = (next, true);
                 cursor.buffered.pop_first();
             }
-            if cursor.finished {
+            // The time-outs of the entries so far must not run while a request waits.
+            if cursor.finished || has_entries {
                 return Ok(());
             }
             self.fetch_page(dir, &mut cursor).await?;
@@ -86,14 +118,17 @@ impl FileSystem {
         let new_files = self.files.map_new_files(dir, |name, node| {
             Some((name.clone(), node.view.lock().attributes?))
         });
-        self.loans.drain_directory(dir).await;
+
         let from = cursor.after.clone();
         let leased = OptionFuture::from(from.is_none().then(|| self.client.list_leased(dir)));
         let page = match leased.await.flatten() {
-            Some(entries) => Page {
-                entries,
-                more: false,
-            },
+            Some(entries) => {
+                self.lease_subdirectories(dir, &entries).await;
+                Page {
+                    entries,
+                    more: false,
+                }
+            }
             None => self.client.list(dir, from.clone(), FETCH).await?,
         };
         (cursor.after, cursor.finished) = (page.cursor().or(from.clone()), !page.more);

@@ -14,6 +14,7 @@ use eggs_proto::shard::{DraftFate, RecallRequest};
 use eggs_proto::{Attributes, DRAFT_RENEW_MS, ShardId};
 use parking_lot::Mutex;
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::bugs::{MountBug, planted};
@@ -24,7 +25,7 @@ const RELEASE_DELAY_MAX: Duration = Duration::from_millis(250);
 /// The time between two renewals of a draft.
 pub(crate) const RENEW_PAUSE: Duration = Duration::from_millis(DRAFT_RENEW_MS);
 /// Most drafts end within this time, so they need no listener for recalls.
-const LISTEN_AFTER: Duration = Duration::from_millis(20);
+const LISTEN_AFTER: Duration = Duration::from_millis(2 * eggs_proto::DEFERRAL_MS);
 /// The pause after a shard has not answered.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
@@ -37,6 +38,8 @@ pub(crate) struct KeptDraft {
     renewed: Arc<tokio::sync::Mutex<SavedDraft>>,
     /// When its content was last saved, and the number of answered recalls then.
     last_save: (Instant, u64),
+    /// When this daemon asked to save it first, and the number of recalls that it had got by then.
+    pub(crate) first_save: Option<(Instant, u64)>,
     _keeper: AbortOnDropHandle<()>,
 }
 
@@ -47,6 +50,15 @@ pub(crate) struct RecallListeners {
     tasks: Mutex<HashMap<(ShardId, u64), Weak<RecallListener>>>,
     /// The number of recalls that they have answered.
     answered: AtomicU64,
+    /// The number of recalls that they have got.
+    received: AtomicU64,
+}
+
+impl RecallListeners {
+    /// The value of [`KeptDraft::first_save`] for a request that is about to be sent.
+    pub(crate) fn mark_save(&self) -> (Instant, u64) {
+        (Instant::now(), self.received.load(Ordering::Acquire))
+    }
 }
 
 pub(crate) type RecallListener = AbortOnDropHandle<()>;
@@ -63,10 +75,22 @@ impl KeptDraft {
         at.elapsed() > RELEASE_DELAY_MAX || answered != recalls.answered.load(Ordering::Acquire)
     }
 
-    /// Ends the draft, after a renewal that is under way.
-    pub(crate) async fn end_with(&self, fate: DraftFate) -> Result<Attributes, ClientError> {
+    /// Returns true if no other host can have been told that the file is still open.
+    pub(crate) fn is_unrecalled(&self, recalls: &RecallListeners) -> bool {
+        self.first_save.is_some_and(|(at, received)| {
+            at.elapsed() < Duration::from_millis(eggs_proto::RECALL_MS / 2)
+                && received == recalls.mark_save().1
+        })
+    }
+
+    /// Ends the draft, after a renewal that is under way. See [`Client::end_draft`].
+    pub(crate) async fn end_with(
+        &self,
+        fate: DraftFate,
+        wanted: Option<&CancellationToken>,
+    ) -> Result<Attributes, ClientError> {
         let draft = self.renewed.lock().await.clone();
-        self.client.end_draft(draft, fate).await
+        self.client.end_draft(draft, fate, wanted).await
     }
 
     /// Sets what the shard does when the draft expires. The next renewal sends it.
@@ -107,6 +131,7 @@ impl FileSystem {
             client: self.client.clone(),
             saved,
             last_save: (Instant::now(), u64::MAX),
+            first_save: None,
             _keeper: AbortOnDropHandle::new(keeper),
         }
     }
@@ -133,14 +158,15 @@ impl FileSystem {
             let request = RecallRequest { owner, answered };
             match self.client.await_recall(shard, request).await {
                 Ok(None) => {}
-                Ok(recall) => {
+                Ok(Some(recall)) => {
+                    self.recalls.received.fetch_add(1, Ordering::AcqRel);
                     if !planted(MountBug::RecallAnsweredEarly) {
                         self.read_kernel_queue().await;
                     }
                     self.gates.all_pending().await;
-                    self.loans.recall_shard(shard).await;
+                    self.loans.answer_recall(shard, &recall).await;
                     self.recalls.answered.fetch_add(1, Ordering::AcqRel);
-                    answered = recall;
+                    answered = Some(recall.id);
                 }
                 Err(error) => {
                     tracing::debug!(%shard, %error, "cannot wait for recalls");

@@ -53,7 +53,7 @@ pub struct FileSystem {
     pub(crate) files: OpenFiles,
     pub(crate) handles: HandleTable,
     pub(crate) locks: MountLocks,
-    pub(crate) loans: MountLoans,
+    pub(crate) loans: Arc<MountLoans>,
     pub(crate) gates: PublishBarrier,
     pub(crate) recalls: RecallListeners,
     pub(crate) recent: LookupCache,
@@ -85,6 +85,8 @@ impl FileSystem {
             true => QuotaRule::Strict,
             false => QuotaRule::Accepted,
         };
+        let loans = Arc::new(MountLoans::new(ledger.clone()));
+        client.set_change_queue(loans.clone());
         let mut names = NameTable::default();
         names.add_reference(to_node(root));
         Arc::new(Self {
@@ -96,7 +98,7 @@ impl FileSystem {
             names: Mutex::new(names),
             claims: QuotaClaims::default(),
             handles: HandleTable::new(generation, ledger.clone()),
-            loans: MountLoans::new(ledger.clone()),
+            loans,
             gates: PublishBarrier::default(),
             recalls: RecallListeners::default(),
             recent: LookupCache::default(),
@@ -129,21 +131,9 @@ impl FileSystem {
         self.kernel.get_or_init(|| kernel);
     }
 
-    /// Waits until earlier RELEASEs have published their files in `touched`, and a borrowed
-    /// directory there has sent its queued changes.
-    pub fn wait_for_closes(
-        self: &Arc<Self>,
-        touched: &[InodeId],
-    ) -> impl Future<Output = ()> + use<> {
-        let waits = self.gates.pending_for(touched);
-        let dir = touched.iter().copied().find(|inode| inode.is_directory());
-        let lent = dir.map(|dir| (self.clone(), dir));
-        async move {
-            waits.await;
-            if let Some((fs, dir)) = lent {
-                fs.loans.drain_directory(dir).await;
-            }
-        }
+    /// Waits until earlier RELEASEs have published their files in `touched`.
+    pub fn wait_for_closes(&self, touched: &[InodeId]) -> impl Future<Output = ()> + use<> {
+        self.gates.pending_for(touched)
     }
 
     /// Returns when the mount has read all requests that the kernel has queued so far.

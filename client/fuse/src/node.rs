@@ -15,7 +15,7 @@ use fuser::INodeNo;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedMutexGuard;
-use tokio_util::sync::DropGuard;
+use tokio_util::sync::CancellationToken;
 
 use crate::bugs::{MountBug, planted};
 use crate::caller::Caller;
@@ -24,6 +24,7 @@ use crate::drafts::KeptDraft;
 use crate::errno::{Errno, FsResult};
 use crate::loans::{HeldLoan, LentFile};
 use crate::ops::FileWatch;
+use crate::publish_barrier::ClosedGate;
 use crate::quota_claims::QuotaClaim;
 use crate::takeover::{Ledger, LedgerKey, LedgerRecord, NodeRecord};
 use crate::xattrs::Xattrs;
@@ -88,6 +89,8 @@ pub(crate) struct NodeView {
     pub(crate) is_queued: bool,
     /// The inode, if its content here was lost with an earlier daemon. The node then has no state.
     pub(crate) lost: Option<InodeId>,
+    /// Tells the last close that a request waits for the file.
+    pub(crate) wanted: CancellationToken,
 }
 
 /// The last change of a file by a program.
@@ -142,7 +145,7 @@ pub(crate) struct FileState {
     pub(crate) is_retention_locked: bool,
     /// Keeps later requests waiting while the last close is carried out.
     #[serde(skip)]
-    pub(crate) closing: Option<DropGuard>,
+    pub(crate) closing: Option<ClosedGate>,
 }
 
 /// Exclusive access to the state of an open file.
@@ -170,6 +173,10 @@ impl FileNode {
         if let Some(loan) = queued_in {
             loan.flush_now(); // the state stays locked until the batch is answered
         }
+        if let Ok(state) = self.state.clone().try_lock_owned() {
+            return state;
+        }
+        self.view.lock().wanted.cancel();
         self.state.clone().lock_owned().await
     }
 
@@ -199,6 +206,13 @@ impl FileNode {
             at: Instant::now(),
             is_seen: false,
         });
+    }
+
+    /// A thread has been told the attributes.
+    pub(crate) fn note_time_seen(&self, thread: u32) {
+        if let Some(last) = &mut self.view.lock().last_change {
+            last.is_seen |= last.thread == thread;
+        }
     }
 
     /// The time for the content; `None` for that of the moment at which it appears. git asks for

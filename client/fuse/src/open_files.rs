@@ -9,6 +9,7 @@ use fuser::INodeNo;
 use parking_lot::Mutex;
 
 use crate::attr::{NODES_MAX, further_node};
+use crate::loans::HeldLoan;
 use crate::node::FileNode;
 use crate::takeover::Ledger;
 
@@ -136,11 +137,23 @@ impl OpenFiles {
         self.0.lock().new_files.get(&dir).map_or(0, BTreeMap::len)
     }
 
-    /// The new files of a directory that rely on its loan.
-    pub(crate) fn lent_nodes(&self, dir: InodeId) -> Vec<Arc<FileNode>> {
-        self.map_new_files(dir, |_, node| {
-            node.view.lock().loan.is_some().then(|| node.clone())
-        })
+    /// The new files that rely on a loan, and are not queued yet.
+    pub(crate) fn lent_nodes(&self, loan: &Arc<HeldLoan>) -> Vec<Arc<FileNode>> {
+        let relies = |node: &&Arc<FileNode>| {
+            node.view
+                .lock()
+                .loan
+                .as_ref()
+                .is_some_and(|it| Arc::ptr_eq(it, loan))
+        };
+        let tables = self.0.lock();
+        tables
+            .new_files
+            .values()
+            .flat_map(BTreeMap::values)
+            .filter(relies)
+            .cloned()
+            .collect()
     }
 
     /// When the latest new file of a directory was created.

@@ -10,32 +10,89 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The publications in progress, with the inodes that they block. The kernel bounds their number.
 #[derive(Default)]
-pub struct PublishBarrier(Mutex<Vec<(InodeId, CancellationToken)>>);
+pub struct PublishBarrier(Mutex<Vec<(InodeId, GateSignals)>>);
+
+#[derive(Clone, Debug)]
+struct GateSignals {
+    /// The publication has ended.
+    done: CancellationToken,
+    /// What is left of it commutes with changes of other names, and of the directory itself.
+    ordered: CancellationToken,
+    /// A request waits for its end.
+    wanted: CancellationToken,
+}
+
+/// A publication in progress. It ends when this is dropped, also by a panic.
+pub struct ClosedGate {
+    /// Cancelled as soon as a request waits for the end.
+    pub(crate) wanted: CancellationToken,
+    ordered: CancellationToken,
+    _done: DropGuard,
+}
+
+impl ClosedGate {
+    /// Only the end of an unrecalled draft is left. Returns the signal that ends its deferral.
+    pub(crate) fn defer_rest(&self) -> &CancellationToken {
+        self.ordered.cancel();
+        &self.wanted
+    }
+}
 
 impl PublishBarrier {
-    /// Blocks later requests for these inodes until the gate is dropped, also by a panic.
-    pub fn block_inodes(&self, inodes: impl IntoIterator<Item = InodeId>) -> DropGuard {
-        let (mut gates, gate) = (self.0.lock(), CancellationToken::new());
-        gates.retain(|(_, earlier)| !earlier.is_cancelled());
+    /// Blocks later requests for these inodes until the gate is dropped.
+    pub fn block_inodes(&self, inodes: impl IntoIterator<Item = InodeId>) -> ClosedGate {
+        let (mut gates, done) = (self.0.lock(), CancellationToken::new());
+        let gate = GateSignals {
+            ordered: done.child_token(),
+            wanted: CancellationToken::new(),
+            done,
+        };
+        gates.retain(|(_, earlier)| !earlier.done.is_cancelled());
         gates.extend(inodes.into_iter().map(|inode| (inode, gate.clone())));
-        gate.drop_guard()
+        ClosedGate {
+            wanted: gate.wanted,
+            ordered: gate.ordered,
+            _done: gate.done.drop_guard(),
+        }
     }
 
     /// Waits for the gates of these inodes that are closed at the time of the call.
     pub fn pending_for(&self, inodes: &[InodeId]) -> impl Future<Output = ()> + use<> {
         let gates = self.0.lock();
         let closed = gates.iter().filter(|(inode, _)| inodes.contains(inode));
-        pass_gates(closed.cloned().collect())
+        pass_gates(closed.map(|(_, gate)| gate.demand_end()).collect())
     }
 
-    /// The same for all inodes.
+    /// The same for a change of these directories that needs only to come after the closes in them.
+    pub fn unordered_for(&self, directories: &[InodeId]) -> impl Future<Output = ()> + use<> {
+        let gates = self.0.lock();
+        let closed = gates
+            .iter()
+            .filter(|(inode, _)| directories.contains(inode));
+        pass_gates(closed.map(|(_, gate)| gate.ordered.clone()).collect())
+    }
+
+    /// Waits for all gates that are closed at the time of the call.
     pub fn all_pending(&self) -> impl Future<Output = ()> + use<> {
-        pass_gates(self.0.lock().clone())
+        pass_gates(
+            self.0
+                .lock()
+                .iter()
+                .map(|(_, gate)| gate.demand_end())
+                .collect(),
+        )
     }
 }
 
-async fn pass_gates(gates: Vec<(InodeId, CancellationToken)>) {
-    for (_, gate) in gates {
+impl GateSignals {
+    fn demand_end(&self) -> CancellationToken {
+        self.wanted.cancel();
+        self.done.clone()
+    }
+}
+
+async fn pass_gates(gates: Vec<CancellationToken>) {
+    for gate in gates {
         gate.cancelled().await;
     }
 }

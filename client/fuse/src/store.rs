@@ -114,7 +114,7 @@ impl FileSystem {
             next = file.core.next_step();
         }
         if let Some(draft) = outrun {
-            let _ends_by_its_deadline = draft.end_with(DraftFate::SetAside).await;
+            let _ends_by_its_deadline = draft.end_with(DraftFate::SetAside, None).await;
         }
         self.note_state(node, &mut file);
         if node.view.lock().is_outdated {
@@ -331,7 +331,7 @@ impl FileSystem {
             replaces,
             at_deadline,
         };
-        let (mut spare, mut own) = (fresh(), None);
+        let (mut spare, mut own, first_save) = (fresh(), None, self.recalls.mark_save());
         let saved = async {
             let (content, inode) = match file.content.sealed_stream(&file.core, near).await? {
                 Some(both) => both,
@@ -364,9 +364,12 @@ impl FileSystem {
         let (draft, saved) = saved?;
         if replaces.is_none() {
             self.become_inode(node, file, saved.inode);
+            file.attributes.created = saved.created; // its directory has this time now
         }
         let cookie = draft.cookie;
-        file.draft = Some(self.keep_draft(draft, RENEW_PAUSE));
+        file.draft
+            .insert(self.keep_draft(draft, RENEW_PAUSE))
+            .first_save = Some(first_save);
         Ok(self.rebase_on_draft(file, &saved, cookie))
     }
 
@@ -396,7 +399,14 @@ impl FileSystem {
             // The next request finds out what is wrong.
             let _ = self.client.set_attributes(draft.saved.file, touch).await;
         }
-        let ended = draft.end_with(fate).await?;
+        // No program waits for the last close, so it can share the commit of the next change.
+        let may_defer = fate == DraftFate::Show && draft.is_unrecalled(&self.recalls);
+        let wanted = file
+            .closing
+            .as_ref()
+            .filter(|_| may_defer)
+            .map(|gate| gate.defer_rest());
+        let ended = draft.end_with(fate, wanted).await?;
         match fate {
             DraftFate::Show => {
                 self.become_inode(node, file, ended.inode);

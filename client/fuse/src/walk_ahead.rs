@@ -9,11 +9,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use eggs_client::FileReader;
+use eggs_client::{InodeId, ListEntry};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::attr::to_node;
 use crate::file_system::FileSystem;
 
 /// The number of files that the mount prefetches for a walk.
@@ -23,11 +25,18 @@ const FILE_BYTES_MAX: u64 = 512 << 10;
 /// The files that the mount expects or holds, for all walks together.
 const FILES_MAX: usize = 32;
 
+/// The subdirectories of one directory that the mount lists ahead, and the listings it remembers.
+const DIRECTORIES_MAX: usize = eggs_proto::LEASES_MAX;
+
 type FetchedBytes = Shared<BoxFuture<'static, Option<Bytes>>>;
 
 /// The walks of all programs on a mount.
 #[derive(Default)]
-pub(crate) struct WalkAhead(Mutex<VecDeque<ExpectedFile>>);
+pub(crate) struct WalkAhead {
+    files: Mutex<VecDeque<ExpectedFile>>,
+    /// The directories with subdirectories that were listed last.
+    listed: Mutex<VecDeque<InodeId>>,
+}
 
 /// A file that follows one that a program has read.
 struct ExpectedFile {
@@ -37,6 +46,25 @@ struct ExpectedFile {
 }
 
 impl FileSystem {
+    /// Lists the subdirectories of a directory together, if a program has come from a listing of
+    /// its parent, as `find` does. The kernel then gets their attributes with their names.
+    pub(crate) async fn lease_subdirectories(&self, dir: InodeId, entries: &[ListEntry]) {
+        // Another shard may be down, and must not delay this listing.
+        let below = entries.iter().map(|it| it.dentry.inode);
+        let below = below.filter(|it| it.is_directory() && it.shard() == dir.shard());
+        let below = Vec::from_iter(below.take(DIRECTORIES_MAX));
+        let parent = self.last_dir(to_node(dir));
+        let is_walking = !below.is_empty() && {
+            let mut listed = self.walks.listed.lock();
+            listed.truncate(DIRECTORIES_MAX);
+            listed.push_front(dir);
+            parent.is_some_and(|parent| listed.contains(&parent))
+        };
+        if is_walking {
+            self.client.lease_ahead(&below).await;
+        }
+    }
+
     /// Notes a read. Returns its bytes if they were fetched ahead.
     pub(crate) async fn read_prefetched(
         &self,
@@ -49,7 +77,7 @@ impl FileSystem {
     }
 
     fn record_read(&self, reader: &FileReader, offset: u64) -> Option<FetchedBytes> {
-        let mut expected = self.walks.0.lock();
+        let mut expected = self.walks.files.lock();
         let own = expected.iter().find(|it| it.is_same_content(reader));
         let (is_in_order, bytes) = (own.is_some(), own.and_then(|it| it.bytes.clone()));
         if offset > 0 {

@@ -37,7 +37,7 @@ mod tests;
 pub use access::{WriteAccess, WriteMode};
 pub use changes::{ByteSource, ChangedBytes};
 pub use events::{ProcessFacts, TableOwner, WritePosition};
-pub use loan::{ChangeNumber, DirectoryLoan, LOAN_RENEWAL};
+pub use loan::{ChangeNumber, LOAN_RENEWAL, ShardLoan};
 pub use locks::{FileLocks, HeldLock, LockRequest};
 pub use open_file::{NewFile, OpenFile};
 pub use steps::{FileStep, StepOutcome};

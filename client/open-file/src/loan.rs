@@ -1,36 +1,38 @@
-//! The changes that a mount has made in a borrowed directory, and that the shard does not have yet
-//! (ADR 85).
+//! The directories of one shard that a mount has borrowed, and its changes in them that the shard
+//! does not have yet (ADR 85).
 //!
 //! The caller passes the time, from one clock that also runs while the machine sleeps.
 //!
 //! **Invariant:** batches have the changes in the order in which programs made them, and one batch
 //! is under way at a time. So the shard always has a prefix of them.
 //!
-//! **Invariant:** the loan takes new operations only while no other client can change the
-//! directory.
+//! **Invariant:** the loan takes new operations only while no other client can change one of its
+//! directories.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use eggs_proto::shard::{AppliedBatch, FinishedFile, LentChange, LoanBatch, LoanStage};
+use eggs_proto::shard::{
+    BorrowedDirectory, LentAction, LentChange, LoanBatch, LoanStage, NewContent,
+};
 use eggs_proto::{InodeId, LOAN_CHANGES_MAX, LOAN_MS, Name};
 
-/// How long a loan takes operations after a batch was sent. The rest of [`LOAN_MS`] is for clocks
+/// How long a loan takes operations after a renewal was sent. The rest of [`LOAN_MS`] is for clocks
 /// that run at different rates, and for the operations under way.
 const USABLE: Duration = Duration::from_millis(LOAN_MS * 3 / 4);
-/// A loan without a batch for this time sends an empty one.
+/// The time between two renewals.
 pub const LOAN_RENEWAL: Duration = Duration::from_millis(LOAN_MS / 4);
 
-/// The holder's side of a loan.
-#[derive(Clone, Debug)]
-pub struct DirectoryLoan {
-    dir: InodeId,
+/// The holder's side of the loans of one shard.
+#[derive(Debug)]
+pub struct ShardLoan {
     holder: u64,
     phase: LoanPhase,
-    /// When the last applied batch was sent.
+    /// Also those that queued changes make or remove.
+    directories: BTreeMap<InodeId, BorrowedDirectory>,
+    /// The shard has lent or renewed each directory after this time.
     renewed: Duration,
-    has_reservations: bool,
-    queue: VecDeque<QueuedChange>,
+    queue: VecDeque<(LentChange, ContentState)>,
     /// The number of changes that the shard has applied.
     applied: u64,
     /// The last file that was queued, as long as it has its first name and so replaces no file.
@@ -45,7 +47,6 @@ pub struct ChangeNumber(u64);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum LoanPhase {
-    Asking,
     Open,
     /// It takes only the files that were created before.
     Recalled,
@@ -54,30 +55,30 @@ enum LoanPhase {
     Ended,
 }
 
-#[derive(Clone, Debug)]
-enum QueuedChange {
-    Uploading(Name, InodeId),
-    Ready(LentChange),
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ContentState {
+    Uploading,
+    Ready,
     /// The content of a file could not be stored. No later change may be sent.
     Failed,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct SentBatch {
-    at: Duration,
+    /// What [`ShardLoan::renewed`] becomes.
+    renewed: Duration,
     stage: LoanStage,
     changes: usize,
 }
 
-impl DirectoryLoan {
-    /// A loan whose first batch asks for the directory.
-    pub const fn new(dir: InodeId, holder: u64) -> Self {
+impl ShardLoan {
+    /// A loan without directories.
+    pub const fn new(holder: u64, now: Duration) -> Self {
         Self {
-            dir,
             holder,
-            phase: LoanPhase::Asking,
-            renewed: Duration::ZERO,
-            has_reservations: true,
+            phase: LoanPhase::Open,
+            directories: BTreeMap::new(),
+            renewed: now,
             queue: VecDeque::new(),
             applied: 0,
             last_published: None,
@@ -85,94 +86,135 @@ impl DirectoryLoan {
         }
     }
 
-    /// Returns true if a program may create, remove or rename a file in memory now.
-    pub fn is_usable(&self, now: Duration) -> bool {
-        self.phase == LoanPhase::Open && self.is_exclusive(now)
+    /// Adds the reply to a request that was sent at `asked`.
+    pub fn on_borrowed(&mut self, asked: Duration, borrowed: Vec<BorrowedDirectory>) {
+        for new in borrowed {
+            self.directories.entry(new.dir).or_insert(new);
+        }
+        self.renewed = self.renewed.min(asked);
+        if let Some(sent) = &mut self.sent {
+            sent.renewed = sent.renewed.min(asked);
+        }
     }
 
-    /// Returns true if no other client can have changed the directory.
+    /// What the loan knows about a directory, if it has it.
+    pub fn directory(&self, dir: InodeId) -> Option<BorrowedDirectory> {
+        self.directories.get(&dir).copied()
+    }
+
+    /// All its directories.
+    pub fn directories(&self) -> impl ExactSizeIterator<Item = InodeId> {
+        self.directories.keys().copied()
+    }
+
+    /// From now on, only the cluster decides whether a directory can be removed.
+    pub fn forbid_removal(&mut self, dir: InodeId) {
+        self.directories
+            .entry(dir)
+            .and_modify(|it| it.is_removable = false);
+    }
+
+    /// Until when programs may change names in memory; `None` once the loan is being returned.
+    pub fn usable_until(&self) -> Option<Duration> {
+        (self.phase == LoanPhase::Open).then_some(self.renewed + USABLE)
+    }
+
+    /// Returns true if no other client can have changed a directory.
     pub fn is_exclusive(&self, now: Duration) -> bool {
         now < self.renewed + USABLE
     }
 
-    /// Returns true if a name that no lookup finds may still be reserved by an open file.
-    pub const fn has_reservations(&self) -> bool {
-        self.has_reservations
-    }
-
     /// What a name stands for after the queued changes. `None` if the shard knows that.
-    pub fn lookup_name(&self, wanted: &Name) -> Option<Option<InodeId>> {
-        self.queue.iter().rev().find_map(|queued| match queued {
-            QueuedChange::Uploading(name, inode) => (name == wanted).then_some(Some(*inode)),
-            QueuedChange::Ready(change) => {
-                let found = change.names().find(|(name, _)| *name == wanted);
-                found.map(|(_, inode)| inode)
-            }
-            QueuedChange::Failed => None,
-        })
+    pub fn lookup_name(&self, dir: InodeId, wanted: &Name) -> Option<Option<InodeId>> {
+        let changes = self
+            .queue
+            .iter()
+            .rev()
+            .filter(|(change, _)| change.dir == dir);
+        let mut names = changes.flat_map(|(change, _)| change.names());
+        names
+            .find(|(name, _)| *name == wanted)
+            .map(|(_, inode)| inode)
     }
 
-    /// Queues a closed file under a free name. [`DirectoryLoan::on_upload`] must follow. Returns
-    /// `None` if the loan is over.
-    pub fn queue_publish(&mut self, name: Name, inode: InodeId) -> Option<ChangeNumber> {
-        self.last_published = self.queue_change(QueuedChange::Uploading(name, inode));
-        self.last_published
+    /// Returns true if [`ShardLoan::queue_change`] may be called.
+    pub fn takes_changes(&self) -> bool {
+        self.phase <= LoanPhase::Recalled
+    }
+
+    /// Queues a change that the shard cannot refuse. A new file needs a free name, and
+    /// [`ShardLoan::on_upload`] must follow. If it is renamed at once, it never gets its first
+    /// name.
+    pub fn queue_change(&mut self, change: LentChange) -> ChangeNumber {
+        let is_unsent = self.queue.len() > self.sent.map_or(0, |sent| sent.changes);
+        if self.last_published.take() == Some(self.last_change())
+            && is_unsent
+            && let LentAction::Rename { target, inode, .. } = &change.action
+            && let Some((last, _)) = self.queue.back_mut()
+            && let LentAction::Publish { name, file } = &mut last.action
+            && file.content.file == *inode
+        {
+            (*name, last.time) = (target.clone(), change.time);
+            return self.last_change();
+        }
+        if let Some(dir) = change.made_directory() {
+            let made = BorrowedDirectory {
+                dir,
+                has_reservations: false,
+                is_removable: true,
+            };
+            self.directories.insert(dir, made);
+        }
+        let is_file = matches!(change.action, LentAction::Publish { .. });
+        let state = if is_file {
+            ContentState::Uploading
+        } else {
+            ContentState::Ready
+        };
+        self.queue.push_back((change, state));
+        self.last_published = is_file.then(|| self.last_change());
+        self.last_change()
     }
 
     /// The content of a queued file is stored, or with `None` it cannot be.
-    pub fn on_upload(&mut self, number: ChangeNumber, file: Option<FinishedFile>) {
+    pub fn on_upload(&mut self, number: ChangeNumber, content: Option<NewContent>) {
         let index = number.0.checked_sub(self.applied + 1);
-        let Some(queued) = index.and_then(|index| self.queue.get_mut(index as usize)) else {
+        let Some((change, state)) = index.and_then(|it| self.queue.get_mut(it as usize)) else {
             return;
         };
-        *queued = match (std::mem::replace(queued, QueuedChange::Failed), file) {
-            (QueuedChange::Uploading(name, _), Some(file)) => {
-                QueuedChange::Ready(LentChange::Publish { name, file })
-            }
-            (_, _) => {
-                self.phase = self.phase.max(LoanPhase::Closed);
-                QueuedChange::Failed
-            }
-        };
-    }
-
-    /// Queues the removal of a name that stands for a file. Returns `None` if the loan is over.
-    pub fn queue_unlink(&mut self, name: Name) -> Option<ChangeNumber> {
-        self.queue_change(QueuedChange::Ready(LentChange::Unlink { name }))
-    }
-
-    /// Queues a rename between two names that stand for different files, or to a free name. A file
-    /// that was just closed under a temporary name never gets that name. Returns `None` if the loan
-    /// is over.
-    pub fn queue_rename(
-        &mut self,
-        source: Name,
-        target: Name,
-        inode: InodeId,
-    ) -> Option<ChangeNumber> {
-        let is_unsent = self.queue.len() > self.sent.map_or(0, |sent| sent.changes);
-        let is_first_name = self.last_published == Some(self.last_change());
-        if let Some(
-            QueuedChange::Uploading(name, _)
-            | QueuedChange::Ready(LentChange::Publish { name, .. }),
-        ) = self.queue.back_mut()
-            && *name == source
-            && is_unsent
-            && is_first_name
-        {
-            *name = target;
-            return self.last_published.take();
+        if let (LentAction::Publish { file, .. }, Some(content)) = (&mut change.action, content) {
+            (file.content, *state) = (content, ContentState::Ready);
+        } else {
+            (self.phase, *state) = (self.phase.max(LoanPhase::Closed), ContentState::Failed);
         }
-        self.queue_change(QueuedChange::Ready(LentChange::Rename {
-            source,
-            target,
-            inode,
-        }))
     }
 
     /// The number of the last change.
     pub fn last_change(&self) -> ChangeNumber {
         ChangeNumber(self.applied + self.queue.len() as u64)
+    }
+
+    /// The last change that fits into the next batch.
+    pub fn end_of_batch(&self) -> ChangeNumber {
+        ChangeNumber(self.applied + self.queue.len().min(LOAN_CHANGES_MAX) as u64)
+    }
+
+    /// The last queued change that `is_meant` selects.
+    pub fn find_change(&self, is_meant: impl Fn(&LentChange) -> bool) -> Option<ChangeNumber> {
+        let index = self
+            .queue
+            .iter()
+            .rposition(|(change, _)| is_meant(change))?;
+        Some(ChangeNumber(self.applied + 1 + index as u64))
+    }
+
+    /// Returns true if a file up to this change is still being uploaded.
+    pub fn is_uploading(&self, until: ChangeNumber) -> bool {
+        let mut earlier = self
+            .queue
+            .iter()
+            .take(until.0.saturating_sub(self.applied) as usize);
+        earlier.any(|(_, state)| *state == ContentState::Uploading)
     }
 
     /// The number of the last change that the shard has.
@@ -185,8 +227,8 @@ impl DirectoryLoan {
         self.queue.len()
     }
 
-    /// The mount begins to return the directory. It has to store the new files that are still open,
-    /// and then call [`DirectoryLoan::close`].
+    /// The mount begins to return the directories. It has to store the new files that are still
+    /// open, and then call [`ShardLoan::close`].
     pub fn on_recall(&mut self) {
         self.phase = self.phase.max(LoanPhase::Recalled);
     }
@@ -201,70 +243,70 @@ impl DirectoryLoan {
         self.phase == LoanPhase::Ended
     }
 
-    /// The batch to send now, if any. [`DirectoryLoan::on_reply`] must follow.
+    /// The batch to send now, if any. [`ShardLoan::on_reply`] must follow.
     pub fn next_batch(&mut self, now: Duration) -> Option<LoanBatch> {
         if self.sent.is_some() || self.has_ended() {
             return None;
         }
         let mut names = BTreeSet::new();
-        let ready = self.queue.iter().map_while(|queued| match queued {
-            QueuedChange::Ready(change) => Some(change),
-            QueuedChange::Uploading(..) | QueuedChange::Failed => None,
+        let ready = self.queue.iter().take_while(|(change, state)| {
+            *state == ContentState::Ready
+                && change
+                    .names()
+                    .all(|(name, _)| names.insert((change.dir, name)))
         });
-        let ready = ready.take_while(|change| change.names().all(|(name, _)| names.insert(name)));
-        let changes: Vec<_> = ready.take(LOAN_CHANGES_MAX).cloned().collect();
+        let changes = Vec::from_iter(
+            ready
+                .take(LOAN_CHANGES_MAX)
+                .map(|(change, _)| change.clone()),
+        );
         let is_last = matches!(
             self.queue.get(changes.len()),
-            None | Some(QueuedChange::Failed)
+            None | Some((_, ContentState::Failed))
         );
         // A recalled loan without changes may expire: the mount may be waiting for it by itself.
         let is_needed = self.phase == LoanPhase::Open || !self.queue.is_empty();
         let is_due = is_needed && now >= self.renewed + LOAN_RENEWAL;
-        let stage = match self.phase {
-            LoanPhase::Asking => LoanStage::Begin,
-            LoanPhase::Closed if is_last => LoanStage::End,
-            _ if is_due || !changes.is_empty() => LoanStage::Continue,
-            LoanPhase::Open | LoanPhase::Recalled | LoanPhase::Closed | LoanPhase::Ended => {
-                return None;
-            }
+        let stage = match self.phase == LoanPhase::Closed && is_last {
+            true => LoanStage::End,
+            false if is_due || !changes.is_empty() => LoanStage::Continue,
+            false => return None,
         };
         self.sent = Some(SentBatch {
-            at: now,
+            renewed: if is_due { now } else { self.renewed },
             stage,
             changes: changes.len(),
         });
         Some(LoanBatch {
-            dir: self.dir,
             holder: self.holder,
-            stage,
             changes,
+            directories: self
+                .directories()
+                .filter(|_| is_due || stage == LoanStage::End)
+                .collect(),
+            stage,
         })
     }
 
-    /// Takes the reply to the last batch; `None` if the shard has refused it or has not answered.
-    pub fn on_reply(&mut self, reply: Option<&AppliedBatch>) {
-        let (Some(sent), Some(reply)) = (self.sent.take(), reply) else {
+    /// Takes the outcome of the last batch. A batch that is refused or not answered ends the loan.
+    pub fn on_reply<E>(&mut self, reply: &Result<(), E>) {
+        let (Some(sent), Ok(())) = (self.sent.take(), reply) else {
             self.phase = LoanPhase::Ended;
             return;
         };
-        self.queue.drain(..sent.changes);
-        self.applied += sent.changes as u64;
-        (self.renewed, self.has_reservations) = (sent.at, reply.reserved > 0);
-        self.phase = self.phase.max(match sent.stage {
-            LoanStage::Begin | LoanStage::Continue => LoanPhase::Open,
-            LoanStage::End => LoanPhase::Ended,
-        });
+        for (change, _) in self.queue.drain(..sent.changes) {
+            if let Some(dir) = change.removed_directory() {
+                self.directories.remove(&dir);
+            }
+        }
+        (self.applied, self.renewed) = (self.applied + sent.changes as u64, sent.renewed);
+        if sent.stage == LoanStage::End {
+            self.phase = LoanPhase::Ended;
+        }
     }
 
-    /// Forgets the changes that were lost with the end of the loan.
-    pub fn drop_backlog(&mut self) {
-        self.queue.clear();
-    }
-
-    fn queue_change(&mut self, change: QueuedChange) -> Option<ChangeNumber> {
-        matches!(self.phase, LoanPhase::Open | LoanPhase::Recalled).then(|| {
-            self.queue.push_back(change);
-            self.last_change()
-        })
+    /// Takes the changes that were lost with the end of the loan.
+    pub fn take_backlog(&mut self) -> Vec<LentChange> {
+        self.queue.drain(..).map(|(change, _)| change).collect()
     }
 }

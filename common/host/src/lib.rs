@@ -21,6 +21,7 @@ mod incarnation;
 mod label;
 mod levels;
 mod location;
+mod log_metrics;
 mod presence;
 mod process;
 mod raft_errors;
@@ -30,6 +31,7 @@ mod reset;
 
 pub use error::HostError;
 pub use label::{DataDirectory, LabelError, NameBinding, ProcessIncarnation};
+pub use log_metrics::LogMetrics;
 pub use process::{NodePlan, ReplicaHost};
 pub use raft_errors::{propose_error, read_error};
 pub use recovery::RecoveryAgent;

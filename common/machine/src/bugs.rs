@@ -81,7 +81,9 @@ declare_bugs! {
     ReplacedFileNotOwned,
     /// The coordinator does not record the new parent of a moved directory.
     ParentNotNoted,
-    /// A refused command keeps its changes.
+    /// The coordinator takes a directory whose parent it does not know for the root.
+AncestorsNotTraced,
+/// A refused command keeps its changes.
     RefusalLeavesTraces,
     /// Block services lose their tombstones.
     TombstoneForgotten,

@@ -127,3 +127,43 @@ pub enum NewTime {
     /// This time.
     At(FileTime),
 }
+
+impl Attributes {
+    /// The attributes of an empty inode that is made at this time.
+    pub fn of_new(inode: InodeId, new: NewAttributes, time: FileTime) -> Self {
+        Self {
+            inode,
+            size: 0,
+            physical_bytes: 0,
+            links: 1,
+            mode: new.mode,
+            uid: new.uid,
+            gid: new.gid,
+            mtime: new.mtime.unwrap_or(time),
+            ctime: time,
+            atime: new.atime.unwrap_or(time),
+            created: time,
+            version: inode,
+            generation: 0,
+        }
+    }
+
+    /// The attributes after a change at this time.
+    #[must_use]
+    pub fn with_change(self, change: AttributeChange, now: FileTime) -> Self {
+        let known = |time: Option<NewTime>, old| match time {
+            Some(NewTime::At(time)) => time,
+            Some(NewTime::Now) => now,
+            None => old,
+        };
+        Self {
+            mode: change.mode.unwrap_or(self.mode),
+            uid: change.uid.unwrap_or(self.uid),
+            gid: change.gid.unwrap_or(self.gid),
+            mtime: known(change.mtime, self.mtime),
+            atime: known(change.atime, self.atime),
+            ctime: now,
+            ..self
+        }
+    }
+}

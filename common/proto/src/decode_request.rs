@@ -9,6 +9,7 @@ use crate::block::BlockRequest;
 use crate::cdc::{CdcOperation, CdcRequest};
 use crate::meta::MetaRequest;
 use crate::registry::{RegistryCall, RegistryRequest};
+use crate::shard::Urgency;
 use crate::shard::{FilePlace, QueryRoute, ShardCall, ShardChange, ShardQuery};
 use crate::{CallError, Refusal, RequestId, ShardId, decode};
 
@@ -80,11 +81,11 @@ impl RequestMessage for ShardCall {
                 is_one_of(query, ShardQuery::KINDS)
             }
             1 => {
-                let (_, change): ((RequestId, Option<u64>, Option<FilePlace>), _) =
+                let (_, change): ((RequestId, Option<u64>, Option<FilePlace>, Urgency), _) =
                     decode_first(rest)?;
                 is_one_of(change, ShardChange::KINDS)
             }
-            2 | 3 => Some(true),
+            2..=5 => Some(true),
             _ => Some(false),
         }
     }
@@ -124,12 +125,14 @@ mod tests {
                 client: Some(300),
                 place: None,
                 change: change(),
+                urgency: Urgency::Immediate,
             },
             ShardRequest::Change {
                 id: ID,
                 client: None,
                 place: Some(FilePlace::Writer(Cookie(300))),
                 change: change(),
+                urgency: Urgency::Immediate,
             },
         ];
         for request in requests {
@@ -146,7 +149,7 @@ mod tests {
         }
         let placed = [200, 0, 0, 1, 1, 5, ShardQuery::KINDS.len() as u8];
         assert_eq!(decode_request::<ShardCall>(&placed).err(), unsupported);
-        assert_eq!(decode_request::<ShardCall>(&[200, 4]).err(), unsupported);
+        assert_eq!(decode_request::<ShardCall>(&[200, 100]).err(), unsupported);
         let run = [0, 1, 1, CdcOperation::KINDS.len() as u8];
         assert_eq!(decode_request::<CdcRequest>(&run).err(), unsupported);
     }

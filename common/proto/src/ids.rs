@@ -229,6 +229,11 @@ impl fmt::Display for BlockId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TransactionId(pub u64);
 
+impl TransactionId {
+    /// A transaction that one shard runs within one command. The CDC never reaches this number.
+    pub const LOCAL: Self = Self(u64::MAX);
+}
+
 impl fmt::Display for TransactionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "tx{}", self.0)

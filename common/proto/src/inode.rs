@@ -82,6 +82,22 @@ impl InodeId {
         self.0
     }
 
+    /// The number of a directory that a shard makes in place of this new inode. It has the highest
+    /// bit of the counter, which the numbers of the coordinator lack.
+    #[must_use]
+    pub const fn to_subdirectory(self) -> Self {
+        Self::new(
+            InodeKind::Directory,
+            self.shard(),
+            self.counter() | (COUNTER_MAX / 2 + 1),
+        )
+    }
+
+    /// Returns true if this is the number of a directory that a shard has made by itself.
+    pub const fn is_subdirectory(self) -> bool {
+        self.0 == self.to_subdirectory().0
+    }
+
     /// The number of a frozen inode with the same kind, counter and shard.
     #[must_use]
     pub const fn to_frozen(self) -> Self {

@@ -28,6 +28,7 @@ kinds! {
     VisitGarbage FilesOnService Usage Walk GetXattr ListXattrs Fsck Tree
     FsckTrees TestLock Owners ListSorted VisitVersionDirectories Catalog VisitCatalogs VisitSnapshots
     DescribeFrozen ListFrozen HeldSpace
+    Subdirectories
 }
 
 kinds! {
@@ -44,6 +45,7 @@ kinds! {
 kinds! {
     BlockRequest:
     Write Read Erase Check List Report Damaged Locate Describe StoreForwards ReadForwards
+    WriteMany
 }
 
 impl ShardRequest {
@@ -52,9 +54,10 @@ impl ShardRequest {
         match self {
             Self::Query { query, .. } => query.kind(),
             Self::Change { change, .. } => change.kind(),
-            Self::Lease(_) => "Lease",
+            Self::Lease(_) | Self::Leases(_) => "Lease",
             Self::AwaitRecall(_) => "AwaitRecall",
             Self::Quotas(_) => "Quotas",
+            Self::QuietShards => "QuietShards",
         }
     }
 }

@@ -43,6 +43,16 @@ pub const DRAFTS_MAX: usize = 65_536;
 pub const LOAN_MS: u64 = 8_000;
 /// Most changes in one batch of a loan.
 pub const LOAN_CHANGES_MAX: usize = 64;
+/// Most leases of one request.
+pub const LEASES_MAX: usize = 32;
+/// Most directories of one loan.
+pub const LOAN_DIRECTORIES_MAX: usize = 1024;
+/// The longest wait of a deferred change for a log entry that it can share.
+pub const DEFERRAL_MS: u64 = 20;
+/// Most extents that one request grants.
+pub const GRANT_EXTENTS_MAX: u8 = 32;
+/// Most blocks that one request writes.
+pub const WRITE_BLOCKS_MAX: usize = 64;
 /// How long a request waits for the owner of a draft, in milliseconds.
 pub const RECALL_MS: u64 = 2_000;
 /// How long the leader keeps an `AwaitRecall` without a recall, in milliseconds.

@@ -35,6 +35,7 @@ pub const SIMULATED: bool = cfg!(feature = "sim");
 #[cfg(feature = "bugs")]
 pub mod bugs;
 mod config;
+mod counters;
 mod error;
 mod fatal;
 mod group;
@@ -53,6 +54,7 @@ mod storage;
 mod types;
 
 pub use config::{GroupSpec, Limits, NodeConfig, ResetCheck, Timing};
+pub use counters::{LOG_COUNTERS, LogCounters};
 pub use error::{ProposeError, ReadError, StartError, TransportError};
 pub use group::lease::LeaderLease;
 pub use group::members::{ChangeError, LEARNERS_MAX, Members, Progress, VOTERS_MAX};

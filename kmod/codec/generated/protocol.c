@@ -137,11 +137,25 @@ void wire_put_shard_request_query(struct eggs_writer *w, const struct wire_shard
 	wire_put_option_file_place(w, &v->place);
 }
 
+void wire_put_urgency(struct eggs_writer *w, const struct wire_urgency *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_urgency_is_immediate:
+		break;
+	case wire_urgency_is_deferred:
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
 void wire_put_shard_request_change(struct eggs_writer *w, const struct wire_shard_request_change *v)
 {
 	wire_put_request_id(w, &v->id);
 	wire_put_option_u64(w, &v->client);
 	wire_put_option_file_place(w, &v->place);
+	wire_put_urgency(w, &v->urgency);
 }
 
 void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_request *v)
@@ -858,6 +872,7 @@ void wire_put_end_draft(struct eggs_writer *w, const struct wire_end_draft *v)
 	eggs_put_int(w, v->cookie);
 	wire_put_draft_fate(w, &v->fate);
 	wire_put_option_entry_name(w, &v->new_name);
+	eggs_put_u8(w, v->is_unrecalled);
 }
 
 void wire_put_shard_change(struct eggs_writer *w, const struct wire_shard_change *v)
@@ -1591,10 +1606,25 @@ void wire_get_list_xattr(struct eggs_reader *r, struct eggs_list *v)
 	v->items.end = r->at;
 }
 
+void wire_get_shown_name(struct eggs_reader *r, struct wire_shown_name *v)
+{
+	v->created = eggs_get_int(r, 64);
+	v->mtime = eggs_get_signed(r);
+	v->ctime = eggs_get_signed(r);
+}
+
+void wire_get_option_shown_name(struct eggs_reader *r, struct wire_option_shown_name *v)
+{
+	v->is_some = eggs_get_bool(r);
+	if (v->is_some)
+		wire_get_shown_name(r, &v->value);
+}
+
 void wire_get_committed_file(struct eggs_reader *r, struct wire_committed_file *v)
 {
 	wire_get_attributes(r, &v->attributes);
 	wire_get_option_u64(r, &v->away);
+	wire_get_option_shown_name(r, &v->shown);
 }
 
 void wire_get_lock_space(struct eggs_reader *r, struct wire_lock_space *v)
@@ -1667,6 +1697,13 @@ void wire_get_list_quota_use(struct eggs_reader *r, struct eggs_list *v)
 	v->items.end = r->at;
 }
 
+void wire_get_option_new_dentry(struct eggs_reader *r, struct wire_option_new_dentry *v)
+{
+	v->is_some = eggs_get_bool(r);
+	if (v->is_some)
+		wire_get_new_dentry(r, &v->value);
+}
+
 void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v)
 {
 	v->kind = eggs_get_int(r, 32);
@@ -1714,6 +1751,12 @@ void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v)
 		break;
 	case wire_shard_reply_is_quotas:
 		wire_get_list_quota_use(r, &v->quotas);
+		break;
+	case wire_shard_reply_is_removed:
+		v->removed = eggs_get_int(r, 64);
+		break;
+	case wire_shard_reply_is_renamed:
+		wire_get_option_new_dentry(r, &v->renamed);
 		break;
 	default:
 		eggs_reader_fail(r);

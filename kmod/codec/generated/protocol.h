@@ -23,7 +23,7 @@
 #define EGGS_LOCK_RANGES_MAX 256U
 #define EGGS_DEPTH_MAX 4096U
 #define EGGS_QUOTAS_MAX 10000U
-#define EGGS_PROTOCOL_VERSION 9U
+#define EGGS_PROTOCOL_VERSION 10U
 
 struct wire_option_u64 {
 	bool is_some;
@@ -160,6 +160,7 @@ enum {
 	wire_block_request_is_describe = 8,
 	wire_block_request_is_store_forwards = 9,
 	wire_block_request_is_read_forwards = 10,
+	wire_block_request_is_write_many = 11,
 };
 
 struct wire_block_request {
@@ -218,10 +219,21 @@ struct wire_shard_request_query {
 };
 void wire_put_shard_request_query(struct eggs_writer *w, const struct wire_shard_request_query *v);
 
+enum {
+	wire_urgency_is_immediate = 0,
+	wire_urgency_is_deferred = 1,
+};
+
+struct wire_urgency {
+	u32 kind;
+};
+void wire_put_urgency(struct eggs_writer *w, const struct wire_urgency *v);
+
 struct wire_shard_request_change {
 	struct wire_request_id id;
 	struct wire_option_u64 client;
 	struct wire_option_file_place place;
+	struct wire_urgency urgency;
 };
 void wire_put_shard_request_change(struct eggs_writer *w, const struct wire_shard_request_change *v);
 
@@ -231,6 +243,8 @@ enum {
 	wire_shard_request_is_lease = 2,
 	wire_shard_request_is_await_recall = 3,
 	wire_shard_request_is_quotas = 4,
+	wire_shard_request_is_leases = 5,
+	wire_shard_request_is_quiet_shards = 6,
 };
 
 struct wire_shard_request {
@@ -382,6 +396,7 @@ enum {
 	wire_shard_query_is_describe_frozen = 26,
 	wire_shard_query_is_list_frozen = 27,
 	wire_shard_query_is_held_space = 28,
+	wire_shard_query_is_subdirectories = 29,
 };
 
 struct wire_shard_query {
@@ -901,6 +916,7 @@ struct wire_end_draft {
 	u64 cookie;
 	struct wire_draft_fate fate;
 	struct wire_option_entry_name new_name;
+	bool is_unrecalled;
 };
 void wire_put_end_draft(struct eggs_writer *w, const struct wire_end_draft *v);
 
@@ -978,6 +994,12 @@ enum {
 	wire_shard_change_is_record_entries = 70,
 	wire_shard_change_is_store_digests = 71,
 	wire_shard_change_is_release_snapshot = 72,
+	wire_shard_change_is_make_subdirectory = 73,
+	wire_shard_change_is_remove_subdirectory = 74,
+	wire_shard_change_is_move_file = 75,
+	wire_shard_change_is_trace_ancestors = 76,
+	wire_shard_change_is_borrow = 77,
+	wire_shard_change_is_grant = 78,
 };
 
 struct wire_shard_change {
@@ -1235,6 +1257,7 @@ enum {
 	wire_block_reply_is_positions = 7,
 	wire_block_reply_is_described = 8,
 	wire_block_reply_is_forwards = 9,
+	wire_block_reply_is_written_many = 10,
 };
 
 struct wire_block_reply {
@@ -1492,9 +1515,23 @@ struct wire_xattr {
 void wire_get_xattr(struct eggs_reader *r, struct wire_xattr *v);
 void wire_get_list_xattr(struct eggs_reader *r, struct eggs_list *v);
 
+struct wire_shown_name {
+	u64 created;
+	s64 mtime;
+	s64 ctime;
+};
+void wire_get_shown_name(struct eggs_reader *r, struct wire_shown_name *v);
+
+struct wire_option_shown_name {
+	bool is_some;
+	struct wire_shown_name value;
+};
+void wire_get_option_shown_name(struct eggs_reader *r, struct wire_option_shown_name *v);
+
 struct wire_committed_file {
 	struct wire_attributes attributes;
 	struct wire_option_u64 away;
+	struct wire_option_shown_name shown;
 };
 void wire_get_committed_file(struct eggs_reader *r, struct wire_committed_file *v);
 void wire_get_lock_space(struct eggs_reader *r, struct wire_lock_space *v);
@@ -1521,6 +1558,12 @@ struct wire_quota_use {
 };
 void wire_get_quota_use(struct eggs_reader *r, struct wire_quota_use *v);
 void wire_get_list_quota_use(struct eggs_reader *r, struct eggs_list *v);
+
+struct wire_option_new_dentry {
+	bool is_some;
+	struct wire_new_dentry value;
+};
+void wire_get_option_new_dentry(struct eggs_reader *r, struct wire_option_new_dentry *v);
 
 enum {
 	wire_shard_reply_is_done = 0,
@@ -1566,6 +1609,12 @@ enum {
 	wire_shard_reply_is_frozen_entries = 40,
 	wire_shard_reply_is_held_space = 41,
 	wire_shard_reply_is_quotas = 42,
+	wire_shard_reply_is_removed = 43,
+	wire_shard_reply_is_renamed = 44,
+	wire_shard_reply_is_ancestors = 45,
+	wire_shard_reply_is_granted = 46,
+	wire_shard_reply_is_many_leased = 47,
+	wire_shard_reply_is_quiet = 48,
 };
 
 struct wire_shard_reply {
@@ -1585,6 +1634,8 @@ struct wire_shard_reply {
 		struct wire_committed_file committed;
 		struct wire_option_lock_range lock_conflict;
 		struct eggs_list quotas;
+		u64 removed;
+		struct wire_option_new_dentry renamed;
 	};
 };
 void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v);

@@ -39,6 +39,7 @@ pub(crate) fn apply_begin(
         detached: None,
         outcome: None,
         linked: false,
+        traced: Default::default(),
     };
     state::save_transaction(store, id, &transaction);
     outcomes::remember_running(store, request, id);

@@ -62,6 +62,8 @@ pub enum StepOutcome {
     DentryLocked(Option<InodeId>),
     /// The shard has refused the step. No late copy can apply it.
     Refused(Refusal),
+    /// The shard has told the ancestors of a directory, the nearest first.
+    Traced(Vec<InodeId>),
 }
 
 impl StepOutcome {
@@ -69,6 +71,7 @@ impl StepOutcome {
     pub fn from_answer(answer: CallResult<ShardReply>) -> Option<Self> {
         match answer {
             Ok(ShardReply::DentryLocked(LockedDentry { inode })) => Some(Self::DentryLocked(inode)),
+            Ok(ShardReply::Ancestors(ancestors)) => Some(Self::Traced(ancestors.0)),
             Ok(_) => Some(Self::Done),
             Err(CallError::Refused(refusal)) => Some(Self::Refused(refusal)),
             Err(

@@ -10,7 +10,7 @@
 use eggs_machine::{Fault, Store};
 use eggs_proto::{InodeId, Refusal};
 
-use crate::ancestry::{TreeRelation, tree_relation};
+use crate::ancestry::check_move;
 use crate::transaction::{NextAction, RenameRequest, TargetLock, Transaction, TransactionStep};
 use crate::{TransactionOutcome, rollback, state};
 
@@ -28,11 +28,8 @@ pub(crate) fn commit_exchange(
     let moves = [(source, rename.target.dir), (target, rename.source.dir)];
     let directories = moves.iter().filter(|(moved, _)| moved.is_directory());
     for (moved, to) in directories.clone() {
-        match tree_relation(store, *to, *moved)? {
-            TreeRelation::Outside => {}
-            TreeRelation::Inside | TreeRelation::TooDeep => {
-                return Ok(rollback::refuse(transaction, Refusal::Loop));
-            }
+        if let Some(action) = check_move(store, transaction, *moved, *to)? {
+            return Ok(action);
         }
     }
     for (moved, to) in directories {

@@ -30,8 +30,8 @@ pub(crate) fn apply(
     if !parent.is_directory() {
         return Ok(Err(Refusal::Invalid(InvalidArgument::Kind)));
     }
-    match tree_relation(store, parent, dir)? {
-        TreeRelation::Outside => state::set_parent(store, dir, parent),
+    match tree_relation(store, &Default::default(), parent, dir)? {
+        TreeRelation::Outside | TreeRelation::Unknown(_) => state::set_parent(store, dir, parent),
         TreeRelation::Inside | TreeRelation::TooDeep => return Ok(Err(Refusal::Loop)),
     }
     Ok(Ok(()))

@@ -73,6 +73,7 @@ fn leads_to_root(
         way.push(at);
         match state::read_parent(store, at)? {
             Some(parent) if way.len() <= DEPTH_MAX => at = parent,
+            None if at.is_subdirectory() => break, // only its shard knows the way from here
             Some(_) | None => return Ok(false),
         }
     }

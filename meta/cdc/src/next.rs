@@ -2,6 +2,8 @@
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::cdc::{CdcOperation, EntryName};
+use eggs_proto::shard::TraceAncestors;
+use eggs_proto::shard::Urgency;
 use eggs_proto::shard::{
     AbandonDirectory, AddReference, AttachDirectory, CreateDirectory, DetachDirectory,
     DirectoryOutcome, LockDentry, LockPurpose, LockVersion, ReleaseAction, ReleaseDentry, Replace,
@@ -47,6 +49,7 @@ impl NextStep {
                 client: Some(self.request.client),
                 place: None,
                 change: self.change.clone(),
+                urgency: Urgency::Immediate,
             },
         }
     }
@@ -270,6 +273,7 @@ fn step_change(transaction: TransactionId, record: &Transaction) -> Option<(Shar
         }
         TransactionStep::SetLink { file } => release(target?, ReleaseAction::SetLink { file }),
         TransactionStep::KeepLinked => release(source?, ReleaseAction::KeepLinked),
+        TransactionStep::Trace { dir } => (dir.shard(), TraceAncestors { dir }.into()),
         TransactionStep::LockPlace => lock(target?, LockPurpose::SetAside),
         TransactionStep::SettleDraft(step) => {
             let (file, place) = (record.requested_inode()?, target?.clone());

@@ -9,11 +9,11 @@
 //! target is free, unless it may be replaced; no directory moves below itself; the kinds match.
 
 use eggs_machine::bugs::{Bug, planted};
-use eggs_machine::{ApplyContext, Fault, Store, StoreRead};
+use eggs_machine::{ApplyContext, Fault, Store};
 use eggs_proto::shard::Replace;
 use eggs_proto::{InodeId, InodeKind, Refusal};
 
-use crate::ancestry::{TreeRelation, tree_relation};
+use crate::ancestry::{TreeRelation, check_move, tree_relation};
 use crate::transaction::{
     NextAction, RenameRequest, TargetLock, Transaction, TransactionStep, lock_order,
 };
@@ -55,13 +55,16 @@ pub(crate) fn advance(
         (TransactionStep::LockTarget { .. }, outcome) => {
             let inode = match outcome {
                 StepOutcome::DentryLocked(inode) => inode,
-                StepOutcome::Done | StepOutcome::Refused(_) => None,
+                StepOutcome::Done | StepOutcome::Traced(_) | StepOutcome::Refused(_) => None,
             };
             transaction.target = TargetLock::Held(inode);
             match transaction.source {
                 Some(source) => check_rename(store, transaction, rename, source, inode),
                 None => Ok(NextAction::To(TransactionStep::LockSource)),
             }
+        }
+        (TransactionStep::Trace { dir }, outcome) => {
+            handle_ancestors(store, transaction, rename, dir, outcome)
         }
         (TransactionStep::Detach { dir, .. }, _) => {
             transaction.detached = Some(dir);
@@ -109,7 +112,7 @@ fn handle_source_reply(
     let source = match outcome {
         StepOutcome::DentryLocked(Some(source)) => source,
         StepOutcome::Refused(refusal) => return Ok(rollback::refuse(transaction, refusal)),
-        StepOutcome::Done | StepOutcome::DentryLocked(None) => {
+        StepOutcome::Done | StepOutcome::Traced(_) | StepOutcome::DentryLocked(None) => {
             return Ok(rollback::refuse(transaction, Refusal::NotFound));
         }
     };
@@ -168,8 +171,8 @@ fn check_rename(
     if target.is_some() && rename.replace == Replace::Never {
         return Ok(rollback::refuse(transaction, Refusal::Exists));
     }
-    if let Some(refusal) = loop_refusal(store, rename, source)? {
-        return Ok(rollback::refuse(transaction, refusal));
+    if let Some(action) = check_move(store, transaction, source, rename.target.dir)? {
+        return Ok(action);
     }
     let Some(target) = target else {
         return commit_rename(store, transaction, rename, source);
@@ -180,12 +183,15 @@ fn check_rename(
         (false, false) => commit_rename(store, transaction, rename, source),
         // A directory above the source is not empty. Its shard would only report a locked name in
         // it.
-        (true, true) => Ok(match tree_relation(store, rename.source.dir, target)? {
-            TreeRelation::Inside => rollback::refuse(transaction, Refusal::NotEmpty),
-            TreeRelation::Outside | TreeRelation::TooDeep => {
-                NextAction::To(detach::detach_step(store, target)?)
-            }
-        }),
+        (true, true) => Ok(
+            match tree_relation(store, &transaction.traced, rename.source.dir, target)? {
+                TreeRelation::Unknown(dir) => NextAction::To(TransactionStep::Trace { dir }),
+                TreeRelation::Inside => rollback::refuse(transaction, Refusal::NotEmpty),
+                TreeRelation::Outside | TreeRelation::TooDeep => {
+                    NextAction::To(detach::detach_step(store, target)?)
+                }
+            },
+        ),
     }
 }
 
@@ -203,9 +209,9 @@ fn commit_rename(
     }
     // Another transaction may have moved directories since `check`.
     if !planted(Bug::LoopCheckBeforeCommit)
-        && let Some(refusal) = loop_refusal(store, rename, source)?
+        && let Some(action) = check_move(store, transaction, source, rename.target.dir)?
     {
-        return Ok(rollback::refuse(transaction, refusal));
+        return Ok(action);
     }
     if source.is_directory() && !planted(Bug::ParentNotNoted) {
         state::set_parent(store, source, rename.target.dir);
@@ -222,16 +228,24 @@ fn commit_rename(
     }))
 }
 
-fn loop_refusal(
-    store: &dyn StoreRead,
+/// Notes the ancestors of a directory, and repeats the check that has lacked them.
+fn handle_ancestors(
+    store: &mut dyn Store,
+    transaction: &mut Transaction,
     rename: RenameRequest<'_>,
-    source: InodeId,
-) -> Result<Option<Refusal>, Fault> {
-    if !source.is_directory() {
-        return Ok(None);
+    dir: InodeId,
+    outcome: StepOutcome,
+) -> Result<NextAction, Fault> {
+    let (StepOutcome::Traced(ancestors), Some(source), TargetLock::Held(target)) =
+        (outcome, transaction.source, transaction.target)
+    else {
+        // The directory is gone, so other moves have changed the way. The client tries again.
+        return Ok(rollback::refuse(transaction, Refusal::Locked));
+    };
+    let children = std::iter::once(dir).chain(ancestors.clone());
+    transaction.traced.extend(children.zip(ancestors));
+    match transaction.detached {
+        Some(_) => commit_rename(store, transaction, rename, source),
+        None => check_rename(store, transaction, rename, source, target),
     }
-    Ok(match tree_relation(store, rename.target.dir, source)? {
-        TreeRelation::Outside => None,
-        TreeRelation::Inside | TreeRelation::TooDeep => Some(Refusal::Loop),
-    })
 }

@@ -5,6 +5,7 @@ use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{AbandonedStep, Replace};
 use eggs_proto::{InodeId, InodeKind, NameHash, RequestId, Time};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 use crate::{DETACH_WAIT_MS, LOCK_WAIT_MS, TransactionOutcome};
 
@@ -29,6 +30,8 @@ pub(crate) struct Transaction {
     /// Whether the source of a rename has other names. Then the target becomes another name before
     /// the source is removed.
     pub linked: bool,
+    /// Parents that only shards store, by directory.
+    pub traced: BTreeMap<InodeId, InodeId>,
 }
 
 /// The lock of the target's name, with the inode that the name refers to.
@@ -104,6 +107,9 @@ pub(crate) enum TransactionStep {
     SettleDraft(AbandonedStep),
     /// Add the old version, and unlock the name.
     EnterDraft,
+    // Before a directory moves:
+    /// Ask the shard of a directory for its ancestors.
+    Trace { dir: InodeId },
 }
 
 /// What a transaction does after a reply.
@@ -198,7 +204,7 @@ pub(crate) enum TransactionPhase {
 impl TransactionStep {
     pub const fn phase(self) -> TransactionPhase {
         let wait_ms = match self {
-            Self::Create { .. } | Self::SettleDraft(_) => None,
+            Self::Create { .. } | Self::Trace { .. } | Self::SettleDraft(_) => None,
             Self::Attach { .. }
             | Self::LockSource
             | Self::LockTarget { .. }
@@ -265,6 +271,7 @@ mod tests {
             detached: None,
             outcome: Some(TransactionOutcome::Done),
             linked: false,
+            traced: BTreeMap::new(),
         };
         let bytes = to_bytes(&transaction);
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -303,7 +310,7 @@ mod tests {
             make,
             TransactionStep::Create { dir },
             expect![
-                "01010203008184808080808004016e05060700000004008184808080808004018080808080808004010000010000"
+                "01010203008184808080808004016e0506070000000400818480808080800401808080808080800401000001000000"
             ],
         );
         let rename = CdcOperation::Rename {
@@ -316,7 +323,7 @@ mod tests {
             rename,
             TransactionStep::LockTarget { guess },
             expect![
-                "01010203028184808080808004016e8184808080808004016e01040401018080808080808004010000010000"
+                "01010203028184808080808004016e8184808080808004016e0104040101808080808080800401000001000000"
             ],
         );
         let remove = CdcOperation::RemoveDirectory {
@@ -326,7 +333,7 @@ mod tests {
         check(
             remove,
             TransactionStep::KeepSource,
-            expect!["01010203018184808080808004016e00040d018080808080808004010000010000"],
+            expect!["01010203018184808080808004016e00040d01808080808080800401000001000000"],
         );
     }
 }

@@ -58,7 +58,7 @@ pub fn stuck_transactions(store: &dyn StoreRead) -> Result<Vec<StuckTransaction>
     Ok(rows.iter().flat_map(|row| from_bytes(&row.1)).collect())
 }
 
-/// The parent of a directory. `None` for root and for directories without a name.
+/// The parent of a directory. `None` unless the coordinator has given it its name.
 pub fn parent_of(store: &dyn StoreRead, dir: InodeId) -> Result<Option<InodeId>, Fault> {
     state::read_parent(store, dir)
 }

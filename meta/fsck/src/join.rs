@@ -293,7 +293,8 @@ impl Join {
             finding.detail = format!("its record has the parent {parent}; {}", finding.detail);
             self.findings.push(finding.with_fix(fix));
         }
-        if known != Some(holder) {
+        // The coordinator asks the shard for a parent that the shard has chosen by itself.
+        if known != Some(holder) && (known.is_some() || !dir.is_subdirectory()) {
             let mut finding = finding(FindingCode::CoordinatorParent);
             let stored = known.map_or_else(|| "none".into(), |known| known.to_string());
             finding.detail = format!(

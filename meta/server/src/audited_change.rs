@@ -60,10 +60,13 @@ impl AuditedChange {
             },
             C::CreateFile(file) => named("write", file.dir, &[&file.name]),
             C::Loan(batch) => {
-                let names = batch.changes.iter().flat_map(|change| change.names());
-                let names: Vec<_> = names.map(|(name, _)| name).collect();
-                named("batch", batch.dir, &names).filter(|_| !names.is_empty())
+                let changes = batch.changes.iter();
+                let names =
+                    changes.flat_map(|it| it.names().map(|(name, _)| (it.dir, name.clone())));
+                let names = names.map(|(dir, name)| EntryName { dir, name });
+                new("batch", names.collect(), None).filter(|it| !it.names.is_empty())
             }
+            eggs_proto::local_transaction!() => Some(Self::of_cdc(id, change.to_transaction()?)),
             C::Symlink(link) => named("symlink", link.dir, &[&link.name]),
             C::Unlink(file) => named("unlink", file.dir, &[&file.name]),
             C::HardLink(link) => named("link", link.dir, &[&link.source, &link.name]),
@@ -87,6 +90,7 @@ impl AuditedChange {
             | C::StoreDigests(_)
             | server_change!()
             | C::ReserveName(_)
+            | C::Borrow(_)
             | C::SetLocks(_)
             | C::CollectVersion(_)
             | C::Commit(CommitContent { draft: Some(_), .. }) => None,

@@ -167,6 +167,8 @@ impl ProcessParts {
             let routes = http::routes(self.metrics.clone(), self.health.clone());
             background.spawn(|stop| http.run(routes, stop));
         }
+        self.metrics
+            .register_collector(Box::new(eggs_host::LogMetrics));
         let look = GroupGauges {
             metrics: NodeMetrics::register(&self.metrics),
             health: self.health.clone(),

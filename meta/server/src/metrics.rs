@@ -19,6 +19,10 @@ metric_table! {
         pub queries: CounterBy = "eggs_shard_queries_total", "Queries by outcome";
         /// Changes.
         pub changes: CounterBy = "eggs_shard_changes_total", "Changes by outcome";
+        /// Requests of clients.
+        pub client_requests: CounterBy = "eggs_shard_client_requests_total", "Requests of clients by kind";
+        /// Requests of servers.
+        pub server_requests: CounterBy = "eggs_shard_server_requests_total", "Requests of servers by kind";
         /// Time of queries.
         pub query_seconds: Histogram = "eggs_shard_query_seconds", "Time to answer a query";
         /// Time of changes.

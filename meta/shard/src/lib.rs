@@ -58,7 +58,7 @@ pub use placement::weight::{DiskWatch, DiskWeight, DiskWeights};
 pub use prepare::{PrepareContext, prepare_command};
 pub use queries::snapshots::capture::{CaptureStates, answer_capture, has_expired_since};
 pub use query::{QueryContext, answer_query, needs_time};
-pub use quota::{quota_charge, quota_rule};
+pub use quota::{quota_charge, quota_charges, quota_rule};
 pub use retention::lock_demand;
 
 #[cfg(test)]

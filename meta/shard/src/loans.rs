@@ -8,28 +8,26 @@
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::shard::{ShardChange as C, Touched};
-use eggs_proto::{InodeId, Refusal, ShardId};
+use eggs_proto::{Refusal, ShardId};
 
 use crate::result::OpResult;
 use crate::state::{ShardState, StateReader};
 use crate::{LeaderDecision, ShardCommand};
 
-/// The directory that must not be lent to another client while this change is applied.
-pub(crate) fn excluded_by(change: &C) -> Option<InodeId> {
-    match (change, change.footprint().touched) {
-        (C::ReserveName(reserve), _) => Some(reserve.dir),
-        // These finish what has begun before the loan. A batch checks its loan itself.
-        (
-            C::ReleaseDentry(_)
-            | C::RestoreDentry(_)
-            | C::SettleDirectory(_)
-            | C::AbandonDirectory(_)
-            | C::RemoveDirectory(_)
-            | C::Loan(_),
-            _,
-        )
-        | (_, Touched::None | Touched::Any) => None,
-        (_, Touched::One(dir)) => Some(dir),
+/// The directories that must not be lent to another client while this change is applied.
+pub(crate) fn excluded_by(change: &C) -> Touched {
+    match change {
+        C::ReserveName(reserve) => Touched::One(reserve.dir),
+        C::BeginSnapshot(begin) => Touched::One(begin.tree), // the holder may have removed it
+        // These finish what has begun before the loan.
+        C::ReleaseDentry(_)
+        | C::RestoreDentry(_)
+        | C::SettleDirectory(_)
+        | C::AbandonDirectory(_)
+        | C::RemoveDirectory(_) => Touched::None,
+        // These check loans themselves.
+        C::Borrow(_) | C::Loan(_) => Touched::None,
+        other => other.footprint().touched,
     }
 }
 
@@ -42,9 +40,12 @@ impl ShardCommand {
         shard: ShardId,
         store: &dyn StoreRead,
     ) -> Result<Self, Fault> {
-        let loan = excluded_by(&self.change).map(|dir| StateReader::new(shard, store).loan(dir));
-        if (loan.transpose()?.flatten()).is_some_and(|loan| loan.holder == client) {
-            self.decision = LeaderDecision::ForHolder(client, Box::new(self.decision));
+        for dir in excluded_by(&self.change).named() {
+            let loan = StateReader::new(shard, store).loan(*dir)?;
+            if loan.is_some_and(|loan| loan.holder == client) {
+                self.decision = LeaderDecision::ForHolder(client, Box::new(self.decision));
+                break;
+            }
         }
         Ok(self)
     }
@@ -54,14 +55,13 @@ impl ShardState<'_> {
     /// Refuses a change in a directory that is lent to another client than `holder`. After its
     /// deadline, the change ends the loan instead.
     pub(crate) fn check_loan(&mut self, change: &C, holder: Option<u64>) -> OpResult<()> {
-        let Some(dir) = excluded_by(change) else {
-            return Ok(());
-        };
-        match self.read().loan(dir)? {
-            Some(loan) if Some(loan.holder) == holder => {}
-            Some(loan) if self.steady < loan.deadline => return Err(Refusal::Locked.into()),
-            Some(_) => self.put_loan(dir, None),
-            None => {}
+        for &dir in excluded_by(change).named() {
+            match self.read().loan(dir)? {
+                Some(loan) if Some(loan.holder) == holder => {}
+                Some(loan) if self.steady < loan.deadline => return Err(Refusal::Locked.into()),
+                Some(_) => self.put_loan(dir, None),
+                None => {}
+            }
         }
         Ok(())
     }

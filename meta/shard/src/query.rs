@@ -115,6 +115,7 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
             from,
             selection,
         } => snapshots::listing::list_frozen(read, *dir, from, *selection),
+        Q::Subdirectories { dir, limit } => queries::tree::list_subdirectories(read, *dir, *limit),
         Q::HeldSpace { after } => snapshots::visit::sum_held(read, *after),
     }
 }

@@ -14,6 +14,7 @@ use eggs_proto::{
     InodeId, LOAN_CHANGES_MAX, Name, QuotaCharge, QuotaRule, ShardId, server_change,
     transient_write,
 };
+use std::collections::BTreeMap;
 
 use crate::records::InodeRecord;
 use crate::result::split_refusal;
@@ -48,15 +49,7 @@ pub fn quota_charge(
             }
         }
         C::Commit(commit) => return read.commit_charge(commit),
-        C::Loan(batch) => {
-            let mut sum = QuotaCharge::default();
-            for change in batch.changes.iter().take(LOAN_CHANGES_MAX).cloned() {
-                let charge = quota_charge(shard, store, &change.into_request(batch.dir))?;
-                let (_, charge) = charge.unwrap_or((batch.dir, QuotaCharge::default()));
-                sum = sum.plus(charge);
-            }
-            return Ok((!sum.is_empty()).then_some((batch.dir, sum)));
-        }
+        C::MakeSubdirectory(make) => (make.entry.dir, 0, None),
         C::SaveDraft(save) => {
             let bytes = read.completed_bytes(save.content.file, &save.content.last)?;
             read.draft_charge(&save.terms, bytes)?
@@ -75,6 +68,10 @@ pub fn quota_charge(
         | server_change!()
         | eggs_proto::snapshot_change!()
         | C::ReserveName(_)
+        | C::Borrow(_)
+        | C::Loan(_)
+        | C::RemoveSubdirectory(_)
+        | C::MoveFile(_)
         | C::SetLocks(_)
         | C::RenewDraft(_)
         | C::EndDraft(_)
@@ -94,6 +91,28 @@ pub fn quota_charge(
         charge.old_bytes = 0; // the restored file has counted as an old version
     }
     Ok((!charge.is_empty()).then_some((dir, charge)))
+}
+
+/// Like [`quota_charge`], and also for the batch of a loan. What that adds to a new directory
+/// counts in the nearest one that exists.
+pub fn quota_charges(
+    shard: ShardId,
+    store: &dyn StoreRead,
+    change: &C,
+) -> Result<BTreeMap<InodeId, QuotaCharge>, Fault> {
+    let C::Loan(batch) = change else {
+        return Ok(BTreeMap::from_iter(quota_charge(shard, store, change)?));
+    };
+    let (mut sums, mut existing) = (BTreeMap::new(), BTreeMap::new());
+    for change in batch.changes.iter().take(LOAN_CHANGES_MAX) {
+        let dir = *existing.get(&change.dir).unwrap_or(&change.dir);
+        existing.extend(change.made_directory().map(|made| (made, dir)));
+        if let Some((_, charge)) = quota_charge(shard, store, &change.clone().into_request())? {
+            let sum: &mut QuotaCharge = sums.entry(dir).or_default();
+            *sum = sum.plus(charge);
+        }
+    }
+    Ok(sums)
 }
 
 /// Returns how quotas judge a change. A mount has accepted all that it sends with a loan.
@@ -219,8 +238,8 @@ impl StateReader<'_> {
 #[cfg(test)]
 mod tests {
     use eggs_proto::Refusal;
+    use eggs_proto::shard::UnlinkFile;
     use eggs_proto::shard::{CreateFile, NewTransient, Publish, UndeleteFile};
-    use eggs_proto::shard::{ShardReply, UnlinkFile};
 
     use super::*;
     use crate::testing::{Bench, NEW, ROOT, name};
@@ -340,7 +359,7 @@ mod tests {
             expected: None,
         };
         assert_eq!(charge(&bench, &unlink.clone().into()), None);
-        assert_eq!(bench.change(unlink), Ok(ShardReply::Done));
+        bench.change(unlink).unwrap();
         assert_eq!(bench.lookup(ROOT, "a"), Err(Refusal::NotFound));
         let version = bench.versions(ROOT).remove(0);
         let undelete = C::Undelete(UndeleteFile {

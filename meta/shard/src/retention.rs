@@ -52,6 +52,8 @@ pub fn lock_demand(
         | C::Rename(_)
         | C::Undelete(_)
         | C::Loan(_)
+        | C::Borrow(_)
+        | eggs_proto::local_transaction!()
         | C::MarkDeleted(_)
         | C::DiscardVersion(_) => None,
         transient_write!()
@@ -136,6 +138,7 @@ mod tests {
             cookie,
             fate,
             new_name: None,
+            is_unrecalled: false,
         };
         let append = C::from(commit(stored, ContentChange::Append(vec![1])));
         let renew = RenewDraft {

@@ -92,7 +92,7 @@ fn no_number_is_given_twice_after_restores_of_one_backup() {
 
 #[test]
 fn restored_directories_report_again_with_later_versions() {
-    let filled = restored(&golden());
+    let mut filled = restored(&golden());
     let inodes = golden();
     let directories = inodes.iter().filter(|(table, key, _)| {
         let inode = |key: &[u8]| InodeId::try_from(u64::from_be_bytes(key.try_into().unwrap()));
@@ -101,6 +101,13 @@ fn restored_directories_report_again_with_later_versions() {
     let work = pending_work(SHARD, &filled, 1000).unwrap();
     let count = directories.count();
     assert!(count > 0, "the golden state has directories");
+    assert_eq!(work.local.len(), count);
+
+    // Without these rows, the parents seem to be on other shards.
+    for (table, key, _) in inodes.iter().filter(|row| row.0 == keys::TREE_CHILDREN) {
+        filled.delete(table, key);
+    }
+    let work = pending_work(SHARD, &filled, 1000).unwrap();
     assert_eq!(work.reports.len(), count);
     assert!(work.reports.iter().all(|report| report.version == NOW));
     assert!(work.gone.iter().all(|(_, version)| *version == NOW));

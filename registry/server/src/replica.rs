@@ -79,6 +79,18 @@ impl Replica {
         request: Option<RequestId>,
         deadline: Instant,
     ) -> RegistryOutcome {
+        self.propose_within(command, request, Duration::ZERO, deadline)
+            .await
+    }
+
+    /// The command waits for up to `deferral`, so that it can share the entry of the heartbeats.
+    pub(crate) async fn propose_within(
+        &self,
+        command: &RegistryCommand,
+        request: Option<RequestId>,
+        deferral: Duration,
+        deadline: Instant,
+    ) -> RegistryOutcome {
         if self.group.space() != SpaceLevel::Ample && self.is_new(command)? {
             return Err(CallError::Refused(Refusal::MetadataFull));
         }
@@ -86,7 +98,7 @@ impl Replica {
             header: self.group.command_header(request),
             body: encode(command),
         };
-        let reply = self.group.propose(command, deadline).await;
+        let reply = self.group.propose_within(command, deferral, deadline).await;
         decode(&reply.map_err(propose_error)?).unwrap_or(Err(CallError::Malformed))
     }
 

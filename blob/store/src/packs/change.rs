@@ -1,5 +1,6 @@
 //! Adds blocks to packs, and removes them.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
@@ -15,8 +16,18 @@ use super::index::{OpenPack, PackFiles, PackWriter};
 use super::table::{ENTRY_BYTES, FIRST_PAGE, TABLE_BYTES};
 use super::{PACKED_BYTES_MAX, PackPlace};
 use crate::label::{DiskLabel, DiskLayout};
+use crate::paths::slot_of;
 use crate::shared_sync::SharedSync;
-use crate::{Disk, OpenError, StoreError, WriteOrder};
+use crate::usage::SpaceReservation;
+use crate::write::CheckedWrite;
+use crate::{Disk, OpenError, StoreError};
+
+/// A new block in a pack, before the flush.
+struct UnsyncedBlock<'a> {
+    writer: Arc<PackWriter>,
+    place: PackPlace,
+    _room: SpaceReservation<'a>,
+}
 
 /// Frees a range of a file.
 pub(super) fn punch_hole(file: &File, offset: u64, bytes: u64) -> rustix::io::Result<()> {
@@ -73,16 +84,55 @@ impl Disk {
             && self.packs.len() < self.options.packed_blocks_max
     }
 
-    /// Stores a block in a pack, durably.
-    pub(crate) fn write_packed(
+    /// Stores different blocks in packs, durably, with one flush of each pack.
+    pub(crate) fn write_packed(&self, blocks: &[CheckedWrite<'_>]) -> Vec<Result<(), StoreError>> {
+        // One write of a block at a time, so that it gets only one place. All threads take these
+        // locks in the same order.
+        let slots = BTreeMap::from_iter(
+            blocks
+                .iter()
+                .map(|it| it.order.facts.block)
+                .map(|block| (slot_of(block), self.directory_of(block))),
+        );
+        let _names = Vec::from_iter(slots.into_values().map(|slot| slot.names.lock()));
+        let written = Vec::from_iter(blocks.iter().map(|it| self.write_unsynced(it)));
+        let mut synced = None;
+        let finish = |(written, block): (Result<_, StoreError>, &CheckedWrite<'_>)| {
+            let Some(UnsyncedBlock {
+                writer,
+                place,
+                _room,
+            }) = written?
+            else {
+                return Ok(());
+            };
+            if synced != Some(place.pack) {
+                let flushed = writer.sync.sync(|| writer.file.sync_data());
+                flushed.map_err(|error| self.fence("sync a pack", error))?;
+                synced = Some(place.pack);
+            }
+            self.packs
+                .places
+                .write()
+                .insert(block.order.facts.block, place);
+            self.counters.add_block(place.size());
+            Ok(())
+        };
+        written.into_iter().zip(blocks).map(finish).collect()
+    }
+
+    /// Writes a block into a pack. Returns `None` if it had a place, and is durable there.
+    fn write_unsynced(
         &self,
-        order: &WriteOrder,
-        payload: &[u8],
-        trailer: &[u8],
-    ) -> Result<(), StoreError> {
+        checked: &CheckedWrite<'_>,
+    ) -> Result<Option<UnsyncedBlock<'_>>, StoreError> {
+        let CheckedWrite {
+            order,
+            payload,
+            trailer,
+            ..
+        } = checked;
         let block = order.facts.block;
-        // One write of a block at a time, so that it gets only one place.
-        let _names = self.directory_of(block).names.lock();
         self.tombstones.check_write(order)?;
         let write = |file: &File, place: PackPlace| {
             file.write_all_at(payload, place.data_offset())?;
@@ -96,7 +146,7 @@ impl Disk {
             // Also a whole block: after a failed fsync, only the page cache may have it.
             let file = self.open_pack(place).map_err(|e| self.fail_write(e))?;
             write(&file, place).map_err(|error| self.fail_write(error))?;
-            return file.sync_data().map_err(unsynced);
+            return file.sync_data().map(|()| None).map_err(unsynced);
         }
         let _room = self.reserve_space((payload.len() + ENTRY_BYTES) as u64)?;
         let (writer, place) = self.reserve_place(payload.len())?;
@@ -104,11 +154,11 @@ impl Disk {
             self.free_place(&writer.file, place);
             return Err(self.fail_write(error));
         }
-        let synced = writer.sync.sync(|| writer.file.sync_data());
-        synced.map_err(unsynced)?;
-        self.packs.places.write().insert(block, place);
-        self.counters.add_block(place.size());
-        Ok(())
+        Ok(Some(UnsyncedBlock {
+            writer,
+            place,
+            _room,
+        }))
     }
 
     /// Removes a block from its pack, durably. Returns false if it is not packed. The caller holds

@@ -238,3 +238,29 @@ fn the_bytes_of_a_pack_are_pinned() {
         28aedfee57ea5bc9"#]]
     .assert_eq(&words.join("\n"));
 }
+
+#[test]
+fn each_block_of_a_request_is_stored_or_refused_by_itself() {
+    let f = packing();
+    // They fill more than one pack, and one of them is too large for any.
+    let contents =
+        Vec::from_iter((0..300).map(|it| content(if it == 9 { 17 } else { 1 }, it as u8)));
+    let orders = Vec::from_iter(
+        (1..)
+            .zip(&contents)
+            .map(|(it, bytes)| may_write(&f.disk, block(it), bytes)),
+    );
+    let mut blocks = Vec::from_iter(orders.iter().zip(contents.iter().map(Vec::as_slice)));
+    (blocks[1].1, blocks[2]) = (blocks[0].1, blocks[0]);
+    let mut results = f.disk.write_many(&blocks, NOW);
+    let refusals = Vec::from_iter(results.drain(1..3).map(refusal));
+    assert_eq!(
+        refusals,
+        [BlockRefusal::BadPayload, BlockRefusal::Malformed]
+    );
+    assert!(results.iter().all(Result::is_ok));
+    let f = restarted(f);
+    for (order, bytes) in &blocks[2..] {
+        assert_readable(&f.disk, order.facts.block, bytes);
+    }
+}

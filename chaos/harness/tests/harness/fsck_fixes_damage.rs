@@ -209,8 +209,10 @@ fn check_damage(report: &Value) -> Result<()> {
 
 fn make(cluster: &TestCluster) -> Result<PathBuf> {
     let home = cluster.mount().join("home");
+    fs::create_dir(&home)?;
     for dir in DIRECTORIES {
-        fs::create_dir_all(home.join(dir)).with_context(|| format!("make {dir}"))?;
+        // The directories of another client go to other shards.
+        cluster.cli(&["mkdir", &format!("/home/{dir}")])?.ok()?;
     }
     for file in FILES {
         fs::write(home.join(file), content(file)).with_context(|| format!("write {file}"))?;

@@ -5,6 +5,7 @@ mod applications;
 mod authority;
 mod background_work;
 mod backup;
+mod budgets;
 mod busy_machine;
 mod by_hand;
 mod catch_up;

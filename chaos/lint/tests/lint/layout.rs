@@ -39,6 +39,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "eggs-host",
         &[
             "eggs-durable",
+            "eggs-obs",
             "eggs-proto",
             "eggs-raft",
             "eggs-cluster",

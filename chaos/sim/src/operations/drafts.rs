@@ -110,7 +110,7 @@ impl Act {
         while sim.now_us() < closed_us {
             let poll = ShardRequest::AwaitRecall(RecallRequest { owner, answered });
             if let ShardReply::Recall(recall) = self.client.send(shard, poll, deadline_us).await? {
-                answered = recall;
+                answered = recall.map(|it| it.id);
             }
         }
         let end = |fate| {
@@ -119,6 +119,7 @@ impl Act {
                 cookie,
                 fate,
                 new_name: new_name.clone(),
+                is_unrecalled: false,
             };
             self.client.change(shard, end, deadline_us)
         };

@@ -137,7 +137,10 @@ impl Act {
         place: &EntryName,
         random: &mut Random,
     ) -> Outcome<ContentStamp> {
-        let ShardReply::Committed(CommittedFile { attributes, away }) = reply else {
+        let ShardReply::Committed(CommittedFile {
+            attributes, away, ..
+        }) = reply
+        else {
             return Err(Failure::TooLate);
         };
         if let Some(file) = away.filter(|_| random.permille(700)) {

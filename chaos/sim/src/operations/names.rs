@@ -1,13 +1,16 @@
 //! Operations on names.
 
+use eggs_proto::Refusal;
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
     CreateFile, CreateSymlink, HardLink, LastContent, Publish, PublishTarget, RenameDentry,
     Replace, ReserveFiles, ReserveName, SetAttributes, ShardChange, ShardReply, UnlinkFile,
 };
+use eggs_proto::shard::{MakeSubdirectory, MoveFile, RemoveSubdirectory};
 use eggs_proto::{AttributeChange, BlockServiceId, InodeId, ServiceState};
 
 use super::{ATTRIBUTES, Act, any_name};
+use crate::client::Failure;
 use crate::client::Outcome;
 use crate::cluster::DISKS;
 use crate::random::Random;
@@ -28,6 +31,60 @@ impl Act {
         let shard = dir.shard();
         self.client.change(shard, change, self.deadline_us).await?;
         Ok(())
+    }
+
+    /// Lets the shard try an operation alone, as the library does, unless the client is one that
+    /// always asks the coordinator.
+    async fn transact_nearby(&self, operation: CdcOperation, random: &mut Random) -> Outcome<()> {
+        let known = |entry| self.client.sim.with(|world| world.oracle.names.get(&entry));
+        let local: Option<(InodeId, ShardChange)> = match operation.clone() {
+            CdcOperation::MakeDirectory {
+                entry, attributes, ..
+            } => Some((
+                entry.dir,
+                MakeSubdirectory {
+                    entry,
+                    attributes,
+                    reserved: None,
+                }
+                .into(),
+            )),
+            CdcOperation::RemoveDirectory { entry, condition } => known(entry.clone()).map(|dir| {
+                (
+                    entry.dir,
+                    RemoveSubdirectory {
+                        entry,
+                        dir,
+                        condition,
+                    }
+                    .into(),
+                )
+            }),
+            CdcOperation::Rename {
+                source,
+                target,
+                replace,
+            } if source.dir.shard() == target.dir.shard() => Some((
+                source.dir,
+                MoveFile {
+                    source,
+                    target,
+                    replace,
+                }
+                .into(),
+            )),
+            _other => None,
+        };
+        if let Some((dir, change)) = local.filter(|_| random.permille(500)) {
+            match self.change(dir, change).await {
+                Err(Failure::Refused(Refusal::NeedsCoordinator)) => {}
+                decided => return decided,
+            }
+        }
+        self.client
+            .transact(operation, self.deadline_us)
+            .await
+            .map(drop)
     }
 
     pub(super) async fn create_file(&self, random: &mut Random) -> Outcome<()> {
@@ -195,8 +252,7 @@ impl Act {
             attributes: ATTRIBUTES,
             shard: None,
         };
-        self.client.transact(operation, self.deadline_us).await?;
-        Ok(())
+        self.transact_nearby(operation, random).await
     }
 
     pub(super) async fn remove_directory(&self, random: &mut Random) -> Outcome<()> {
@@ -205,8 +261,7 @@ impl Act {
             entry,
             condition: None,
         };
-        self.client.transact(operation, self.deadline_us).await?;
-        Ok(())
+        self.transact_nearby(operation, random).await
     }
 
     pub(super) async fn move_anything(&self, random: &mut Random) -> Outcome<()> {
@@ -220,8 +275,7 @@ impl Act {
             target,
             replace: replace(random),
         };
-        self.client.transact(operation, self.deadline_us).await?;
-        Ok(())
+        self.transact_nearby(operation, random).await
     }
 
     pub(super) async fn set_attributes(&self, random: &mut Random) -> Outcome<()> {

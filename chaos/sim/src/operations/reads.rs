@@ -131,9 +131,9 @@ impl Act {
             self.client.send(shard, request, deadline_us)
         };
         while let Ok(ShardReply::Recall(recall)) = poll(None, last_us).await {
-            if recall.is_some() {
+            if let Some(recall) = recall {
                 let last_us = last_us.min(sim.now_us() + LEASE_MS * 1000 - 1);
-                let _next = poll(recall, last_us).await;
+                let _next = poll(Some(recall.id), last_us).await;
                 sim.with(|world| world.coverage.hit("a long lease is recalled"));
                 return last_us;
             }

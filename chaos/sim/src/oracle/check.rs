@@ -249,7 +249,13 @@ impl World {
             .filter(|(dir, known)| !known.removed && **dir != InodeId::ROOT)
             .map(|(dir, known)| (*dir, known.parent))
             .collect();
-        if parents != expected {
+        // Only the shard knows the parent of a directory that it has made, until that moves.
+        let is_stored =
+            |dir: InodeId| !dir.is_subdirectory() || self.oracle.names.moved.contains(&dir);
+        if !parents
+            .iter()
+            .eq(expected.iter().filter(|(dir, _)| is_stored(*dir)))
+        {
             self.violate(|| format!("the coordinator knows {parents:?} and not {expected:?}"));
         }
         for (dir, parent) in expected {

@@ -39,7 +39,9 @@ pub(super) enum OnNames {
     /// A name is kept free for a file that is being written.
     Reserves { entry: EntryName, writer: InodeId },
     /// A new directory gets a name.
-    EntersDirectory { entry: EntryName, dir: InodeId },
+    EntersDirectory { entry: EntryName },
+    /// An empty directory loses its name.
+    LeavesDirectory { entry: EntryName },
     /// A name is taken away.
     Leaves {
         entry: EntryName,
@@ -178,11 +180,19 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
             writer: None,
             of: None,
         },
-        C::AttachDirectory(AttachDirectory {
-            parent, name, dir, ..
-        }) => OnNames::EntersDirectory {
+        C::AttachDirectory(AttachDirectory { parent, name, .. }) => OnNames::EntersDirectory {
             entry: at(*parent, name),
-            dir: *dir,
+        },
+        C::MakeSubdirectory(make) => OnNames::EntersDirectory {
+            entry: make.entry.clone(),
+        },
+        C::RemoveSubdirectory(remove) => OnNames::LeavesDirectory {
+            entry: remove.entry.clone(),
+        },
+        C::MoveFile(moved) => OnNames::Renames {
+            source: moved.source.clone(),
+            target: moved.target.clone(),
+            replace: moved.replace,
         },
         C::Unlink(UnlinkFile {
             dir,
@@ -251,6 +261,7 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | C::RenewDraft(_)
         | C::EndDraft(_)
         | C::WatchFiles(_)
+        | C::TraceAncestors(_)
         | C::AllowLongLeases(_)
         | C::SettleAbandoned(_)
         | C::SettleReferences(_)
@@ -258,7 +269,9 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | snapshot_change!()
         | C::FinishRepair { .. } => OnNames::Nothing,
         C::Fix(_) => return Err("nobody fixes anything here".into()),
-        C::Loan(_) => return Err("no simulated client borrows directories".into()),
+        C::Borrow(_) | C::Loan(_) | C::Grant(_) => {
+            return Err("only the simulator of mounts has loans and grants".into());
+        }
         C::MarkDeleted(_) | C::DiscardVersion(_) => {
             return Err("no simulated client has versioned buckets".into());
         }
@@ -338,6 +351,9 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::MarkDeleted(_)
         | C::DiscardVersion(_)
         | C::Loan(_)
+        | C::Borrow(_)
+        | C::Grant(_)
+        | eggs_proto::local_transaction!()
         | C::ReviveDirectory { .. }
         | C::LockVersion { .. }
         | C::RestoreDentry { .. }
@@ -352,6 +368,7 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::DiscardUnnamed(_)
         | C::MarkBlocks(_)
         | C::WatchFiles(_)
+        | C::TraceAncestors(_)
         | C::AllowLongLeases(_)
         | C::SettleAbandoned(_)
         | C::SettleReferences(_)

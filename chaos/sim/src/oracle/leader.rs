@@ -3,7 +3,7 @@
 use eggs_authorize::QuotaVerdict;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    CommitContent, LeasedName, ShardChange as C, ShardQuery, ShardReply, ShardRequest, Touched,
+    CommitContent, LeasedName, ShardChange as C, ShardQuery, ShardReply, ShardRequest,
 };
 use eggs_proto::{AccessRight, ClientIdentity, InodeId, Quota, RECALL_MS};
 
@@ -64,8 +64,8 @@ impl World {
                 let places = self.oracle.names.places(*file).iter();
                 places.map(|place| place.dir).collect()
             }
-            (_, Touched::One(dir)) => vec![dir],
-            (_, Touched::None | Touched::Any) => Vec::new(),
+            (C::RemoveSubdirectory(remove), _) => vec![remove.entry.dir],
+            (_, touched) => touched.named().to_vec(),
         };
         // The shard refuses changes of snapshots, and the model has no parents for them.
         if dirs.iter().all(|dir| dir.is_read_only()) || !self.oracle.is_quiet() {

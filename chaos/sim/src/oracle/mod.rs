@@ -118,14 +118,7 @@ impl Oracle {
     pub(crate) fn is_busy(&self, at: &EntryName) -> bool {
         self.transactions
             .values()
-            .any(|known| match &known.operation {
-                CdcOperation::MakeDirectory { entry, .. }
-                | CdcOperation::RemoveDirectory { entry, .. }
-                | CdcOperation::UndeleteDirectory { entry, .. }
-                | CdcOperation::SetAside { place: entry, .. } => entry == at,
-                CdcOperation::Rename { source, target, .. }
-                | CdcOperation::Link { source, target, .. } => source == at || target == at,
-            })
+            .any(|known| known.operation.entries().any(|entry| entry == at))
     }
 
     /// Whether no transaction is in progress.

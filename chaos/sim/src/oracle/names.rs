@@ -26,6 +26,8 @@ pub struct Names {
     places: BTreeMap<InodeId, Vec<EntryName>>,
     /// Names that are reserved for transient files.
     pub reserved: BTreeMap<EntryName, InodeId>,
+    /// Inodes to which the coordinator has given another name.
+    pub moved: BTreeSet<InodeId>,
     /// Files that have had several names.
     several: BTreeSet<InodeId>,
     /// Files that have had names in several directories. Each of their old versions can be
@@ -41,6 +43,7 @@ impl Default for Names {
             directories: BTreeMap::from([(InodeId::ROOT, Directory::new(InodeId::ROOT))]),
             places: BTreeMap::new(),
             reserved: BTreeMap::new(),
+            moved: BTreeSet::new(),
             several: BTreeSet::new(),
             linked: BTreeSet::new(),
         }

@@ -74,6 +74,7 @@ impl World {
             | ShardQuery::DescribeFrozen { .. }
             | ShardQuery::ListFrozen { .. }
             | ShardQuery::HeldSpace { .. }
+            | ShardQuery::Subdirectories { .. }
             | ShardQuery::FsckTrees { .. } => Ok(()),
         }
     }

@@ -134,7 +134,9 @@ impl World {
                     other => Err(format!("{entry:?} is reserved and was {other:?}")),
                 }
             }
-            OnNames::EntersDirectory { entry, dir } => {
+            OnNames::LeavesDirectory { entry } => names.remove_directory(&entry),
+            OnNames::EntersDirectory { entry } => {
+                let dir = published?;
                 if names.get(&entry) == Some(dir) {
                     return Ok(());
                 }
@@ -180,7 +182,9 @@ impl World {
             OnNames::AddsName { source, entry, .. } => (Some(source), Some(entry), false, true),
             OnNames::Reserves { entry, .. } => (None, Some(entry), false, false),
             OnNames::EntersDirectory { entry, .. } => (None, Some(entry), false, true),
-            OnNames::Leaves { entry, .. } => (Some(entry), None, false, true),
+            OnNames::LeavesDirectory { entry } | OnNames::Leaves { entry, .. } => {
+                (Some(entry), None, false, true)
+            }
             OnNames::Renames {
                 source,
                 target,
@@ -193,9 +197,21 @@ impl World {
         if *refusal == Refusal::Exists && !target.is_some_and(taken) {
             return Err("nothing has the name".into());
         }
+        if let (Refusal::NotEmpty, OnNames::LeavesDirectory { entry }) = (refusal, effect)
+            && let Some(dir) = names.get(entry)
+            && names.attached(dir).is_some_and(|it| it.entries.is_empty())
+            && names.reserved.keys().all(|it| it.dir != dir)
+            && self
+                .oracle
+                .drafts
+                .values()
+                .all(|it| it.terms.place.dir != dir)
+        {
+            return Err("the directory is empty".into());
+        }
         if *refusal == Refusal::NotFound {
             let attached = target.is_some_and(|target| names.attached(target.dir).is_some());
-            if source.is_some_and(exists) && !exchange {
+            if source.is_some_and(exists) && !exchange && (attached || target.is_none()) {
                 return Err("the name exists".into());
             }
             if source.is_none() && attached && alone {

@@ -152,6 +152,7 @@ impl World {
             CdcOperation::RemoveDirectory { entry, .. } => names.remove_directory(entry),
             CdcOperation::UndeleteDirectory { entry, inode, .. } => {
                 self.oracle.created.remove(inode);
+                names.moved.insert(*inode);
                 names.undelete_directory(entry, *inode)
             }
             CdcOperation::Rename {
@@ -162,6 +163,9 @@ impl World {
                 for inode in [names.get(source), names.get(target)].iter().flatten() {
                     self.oracle.created.remove(inode); // the shard of the name decides that later
                 }
+                names
+                    .moved
+                    .extend([names.get(source), names.get(target)].iter().flatten());
                 names.rename(source, target, *replace)
             }
             CdcOperation::Link {
@@ -274,6 +278,7 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::ReviveDirectory { .. }
         | ShardChange::AddReference(_)
         | ShardChange::SettleAbandoned(_)
+        | ShardChange::TraceAncestors(_)
         | ShardChange::LockVersion { .. } => false,
         // No steps.
         ShardChange::CreateTransient { .. }
@@ -305,6 +310,9 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::MarkDeleted(_)
         | ShardChange::DiscardVersion(_)
         | ShardChange::Loan(_)
+        | ShardChange::Borrow(_)
+        | ShardChange::Grant(_)
+        | eggs_proto::local_transaction!()
         | ShardChange::Reserve { .. }
         | ShardChange::ReserveName { .. }
         | ShardChange::SetXattr { .. }

@@ -209,7 +209,7 @@ pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
             let dir = context.resolve_directory(&path, "set a policy of").await?;
             let set = client.set_policy(dir.inode, policy).await;
             set.with_path("set a policy of", path)?;
-            Ok(ExitStatus::Fine)
+            wait_for_clients().await
         }
         PolicyVerb::Clear {
             path,
@@ -220,9 +220,15 @@ pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
                 .await?;
             let cleared = client.clear_policy(dir.inode, kind).await;
             cleared.with_path("clear a policy of", path)?;
-            Ok(ExitStatus::Fine)
+            wait_for_clients().await
         }
     }
+}
+
+/// Returns when all clients follow a new policy, so that the next command of a script does.
+async fn wait_for_clients() -> VerbResult {
+    tokio::time::sleep(eggs_client::POLICY_LIFETIME).await;
+    Ok(ExitStatus::Fine)
 }
 
 async fn set_schedule(

@@ -3,18 +3,23 @@
 //! Pure: the caller passes the time, from one clock that also runs while the machine sleeps.
 //!
 //! **Invariant:** the cache returns what the shard would answer. For names in unfinished changes of
-//! this client it returns nothing.
+//! this client it returns nothing. Changes that a loan has queued count as finished.
+
+mod own_changes;
+
+pub(crate) use own_changes::{CoveredFile, DirectoryEffect};
 
 use std::collections::HashMap;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use eggs_proto::LEASES_MAX;
+use eggs_proto::ShardId;
 use eggs_proto::shard::{Dentry, Lease, LeaseDetail, LeasedFile, LeasedNames, ListEntry};
-use eggs_proto::{
-    Attributes, Extent, FileTime, InodeId, LEASE_MS, LEASED_NAMES_MAX, Name, ShardId, Time,
-};
+use eggs_proto::{Attributes, Extent, FileTime, InodeId, LEASE_MS, LEASED_NAMES_MAX, Name, Time};
 
-use super::file_cache::{CachedFile, FileCache, FileOrigin};
+use super::file_cache::{CachedFile, FileCache, FileOrigin, UnfinishedChanges};
 
 /// The client asks for a lease after this many uses of a directory within [`HEAT`].
 const NEEDED_MIN: u32 = 3;
@@ -42,6 +47,8 @@ const NAMES_MAX: usize = if cfg!(test) { 6 } else { 1 << 20 };
 pub(crate) struct DirectoryCache {
     directories: HashMap<InodeId, CachedDirectory>,
     files: FileCache,
+    /// The directories that were used last, each with the time.
+    recent: VecDeque<(InodeId, Duration)>,
     /// Number of names in all directories.
     names: usize,
     /// Logical clock that orders queries, answers and ends of changes.
@@ -57,6 +64,13 @@ struct CachedDirectory {
     /// Id of the lease, and the logical time since which no other client changed the directory.
     lease: u64,
     since: u64,
+    /// End of a loan to this client; zero without one.
+    lent_until: Duration,
+    /// True once the cache has had all names during the loan. It then needs no lease for names and
+    /// for the attributes of the directory.
+    is_held: bool,
+    /// True if this client has made the directory, and is likely to fill it.
+    is_own: bool,
     refused_until: Duration,
     /// True while a request for a lease is in progress.
     asking: bool,
@@ -74,14 +88,14 @@ struct CachedDirectory {
     /// True if the cache has all names of the directory.
     complete: bool,
     /// Names in unfinished changes of this client.
-    changing: HashMap<Name, NameChanges>,
+    changing: HashMap<Name, UnfinishedChanges>,
     /// Number of unfinished changes, and the logical time when the last one ended.
     changes: u32,
     changed: u64,
     /// Logical time of the last change whose effect on the attributes is unknown.
     obscured: u64,
-    /// Latest modification time by a change with a known effect.
-    latest: FileTime,
+    /// The change time and the modification time after the latest change with a known effect.
+    latest: (FileTime, FileTime),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -89,13 +103,6 @@ struct CachedName {
     stands: NameState,
     /// Logical time of the change that set this name; 0 if the shard reported it.
     ended: u64,
-}
-
-#[derive(Clone, Copy, Debug, Default)]
-struct NameChanges {
-    count: u32,
-    /// True if changes overlapped, so that their order is unknown.
-    overlap: bool,
 }
 
 /// What a name refers to.
@@ -127,8 +134,10 @@ pub(crate) struct QueryStamp(u64);
 /// What the client needs of a directory.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DirectoryUse<'a> {
-    /// The attributes of the directory, or those of a cached file.
+    /// The attributes of the directory.
     Attributes,
+    /// The attributes of a cached file.
+    FileAttributes,
     /// What a name refers to.
     Lookup(&'a Name),
     /// All names.
@@ -163,8 +172,36 @@ pub(crate) struct SentLeaseRequest {
 }
 
 impl CachedDirectory {
+    /// Until when no other client changes names, or the attributes of the directory.
+    fn names_until(&self) -> Duration {
+        match self.is_held {
+            true => self.until.max(self.lent_until),
+            false => self.until,
+        }
+    }
+
     fn is_leased(&self, now: Duration) -> bool {
-        now < self.until
+        now < self.names_until()
+    }
+
+    /// Lets the loan take over from a lease that has told all names.
+    fn try_hold(&mut self, now: Duration) {
+        self.is_held |= self.complete && now < self.until.min(self.lent_until);
+    }
+
+    /// Returns true if the loan alone answers for this use.
+    fn is_answered_by_loan(&self, now: Duration, used: DirectoryUse<'_>) -> bool {
+        self.is_held
+            && now < self.lent_until
+            && match used {
+                DirectoryUse::Attributes => true,
+                DirectoryUse::Lookup(name) => {
+                    !matches!(self.name_state(name), NameState::Inode(inode, _) if !inode.is_directory())
+                }
+                DirectoryUse::FileAttributes | DirectoryUse::Listing | DirectoryUse::Open(_) => {
+                    false
+                }
+            }
     }
 
     fn is_idle(&self, now: Duration) -> bool {
@@ -209,7 +246,7 @@ impl CachedDirectory {
         };
         let queries = self.size / NAMES_PER_QUERY;
         let wanted = match used {
-            DirectoryUse::Attributes => None,
+            DirectoryUse::Attributes | DirectoryUse::FileAttributes => None,
             DirectoryUse::Listing => (!self.has_listing()).then_some(LeaseDetail::Attributes),
             DirectoryUse::Lookup(name) => {
                 let is_miss = match self.name_state(name) {
@@ -256,13 +293,19 @@ impl DirectoryCache {
     ) -> Option<WantedLease> {
         self.make_room(now, dir);
         let directory = self.directories.entry(dir).or_default();
+        if directory.is_answered_by_loan(now, used) {
+            return None;
+        }
+        self.recent.retain(|(other, _)| *other != dir);
+        self.recent.push_front((dir, now));
+        self.recent.truncate(LEASES_MAX);
         let (since, times) = &mut directory.needed;
         if now.saturating_sub(*since) > HEAT {
             (*since, *times) = (now, 0);
         }
         *times += 1;
         // A renewal costs no more than the query that it saves.
-        let is_worth_it = *times >= NEEDED_MIN || directory.lease != 0;
+        let is_worth_it = *times >= NEEDED_MIN || directory.lease != 0 || directory.is_own;
         let is_ending = now + PROLONG >= directory.until;
         let anew = directory.count_miss(now, used, &self.files);
         let is_wanted = anew.is_some() || (is_worth_it && is_ending);
@@ -284,6 +327,43 @@ impl DirectoryCache {
             names_max,
             detail: anew.unwrap_or(LeaseDetail::Attributes),
         })
+    }
+
+    /// The leases that a renewal renews, too: those of the same shard that are in use and half
+    /// over. The caller treats them like the result of [`DirectoryCache::record_use`].
+    pub(crate) fn join_renewal(
+        &mut self,
+        now: Duration,
+        shard: ShardId,
+    ) -> Vec<(InodeId, WantedLease)> {
+        let (period, query_stamp) = (Duration::from_millis(LEASE_MS), self.query_stamp());
+        let in_use = self
+            .recent
+            .iter()
+            .filter(|(dir, used)| dir.shard() == shard && now < *used + period * 3 / 2);
+        let renew = |&(dir, _): &(InodeId, Duration)| {
+            let it = self.directories.get_mut(&dir)?;
+            let is_due = it.lease != 0 && it.until < now + period / 2 && it.refused_until <= now;
+            // A borrowed directory would have to send its queued changes first.
+            (is_due && !it.asking && it.lent_until.is_zero()).then_some(())?;
+            (it.asking, it.is_recalled) = (true, false);
+            self.files.begin_request(dir);
+            let wanted = WantedLease {
+                query_stamp,
+                known: it.lease,
+                names_max: FIRST_NAMES_MAX,
+                detail: LeaseDetail::Attributes,
+            };
+            Some((dir, wanted))
+        };
+        in_use.filter_map(renew).collect()
+    }
+
+    /// The reply to a request had no room for this lease. The next use asks again.
+    pub(crate) fn forget_refusal(&mut self, dir: InodeId) {
+        self.directories
+            .entry(dir)
+            .and_modify(|it| it.refused_until = Duration::ZERO);
     }
 
     /// Returns a stamp for a query whose answer goes into the cache. Call this before sending it.
@@ -357,6 +437,7 @@ impl DirectoryCache {
             }
             self.names += directory.names.len();
         }
+        directory.try_hold(now);
         let told = lease.attributes;
         directory.attributes = if directory.changes == 0 && directory.changed < query_stamp.0 {
             Some(told)
@@ -365,10 +446,11 @@ impl DirectoryCache {
         } else if !is_anew && directory.obscured < query_stamp.0 {
             // The answer may include some changes of this client and not others. But the cache has
             // all names and the latest time, which determine the attributes.
+            let (ctime, mtime) = directory.latest.max((told.ctime, told.mtime));
             directory.name_count().map(|size| Attributes {
                 size,
-                mtime: told.mtime.max(directory.latest),
-                ctime: told.ctime.max(directory.latest),
+                mtime,
+                ctime,
                 ..told
             })
         } else {
@@ -377,11 +459,10 @@ impl DirectoryCache {
         files
     }
 
-    /// Ends all leases of a shard, because its leader recalls one of them. The names stay, so a
-    /// renewal need not repeat them.
-    pub(crate) fn end_leases(&mut self, shard: ShardId) {
+    /// Ends the leases that a leader recalls. The names stay, so a renewal need not repeat them.
+    pub(crate) fn end_leases(&mut self, is_recalled: impl Fn(InodeId) -> bool) {
         let all = self.directories.iter_mut();
-        for (_, directory) in all.filter(|(dir, _)| dir.shard() == shard) {
+        for (_, directory) in all.filter(|(dir, _)| is_recalled(**dir)) {
             (directory.until, directory.is_recalled) = (Duration::ZERO, true);
         }
     }
@@ -421,10 +502,17 @@ impl DirectoryCache {
         (self.directories.get(&origin.dir)?.since == origin.listing).then_some(origin.dir)
     }
 
-    /// Returns for how long no other client changes a directory, even if it recalls the lease.
-    pub(crate) fn lease_left(&self, now: Duration, dir: InodeId) -> Duration {
-        let left = |directory: &CachedDirectory| directory.until - now;
-        let left = self.leased_dir(now, dir).map_or(Duration::ZERO, left);
+    /// Returns for how long no other client changes a directory or a cached file, even if it
+    /// recalls the lease.
+    pub(crate) fn lease_left(&self, now: Duration, inode: InodeId) -> Duration {
+        let until = |directory: &CachedDirectory| match inode.is_directory() {
+            true => directory.names_until(),
+            false => directory.until,
+        };
+        let directory = self
+            .covering_dir(inode)
+            .and_then(|dir| self.directories.get(&dir));
+        let left = directory.map_or(Duration::ZERO, until).saturating_sub(now);
         left.min(Duration::from_millis(LEASE_MS))
     }
 
@@ -463,18 +551,9 @@ impl DirectoryCache {
     }
 
     fn leased_file(&self, now: Duration, file: InodeId) -> Option<&CachedFile> {
-        self.leased_dir(now, self.covering_dir(file)?)?;
-        self.files.get(file)
-    }
-
-    /// Registers a change of this client to a file. [`DirectoryCache::end_file`] must follow.
-    pub(crate) fn begin_file(&mut self, file: InodeId) {
-        self.files.begin_change(file);
-    }
-
-    /// Records the end of a change to a file.
-    pub(crate) fn end_file(&mut self, file: InodeId) {
-        self.files.end_change(file);
+        self.files
+            .get(file)
+            .filter(|_| !self.lease_left(now, file).is_zero())
     }
 
     /// Caches what the shard answered about a name.
@@ -514,117 +593,6 @@ impl DirectoryCache {
             if directory.changes == 0 && directory.changed < query_stamp.0 {
                 directory.attributes = Some(attributes);
             }
-        }
-    }
-
-    /// Registers a change of this client to some names. [`DirectoryCache::end_change`] must follow.
-    pub(crate) fn begin_change(&mut self, dir: InodeId, names: &[Name]) -> QueryStamp {
-        let query_stamp = self.query_stamp();
-        let directory = self.directories.entry(dir).or_default();
-        directory.changes += 1;
-        for name in names {
-            if let NameState::Inode(inode, _) = directory.name_state(name) {
-                self.files.forget_file(inode);
-            }
-            let changing = directory.changing.entry(name.clone()).or_default();
-            changing.count += 1;
-            changing.overlap |= changing.count > 1;
-        }
-        query_stamp
-    }
-
-    /// Records the end of a change and what its names refer to now. `at` is the log time, if
-    /// known.
-    pub(crate) fn end_change(
-        &mut self,
-        dir: InodeId,
-        query_stamp: QueryStamp,
-        names: &[(Name, NameState)],
-        at: Option<Time>,
-    ) {
-        self.clock += 1;
-        let ended = self.clock;
-        let Some(directory) = self.directories.get_mut(&dir) else {
-            return;
-        };
-        directory.changes = directory.changes.saturating_sub(1);
-        directory.changed = ended;
-        // Without a continuous lease, other clients may have changed the same names later.
-        let is_latest = directory.since < query_stamp.0;
-        let at = at.filter(|_| is_latest);
-        let mut size = directory.attributes.map(|known| known.size);
-        for (name, stands) in names {
-            let mut stands = if is_latest {
-                *stands
-            } else {
-                NameState::Unknown
-            };
-            if let Some(changing) = directory.changing.get_mut(name) {
-                if changing.overlap {
-                    stands = NameState::Unknown;
-                }
-                changing.count -= 1;
-                if changing.count == 0 {
-                    directory.changing.remove(name);
-                }
-            }
-            let before = match directory
-                .names
-                .insert(name.clone(), CachedName { stands, ended })
-            {
-                Some(before) => before.stands,
-                None => {
-                    self.names += 1;
-                    if directory.complete {
-                        NameState::Free
-                    } else {
-                        NameState::Unknown
-                    }
-                }
-            };
-            size = match (before, stands) {
-                (NameState::Free, NameState::Inode(..)) => size.map(|size| size + 1),
-                (NameState::Inode(..), NameState::Free) => size.map(|size| size.saturating_sub(1)),
-                (NameState::Free, NameState::Free)
-                | (NameState::Inode(..), NameState::Inode(..)) => size,
-                (NameState::Unknown, _) | (_, NameState::Unknown) => None,
-            };
-        }
-        let Some(time) = at.map(FileTime::from) else {
-            directory.obscured = ended;
-            directory.attributes = None;
-            return;
-        };
-        directory.latest = directory.latest.max(time);
-        directory.attributes = match (directory.attributes, size) {
-            (Some(known), Some(size)) => Some(Attributes {
-                size,
-                mtime: known.mtime.max(time),
-                ctime: known.ctime.max(time),
-                ..known
-            }),
-            (None, _) | (_, None) => None,
-        };
-    }
-
-    /// Returns the directory that disappears when this name is removed or replaced.
-    pub(crate) fn directory_at(
-        &self,
-        now: Duration,
-        dir: InodeId,
-        name: &Name,
-    ) -> RemovedDirectory {
-        match self.name_state(now, dir, name) {
-            NameState::Inode(inode, _) if inode.is_directory() => RemovedDirectory::One(inode),
-            NameState::Inode(..) | NameState::Free => RemovedDirectory::None,
-            NameState::Unknown => RemovedDirectory::Any,
-        }
-    }
-
-    /// Drops a removed directory.
-    pub(crate) fn forget_dir(&mut self, dir: InodeId) {
-        if let Some(gone) = self.directories.remove(&dir) {
-            self.names -= gone.names.len();
         }
     }
 

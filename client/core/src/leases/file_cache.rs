@@ -4,7 +4,8 @@
 //! directory come from the same reply. The directory cache checks both.
 //!
 //! **Invariant:** an entry comes from the reply to a request for a lease, and this client has not
-//! changed the file since it sent that request.
+//! changed the file since it sent that request. Or it is the result of a change by this client that
+//! overlapped no other.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -23,10 +24,18 @@ const ENTRY_BYTES: usize = 256;
 pub(super) struct FileCache {
     files: HashMap<InodeId, CachedFile>,
     bytes: usize,
-    /// The number of unfinished changes of this client, by file.
-    changing: HashMap<InodeId, u32>,
+    /// The unfinished changes of this client, by file.
+    changing: HashMap<InodeId, UnfinishedChanges>,
     /// The files whose changes have ended during a request for a lease, by its directory.
     spoiled: HashMap<InodeId, HashSet<InodeId>>,
+}
+
+/// The changes of one name or file that this client has sent.
+#[derive(Debug, Default)]
+pub(super) struct UnfinishedChanges {
+    pub(super) count: u32,
+    /// True if changes overlapped, so that their order is unknown.
+    pub(super) overlap: bool,
 }
 
 /// The reply that an entry comes from.
@@ -66,6 +75,9 @@ impl FileCache {
 
     /// Drops a file whose name this client changes.
     pub(super) fn forget_file(&mut self, file: InodeId) {
+        if let Some(changes) = self.changing.get_mut(&file) {
+            changes.overlap = true;
+        }
         if let Some(gone) = self.files.remove(&file) {
             self.bytes -= gone.bytes();
         }
@@ -74,13 +86,19 @@ impl FileCache {
     /// Registers a change of this client. [`FileCache::end_change`] must follow.
     pub(super) fn begin_change(&mut self, file: InodeId) {
         self.forget_file(file);
-        *self.changing.entry(file).or_default() += 1;
+        self.changing.entry(file).or_default().count += 1;
     }
 
-    pub(super) fn end_change(&mut self, file: InodeId) {
+    /// Ends a change. `result` is what it has made of the file, if a lease covers that.
+    pub(super) fn end_change(&mut self, file: InodeId, result: Option<CachedFile>) {
         match self.changing.get_mut(&file) {
-            Some(count) if *count > 1 => *count -= 1,
-            Some(_) | None => drop(self.changing.remove(&file)),
+            Some(changes) if changes.count > 1 => changes.count -= 1,
+            Some(_) | None => {
+                let was_alone = self.changing.remove(&file).is_some_and(|it| !it.overlap);
+                if let Some(result) = result.filter(|_| was_alone) {
+                    self.insert_file(result);
+                }
+            }
         }
         for (dir, spoiled) in &mut self.spoiled {
             if dir.shard() == file.shard() {
@@ -99,9 +117,7 @@ impl FileCache {
         let Some(spoiled) = self.spoiled.remove(&origin.dir) else {
             return;
         };
-        if self.bytes >= BYTES_MAX {
-            (self.files, self.bytes) = (HashMap::new(), 0);
-        }
+
         let mut next = None;
         for told in files.into_iter().rev() {
             let inode = told.attributes.inode;
@@ -117,9 +133,16 @@ impl FileCache {
             if file.attributes.physical_bytes > 0 {
                 next = Some(inode);
             }
-            self.forget_file(inode);
-            self.bytes += file.bytes();
-            self.files.insert(inode, file);
+            self.insert_file(file);
         }
+    }
+
+    fn insert_file(&mut self, file: CachedFile) {
+        if self.bytes >= BYTES_MAX {
+            (self.files, self.bytes) = (HashMap::new(), 0);
+        }
+        self.forget_file(file.attributes.inode);
+        self.bytes += file.bytes();
+        self.files.insert(file.attributes.inode, file);
     }
 }

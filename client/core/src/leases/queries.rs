@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use eggs_cluster::{Deadline, GroupCall};
+use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{Dentry, LeaseRequest, ListEntry, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{Attributes, InodeId, LEASE_MS, Name};
 
+use super::QueueNeed;
+use super::directory_cache::WantedLease;
 use super::directory_cache::{DirectoryUse, KnownContent, NameState, QueryStamp, SentLeaseRequest};
 use super::{DirectoryLeases, boot_time};
 use crate::client::{Client, Inner};
@@ -43,9 +46,35 @@ impl Client {
             return FROZEN_TTL;
         }
         let (cache, now) = (&self.inner.leases.0.lock().cache, boot_time());
-        let is_known = cache.attributes(now, attributes.inode) == Some(*attributes);
-        let dir = cache.covering_dir(attributes.inode).filter(|_| is_known);
-        dir.map_or(Duration::ZERO, |dir| cache.lease_left(now, dir))
+        let Some(mut known) = cache.attributes(now, attributes.inode) else {
+            return Duration::ZERO;
+        };
+        if known.inode.is_directory() {
+            known.size = known.size.max(attributes.size); // a mount counts its hidden files
+        }
+        match known == *attributes {
+            true => cache.lease_left(now, known.inode),
+            false => Duration::ZERO,
+        }
+    }
+
+    /// Returns the attributes of what a name refers to, if leases cover both. Sends no request.
+    pub fn leased_entry(&self, dir: InodeId, name: &Name) -> Option<Attributes> {
+        let (cache, now) = (&self.inner.leases.0.lock().cache, boot_time());
+        let NameState::Inode(inode, _) = cache.name_state(now, dir, name) else {
+            return None;
+        };
+        cache.attributes(now, inode)
+    }
+
+    /// Asks in one request for the leases of directories that the caller is about to list. They
+    /// must be on one shard. A restricted client asks for none.
+    pub async fn lease_ahead(&self, dirs: &[InodeId]) {
+        if self.inner.places.is_none() {
+            self.inner
+                .ensure_leases(dirs, DirectoryUse::Listing, self.deadline())
+                .await;
+        }
     }
 
     /// Lists a whole directory by a lease, for a caller that is going to look its names up.
@@ -98,9 +127,28 @@ impl Inner {
         deadline: Deadline,
     ) -> Option<Attributes> {
         let dir = self.leases.0.lock().cache.covering_dir(inode)?;
-        self.ensure_lease(dir, DirectoryUse::Attributes, deadline)
-            .await;
+        let used = match inode.is_directory() {
+            true => DirectoryUse::Attributes,
+            false => DirectoryUse::FileAttributes,
+        };
+        self.ensure_lease(dir, used, deadline).await;
         self.leases.0.lock().cache.attributes(boot_time(), inode)
+    }
+
+    /// The inode of a name, if a lease says so. Sends no request.
+    pub(crate) fn leased_inode(&self, entry: &EntryName) -> Option<InodeId> {
+        let cache = &self.leases.0.lock().cache;
+        let known = cache.last_inode(entry.dir, &entry.name);
+        known.filter(|_| !cache.lease_left(boot_time(), entry.dir).is_zero())
+    }
+
+    /// Notes a directory that this client has made.
+    pub(crate) fn learn_own_directory(&self, dir: InodeId) {
+        self.leases
+            .0
+            .lock()
+            .cache
+            .note_own_directory(boot_time(), dir);
     }
 
     /// Returns the cached extents of a file.
@@ -154,46 +202,102 @@ impl Inner {
 
     /// Acquires or renews the lease of a directory that the client uses often.
     async fn ensure_lease(&self, dir: InodeId, used: DirectoryUse<'_>, deadline: Deadline) {
-        if dir.is_read_only() {
-            return;
-        }
-        let asked = boot_time();
-        let (client, recall_owner, wanted) = {
+        self.ensure_leases(&[dir], used, deadline).await;
+    }
+
+    /// The same for directories of one shard, with one request.
+    async fn ensure_leases(&self, dirs: &[InodeId], used: DirectoryUse<'_>, deadline: Deadline) {
+        let (asked, mut wanted) = (boot_time(), Vec::new());
+        let (client, recall_owner) = {
             let mut state = self.leases.0.lock();
-            let wanted = state.cache.record_use(asked, dir, used);
-            (state.client, state.recall_owner, wanted)
+            for &dir in dirs.iter().filter(|dir| !dir.is_read_only()) {
+                wanted.extend(state.cache.record_use(asked, dir, used).map(|it| (dir, it)));
+            }
+            if let [(dir, WantedLease { known: 1.., .. })] = wanted[..]
+                && self.places.is_none()
+            {
+                wanted.append(&mut state.cache.join_renewal(asked, dir.shard()));
+            }
+            (
+                state.client,
+                self.config
+                    .accepts_long_leases
+                    .then_some(state.recall_owner),
+            )
         };
-        let Some(wanted) = wanted else {
-            return;
-        };
-        let mut asking = LeaseAttempt {
-            leases: &self.leases,
-            client,
-            sent: SentLeaseRequest {
+        let prepare = |(dir, wanted): (InodeId, WantedLease)| {
+            let WantedLease {
+                query_stamp,
+                known,
+                names_max,
+                detail,
+            } = wanted;
+            let attempt = LeaseAttempt {
+                leases: &self.leases,
+                client,
+                sent: SentLeaseRequest {
+                    dir,
+                    query_stamp,
+                    asked,
+                },
+                lease: None,
+            };
+            let request = LeaseRequest {
+                client,
                 dir,
-                query_stamp: wanted.query_stamp,
-                asked,
-            },
-            lease: None,
+                known,
+                names_max,
+                detail,
+                recall_owner,
+            };
+            (attempt, request)
         };
-        let shard = dir.shard();
-        let request = ShardRequest::Lease(LeaseRequest {
-            client,
-            dir,
-            known: wanted.known,
-            names_max: wanted.names_max,
-            detail: wanted.detail,
-            recall_owner: self.config.accepts_long_leases.then_some(recall_owner),
-        });
+        if !wanted.is_empty() {
+            let (attempts, requests) = wanted.into_iter().map(prepare).unzip();
+            Box::pin(self.request_leases(attempts, requests, deadline)).await;
+        }
+    }
+
+    async fn request_leases(
+        &self,
+        attempts: Vec<LeaseAttempt<'_>>,
+        mut requests: Vec<LeaseRequest>,
+        deadline: Deadline,
+    ) {
+        for request in &requests {
+            self.await_queue(QueueNeed::Directory(request.dir)).await;
+        }
+        let shard = requests[0].dir.shard();
+        let request = match requests.len() {
+            1 => ShardRequest::Lease(requests.swap_remove(0)),
+            _ => ShardRequest::Leases(requests),
+        };
         let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
         // Without a leader there is no lease. Then the caller sends its own query and waits for
         // that.
-        let deadline = deadline.at_most(QUERY_ATTEMPT);
-        if let Ok(ShardReply::Leased(lease)) = self.cluster.call_group(&call, deadline).await {
+        let mut leases = match self
+            .cluster
+            .call_group(&call, deadline.at_most(QUERY_ATTEMPT))
+            .await
+        {
+            Ok(ShardReply::Leased(lease)) => vec![lease].into_iter(),
+            Ok(ShardReply::ManyLeased(leases)) => leases.into_iter(),
+            Ok(_) | Err(_) => return,
+        };
+        for mut attempt in attempts {
+            let dir = attempt.sent.dir;
+            let Some(lease) = leases.next() else {
+                drop(attempt);
+                self.leases.0.lock().cache.forget_refusal(dir);
+                continue;
+            };
             if lease.as_ref().is_some_and(|it| u64::from(it.ms) > LEASE_MS) {
                 self.await_lease_recalls(shard);
             }
-            asking.lease = lease;
+            if let Some(parent) = lease.as_ref().and_then(|it| it.inherits_from) {
+                self.policies.note_inheritance(dir, parent);
+            }
+            attempt.lease = lease;
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Answers the recalls of long leases.
 //!
-//! **Invariant:** the client answers a recall only after it has ended all its leases of that shard,
+//! **Invariant:** the client answers a recall only after it has ended the leases that it names,
 //! including those whose replies are still on their way.
 
 use std::sync::Weak;
@@ -46,9 +46,11 @@ async fn answer_recalls(inner: Weak<Inner>, cluster: ClusterClient, shard: Shard
         }
         let Some(inner) = inner.upgrade() else { return };
         let mut state = inner.leases.0.lock();
-        if let Ok(recall @ Some(_)) = polled {
-            state.cache.end_leases(shard);
-            answered = recall;
+        if let Ok(Some(recall)) = polled {
+            state
+                .cache
+                .end_leases(|dir| dir.shard() == shard && recall.covers(dir));
+            answered = Some(recall.id);
         } else if state
             .recallable
             .get(&shard)

@@ -216,7 +216,7 @@ impl World {
                 let turn = self
                     .leases
                     .begin_change(now, change.client, Touched::One(DIR));
-                let until = self.leases.recall_long(now, &turn, |_| false);
+                let until = self.leases.recall_long(now, &turn, |_, _| false);
                 let due = until.map_or(self.now, |until| until - self.begin);
                 self.at(due, Event::ChangeDue(self.epoch, change, turn));
             }
@@ -316,6 +316,7 @@ impl World {
             ms: left.as_millis() as u32,
             attributes: self.attributes(),
             names,
+            inherits_from: None,
         })
     }
 
@@ -476,6 +477,7 @@ fn change_answered_after_a_lease_is_not_cached() {
         ms: 400,
         attributes: World::new(0).attributes(),
         names: LeasedNames::All(vec![leased]),
+        inherits_from: None,
     };
     known.record_answer(
         now,
@@ -510,7 +512,7 @@ fn lease_does_not_cache_files_that_the_client_changes_meanwhile() {
     let [changed, changing, first, second] = files;
     let wanted = known.record_use(now, DIR, DirectoryUse::Listing).unwrap();
     known.begin_file(changed);
-    known.end_file(changed);
+    known.end_file(changed, None);
     known.begin_file(changing);
     let leased = |inode: InodeId| LeasedName {
         name: Name::new(inode.to_string()).unwrap(),
@@ -523,6 +525,7 @@ fn lease_does_not_cache_files_that_the_client_changes_meanwhile() {
         ms: 100,
         attributes: attributes(DIR, 4, Time(1)),
         names: LeasedNames::All(files.map(leased).to_vec()),
+        inherits_from: None,
     };
     known.record_answer(
         now,

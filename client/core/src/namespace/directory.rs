@@ -1,8 +1,10 @@
 //! Creating, removing and describing directories.
 
 use eggs_cluster::Deadline;
+use eggs_proto::Refusal;
 use eggs_proto::cdc::{CdcOperation, EntryName, RemovalCondition};
 use eggs_proto::shard::{DirectoryInfo, ShardQuery};
+use eggs_proto::shard::{MakeSubdirectory, NewTransient, RemoveSubdirectory};
 use eggs_proto::{InodeId, Name, NewAttributes, ShardId};
 
 use crate::client::{Client, Inner};
@@ -10,6 +12,9 @@ use crate::error::ClientError;
 
 impl Client {
     /// Creates an empty directory and returns its inode.
+    ///
+    /// In a tree that this client is just making, it mostly stays on the shard of its parent, which
+    /// takes one commit. Other directories go to all shards in turn.
     ///
     /// # Errors
     /// `Exists` if the name is taken, `NotFound` or `NotDirectory` for `dir`, `QuotaExceeded`. Also
@@ -22,7 +27,8 @@ impl Client {
         attributes: NewAttributes,
     ) -> Result<InodeId, ClientError> {
         let name = name.clone();
-        self.make_directory_on(None, EntryName { dir, name }, attributes)
+        let shard = self.inner.placement.has_room(dir).then_some(dir.shard());
+        self.make_directory_on(shard, EntryName { dir, name }, attributes)
             .await
     }
 
@@ -36,12 +42,46 @@ impl Client {
         entry: EntryName,
         attributes: NewAttributes,
     ) -> Result<InodeId, ClientError> {
-        let operation = CdcOperation::MakeDirectory {
-            entry,
-            attributes,
-            shard,
-        };
-        self.run_transaction(operation).await
+        let (parent, mut made) = (entry.dir, Err(Refusal::NeedsCoordinator.into()));
+        if shard == Some(parent.shard()) {
+            let change = MakeSubdirectory {
+                entry: entry.clone(),
+                attributes,
+                reserved: None,
+            };
+            made = self
+                .shard_change(parent.shard(), change)
+                .await
+                .map(|new| new.inode);
+        }
+        if let Err(ClientError::Refused(Refusal::NeedsCoordinator)) = made {
+            made = self
+                .run_transaction(CdcOperation::MakeDirectory {
+                    entry,
+                    attributes,
+                    shard,
+                })
+                .await;
+        }
+        made.inspect(|dir| self.inner.note_new_directory(parent, *dir))
+    }
+
+    /// Reserves the number of a directory that the holder of a loan makes in its memory. Returns
+    /// `None` if the next directory in `parent` belongs on another shard.
+    ///
+    /// # Errors
+    /// `MetadataFull`. Also the [common errors](crate#errors). A retry is safe.
+    pub async fn reserve_subdirectory(
+        &self,
+        parent: InodeId,
+    ) -> Result<Option<NewTransient>, ClientError> {
+        if !self.inner.placement.has_room(parent) {
+            return Ok(None);
+        }
+        let (file, cookie) = self.reserved_file(parent.shard(), parent).await?;
+        self.inner
+            .note_new_directory(parent, file.to_subdirectory());
+        Ok(Some(NewTransient { file, cookie }))
     }
 
     /// Removes an empty directory, which becomes an old version.
@@ -66,6 +106,28 @@ impl Client {
     ) -> Result<(), ClientError> {
         let name = name.clone();
         let entry = EntryName { dir, name };
+        let found = match self.inner.leased_inode(&entry) {
+            Some(known) => Some(known),
+            None => match self
+                .inner
+                .query_name(dir, &entry.name, self.deadline())
+                .await
+            {
+                Err(ClientError::Refused(_)) => None,
+                found => Some(found?.inode),
+            },
+        };
+        if let Some(found) = found.filter(|it| it.is_subdirectory() && it.shard() == dir.shard()) {
+            let change = RemoveSubdirectory {
+                entry: entry.clone(),
+                dir: found,
+                condition: condition.clone(),
+            };
+            match self.shard_change(dir.shard(), change).await {
+                Err(ClientError::Refused(Refusal::NeedsCoordinator)) => {}
+                removed => return removed.map(drop),
+            }
+        }
         self.run_transaction(CdcOperation::RemoveDirectory { entry, condition })
             .await
     }
@@ -80,6 +142,12 @@ impl Client {
 }
 
 impl Inner {
+    fn note_new_directory(&self, parent: InodeId, dir: InodeId) {
+        self.placement.note_directory(parent, dir);
+        self.policies.note_inheritance(dir, parent);
+        self.learn_own_directory(dir);
+    }
+
     pub(crate) async fn fetch_directory(
         &self,
         dir: InodeId,

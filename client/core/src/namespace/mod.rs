@@ -6,7 +6,8 @@ mod extents;
 mod hard_link;
 mod history;
 mod listing;
-mod loan;
+mod placement;
+
 mod locks;
 mod lookup;
 mod policy;
@@ -26,8 +27,10 @@ pub(crate) use extents::{ExtentPage, ExtentSource};
 pub use history::was_shown;
 pub(crate) use history::{held_at, is_kept};
 pub use listing::Page;
-pub(crate) use loan::BorrowedDirectories;
+
 pub use locks::CommitTurn;
+pub(crate) use placement::DirectoryPlacement;
+pub use policy::POLICY_LIFETIME;
 pub(crate) use policy::PolicyCache;
 pub(crate) use quota::QuotaCache;
 pub use rename::RenameEntry;

@@ -13,8 +13,8 @@ use tokio::time::Instant;
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
 
-/// How long cached policies and parents are valid. They only affect how new files are stored.
-const FRESH: Duration = Duration::from_secs(1);
+/// How long clients use the policies of a directory without asking again.
+pub const POLICY_LIFETIME: Duration = Duration::from_secs(1);
 /// Maximum number of cached directories.
 const CACHE_MAX: usize = 8192;
 
@@ -24,6 +24,8 @@ struct OwnPolicies {
     parent: InodeId,
     policies: Vec<Policy>,
     has_retention_lock: bool,
+    /// When the client has learned this.
+    taken: Instant,
 }
 
 #[derive(Clone, Debug)]
@@ -37,6 +39,26 @@ struct CachedValue<T> {
 pub(crate) struct PolicyCache {
     own: Mutex<HashMap<InodeId, CachedValue<OwnPolicies>>>,
     effective: Mutex<HashMap<InodeId, CachedValue<Arc<PolicySet>>>>,
+    /// Held during a query, so that concurrent callers share its answer.
+    asking: Mutex<HashMap<InodeId, Arc<tokio::sync::Mutex<()>>>>,
+}
+
+impl PolicyCache {
+    /// Notes a directory without a policy or retention lock of its own.
+    pub(crate) fn note_inheritance(&self, dir: InodeId, parent: InodeId) {
+        let own = OwnPolicies {
+            parent,
+            policies: Vec::new(),
+            has_retention_lock: false,
+            taken: Instant::now(),
+        };
+        cache_value(&self.own, dir, own.taken, own);
+    }
+
+    /// The parent that a directory has had within the last second.
+    pub(super) fn recent_parent(&self, dir: InodeId) -> Option<InodeId> {
+        Some(get_fresh(&self.own, dir)?.parent)
+    }
 }
 
 impl Client {
@@ -119,12 +141,15 @@ impl Inner {
             return Ok(known);
         }
         let chain = self.policy_chain(dir, deadline).await?;
+        let oldest = chain
+            .iter()
+            .fold(Instant::now(), |at, (_, own)| at.min(own.taken));
         let mut set = PolicySet::default();
         for policy in chain.into_iter().rev().flat_map(|(_, own)| own.policies) {
             set.set(policy);
         }
         let set = Arc::new(set);
-        cache_value(&self.policies.effective, dir, set.clone());
+        cache_value(&self.policies.effective, dir, oldest, set.clone());
         Ok(set)
     }
 
@@ -158,13 +183,30 @@ impl Inner {
         if let Some(known) = get_fresh(&self.policies.own, dir) {
             return Ok(known);
         }
+        let turn = {
+            let mut all = self.policies.asking.lock();
+            all.retain(|_, turn| Arc::strong_count(turn) > 1);
+            all.entry(dir).or_default().clone()
+        };
+        let _turn = tokio::time::timeout(
+            deadline
+                .attempt_timeout(POLICY_LIFETIME)
+                .unwrap_or_default(),
+            turn.lock(),
+        )
+        .await;
+        if let Some(known) = get_fresh(&self.policies.own, dir) {
+            return Ok(known);
+        }
+        let taken = Instant::now();
         let info = self.fetch_directory(dir, deadline).await?;
         let own = OwnPolicies {
             parent: info.parent,
             policies: info.policies,
             has_retention_lock: info.has_retention_lock,
+            taken,
         };
-        cache_value(&self.policies.own, dir, own.clone());
+        cache_value(&self.policies.own, dir, taken, own.clone());
         Ok(own)
     }
 }
@@ -172,16 +214,20 @@ impl Inner {
 fn get_fresh<T: Clone>(cache: &Mutex<HashMap<InodeId, CachedValue<T>>>, dir: InodeId) -> Option<T> {
     let cache = cache.lock();
     let known = cache.get(&dir)?;
-    (known.taken.elapsed() < FRESH).then(|| known.value.clone())
+    (known.taken.elapsed() < POLICY_LIFETIME).then(|| known.value.clone())
 }
 
-fn cache_value<T>(cache: &Mutex<HashMap<InodeId, CachedValue<T>>>, dir: InodeId, value: T) {
+fn cache_value<T>(
+    cache: &Mutex<HashMap<InodeId, CachedValue<T>>>,
+    dir: InodeId,
+    taken: Instant,
+    value: T,
+) {
     let mut cache = cache.lock();
     if cache.len() >= CACHE_MAX {
-        cache.retain(|_, known| known.taken.elapsed() < FRESH);
+        cache.retain(|_, known| known.taken.elapsed() < POLICY_LIFETIME);
     }
     if cache.len() < CACHE_MAX {
-        let taken = Instant::now();
         cache.insert(dir, CachedValue { value, taken });
     }
 }

@@ -11,6 +11,7 @@ use eggs_proto::{DEPTH_MAX, InodeId, Name, QuotaCharge, QuotaLimits, QuotaUse, R
 
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::leases::QueueNeed;
 use crate::raw::QUERY_ATTEMPT;
 use crate::raw::shard::unexpected_reply;
 
@@ -33,6 +34,8 @@ impl Client {
         if self.map().quotas.is_empty() && self.identity().is_none() {
             return Ok(Vec::new());
         }
+        let dir = self.quota_source(dir);
+        self.inner.await_queue(QueueNeed::Existence(dir)).await;
         let (shard, request) = (dir.shard(), ShardRequest::Quotas(dir));
         let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
         let reply = Box::pin(self.inner.cluster.call_group(&call, self.deadline()));
@@ -48,6 +51,7 @@ impl Client {
     /// Like [`Client::quotas`], for a check before each write. The answer may be half a second
     /// older. It is empty if the shard does not answer within a second.
     pub async fn recent_quotas(&self, dir: InodeId) -> Vec<QuotaUse> {
+        let dir = self.quota_source(dir);
         if let Some(known) = self.inner.quotas.get(dir) {
             return known;
         }
@@ -57,6 +61,22 @@ impl Client {
             self.inner.quotas.insert(dir, Vec::new(), QUOTAS_LIFETIME);
             Vec::new()
         })
+    }
+
+    /// A directory with the same quotas. The holder of a loan asks for one further up, because its
+    /// shard may not have this one yet.
+    fn quota_source(&self, dir: InodeId) -> InodeId {
+        let has_quota = |dir| self.map().quotas.iter().any(|quota| quota.dir == dir);
+        let go_up = |at: &InodeId| {
+            self.inner
+                .loan_holder(at.shard())
+                .filter(|_| at.is_subdirectory() && !has_quota(*at))?;
+            self.inner.policies.recent_parent(*at)
+        };
+        std::iter::successors(Some(dir), go_up)
+            .take(DEPTH_MAX)
+            .last()
+            .unwrap_or(dir)
     }
 
     /// Sets the quota of a directory; `None` removes it. When this returns, each server that the

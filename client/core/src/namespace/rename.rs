@@ -1,7 +1,9 @@
 //! Renaming.
 
+use eggs_proto::InodeId;
 use eggs_proto::Refusal;
 use eggs_proto::cdc::{CdcOperation, EntryName};
+use eggs_proto::shard::MoveFile;
 use eggs_proto::shard::{RenameDentry, Replace, ShardQuery, ShardReply};
 
 use crate::client::Client;
@@ -19,8 +21,8 @@ pub struct RenameEntry {
 impl Client {
     /// Renames a file, symlink or directory. The change is atomic.
     ///
-    /// One shard renames within a directory. The coordinator (CDC) renames between directories. If
-    /// the target exists, `replace` decides what happens.
+    /// One shard renames within a directory, and moves files between its own directories. The
+    /// coordinator (CDC) does the rest. If the target exists, `replace` decides what happens.
     ///
     /// # Errors
     /// `NotFound` without a source. `Exists`, `IsDirectory`, `NotDirectory` or `NotEmpty` if the
@@ -50,17 +52,34 @@ impl Client {
         replace: Replace,
     ) -> Result<(), ClientError> {
         let RenameEntry { source, target } = entry;
-        if source.dir == target.dir {
+        let shard = source.dir.shard();
+        let is_near = |inode: InodeId| !inode.is_directory() && inode.shard() == shard;
+        let by_shard = if source.dir == target.dir {
             let change = RenameDentry {
                 dir: source.dir,
                 source: source.name.clone(),
                 target: target.name.clone(),
                 replace,
             };
-            match self.shard_change(source.dir.shard(), change).await {
-                Err(ClientError::Refused(Refusal::NeedsCoordinator)) => {}
-                reply => return reply,
-            }
+            self.shard_change(shard, change).await
+        } else if target.dir.shard() == shard
+            && replace != Replace::Exchange
+            && self.inner.leased_inode(&source).is_none_or(is_near)
+        {
+            let change = MoveFile {
+                source: source.clone(),
+                target: target.clone(),
+                replace,
+            };
+            self.shard_change(shard, change).await
+        } else {
+            Err(Refusal::NeedsCoordinator.into())
+        };
+        if !matches!(
+            by_shard,
+            Err(ClientError::Refused(Refusal::NeedsCoordinator))
+        ) {
+            return by_shard.map(drop);
         }
         let operation = CdcOperation::Rename {
             source,

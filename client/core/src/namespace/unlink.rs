@@ -24,6 +24,6 @@ impl Client {
             name: name.clone(),
             expected,
         };
-        self.shard_change(dir.shard(), change).await
+        self.shard_change(dir.shard(), change).await.map(drop)
     }
 }

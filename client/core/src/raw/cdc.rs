@@ -9,6 +9,7 @@ use super::lock_wait::LockWait;
 use super::{QUERY_ATTEMPT, TRANSACTION_ATTEMPT};
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::leases::QueueNeed;
 
 impl Client {
     /// Runs a transaction across directories and returns the reply to this kind of operation. It
@@ -21,6 +22,11 @@ impl Client {
         &self,
         operation: CdcOperation,
     ) -> Result<T, ClientError> {
+        for entry in operation.entries() {
+            self.inner
+                .await_queue(QueueNeed::Directory(entry.dir))
+                .await;
+        }
         let deadline = self.deadline();
         let mut lock_wait = LockWait::default();
         loop {

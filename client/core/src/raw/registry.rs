@@ -33,6 +33,8 @@ impl Client {
         self.call_registry(change).await?;
         if is_lock {
             self.announce_change().await;
+            // Mounts then refuse a write in its call, and not only when they save it.
+            tokio::time::sleep(crate::POLICY_LIFETIME).await;
         }
         Ok(())
     }

@@ -1,13 +1,15 @@
 //! Requests to a shard.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, Deadline, GroupCall, GroupError, ReplicaChoice};
 use eggs_proto::shard::{
-    ChangeRequest, FilePlace, QueryRoute, RecallId, RecallRequest, ShardCall, ShardChange,
-    ShardQuery, ShardReply, ShardRequest,
+    ChangeRequest, FilePlace, QueryRoute, QuietShard, Recall, RecallRequest, ShardCall,
+    ShardChange, ShardQuery, ShardReply, ShardRequest, Urgency,
 };
 use eggs_proto::{GroupId, InodeId, Refusal, ShardId};
+use tokio_util::sync::CancellationToken;
 
 use super::lock_wait::LockWait;
 use super::subject::subject_of;
@@ -18,6 +20,34 @@ use crate::error::ClientError;
 use crate::places;
 
 impl Client {
+    /// Returns the quiesced shards, with one request to each process that leads any shard.
+    ///
+    /// This is only a hint: it leaves out the processes that do not answer within a second, and a
+    /// leader may have been deposed a moment ago.
+    pub async fn quiet_shards(&self) -> Vec<QuietShard> {
+        let (map, cluster) = (self.map(), &self.inner.cluster);
+        let leaders = ShardId::all().filter_map(|shard| {
+            Some((
+                map.groups
+                    .get(usize::from(GroupId::of_shard(shard).0))?
+                    .leader?,
+                shard,
+            ))
+        });
+        let deadline = self.deadline().at_most(Duration::from_secs(1));
+        let asking = BTreeMap::from_iter(leaders)
+            .into_values()
+            .map(|shard| async move {
+                let request = ShardRequest::QuietShards;
+                let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
+                match cluster.call_group(&call, deadline).await {
+                    Ok(ShardReply::Quiet(quiet)) => quiet,
+                    Ok(_) | Err(_) => Vec::new(),
+                }
+            });
+        futures::future::join_all(asking).await.concat()
+    }
+
     /// Sends a linearizable read to a shard and returns the reply that belongs to it, or any as a
     /// [`ShardReply`]. Waits while a transaction locks the name.
     ///
@@ -84,7 +114,13 @@ impl Inner {
             ShardQuery::Fsck { .. } | ShardQuery::FsckTrees { .. }
         );
         let attempt = if is_fsck { FSCK_ATTEMPT } else { QUERY_ATTEMPT };
-        let holder = subject_of(&query).and_then(|dir| self.borrowed.holder(dir));
+        let holder = self.loan_holder(shard);
+        if let Some(dir) = holder
+            .and(subject_of(&query))
+            .filter(|it| it.is_directory())
+        {
+            self.await_queue_for_query(dir, &query).await;
+        }
         let place = subject_of(&query).and_then(|file| self.place_of(file));
         let (replica, route) = match (holder, self.config.read_from) {
             // Only the leader checks the place of a restricted client's file.
@@ -135,7 +171,21 @@ impl Inner {
         change: C,
         deadline: Deadline,
     ) -> Result<C::Reply, ClientError> {
-        let reply = self.any_change(shard, change.into(), deadline).await?;
+        self.change_deferred(shard, change, None, deadline).await
+    }
+
+    /// With `wanted`, the change may wait for a later one to share its commit, until that token is
+    /// cancelled.
+    pub(crate) async fn change_deferred<C: ChangeRequest>(
+        &self,
+        shard: ShardId,
+        change: C,
+        wanted: Option<&CancellationToken>,
+        deadline: Deadline,
+    ) -> Result<C::Reply, ClientError> {
+        let reply = self
+            .any_change(shard, change.into(), wanted, deadline)
+            .await?;
         reply.try_into().map_err(|_| unexpected_reply(shard))
     }
 
@@ -143,8 +193,10 @@ impl Inner {
         &self,
         shard: ShardId,
         change: ShardChange,
+        wanted: Option<&CancellationToken>,
         deadline: Deadline,
     ) -> Result<ShardReply, ClientError> {
+        self.await_queue_for_change(&change).await;
         let mut lock_wait = LockWait::default();
         loop {
             // The shard remembers `Locked` like any reply. So the next attempt needs a new id.
@@ -154,14 +206,31 @@ impl Inner {
                 id.client = under_way.client;
             }
             let place = places::subject_of(&change).and_then(|file| self.place_of(file));
-            let request = ShardRequest::Change {
-                id,
-                client: None,
-                place,
-                change: change.clone(),
+            let call_with = |urgency| {
+                let request = ShardRequest::Change {
+                    id,
+                    client: None,
+                    place: place.clone(),
+                    urgency,
+                    change: change.clone(),
+                };
+                GroupCall::to_shard(&ShardCall { shard, request }, CHANGE_ATTEMPT)
             };
-            let call = GroupCall::to_shard(&ShardCall { shard, request }, CHANGE_ATTEMPT);
-            let answer = self.cluster.call_group(&call, deadline).await;
+            let mut answer = None;
+            if let Some(wanted) = wanted.filter(|it| !it.is_cancelled()) {
+                let call = call_with(Urgency::Deferred);
+                answer = wanted
+                    .run_until_cancelled(Box::pin(self.cluster.call_group(&call, deadline)))
+                    .await;
+            }
+            let answer = match answer {
+                Some(answer) => answer,
+                None => {
+                    self.cluster
+                        .call_group(&call_with(Urgency::Immediate), deadline)
+                        .await
+                }
+            };
             let answer = answer.map_err(ClientError::from);
             if let Some(under_way) = under_way {
                 under_way.record_answer(&change, &answer);
@@ -192,7 +261,7 @@ pub(crate) async fn poll_recall(
     request: RecallRequest,
     timeout: Duration,
     deadline: Deadline,
-) -> Result<Option<RecallId>, ClientError> {
+) -> Result<Option<Recall>, ClientError> {
     let request = ShardRequest::AwaitRecall(request);
     let call = GroupCall::to_shard(&ShardCall { shard, request }, 2 * timeout);
     match cluster.call_group(&call, deadline).await? {

@@ -32,6 +32,7 @@ pub(super) fn subject_of(query: &ShardQuery) -> Option<InodeId> {
         | ShardQuery::VisitSnapshots { .. }
         | ShardQuery::DescribeFrozen { .. }
         | ShardQuery::HeldSpace { .. }
+        | ShardQuery::Subdirectories { .. }
         | ShardQuery::Usage
         | ShardQuery::Fsck { .. }
         | ShardQuery::FsckTrees { .. } => None,

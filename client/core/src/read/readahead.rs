@@ -1,178 +1,317 @@
-//! Readahead window: 0 until access is sequential, then twice the bytes read so far, up to a limit.
+//! Decides which ranges of a file to fetch ahead, and which of them to keep (ADR 107).
 //!
-//! What was read ahead is wasted when the reader jumps. So a reader that has left a window behind
-//! gets a much smaller part of its run from then on: a program that loads the tensors of a mapped
-//! file in any order would otherwise fetch each byte three times. But tensors tend to have equal
-//! sizes. So the window reaches at once as far as the shorter of the last two runs did.
+//! A *run* is a series of sequential reads. The window of the first run is twice its length, up to
+//! a limit. A reader that has jumped gets no window until its run is longer than a random read.
+//! Tensors tend to have equal sizes, so after two long runs the window reaches at once as far as
+//! the shorter of them did.
 //!
-//! The size of requests grows with the window. So one request to each block service returns its
-//! cells of several stripes.
+//! What a jump leaves behind stays, because a loader comes back for it. And readahead stops at
+//! bytes that the reader has had.
 //!
-//! Pure.
+//! Pure: the caller supplies what stands for a request.
+//!
+//! **Invariant:** segments do not overlap, and those outside the window have at most
+//! [`KEPT_BYTES_MAX`].
+//! **Invariant:** readahead pauses while it has wasted a sixteenth of the bytes that were read.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
+
+use rangemap::RangeSet;
 
 /// Maximum window, in bytes.
 const WINDOW_MAX: u64 = 32 << 20;
-/// First window, in bytes.
+/// Smallest window, in bytes.
 const WINDOW_MIN: u64 = 512 << 10;
-/// Concurrent reads arrive so far behind the last one, in bytes.
-pub(super) const BEHIND: u64 = 1 << 20;
-/// After a jump, the window is the run divided by this.
-const RUN_PER_WINDOW: u64 = 8;
-/// Requests start and end at multiples of this, or at the end of an extent, in bytes.
-pub(super) const GRAIN: u64 = 1 << 20;
+/// Concurrent reads arrive so far out of order, in bytes.
+const BEHIND: u64 = 1 << 20;
+/// A run of this length may be one random read, which the kernel has split and extended.
+const RANDOM_BYTES_MAX: u64 = 4 << 20;
+/// Most bytes that earlier runs have left behind.
+const KEPT_BYTES_MAX: u64 = 48 << 20;
+/// Most remembered runs.
+const RUNS_MAX: usize = 4096;
+/// Requests end at multiples of this if they can, in bytes.
+const GRAIN: u64 = 1 << 20;
 /// Sizes of requests, in bytes. Few different sizes make buffers reusable. They divide an extent of
-/// the default policy evenly.
+/// the default policy evenly, so one request to each disk returns its cells of several stripes.
 const PIECES: [u64; 4] = [GRAIN, 2 << 20, 5 << 20, 10 << 20];
 
-#[derive(Clone, Debug, Default)]
-pub(super) struct Readahead {
-    /// Expected position of the next read.
-    next: u64,
-    /// Number of bytes read sequentially.
-    run: u64,
-    /// How far to read ahead, in bytes.
-    window: u64,
-    /// Whether the reader has left an open window.
-    has_jumped: bool,
-    /// The lengths of the two runs before this one, in bytes.
-    earlier_runs: [u64; 2],
+/// The readahead of one reader. `T` is a request.
+pub(super) struct Readahead<T> {
+    /// The current run.
+    run: Range<u64>,
+    /// The lengths of the two runs before it; `None` until the first jump.
+    earlier_runs: Option<[u64; 2]>,
+    /// The bytes that the reader has had.
+    delivered: RangeSet<u64>,
+    /// By their first byte.
+    segments: BTreeMap<u64, ReadaheadSegment<T>>,
+    /// The bytes of all reads.
+    read: u64,
+    /// The bytes that were fetched, and dropped unread after a jump.
+    wasted: u64,
 }
 
-impl Readahead {
-    /// Records a read of `offset..end`. Returns the bytes that should be in flight now.
+struct ReadaheadSegment<T> {
+    end: u64,
+    request: T,
+}
+
+impl<T> Default for Readahead<T> {
+    fn default() -> Self {
+        Self {
+            run: 0..0,
+            earlier_runs: None,
+            delivered: RangeSet::new(),
+            segments: BTreeMap::new(),
+            read: 0,
+            wasted: 0,
+        }
+    }
+}
+
+impl<T: Clone> Readahead<T> {
+    /// Records a read in a file of `size` bytes, and starts the requests that it implies.
     ///
-    /// Returns `None` if access is not sequential. Concurrent reads may arrive slightly out of
-    /// order.
-    pub(super) fn record_read(&mut self, offset: u64, end: u64, size: u64) -> Option<Range<u64>> {
-        let len = end - offset;
-        let slack = self.window.max(len);
-        let behind = slack.min(BEHIND.max(len) * 4);
-        if offset > self.next + slack || offset + behind < self.next {
-            self.has_jumped |= self.window > 0 && self.next < size;
-            self.earlier_runs = [self.run, self.earlier_runs[0]];
-            (self.next, self.run, self.window) = (end, len, 0);
+    /// `start` requests the beginning of a range, and tells where that ends. Returns the requests
+    /// that cover the read, and their first byte. With `None` the caller reads by itself.
+    pub(super) fn record_read(
+        &mut self,
+        range: Range<u64>,
+        size: u64,
+        mut start: impl FnMut(Range<u64>) -> Option<(u64, T)>,
+    ) -> Option<(u64, Vec<T>)> {
+        let ahead = self.follow_run(&range).min(size);
+        let is_touched = self
+            .segments
+            .range(..range.end)
+            .next_back()
+            .is_some_and(|(_, it)| it.end > range.start);
+        if ahead <= self.run.end && !is_touched {
             return None;
         }
-        if end > self.next {
-            self.run += end - self.next;
-            if self.has_jumped {
-                let expected = self.earlier_runs[0].min(self.earlier_runs[1]);
-                self.window = match expected.checked_sub(self.run) {
-                    Some(rest) => rest.clamp(WINDOW_MIN, WINDOW_MAX),
-                    None => (self.run / RUN_PER_WINDOW).clamp(GRAIN, WINDOW_MAX),
-                };
-            } else if self.window > 0 || self.next > 0 {
-                self.window = (self.run * 2).clamp(WINDOW_MIN, WINDOW_MAX);
-            }
-            self.next = end;
+        let third = (ahead - self.run.end) / 3;
+        let piece = PIECES.into_iter().rfind(|it| *it <= third).unwrap_or(GRAIN);
+        let is_final = ahead == size || self.expected_end().is_some();
+        let piece = if is_final {
+            piece.max(PIECES[2])
+        } else {
+            piece
+        };
+        // A late read of the run does not move the window.
+        let (mut at, ahead) = (
+            range.start,
+            if range.end < self.run.end {
+                range.end
+            } else {
+                ahead
+            },
+        );
+        while let Some(gap) = self.next_gap(at..ahead) {
+            let end = gap.end.min(gap.start / GRAIN * GRAIN + piece);
+            // The window is going to grow, so a short request can wait.
+            let may_wait =
+                end == ahead && end - gap.start < piece && gap.start > range.end && !is_final;
+            let Some((end, request)) = (!may_wait).then(|| start(gap.start..end)).flatten() else {
+                break;
+            };
+            self.segments
+                .insert(gap.start, ReadaheadSegment { end, request });
+            at = end;
         }
-        if self.window == 0 {
-            return None; // the first read may want only the header of the file
-        }
-        Some(offset..(self.next + self.window).min(size).max(end))
+        let first = *self.segments.range(..=range.start).next_back()?.0;
+        let parts = self
+            .segments
+            .range(first..range.end)
+            .map(|(_, it)| it.request.clone());
+        self.next_gap(range)
+            .is_none()
+            .then(|| (first, parts.collect()))
     }
 
-    /// Returns the request size, which keeps about three requests in flight.
-    pub(super) fn request_bytes(&self) -> u64 {
-        let third = self.window / 3;
-        let fitting = PIECES.into_iter().rev().find(|piece| *piece <= third);
-        fitting.unwrap_or(GRAIN)
+    /// Drops all segments after a failure, so that the next read starts anew.
+    pub(super) fn clear(&mut self) {
+        self.segments.clear();
+    }
+
+    /// Continues the run, or begins another. Returns the end of the window.
+    fn follow_run(&mut self, range: &Range<u64>) -> u64 {
+        let (len, is_first) = (range.end - range.start, self.read == 0);
+        let slack = len.max((self.run.end - self.run.start).min(BEHIND));
+        if range.start > self.run.end + slack
+            || range.start + 4 * slack.min(BEHIND) < self.run.end
+            || range.end <= self.run.start
+        {
+            let [last, _] = self.earlier_runs.unwrap_or_default();
+            self.earlier_runs = Some([self.run.end - self.run.start, last]);
+            self.run = range.clone();
+            self.limit_leftovers();
+        }
+        // A long run through bytes that the reader has had begins another pass over the file.
+        let is_new_pass = range.end > self.run.end
+            && range.end - self.run.start > RANDOM_BYTES_MAX
+            && self.delivered.contains(&range.start)
+            && self.delivered.contains(&(range.end - 1));
+        (self.run.end, self.read) = (self.run.end.max(range.end), self.read + len);
+        let passed = self.run.start..range.start.saturating_sub(BEHIND);
+        self.segments
+            .retain(|start, it| *start < passed.start || it.end > passed.end);
+        if self.delivered.len() >= RUNS_MAX || is_new_pass {
+            self.delivered.clear();
+        }
+        self.delivered.insert(range.clone());
+        let Range { start, end } = self.run;
+        let window = match (self.earlier_runs, self.expected_end()) {
+            _ if is_first => 0, // it may want only the header of the file
+            (None, _) => (2 * (end - start)).max(WINDOW_MIN),
+            (Some(_), _) if self.wasted > self.read / 16 => 0,
+            (Some(_), Some(expected)) if end - start > len => expected - end,
+            (Some(_), _) if end - start > RANDOM_BYTES_MAX.max(len) => (end - start) / 4,
+            (Some(_), _) => 0,
+        };
+        let ahead = end..end + window.min(WINDOW_MAX);
+        let known = self.delivered.overlapping(&ahead).next();
+        known.map_or(ahead.end, |it| it.start.max(end))
+    }
+
+    /// Where the run ends if it is like the last two.
+    fn expected_end(&self) -> Option<u64> {
+        let shorter = self
+            .earlier_runs?
+            .into_iter()
+            .min()
+            .filter(|it| *it > RANDOM_BYTES_MAX)?;
+        Some(self.run.start + shorter)
+            .filter(|end| (self.run.end..self.run.end + WINDOW_MAX).contains(end))
+    }
+
+    /// Keeps the segments with unread bytes, as many as fit.
+    fn limit_leftovers(&mut self) {
+        let mut room = KEPT_BYTES_MAX;
+        self.segments.retain(|start, it| {
+            let unread: u64 = self
+                .delivered
+                .gaps(&(*start..it.end))
+                .map(|gap| gap.end - gap.start)
+                .sum();
+            match room.checked_sub(it.end - start).filter(|_| unread > 0) {
+                Some(left) => {
+                    room = left;
+                    true
+                }
+                None => {
+                    self.wasted += unread;
+                    false
+                }
+            }
+        });
+    }
+
+    /// The first part of a range that no segment covers.
+    fn next_gap(&self, within: Range<u64>) -> Option<Range<u64>> {
+        let covering = self.segments.range(..=within.start).next_back();
+        let mut start = covering.map_or(0, |(_, it)| it.end).max(within.start);
+        while let Some(segment) = self.segments.get(&start) {
+            start = segment.end;
+        }
+        let next = self.segments.range(start..).next();
+        let end = next.map_or(within.end, |(next, _)| within.end.min(*next));
+        (start < end).then_some(start..end)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use rand::rngs::StdRng;
+    use rand::seq::SliceRandom;
+    use rand::{RngExt, SeedableRng};
+
     use super::*;
 
-    const SIZE: u64 = 1 << 30;
-    const LEN: u64 = 128 << 10;
+    const MIB: u64 = 1 << 20;
 
-    #[test]
-    fn sequential_reads_grow_the_window_up_to_its_limit() {
-        let mut ahead = Readahead::default();
-        assert_eq!(ahead.record_read(0, LEN, SIZE), None);
-        let mut far = 0;
-        for i in 1..100 {
-            let range = ahead.record_read(i * LEN, (i + 1) * LEN, SIZE).unwrap();
-            assert!(range.end >= far, "never shrinks");
-            far = range.end;
-            assert!(range.end - (i + 1) * LEN <= WINDOW_MAX);
-        }
-        assert_eq!(
-            far,
-            100 * LEN + 2 * 100 * LEN,
-            "as far again as twice what was read"
-        );
-        for i in 100..400 {
-            far = ahead.record_read(i * LEN, (i + 1) * LEN, SIZE).unwrap().end;
-        }
-        assert_eq!(
-            (far, ahead.request_bytes()),
-            (400 * LEN + WINDOW_MAX, PIECES[3])
-        );
-    }
-
-    #[test]
-    fn reads_out_of_order_are_still_sequential() {
-        let mut ahead = Readahead::default();
-        for i in [0, 1, 2, 4, 3, 6, 5, 7] {
-            let _ = ahead.record_read(i * LEN, (i + 1) * LEN, SIZE);
-        }
-        assert!(ahead.record_read(8 * LEN, 9 * LEN, SIZE).is_some());
-    }
-
-    #[test]
-    fn a_jump_closes_the_window() {
-        let mut ahead = Readahead::default();
-        for i in 0..10 {
-            let _ = ahead.record_read(i * LEN, (i + 1) * LEN, SIZE);
-        }
-        assert_eq!(ahead.record_read(SIZE / 2, SIZE / 2 + 4096, SIZE), None);
-        assert_eq!(ahead.record_read(SIZE / 4, SIZE / 4 + 4096, SIZE), None);
-        // Readahead starts anew from there.
-        let range = ahead
-            .record_read(SIZE / 4 + 4096, SIZE / 4 + 8192, SIZE)
-            .unwrap();
-        assert_eq!(range.end, SIZE / 4 + 8192 + GRAIN);
-        assert_eq!(ahead.request_bytes(), GRAIN);
-    }
-
-    #[test]
-    fn parts_in_any_order_are_fetched_little_more_than_once() {
-        const PART: u64 = 8 << 20;
-        let (mut ahead, mut wasted) = (Readahead::default(), 0);
-        for part in (0..64).map(|number| number * 27 % 64) {
-            let mut far = 0;
-            for offset in (part * PART..(part + 1) * PART).step_by(LEN as usize) {
-                far = ahead
-                    .record_read(offset, offset + LEN, SIZE)
-                    .map_or(0, |it| it.end);
-            }
-            wasted += far - (part + 1) * PART;
-        }
-        assert!(wasted < 64 * PART / 5, "{wasted}");
-    }
-
-    #[test]
-    fn the_third_part_of_equal_size_is_fetched_at_once() {
-        const PART: u64 = 8 << 20;
-        let mut ahead = Readahead::default();
-        for part in [40, 10] {
-            for offset in (part * PART..(part + 1) * PART).step_by(LEN as usize) {
-                let _ = ahead.record_read(offset, offset + LEN, SIZE);
+    /// Reads the pieces in calls of this size. Returns the sizes of all requests.
+    fn replay(size: u64, pieces: impl IntoIterator<Item = Range<u64>>, call: u64) -> Vec<u64> {
+        let (mut ahead, mut requests) = (Readahead::default(), Vec::new());
+        for piece in pieces {
+            for offset in piece.clone().step_by(call as usize) {
+                let read = offset..piece.end.min(offset + call);
+                let start = |range: Range<u64>| {
+                    requests.push(range.end - range.start);
+                    Some((range.end, range))
+                };
+                match ahead.record_read(read.clone(), size, start) {
+                    None => requests.push(read.end - read.start),
+                    Some((first, parts)) => {
+                        let end = parts
+                            .iter()
+                            .try_fold(first, |at, it| (it.start == at).then_some(it.end));
+                        assert!(first <= read.start && Some(read.end) <= end && end <= Some(size));
+                    }
+                }
+                let held: u64 = ahead
+                    .segments
+                    .iter()
+                    .map(|(start, it)| it.end - start)
+                    .sum();
+                assert!(held <= KEPT_BYTES_MAX + WINDOW_MAX + PIECES[3] + BEHIND + call);
             }
         }
-        assert_eq!(ahead.record_read(0, LEN, SIZE), None);
-        assert_eq!(ahead.record_read(LEN, 2 * LEN, SIZE), Some(LEN..PART));
+        requests
     }
 
     #[test]
-    fn readahead_stops_at_end_of_file() {
-        let mut ahead = Readahead::default();
-        let size = 3 * LEN;
-        let _ = ahead.record_read(0, LEN, size);
-        assert_eq!(ahead.record_read(LEN, 2 * LEN, size), Some(LEN..size));
+    fn a_sequential_reader_fetches_each_byte_once_in_large_requests() {
+        let swapped = (0..4096)
+            .map(|it: u64| if it < 8 { it } else { it ^ 1 })
+            .map(|it| it << 17..(it + 1) << 17);
+        for requests in [
+            replay(512 * MIB, Some(0..512 * MIB), 4096),
+            replay(512 * MIB, swapped, MIB),
+        ] {
+            assert_eq!(requests.iter().sum::<u64>(), 512 * MIB);
+            assert!(requests.len() < 80, "{requests:?}");
+        }
+    }
+
+    #[test]
+    fn large_pieces_in_any_order_fetch_at_most_a_tenth_more() {
+        for seed in 0..300 {
+            let (mut random, mut size, mut pieces) = (StdRng::seed_from_u64(seed), 0, Vec::new());
+            let lengths =
+                [(); 3].map(|()| random.random_range(MIB..2 * MIB) << random.random_range(0..7));
+            for number in 0..random.random_range(2..200) {
+                pieces.push(size..size + lengths[number % (1 + seed as usize % 3)]);
+                size = pieces[number].end;
+            }
+            pieces.shuffle(&mut random);
+            let fetched: u64 = replay(size, pieces, MIB >> (seed % 4)).iter().sum();
+            assert!(
+                fetched <= size / 10 * 11,
+                "seed {seed}: {fetched} of {size}"
+            );
+        }
+    }
+
+    #[test]
+    fn equal_pieces_are_fetched_at_once() {
+        let pieces = (0..64)
+            .map(|it| it * 27 % 64 * 8 * MIB)
+            .map(|at| at..at + 8 * MIB);
+        assert!(replay(512 * MIB, pieces, MIB / 2).len() < 4 * 64);
+    }
+
+    #[test]
+    fn random_reads_fetch_no_more_than_they_ask_for() {
+        for len in [4096, 128 << 10, MIB, 4 * MIB] {
+            let pieces = (1..100)
+                .map(|it| it * 27 % 100 * 10 * MIB)
+                .map(|at| at..at + len);
+            assert_eq!(
+                replay(1000 * MIB, pieces, 128 << 10).iter().sum::<u64>(),
+                99 * len
+            );
+        }
     }
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 use eggs_cluster::GroupCall;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    Dentry, DraftFate, DraftTerms, EndDraft, QueryRoute, RecallId, RecallRequest, RenewDraft,
+    Dentry, DraftFate, DraftTerms, EndDraft, QueryRoute, Recall, RecallRequest, RenewDraft,
     SaveDraft, ShardCall, ShardQuery, ShardRequest,
 };
 use eggs_proto::{Attributes, Cookie, FileTime, InodeId, NewAttributes, RECALL_POLL_MS, ShardId};
+use tokio_util::sync::CancellationToken;
 
 use super::writer::FileWriter;
 use crate::client::Client;
@@ -99,6 +100,9 @@ impl Client {
 
     /// Shows a draft or sets it aside. Returns the attributes of the inode that has the content.
     ///
+    /// An owner that has got no recall since it saved the draft may pass `wanted`. The request then
+    /// waits a moment to share the commit of the next change, unless that token is cancelled.
+    ///
     /// # Errors
     /// As [`Client::renew_draft`], and `Exists` if the name of a new file is taken. A retry is
     /// safe: a draft ends once.
@@ -106,6 +110,7 @@ impl Client {
         &self,
         draft: SavedDraft,
         fate: DraftFate,
+        wanted: Option<&CancellationToken>,
     ) -> Result<Attributes, ClientError> {
         let DraftTerms {
             place, replaces, ..
@@ -115,8 +120,12 @@ impl Client {
             cookie: draft.cookie,
             fate,
             new_name: replaces.is_none().then(|| place.clone()),
+            is_unrecalled: wanted.is_some(),
         };
-        let ended = self.shard_change(draft.file.shard(), request).await?;
+        let ended = self
+            .inner
+            .change_deferred(draft.file.shard(), request, wanted, self.deadline())
+            .await?;
         self.set_aside_away(ended, place).await;
         Ok(ended.attributes)
     }
@@ -152,7 +161,7 @@ impl Client {
         &self,
         shard: ShardId,
         request: RecallRequest,
-    ) -> Result<Option<RecallId>, ClientError> {
+    ) -> Result<Option<Recall>, ClientError> {
         let timeout = Duration::from_millis(RECALL_POLL_MS);
         let cluster = &self.inner.cluster;
         poll_recall(cluster, shard, request, timeout, self.deadline()).await

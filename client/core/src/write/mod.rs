@@ -11,6 +11,7 @@
 //!
 //! **Invariant:** a transient file is published or aborted. Dropping the writer aborts it.
 
+mod block_queue;
 mod chunk_pool;
 mod commit;
 mod convert;
@@ -22,6 +23,7 @@ mod exclusions;
 mod grants;
 mod inode_pool;
 mod piece;
+mod prefetch_pool;
 mod publish;
 mod refill;
 mod rope;
@@ -32,11 +34,13 @@ mod stragglers;
 mod sync;
 mod tail;
 mod transient;
+mod upload_groups;
 mod upload_worker;
 mod uploader;
 mod write_block;
 mod writer;
 
+pub(crate) use block_queue::BlockQueues;
 pub(crate) use chunk_pool::ChunkPool;
 pub use commit::{CommitTarget, ReplacedContent};
 pub use convert::FileInDirectory;

@@ -42,7 +42,7 @@ impl NewFile {
     /// Creates the file without content.
     pub(super) async fn create(self) -> Result<Arc<TransientFile>, ClientError> {
         let change = ShardChange::CreateTransient(CreateTransient {
-            dir: self.dir,
+            dir: self.client.inner.existing_directory(self.dir),
             attributes: self.attributes,
             note: self.note,
         });
@@ -56,7 +56,7 @@ impl NewFile {
         extent: NewExtent,
     ) -> Result<(Arc<TransientFile>, Vec<PlacedBlock>), ClientError> {
         let change = ShardChange::CreateWithExtent(CreateWithExtent {
-            dir: self.dir,
+            dir: self.client.inner.existing_directory(self.dir),
             attributes: self.attributes,
             note: self.note,
             extent,
@@ -90,7 +90,7 @@ async fn spawn_create(
 }
 
 impl TransientFile {
-    fn new(client: Client, file: InodeId, cookie: Cookie) -> Arc<Self> {
+    pub(super) fn new(client: Client, file: InodeId, cookie: Cookie) -> Arc<Self> {
         Arc::new(Self {
             client,
             file,

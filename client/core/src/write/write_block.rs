@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use eggs_cluster::{Backoff, Deadline};
 use eggs_proto::MacTag;
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
+use eggs_proto::block::BlockRefusal;
+use eggs_proto::block::WriteOrder;
 use eggs_proto::shard::PlacedBlock;
 use eggs_rpc::Payload;
 
 use crate::client::Inner;
 use crate::error::ClientError;
-use crate::raw::block::unexpected_reply;
 
 /// Time-out of a write, plus one second per MiB.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,7 +29,7 @@ pub(crate) async fn write_block(
     };
     let deadline = inner.cluster.with_grace(deadline);
     let until = Deadline::after(deadline.attempt_timeout(wait_max).ok_or_else(too_late)?);
-    let request = BlockRequest::Write {
+    let order = WriteOrder {
         facts: place.facts,
         expiry: place.expiry,
         certificate: place.certificate,
@@ -37,12 +37,8 @@ pub(crate) async fn write_block(
     let mut backoff = Backoff::new();
     loop {
         let timeout = until.remaining().ok_or_else(too_late)?;
-        match inner
-            .call_block(service, &request, block.clone(), timeout)
-            .await
-        {
-            Ok((BlockReply::Written { proof }, _)) => return Ok(proof),
-            Ok(_other) => return Err(unexpected_reply(service)),
+        match inner.send_block(order, block.clone(), timeout).await {
+            Ok(proof) => return Ok(proof),
             Err(ClientError::Block {
                 refusal: BlockRefusal::Overloaded,
                 ..

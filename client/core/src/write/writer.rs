@@ -67,6 +67,7 @@ impl Client {
     /// `note` helps people to identify the file while it is transient; usually it is the file name.
     /// Call [`FileWriter::publish_as`] to make the file visible.
     pub fn create(&self, dir: InodeId, attributes: NewAttributes, note: &str) -> FileWriter {
+        self.inner.placement.count_inode(dir);
         FileWriter {
             client: self.clone(),
             dir,

@@ -69,6 +69,7 @@ impl Blocks {
     pub async fn answer(&self, request: BlockRequest, payload: Bytes) -> (BlockResult, Bytes) {
         let service = match &request {
             BlockRequest::Write { facts, .. } => facts.service,
+            BlockRequest::WriteMany { orders } => orders[0].facts.service,
             BlockRequest::Read { service, .. } | BlockRequest::Report { service, .. } => *service,
             other => panic!("{other:?}"),
         };
@@ -86,7 +87,7 @@ impl Blocks {
         {
             return (Err(BlockRefusal::NotFound), Bytes::new());
         }
-        if let BlockRequest::Write { .. } = &request {
+        if let BlockRequest::Write { .. } | BlockRequest::WriteMany { .. } = &request {
             let mut writes = self.writes.lock();
             *writes.entry(service).or_default() += 1;
         }
@@ -167,6 +168,17 @@ fn run(
             };
             let proof = disk.write(&order, payload, now())?;
             Ok((BlockReply::Written { proof }, Bytes::new()))
+        }
+        BlockRequest::WriteMany { orders } => {
+            let mut rest: &[u8] = payload;
+            let blocks = orders.iter().map(|it| {
+                let block;
+                (block, rest) = rest.split_at(it.facts.size as usize);
+                (it, block)
+            });
+            let results = disk.write_many(&Vec::from_iter(blocks), now());
+            let proofs = results.into_iter().map(|it| Ok(it?)).collect();
+            Ok((BlockReply::WrittenMany { proofs }, Bytes::new()))
         }
         BlockRequest::Read {
             block, page, pages, ..

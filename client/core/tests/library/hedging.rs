@@ -116,7 +116,7 @@ impl Reading {
 async fn only_probed(attempt: impl AsyncFn() -> Vec<u32>) {
     let mut asked = Vec::new();
     for _ in 0..3 {
-        asked = attempt().await;
+        asked = Box::pin(attempt()).await;
         if asked.iter().all(|pages| *pages == 1) {
             return;
         }

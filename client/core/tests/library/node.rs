@@ -94,7 +94,8 @@ impl Node {
             ShardRequest::Query { query, .. } => {
                 Ok(world.shards.query(call.shard, PeerRole::Client, &query)?)
             }
-            ShardRequest::Lease(_) => Ok(ShardReply::Leased(None)),
+            ShardRequest::QuietShards => Ok(ShardReply::Quiet(Vec::new())),
+            ShardRequest::Leases(_) | ShardRequest::Lease(_) => Ok(ShardReply::Leased(None)),
             ShardRequest::Quotas(_) => Ok(ShardReply::Quotas(Vec::new())),
             ShardRequest::AwaitRecall(_) => Err(CallError::Unavailable(
                 "no leader recalls drafts here".into(),

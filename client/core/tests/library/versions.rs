@@ -48,7 +48,10 @@ async fn set_aside(client: &Client, file: &str, replaces: Option<InodeId>, bytes
         at_deadline: DraftFate::SetAside,
     };
     let (draft, _) = writer.save_draft(None, NEW, None, terms).await.unwrap();
-    client.end_draft(draft, DraftFate::SetAside).await.unwrap();
+    client
+        .end_draft(draft, DraftFate::SetAside, None)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]

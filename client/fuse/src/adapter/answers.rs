@@ -6,12 +6,15 @@ use std::time::{Duration, SystemTime};
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::{InodeId, InodeKind, Name};
+use fuser::ReplyDirectoryPlus;
 use fuser::{
     FileAttr, FileHandle, FileType, Generation, INodeNo, ReplyAttr, ReplyCreate, ReplyEmpty,
     ReplyEntry, ReplyXattr,
 };
 
+use crate::attr::file_type;
 use crate::attr::{SeenAttributes, file_attr, to_inode, to_node};
+use crate::directory::ListedEntry;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::ops::OpenedFile;
@@ -138,11 +141,77 @@ pub(crate) fn answer_made(fs: &FileSystem, reply: ReplyEntry, made: FsResult<See
 }
 
 /// Answers with a file that was made and opened.
-pub(crate) fn answer_created(reply: ReplyCreate, outcome: FsResult<(SeenAttributes, OpenedFile)>) {
+pub(crate) fn answer_created(
+    reply: ReplyCreate,
+    outcome: FsResult<(SeenAttributes, OpenedFile)>,
+    kept: Duration,
+) {
     let (made, opened) = take!(outcome, reply);
     let entry = file_attr(made.node, &made.attributes);
     let (handle, flags) = (FileHandle(opened.handle), opened.flags);
-    reply.created(&Duration::ZERO, &entry, GENERATION, handle, flags);
+    reply.created_with_ttls(&kept, &Duration::ZERO, &entry, GENERATION, handle, flags);
+}
+
+/// How long the kernel may keep the attributes of a file that was just created. While its name is
+/// free in the cluster, only the kernel's own requests change them.
+pub(crate) fn hidden_file_ttl(fs: &FileSystem, place: &EntryName) -> Duration {
+    match fs.settings.inode32 {
+        true => Duration::ZERO,
+        false => cache_ttl(fs.client.name_ttl(place.dir, &place.name, None)),
+    }
+}
+
+/// Adds an entry to a listing, as the answer to a lookup if leases cover it. Returns false if the
+/// reply is full.
+///
+/// `fuser` 0.21 cannot leave the attributes out without also zeroing `d_ino`. So the other entries
+/// get an impossible size, for which Linux lists the name and forgets the node.
+pub(crate) fn add_entry(
+    fs: &FileSystem,
+    reply: &mut ReplyDirectoryPlus,
+    dir: InodeId,
+    entry: ListedEntry<'_>,
+) -> bool {
+    let (inode, ino) = (entry.inode, fs.shown_number(entry.inode));
+    let place = Name::new(entry.name)
+        .ok()
+        .map(|name| EntryName { dir, name });
+    let seen = place
+        .as_ref()
+        .and_then(|place| fs.leased_entry(place, inode));
+    let (shown, kept) = match (&seen, &place) {
+        (Some(seen), Some(place)) => {
+            let name = cache_ttl(fs.client.name_ttl(dir, &place.name, Some(inode)));
+            (
+                file_attr(ino, &seen.attributes),
+                name.min(attributes_ttl(fs, seen)),
+            )
+        }
+        (_, _) => (
+            FileAttr {
+                ino,
+                kind: file_type(inode.kind(), entry.mode),
+                size: u64::MAX,
+                ..MISSING
+            },
+            Duration::ZERO,
+        ),
+    };
+    let fits = !reply.add(
+        ino,
+        entry.next,
+        OsStr::from_bytes(entry.name),
+        &kept,
+        &shown,
+        GENERATION,
+    );
+    // The kernel counts a reference for each name but `.` and `..`.
+    match (place.filter(|_| fits), seen) {
+        (Some(place), Some(seen)) => fs.names.lock().record_lookup(place, &seen),
+        (Some(_), None) => fs.names.lock().add_reference(ino),
+        (None, _) => {}
+    }
+    fits
 }
 
 /// The entry of a missing name. The kernel looks only at its number.

@@ -54,6 +54,15 @@ pub(super) fn negotiate_capabilities(config: &mut KernelConfig, fs: &FileSystem)
     if !fs.settings.gateway && !has_own_container {
         let _ = config.add_capabilities(InitFlags::FUSE_ALLOW_IDMAP);
     }
+    // Linux 5.11. With this flag itself, the kernel would clear set-id bits in fewer cases.
+    let is_recent = config
+        .capabilities()
+        .contains(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
+    // An entry of a listing has one number for programs and for the kernel.
+    if is_recent && !fs.settings.inode32 && !fs.settings.gateway {
+        let _ = config
+            .add_capabilities(InitFlags::FUSE_DO_READDIRPLUS | InitFlags::FUSE_READDIRPLUS_AUTO);
+    }
     // A setter that refuses a value returns the nearest one that the kernel allows.
     let _ = config.set_max_write(WRITE_BYTES_MAX);
     if let Err(largest) = config.set_max_readahead(u32::MAX) {

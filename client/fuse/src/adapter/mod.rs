@@ -5,17 +5,19 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 use std::time::SystemTime;
 
 use answers::{
-    STATFS_BYTES, answer_attributes, answer_created, answer_empty, answer_lookup, answer_made,
-    answer_xattr,
+    STATFS_BYTES, add_entry, answer_attributes, answer_created, answer_empty, answer_lookup,
+    answer_made, answer_xattr, hidden_file_ttl,
 };
 use bytes::Bytes;
 use eggs_client::{RenameEntry, SeekTarget};
 use eggs_open_file::TableOwner;
 use eggs_proto::shard::{LockSpace, Replace};
-use eggs_proto::{AttributeChange, InodeId, SpecialKind, Xattr};
+use eggs_proto::{AttributeChange, SpecialKind, Xattr};
+use fuser::ReplyDirectoryPlus;
 use fuser::{
     BsdFileFlags, CopyFileRangeFlags, FileHandle, Filesystem, FopenFlags, INodeNo, IoctlFlags,
     KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
@@ -26,6 +28,7 @@ use tokio::runtime::Handle;
 use tokio_util::task::TaskTracker;
 
 use crate::attr::{file_type, new_time, to_inode};
+use crate::directory::ListedEntry;
 use crate::errno::Errno;
 use crate::file_system::FileSystem;
 use crate::interrupts::RequestInterrupts;
@@ -203,7 +206,8 @@ impl Filesystem for FuseAdapter {
     ) {
         let place = take!(self.fs.entry_name(dir, name), reply);
         self.serve(Op::Mkdir, req, Nodes(&[dir]), |fs, who| async move {
-            answer_made(&fs, reply, fs.make_directory(who, place, mode).await);
+            let made = take!(fs.make_directory(who, place.clone(), mode).await, reply);
+            answer_lookup(&fs, reply, &place, Ok(made));
         });
     }
 
@@ -305,7 +309,8 @@ impl Filesystem for FuseAdapter {
     ) {
         let place = take!(self.fs.entry_name(dir, name), reply);
         self.serve(Op::Create, req, Nodes(&[]), |fs, who| async move {
-            answer_created(reply, fs.create(who, place, mode, flags).await);
+            let created = fs.create(who, place.clone(), mode, flags).await;
+            answer_created(reply, created, hidden_file_ttl(&fs, &place));
         });
     }
 
@@ -322,7 +327,11 @@ impl Filesystem for FuseAdapter {
     ) {
         let dir = take!(to_inode(self.fs.own_node(dir)), reply);
         self.serve(Op::Create, req, Nodes(&[]), |fs, who| async move {
-            answer_created(reply, fs.create_unnamed(who, dir, mode, flags).await);
+            answer_created(
+                reply,
+                fs.create_unnamed(who, dir, mode, flags).await,
+                Duration::ZERO,
+            );
         });
     }
 
@@ -473,8 +482,22 @@ impl Filesystem for FuseAdapter {
         reply.opened(FileHandle(handle), FopenFlags::empty());
     }
 
-    /// The mount does not use READDIRPLUS. `fuser` 0.21 sends attributes with each entry, and those
-    /// of each subdirectory would cost a request to another shard.
+    fn readdirplus(
+        &self,
+        req: &Request,
+        ino: INodeNo,
+        fh: FileHandle,
+        offset: u64,
+        mut reply: ReplyDirectoryPlus,
+    ) {
+        let dir = take!(to_inode(self.fs.own_node(ino)), reply);
+        self.serve(Op::Readdir, req, Nodes(&[ino]), |fs, _| async move {
+            let fits = |entry: ListedEntry<'_>| add_entry(&fs, &mut reply, dir, entry);
+            take!(fs.read_directory(fh.0, dir, offset, fits).await, reply);
+            reply.ok();
+        });
+    }
+
     fn readdir(
         &self,
         req: &Request,
@@ -485,7 +508,12 @@ impl Filesystem for FuseAdapter {
     ) {
         let inode = take!(to_inode(self.fs.own_node(ino)), reply);
         self.serve(Op::Readdir, req, Nodes(&[ino]), |fs, _| async move {
-            let fits = |name: &[u8], inode: InodeId, mode, next| {
+            let fits = |ListedEntry {
+                            name,
+                            inode,
+                            mode,
+                            next,
+                        }: ListedEntry<'_>| {
                 let (number, kind) = (fs.shown_number(inode), file_type(inode.kind(), mode));
                 !reply.add(number, next, kind, OsStr::from_bytes(name))
             };

@@ -90,7 +90,15 @@ impl FuseAdapter {
         };
         let uid = uid.or(request.uid()).unwrap_or(OVERFLOW_ID);
         let context = TraceContext::sampled(id, Op::LABELS[op as usize]).for_user(uid);
-        let (closes, work) = (fs.wait_for_closes(&touched), work(fs.clone(), who));
+        let changes_directory = matches!(
+            op,
+            Op::Setattr | Op::Mkdir | Op::Rmdir | Op::Mknod | Op::Symlink
+        ) && touched.iter().all(|inode| inode.is_directory());
+        let closes = match changes_directory {
+            true => fs.gates.unordered_for(&touched).left_future(),
+            false => fs.wait_for_closes(&touched).right_future(),
+        };
+        let work = work(fs.clone(), who);
         let task = context.scope(async move {
             closes.await;
             work.await;
@@ -103,7 +111,8 @@ impl FuseAdapter {
         let only_reads = matches!(op, Op::Lookup | Op::Getattr | Op::Readlink | Op::Readdir)
             || matches!(op, Op::Statfs | Op::Getxattr | Op::Listxattr);
         let may_be_local = matches!(op, Op::Open | Op::Create | Op::Write | Op::Release)
-            || matches!(op, Op::Lock | Op::Unlink | Op::Rename | Op::Fsyncdir);
+            || matches!(op, Op::Lock | Op::Unlink | Op::Rename | Op::Fsyncdir)
+            || matches!(op, Op::Setattr | Op::Mkdir | Op::Rmdir);
         if only_reads {
             task = self.interrupts.until_killed(request, task).boxed();
         }

@@ -1,28 +1,36 @@
-//! Borrows a directory, and runs the task that sends its batches until the loan ends.
+//! Borrows directories, and queues changes in them.
 
+use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use eggs_client::{ClientError, boot_time};
-use eggs_open_file::{ChangeNumber, DirectoryLoan, LOAN_RENEWAL};
-use eggs_proto::{DurabilityPolicy, EditPolicy, InodeId};
+use eggs_open_file::{ChangeNumber, ShardLoan};
+use eggs_proto::shard::BorrowedDirectory;
+use eggs_proto::shard::{BorrowDirectories, LentAction, LentChange, ShardQuery, ShardReply};
+use eggs_proto::{DurabilityPolicy, EditPolicy, InodeId, LOAN_CHANGES_MAX, LOAN_DIRECTORIES_MAX};
 use parking_lot::Mutex;
-use tokio::sync::{Notify, OwnedRwLockWriteGuard};
-use tokio::time::{Instant, timeout};
+use tokio::sync::Notify;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{BACKLOG_MAX, HeldLoan, LoanState, LoanUse};
+use super::{HeldLoan, LoanState, LoanUse};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::mount_metrics;
-use crate::takeover::{LedgerKey, LedgerRecord};
+use crate::takeover::LedgerKey;
+use crate::takeover::LedgerRecord;
 
-/// Most borrowed directories.
-const LOANS_MAX: usize = 256;
-/// How long a change waits for others to share its batch, unless a request waits for it.
-const GATHER: Duration = Duration::from_millis(30);
-/// The mount returns a directory that it has not changed for this time.
-const IDLE: Duration = Duration::from_millis(500);
+/// Most directories that the mount borrows ahead.
+const SUBTREE_MAX: u32 = 256;
+/// The mount returns a loan with so many directories. The rest is for the operations under way.
+const DIRECTORIES_MAX: usize = LOAN_DIRECTORIES_MAX / 2;
+
+/// What the mount borrows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BorrowScope {
+    Directory,
+    /// Also the directories below it, because a program is removing the tree.
+    Subtree,
+}
 
 impl FileSystem {
     /// Returns true if the policy of a directory and the identity of the mount allow a loan.
@@ -41,140 +49,150 @@ impl FileSystem {
     }
 
     /// Borrows such a directory, or goes on using it. With `None` the caller asks the cluster.
-    pub(crate) async fn borrow_directory(self: &Arc<Self>, dir: InodeId) -> Option<LoanUse> {
-        let loans = &self.loans;
-        let has_room = || (loans.backlog() < BACKLOG_MAX).then_some(());
-        loans.wait_until(has_room).await;
-        let loan = self.loan_of(dir)?;
+    pub(crate) async fn borrow_directory(
+        self: &Arc<Self>,
+        dir: InodeId,
+        scope: BorrowScope,
+    ) -> Option<LoanUse> {
+        self.loans.wait_until(|| self.loans.check_backlog()).await;
+        let loan = self.loan_for(dir)?;
         let _operation = loan.operations.clone().read_owned().await;
-        let is_usable = loan.state.lock().core.is_usable(boot_time());
-        is_usable.then_some(LoanUse { loan, _operation })
+        let explores = scope == BorrowScope::Subtree && loan.state.lock().explored.insert(dir);
+        if self.look_at_loan(&loan, dir)?.is_none() || explores {
+            let below = match explores {
+                true => Box::pin(self.find_subdirectories(&loan, dir)).await,
+                false => Vec::new(),
+            };
+            let _alone = loan.borrowing.lock().await;
+            self.look_at_loan(&loan, dir)?;
+            Box::pin(self.request_directories(&loan, [vec![dir], below].concat())).await;
+        }
+        let directory = self.look_at_loan(&loan, dir)??;
+        self.record_use(&mut loan.state.lock(), dir);
+        Some(LoanUse {
+            loan,
+            directory,
+            _operation,
+        })
     }
 
-    fn loan_of(self: &Arc<Self>, dir: InodeId) -> Option<Arc<HeldLoan>> {
-        let (mut tables, now) = (self.loans.tables.lock(), Instant::now());
-        if let Some(loan) = tables.held.get(&dir) {
-            return Some(loan.clone());
+    /// What a loan has of a directory; `None` if it takes no operation.
+    fn look_at_loan(&self, loan: &HeldLoan, dir: InodeId) -> Option<Option<BorrowedDirectory>> {
+        let core = &loan.state.lock().core;
+        // After a request with an unknown outcome, the shards take this mount for another client.
+        if loan.holder != self.client.id() || core.directories().len() >= DIRECTORIES_MAX {
+            loan.ending.cancel();
         }
-        let is_shunned = tables.shunned.get(&dir).is_some_and(|until| now < *until);
-        if is_shunned || tables.is_leaving || tables.held.len() >= LOANS_MAX {
+        let is_usable = !loan.ending.is_cancelled() && boot_time() < core.usable_until()?;
+        is_usable.then(|| core.directory(dir))
+    }
+
+    fn loan_for(self: &Arc<Self>, dir: InodeId) -> Option<Arc<HeldLoan>> {
+        let (mut tables, now) = (self.loans.tables.lock(), Instant::now());
+        if tables.is_leaving || tables.is_shunned(dir) {
             return None;
         }
-        let holder = self.client.id();
-        let loan = Arc::new(HeldLoan {
-            state: Mutex::new(LoanState {
-                core: DirectoryLoan::new(dir, holder),
-                awaited: ChangeNumber::default(),
-                used: now,
-                changed: None,
-                errno: Errno::IO,
-            }),
-            operations: Arc::default(),
-            news: Notify::new(),
-            ending: CancellationToken::new(),
+        let loan = tables.held.entry(dir.shard()).or_insert_with(|| {
+            let holder = self.client.id();
+            let loan = Arc::new(HeldLoan {
+                holder,
+                state: Mutex::new(LoanState {
+                    core: ShardLoan::new(holder, boot_time()),
+                    awaited: ChangeNumber::default(),
+                    gathered: ChangeNumber::default(),
+                    used: now,
+                    recorded: HashSet::new(),
+                    explored: HashSet::new(),
+                    errno: Errno::IO,
+                }),
+                operations: Arc::default(),
+                borrowing: tokio::sync::Mutex::default(),
+                news: Notify::new(),
+                ending: CancellationToken::new(),
+            });
+            tokio::spawn(eggs_trace::inherit(
+                self.clone().keep_loan(dir.shard(), loan.clone()),
+            ));
+            loan
         });
-        let beginning = loan.operations.clone().try_write_owned().ok()?;
-        tables.held.insert(dir, loan.clone());
-        self.ledger.put(|| LedgerRecord::Loan(dir));
-        let task = (self.clone()).keep_loan(dir, holder, loan.clone(), beginning);
-        tokio::spawn(eggs_trace::inherit(task));
-        Some(loan)
+        Some(loan.clone())
     }
 
-    async fn keep_loan(
-        self: Arc<Self>,
-        dir: InodeId,
-        holder: u64,
-        loan: Arc<HeldLoan>,
-        beginning: OwnedRwLockWriteGuard<()>,
-    ) {
-        self.send_batch(dir, &loan).await;
-        drop(beginning);
-        if !loan.state.lock().core.has_ended() {
-            let _listener = self.recall_listener(dir.shard(), holder);
-            tokio::join!(self.send_batches(dir, &loan), self.finish_loan(dir, &loan));
-        }
-        self.ledger.remove(LedgerKey::Loan(dir));
-        self.loans.tables.lock().held.remove(&dir);
-        self.loans.progress.notify_waiters();
-    }
-
-    async fn send_batches(&self, dir: InodeId, loan: &HeldLoan) {
-        while !loan.state.lock().core.has_ended() {
-            let gathered = async {
-                while !loan.is_urgent() {
-                    loan.news.notified().await;
-                }
-            };
-            let _enough = timeout(GATHER, gathered).await;
-            if !self.send_batch(dir, loan).await {
-                let _renews = timeout(LOAN_RENEWAL / 4, loan.news.notified()).await;
-            }
-        }
-        loan.ending.cancel();
-    }
-
-    /// Returns false if no batch is due.
-    async fn send_batch(&self, dir: InodeId, loan: &HeldLoan) -> bool {
-        let Some(batch) = loan.state.lock().core.next_batch(boot_time()) else {
-            return false;
+    async fn find_subdirectories(&self, loan: &HeldLoan, dir: InodeId) -> Vec<InodeId> {
+        let query = ShardQuery::Subdirectories {
+            dir,
+            limit: SUBTREE_MAX,
         };
-        let reply = self.client.send_loan_batch(batch).await;
-        let mut state = loan.state.lock();
-        state.core.on_reply(reply.as_ref().ok());
-        if let Err(error) = reply {
-            self.loans.pause_borrowing(dir);
-            state.errno = match Errno::from(error) {
-                errno @ Errno(libc::EDQUOT | libc::ENOSPC) => errno,
-                _other => Errno::IO,
-            };
-        }
-        if state.core.has_ended() && state.core.backlog() > 0 {
-            self.note_loss(dir, state.core.backlog(), state.errno);
-            state.awaited = state.core.last_change(); // so that each later wait fails
-            state.core.drop_backlog();
-        }
-        self.loans.progress.notify_waiters();
-        true
+        let Ok(ShardReply::Inodes { inodes, more }) =
+            self.client.shard_query(dir.shard(), query).await
+        else {
+            return Vec::new();
+        };
+        loan.state
+            .lock()
+            .explored
+            .extend(inodes.iter().filter(|_| !more));
+        inodes
     }
 
-    /// Reports lost changes of a directory in the log, in the metrics and to its next `fsync`.
-    pub(crate) fn note_loss(&self, dir: InodeId, changes: usize, errno: Errno) {
-        mount_metrics::add_to(|all| &all.lost_changes, changes);
-        tracing::warn!(
-            %errno,
-            "the last {changes} changes of {}/ were not stored, and its next fsync fails; \
-             new files are kept as old versions if possible: see `eggscli history`",
-            self.path_of(dir)
-        );
-        self.loans.record_loss(dir, errno);
+    async fn request_directories(&self, loan: &HeldLoan, mut directories: Vec<InodeId>) {
+        directories.retain(|dir| !self.loans.tables.lock().is_shunned(*dir));
+        directories.retain(|dir| loan.state.lock().core.directory(*dir).is_none());
+        let Some(&dir) = directories.first() else {
+            return;
+        };
+        let (holder, asked) = (loan.holder, boot_time());
+        let request = BorrowDirectories {
+            holder,
+            directories,
+        };
+        let borrowed = self
+            .client
+            .shard_change(dir.shard(), request)
+            .await
+            .unwrap_or_default();
+        if borrowed.first().is_none_or(|first| first.dir != dir) {
+            self.loans.pause_borrowing(vec![dir]);
+        }
+        let core = &mut loan.state.lock().core;
+        core.on_borrowed(asked, borrowed);
+        self.client
+            .note_loans(core.directories(), core.usable_until());
     }
 
-    /// Waits until the loan is idle or wanted back. Then stops its operations, and lets the new
-    /// files that are still open do without it.
-    async fn finish_loan(self: &Arc<Self>, dir: InodeId, loan: &HeldLoan) {
-        loop {
-            let idle = loan.state.lock().used + IDLE;
-            let sleep = tokio::time::sleep_until(idle);
-            if Instant::now() >= idle || loan.ending.run_until_cancelled(sleep).await.is_none() {
-                break;
-            }
+    fn record_use(&self, state: &mut LoanState, dir: InodeId) {
+        state.used = Instant::now();
+        if state.recorded.insert(dir) {
+            self.ledger.put(|| LedgerRecord::Loan(dir));
         }
-        // A closed file belongs in the queue. Otherwise it could outlast the loss of earlier ones.
-        if !self.files.lent_nodes(dir).is_empty() {
-            self.read_kernel_queue().await;
-            self.gates.pending_for(&[dir]).await;
+    }
+
+    /// Queues a change of a borrowed directory. Returns `None` if the loan takes no more.
+    pub(crate) fn queue_change(
+        &self,
+        loan: &HeldLoan,
+        dir: InodeId,
+        action: LentAction,
+    ) -> Option<ChangeNumber> {
+        let (state, time) = (&mut *loan.state.lock(), crate::attr::now());
+        let mut change = LentChange { dir, time, action };
+        let is_full =
+            change.made_directory().is_some() && state.core.directories().len() > DIRECTORIES_MAX;
+        if !state.core.takes_changes() || is_full {
+            return None;
         }
-        let _alone = loan.operations.write().await;
-        loan.state.lock().core.on_recall();
-        let open = self.files.lent_nodes(dir).into_iter().map(async |node| {
-            let mut file = node.lock().await?;
-            self.leave_loan(&mut file).await;
-            self.settle_file(&node, file).await.map(drop)
-        });
-        futures::future::join_all(open).await; // the last close of each tries again
-        loan.state.lock().core.close();
-        loan.ending.cancel();
-        loan.news.notify_one();
+        self.record_use(state, change.made_directory().unwrap_or(dir));
+        if let Some(removed) = change.removed_directory()
+            && state.recorded.remove(&removed)
+        {
+            state.explored.remove(&removed);
+            self.ledger.remove(LedgerKey::Loan(removed));
+        }
+        self.client.note_queued(&mut change);
+        let number = state.core.queue_change(change);
+        if [1, LOAN_CHANGES_MAX].contains(&state.core.backlog()) {
+            loan.news.notify_one();
+        }
+        Some(number)
     }
 }

@@ -1,22 +1,23 @@
-//! The directories that this mount has borrowed, and the task that sends the batches of each
-//! (ADR 85). [`DirectoryLoan`] decides what is sent.
-//!
-//! **Invariant:** a request that changes or lists a borrowed directory in the cluster first waits
-//! for the changes that were queued before it.
+//! The directories that this mount has borrowed, and the task that sends the batches of each shard
+//! (ADR 85). [`ShardLoan`] decides what is sent, and the client waits for it where it has to.
 //!
 //! **Invariant:** the mount returns a directory only when each new file in it is published, or is
 //! protected as it would be without a loan.
 
 mod borrowing;
+mod sending;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_client::boot_time;
-use eggs_open_file::{ChangeNumber, DirectoryLoan};
+use eggs_client::{ChangeQueue, QueueNeed, boot_time};
+use eggs_open_file::{ChangeNumber, ShardLoan};
 use eggs_proto::cdc::EntryName;
-use eggs_proto::{FileTime, InodeId, ShardId};
+use eggs_proto::shard::{BorrowedDirectory, NewContent, Recall};
+use eggs_proto::{InodeId, LOAN_CHANGES_MAX, ShardId};
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedRwLockReadGuard, RwLock};
 use tokio::time::Instant;
@@ -26,9 +27,11 @@ use crate::bugs::{MountBug, planted};
 use crate::errno::{Errno, FsResult};
 use crate::takeover::{Ledger, LedgerKey, LedgerRecord};
 
+pub(crate) use borrowing::BorrowScope;
+
 /// Programs block while this many changes are queued. That bounds memory, and the time of a
 /// recall.
-const BACKLOG_MAX: usize = 128;
+const BACKLOG_MAX: usize = 2 * LOAN_CHANGES_MAX;
 /// A directory with this many open new files stores further ones when they are closed.
 pub(crate) const LENT_OPEN_MAX: usize = 64;
 /// Larger files are stored when they are closed, in bytes.
@@ -41,14 +44,14 @@ const LOSSES_MAX: usize = 4096;
 /// All loans of a mount.
 pub(crate) struct MountLoans {
     tables: Mutex<LoanTables>,
-    /// Signals that a batch was answered, or that a loan is gone.
+    /// Signals that a batch has begun or was answered, or that a loan is gone.
     progress: Notify,
     ledger: Ledger,
 }
 
 #[derive(Default)]
 struct LoanTables {
-    held: HashMap<InodeId, Arc<HeldLoan>>,
+    held: HashMap<ShardId, Arc<HeldLoan>>,
     shunned: HashMap<InodeId, Instant>,
     /// Directories that have lost changes since their last `fsync`, with the reason.
     losses: HashMap<InodeId, Errno>,
@@ -58,23 +61,30 @@ struct LoanTables {
     is_leaving: bool,
 }
 
-/// One borrowed directory.
+/// The borrowed directories of one shard.
 pub(crate) struct HeldLoan {
+    holder: u64,
     state: Mutex<LoanState>,
-    /// Operations share it. The task holds it alone while the loan begins and ends.
+    /// Operations share it. The task holds it alone while the loan ends.
     operations: Arc<RwLock<()>>,
+    /// Held during a request for more directories.
+    borrowing: tokio::sync::Mutex<()>,
     /// Wakes the task.
     news: Notify,
     ending: CancellationToken,
 }
 
 struct LoanState {
-    core: DirectoryLoan,
+    core: ShardLoan,
     /// The last change that a request waits for.
     awaited: ChangeNumber,
+    /// The last change whose file may be uploaded. Files that start together share requests.
+    gathered: ChangeNumber,
     used: Instant,
-    /// When a program last changed a name.
-    changed: Option<FileTime>,
+    /// The directories that the ledger has, because a crash may lose changes in them.
+    recorded: HashSet<InodeId>,
+    /// The directories whose subdirectories the mount has asked for.
+    explored: HashSet<InodeId>,
     /// The reason if changes are lost.
     errno: Errno,
 }
@@ -89,26 +99,25 @@ pub(crate) struct LentFile {
 /// The right to make one change in memory.
 pub(crate) struct LoanUse {
     pub(crate) loan: Arc<HeldLoan>,
+    pub(crate) directory: BorrowedDirectory,
     _operation: OwnedRwLockReadGuard<()>,
 }
 
+impl LoanTables {
+    fn is_shunned(&self, dir: InodeId) -> bool {
+        self.shunned
+            .get(&dir)
+            .is_some_and(|until| Instant::now() < *until)
+    }
+}
+
 impl HeldLoan {
-    /// Queues or completes a change.
-    pub(crate) fn apply_change<T>(&self, change: impl FnOnce(&mut DirectoryLoan) -> T) -> T {
+    /// The content of a queued file is stored, or cannot be.
+    pub(crate) fn finish_upload(&self, number: ChangeNumber, content: FsResult<NewContent>) {
         let mut state = self.state.lock();
-        (state.used, state.changed) = (Instant::now(), Some(crate::attr::now()));
+        let content = content.inspect_err(|errno| state.errno = *errno);
+        state.core.on_upload(number, content.ok());
         self.news.notify_one();
-        change(&mut state.core)
-    }
-
-    /// See [`DirectoryLoan::has_reservations`].
-    pub(crate) fn has_reservations(&self) -> bool {
-        self.state.lock().core.has_reservations()
-    }
-
-    /// Notes why the content of a file cannot be stored.
-    pub(crate) fn note_failure(&self, errno: Errno) {
-        self.state.lock().errno = errno;
     }
 
     /// Sends the queued changes without waiting for more. Returns the last of them.
@@ -118,12 +127,25 @@ impl HeldLoan {
         self.news.notify_one();
         state.awaited
     }
+}
 
-    fn is_urgent(&self) -> bool {
-        let state = self.state.lock();
-        state.awaited > state.core.applied()
-            || state.core.backlog() >= BACKLOG_MAX / 4
-            || self.ending.is_cancelled()
+impl ChangeQueue for MountLoans {
+    fn holder(&self, shard: ShardId) -> Option<u64> {
+        Some(self.get(shard)?.holder)
+    }
+
+    fn send_needed(&self, need: QueueNeed<'_>) -> Option<BoxFuture<'_, ()>> {
+        let loan = self.get(need.dir().shard())?;
+        let needed = {
+            let core = &mut loan.state.lock().core;
+            if let QueueNeed::Occupation(dir) = need {
+                core.forbid_removal(dir);
+            }
+            core.find_change(|change| need.includes(change) && !planted(MountBug::QueueOvertaken))?
+        };
+        loan.flush_now();
+        // `fsync` reports a loss.
+        Some(async move { self.wait_for(&loan, needed).map(drop).await }.boxed())
     }
 }
 
@@ -136,25 +158,32 @@ impl MountLoans {
         }
     }
 
-    fn get(&self, dir: InodeId) -> Option<Arc<HeldLoan>> {
-        self.tables.lock().held.get(&dir).cloned()
+    fn get(&self, shard: ShardId) -> Option<Arc<HeldLoan>> {
+        self.tables.lock().held.get(&shard).cloned()
+    }
+
+    /// What the mount knows about a directory, if it has borrowed it.
+    pub(crate) fn borrowed(&self, dir: InodeId) -> Option<BorrowedDirectory> {
+        self.get(dir.shard())?.state.lock().core.directory(dir)
     }
 
     /// What a name refers to after the queued changes. `None` if the cluster knows that.
     pub(crate) async fn lookup_name(&self, place: &EntryName) -> Option<Option<InodeId>> {
-        let loan = self.get(place.dir)?;
+        let loan = self.get(place.dir.shard())?;
         let is_exclusive = loan.state.lock().core.is_exclusive(boot_time());
         if !is_exclusive && !planted(MountBug::LoanUsedTooLong) {
             self.drain_directory(place.dir).await; // the shard may refuse the queued changes
         }
-        loan.state.lock().core.lookup_name(&place.name)
+        loan.state.lock().core.lookup_name(place.dir, &place.name)
     }
 
-    /// When a directory was last changed, if the cluster does not know that yet.
-    pub(crate) fn last_change(&self, dir: InodeId) -> Option<FileTime> {
-        let loan = self.get(dir)?;
-        let state = loan.state.lock();
-        state.changed.filter(|_| state.core.backlog() > 0)
+    /// Waits until the batch of a queued file is gathered.
+    pub(crate) async fn wait_for_upload_turn(&self, loan: &HeldLoan, change: ChangeNumber) {
+        self.wait_until(|| {
+            let state = loan.state.lock();
+            (state.gathered >= change || state.core.has_ended()).then_some(())
+        })
+        .await;
     }
 
     /// Waits until the shard has a change. Fails if it is lost.
@@ -169,8 +198,16 @@ impl MountLoans {
 
     /// Waits until the changes of a directory are durable or lost.
     pub(crate) async fn drain_directory(&self, dir: InodeId) {
-        let Some(loan) = self.get(dir) else { return };
-        let _told_by_fsync = self.wait_for(&loan, loan.flush_now()).await;
+        if let Some(sent) = self.send_needed(QueueNeed::Directory(dir)) {
+            sent.await;
+        }
+    }
+
+    /// The same for a directory that the cluster is about to move or remove.
+    pub(crate) async fn hand_to_cluster(&self, dir: InodeId) {
+        if let Some(sent) = self.send_needed(QueueNeed::Occupation(dir)) {
+            sent.await;
+        }
     }
 
     /// Makes the next `fsync` of a directory fail.
@@ -208,38 +245,54 @@ impl MountLoans {
         self.tables.lock().has_further_losses
     }
 
-    /// Returns the directories that `is_meant` selects, and waits for that.
-    pub(crate) async fn return_loans(&self, is_meant: impl Fn(InodeId) -> bool) {
-        let mut loans = Vec::from_iter(self.tables.lock().held.clone());
-        loans.retain(|(dir, _)| is_meant(*dir));
-        loans.iter().for_each(|(_, loan)| loan.ending.cancel());
-        for (dir, loan) in loans {
-            let is_held = || self.get(dir).is_some_and(|held| Arc::ptr_eq(&held, &loan));
-            self.wait_until(|| (!is_held()).then_some(())).await;
-        }
-    }
-
-    /// Returns the directories of a shard, because another client waits for one of them.
-    pub(crate) async fn recall_shard(&self, shard: ShardId) {
-        self.return_loans(|dir| {
-            if dir.shard() == shard {
-                self.pause_borrowing(dir);
-            }
-            dir.shard() == shard
-        })
+    /// Returns all directories, and waits for that.
+    pub(crate) async fn return_loans(&self) {
+        let loans = self.tables.lock().held.clone();
+        futures::future::join_all(
+            loans
+                .iter()
+                .map(|(shard, loan)| self.return_loan(*shard, loan)),
+        )
         .await;
     }
 
-    fn pause_borrowing(&self, dir: InodeId) {
-        let (shunned, now) = (&mut self.tables.lock().shunned, Instant::now());
-        shunned.retain(|_, until| now < *until);
-        shunned.insert(dir, now + SHUNNED);
+    async fn return_loan(&self, shard: ShardId, loan: &Arc<HeldLoan>) {
+        loan.ending.cancel();
+        let is_held = || self.get(shard).is_some_and(|held| Arc::ptr_eq(&held, loan));
+        self.wait_until(|| (!is_held()).then_some(())).await;
     }
 
-    fn backlog(&self) -> usize {
+    /// Returns the loan of a shard if another client waits for one of its directories. The mount
+    /// may borrow the others again at once.
+    pub(crate) async fn answer_recall(&self, shard: ShardId, recall: &Recall) {
+        let Some(loan) = self.get(shard) else { return };
+        let mut wanted = Vec::from_iter(loan.state.lock().core.directories());
+        wanted.retain(|dir| recall.covers(*dir));
+        if !wanted.is_empty() {
+            self.pause_borrowing(wanted);
+            self.return_loan(shard, &loan).await;
+        }
+    }
+
+    fn pause_borrowing(&self, directories: Vec<InodeId>) {
+        let (shunned, now) = (&mut self.tables.lock().shunned, Instant::now());
+        shunned.retain(|_, until| now < *until);
+        shunned.extend(directories.into_iter().map(|dir| (dir, now + SHUNNED)));
+    }
+
+    /// Returns `None` while programs have to wait for batches, and sends those at once.
+    fn check_backlog(&self) -> Option<()> {
         let loans = Vec::from_iter(self.tables.lock().held.values().cloned());
-        let each = loans.iter().map(|loan| loan.state.lock().core.backlog());
-        each.sum()
+        let backlogs = Vec::from_iter(loans.iter().map(|loan| loan.state.lock().core.backlog()));
+        if backlogs.iter().sum::<usize>() < BACKLOG_MAX {
+            return Some(());
+        }
+        if backlogs.iter().all(|backlog| *backlog < LOAN_CHANGES_MAX) {
+            for loan in loans {
+                loan.flush_now();
+            }
+        }
+        None
     }
 
     async fn wait_until<T>(&self, look: impl Fn() -> Option<T>) -> T {

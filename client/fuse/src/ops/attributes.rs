@@ -6,7 +6,7 @@ use eggs_proto::{AttributeChange, InodeId, InodeKind, NewAttributes, NewTime};
 use fuser::INodeNo;
 
 use super::write::NewSize;
-use crate::attr::{SeenAttributes, mtime_change, to_inode, to_node, with_change};
+use crate::attr::{SeenAttributes, mtime_change, now, to_inode, to_node};
 use crate::caller::Caller;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
@@ -69,6 +69,7 @@ impl FileSystem {
             (Some(size), None) => self.truncate(who, id, size).await?,
             (None, _) => {}
         }
+
         if change.attributes == AttributeChange::default() {
             return self.getattr(id).await;
         }
@@ -80,11 +81,16 @@ impl FileSystem {
             drop(file);
             return self.getattr(id).await;
         }
-        let changed = self.client.set_attributes(to_inode(id)?, change.attributes);
-        let seen = SeenAttributes::open(id, changed.await?);
-        if seen.attributes.inode.is_directory() {
-            self.names.lock().note_attributes(&seen);
+        let inode = to_inode(id)?;
+        if self.setattr_lent(inode, change.attributes).await.is_some() {
+            return self.getattr(id).await;
         }
+        let changed = self.client.set_attributes(inode, change.attributes).await?;
+        let seen = match id == to_node(inode) && self.files.get(id).is_none() {
+            true => SeenAttributes::closed(changed),
+            false => SeenAttributes::open(id, changed),
+        };
+        self.names.lock().note_attributes(&seen);
         Ok(seen)
     }
 
@@ -116,7 +122,7 @@ impl FileSystem {
         file: &mut FileState,
         change: AttributeChange,
     ) -> FsResult<()> {
-        let (after, mut rest) = (with_change(file.attributes, change), change);
+        let (after, mut rest) = (file.attributes.with_change(change, now()), change);
         if let Some(time) = change.mtime.filter(|_| file.core.differs_from_cluster()) {
             file.mtime = (time != NewTime::Now).then_some(after.mtime);
         }

@@ -2,6 +2,7 @@
 
 use eggs_proto::InodeId;
 use eggs_proto::cdc::EntryName;
+use std::sync::Arc;
 
 use crate::attr::{SeenAttributes, created_attributes};
 use crate::bugs::{MountBug, planted};
@@ -11,8 +12,8 @@ use crate::file_system::FileSystem;
 
 impl FileSystem {
     /// Makes a directory.
-    pub(crate) async fn make_directory(
-        &self,
+    pub async fn make_directory(
+        self: &Arc<Self>,
         who: Caller,
         place: EntryName,
         mode: u32,
@@ -22,16 +23,34 @@ impl FileSystem {
         if self.inherited_group(place.dir).await?.is_some() {
             new.mode |= libc::S_ISGID;
         }
-        let made = self.client.make_directory(place.dir, &place.name, new);
-        Ok(self.record_created(&place, created_attributes(made.await?, 0, new)))
+        let lent = match self.may_borrow(place.dir).await? {
+            true => self.mkdir_lent(&place, new).await,
+            false => None,
+        };
+        let made = match lent {
+            Some(made) => made,
+            None => {
+                self.client
+                    .make_directory(place.dir, &place.name, new)
+                    .await?
+            }
+        };
+        Ok(self.record_created(&place, created_attributes(made, 0, new)))
     }
 
     /// Removes an empty directory.
-    pub(crate) async fn remove_directory(&self, place: EntryName) -> FsResult<()> {
+    pub async fn remove_directory(self: &Arc<Self>, place: EntryName) -> FsResult<()> {
         self.check_removable(&place)?;
         self.wait_until_empty(&place).await?;
-        self.client.remove_directory(place.dir, &place.name).await?;
         let removed = self.names.lock().inode_at(&place);
+        let lent = match removed.filter(|dir| self.loans.borrowed(*dir).is_some()) {
+            Some(dir) if self.may_borrow(place.dir).await? => self.rmdir_lent(&place, dir).await,
+            Some(_) | None => None,
+        };
+        if lent.is_none() {
+            self.hand_to_cluster(&place).await;
+            self.client.remove_directory(place.dir, &place.name).await?;
+        }
         let _no_fsync_follows = removed.and_then(|dir| self.loans.take_loss(dir));
         self.names.lock().record_unlink(&place);
         Ok(())
@@ -41,15 +60,24 @@ impl FileSystem {
     pub(super) async fn wait_until_empty(&self, place: &EntryName) -> FsResult<()> {
         let known = self.names.lock().inode_at(place);
         self.gates.pending_for(known.as_slice()).await;
-        self.loans.return_loans(|dir| Some(dir) == known).await;
+
         match known.and_then(|dir| self.files.last_creation(dir)) {
             Some(_) => Err(Errno::NOTEMPTY),
             None => Ok(()),
         }
     }
 
-    /// Reports once that a directory has lost changes. The request has waited for its batches.
+    /// Sends the queued changes of a directory that the cluster is about to move or remove.
+    pub(super) async fn hand_to_cluster(&self, place: &EntryName) {
+        let known = self.names.lock().inode_at(place);
+        if let Some(dir) = known.filter(|inode| inode.is_directory()) {
+            self.loans.hand_to_cluster(dir).await;
+        }
+    }
+
+    /// Waits for the batches of a directory, and reports once that it has lost changes.
     pub async fn sync_directory(&self, dir: InodeId) -> FsResult<()> {
+        self.loans.drain_directory(dir).await;
         match self.loans.take_loss(dir) {
             Some(_) if planted(MountBug::LossUnreported) => Ok(()),
             Some(errno) => Err(errno),

@@ -15,6 +15,7 @@ use eggs_proto::shard::{LockRange, SetLocks};
 use eggs_proto::{Attributes, InodeId, LOCK_LEASE_MS, OPEN_NOTICE_MS};
 
 use crate::attr::SeenAttributes;
+use crate::attr::to_node;
 use crate::bugs::{MountBug, planted};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
@@ -63,7 +64,12 @@ impl FileSystem {
                 }
             }
         };
-        Ok(SeenAttributes::open(node.id, attributes))
+        Ok(
+            match is_current && view.writers == 0 && node.id == to_node(current.inode) {
+                true => SeenAttributes::closed(attributes),
+                false => SeenAttributes::open(node.id, attributes),
+            },
+        )
     }
 
     /// Lets a file follow attributes that the mount may have got before it has locked the file.

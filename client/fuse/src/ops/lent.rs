@@ -1,11 +1,13 @@
-//! Creating, removing and renaming files in a borrowed directory (ADR 85).
+//! Changes of names and of directories under a loan (ADR 85).
 //!
 //! Only changes that the shard cannot refuse happen in memory. All others go to the cluster.
 
 use std::sync::Arc;
 
 use eggs_client::{FileWriter, RenameEntry};
-use eggs_open_file::DirectoryLoan;
+use eggs_proto::shard::{LastContent, LentAction, NewContent};
+use eggs_proto::{AttributeChange, NewAttributes, NewTime, QuotaCharge};
+
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{FinishedFile, Replace};
 use eggs_proto::{ContentStamp, InodeId};
@@ -13,8 +15,10 @@ use eggs_proto::{ContentStamp, InodeId};
 use crate::attr::to_node;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
+use crate::loans::BorrowScope;
 use crate::loans::{LENT_FILE_BYTES_MAX, LENT_OPEN_MAX, LentFile, LoanUse};
 use crate::node::{FileNode, FileState};
+use crate::quota_claims::QuotaClaim;
 use crate::store::new_attributes;
 use crate::xattrs::copy_xattrs;
 
@@ -22,16 +26,91 @@ impl FileSystem {
     /// Borrows the directory of a name that is free.
     pub(super) async fn borrow_name(self: &Arc<Self>, place: &EntryName) -> Option<LoanUse> {
         (self.files.new_count(place.dir) < LENT_OPEN_MAX).then_some(())?;
-        let used = self.borrow_directory(place.dir).await?;
+        let used = self
+            .borrow_directory(place.dir, BorrowScope::Directory)
+            .await?;
         self.plain_name(place).await?.is_none().then_some(used)
     }
 
     /// Removes a file in memory. Returns `None` if the cluster has to.
     pub(super) async fn unlink_lent(self: &Arc<Self>, place: &EntryName) -> Option<()> {
-        let used = self.borrow_directory(place.dir).await?;
+        let used = self
+            .borrow_directory(place.dir, BorrowScope::Directory)
+            .await?;
         self.plain_name(place).await??;
-        let unlink = |core: &mut DirectoryLoan| core.queue_unlink(place.name.clone());
-        used.loan.apply_change(unlink).map(drop)
+        let name = place.name.clone();
+        self.queue_change(&used.loan, place.dir, LentAction::Unlink { name })
+            .map(drop)
+    }
+
+    /// Makes a directory in memory. Returns `None` if the cluster has to.
+    pub(super) async fn mkdir_lent(
+        self: &Arc<Self>,
+        place: &EntryName,
+        attributes: NewAttributes,
+    ) -> Option<InodeId> {
+        let reserved = self.client.reserve_subdirectory(place.dir).await.ok()??;
+        let (mut claim, charge) = (QuotaClaim::default(), QuotaCharge::of_file(0, None));
+        self.raise_claim(place.dir, &mut claim, charge).await.ok()?;
+        let used = self
+            .borrow_name(place)
+            .await
+            .filter(|it| !it.directory.has_reservations)?;
+        let action = LentAction::MakeDirectory {
+            name: place.name.clone(),
+            reserved,
+            attributes,
+        };
+        self.queue_change(&used.loan, place.dir, action)?;
+        Some(reserved.file.to_subdirectory())
+    }
+
+    /// Removes a directory in memory. Returns `None` if the cluster has to.
+    pub(super) async fn rmdir_lent(
+        self: &Arc<Self>,
+        place: &EntryName,
+        inode: InodeId,
+    ) -> Option<()> {
+        let is_removable = || self.loans.borrowed(inode).is_some_and(|it| it.is_removable);
+        (is_removable() && inode.shard() == place.dir.shard()).then_some(())?;
+        let used = self
+            .borrow_directory(place.dir, BorrowScope::Subtree)
+            .await?;
+        let found = self.stat_name(place).await.ok()?;
+        // A writer may be saving a draft there, even of a file that has no name.
+        let is_written = |node: &Arc<FileNode>| {
+            let view = node.view.lock();
+            view.dir == Some(inode) && view.writers > 0 && !view.is_queued
+        };
+        let is_empty = (found.inode, found.size) == (inode, 0)
+            && !self.files.all_nodes().iter().any(is_written);
+        (is_empty && is_removable()).then_some(())?;
+        let name = place.name.clone();
+        self.queue_change(
+            &used.loan,
+            place.dir,
+            LentAction::RemoveDirectory { name, inode },
+        )
+        .map(drop)
+    }
+
+    /// Changes the attributes of a directory in memory, if the mount has borrowed it.
+    pub(super) async fn setattr_lent(
+        self: &Arc<Self>,
+        dir: InodeId,
+        mut change: AttributeChange,
+    ) -> Option<()> {
+        self.loans.borrowed(dir)?;
+        // A removed directory can still be open, but its loan has ended.
+        let is_removed = self.names.lock().is_removed(to_node(dir));
+        (!is_removed && self.may_borrow(dir).await.ok()?).then_some(())?;
+        let used = self.borrow_directory(dir, BorrowScope::Directory).await?;
+        let now = NewTime::At(crate::attr::now());
+        for time in [&mut change.mtime, &mut change.atime] {
+            *time = time.map(|it| if it == NewTime::Now { now } else { it });
+        }
+        self.queue_change(&used.loan, dir, LentAction::SetAttributes(change))
+            .map(drop)
     }
 
     /// Renames a file within its directory, in memory. Returns `None` if the cluster has to.
@@ -41,18 +120,24 @@ impl FileSystem {
         how: Replace,
     ) -> Option<()> {
         let (source, target) = (&of.source, &of.target);
-        let used = self.borrow_directory(source.dir).await?;
+        let used = self
+            .borrow_directory(source.dir, BorrowScope::Directory)
+            .await?;
         let inode = self.plain_name(source).await??;
         let replaced = self.plain_name(target).await?;
         let is_certain = match how {
             Replace::Files => true,
-            Replace::Never => replaced.is_none() && !used.loan.has_reservations(),
+            Replace::Never => replaced.is_none() && !used.directory.has_reservations,
             Replace::Exchange => false,
         };
         let (source, target) = (source.name.clone(), target.name.clone());
-        let rename = |core: &mut DirectoryLoan| core.queue_rename(source, target, inode);
+        let rename = LentAction::Rename {
+            source,
+            target,
+            inode,
+        };
         is_certain
-            .then(|| used.loan.apply_change(rename))?
+            .then(|| self.queue_change(&used.loan, of.source.dir, rename))?
             .map(drop)
     }
 
@@ -97,7 +182,6 @@ impl FileSystem {
         file.core.stop_deferring();
         let owes = file.lent.take().is_some_and(|lent| lent.owes_reservation);
         if owes && file.core.is_new() {
-            self.loans.drain_directory(file.place.dir).await;
             if let Some(transient) = file.content.transient() {
                 let reserved = transient.reserve_name(&file.place.name).await;
                 file.is_exclusive = reserved.map_err(Errno::from).is_ok();
@@ -119,18 +203,28 @@ impl FileSystem {
         let mut writer = file.content.inode.take().ok_or(Errno::IO)?;
         let published = async {
             node.view.lock().is_queued = true;
-            let queue =
-                |core: &mut DirectoryLoan| core.queue_publish(file.place.name.clone(), inode);
-            let Some(number) = loan.apply_change(queue) else {
+            let content = NewContent {
+                file: inode,
+                cookie: writer.cookie().await?,
+                last: LastContent::Inline(Vec::new()),
+            };
+            let action = LentAction::Publish {
+                name: file.place.name.clone(),
+                file: Box::new(FinishedFile {
+                    content,
+                    attributes: new_attributes(&file.attributes),
+                    ctime: file.attributes.ctime,
+                }),
+            };
+            let Some(number) = self.queue_change(&loan, file.place.dir, action) else {
                 self.note_loss(file.place.dir, 1, Errno::IO);
                 return Err(Errno::IO);
             };
             // The queue now has its name, and its place among the other changes.
             self.files.leave_name(&file.place, node);
             file.closing = None;
-            let finished = finish_file(file, &mut writer).await;
-            let finished = finished.inspect_err(|errno| loan.note_failure(*errno));
-            loan.apply_change(|core| core.on_upload(number, finished.ok()));
+            self.loans.wait_for_upload_turn(&loan, number).await;
+            loan.finish_upload(number, upload_file(file, &mut writer).await);
             self.loans.wait_for(&loan, number).await
         };
         let published = published.await;
@@ -156,12 +250,8 @@ impl FileState {
     }
 }
 
-async fn finish_file(file: &mut FileState, writer: &mut FileWriter) -> FsResult<FinishedFile> {
+async fn upload_file(file: &mut FileState, writer: &mut FileWriter) -> FsResult<NewContent> {
     file.content.upload_all(&file.core, None, writer).await?;
     copy_xattrs(&file.xattrs, writer).await?;
-    Ok(FinishedFile {
-        content: writer.new_content().await?,
-        attributes: new_attributes(&file.attributes),
-        ctime: file.attributes.ctime,
-    })
+    Ok(writer.new_content().await?)
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use eggs_proto::FileTime;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::{Attributes, InodeId, InodeKind};
 use fuser::INodeNo;
@@ -21,7 +22,10 @@ impl FileSystem {
         place: EntryName,
     ) -> FsResult<SeenAttributes> {
         let known = self.names.lock().inode_at(&place);
-        self.gates.pending_for(known.as_slice()).await;
+        // Each path leads through directories, so those do not wait for the closes in them.
+        self.gates
+            .pending_for(known.filter(|it| !it.is_directory()).as_slice())
+            .await;
         let new = self.files.new_file_at(&place);
         let new =
             new.and_then(|new| Some(SeenAttributes::open(new.id, new.view.lock().attributes?)));
@@ -33,7 +37,7 @@ impl FileSystem {
                 None => self.choose_node(self.stat_inode(inode).await?).await?,
             },
             (None, None) => {
-                let created = known.and_then(|dir| self.last_change(dir));
+                let created = known.and_then(|dir| self.hidden_files(dir));
                 let found = self.stat_name(&place).await?;
                 let created = created.filter(|_| known == Some(found.inode));
                 self.choose_node(with_creation(found, created)).await?
@@ -127,10 +131,8 @@ impl FileSystem {
         id: INodeNo,
     ) -> FsResult<SeenAttributes> {
         self.refuse_lost(id)?;
-        if let Some(node) = self.files.get(id)
-            && let Some(last) = &mut node.view.lock().last_change
-        {
-            last.is_seen |= last.thread == who.pid;
+        if let Some(node) = self.files.get(id) {
+            node.note_time_seen(who.pid);
         }
         let recent = self.recent.get(who.pid, to_inode(id)?);
         match recent.map(SeenAttributes::closed) {
@@ -166,7 +168,7 @@ impl FileSystem {
                 if self.files.get(id).is_none() {
                     self.refuse_moved(id)?;
                 }
-                let created = self.last_change(inode);
+                let created = self.hidden_files(inode);
                 let found = self.stat_inode(inode).await;
                 let current = found.map_err(|errno| self.stale_if_gone(id, errno))?;
                 match self.files.get(id) {
@@ -187,11 +189,12 @@ impl FileSystem {
         Ok(seen)
     }
 
-    /// When this mount last changed a directory in a way that the cluster does not know yet.
-    fn last_change(&self, dir: InodeId) -> Option<eggs_proto::FileTime> {
-        self.files
-            .last_creation(dir)
-            .max(self.loans.last_change(dir))
+    /// The number of files of a directory that only this mount knows, and the time of the latest.
+    fn hidden_files(&self, dir: InodeId) -> Option<(u64, FileTime)> {
+        Some((
+            self.files.new_count(dir) as u64,
+            self.files.last_creation(dir)?,
+        ))
     }
 
     /// The inode in the cluster that a node refers to.
@@ -222,16 +225,23 @@ impl FileSystem {
 
     /// The kernel is told of an inode that this mount has just made.
     pub(super) fn record_created(&self, place: &EntryName, made: Attributes) -> SeenAttributes {
-        let seen = SeenAttributes::open(to_node(made.inode), made);
+        let leased = self
+            .client
+            .leased_entry(place.dir, &place.name)
+            .filter(|it| it.inode == made.inode);
+        let seen = SeenAttributes::closed(leased.unwrap_or(made));
         self.names.lock().record_lookup(place.clone(), &seen);
         seen
     }
 }
 
-/// A directory has the time of its newest file, also before the cluster knows that file.
-fn with_creation(mut dir: Attributes, created: Option<eggs_proto::FileTime>) -> Attributes {
-    if let Some(created) = created.filter(|created| *created > dir.ctime) {
-        (dir.mtime, dir.ctime) = (created, created);
+/// A directory counts its new files and has their time, also before the cluster knows them.
+fn with_creation(mut dir: Attributes, hidden: Option<(u64, FileTime)>) -> Attributes {
+    if let Some((count, created)) = hidden {
+        dir.size += count;
+        if created > dir.ctime {
+            (dir.mtime, dir.ctime) = (created, created);
+        }
     }
     dir
 }

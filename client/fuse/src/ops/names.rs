@@ -58,7 +58,7 @@ impl FileSystem {
             return Err(Errno::STALE); // the NFS client looks the name up, and tries again
         }
         let (source, inode) = (source.ok_or(Errno::NOENT)?, self.inode_of(id)?);
-        self.loans.drain_directory(source.dir).await;
+
         self.client.hard_link(source, target.clone(), inode).await?;
         self.count_links(Some(inode)).await;
         let seen = self.getattr(id).await?;
@@ -86,14 +86,13 @@ impl FileSystem {
     /// Removes a file or symlink.
     pub async fn unlink(self: &Arc<Self>, place: EntryName) -> FsResult<()> {
         self.check_changeable(place.dir)?;
-        self.gates.pending_for(&[place.dir]).await;
+        self.gates.unordered_for(&[place.dir]).await;
         match self.new_file_at(&place).await? {
             Some((node, file)) => self.unlink_new(&node, file).await?,
             None => {
                 let known = self.names.lock().inode_at(&place);
                 self.gates.pending_for(known.as_slice()).await;
                 if !self.may_borrow(place.dir).await? || self.unlink_lent(&place).await.is_none() {
-                    self.loans.drain_directory(place.dir).await;
                     self.client.unlink(place.dir, &place.name, None).await?;
                     self.count_links(known).await;
                 }
@@ -128,14 +127,15 @@ impl FileSystem {
             self.names.lock().record_rename(source, target.clone());
             return Ok(());
         }
-        self.loans.drain_directory(source.dir).await;
-        self.loans.drain_directory(target.dir).await;
+
         self.make_visible_at(source).await?;
         match replace {
             Replace::Exchange => self.make_visible_at(target).await?,
             Replace::Never => self.check_name_free(target)?,
             Replace::Files => self.wait_until_empty(target).await?,
         }
+        self.hand_to_cluster(source).await;
+        self.hand_to_cluster(target).await;
         // Locking a new file at the target keeps it from taking the name back.
         let replaced = self.new_file_at(target).await?;
         self.client.rename(rename.clone(), replace).await?;

@@ -345,12 +345,13 @@ impl FileSystem {
         let (reserved, lent) = tokio::join!(writer.reserve_inode(), borrowing);
         let (attributes, lent) = (created_attributes(reserved?, 0, new), lent.flatten());
         let is_exclusive = flags & libc::O_EXCL != 0;
-        let owes_reservation =
-            is_exclusive && lent.as_ref().is_some_and(|it| !it.loan.has_reservations());
+        let owes_reservation = is_exclusive
+            && lent
+                .as_ref()
+                .is_some_and(|it| !it.directory.has_reservations);
         let is_exclusive = is_exclusive && !owes_reservation;
         let mut reservation = None;
         if is_exclusive {
-            self.loans.drain_directory(place.dir).await;
             writer.reserve_name(&place.name).await?;
             reservation = Some(writer.cookie().await?);
         }
@@ -361,8 +362,9 @@ impl FileSystem {
         (state.creators, state.is_retention_locked) = (vec![who], terms.is_retention_locked);
         state.reservation = reservation;
         node.touch(&mut state, who.pid);
+        node.note_time_seen(who.pid); // the kernel keeps the attributes of this answer
         if let Some(loan) = lent.as_ref().map(|used| used.loan.clone()) {
-            loan.apply_change(|_| state.core.defer_store());
+            state.core.defer_store();
             state.lent = Some(LentFile {
                 loan,
                 owes_reservation,
@@ -400,7 +402,7 @@ impl FileSystem {
         mode: u32,
     ) -> FsResult<SeenAttributes> {
         self.check_name_free(&place)?;
-        self.loans.drain_directory(place.dir).await;
+
         let new = self.new_file_attributes(who, place.dir, mode).await?;
         let mut writer = self.client.create(place.dir, new, "");
         let published = writer.publish_as(&place.name, Replace::Never, AttributeChange::default());

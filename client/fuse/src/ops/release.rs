@@ -90,6 +90,7 @@ impl FileSystem {
             let dir = self.last_dir(node.id);
             let inode = node.view.lock().attributes.map(|seen| seen.inode);
             let gate = self.gates.block_inodes(dir.into_iter().chain(inode));
+            node.view.lock().wanted = gate.wanted.clone();
             self.names.lock().renew_pages(node.id, None);
             if let Ok(mut file) = require_loaded(node.lock_slot().await) {
                 file.defer_only_if_small();
@@ -129,7 +130,7 @@ impl FileSystem {
 
     /// Stores what programs have written, because the mount ends. They cannot close it any more.
     pub(crate) async fn store_open_files(self: &Arc<Self>) {
-        self.loans.return_loans(|_| true).await;
+        self.loans.return_loans().await;
         let stores = self.files.all_nodes().into_iter().map(async |node| {
             let _is_logged = self.settle_after(&node, OpenFile::make_durable).await;
         });

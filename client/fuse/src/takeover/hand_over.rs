@@ -31,7 +31,7 @@ impl FileSystem {
         // Returning a directory needs the thread that reads requests.
         self.loans.stop_borrowing();
         let drained = async {
-            self.loans.return_loans(|_| true).await;
+            self.loans.return_loans().await;
             self.finish_requests(tasks).await;
         };
         if timeout(2 * WAIT_MAX, drained).await.is_err() {

@@ -251,7 +251,7 @@ impl FileSystem {
     /// A file that was closed appears now, and no other host waits for the recall of a draft.
     async fn end_left_draft(&self, left: SavedDraft) {
         let (file, fate) = (left.file, left.terms.at_deadline);
-        if let Err(error) = self.client.end_draft(left, fate).await {
+        if let Err(error) = self.client.end_draft(left, fate, None).await {
             tracing::debug!(%file, %error, "a draft ends by its deadline");
         }
     }

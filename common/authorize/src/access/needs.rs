@@ -4,6 +4,7 @@
 
 use eggs_proto::block::BlockRequest;
 use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
+use eggs_proto::shard::GrantExtents;
 use eggs_proto::shard::{
     CommitContent, CreateSymlink, CreateTransient, CreateWithExtent, DiscardVersion, DraftTerms,
     HardLink, LeaseRequest, LockKind, LockRange, LockSpace, MarkDeleted, Publish, PublishTarget,
@@ -127,7 +128,9 @@ fn is_for_writers(lock: &LockRange) -> bool {
 /// What a request to a shard needs.
 pub fn of_shard(request: &ShardRequest) -> Vec<AccessNeed> {
     match request {
-        ShardRequest::Change {
+        ShardRequest::Leases(_)
+        | ShardRequest::QuietShards
+        | ShardRequest::Change {
             client: Some(_), ..
         }
         | ShardRequest::Query {
@@ -172,6 +175,7 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         | Q::VisitCatalogs { .. }
         | Q::VisitSnapshots { .. }
         | Q::HeldSpace { .. }
+        | Q::Subdirectories { .. }
         | Q::Usage
         | Q::Fsck { .. }
         | Q::FsckTrees { .. } => vec![Unrestricted],
@@ -183,6 +187,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         // The file gets its owner when it is published.
         C::CreateTransient(CreateTransient { dir, .. })
         | C::CreateWithExtent(CreateWithExtent { dir, .. })
+        | C::Grant(GrantExtents { dir, .. })
         | C::Reserve(ReserveFiles { dir, .. }) => writes_below(*dir),
         C::CreateFile(file) => to_publish(file.dir, &file.name, &file.attributes),
         C::Symlink(CreateSymlink {
@@ -273,7 +278,11 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         // Snapshots must survive that, too. And making one delays all writers of the cluster.
         eggs_proto::snapshot_change!() => vec![Unrestricted],
         // One denied change would lose all later ones, which programs take for done.
-        C::Loan(_) => vec![Unrestricted],
+        C::Borrow(_) | C::Loan(_) => vec![Unrestricted],
+        eggs_proto::local_transaction!() => change
+            .to_transaction()
+            .as_ref()
+            .map_or(vec![Unrestricted], of_transaction),
         // Only servers make these changes.
         server_change!() | C::BeginCollect(_) | C::CollectVersion(_) => vec![Unrestricted],
     }
@@ -281,12 +290,15 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
 
 /// What a request to the coordinator needs.
 pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
-    let operation = match request {
-        CdcRequest::Run { operation, .. } => operation,
+    match request {
+        CdcRequest::Run { operation, .. } => of_transaction(operation),
         CdcRequest::Status | CdcRequest::Fsck { .. } | CdcRequest::FixParent { .. } => {
-            return vec![Unrestricted];
+            vec![Unrestricted]
         }
-    };
+    }
+}
+
+fn of_transaction(operation: &CdcOperation) -> Vec<AccessNeed> {
     let displaced = |entry: &EntryName| to_displace(entry.dir, [&entry.name]);
     match operation {
         CdcOperation::MakeDirectory {
@@ -314,7 +326,9 @@ pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
 pub const fn permits_block(request: &BlockRequest) -> bool {
     match request {
         // They need a certificate of a shard, or the checksum that only a shard tells.
-        BlockRequest::Write { .. } | BlockRequest::Erase { .. } => true,
+        BlockRequest::Write { .. }
+        | BlockRequest::WriteMany { .. }
+        | BlockRequest::Erase { .. } => true,
         BlockRequest::Read { checksum, .. } => checksum.is_some(),
         // The service checks the block itself, and answers the same in any case.
         BlockRequest::Report { .. } => true,

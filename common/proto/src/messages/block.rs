@@ -105,6 +105,23 @@ pub enum BlockRequest {
         /// 0 at first, and then what the last reply says.
         from: u64,
     },
+    /// Like `Write`, for several blocks of one disk, which share a flush. The payload has their
+    /// bytes in this order. → `WrittenMany`
+    WriteMany {
+        /// 1 to `WRITE_BLOCKS_MAX` different blocks.
+        orders: Vec<WriteOrder>,
+    },
+}
+
+/// A certified order to write a block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WriteOrder {
+    /// The block to store.
+    pub facts: BlockFacts,
+    /// When the certificate expires.
+    pub expiry: Time,
+    /// The permission to write it.
+    pub certificate: MacTag,
 }
 
 /// A block that is damaged, missing or unreadable, according to a reader and the service.
@@ -254,6 +271,11 @@ pub enum BlockReply {
         forwards: Vec<ExtentForward>,
         /// Where the next part begins; `None` at the end.
         next: Option<u64>,
+    },
+    /// Several blocks were stored or refused.
+    WrittenMany {
+        /// The proof or refusal of each, in the order of the request.
+        proofs: Vec<Result<MacTag, BlockRefusal>>,
     },
 }
 

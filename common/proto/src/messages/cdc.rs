@@ -118,6 +118,22 @@ pub enum CdcOperation {
     },
 }
 
+impl CdcOperation {
+    /// The names that it reads or changes, the old one first.
+    pub fn entries(&self) -> impl Iterator<Item = &EntryName> {
+        let (first, second) = match self {
+            Self::MakeDirectory { entry, .. }
+            | Self::RemoveDirectory { entry, .. }
+            | Self::UndeleteDirectory { entry, .. }
+            | Self::SetAside { place: entry, .. } => (entry, None),
+            Self::Rename { source, target, .. } | Self::Link { source, target, .. } => {
+                (source, Some(target))
+            }
+        };
+        std::iter::once(first).chain(second)
+    }
+}
+
 /// Answers of the CDC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CdcReply {

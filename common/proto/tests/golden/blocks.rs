@@ -1,5 +1,6 @@
 //! Messages of block services.
 
+use eggs_proto::block::WriteOrder;
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, DamagedBlock};
 use eggs_proto::*;
 use expect_test::expect;
@@ -11,7 +12,7 @@ use crate::{bytes_of, golden_file, hex};
 fn block_messages_are_pinned() {
     let (service, block) = (SERVICE, BLOCK);
     pin!(
-        BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, Locate, Describe, StoreForwards, ReadForwards],
+        BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, Locate, Describe, StoreForwards, ReadForwards, WriteMany],
         [
             BlockRequest::Write { facts: FACTS, expiry: Time(1), certificate: TAG },
             BlockRequest::Read { service, block, page: 1, pages: 2, checksum: Some(Checksum(11)) },
@@ -24,11 +25,12 @@ fn block_messages_are_pinned() {
             BlockRequest::Describe { service, blocks: vec![block] },
             BlockRequest::StoreForwards { service, forwards: vec![crate::values::forward()] },
             BlockRequest::ReadForwards { service, from: 1 },
+            BlockRequest::WriteMany { orders: vec![WriteOrder { facts: FACTS, expiry: Time(1), certificate: TAG }] },
         ],
         golden_file("BlockRequest")
     );
     pin!(
-        BlockReply[Written, Pages, Erased, Checked, Blocks, Noted, Damaged, Positions, Described, Forwards],
+        BlockReply[Written, Pages, Erased, Checked, Blocks, Noted, Damaged, Positions, Described, Forwards, WrittenMany],
         [
             BlockReply::Written { proof: TAG },
             BlockReply::Pages { checksums: vec![Checksum(1)] },
@@ -40,6 +42,7 @@ fn block_messages_are_pinned() {
             BlockReply::Positions { positions: vec![1] },
             BlockReply::Described { checksums: vec![Some(Checksum(1)), None] },
             BlockReply::Forwards { forwards: vec![crate::values::forward()], next: Some(1) },
+            BlockReply::WrittenMany { proofs: vec![Ok(TAG), Err(BlockRefusal::NoSpace)] },
         ],
         golden_file("BlockReply")
     );

@@ -2,6 +2,7 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::fsck::{FsckPage, ReportedTree, TreeCursor, TreeFsckPage};
+use eggs_proto::shard::Urgency;
 use eggs_proto::shard::{
     CommittedFile, DirectoryInfo, DirectoryOutcome, FilePlace, GarbageBlock, JobProgress,
     LeaseRequest, ListEntry, LockPurpose, LockedDentry, NewDentry, NewTransient, OldVersion,
@@ -93,6 +94,7 @@ fn shard_replies_are_pinned() {
             Committed, LockConflict, Recall, Watched,
             Owners, Sorted, Lent,
             Snapshot, Frozen, Catalog, Snapshots, FrozenInodes, FrozenEntries, HeldSpace, Quotas,
+            Removed, Renamed, Ancestors, Granted, ManyLeased, Quiet,
         ],
         [
             ShardReply::Done,
@@ -131,9 +133,9 @@ fn shard_replies_are_pinned() {
             }),
             ShardReply::Shared(SharedExtents { end: 1 }),
             ShardReply::Leased(None),
-            ShardReply::Committed(CommittedFile { attributes: ATTRIBUTES, away: Some(FILE) }),
+            ShardReply::Committed(CommittedFile { attributes: ATTRIBUTES, away: Some(FILE), shown: None }),
             ShardReply::LockConflict(Some(LOCK)),
-            ShardReply::Recall(Some(RecallId(1))),
+            ShardReply::Recall(Some(shard::Recall { id: RecallId(1), directories: Some(vec![DIR]) })),
             ShardReply::Watched(Vec::new()),
             ShardReply::Owners(shard::FileOwners { stage: shard::FileStage::Moved, dirs: vec![FILE], content: vec![shard::ContentPart::whole(FILE)], trees: vec![DIR] }),
             ShardReply::Sorted(shard::SortedPage {
@@ -146,7 +148,7 @@ fn shard_replies_are_pinned() {
                 }],
                 more,
             }),
-            ShardReply::Lent(shard::AppliedBatch { times: vec![Time(1)], reserved: 2 }),
+            ShardReply::Lent(vec![shard::BorrowedDirectory { dir: DIR, has_reservations: true, is_removable: false }]),
             ShardReply::Snapshot(snapshot_info()),
             ShardReply::Frozen(vec![FILE]),
             ShardReply::Catalog(snapshot::SnapshotCatalog { snapshots: vec![snapshot_info()], schedule: Some(SCHEDULE) }),
@@ -160,6 +162,12 @@ fn shard_replies_are_pinned() {
             }),
             ShardReply::HeldSpace(shard::HeldSpacePage { trees: vec![(DIR, Default::default())], next: Some((DIR, FILE)) }),
             ShardReply::Quotas(vec![QuotaUse::new(Quota { dir: DIR, limits: QuotaLimits { bytes_max: Some(5), files_max: None, counts_old: true } }, TreeTotals::default())]),
+            ShardReply::Removed(Time(1)),
+            ShardReply::Renamed(Some(shard::NewDentry { inode: FILE, created: Time(1) })),
+            ShardReply::Ancestors(shard::Ancestors(vec![DIR])),
+            ShardReply::Granted(vec![shard::StartedFile { file: FILE, cookie: COOKIE, blocks: Vec::new() }]),
+            ShardReply::ManyLeased(vec![None]),
+            ShardReply::Quiet(vec![shard::QuietShard { shard: eggs_proto::ShardId(3), applied: 4 }]),
         ],
         expect![[r#"
             Done 00
@@ -190,13 +198,13 @@ fn shard_replies_are_pinned() {
             TreeFsck 19018184808080808004808080808080800400000000000000000001008184808080808004
             Shared 1a01
             Leased 1b00
-            Committed 1c81868080808080081112021314152c2e3032818680808080800800018186808080808008
+            Committed 1c81868080808080081112021314152c2e303281868080808080080001818680808080800800
             LockConflict 1d0101020301
-            Recall 1e0101
+            Recall 1e010101018184808080808004
             Watched 1f00
             Owners 200201818680808080800801008186808080808008018184808080808004
             Sorted 2181868080808080081112021314152c2e303281868080808080080001010101016e0181868080808080081a0001010201
-            Lent 22010102
+            Lent 220181848080808080040100
             Snapshot 2381848080808080048184808080808006016e020001020301001112010909090909090909090909090909090909090909090909090909090909090909
             Frozen 24018186808080808008
             Catalog 250181848080808080048184808080808006016e020001020301001112010909090909090909090909090909090909090909090909090909090909090909010102
@@ -205,6 +213,12 @@ fn shard_replies_are_pinned() {
             FrozenEntries 2801016e818480808080800400010101
             HeldSpace 29018184808080808004000000000181848080808080048186808080808008
             Quotas 2a0181848080808080040105000100000000
+            Removed 2b01
+            Renamed 2c01818680808080800801
+            Ancestors 2d018184808080808004
+            Granted 2e0181868080808080080400
+            ManyLeased 2f0100
+            Quiet 30010304
         "#]]
     );
 }
@@ -212,7 +226,7 @@ fn shard_replies_are_pinned() {
 #[test]
 fn shard_message_parts_are_pinned() {
     pin!(
-        ShardRequest[Query, Change, Lease, AwaitRecall, Quotas],
+        ShardRequest[Query, Change, Lease, AwaitRecall, Quotas, Leases, QuietShards],
         [
             ShardRequest::Query {
                 route: QueryRoute::Leader,
@@ -223,18 +237,21 @@ fn shard_message_parts_are_pinned() {
                 id: ID,
                 client: None,
                 place: Some(FilePlace::Writer(COOKIE)),
-                change: ShardChange::RemoveDirectory(RemoveDirectory { dir: DIR }),
-            },
+                change: ShardChange::RemoveDirectory(RemoveDirectory { dir: DIR }), urgency: Urgency::Immediate },
             ShardRequest::Lease(LeaseRequest { client: 8, dir: DIR, known: 9, names_max: 10, detail: shard::LeaseDetail::Extents, recall_owner: Some(11) }),
             ShardRequest::AwaitRecall(RecallRequest { owner: 8, answered: Some(RecallId(7)) }),
             ShardRequest::Quotas(DIR),
+            ShardRequest::Leases(Vec::new()),
+            ShardRequest::QuietShards,
         ],
         expect![[r#"
             Query 000001008184808080808004016e0c
-            Change 01060700010104158184808080808004
+            Change 0106070001010400158184808080808004
             Lease 02088184808080808004090a01010b
             AwaitRecall 03080107
             Quotas 048184808080808004
+            Leases 0500
+            QuietShards 06
         "#]]
     );
     pin!(

@@ -44,6 +44,7 @@ fn shard_queries_are_pinned() {
             Fsck, Tree, FsckTrees, TestLock,
             Owners, ListSorted, VisitVersionDirectories,
             Catalog, VisitCatalogs, VisitSnapshots, DescribeFrozen, ListFrozen, HeldSpace,
+            Subdirectories,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
@@ -82,6 +83,7 @@ fn shard_queries_are_pinned() {
             ShardQuery::DescribeFrozen { inodes: vec![FILE] },
             ShardQuery::ListFrozen { dir: DIR, from: vec![1], selection: eggs_proto::shard::FrozenSelection::UnlessIn(DIR) },
             ShardQuery::HeldSpace { after: Some((DIR, FILE)) },
+            ShardQuery::Subdirectories { dir: DIR, limit: 1 },
         ],
         golden_file("ShardQuery")
     );
@@ -197,6 +199,7 @@ fn shard_changes_are_pinned() {
             AllowLongLeases,
             BeginSnapshot, UpdateSnapshot, ScheduleSnapshots, FreezeInodes, RecordEntries,
             StoreDigests, ReleaseSnapshot,
+            MakeSubdirectory, RemoveSubdirectory, MoveFile, TraceAncestors, Borrow, Grant,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -261,8 +264,7 @@ fn shard_changes_are_pinned() {
             ShardChange::SettleTrees(SettleTrees {
                 reported: vec![(DIR, Time(1))],
                 left: vec![FileWatch { dir, file, version: Time(2) }],
-                watched: vec![(Time(3), report)],
-            }),
+                watched: vec![(Time(3), report)], local: Vec::new() }),
             ShardChange::AdvanceTime(AdvanceTime),
             ShardChange::BeginRepair(BeginRepair { target: target.clone(), exclude: vec![SERVICE] }),
             ShardChange::FinishRepair(FinishRepair { scratch: DIR, cookie, target, proofs: vec![Some(TAG), None] }),
@@ -287,8 +289,7 @@ fn shard_changes_are_pinned() {
             }),
             ShardChange::RenewDraft(RenewDraft { file, cookie, terms: terms() }),
             ShardChange::EndDraft(EndDraft {
-                file, cookie, fate: DraftFate::SetAside, new_name: Some(place()),
-            }),
+                file, cookie, fate: DraftFate::SetAside, new_name: Some(place()), is_unrecalled: false }),
             ShardChange::WatchFiles(WatchFiles { files: vec![(DIR, FILE)] }),
             ShardChange::SettleAbandoned(SettleAbandoned {
                 file, place: place(), step: AbandonedStep::Adopt,
@@ -313,8 +314,11 @@ fn shard_changes_are_pinned() {
                 dir, name: name(), inode: FILE, since: Time(1),
             }),
             ShardChange::Loan(eggs_proto::shard::LoanBatch {
-                dir, holder: 8, stage: eggs_proto::shard::LoanStage::End,
-                changes: vec![eggs_proto::shard::LentChange::Rename { source: name(), target: name(), inode: FILE }],
+                directories: vec![dir], holder: 8, stage: eggs_proto::shard::LoanStage::End,
+                changes: vec![shard::LentChange {
+                    dir, time: eggs_proto::FileTime(1),
+                    action: shard::LentAction::Rename { source: name(), target: name(), inode: FILE },
+                }],
             }),
             ShardChange::AllowLongLeases(eggs_proto::shard::AllowLongLeases { dir }),
             shard::BeginSnapshot { tree: dir, name: name(), origin: snapshot::SnapshotOrigin::Schedule }.into(),
@@ -326,6 +330,12 @@ fn shard_changes_are_pinned() {
             }.into(),
             shard::StoreDigests { digests: vec![(file, DIGEST)] }.into(),
             shard::ReleaseSnapshot { snapshot: SNAPSHOT }.into(),
+            shard::MakeSubdirectory { entry: place(), attributes: NEW, reserved: None }.into(),
+            shard::RemoveSubdirectory { entry: place(), dir, condition: None }.into(),
+            shard::MoveFile { source: place(), target: place(), replace: Replace::Files }.into(),
+            shard::TraceAncestors { dir }.into(),
+            shard::BorrowDirectories { holder: 8, directories: vec![dir] }.into(),
+            shard::GrantExtents { dir, extent: shard::NewExtent::for_grant(eggs_proto::StorageClass::Flash, eggs_proto::Scheme::new(1, 1).unwrap(), Vec::new()), count: 2 }.into(),
         ],
         golden_file("ShardChange")
     );

@@ -22,6 +22,7 @@ use openraft::metrics::RaftServerMetrics;
 use tokio::time::Instant;
 
 use crate::LeaderLease;
+use crate::counters::EntryCause;
 use crate::group::lease_read::LeaseReader;
 use crate::group::members::{Members, Progress};
 use crate::group::proposer::Proposer;
@@ -196,6 +197,22 @@ impl Group {
         command: Command,
         deadline: std::time::Instant,
     ) -> Result<Vec<u8>, ProposeError> {
+        self.propose_within(command, Duration::ZERO, deadline).await
+    }
+
+    /// Proposes the deferred commands now, because a request may be waiting for one of them.
+    pub fn end_deferrals(&self) {
+        self.replica.proposer.demand_entry(EntryCause::Request);
+    }
+
+    /// Like [`Group::propose`]. The command waits for up to `deferral`, so that it can share the
+    /// entry of a later one. Commands keep their order.
+    pub async fn propose_within(
+        &self,
+        command: Command,
+        deferral: Duration,
+        deadline: std::time::Instant,
+    ) -> Result<Vec<u8>, ProposeError> {
         let leader = self.leader();
         if leader != Some(self.replica.node) {
             return Err(ProposeError::NotLeader { leader });
@@ -205,7 +222,10 @@ impl Group {
         }
         let deadline = Instant::from_std(deadline);
         self.wake(deadline).await;
-        self.replica.proposer.propose(command, deadline).await
+        self.replica
+            .proposer
+            .propose(command, deferral, deadline)
+            .await
     }
 
     /// Reads linearizably: `read` sees every command that was answered before this call.

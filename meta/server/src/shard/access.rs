@@ -88,7 +88,11 @@ impl ShardService {
             ShardRequest::Query { place, .. } | ShardRequest::Change { place, .. } => {
                 place.as_ref()
             }
-            ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_) | ShardRequest::Quotas(_) => None,
+            ShardRequest::Leases(_)
+            | ShardRequest::QuietShards
+            | ShardRequest::Lease(_)
+            | ShardRequest::AwaitRecall(_)
+            | ShardRequest::Quotas(_) => None,
         };
         let needs = needs::of_shard(request);
         if needs

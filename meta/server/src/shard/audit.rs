@@ -28,6 +28,8 @@ impl ShardService {
             } => None,
             ShardRequest::Change { id, change, .. } => AuditedChange::of_shard(*id, change),
             ShardRequest::Query { .. }
+            | ShardRequest::Leases(_)
+            | ShardRequest::QuietShards
             | ShardRequest::Lease(_)
             | ShardRequest::AwaitRecall(_)
             | ShardRequest::Quotas(_) => None,

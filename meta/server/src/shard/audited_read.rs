@@ -64,7 +64,11 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
             return Some(("read", copy.from));
         }
         // No client gets a lease of an audited directory.
-        ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_) | ShardRequest::Quotas(_) => {
+        ShardRequest::Leases(_)
+        | ShardRequest::QuietShards
+        | ShardRequest::Lease(_)
+        | ShardRequest::AwaitRecall(_)
+        | ShardRequest::Quotas(_) => {
             return None;
         }
     };
@@ -89,6 +93,7 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
         | Q::VisitSnapshots { .. }
         | Q::DescribeFrozen { .. }
         | Q::HeldSpace { .. }
+        | Q::Subdirectories { .. }
         | Q::Usage
         | Q::Walk { .. }
         | Q::GetXattr { .. }

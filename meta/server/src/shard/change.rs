@@ -10,6 +10,7 @@ use eggs_machine::{Command, StoreRead};
 use eggs_proto::damage::DataNews;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::retention::RetentionDemand;
+use eggs_proto::shard::Urgency;
 use eggs_proto::shard::{ReportTrees, ShardChange, ShardQuery, ShardReply, Touched};
 use eggs_proto::{
     CallError, CallResult, InodeId, PolicyKind, Refusal, RequestId, Time, decode, encode,
@@ -17,7 +18,7 @@ use eggs_proto::{
 use eggs_rpc::clock;
 use eggs_shard::leader::{Admission, admit_change};
 use eggs_shard::trees::{GATHER, GATHER_QUOTA};
-use eggs_shard::{PrepareContext, ShardCommand, lock_demand, quota_charge};
+use eggs_shard::{PrepareContext, ShardCommand, lock_demand, quota_charges};
 
 use super::context::RequestContext;
 use super::data_news::WatchedChange;
@@ -35,6 +36,7 @@ impl ShardService {
         id: RequestId,
         change: ShardChange,
         cut_epoch: u64,
+        urgency: Urgency,
     ) -> CallResult<ShardReply> {
         let (group, shard) = (&call.group, call.shard);
         clock::wait_for_date().await;
@@ -56,8 +58,12 @@ impl ShardService {
         let keys = |service| view.keys.get(&service).cloned();
         let body = encode(&command);
         let header = group.command_header(Some(id));
+        let deferral = match urgency {
+            Urgency::Immediate => Duration::ZERO,
+            Urgency::Deferred => Duration::from_millis(eggs_proto::DEFERRAL_MS),
+        };
         let reply = group
-            .propose(Command { header, body }, call.deadline)
+            .propose_within(Command { header, body }, deferral, call.deadline)
             .await
             .map_err(propose_error)?;
         let reply: Result<ShardReply, Refusal> = decode(&reply).map_err(|_| {
@@ -91,6 +97,9 @@ impl ShardService {
             PeerRole::Client => RetentionDemand::of_policy(change),
             PeerRole::Server => None,
         };
+        if let Some(operation) = change.to_transaction() {
+            demand = RetentionDemand::of_transaction(&operation);
+        }
         if demand.is_none() && self.retention.may_have_locks() {
             let steady = call.group.clock().steady;
             demand = call.read_state(|store| lock_demand(call.shard, store, change, steady))?;
@@ -115,16 +124,24 @@ impl ShardService {
         if !self.quotas.has_quotas() {
             return Ok((QuotaVerdict::Fits, None));
         }
-        let charge = call.read_state(|store| quota_charge(call.shard, store, change))?;
-        let verdict = match charge {
-            Some((dir, charge)) => {
-                let rule = eggs_shard::quota_rule(change);
-                let demand = QuotaDemand::Adds { dir, charge, rule };
-                self.quotas.check_demand(demand).await
-            }
-            None => QuotaVerdict::Fits,
+        let charges = call.read_state(|store| quota_charges(call.shard, store, change))?;
+        let (charged, rule) = (
+            charges.keys().next().copied(),
+            eggs_shard::quota_rule(change),
+        );
+        let demands = match change.to_transaction() {
+            Some(operation) => Vec::from_iter(QuotaDemand::of_transaction(&operation)),
+            None => charges
+                .into_iter()
+                .map(|(dir, charge)| QuotaDemand::Adds { dir, charge, rule })
+                .collect(),
         };
-        Ok((verdict, charge.map(|(dir, _)| dir)))
+        for demand in demands {
+            if self.quotas.check_demand(demand).await == QuotaVerdict::Exceeds {
+                return Ok((QuotaVerdict::Exceeds, charged));
+            }
+        }
+        Ok((QuotaVerdict::Fits, charged))
     }
 
     /// How long the totals may wait for more changes. Below a quota, they are due sooner.
@@ -138,11 +155,22 @@ impl ShardService {
                 (ShardChange::SettleTrees(settle), _) => {
                     let mut watched = settle.watched.iter();
                     watched.any(|(_, report)| is_covered(report.parent))
+                        || settle.local.iter().copied().any(is_covered)
                 }
                 // A draft is charged before it counts, so its directory is not known here.
                 (ShardChange::EndDraft(_), Touched::None) => true,
                 // A look before the directory exists would be remembered as "no quota".
                 (ShardChange::CreateDirectory(new), _) => is_covered(new.parent),
+                (ShardChange::Loan(batch), _) => {
+                    let made =
+                        Vec::from_iter(batch.changes.iter().flat_map(|it| it.made_directory()));
+                    batch
+                        .changes
+                        .iter()
+                        .any(|it| !made.contains(&it.dir) && is_covered(it.dir))
+                }
+                (ShardChange::Borrow(_), _) => false,
+                (_, Touched::Many(dirs)) => dirs.into_iter().any(is_covered),
                 (_, Touched::One(dir)) => is_covered(dir),
                 (_, Touched::None | Touched::Any) => charged.is_some_and(is_covered),
             };

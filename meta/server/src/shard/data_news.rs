@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use eggs_cluster::ClusterClient;
 use eggs_proto::damage::{DataNews, RefusedWrite};
+use eggs_proto::shard::GrantExtents;
 use eggs_proto::shard::{
-    AddExtent, ClearPolicy, CreateWithExtent, LastContent, LentChange, SetPolicy, ShardChange,
+    AddExtent, ClearPolicy, CreateWithExtent, LastContent, LentAction, SetPolicy, ShardChange,
 };
 use eggs_proto::{ClusterMap, ExtentLayout, InodeId, PolicyKind, Refusal};
 use parking_lot::Mutex;
@@ -51,10 +52,15 @@ impl WatchedChange {
         match change {
             ShardChange::Publish(publish) => degraded(&publish.content),
             ShardChange::SaveDraft(draft) => degraded(&draft.content.last),
-            ShardChange::Loan(batch) => batch.changes.iter().find_map(|change| match change {
-                LentChange::Publish { file, .. } => degraded(&file.content.last),
-                LentChange::Unlink { .. } | LentChange::Rename { .. } => None,
-            }),
+            ShardChange::Loan(batch) => {
+                batch
+                    .changes
+                    .iter()
+                    .find_map(|change| match &change.action {
+                        LentAction::Publish { file, .. } => degraded(&file.content.last),
+                        _without_content => None,
+                    })
+            }
             ShardChange::Commit(commit) => degraded(&commit.change.new_content()?.last),
             ShardChange::CertifyExtent(extent) => {
                 let lacks_proof = extent.proofs.iter().any(Option::is_none);
@@ -62,6 +68,7 @@ impl WatchedChange {
             }
             // A writer that has excluded disks asks again without exclusions.
             ShardChange::AddExtent(AddExtent { extent, .. })
+            | ShardChange::Grant(GrantExtents { extent, .. })
             | ShardChange::CreateWithExtent(CreateWithExtent { extent, .. }) => {
                 let layout = extent.layout;
                 extent.exclude.is_empty().then_some(Self::NewExtent(layout))

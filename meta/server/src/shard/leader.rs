@@ -11,10 +11,11 @@ use eggs_host::read_error;
 use eggs_machine::Command;
 use eggs_proto::registry::SpaceLevel;
 use eggs_proto::settings::AuditScope;
-use eggs_proto::shard::{
-    AllowLongLeases, LeaseRequest, LoanStage, RecallRequest, ShardChange, ShardReply,
-};
-use eggs_proto::{CallError, CallResult, LEASE_MS, Refusal, RequestId, ShardId, encode};
+use eggs_proto::shard::Urgency;
+use eggs_proto::shard::{AllowLongLeases, LeaseRequest, RecallRequest, ShardChange, ShardReply};
+use eggs_proto::shard::{LeaseDetail, LeasedNames};
+use eggs_proto::{CallError, CallResult, LEASE_MS, RequestId, ShardId, encode};
+use eggs_proto::{LEASED_NAMES_MAX, LEASES_MAX};
 use eggs_raft::Group;
 use eggs_rpc::clock;
 use eggs_shard::ShardCommand;
@@ -31,6 +32,8 @@ use crate::errors::require_leader;
 
 /// The time-out for proposing a record of long leases.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(3);
+/// The records of this time share a log entry, because programs walk through many directories.
+const RECORD_DEFERRAL: Duration = Duration::from_millis(250);
 
 /// The leaders of all shards.
 pub(super) struct ShardLeaders(Arc<[Mutex<RunningLeader>]>);
@@ -98,6 +101,9 @@ impl ShardService {
         pending: PendingRequest,
     ) -> CallResult<(LeaderStep, RequestUnderWay<'_>)> {
         let (shard, deadline) = (call.shard, call.deadline);
+        if pending.has_met_draft() {
+            call.group.end_deferrals(); // its end may be among them
+        }
         let mut request = RequestUnderWay {
             leaders: &self.leaders,
             shard,
@@ -138,7 +144,8 @@ impl ShardService {
         call: &RequestContext<'_>,
         client: u64,
         id: RequestId,
-        change: ShardChange,
+        mut change: ShardChange,
+        urgency: Urgency,
     ) -> CallResult<ShardReply> {
         let group = &call.group;
         require_leader(group)?;
@@ -148,12 +155,16 @@ impl ShardService {
             Box::pin(call.ready_to_read()).await?;
         }
         // The log has one line for each change of an audited directory, with its user.
-        if let ShardChange::Loan(batch) = &change
-            && batch.stage == LoanStage::Begin
+        if let ShardChange::Borrow(borrow) = &mut change
             && self.access.is_auditing()
-            && Box::pin(self.access.is_audited(batch.dir, AuditScope::Changes)).await
         {
-            return Err(Refusal::Unsupported.into());
+            for dir in std::mem::take(&mut borrow.directories)
+                .into_iter()
+                .take(eggs_proto::LOAN_DIRECTORIES_MAX)
+            {
+                let is_audited = Box::pin(self.access.is_audited(dir, AuditScope::Changes)).await;
+                borrow.directories.extend((!is_audited).then_some(dir));
+            }
         }
         check_unpinned(call, &change)?;
         let (steady, since) = (group.clock().steady, group.leads_since());
@@ -166,7 +177,7 @@ impl ShardService {
         let term = group.leader_epoch().map_or(0, |(term, _)| term);
         let cut_epoch = admitted.cut_epoch.wrapping_add(term << 32);
         let answer = self
-            .handle_change(call, client, id, change, cut_epoch)
+            .handle_change(call, client, id, change, cut_epoch, urgency)
             .await;
         request.fate = Fate::from_answer(&answer);
         answer
@@ -226,7 +237,37 @@ impl ShardService {
             }
             Ok(reply)
         });
-        Ok(granted??)
+        let mut reply = granted??;
+        if let ShardReply::Leased(Some(lease)) = &mut reply
+            && self.retention.has_lock(wanted.dir)
+        {
+            lease.inherits_from = None;
+        }
+        Ok(reply)
+    }
+
+    /// Grants leases until the reply is full.
+    pub(super) async fn grant_leases(
+        &self,
+        call: &RequestContext<'_>,
+        all: &[LeaseRequest],
+    ) -> CallResult<ShardReply> {
+        let (mut leases, mut names) = (Vec::new(), 0);
+        for wanted in all.iter().take(LEASES_MAX) {
+            let lease = match self.grant_lease(call, wanted).await {
+                Ok(ShardReply::Leased(lease)) => lease,
+                Ok(_) | Err(CallError::Refused(_)) => None,
+                Err(error) => return Err(error),
+            };
+            if let Some(LeasedNames::All(told)) = lease.as_ref().map(|it| &it.names) {
+                names += told.len();
+            }
+            leases.push(lease);
+            if names >= LEASED_NAMES_MAX as usize || wanted.detail == LeaseDetail::Extents {
+                break;
+            }
+        }
+        Ok(ShardReply::ManyLeased(leases))
     }
 }
 
@@ -240,7 +281,10 @@ async fn allow_long_leases(group: Group, record: AllowLongLeases) {
         encode(&ShardCommand::plain(record.into())),
     );
     let deadline = Instant::now() + RECORD_TIMEOUT;
-    if let Err(error) = group.propose(Command { header, body }, deadline).await {
+    if let Err(error) = group
+        .propose_within(Command { header, body }, RECORD_DEFERRAL, deadline)
+        .await
+    {
         tracing::debug!(%error, "cannot record long leases");
     }
 }

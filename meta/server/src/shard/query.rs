@@ -2,9 +2,11 @@
 
 use eggs_host::read_error;
 use eggs_machine::StoreRead;
+use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{QueryRoute, ShardQuery, ShardReply};
 use eggs_proto::{CallError, CallResult, Refusal, Time};
 use eggs_raft::Group;
+use eggs_rpc::Peer;
 use eggs_shard::QueryContext;
 use eggs_shard::leader::{PendingRequest, QuerySender};
 
@@ -25,10 +27,17 @@ impl ShardService {
     pub(super) async fn answer_query(
         &self,
         call: &RequestContext<'_>,
+        peer: &Peer,
         route: QueryRoute,
         query: ShardQuery,
     ) -> CallResult<ShardReply> {
-        let sender = QuerySender::of_route(route, call.origin);
+        // An operator has the rights of a server, but has to see what other clients see.
+        let role = if peer.is_client {
+            PeerRole::Client
+        } else {
+            call.origin
+        };
+        let sender = QuerySender::of_route(route, role);
         let needs_leader = matches!(
             query,
             ShardQuery::Fsck { .. } | ShardQuery::FsckTrees { .. } | ShardQuery::TestLock { .. }

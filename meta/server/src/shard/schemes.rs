@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use eggs_cluster::SchemeNews;
 use eggs_proto::registry::SchemeInUse;
+use eggs_proto::shard::GrantExtents;
 use eggs_proto::shard::{AddExtent, ClearPolicy, CreateWithExtent, SetPolicy, ShardChange};
 use eggs_proto::{ClusterMap, InodeId, Policy, PolicyKind, PolicySet, ServiceState, StorageClass};
 use parking_lot::Mutex;
@@ -17,6 +18,7 @@ pub(super) struct SchemesInUse(Arc<Mutex<SchemeNews>>);
 /// return `None`.
 pub(super) fn stored_by(change: &ShardChange) -> Option<SchemeInUse> {
     let (ShardChange::AddExtent(AddExtent { extent, .. })
+    | ShardChange::Grant(GrantExtents { extent, .. })
     | ShardChange::CreateWithExtent(CreateWithExtent { extent, .. })) = change
     else {
         return None;

@@ -8,7 +8,9 @@ use eggs_authorize::{AuditLog, QuotaWatch, RetentionWatch};
 use eggs_cluster::{ClusterClient, Deadline};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::meta::{MetaReply, MetaRequest};
-use eggs_proto::shard::{LeaseDetail, ShardCall, ShardReply, ShardRequest};
+use eggs_proto::shard::{
+    LeaseDetail, QueryRoute, QuietShard, ShardCall, ShardQuery, ShardReply, ShardRequest,
+};
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, decode_request};
 use eggs_raft::Node;
 use eggs_rpc::{ActivityMeter, MetadataOperation, Peer, Reply, Request};
@@ -120,10 +122,15 @@ impl ShardService {
         request: ShardRequest,
     ) -> CallResult<ShardReply> {
         name_request(request.kind());
+        let requests = match peer.is_client {
+            true => &self.metrics.client_requests,
+            false => &self.metrics.server_requests,
+        };
+        requests.get_or_create(&[("kind", request.kind())]).inc();
         let began = Instant::now();
         let (answer, operation) = match request {
             ShardRequest::Query { route, query, .. } => {
-                let answer = self.answer_query(call, route, query).await;
+                let answer = self.answer_query(call, peer, route, query).await;
                 (answer, MetadataOperation::Query)
             }
             ShardRequest::Change { client, .. }
@@ -132,18 +139,41 @@ impl ShardService {
                 (Err(CallError::Forbidden), MetadataOperation::Change)
             }
             ShardRequest::Change {
-                id, client, change, ..
+                id,
+                client,
+                urgency,
+                change,
+                ..
             } => {
                 let by = client.unwrap_or(id.client);
-                let answer = self.change_in_turn(call, by, id, change);
+                let answer = self.change_in_turn(call, by, id, change, urgency);
                 (answer.await, MetadataOperation::Change)
             }
             ShardRequest::Lease(mut wanted) => {
                 if peer.identity.is_some() {
                     (wanted.detail, wanted.recall_owner) = (LeaseDetail::Attributes, None);
                 }
-                let answer = self.grant_lease(call, &wanted).await;
+                let mut answer = self.grant_lease(call, &wanted).await;
+                if let Ok(ShardReply::Leased(Some(lease))) = &mut answer
+                    && peer.identity.is_some()
+                {
+                    lease.inherits_from = None;
+                }
                 (answer, MetadataOperation::Query)
+            }
+            ShardRequest::Leases(wanted) => (
+                Box::pin(self.grant_leases(call, &wanted)).await,
+                MetadataOperation::Query,
+            ),
+            ShardRequest::QuietShards => {
+                // A process that is cut off fails this query.
+                let confirmed =
+                    Box::pin(self.answer_query(call, peer, QueryRoute::Leader, ShardQuery::Usage))
+                        .await;
+                (
+                    confirmed.map(|_| ShardReply::Quiet(quiesced_shards(call.node))),
+                    MetadataOperation::Query,
+                )
             }
             ShardRequest::Quotas(dir) => {
                 let found = Box::pin(self.quotas.quotas_above(dir, Deadline::at(call.deadline)));
@@ -171,4 +201,18 @@ impl ShardService {
             .inc();
         answer
     }
+}
+
+fn quiesced_shards(node: &Node) -> Vec<QuietShard> {
+    let quiet = node
+        .groups()
+        .filter(|group| group.is_leader() && group.is_quiesced());
+    quiet
+        .filter_map(|group| {
+            Some(QuietShard {
+                shard: group.id().shard()?,
+                applied: group.status().applied?,
+            })
+        })
+        .collect()
 }

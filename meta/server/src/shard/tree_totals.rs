@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use eggs_cluster::{Deadline, GroupCall};
 use eggs_proto::hello::PeerRole;
+use eggs_proto::shard::Urgency;
 use eggs_proto::shard::{ShardCall, ShardChange, ShardReply, ShardRequest};
 use eggs_proto::{GroupId, ShardId};
 use eggs_raft::{Group, Node};
@@ -125,7 +126,14 @@ impl TreeReporter {
                 origin: PeerRole::Server,
                 deadline: Instant::now() + ATTEMPT,
             };
-            let answer = service.change_in_turn(&call, id.client, id, change).await;
+            service
+                .metrics
+                .server_requests
+                .get_or_create(&[("kind", change.kind())])
+                .inc();
+            let answer = service
+                .change_in_turn(&call, id.client, id, change, Urgency::Immediate)
+                .await;
             return answer.ok();
         }
         let request = ShardRequest::change(id, change);

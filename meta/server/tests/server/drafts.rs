@@ -57,6 +57,7 @@ pub async fn save_new(c: &mut Cluster, place: &EntryName) -> EndDraft {
         cookie: content.cookie,
         fate: DraftFate::Show,
         new_name: Some(place.clone()),
+        is_unrecalled: false,
     }
 }
 
@@ -64,7 +65,7 @@ pub async fn poll(c: &Cluster, answered: Option<RecallId>) -> Option<RecallId> {
     let owner = CLIENT;
     let request = ShardRequest::AwaitRecall(RecallRequest { owner, answered });
     match c.shard(ROOT.shard(), request).await {
-        Ok(ShardReply::Recall(recall)) => recall,
+        Ok(ShardReply::Recall(recall)) => recall.map(|it| it.id),
         other => panic!("{other:?}"),
     }
 }

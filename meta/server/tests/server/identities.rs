@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::{CdcOperation, CdcRequest};
+use eggs_proto::shard::Urgency;
 use eggs_proto::shard::{
     ClearPolicy, CommitContent, ContentChange, CreateFile, CreateSymlink, CreateTransient,
     DirectoryInfo, FilePlace, LeaseDetail, LeaseRequest, LockKind, LockRange, LockSpace, NewDentry,
@@ -476,6 +477,7 @@ async fn files_from_other_shards_need_a_place_below_a_root() {
                 change,
             }
             .into(),
+            urgency: Urgency::Immediate,
         };
         match c.shard(file.shard(), changed).await {
             Err(Refusal::NotFound) => break,

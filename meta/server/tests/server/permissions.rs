@@ -413,6 +413,7 @@ async fn a_draft_needs_the_rights_to_its_file_and_place_and_then_only_its_cookie
         cookie,
         fate: DraftFate::Show,
         new_name: None,
+        is_unrecalled: false,
     };
     c.change(dir, end).await.unwrap();
     c.stop_all().await;

@@ -174,7 +174,7 @@ fn check_touched(
     };
     for (dir, seen) in before.iter().filter(|_| touched != Touched::Any) {
         let (old, new) = (names_of(Some(seen)), names_of(after.get(dir)));
-        if touched != Touched::One(*dir) {
+        if !touched.named().contains(dir) {
             let attributes = after.get(dir).map(|lease| lease.attributes);
             assert_eq!(attributes, Some(seen.attributes), "{change:?}");
             // A commit that leaves an old version changes the time of the name without ending
@@ -191,7 +191,7 @@ fn check_touched(
             };
             let is_told = change.footprint().file == Some(old.inode) || new.created != old.created;
             assert!(
-                new.file == old.file || (is_told && touched == Touched::One(*dir)),
+                new.file == old.file || (is_told && touched.named().contains(dir)),
                 "{change:?} has turned {old:?} into {new:?}"
             );
         }

@@ -8,6 +8,10 @@ use eggs_proto::shard::{
     NewContent, NewTransient, PageEdit, RenewDraft, SaveDraft, SetLocks, SettleAbandoned,
     ShardChange as C, ShardQuery, ShardReply, TransientInfo, WatchFiles,
 };
+use eggs_proto::shard::{
+    BorrowDirectories, GrantExtents, LentAction, MakeSubdirectory, MoveFile, RemoveSubdirectory,
+    Replace, TraceAncestors,
+};
 use eggs_proto::{ContentStamp, Cookie, InodeId, PAGE_BYTES, QuotaRule, ShardId, Time};
 
 use super::generator::ChangeGenerator;
@@ -20,9 +24,27 @@ impl ChangeGenerator {
     /// Most loans end soon, because they keep all other changes out of their directory.
     fn loan_batch(&mut self, bench: &Bench, dir: InodeId) -> C {
         let (name, target) = (self.place().name, self.place().name);
-        let change = match self.below(4) {
-            0 => LentChange::Unlink { name },
-            1 => LentChange::Rename {
+        let (holder, directories) = (self.below(2), vec![dir]);
+        if self.below(6) == 0 {
+            return BorrowDirectories {
+                holder,
+                directories,
+            }
+            .into();
+        }
+        let action = match self.below(7) {
+            2 => LentAction::MakeDirectory {
+                name,
+                reserved: self.file(),
+                attributes: NEW,
+            },
+            3 => LentAction::RemoveDirectory {
+                inode: self.known(bench, dir, &name),
+                name,
+            },
+            4 => LentAction::SetAttributes(Default::default()),
+            0 => LentAction::Unlink { name },
+            1 => LentAction::Rename {
                 source: name,
                 target,
                 inode: self.file().file,
@@ -34,17 +56,56 @@ impl ChangeGenerator {
                     attributes: NEW,
                     ctime,
                 };
-                LentChange::Publish { name, file }
+                LentAction::Publish {
+                    name,
+                    file: file.into(),
+                }
             }
         };
-        let stage =
-            [LoanStage::Begin, LoanStage::Continue, LoanStage::End][self.below(8).min(2) as usize];
+        let stage = [LoanStage::Continue, LoanStage::End][self.below(7).min(1) as usize];
+        let time = eggs_proto::FileTime(1);
         C::Loan(LoanBatch {
-            dir,
-            holder: self.below(2),
+            holder,
+            changes: Vec::from_iter((self.below(3) > 0).then_some(LentChange {
+                dir,
+                time,
+                action,
+            })),
+            directories,
             stage,
-            changes: vec![change],
         })
+    }
+
+    /// A transaction within the shard, or one of the requests around those.
+    fn local_change(&mut self, bench: &Bench, entry: EntryName) -> C {
+        let dir = self.known(bench, entry.dir, &entry.name);
+        match self.below(12) {
+            0 => MakeSubdirectory {
+                entry,
+                attributes: NEW,
+                reserved: None,
+            }
+            .into(),
+            1 => TraceAncestors { dir: entry.dir }.into(),
+            2 => GrantExtents {
+                dir: entry.dir,
+                extent: crate::testing::new_extent(),
+                count: self.below(3) as u8,
+            }
+            .into(),
+            3..8 => RemoveSubdirectory {
+                entry,
+                dir,
+                condition: None,
+            }
+            .into(),
+            _ => MoveFile {
+                source: entry,
+                target: self.place(),
+                replace: Replace::Files,
+            }
+            .into(),
+        }
     }
 
     pub(super) fn version_change(&mut self, bench: &Bench) -> C {
@@ -61,7 +122,8 @@ impl ChangeGenerator {
             .as_ref()
             .is_some_and(|terms| terms.place.dir == FOREIGN);
         let settles = is_away && self.below(3) == 0;
-        match if settles { 13 } else { self.below(21) } {
+        match if settles { 13 } else { self.below(25) } {
+            21.. => self.local_change(bench, place),
             20 => self.loan_batch(bench, place.dir),
             16..=19 => C::CreateTransient(CreateTransient {
                 dir: place.dir,
@@ -95,6 +157,7 @@ impl ChangeGenerator {
                 new_name: known
                     .filter(|terms| terms.replaces.is_none())
                     .map(|terms| terms.place),
+                is_unrecalled: self.below(2) == 0,
             }),
             12 => C::DestroyTransient(DestroyTransient { file }),
             13 if !is_away => C::WatchFiles(WatchFiles {

@@ -6,7 +6,7 @@
 
 use eggs_proto::hello::PeerRole;
 use eggs_proto::registry::SpaceLevel;
-use eggs_proto::shard::{LoanStage, ShardChange as C};
+use eggs_proto::shard::ShardChange as C;
 use eggs_proto::{Growth, Refusal, server_change, snapshot_change, transient_write};
 
 /// The leader's decision about a change.
@@ -62,7 +62,7 @@ pub fn during_hold(change: &C) -> DuringHold {
     match change {
         C::SaveDraft(_) => DuringHold::WaitsOrEndsFirst,
         C::Commit(commit) if commit.change.place().is_some() => DuringHold::WaitsOrEndsFirst,
-        C::Loan(batch) if batch.stage == LoanStage::Begin => DuringHold::WaitsOrEndsFirst,
+        C::Borrow(_) => DuringHold::WaitsOrEndsFirst,
         C::Loan(_)
         | C::EndDraft(_)
         | C::RenewDraft(_)

@@ -5,9 +5,10 @@ use std::time::Duration;
 use eggs_proto::shard::{
     Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName, LeasedNames, ListEntry, ShardReply,
 };
-use eggs_proto::{InodeId, InodeKind, LEASE_MS, LEASED_NAMES_MAX, LONG_LEASE_MS, Refusal};
+use eggs_proto::{InodeId, InodeKind, LEASE_MS, LEASED_NAMES_MAX, LONG_LEASE_MS};
 
 use crate::queries;
+use crate::records::InodeRecord;
 use crate::result::{OpReply, OpResult};
 use crate::state::StateReader;
 
@@ -36,9 +37,9 @@ pub(crate) fn lease_reply(
     left: Duration,
     is_changing: impl Fn(InodeId) -> bool,
 ) -> OpReply {
-    let ShardReply::Attributes(attributes) = queries::stat::answer(read, wanted.dir)? else {
-        return Err(Refusal::NotDirectory.into());
-    };
+    let record = read.directory(wanted.dir)?;
+    let inherits_from = record.policies.is_empty().then_some(record.parent);
+    let attributes = InodeRecord::Directory(record).attributes(wanted.dir);
     let names = if wanted.known == id {
         LeasedNames::AsKnown
     } else if attributes.size > wanted.names_max.min(LEASED_NAMES_MAX).into() {
@@ -51,6 +52,7 @@ pub(crate) fn lease_reply(
         ms: u32::try_from(left.as_millis()).unwrap_or(0),
         attributes,
         names,
+        inherits_from,
     })))
 }
 

@@ -140,18 +140,15 @@ impl Leases {
     /// change may alter. [`Leases::recall_long`] tells when the caller may propose the change.
     pub fn begin_change(&mut self, now: Instant, client: u64, touched: Touched) -> Turn {
         self.begun += 1;
-        match touched {
-            Touched::None => {}
-            Touched::One(dir) => {
-                let directory = self.directories.entry(dir).or_default();
-                directory.changing.push(client);
-                end_others(directory, now, client);
-            }
-            Touched::Any => {
-                self.any += 1;
-                let all = self.directories.values_mut();
-                all.for_each(|directory| end_others(directory, now, client));
-            }
+        for &dir in touched.named() {
+            let directory = self.directories.entry(dir).or_default();
+            directory.changing.push(client);
+            end_others(directory, now, client);
+        }
+        if touched == Touched::Any {
+            self.any += 1;
+            let all = self.directories.values_mut();
+            all.for_each(|directory| end_others(directory, now, client));
         }
         Turn {
             client,
@@ -162,21 +159,18 @@ impl Leases {
 
     /// Ends a change.
     pub fn end_change(&mut self, now: Instant, pending: Turn, outcome: Fate) {
-        match pending.touched {
-            Touched::None => {}
-            Touched::One(dir) => {
-                if let Some(directory) = self.directories.get_mut(&dir) {
-                    let mut changing = directory.changing.iter();
-                    if let Some(at) = changing.position(|client| *client == pending.client) {
-                        directory.changing.swap_remove(at);
-                    }
-                    if directory.leases.is_empty() && directory.is_idle(now) {
-                        self.directories.remove(&dir);
-                    }
+        for &dir in pending.touched.named() {
+            if let Some(directory) = self.directories.get_mut(&dir) {
+                let mut changing = directory.changing.iter();
+                if let Some(at) = changing.position(|client| *client == pending.client) {
+                    directory.changing.swap_remove(at);
+                }
+                if directory.leases.is_empty() && directory.is_idle(now) {
+                    self.directories.remove(&dir);
                 }
             }
-            Touched::Any => self.any -= 1,
         }
+        self.any -= u32::from(pending.touched == Touched::Any);
         match outcome {
             // The log is ordered. Each change that began earlier is applied by now, or never will
             // be.
@@ -283,22 +277,36 @@ impl Leases {
         &mut self,
         now: Instant,
         turn: &Turn,
-        mut recall: impl FnMut(u64) -> bool,
+        mut recall: impl FnMut(u64, InodeId) -> bool,
     ) -> Option<Instant> {
-        let directories = match turn.touched {
-            Touched::None => return None,
-            Touched::One(dir) => self.directories.range_mut(dir..=dir),
-            Touched::Any => self.directories.range_mut::<InodeId, _>(..),
-        };
-        let leases = directories.flat_map(|(_, directory)| &mut directory.leases);
         let mut until = None;
-        for lease in leases.filter(|it| it.client != turn.client && it.until > now) {
-            if lease.recall_owner.is_some_and(&mut recall) {
-                (lease.until, lease.recall_owner) = (lease.until.min(now + LEASE_MAX), None);
+        let mut visit = |dir: InodeId, directory: &mut LeasedDirectory| {
+            let leases = directory.leases.iter_mut();
+            for lease in leases.filter(|it| it.client != turn.client && it.until > now) {
+                if lease.recall_owner.is_some_and(|owner| recall(owner, dir)) {
+                    (lease.until, lease.recall_owner) = (lease.until.min(now + LEASE_MAX), None);
+                }
+                until = until.max(Some(lease.until));
             }
-            until = until.max(Some(lease.until));
+        };
+        if turn.touched == Touched::Any {
+            self.directories
+                .iter_mut()
+                .for_each(|(dir, it)| visit(*dir, it));
+        }
+        for dir in turn.touched.named() {
+            if let Some(directory) = self.directories.get_mut(dir) {
+                visit(*dir, directory);
+            }
         }
         until
+    }
+
+    /// Grants leases of a directory again, although a change has had to wait for some.
+    pub fn end_quiet_time(&mut self, dir: InodeId) {
+        if let Some(directory) = self.directories.get_mut(&dir) {
+            directory.waited = None;
+        }
     }
 }
 
@@ -342,7 +350,7 @@ mod tests {
 
         fn begin(&mut self, client: u64) -> (Turn, Option<Instant>) {
             let turn = self.leases.begin_change(self.now, client, ONE);
-            let until = self.leases.recall_long(self.now, &turn, |_| false);
+            let until = self.leases.recall_long(self.now, &turn, |_, _| false);
             (turn, until)
         }
 
@@ -394,7 +402,7 @@ mod tests {
         let mut table = Table::new();
         assert!(table.grant(1, DIR).is_some());
         let pending = table.leases.begin_change(table.now, 2, Touched::Any);
-        let until = table.leases.recall_long(table.now, &pending, |_| false);
+        let until = table.leases.recall_long(table.now, &pending, |_, _| false);
         assert!(until.is_some());
         let other = InodeId::new(eggs_proto::InodeKind::Directory, eggs_proto::ShardId(0), 9);
         assert_eq!(table.grant(1, other), None);

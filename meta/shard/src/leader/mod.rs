@@ -41,6 +41,7 @@ use std::time::{Duration, Instant};
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, StoreRead};
+use eggs_proto::shard::Recall;
 use eggs_proto::shard::{
     AllowLongLeases, LeaseRequest, RecallId, RecallRequest, ShardReply, Touched,
 };
@@ -81,14 +82,14 @@ pub struct ShardLeader {
 pub struct RequestTicket(u64);
 
 /// What the caller does next with a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaderStep {
     /// It steps again at this time, or when the ticket is woken.
     Wait(RequestTicket, Instant),
     /// It answers the query from the current state, or proposes the change.
     Serve,
     /// It answers the poll with `ShardReply::Recall`.
-    Recall(Option<RecallId>),
+    Recall(Option<Recall>),
 }
 
 impl ShardLeader {
@@ -146,7 +147,10 @@ impl ShardLeader {
             RequestKind::Poll(RecallRequest { owner, .. }, timeout) => {
                 let (reason, until) = (WaitReason::Recall(*owner), arrived + *timeout);
                 if self.recalls.is_wanted(*owner) {
-                    LeaderStep::Recall(Some(RecallId(self.next_number())))
+                    LeaderStep::Recall(Some(Recall {
+                        id: RecallId(self.next_number()),
+                        directories: self.recalls.wanted_directories(*owner),
+                    }))
                 } else if now >= until {
                     LeaderStep::Recall(None)
                 } else {
@@ -205,7 +209,11 @@ impl ShardLeader {
         // The client would answer lookups itself, and so never recall the draft.
         let read = StateReader::new(self.shard, store);
         let mut owners = draft_owners(self.shard, store, &DraftSubject::Directory(wanted.dir))?;
-        owners.extend(read.borrower(wanted.dir, steady)?);
+        let borrower = read.borrower(wanted.dir, steady)?;
+        owners.extend(borrower);
+        if borrower == Some(wanted.client) {
+            self.leases.end_quiet_time(wanted.dir); // other clients have to wait in any case
+        }
         if wanted.dir.is_read_only() || owners.iter().any(|owner| *owner != wanted.client) {
             return Ok(Ok(ShardReply::Leased(None)));
         }
@@ -253,18 +261,15 @@ impl ShardLeader {
         change: &PendingChange,
     ) -> Result<BegunChange, Fault> {
         let read = StateReader::new(self.shard, store);
-        let touched = with_directory_of(read, change.touched, change.file)?;
+        let touched = with_directory_of(read, change.touched.clone(), change.file)?;
         let until = change.leads_since + LONG_LEASE;
-        let may_inherit = match touched {
-            Touched::None => false,
-            Touched::One(_) | Touched::Any if until <= now => false,
+        let mut may_inherit = now < until && touched == Touched::Any;
+        for &dir in touched.named().iter().filter(|_| now < until) {
             // Readers wait for the end of a draft only briefly, so its owner must not wait here.
-            Touched::One(dir) => {
-                change.steady < long_leases_until(read, dir)?
-                    && !has_new_draft(read, dir, change.client)?
-            }
-            Touched::Any => true,
-        };
+            may_inherit |= change.steady < long_leases_until(read, dir)?
+                && !has_new_draft(read, dir, change.client)?
+                && read.borrower(dir, change.steady)? != Some(change.client);
+        }
         if let Some(file) = change.file {
             *self.changing.entry(file).or_default() += 1;
         }
@@ -282,8 +287,8 @@ impl ShardLeader {
         change: &BegunChange,
     ) -> (Option<Instant>, Option<u64>) {
         let mut awaited = None;
-        let until = self.leases.recall_long(now, &change.turn, |owner| {
-            self.recalls.recall_owner(now, owner, change.ticket);
+        let until = self.leases.recall_long(now, &change.turn, |owner, dir| {
+            self.recalls.recall_owner(now, owner, change.ticket, &[dir]);
             let has_answered = self.recalls.has_answered(owner, change.ticket);
             awaited = awaited.or(Some(owner).filter(|_| !has_answered));
             has_answered
@@ -321,9 +326,9 @@ impl ShardLeader {
         }
         request.met.forget_ended(self.shard, store)?;
         // All owners are recalled at once. The request sleeps until one of them answers.
-        let mut first = None;
+        let (mut first, lent) = (None, Vec::from_iter(request.met.lent_directories()));
         request.met.owners.retain(|owner| {
-            let until = self.recalls.recall_owner(now, *owner, ticket);
+            let until = self.recalls.recall_owner(now, *owner, ticket, &lent);
             first = first.or(until.map(|until| (WaitReason::Answer(*owner), until)));
             until.is_some()
         });
@@ -376,8 +381,7 @@ pub(crate) fn with_directory_of(
         Some(InodeRecord::Directory(_)) | None => None,
     };
     Ok(match (touched, dir) {
-        (Touched::None, Some(dir)) => Touched::One(dir),
-        (Touched::One(named), Some(dir)) if named != dir => Touched::Any,
-        (touched, Some(_) | None) => touched,
+        (touched @ Touched::Any, _) | (touched, None) => touched,
+        (touched, Some(dir)) => touched.named().iter().copied().chain([dir]).collect(),
     })
 }

@@ -155,11 +155,15 @@ impl PendingRequest {
         Ok((!met.owners.is_empty()).then(|| Self::new(RequestKind::Query, met)))
     }
 
+    /// Returns true if the request waits for a draft or loan of another client.
+    pub const fn has_met_draft(&self) -> bool {
+        !self.met.owners.is_empty()
+    }
+
     /// Returns true if the request has met a loan. A query that still meets one after its wait is
     /// refused with `Locked`, so that its client asks again.
     pub fn has_met_loan(&self) -> bool {
-        let mut subjects = self.met.subjects.iter();
-        subjects.any(|subject| matches!(subject, DraftSubject::Loan(_)))
+        self.met.lent_directories().next().is_some()
     }
 
     /// A change for `client`: the one in its request id, or the one for which the CDC acts.
@@ -172,7 +176,7 @@ impl PendingRequest {
         change: &C,
     ) -> Result<Self, Fault> {
         let ShardView { shard, store, .. } = view;
-        let mut dir = excluded_by(change);
+        let mut lent = excluded_by(change);
         let footprint = change.footprint();
         let mut touched = footprint.touched;
         let mut news = None;
@@ -180,14 +184,13 @@ impl PendingRequest {
             news = Some(DraftNews::Saved(client));
         } else if let C::RenewDraft(_) | C::EndDraft(_) = change {
             news = Some(DraftNews::Left(client));
+        } else if let C::Borrow(borrow) = change {
+            lent = borrow.directories.iter().copied().take(1).collect();
+            news = Some(DraftNews::Saved(borrow.holder));
+        } else if let C::SettleDirectory(settle) = change {
+            lent = Touched::One(settle.dir); // the holder has to learn that it has moved
         } else if let C::Loan(batch) = change {
-            match batch.stage {
-                LoanStage::Begin => {
-                    (dir, news) = (Some(batch.dir), Some(DraftNews::Saved(batch.holder)));
-                }
-                LoanStage::Continue => {}
-                LoanStage::End => news = Some(DraftNews::Left(batch.holder)),
-            }
+            news = (batch.stage == LoanStage::End).then_some(DraftNews::Left(batch.holder));
         } else if let C::DestroyTransient(expired) = change
             && let Some(terms) = draft_terms(shard, store, expired.file)?
         {
@@ -199,11 +202,14 @@ impl PendingRequest {
         let [first, second] = match footprint.input {
             ChangeInput::Nothing => [None, None],
             ChangeInput::Entry(dir, name) => [name_subject(dir, name), None],
-            ChangeInput::Entries(dir, names) => names.map(|name| name_subject(dir, name)),
+            ChangeInput::Entries(names) => names.map(|(dir, name)| name_subject(dir, name)),
             ChangeInput::Listing(dir) => [Some(DraftSubject::Directory(dir)), None],
             ChangeInput::File(inode) => [file_subject(inode), None],
         };
-        let subjects = [first, second, loan_subject(view, dir, Some(client))?];
+        let mut subjects = vec![first, second];
+        for dir in lent.named() {
+            subjects.push(loan_subject(view, Some(*dir), Some(client))?);
+        }
         let met = MetDrafts::find(shard, store, subjects, Some(client))?;
         let pending = PendingChange {
             client,
@@ -252,6 +258,14 @@ impl MetDrafts {
         met.owners.sort_unstable();
         met.owners.dedup();
         Ok(met)
+    }
+
+    /// The directories whose loans the request has met.
+    pub fn lent_directories(&self) -> impl Iterator<Item = InodeId> {
+        self.subjects.iter().filter_map(|subject| match subject {
+            DraftSubject::Loan(dir) => Some(*dir),
+            DraftSubject::Name(..) | DraftSubject::Directory(_) | DraftSubject::File(_) => None,
+        })
     }
 
     /// Forgets the owners whose drafts have ended. Owners of later drafts do not count.
@@ -339,6 +353,7 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
         | Q::DescribeFrozen { .. }
         | Q::ListFrozen { .. }
         | Q::HeldSpace { .. }
+        | Q::Subdirectories { .. }
         | Q::Fsck { .. }
         | Q::FsckTrees { .. } => None,
     }

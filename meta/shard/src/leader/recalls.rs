@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use eggs_proto::DRAFT_MS;
+use eggs_proto::InodeId;
 use eggs_proto::shard::RecallId;
 
 use super::{RECALL, RequestTicket};
@@ -21,6 +22,8 @@ use super::{RECALL, RequestTicket};
 pub(super) const OWNERS_MAX: usize = 16_384;
 /// Most requests that can be woken. Further ones look again after [`RECHECK`].
 const PARKED_MAX: usize = 65_536;
+/// A recall names at most so many directories. Beyond that, it is for all of them.
+const NAMED_MAX: usize = 64;
 const RECHECK: Duration = Duration::from_millis(50);
 /// The leader forgets an owner whose drafts no request has met for this time.
 const REMEMBERED: Duration = Duration::from_millis(2 * DRAFT_MS);
@@ -48,6 +51,9 @@ pub(super) struct RecallTable {
 struct RecalledOwner {
     /// The highest ticket of a request that has met its drafts.
     wanted: u64,
+    /// The directories whose loans and leases requests wait for, each with the highest ticket.
+    /// `None` stands for all directories.
+    directories: BTreeMap<Option<InodeId>, u64>,
     /// The highest recall that it has answered.
     answered: u64,
     /// Since when it keeps requests waiting.
@@ -63,6 +69,7 @@ impl RecallTable {
         now: Instant,
         owner: u64,
         ticket: RequestTicket,
+        directories: &[InodeId],
     ) -> Option<Instant> {
         self.prune_owners(now);
         if self.owners.len() >= OWNERS_MAX && !self.owners.contains_key(&owner) {
@@ -70,6 +77,7 @@ impl RecallTable {
         }
         let known = self.owners.entry(owner).or_insert(RecalledOwner {
             wanted: 0,
+            directories: BTreeMap::new(),
             answered: 0,
             owes_since: None,
             met: now,
@@ -80,6 +88,11 @@ impl RecallTable {
             return None;
         }
         known.wanted = known.wanted.max(ticket.0);
+        for dir in directories {
+            let dir = Some(*dir).filter(|_| known.directories.len() < NAMED_MAX);
+            let highest = known.directories.entry(dir).or_default();
+            *highest = ticket.0.max(*highest);
+        }
         let until = *known.owes_since.get_or_insert(now) + RECALL;
         self.wake_waiters(WaitReason::Recall(owner));
         (now < until).then_some(until)
@@ -91,6 +104,9 @@ impl RecallTable {
             return;
         };
         known.answered = known.answered.max(answered.map_or(0, |id| id.0));
+        known
+            .directories
+            .retain(|_, ticket| *ticket > known.answered);
         let was_silent = known.owes_since.is_some_and(|since| now >= since + RECALL);
         if was_silent || known.answered > known.wanted {
             known.owes_since = None;
@@ -108,6 +124,16 @@ impl RecallTable {
     pub fn is_wanted(&self, owner: u64) -> bool {
         let known = self.owners.get(&owner);
         known.is_some_and(|known| known.wanted > known.answered)
+    }
+
+    /// The directories for the next recall of an owner; `None` for all.
+    pub fn wanted_directories(&self, owner: u64) -> Option<Vec<InodeId>> {
+        self.owners
+            .get(&owner)?
+            .directories
+            .keys()
+            .copied()
+            .collect()
     }
 
     /// Notes that an owner has saved a draft. Requests wait for it again.

@@ -90,7 +90,7 @@ impl DraftBench {
     /// Polls, and expects a recall.
     fn recalled(&mut self, answered: Option<RecallId>) -> Option<RecallId> {
         match self.poll(answered).1 {
-            Recall(recall @ Some(_)) => recall,
+            Recall(Some(recall)) => Some(recall.id),
             other => panic!("{other:?}"),
         }
     }
@@ -139,6 +139,7 @@ impl DraftBench {
             cookie: self.draft.cookie,
             fate: DraftFate::Show,
             new_name: Some(place("f")),
+            is_unrecalled: false,
         }
     }
 }
@@ -337,11 +338,11 @@ fn a_lease_leaves_out_files_with_a_draft_or_a_change_under_way() {
 fn the_table_of_owners_has_a_limit_and_empties_itself() {
     let (mut table, now, ticket) = (RecallTable::default(), Instant::now(), RequestTicket(1));
     for owner in 0..OWNERS_MAX as u64 {
-        assert!(table.recall_owner(now, owner, ticket).is_some());
+        assert!(table.recall_owner(now, owner, ticket, &[]).is_some());
     }
-    assert_eq!(table.recall_owner(now, u64::MAX, ticket), None);
+    assert_eq!(table.recall_owner(now, u64::MAX, ticket, &[]), None);
     let later = now + Duration::from_millis(2 * DRAFT_MS);
-    assert!(table.recall_owner(later, u64::MAX, ticket).is_some());
+    assert!(table.recall_owner(later, u64::MAX, ticket, &[]).is_some());
 }
 
 impl DraftBench {

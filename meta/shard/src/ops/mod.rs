@@ -6,6 +6,7 @@ mod collect;
 mod edit;
 mod exclusion;
 mod fix;
+mod local;
 mod names;
 mod repair;
 mod snapshot;

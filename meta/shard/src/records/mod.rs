@@ -179,11 +179,13 @@ pub struct DirectoryRecord {
     pub(crate) reserved: u64,
     /// The number of old versions.
     pub(crate) versions: u64,
-    /// The transaction that created the directory; `None` for root.
+    /// The transaction that created the directory; `None` if the shard has done so by itself.
     pub(crate) made_by: Option<TransactionId>,
     pub(crate) status: DirectoryStatus,
     /// The steady time by which all long leases of the directory have ended.
     pub(crate) long_leases_until: Time,
+    /// Whether the coordinator stores its parent. Only the coordinator removes such a directory.
+    pub(crate) is_coordinated: bool,
 }
 
 /// Whether a directory is part of the tree.
@@ -671,6 +673,7 @@ impl DirectoryRecord {
             placeholders: 0,
             reserved: 0,
             versions: 0,
+            is_coordinated: made_by.is_some(),
             made_by,
             status: DirectoryStatus::Attached,
             long_leases_until: Time(0),

@@ -84,7 +84,7 @@ fn inode_records_are_pinned() {
     directory.status = DirectoryStatus::Removed(TransactionId(14));
     check(
         &InodeRecord::Directory(directory),
-        expect!["0301a40301020c050315808080808080800401040d00000000010c020e00"],
+        expect!["0301a40301020c050315808080808080800401040d00000000010c020e0001"],
     );
 }
 

@@ -5,6 +5,7 @@
 //! **Invariant:** the directory of a new file's draft is on this shard and part of the tree.
 
 use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::ShownName;
 use eggs_proto::shard::{CommittedFile, DraftFate, DraftTerms, Replace, VersionKey};
 use eggs_proto::{
     Cookie, DRAFT_MS, DRAFTS_MAX, InodeId, InodeKind, InvalidArgument, Refusal, TRANSIENT_MS,
@@ -72,7 +73,7 @@ impl StateReader<'_> {
     }
 
     /// Returns true unless a directory of this shard is removed.
-    pub(super) fn keeps_versions(self, dir: InodeId) -> OpResult<bool> {
+    pub(crate) fn is_in_tree(self, dir: InodeId) -> OpResult<bool> {
         if dir.shard() != self.shard {
             return Ok(true);
         }
@@ -205,6 +206,11 @@ impl ShardState<'_> {
         Ok(CommittedFile {
             attributes: cached.to_attributes(id),
             away: None,
+            shown: Some(ShownName {
+                created: self.name_time,
+                mtime: self.now.into(),
+                ctime: self.now.into(),
+            }),
         })
     }
 
@@ -215,15 +221,20 @@ impl ShardState<'_> {
         place: &EntryName,
     ) -> OpResult<CommittedFile> {
         let attributes = file.to_stat(id);
-        if file.size() == 0 || !self.read().keeps_versions(place.dir)? {
+        if file.size() == 0 || !self.read().is_in_tree(place.dir)? {
             self.give_up_file(id, file, self.steady, shorten_note(place.name.to_string()))?;
             return Ok(CommittedFile {
                 attributes,
                 away: None,
+                shown: None,
             });
         }
         let away = self.keep_version(id, file, place, None)?;
-        Ok(CommittedFile { attributes, away })
+        Ok(CommittedFile {
+            attributes,
+            away,
+            shown: None,
+        })
     }
 
     /// Writes a file as an old version of a name. If the name refers to `successor`, the old

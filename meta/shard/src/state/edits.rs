@@ -113,7 +113,11 @@ impl ShardState<'_> {
         let Some((old_id, extents)) = old else {
             let (attributes, away) = (after.to_stat(id), None);
             self.put_file(id, after)?;
-            return Ok(CommittedFile { attributes, away });
+            return Ok(CommittedFile {
+                attributes,
+                away,
+                shown: None,
+            });
         };
         let retired = RetiredContent {
             id: old_id,

@@ -25,6 +25,12 @@ impl StateReader<'_> {
         self.get(keys::LOANS, &keys::inode(dir))
     }
 
+    /// Returns true if a holder may know newer attributes of an inode. A reply about its name then
+    /// leaves them out, so that the client asks for them, which recalls the loan.
+    pub(crate) fn is_lent(self, inode: InodeId) -> Result<bool, Fault> {
+        Ok(inode.is_directory() && self.loan(inode)?.is_some())
+    }
+
     /// The client that other clients have to wait for at this steady time.
     pub(crate) fn borrower(self, dir: InodeId, steady: Time) -> Result<Option<u64>, Fault> {
         let loan = self.loan(dir)?.filter(|loan| steady < loan.deadline);

@@ -21,9 +21,11 @@
 //! A file with several names counts once per name. [`super::holders`] follows changes of its size.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, Stored};
+use eggs_proto::LIST_ENTRIES_MAX;
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{InodeId, Time};
 use serde::{Deserialize, Serialize};
@@ -349,6 +351,34 @@ impl ShardState<'_> {
             },
         )?;
         Ok(true)
+    }
+
+    /// Reports the totals of directories to their parents, and theirs, as far as they are on this
+    /// shard. What is not reached within a bounded number of steps stays dirty.
+    pub(crate) fn report_within_shard(&mut self, dirty: Vec<InodeId>) -> Result<(), Fault> {
+        let mut dirty = BTreeSet::from_iter(dirty);
+        for _ in 0..LIST_ENTRIES_MAX {
+            // Most directories are younger than their parents, so each reports once.
+            let Some(child) = dirty.pop_last() else { break };
+            let read = self.read();
+            let (Some(version), Some(InodeRecord::Directory(record))) =
+                (read.dirty_since(child)?, read.inode(child)?)
+            else {
+                continue;
+            };
+            let report = TreeReport {
+                parent: record.parent,
+                child,
+                version,
+                totals: read.tree(child)?.total(),
+            };
+            self.forget_report(report.parent, child)?; // a second one has the same version
+            if self.take_report(&report)? {
+                self.settle_tree(child, version)?;
+                dirty.insert(report.parent);
+            }
+        }
+        Ok(())
     }
 
     /// Removes the sums of a deleted, empty directory.

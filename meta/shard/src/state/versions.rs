@@ -132,7 +132,7 @@ impl ShardState<'_> {
         let mut is_kept = false;
         if let OldContent::Kept { cut_epoch } = retired.fate
             && before.size() > 0
-            && self.read().keeps_versions(place.dir)?
+            && self.read().is_in_tree(place.dir)?
         {
             let rows = retired.new_extents.iter();
             let bytes: usize = rows.map(|record| encoded_bytes(&record.extent)).sum();
@@ -167,7 +167,11 @@ impl ShardState<'_> {
             self.give_up_file(old_id, old, self.steady.plus_ms(TRANSIENT_MS), note)?;
             None
         };
-        Ok(CommittedFile { attributes, away })
+        Ok(CommittedFile {
+            attributes,
+            away,
+            shown: None,
+        })
     }
 
     /// Omits the extents of an old version that new ones share. Returns their space, in bytes.

@@ -158,6 +158,7 @@ impl Bench {
             cookie: draft.cookie,
             fate,
             new_name,
+            is_unrecalled: false,
         };
         Ok(self.change(end)?.try_into().expect("a commit's reply"))
     }

@@ -35,6 +35,8 @@ pub use schedule::{GATHER, GATHER_QUOTA, ReportSchedule};
 pub struct TreeWork {
     /// Totals to report to parent directories. A file has one report for each of its watchers.
     pub reports: Vec<TreeReport>,
+    /// Directories whose parents are on this shard, and accept their totals.
+    pub local: Vec<InodeId>,
     /// Removed directories, and files without watchers. They are settled without a report.
     pub gone: Vec<(InodeId, Time)>,
     /// Files of other shards that directories of this shard have to watch.
@@ -49,6 +51,7 @@ impl TreeWork {
     /// Returns true if no work is pending.
     pub fn is_empty(&self) -> bool {
         self.reports.is_empty()
+            && self.local.is_empty()
             && self.gone.is_empty()
             && self.wanted.is_empty()
             && self.references.is_empty()
@@ -84,6 +87,13 @@ pub fn pending_work(
             totals,
         };
         match &read.inode(child)? {
+            Some(InodeRecord::Directory(directory))
+                if read
+                    .tree_child(directory.parent, child)?
+                    .is_some_and(|it| it.is_referenced()) =>
+            {
+                work.local.push(child)
+            }
             Some(InodeRecord::Directory(directory)) => {
                 let totals = read.tree(child)?.total();
                 work.reports.push(report(directory.parent, totals));

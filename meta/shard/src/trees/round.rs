@@ -93,12 +93,14 @@ impl ReportRound {
             unsent: group_by_shard(work.reports, |report| report.parent.shard()),
             sent: None,
             open,
+            // Local reports may leave the top of their tree dirty, for the next round.
+            progress: !work.local.is_empty(),
+            incomplete: work.more || !work.local.is_empty(),
             unsettled: SettleTrees {
                 reported: work.gone,
+                local: work.local,
                 ..SettleTrees::default()
             },
-            progress: false,
-            incomplete: work.more,
         }
     }
 
@@ -138,6 +140,7 @@ impl ReportRound {
         let mut settle = SettleTrees {
             watched: take_batch(&mut self.unsettled.watched),
             left: take_batch(&mut self.unsettled.left),
+            local: take_batch(&mut self.unsettled.local),
             reported: Vec::new(),
         };
         // A settled file drops no more watchers.
@@ -285,6 +288,7 @@ mod tests {
                 reported,
                 left: vec![left],
                 watched: Vec::new(),
+                local: Vec::new(),
             };
             let settle = RoundAction::Change(FILE.shard(), settle.into());
             assert_eq!(round.next_action(second), settle);

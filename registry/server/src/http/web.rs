@@ -30,6 +30,7 @@ impl HttpContext {
         health: Health,
         samples: Arc<SampleHistory>,
     ) -> Self {
+        metrics.register_collector(Box::new(eggs_host::LogMetrics));
         let table = Mutex::new(RegistryMetrics::register(&metrics));
         Self {
             replica,

@@ -59,11 +59,18 @@ impl Operation for ReportReplicas {
         let known = cx
             .read_state(|store| replica_report(store, self.node))
             .await?;
-        let has_no_news = known.troubles == report.troubles && known.equal == report.equal;
-        if has_no_news && known.position == report.position.or(known.position) {
+        if known.troubles != report.troubles {
+            return cx.propose_without_id(self.into()).await;
+        }
+        if known.equal == report.equal && known.position == report.position.or(known.position) {
             return Ok(());
         }
-        cx.propose_without_id(self.into()).await
+        // A busy process has a new position in each report.
+        let (command, deferral) = (self.into(), cx.replica.observe_every);
+        cx.replica
+            .propose_within(&command, None, deferral, cx.deadline)
+            .await
+            .map(drop)
     }
 }
 

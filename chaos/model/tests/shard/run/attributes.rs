@@ -82,6 +82,7 @@ impl Run {
         let reported: Vec<_> = settled.chain(work.gone).collect();
         self.change(SettleTrees {
             reported,
+            local: work.local,
             ..SettleTrees::default()
         })
     }

@@ -213,6 +213,7 @@ impl Run {
                 cookie,
                 fate,
                 new_name,
+                is_unrecalled: false,
             })
         };
         match (fate, replaces) {

@@ -3,14 +3,31 @@
 use super::{NEW, Outcome, Run};
 use crate::cluster::SHARD;
 use eggs_model::Entry;
+use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     AbandonDirectory, AttachDirectory, CreateDirectory, DetachDirectory, DirectoryOutcome,
-    LockDentry, LockPurpose, LockedDentry, ReleaseAction, ReleaseDentry, Replace, SettleDirectory,
-    ShardReply,
+    LockDentry, LockPurpose, LockedDentry, MakeSubdirectory, MoveFile, ReleaseAction,
+    ReleaseDentry, RemoveSubdirectory, Replace, SettleDirectory, ShardChange, ShardReply,
 };
 use eggs_proto::{InodeId, InodeKind, Refusal, TransactionId};
 
+fn entry_name(at: &Entry) -> EntryName {
+    EntryName {
+        dir: at.dir,
+        name: at.name.clone(),
+    }
+}
+
 impl Run {
+    /// Offers every second transaction to the shard as one command. `None` leaves it to the steps.
+    fn try_locally(
+        &mut self,
+        change: impl Into<ShardChange>,
+    ) -> Option<Result<ShardReply, Refusal>> {
+        let answer = (self.transactions % 2 == 1).then(|| self.cluster.change(change.into()));
+        answer.filter(|answer| *answer != Err(Refusal::NeedsCoordinator))
+    }
+
     pub(super) fn transaction(&mut self) -> TransactionId {
         self.transactions += 1;
         TransactionId(self.transactions)
@@ -54,6 +71,19 @@ impl Run {
             return (Ok(()), Ok(())); // no transaction is needed
         }
         self.transaction();
+        let local = MoveFile {
+            source: entry_name(&source),
+            target: entry_name(&target),
+            replace: Replace::Files,
+        };
+        if source.dir != target.dir
+            && let Some(answer) = self.try_locally(local)
+        {
+            return (
+                answer.map(drop),
+                self.model.rename(&source, &target, Replace::Files),
+            );
+        }
         let moved = match self.lock(&source, LockPurpose::Source { expected: None }) {
             Ok(moved) => moved.unwrap(),
             Err(refusal) => {
@@ -97,6 +127,17 @@ impl Run {
     pub(super) fn make_directory(&mut self, at: Entry) -> (Outcome, Outcome) {
         let expected = self.model.may_enter(&at, Replace::Never);
         let transaction = self.transaction();
+        let local = MakeSubdirectory {
+            entry: entry_name(&at),
+            attributes: NEW,
+            reserved: None,
+        };
+        if let Some(answer) = self.try_locally(local) {
+            if let Ok(ShardReply::Published(made)) = &answer {
+                self.model.made_directory(&at, made.inode);
+            }
+            return (answer.map(drop), expected);
+        }
         let dir = InodeId::new(InodeKind::Directory, SHARD, self.transactions);
         let create = CreateDirectory {
             dir,
@@ -124,8 +165,19 @@ impl Run {
 
     /// As the coordinator removes a directory.
     pub(super) fn remove_directory(&mut self, at: Entry) -> (Outcome, Outcome) {
+        let dir = self.stands_for(&at);
         let expected = self.model.remove_directory(&at);
         let transaction = self.transaction();
+        let local = RemoveSubdirectory {
+            entry: entry_name(&at),
+            dir,
+            condition: None,
+        };
+        if dir.is_directory()
+            && let Some(answer) = self.try_locally(local)
+        {
+            return (answer.map(drop), expected);
+        }
         let dir = match self.lock(&at, LockPurpose::Source { expected: None }) {
             Ok(inode) => inode.unwrap(),
             // Only files have several names: the coordinator says so.

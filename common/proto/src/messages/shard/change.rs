@@ -4,22 +4,24 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AbandonDirectory, AbortForeign, AbortTransient, AddExtent, AddHole, AddInline, AddReference,
-    AdvanceTime, AllowLongLeases, AppliedBatch, AssignToHdd, AttachDirectory, BeginCollect,
-    BeginRepair, CertifyExtent, ClearPolicy, CollectVersion, CommitContent, CommittedFile,
-    ConvertExtent, CreateDirectory, CreateFile, CreateSymlink, CreateTransient, CreateWithExtent,
-    DestroyTransient, DetachDirectory, DiscardUnnamed, DiscardVersion, DropReference, EndDraft,
-    FinishRepair, GarbageErased, HardLink, JobProgress, KeepAlive, LoanBatch, LockDentry,
-    LockRange, LockVersion, LockedDentry, MarkBlocks, MarkDeleted, NewDentry, NewTransient,
-    PlacedBlock, Publish, ReleaseDentry, RelinkExtent, RemoveDirectory, RemoveXattr, RenameDentry,
-    RenewDraft, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles, ReserveName,
-    RestoreDentry, ReviveDirectory, SaveDraft, SetAttributes, SetLocks, SetPolicy, SetXattr,
-    SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees, ShardReply, ShareExtents,
-    SharedExtents, StartedFile, UndeleteFile, UnlinkFile, WatchFiles,
+    AdvanceTime, AllowLongLeases, Ancestors, AssignToHdd, AttachDirectory, BeginCollect,
+    BeginRepair, BorrowDirectories, BorrowedDirectory, CertifyExtent, ClearPolicy, CollectVersion,
+    CommitContent, CommittedFile, ConvertExtent, CreateDirectory, CreateFile, CreateSymlink,
+    CreateTransient, CreateWithExtent, DestroyTransient, DetachDirectory, DiscardUnnamed,
+    DiscardVersion, DropReference, EndDraft, FinishRepair, GarbageErased, GrantExtents, HardLink,
+    JobProgress, KeepAlive, LoanBatch, LockDentry, LockRange, LockVersion, LockedDentry,
+    MakeSubdirectory, MarkBlocks, MarkDeleted, MoveFile, NewDentry, NewTransient, PlacedBlock,
+    Publish, ReleaseDentry, RelinkExtent, RemoveDirectory, RemoveSubdirectory, RemoveXattr,
+    RenameDentry, RenewDraft, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles,
+    ReserveName, RestoreDentry, ReviveDirectory, SaveDraft, SetAttributes, SetLocks, SetPolicy,
+    SetXattr, SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees, ShardReply,
+    ShareExtents, SharedExtents, StartedFile, TraceAncestors, UndeleteFile, UnlinkFile, WatchFiles,
 };
 use super::{
     BeginSnapshot, FreezeInodes, RecordEntries, ReleaseSnapshot, ScheduleSnapshots, StoreDigests,
     UpdateSnapshot,
 };
+use crate::Time;
 use crate::fsck::ShardFix;
 use crate::snapshot::SnapshotInfo;
 use crate::tree::TreeReport;
@@ -49,9 +51,9 @@ macro_rules! shard_changes {
             Symlink(CreateSymlink) -> NewDentry,
             KeepAlive(KeepAlive) -> (),
             Abort(AbortTransient) -> (),
-            Unlink(UnlinkFile) -> (),
+            Unlink(UnlinkFile) -> Time,
             HardLink(HardLink) -> NewDentry,
-            Rename(RenameDentry) -> (),
+            Rename(RenameDentry) -> Option<NewDentry>,
             SetAttributes(SetAttributes) -> Attributes,
             SetPolicy(SetPolicy) -> (),
             ClearPolicy(ClearPolicy) -> (),
@@ -102,7 +104,7 @@ macro_rules! shard_changes {
             DiscardUnnamed(DiscardUnnamed) -> (),
             MarkDeleted(MarkDeleted) -> NewDentry,
             DiscardVersion(DiscardVersion) -> (),
-            Loan(LoanBatch) -> AppliedBatch,
+            Loan(LoanBatch) -> (),
             AllowLongLeases(AllowLongLeases) -> (),
             BeginSnapshot(BeginSnapshot) -> SnapshotInfo,
             UpdateSnapshot(UpdateSnapshot) -> (),
@@ -111,6 +113,12 @@ macro_rules! shard_changes {
             RecordEntries(RecordEntries) -> (),
             StoreDigests(StoreDigests) -> (),
             ReleaseSnapshot(ReleaseSnapshot) -> JobProgress,
+            MakeSubdirectory(MakeSubdirectory) -> NewDentry,
+            RemoveSubdirectory(RemoveSubdirectory) -> Time,
+            MoveFile(MoveFile) -> Option<NewDentry>,
+            TraceAncestors(TraceAncestors) -> Ancestors,
+            Borrow(BorrowDirectories) -> Vec<BorrowedDirectory>,
+            Grant(GrantExtents) -> Vec<StartedFile>,
         }
     };
 }

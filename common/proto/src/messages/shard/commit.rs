@@ -159,4 +159,17 @@ pub struct CommittedFile {
     /// A draft that belongs among the old versions of a directory of another shard. The client asks
     /// the CDC to set it aside. If it does not, the collector does so at the deadline.
     pub away: Option<InodeId>,
+    /// Set if a draft has got its name.
+    pub shown: Option<ShownName>,
+}
+
+/// What the new name of a draft has changed, for the holder of a lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShownName {
+    /// When the name was made.
+    pub created: crate::Time,
+    /// The modification time of its directory.
+    pub mtime: FileTime,
+    /// The change time of its directory.
+    pub ctime: FileTime,
 }

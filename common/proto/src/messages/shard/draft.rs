@@ -85,6 +85,9 @@ pub struct EndDraft {
     /// The name of a new file, for the holders of leases; `None` for a draft that replaces a file.
     /// Refused with `Changed` if the terms say otherwise.
     pub new_name: Option<EntryName>,
+    /// True if the owner has got no recall since it saved the draft. No client has then missed a
+    /// new file, so its directory keeps the times that it got from `SaveDraft`.
+    pub is_unrecalled: bool,
 }
 
 /// Answers a recall and waits for the next one. So servers never have to call clients. The leader
@@ -101,3 +104,21 @@ pub struct RecallRequest {
 /// The number of a recall. Only the leader that has chosen it knows its meaning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RecallId(pub u64);
+
+/// Another client waits for the owner.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recall {
+    /// What the owner answers with.
+    pub id: RecallId,
+    /// The directories whose loans and leases have to end; `None` for all of the shard.
+    pub directories: Option<Vec<InodeId>>,
+}
+
+impl Recall {
+    /// Returns true if the loan or lease of this directory of the shard has to end.
+    pub fn covers(&self, dir: InodeId) -> bool {
+        self.directories
+            .as_ref()
+            .is_none_or(|named| named.contains(&dir))
+    }
+}

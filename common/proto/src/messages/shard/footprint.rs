@@ -15,6 +15,7 @@ macro_rules! transient_write {
         $crate::shard::ShardChange::CreateTransient(_)
             | $crate::shard::ShardChange::CreateWithExtent(_)
             | $crate::shard::ShardChange::Reserve(_)
+            | $crate::shard::ShardChange::Grant(_)
             | $crate::shard::ShardChange::AddInline(_)
             | $crate::shard::ShardChange::AddHole(_)
             | $crate::shard::ShardChange::AddExtent(_)
@@ -35,6 +36,7 @@ macro_rules! housekeeping {
             | $crate::shard::ShardChange::DropReference(_)
             | $crate::shard::ShardChange::GarbageErased(_)
             | $crate::shard::ShardChange::AdvanceTime(_)
+            | $crate::shard::ShardChange::TraceAncestors(_)
             | $crate::shard::ShardChange::BeginRepair(_)
             | $crate::shard::ShardChange::FinishRepair(_)
             | $crate::shard::ShardChange::MarkBlocks(_)
@@ -89,15 +91,51 @@ macro_rules! server_change {
     };
 }
 
+/// The pattern of the changes that have a [`to_transaction`](super::ShardChange::to_transaction).
+#[macro_export]
+macro_rules! local_transaction {
+    () => {
+        $crate::shard::ShardChange::MakeSubdirectory(_)
+            | $crate::shard::ShardChange::RemoveSubdirectory(_)
+            | $crate::shard::ShardChange::MoveFile(_)
+    };
+}
+
 /// The directories whose entries or attributes a change may alter.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Touched {
     /// No directory.
     None,
     /// One directory.
     One(InodeId),
+    /// Several different directories.
+    Many(Vec<InodeId>),
     /// Any directory of the shard.
     Any,
+}
+
+impl Touched {
+    /// The directories that it names. [`Touched::Any`] names none.
+    pub fn named(&self) -> &[InodeId] {
+        match self {
+            Self::None | Self::Any => &[],
+            Self::One(dir) => std::slice::from_ref(dir),
+            Self::Many(dirs) => dirs,
+        }
+    }
+}
+
+impl FromIterator<InodeId> for Touched {
+    fn from_iter<I: IntoIterator<Item = InodeId>>(dirs: I) -> Self {
+        let mut dirs = Vec::from_iter(dirs);
+        dirs.sort_unstable();
+        dirs.dedup();
+        match dirs[..] {
+            [] => Self::None,
+            [dir] => Self::One(dir),
+            _ => Self::Many(dirs),
+        }
+    }
 }
 
 /// What the outcome of a change depends on. The change waits for drafts of other clients there.
@@ -107,8 +145,8 @@ pub enum ChangeInput<'a> {
     Nothing,
     /// One name of a directory.
     Entry(InodeId, &'a Name),
-    /// Two names of a directory.
-    Entries(InodeId, [&'a Name; 2]),
+    /// Two names, each with its directory.
+    Entries([(InodeId, &'a Name); 2]),
     /// All names of a directory.
     Listing(InodeId),
     /// A file or symlink.
@@ -116,7 +154,7 @@ pub enum ChangeInput<'a> {
 }
 
 /// What a change reads and alters, judged by the request alone. It may name more than necessary.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeFootprint<'a> {
     /// The directories that it may alter.
     pub touched: Touched,
@@ -153,11 +191,15 @@ impl C {
             C::DiscardVersion(c) => edits_name(c.dir, &c.name),
             C::LockDentry(c) => edits_name(c.dir, &c.name),
             C::AttachDirectory(c) => edits_name(c.parent, &c.name),
-            C::Rename(c) => (One(c.dir), None, Entries(c.dir, [&c.source, &c.target])),
+            C::Rename(c) => (
+                One(c.dir),
+                None,
+                Entries([(c.dir, &c.source), (c.dir, &c.target)]),
+            ),
             C::HardLink(c) => (
                 One(c.dir),
                 Some(c.file),
-                Entries(c.dir, [&c.source, &c.name]),
+                Entries([(c.dir, &c.source), (c.dir, &c.name)]),
             ),
             C::Undelete(c) => (One(c.dir), Some(c.inode), Entry(c.dir, &c.name)),
             C::ReserveName(c) => (Touched::None, None, Entry(c.dir, &c.name)),
@@ -182,7 +224,26 @@ impl C {
             C::EndDraft(c) => c.new_name.as_ref().map_or(nothing, |at| alters_dir(at.dir)),
             C::SetPolicy(c) => alters_dir(c.dir),
             C::ClearPolicy(c) => alters_dir(c.dir),
-            C::Loan(c) => alters_dir(c.dir),
+            C::Borrow(c) => (c.directories.iter().copied().collect(), None, Nothing),
+            C::Loan(c) => {
+                let changed = c.changes.iter().flat_map(|change| change.directories());
+                (
+                    changed.chain(c.directories.iter().copied()).collect(),
+                    None,
+                    Nothing,
+                )
+            }
+            C::MakeSubdirectory(c) => edits_name(c.entry.dir, &c.entry.name),
+            C::RemoveSubdirectory(c) => (
+                Touched::from_iter([c.entry.dir, c.dir]),
+                None,
+                Listing(c.dir),
+            ),
+            C::MoveFile(c) => (
+                Touched::from_iter([c.source.dir, c.target.dir]),
+                None,
+                Entries([&c.source, &c.target].map(|it| (it.dir, &it.name))),
+            ),
             C::CreateDirectory(c) => alters_dir(c.dir),
             C::AbandonDirectory(c) => alters_dir(c.dir),
             C::SettleDirectory(c) => alters_dir(c.dir),

@@ -19,7 +19,7 @@ pub struct LeaseRequest {
     /// What the client wants to know about files.
     pub detail: LeaseDetail,
     /// The client accepts a long lease, and then awaits recalls as this owner. It answers a recall
-    /// once it has stopped using all its leases of this shard. Restricted clients get none.
+    /// once it has stopped using the leases that it names. Restricted clients get none.
     pub recall_owner: Option<u64>,
 }
 
@@ -54,6 +54,9 @@ pub struct Lease {
     pub attributes: Attributes,
     /// The names in the directory.
     pub names: LeasedNames,
+    /// Its parent, if it has no policy and no retention lock of its own. That saves the query
+    /// `Directory`. Restricted clients are not told.
+    pub inherits_from: Option<InodeId>,
 }
 
 /// A name in a leased directory.

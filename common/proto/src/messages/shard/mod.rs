@@ -8,6 +8,7 @@ mod draft;
 mod footprint;
 mod lease;
 mod loan;
+mod local;
 mod lock;
 mod names;
 mod place;
@@ -34,13 +35,20 @@ pub use collect::{
 };
 pub use commit::{
     CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, NewContent, PageEdit,
+    ShownName,
 };
-pub use draft::{DraftFate, DraftTerms, EndDraft, RecallId, RecallRequest, RenewDraft, SaveDraft};
+pub use draft::{
+    DraftFate, DraftTerms, EndDraft, Recall, RecallId, RecallRequest, RenewDraft, SaveDraft,
+};
 pub use footprint::{ChangeFootprint, ChangeInput, Touched};
 pub use lease::{
     AllowLongLeases, Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName, LeasedNames,
 };
-pub use loan::{AppliedBatch, FinishedFile, LentChange, LoanBatch, LoanStage};
+pub use loan::{
+    BorrowDirectories, BorrowedDirectory, FinishedFile, LentAction, LentChange, LoanBatch,
+    LoanStage,
+};
+pub use local::{MakeSubdirectory, MoveFile, RemoveSubdirectory};
 pub use lock::{LockKind, LockRange, LockSpace, SetLocks};
 pub use names::{
     CreateSymlink, HardLink, RenameDentry, Replace, UndeleteFile, UnlinkFile, VersionKey,
@@ -68,15 +76,16 @@ pub use totals::{
     ReferenceReport, ReportReferences, ReportTrees, SettleReferences, SettleTrees, WatchFiles,
 };
 pub use transaction::{
-    AbandonDirectory, AbandonedStep, AddReference, AttachDirectory, CreateDirectory,
+    AbandonDirectory, AbandonedStep, AddReference, Ancestors, AttachDirectory, CreateDirectory,
     DetachDirectory, DirectoryOutcome, LockDentry, LockPurpose, LockVersion, ReleaseAction,
     ReleaseDentry, RestoreDentry, ReviveDirectory, SettleAbandoned, SettleDirectory,
+    TraceAncestors,
 };
 pub use versioning::{DiscardVersion, MarkDeleted, MarkerKind, VersionKind};
 pub use write::{
     AbortTransient, AddExtent, AddHole, AddInline, CertifyExtent, CreateFile, CreateTransient,
-    CreateWithExtent, ExtentProofs, GrantedExtent, KeepAlive, LastContent, NewExtent, Publish,
-    PublishTarget, ReplaceBlocks, ReserveFiles, ReserveName, ShareExtents,
+    CreateWithExtent, ExtentProofs, GrantExtents, GrantedExtent, KeepAlive, LastContent, NewExtent,
+    Publish, PublishTarget, ReplaceBlocks, ReserveFiles, ReserveName, ShareExtents,
 };
 
 /// A request and the shard it is for.
@@ -110,6 +119,8 @@ pub enum ShardRequest {
         client: Option<u64>,
         /// Where the file is, for the access check of a restricted client.
         place: Option<FilePlace>,
+        /// Whether it may wait for other changes.
+        urgency: Urgency,
         /// The change.
         change: ShardChange,
     },
@@ -119,6 +130,31 @@ pub enum ShardRequest {
     AwaitRecall(RecallRequest),
     /// The quotas that limit a directory. The server gathers them from other shards. → `Quotas`
     Quotas(InodeId),
+    /// Asks for up to [`LEASES_MAX`](crate::LEASES_MAX) leases. Not for restricted clients.
+    /// → `ManyLeased`
+    Leases(Vec<LeaseRequest>),
+    /// Asks the leader which of the shards that its process leads are quiesced. Not for restricted
+    /// clients. → `Quiet`
+    QuietShards,
+}
+
+/// A shard whose leader has had no change for a while (ADR 108).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuietShard {
+    /// The shard.
+    pub shard: ShardId,
+    /// The index of its last entry. An election adds an entry, too.
+    pub applied: u64,
+}
+
+/// When the leader writes a change into its log (ADR 106).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Urgency {
+    /// A program waits for it.
+    Immediate,
+    /// It shares the entry of the next change, or gets its own after
+    /// [`DEFERRAL_MS`](crate::DEFERRAL_MS). An immediate retry ends that wait.
+    Deferred,
 }
 
 /// Which replica answers a query.
@@ -151,6 +187,7 @@ impl ShardRequest {
             id,
             client: None,
             place: None,
+            urgency: Urgency::Immediate,
             change,
         }
     }

@@ -216,4 +216,11 @@ pub enum ShardQuery {
         /// The `next` of the previous page.
         after: Option<(InodeId, InodeId)>,
     },
+    /// The directories below one that are on its shard, the nearest first. → `Inodes`
+    Subdirectories {
+        /// The directory.
+        dir: InodeId,
+        /// Maximum number to return, at most `LOAN_DIRECTORIES_MAX`.
+        limit: u32,
+    },
 }

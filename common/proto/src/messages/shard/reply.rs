@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AppliedBatch, CommittedFile, FileOwners, FrozenInode, FrozenPage, HeldSpacePage, Lease,
-    LockRange, RecallId, SortedPage, VersionKey, VersionKind,
+    Ancestors, BorrowedDirectory, CommittedFile, FileOwners, FrozenInode, FrozenPage,
+    HeldSpacePage, Lease, LockRange, Recall, SortedPage, VersionKey, VersionKind,
 };
 use crate::fsck::{FsckPage, TreeFsckPage};
 use crate::snapshot::{SnapshotCatalog, SnapshotId, SnapshotInfo};
@@ -121,15 +121,15 @@ pub enum ShardReply {
     /// A lock of another client that is in the way, if there is one.
     LockConflict(Option<LockRange>),
     /// Another client has met a draft; `None` if none has for a while.
-    Recall(Option<RecallId>),
+    Recall(Option<Recall>),
     /// The sizes of watched files.
     Watched(Vec<TreeReport>),
     /// Where the names of a file are.
     Owners(FileOwners),
     /// A page of a directory in the order of names.
     Sorted(SortedPage),
-    /// The changes in a lent directory were applied.
-    Lent(AppliedBatch),
+    /// Directories were lent.
+    Lent(Vec<BorrowedDirectory>),
     /// A snapshot has begun.
     Snapshot(SnapshotInfo),
     /// Inodes were frozen.
@@ -146,6 +146,18 @@ pub enum ShardReply {
     HeldSpace(HeldSpacePage),
     /// The quota of a directory and those above it, the nearest first.
     Quotas(Vec<QuotaUse>),
+    /// A name was removed at this time.
+    Removed(Time),
+    /// The target of a rename; `None` if both names had the same file, and stay.
+    Renamed(Option<NewDentry>),
+    /// The directories above a directory.
+    Ancestors(Ancestors),
+    /// Extents were granted.
+    Granted(Vec<StartedFile>),
+    /// The first leases of a request, as many as fit into a reply.
+    ManyLeased(Vec<Option<Lease>>),
+    /// The quiesced shards that a process leads.
+    Quiet(Vec<super::QuietShard>),
 }
 
 variants! {
@@ -165,7 +177,11 @@ variants! {
     Dentry(Dentry)
     DentryLocked(LockedDentry)
     Directory(DirectoryInfo)
-    Lent(AppliedBatch)
+    Lent(Vec<BorrowedDirectory>)
+    Removed(Time)
+    Renamed(Option<NewDentry>)
+    Ancestors(Ancestors)
+    Granted(Vec<StartedFile>)
     Published(NewDentry)
     LockConflict(Option<LockRange>)
     Owners(FileOwners)
@@ -241,7 +257,7 @@ pub struct Dentry {
     pub inode: InodeId,
     /// When the name was given.
     pub created: Time,
-    /// Attributes, if the inode is on the same shard.
+    /// Attributes, if the inode is on the same shard and is no lent directory.
     pub attributes: Option<Attributes>,
 }
 

@@ -31,6 +31,9 @@ pub struct SettleTrees {
     /// Files of other shards that directories of this shard now watch. Each comes with the time
     /// since which its size was wanted, and with the reply to `WatchFiles`.
     pub watched: Vec<(Time, TreeReport)>,
+    /// Directories whose parents are on this shard. The command adds their totals to all ancestors
+    /// there.
+    pub local: Vec<InodeId>,
 }
 
 /// Reports whether the dentry of a reference was removed or restored.

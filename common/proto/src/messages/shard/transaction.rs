@@ -235,3 +235,14 @@ pub enum AbandonedStep {
     /// Gives it up, because the directory is gone.
     Expire,
 }
+
+/// Tells the CDC the parents that only the shard knows, for its check against loops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TraceAncestors {
+    /// The directory.
+    pub dir: InodeId,
+}
+
+/// The parent of a directory, and its further ancestors up to one that the CDC knows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ancestors(pub Vec<InodeId>);

@@ -45,6 +45,18 @@ pub struct ReserveFiles {
     pub count: u8,
 }
 
+/// Starts several grants (ADR 86) whose blocks are on the same disks. So one request to a disk can
+/// write the blocks of many files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GrantExtents {
+    /// A directory, as in [`CreateTransient`].
+    pub dir: InodeId,
+    /// The extent of each: see [`NewExtent::for_grant`].
+    pub extent: NewExtent,
+    /// How many, 1 to `GRANT_EXTENTS_MAX`.
+    pub count: u8,
+}
+
 /// Reserves a free name for a file that is being written: until it is published, given up or
 /// destroyed, no other file or directory is made with this name. Readers do not see it. A new
 /// reservation replaces the file's previous one. Refused with `Exists` if the name is taken.

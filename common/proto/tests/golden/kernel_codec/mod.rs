@@ -47,7 +47,7 @@ const RECEIVED: &[(&str, &str)] = &[
     (
         "ShardReply",
         "Done Dentry Attributes Listing Target Extents Directory Placed Published Reserved Xattr \
-         Xattrs Committed LockConflict Quotas",
+         Xattrs Committed LockConflict Quotas Removed Renamed",
     ),
     ("CdcReply", "Done Made"),
     ("CallError", "NotLeader"),
@@ -74,7 +74,7 @@ fn the_kernel_codec_is_current() {
         )*};
     }
     trace! {
-        FilePlace QueryRoute Replace XattrMode NewTime StorageClass BlockState ServiceState ExtentBody
+        Urgency FilePlace QueryRoute Replace XattrMode NewTime StorageClass BlockState ServiceState ExtentBody
         EditPolicy DurabilityPolicy Policy LastContent PublishTarget LockKind LockSpace DraftFate KeepOld
         QuotaRule ContentChange ShardQuery ShardChange ShardRequest ShardCall ShardReply
         CdcOperation CdcRequest CdcReply BlockRequest BlockReply BlockRefusal RegistryRequest

@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use self::linger::LingerPolicy;
 use self::queue::{CommandQueue, ProposeResult, QueuedCommand};
 use crate::ProposeError;
+use crate::counters::EntryCause;
 use crate::storage::state::Raft;
 use crate::types::{Proposal, TypeConfig};
 
@@ -45,20 +46,29 @@ impl Proposer {
     pub(crate) async fn propose(
         self: &Arc<Self>,
         command: Command,
+        deferral: Duration,
         deadline: Instant,
     ) -> ProposeResult {
         let step = OpenStep::begin(|| "commit to the Raft log".to_owned());
         let wait = || OpenStep::begin(|| "wait for earlier entries".to_owned());
-        let (reply, replied) = oneshot::channel();
-        let is_idle = self.queue.push(QueuedCommand {
+        let (reply, mut replied) = oneshot::channel();
+        self.queue.push(QueuedCommand {
             command,
             deadline,
             waiting: Some(step.span().in_scope(wait)),
             reply,
         })?;
-        if is_idle {
-            tokio::spawn(Arc::clone(self).run_batches());
-        }
+        let replied = async {
+            if deferral.is_zero() {
+                self.demand_entry(EntryCause::Request);
+            } else {
+                match tokio::time::timeout(deferral, &mut replied).await {
+                    Ok(answer) => return answer,
+                    Err(_) => self.demand_entry(EntryCause::Timer),
+                }
+            }
+            replied.await
+        };
         let answer = match tokio::time::timeout_at(deadline, replied).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => Err(ProposeError::Stopped),
@@ -68,7 +78,14 @@ impl Proposer {
         answer
     }
 
-    /// Proposes batches until the queue is empty.
+    /// Proposes all waiting commands.
+    pub(crate) fn demand_entry(self: &Arc<Self>, cause: EntryCause) {
+        if self.queue.demand_entry(cause) {
+            tokio::spawn(Arc::clone(self).run_batches());
+        }
+    }
+
+    /// Proposes batches until no command is due.
     async fn run_batches(self: Arc<Self>) {
         let mut linger = LingerPolicy::default();
         while let Some(batch) = self.queue.next_batch() {

@@ -11,6 +11,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout};
 
 use crate::ProposeError;
+use crate::counters::{EntryCause, LOG_COUNTERS};
 
 /// Maximum encoding overhead per command, in bytes.
 const COMMAND_OVERHEAD: usize = 64;
@@ -42,6 +43,8 @@ impl QueuedCommand {
 struct QueueState {
     waiting: VecDeque<QueuedCommand>,
     bytes: usize,
+    /// Why the waiting commands need an entry now; `None` if all of them are deferred.
+    cause: Option<EntryCause>,
     /// True if a task is proposing.
     is_running: bool,
     /// Number of commands that the proposing task waits for; 0 if it does not wait.
@@ -64,8 +67,8 @@ impl CommandQueue {
         }
     }
 
-    /// Adds a command. Returns true if no task is proposing; the caller must then start one.
-    pub(super) fn push(&self, waiting: QueuedCommand) -> Result<bool, ProposeError> {
+    /// Adds a command. It waits for [`CommandQueue::demand_entry`].
+    pub(super) fn push(&self, waiting: QueuedCommand) -> Result<(), ProposeError> {
         let size = waiting.size();
         if size > BATCH_BYTES_MAX {
             return Err(ProposeError::TooLarge);
@@ -76,14 +79,21 @@ impl CommandQueue {
         }
         state.bytes += size;
         state.waiting.push_back(waiting);
-        if state.is_running {
-            if state.waiting.len() == state.wanted {
-                self.arrived.notify_one();
-            }
-            return Ok(false);
+        if state.waiting.len() == state.wanted {
+            self.arrived.notify_one();
         }
-        state.is_running = true;
-        Ok(true)
+        Ok(())
+    }
+
+    /// Ends the deferral of all waiting commands. Returns true if the caller must start the task
+    /// that proposes them.
+    pub(super) fn demand_entry(&self, cause: EntryCause) -> bool {
+        let mut state = self.state.lock();
+        if state.waiting.is_empty() {
+            return false;
+        }
+        state.cause = state.cause.max(Some(cause));
+        !std::mem::replace(&mut state.is_running, true)
     }
 
     /// Number of waiting commands.
@@ -91,10 +101,13 @@ impl CommandQueue {
         self.state.lock().waiting.len()
     }
 
-    /// The commands of the next entry. `None` if the queue is empty; the proposing task must then
-    /// end.
+    /// The commands of the next entry. `None` if none is due; the proposing task must then end.
     pub(super) fn next_batch(&self) -> Option<Vec<QueuedCommand>> {
         let mut state = self.state.lock();
+        let Some(cause) = state.cause else {
+            state.is_running = false;
+            return None;
+        };
         let mut batch: Vec<QueuedCommand> = Vec::new();
         let (mut bytes, now) = (0, Instant::now());
         while let Some(next) = state.waiting.front() {
@@ -116,7 +129,11 @@ impl CommandQueue {
             }
             batch.push(next);
         }
+        state.cause = Some(cause).filter(|_| !state.waiting.is_empty());
         state.is_running = !batch.is_empty();
+        if state.is_running {
+            LOG_COUNTERS.count_entry(cause, batch.len());
+        }
         state.is_running.then_some(batch)
     }
 
@@ -146,6 +163,11 @@ mod tests {
     use super::*;
 
     fn push(queue: &CommandQueue) -> bool {
+        defer(queue);
+        queue.demand_entry(EntryCause::Request)
+    }
+
+    fn defer(queue: &CommandQueue) {
         let header = CommandHeader::at(Time(0), None);
         let command = Command {
             header,
@@ -159,7 +181,19 @@ mod tests {
             waiting: None,
             reply,
         };
-        queue.push(waiting).unwrap()
+        queue.push(waiting).unwrap();
+    }
+
+    #[test]
+    fn a_deferred_command_waits_for_the_next_entry() {
+        let queue = CommandQueue::new(100);
+        defer(&queue);
+        assert!(push(&queue));
+        assert_eq!(queue.next_batch().unwrap().len(), 2);
+        defer(&queue);
+        assert!(queue.next_batch().is_none());
+        assert!(queue.demand_entry(EntryCause::Timer));
+        assert_eq!(queue.next_batch().unwrap().len(), 1);
     }
 
     #[tokio::test]

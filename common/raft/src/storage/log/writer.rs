@@ -141,6 +141,9 @@ impl LogWriter {
         // The simulated disk implements this bug itself.
         let early = cfg!(not(feature = "sim")) && planted(Bug::AcknowledgedBeforeSync);
         options.set_sync(synced && !early);
+        crate::LOG_COUNTERS
+            .flushes
+            .fetch_add(synced.into(), std::sync::atomic::Ordering::Relaxed);
         #[cfg(feature = "sim")]
         crate::sim::forget_promises(&self.dir, jobs);
         self.db

@@ -10,6 +10,7 @@ use crate::ops::write::last_content::{
 use crate::prepare::PrepareContext;
 use crate::records::{CommonAttributes, FileHolders, FileLifecycle, FileRecord, InodeRecord};
 use crate::result::OpResult;
+use crate::state::OpenDirectory;
 use crate::state::{FileOffset, OpenTransient, ShardState, StateReader};
 
 impl Operation for SaveDraft {
@@ -52,9 +53,13 @@ impl Operation for SaveDraft {
         state.renew_draft(id, &mut file, self.terms.clone())?;
         let attributes = file.to_stat(id);
         state.put_over(id, open.stored.as_ref(), &InodeRecord::File(file))?;
-        match state.draft_obstacle(id, &self.terms)? {
-            Some(refusal) => Err(refusal.into()),
-            None => Ok(attributes),
+        if let Some(refusal) = state.draft_obstacle(id, &self.terms)? {
+            return Err(refusal.into());
         }
+        if self.terms.replaces.is_none() {
+            // A client that sees the new times and lists the directory waits for the draft.
+            OpenDirectory::open(state, self.terms.place.dir)?.close(state)?;
+        }
+        Ok(attributes)
     }
 }

@@ -1,31 +1,26 @@
-//! Begins, renews or ends the loan of a directory, and applies the changes of its holder (ADR 85).
+//! Applies the changes of the holder of loans, and renews or ends these (ADR 85).
 //!
 //! All names of one command get the same time, and a time identifies a version of a name. So a
 //! batch changes each name at most once.
 
 use std::collections::BTreeSet;
 
-use eggs_proto::shard::{AppliedBatch, LoanBatch, LoanStage};
+use eggs_proto::shard::{LoanBatch, LoanStage};
+use eggs_proto::{InodeId, LOAN_DIRECTORIES_MAX};
 use eggs_proto::{InvalidArgument, LOAN_CHANGES_MAX, LOAN_MS, Refusal};
 
 use crate::LeaderDecision;
 use crate::operation::{Growth, Operation, PeerRole, decide, perform};
 use crate::prepare::PrepareContext;
 use crate::result::OpResult;
+use crate::result::split_refusal;
 use crate::state::{LoanRecord, ShardState, StateReader};
 
 impl Operation for LoanBatch {
     type Decision = Vec<LeaderDecision>;
     const CALLER: PeerRole = PeerRole::Client;
-    const GROWTH: Growth = Growth::Grows;
-
     /// Programs were told that the changes have succeeded. Full disks refuse the inodes for more.
-    fn growth(&self) -> Growth {
-        match self.stage {
-            LoanStage::Begin => Growth::Grows,
-            LoanStage::Continue | LoanStage::End => Growth::Finishes,
-        }
-    }
+    const GROWTH: Growth = Growth::Finishes;
 
     fn prepare(
         &self,
@@ -35,57 +30,81 @@ impl Operation for LoanBatch {
         check_names(self)?;
         let requests = self.changes.iter().cloned();
         requests
-            .map(|change| decide(&change.into_request(self.dir), read, context))
+            .map(|change| decide(&change.into_request(), read, context))
             .collect()
     }
 
-    fn apply(self, state: &mut ShardState<'_>, decided: Self::Decision) -> OpResult<AppliedBatch> {
+    fn apply(self, state: &mut ShardState<'_>, decided: Self::Decision) -> OpResult<()> {
         check_names(&self)?;
         if decided.len() != self.changes.len() {
             return Err(InvalidArgument::Encoding.into());
         }
-        check_loan(state, &self)?;
-        let Self { dir, holder, .. } = self;
-        let mut times = Vec::with_capacity(decided.len());
-        for (change, decision) in self.changes.into_iter().zip(decided) {
-            perform(state, change.into_request(dir), decision)?;
-            times.push(state.name_time);
+        let (holder, deadline) = (self.holder, state.steady.plus_ms(LOAN_MS));
+        let loan = Some(LoanRecord { holder, deadline });
+        let directories = self.directories;
+        for dir in directories
+            .iter()
+            .filter(|_| self.stage == LoanStage::Continue)
+        {
+            if state.read().is_in_tree(*dir)? {
+                check_loan(state, *dir, holder)?;
+                state.put_loan(*dir, loan);
+            }
         }
-        let deadline = state.steady.plus_ms(LOAN_MS);
-        let goes_on = self.stage != LoanStage::End;
-        state.put_loan(dir, goes_on.then_some(LoanRecord { holder, deadline }));
-        let reserved = state.read().directory(dir)?.reserved;
-        Ok(AppliedBatch { times, reserved })
+        for (change, decision) in self.changes.into_iter().zip(decided) {
+            check_loan(state, change.dir, holder)?;
+            if let Some(removed) = change.removed_directory() {
+                check_loan(state, removed, holder)?;
+            }
+            let (made, dir, time) = (change.made_directory(), change.dir, change.time);
+            let sets_mtime = change.names().next().is_some();
+            perform(state, change.into_request(), decision)?;
+            for dir in made.into_iter().chain([dir]) {
+                let mut record = state.read().directory(dir)?;
+                record.attributes.ctime = time;
+                if sets_mtime {
+                    record.attributes.mtime = time;
+                }
+                state.put_directory(dir, record)?;
+            }
+            if let Some(made) = made {
+                state.put_loan(made, loan);
+            }
+        }
+        for dir in directories
+            .into_iter()
+            .filter(|_| self.stage == LoanStage::End)
+        {
+            if split_refusal(check_loan(state, dir, holder))?.is_ok() {
+                state.put_loan(dir, None);
+            }
+        }
+        Ok(())
     }
 }
 
 fn check_names(batch: &LoanBatch) -> Result<(), InvalidArgument> {
     let (mut seen, changes) = (BTreeSet::new(), &batch.changes);
-    let mut names = changes.iter().flat_map(|change| change.names());
-    let fits = changes.len() <= LOAN_CHANGES_MAX && names.all(|(name, _)| seen.insert(name));
+    let fits = changes.len() <= LOAN_CHANGES_MAX
+        && batch.directories.len() <= LOAN_DIRECTORIES_MAX
+        && changes
+            .iter()
+            .all(|it| it.names().all(|(name, _)| seen.insert((it.dir, name))));
     fits.then_some(()).ok_or(InvalidArgument::List)
 }
 
-fn check_loan(state: &ShardState<'_>, batch: &LoanBatch) -> OpResult<()> {
-    let (read, dir) = (state.read(), batch.dir);
-    if batch.stage != LoanStage::Begin {
-        return match read.loan(dir)? {
-            Some(loan) if loan.holder == batch.holder => Ok(()),
-            Some(_) | None => Err(Refusal::Expired.into()),
-        };
+fn check_loan(state: &ShardState<'_>, dir: InodeId, holder: u64) -> OpResult<()> {
+    match state.read().loan(dir)? {
+        Some(loan) if loan.holder == holder => Ok(()),
+        Some(_) | None => Err(Refusal::Expired.into()),
     }
-    read.directory(dir)?.check_attached()?;
-    let drafts = read.drafts(dir)?.into_iter().map(|draft| draft.owner);
-    let mut users = drafts.chain(read.borrower(dir, state.steady)?);
-    if users.any(|client| client != batch.holder) {
-        return Err(Refusal::Changed.into());
-    }
-    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{FinishedFile, LentChange, Replace};
+    use eggs_proto::shard::{
+        BorrowDirectories, FinishedFile, LentAction, LentChange, Replace, ShardReply,
+    };
     use eggs_proto::{FileTime, InodeId};
 
     use super::*;
@@ -93,11 +112,30 @@ mod tests {
 
     fn send(bench: &mut Bench, holder: u64, stage: LoanStage, changes: &[LentChange]) -> Answer {
         bench.change(LoanBatch {
-            dir: ROOT,
+            directories: vec![ROOT],
             holder,
             stage,
             changes: changes.to_vec(),
         })
+    }
+
+    fn borrow(bench: &mut Bench, holder: u64) -> bool {
+        let directories = vec![ROOT];
+        bench
+            .change(BorrowDirectories {
+                holder,
+                directories,
+            })
+            .unwrap()
+            != ShardReply::Lent(Vec::new())
+    }
+
+    const fn in_root(action: LentAction) -> LentChange {
+        LentChange {
+            dir: ROOT,
+            time: FileTime(7),
+            action,
+        }
     }
 
     fn publish(bench: &mut Bench, text: &str) -> (LentChange, InodeId) {
@@ -107,18 +145,24 @@ mod tests {
             ctime: FileTime(1),
         };
         let (name, inode) = (name(text), file.content.file);
-        (LentChange::Publish { name, file }, inode)
+        (
+            in_root(LentAction::Publish {
+                name,
+                file: file.into(),
+            }),
+            inode,
+        )
     }
 
     fn unlink(text: &str) -> LentChange {
-        LentChange::Unlink { name: name(text) }
+        in_root(LentAction::Unlink { name: name(text) })
     }
 
     #[test]
     fn a_batch_applies_all_its_changes_or_none() {
         let mut bench = Bench::new();
         bench.create_file("old");
-        send(&mut bench, 1, LoanStage::Begin, &[]).unwrap();
+        assert!(borrow(&mut bench, 1));
         let (create, inode) = publish(&mut bench, "new");
         let mut apply = |second| send(&mut bench, 1, LoanStage::End, &[create.clone(), second]);
         assert_eq!(apply(unlink("missing")), Err(Refusal::NotFound));
@@ -136,12 +180,11 @@ mod tests {
     #[test]
     fn a_loan_outlasts_its_deadline_until_another_client_changes_the_directory() {
         let mut bench = Bench::new();
-        send(&mut bench, 1, LoanStage::Begin, &[]).unwrap();
+        assert!(borrow(&mut bench, 1));
         for _ in 0..2 {
             let foreign = bench.create_file_as(ROOT, "a", Replace::Never);
             assert_eq!(foreign, Err(Refusal::Locked));
-            let second = send(&mut bench, 2, LoanStage::Begin, &[]);
-            assert_eq!(second, Err(Refusal::Changed));
+            assert!(!borrow(&mut bench, 2));
             bench.wait_ms(LOAN_MS);
             send(&mut bench, 1, LoanStage::Continue, &[]).unwrap();
         }
@@ -152,13 +195,45 @@ mod tests {
     }
 
     #[test]
+    fn a_batch_fills_a_directory_that_it_makes_and_its_parent_is_charged() {
+        let mut bench = Bench::new();
+        assert!(borrow(&mut bench, 1));
+        let make = in_root(LentAction::MakeDirectory {
+            name: name("d"),
+            reserved: bench.create_transient(),
+            attributes: NEW,
+        });
+        let dir = make.made_directory().unwrap();
+        let batch = LoanBatch {
+            holder: 1,
+            changes: vec![
+                make,
+                LentChange {
+                    dir,
+                    ..publish(&mut bench, "d").0
+                },
+            ],
+            directories: vec![ROOT, dir],
+            stage: LoanStage::Continue,
+        };
+        let charges = crate::quota_charges(ROOT.shard(), &bench.store, &batch.clone().into());
+        assert_eq!(charges.unwrap()[&ROOT].files, 2);
+        bench.change(batch).unwrap();
+        assert_eq!(bench.stat(dir).unwrap().mtime, FileTime(7));
+        assert_eq!(bench.listed("d").unwrap().attributes, None);
+        assert_eq!(
+            bench.create_file_as(dir, "a", Replace::Never),
+            Err(Refusal::Locked)
+        );
+    }
+
+    #[test]
     fn a_draft_of_another_client_prevents_a_loan() {
         let mut bench = Bench::new();
         let (draft, terms) = (bench.inline_content(b"new"), terms(place("f"), None));
         let owner = terms.owner;
         bench.save(&draft, terms).unwrap();
-        let other = send(&mut bench, owner + 1, LoanStage::Begin, &[]);
-        assert_eq!(other, Err(Refusal::Changed));
-        send(&mut bench, owner, LoanStage::Begin, &[]).unwrap();
+        assert!(!borrow(&mut bench, owner + 1));
+        assert!(borrow(&mut bench, owner));
     }
 }

@@ -3,5 +3,6 @@
 //! Their deadlines are in the replicated state, so a new leader honours them.
 
 mod allow_long_leases;
+mod borrow_directories;
 mod loan_batch;
 mod set_locks;

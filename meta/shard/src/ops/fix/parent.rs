@@ -26,7 +26,7 @@ pub(super) fn set_parent(
     if record.parent != parents.known {
         return Err(Refusal::Changed.into());
     }
-    record.parent = parents.parent;
+    (record.parent, record.is_coordinated) = (parents.parent, true);
     state.put_directory(dir, record)?;
     state.mark_tree(dir);
     Ok(())

@@ -63,8 +63,6 @@ mod tests {
     use crate::records::FileLifecycle;
     use crate::testing::{Answer, Bench, ROOT, T1, name};
 
-    const DONE: Answer = Ok(ShardReply::Done);
-
     fn add(bench: &mut Bench, source: &str, text: &str, file: InodeId) -> Result<(), Refusal> {
         let change = HardLink {
             dir: ROOT,
@@ -86,7 +84,7 @@ mod tests {
             name: name(text),
             expected: None,
         };
-        assert_eq!(bench.change(change), DONE);
+        bench.change(change).unwrap();
     }
 
     fn rename(bench: &mut Bench, source: &str, target: &str, replace: Replace) -> Answer {
@@ -111,7 +109,7 @@ mod tests {
             key: version.key.clone(),
             inode: version.inode,
         };
-        assert_eq!(bench.serve(change), DONE);
+        bench.serve(change).unwrap();
     }
 
     #[test]
@@ -152,18 +150,18 @@ mod tests {
         let file = bench.create_file("a");
         add(&mut bench, "a", "b", file).unwrap();
         for replace in [Replace::Files, Replace::Exchange] {
-            assert_eq!(rename(&mut bench, "a", "b", replace), DONE);
+            rename(&mut bench, "a", "b", replace).unwrap();
         }
         let taken = rename(&mut bench, "a", "b", Replace::Never);
         assert_eq!(taken, Err(Refusal::Exists));
         assert_eq!(bench.names(ROOT).unwrap(), ["a", "b"]);
         for (source, target) in [("a", "c"), ("b", "a"), ("c", "d")] {
-            assert_eq!(rename(&mut bench, source, target, Replace::Files), DONE);
+            rename(&mut bench, source, target, Replace::Files).unwrap();
             assert_eq!(links(&bench, target), 2);
         }
         // Replacing one name leaves the other one.
         bench.create_file("e");
-        assert_eq!(rename(&mut bench, "e", "d", Replace::Files), DONE);
+        rename(&mut bench, "e", "d", Replace::Files).unwrap();
         assert_eq!((links(&bench, "a"), links(&bench, "d")), (1, 1));
         assert_eq!(bench.lookup(ROOT, "a"), Ok(file));
     }

@@ -1,6 +1,7 @@
 //! Renames within one directory. The source leaves an old version that owns nothing. A replaced
 //! file becomes an owned version.
 
+use eggs_proto::shard::NewDentry;
 use eggs_proto::shard::{RenameDentry, Replace};
 use eggs_proto::{InodeId, Refusal};
 
@@ -13,17 +14,17 @@ impl Operation for RenameDentry {
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Grows;
 
-    fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
+    fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<Option<NewDentry>> {
         let mut dir = OpenDirectory::open(state, self.dir)?;
         let (source, inode) = dir.get_unlocked(state, &self.source)?;
         if self.source == self.target {
-            return Ok(());
+            return Ok(None);
         }
         match (self.replace, dir.occupant(state, &self.target)?) {
             (Replace::Files | Replace::Exchange, Some(NameOccupant::Inode(other)))
                 if other == inode =>
             {
-                return Ok(()); // both names refer to the same file
+                return Ok(None); // both names refer to the same file
             }
             (Replace::Exchange, None | Some(NameOccupant::Writer)) => {
                 return Err(Refusal::NotFound.into());
@@ -49,7 +50,8 @@ impl Operation for RenameDentry {
         }
         dir.enter_target(state, &self.target, source.target)?;
         dir.close(state)?;
-        Ok(())
+        let created = state.name_time;
+        Ok(Some(NewDentry { inode, created }))
     }
 }
 
@@ -64,7 +66,7 @@ fn check_kinds(source: InodeId, target: InodeId) -> OpResult<()> {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{RenameDentry, ShardReply};
+    use eggs_proto::shard::RenameDentry;
 
     use super::*;
     use crate::testing::{Answer, Bench, ROOT, name};
@@ -83,10 +85,9 @@ mod tests {
         let mut bench = Bench::new();
         let a = bench.create_file("a");
         let b = bench.create_file("b");
-        let done = Ok(ShardReply::Done);
-        assert_eq!(rename(&mut bench, "a", "c", Replace::Never), done);
+        rename(&mut bench, "a", "c", Replace::Never).unwrap();
         assert_eq!(bench.lookup(ROOT, "c"), Ok(a));
-        assert_eq!(rename(&mut bench, "c", "b", Replace::Files), done);
+        rename(&mut bench, "c", "b", Replace::Files).unwrap();
         assert_eq!(bench.names(ROOT), Ok(vec!["b".to_string()]));
         let mut owned: Vec<_> = bench.versions(ROOT);
         owned.retain(|version| version.owned);
@@ -115,9 +116,8 @@ mod tests {
             let refused = rename(&mut bench, source, target, replace);
             assert_eq!(refused, Err(refusal), "{source} to {target}");
         }
-        let done = Ok(ShardReply::Done);
-        assert_eq!(rename(&mut bench, "f", "f", Replace::Files), done);
-        assert_eq!(rename(&mut bench, "d", "x", Replace::Files), done);
+        rename(&mut bench, "f", "f", Replace::Files).unwrap();
+        rename(&mut bench, "d", "x", Replace::Files).unwrap();
         assert_eq!(bench.names(ROOT).unwrap(), ["e", "f", "g", "x"]);
     }
 
@@ -126,8 +126,7 @@ mod tests {
         let mut bench = Bench::new();
         let file = bench.create_file("f");
         let dir = bench.create_directory("d", 1);
-        let done = Ok(ShardReply::Done);
-        assert_eq!(rename(&mut bench, "f", "d", Replace::Exchange), done);
+        rename(&mut bench, "f", "d", Replace::Exchange).unwrap();
         assert_eq!(bench.lookup(ROOT, "d"), Ok(file));
         assert_eq!(bench.lookup(ROOT, "f"), Ok(dir));
         assert!(bench.versions(ROOT).iter().all(|version| !version.owned));

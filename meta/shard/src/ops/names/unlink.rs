@@ -2,6 +2,7 @@
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::Refusal;
+use eggs_proto::Time;
 use eggs_proto::shard::UnlinkFile;
 
 use crate::operation::{Growth, Operation, PeerRole};
@@ -13,7 +14,7 @@ impl Operation for UnlinkFile {
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Finishes;
 
-    fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
+    fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<Time> {
         let mut dir = OpenDirectory::open(state, self.dir)?;
         let inode = match dir
             .get(state, &self.name)?
@@ -35,14 +36,14 @@ impl Operation for UnlinkFile {
         };
         dir.move_to_version(state, &self.name, ownership)?;
         dir.close(state)?;
-        Ok(())
+        Ok(state.name_time)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use eggs_proto::InodeId;
-    use eggs_proto::shard::{ShardReply, UnlinkFile};
+    use eggs_proto::shard::UnlinkFile;
 
     use super::*;
     use crate::testing::{Answer, Bench, ROOT, name};
@@ -60,7 +61,7 @@ mod tests {
         let mut bench = Bench::new();
         let file = bench.create_file("a");
         let created = bench.now;
-        assert_eq!(unlink(&mut bench, "a", None), Ok(ShardReply::Done));
+        unlink(&mut bench, "a", None).unwrap();
         assert_eq!(unlink(&mut bench, "a", None), Err(Refusal::NotFound));
         let versions = bench.versions(ROOT);
         assert_eq!(versions.len(), 1);
@@ -78,7 +79,7 @@ mod tests {
         let second = bench.create_file("b");
         let refused = unlink(&mut bench, "a", Some(second));
         assert_eq!(refused, Err(Refusal::Changed));
-        assert_eq!(unlink(&mut bench, "a", Some(first)), Ok(ShardReply::Done));
+        unlink(&mut bench, "a", Some(first)).unwrap();
         bench.create_directory("d", 1);
         assert_eq!(unlink(&mut bench, "d", None), Err(Refusal::IsDirectory));
     }

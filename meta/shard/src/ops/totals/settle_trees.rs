@@ -14,7 +14,12 @@ impl Operation for SettleTrees {
     const GROWTH: Growth = Growth::Finishes;
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
-        let lengths = [self.reported.len(), self.left.len(), self.watched.len()];
+        let lengths = [
+            self.reported.len(),
+            self.left.len(),
+            self.watched.len(),
+            self.local.len(),
+        ];
         if lengths.iter().any(|n| *n > LIST_ENTRIES_MAX as usize) {
             return Err(InvalidArgument::List.into());
         }
@@ -28,6 +33,6 @@ impl Operation for SettleTrees {
         for (inode, version) in self.reported {
             state.settle_tree(inode, version)?;
         }
-        Ok(())
+        Ok(state.report_within_shard(self.local)?)
     }
 }

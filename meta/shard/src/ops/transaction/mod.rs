@@ -15,3 +15,4 @@ mod restore_dentry;
 mod revive_directory;
 mod settle_abandoned;
 mod settle_directory;
+mod trace_ancestors;

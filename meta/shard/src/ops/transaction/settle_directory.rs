@@ -26,6 +26,9 @@ impl Operation for SettleDirectory {
         let before = record.clone();
         settle_status(&mut record, self.outcome, self.transaction)?;
         if record != before {
+            if self.outcome == DirectoryOutcome::Removed && state.read().loan(self.dir)?.is_some() {
+                state.put_loan(self.dir, None);
+            }
             record.attributes.ctime = FileTime::from(state.now);
             state.put_directory(self.dir, record)?;
             if !planted(Bug::MovedTotalsForgotten) {
@@ -62,7 +65,7 @@ fn settle_status(
             if !parent.is_directory() {
                 return Err(InvalidArgument::Kind.into());
             }
-            record.parent = parent;
+            (record.parent, record.is_coordinated) = (parent, true);
             if held {
                 record.status = DirectoryStatus::Attached;
             }

@@ -12,6 +12,7 @@ pub(super) mod certify_extent;
 mod create_file;
 mod create_transient;
 mod create_with_extent;
+mod grant_extents;
 mod granted_extent;
 mod keep_alive;
 pub(super) mod last_content;

@@ -13,7 +13,7 @@ use crate::result::OpResult;
 use crate::state::{ShardState, StateReader};
 
 /// Attributes until the file is published.
-const ATTRIBUTES: NewAttributes = NewAttributes {
+pub(super) const ATTRIBUTES: NewAttributes = NewAttributes {
     mode: 0o600,
     uid: 0,
     gid: 0,

@@ -37,6 +37,7 @@ pub(crate) fn read_only_subject(query: &Q) -> Option<InodeId> {
         | Q::VisitCatalogs { .. }
         | Q::VisitSnapshots { .. }
         | Q::HeldSpace { .. }
+        | Q::Subdirectories { .. }
         | Q::FilesOnService { .. }
         | Q::Usage
         | Q::Fsck { .. }

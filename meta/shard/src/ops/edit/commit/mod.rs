@@ -107,6 +107,7 @@ impl Operation for CommitContent {
         Ok(CommittedFile {
             attributes,
             away: None,
+            shown: None,
         })
     }
 }

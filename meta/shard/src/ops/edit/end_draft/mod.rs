@@ -2,6 +2,7 @@
 
 use eggs_proto::Refusal;
 use eggs_proto::shard::{CommittedFile, DraftFate, EndDraft};
+use eggs_proto::{DRAFT_MS, RECALL_MS};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
@@ -26,7 +27,28 @@ impl Operation for EndDraft {
                 Some(refusal) => return Err(refusal.into()),
             },
         };
-        state.end_draft(self.file, file, &terms, fate)
+        // Readers stop waiting for an owner that is silent for `RECALL_MS`.
+        let is_recent = file.deadline() > Some(state.steady.plus_ms(DRAFT_MS - RECALL_MS / 2));
+        let (saved, dir) = (file.attributes.created, terms.place.dir);
+        let is_named = fate == DraftFate::Show && new_name.is_some();
+        let before = (is_named && self.is_unrecalled)
+            .then(|| state.read().directory(dir))
+            .transpose()?;
+        let mut ended = state.end_draft(self.file, file, &terms, fate)?;
+        if let (Some(before), Some(shown)) = (before.map(|it| it.attributes), &mut ended.shown) {
+            // The program may have set the time of the directory right after its `close`.
+            let was_set = !(saved..=before.ctime).contains(&before.mtime);
+            if is_recent || was_set {
+                shown.mtime = before.mtime;
+            }
+            if is_recent {
+                shown.ctime = before.ctime;
+            }
+            let mut record = state.read().directory(dir)?;
+            (record.attributes.mtime, record.attributes.ctime) = (shown.mtime, shown.ctime);
+            state.put_directory(dir, record)?;
+        }
+        Ok(ended)
     }
 }
 

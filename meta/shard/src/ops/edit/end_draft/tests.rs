@@ -354,3 +354,44 @@ fn fsck_finds_missing_and_stale_draft_entries() {
     });
     assert_eq!(found(&bench), expected);
 }
+
+#[test]
+fn a_directory_gets_new_times_only_if_a_client_may_have_missed_the_file() {
+    let set = Some(eggs_proto::NewTime::At(eggs_proto::FileTime(5)));
+    let silence = eggs_proto::RECALL_MS;
+    for (is_unrecalled, wait_ms, mtime, kept) in [
+        (true, 9, None, (true, true)),
+        (false, 9, None, (false, false)),
+        (true, silence, None, (false, false)),
+        (true, silence, set, (true, false)),
+    ] {
+        let mut bench = Bench::new();
+        let draft = bench.inline_content(b"new");
+        bench.save(&draft, terms(place("f"), None)).unwrap();
+        let change = eggs_proto::AttributeChange {
+            mtime,
+            ..Default::default()
+        };
+        bench
+            .change(eggs_proto::shard::SetAttributes {
+                inode: ROOT,
+                change,
+            })
+            .unwrap();
+        let before = bench.stat(ROOT).unwrap();
+        bench.wait_ms(wait_ms);
+        let end = super::EndDraft {
+            file: draft.file,
+            cookie: draft.cookie,
+            fate: DraftFate::Show,
+            new_name: Some(place("f")),
+            is_unrecalled,
+        };
+        bench.change(end).unwrap();
+        let after = bench.stat(ROOT).unwrap();
+        assert_eq!(
+            (after.mtime == before.mtime, after.ctime == before.ctime),
+            kept
+        );
+    }
+}

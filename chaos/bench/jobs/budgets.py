@@ -1,0 +1,201 @@
+"""Runs programs on a mount of an otherwise idle cluster, and fails if one costs more requests or commits than its budget.
+
+Timers add to the counts, so each budget has an allowance for each second. Load can only add further, so a group of jobs
+passes if it keeps its budgets in one of three attempts.
+"""
+
+import argparse
+import io
+import mmap
+import os
+import random
+import sys
+import tarfile
+import tempfile
+import time
+from collections import Counter
+from pathlib import Path
+
+from counters import read_counters
+from jobs import NOISE, Jobs, run
+
+COLUMNS = "entries", "queries", "block requests", "FUSE requests"
+# For each second: a late draft, renewals of leases and policies, and the lookups of a path after each time-out of the kernel.
+TIMERS = 1, 30, 0, 120
+# A loan also sends five batches in a second, and threads keep twenty directories in use, whose leases last 0.1 s.
+# A group of uploads waits for at most 50 ms, so it splits on a slow machine.
+LENT_TIMERS, THREAD_TIMERS, LENT_THREAD_TIMERS = (6, 30, 40, 120), (1, 100, 40, 500), (6, 60, 40, 500)
+CALLS, ATTEMPTS = 200, 3
+# The shape of NumPy 2.4: files, those with blocks, and directories.
+FILES, FILES_WITH_BLOCKS, DIRECTORIES = 1533, 698, 171
+
+
+class Meter:
+    def __init__(self, dashboard, metrics):
+        self.addresses, self.misses = (dashboard, metrics), []
+
+    def count(self, work):
+        before, began = read_counters(*self.addresses), time.monotonic()
+        work()
+        seconds, counts = time.monotonic() - began, read_counters(*self.addresses) - before
+        # These come from timers: the end of a deferral, totals, and the collector.
+        counts["entries"] -= counts["deferred entries"] + counts["server ReportTrees"] + counts["server SettleTrees"]
+        counts["entries"] -= 3 * counts["server GarbageErased"]
+        return counts, seconds
+
+    def demand(self, name, what, value, limit, counts):
+        print(f"{name}: {what}: {value} of {limit:.0f}")
+        if value > limit:
+            self.misses.append(f"{name}: {value} {what} exceed {limit:.0f}: {dict(sorted(counts.items()))}")
+
+    def job(self, name, budget, work, timers=TIMERS):
+        counts, seconds = self.count(work)
+        for what, limit, each_second in zip(COLUMNS, budget, timers):
+            self.demand(name, what, counts[what], limit + each_second * (seconds + 0.2), counts)
+        return counts, seconds
+
+    def calls(self, name, budget, call):
+        return self.job(name, [CALLS * each for each in budget], lambda: [call(number) for number in range(CALLS)])
+
+
+def write(path, size, flags=0, mode=None):
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | flags)
+    os.write(descriptor, NOISE[:size])
+    if mode:
+        os.fchmod(descriptor, mode)
+        os.utime(descriptor, (1, 1))
+    os.close(descriptor)
+
+
+def single_calls(meter, top):
+    os.chdir(top)
+    for name in range(10):
+        os.mkdir(str(name))
+        os.listdir(str(name))
+
+    def write_and_rename(number):
+        write("3/temporary", 1000, os.O_EXCL, 0o644)
+        os.rename("3/temporary", f"3/{number}")
+
+    def write_and_link(number):
+        write("4/temporary", 1000, os.O_EXCL, 0o444)
+        os.link("4/temporary", f"4/{number}")
+        os.unlink("4/temporary")
+
+    meter.calls("create", (1.05, 0, 0, 5), lambda it: write(f"0/{it}", 1000))
+    counts, seconds = meter.calls("create with O_EXCL", (2.05, 0, 0, 5), lambda it: write(f"1/{it}", 1000, os.O_EXCL))
+    # These files have no blocks. The new mark of a disk that takes writes still gets an entry of its own.
+    meter.demand("busy shards", "registry entries", counts["registry entries"], 2 * (seconds + 1), counts)
+    meter.calls("create 110 KB", (1.1, 0, 8, 5), lambda it: write(f"2/{it}", 110_000))
+    meter.calls("chmod", (1, 0, 0, 2), lambda it: os.chmod(f"0/{it}", 0o600))
+    meter.calls("rename", (1, 0, 0, 3), lambda it: os.rename(f"0/{it}", f"0/new{it}"))
+    meter.calls("rename between directories", (1, 0, 0, 3), lambda it: os.rename(f"0/new{it}", f"1/new{it}"))
+    meter.calls("unlink", (1, 0, 0, 2), lambda it: os.unlink(f"2/{it}"))
+    meter.calls("mkdir", (1, 0, 0, 2), lambda it: os.mkdir(f"{it // 20}/below{it}"))
+    meter.calls("rmdir", (1, 1, 0, 3), lambda it: os.rmdir(f"{it // 20}/below{it}"))
+    meter.calls("temporary name, attributes, rename", (4.05, 0, 0, 10), write_and_rename)
+    meter.calls("temporary name, attributes, link", (5.05, 3, 0, 13), write_and_link)
+    os.chdir("/")
+
+
+def pack_tree(archive):
+    dice, directories = random.Random(1), ["."]
+    while len(directories) <= DIRECTORIES:
+        directories.append(f"{dice.choice([it for it in directories if it.count('/') < 4])}/d{len(directories)}")
+    sizes = dice.sample([1000] * (FILES - FILES_WITH_BLOCKS) + [20_000] * (FILES_WITH_BLOCKS - 120) + [200_000] * 120, FILES)
+    members = {name: None for name in directories}
+    members |= {f"{directories[number % len(directories)]}/f{number}": size for number, size in enumerate(sizes)}
+    with tarfile.open(archive, "w", format=tarfile.GNU_FORMAT) as tar:
+        for name in sorted(members, key=lambda it: it.split("/")):
+            member = tarfile.TarInfo(name)
+            member.size, member.mode, member.mtime = members[name] or 0, 0o755, 1
+            member.type = tarfile.REGTYPE if member.size else tarfile.DIRTYPE
+            tar.addfile(member, io.BytesIO(NOISE[: member.size]))
+
+
+def whole_jobs(meter, top):
+    with tempfile.NamedTemporaryFile() as archive:
+        pack_tree(archive.name)
+        jobs = Jobs(top, archive.name, FILES)
+        meter.job("tar x", (3850, 400, 3852, 22_000), jobs.unpack)
+    for name in "find", "find again":
+        meter.job(name, (2, 180, 0, 720), jobs.find)
+    assert not run(f"find {jobs.site} -newermt 1971-01-01"), "a late close has changed the time of a directory"
+    meter.job("rm -r", (1720, 200, 0, 4800), jobs.remove)
+
+
+def threads(meter, top):
+    meter.job("samples", (700, 200, 4000, 12_500), Jobs(top, None, 0).write_samples, THREAD_TIMERS)
+
+
+def lent_jobs(meter, top):
+    run(f"eggscli policy set /{top.name} durability fsync")
+
+    def synced(work):
+        """A shard applies the changes in order, and the last ones of each job are at the top."""
+        return lambda: (work(), run(f"sync {top} $(find {top} -mindepth 1 -maxdepth 1)"))
+
+    with tempfile.NamedTemporaryFile() as archive:
+        pack_tree(archive.name)
+        jobs = Jobs(top, archive.name, FILES)
+        meter.job("tar x, lent", (150, 200, 600, 23_000), synced(jobs.unpack), LENT_TIMERS)
+    run(f"eggscli ls /{top.name}/site")  # another client ends the loan
+    assert not run(f"find {jobs.site} -newermt 1971-01-01"), "a batch has changed the time of a directory"
+    time.sleep(2)  # the mount does not borrow a recalled directory at once
+    meter.job("rm -r, lent", (50, 200, 0, 4800), synced(jobs.remove), LENT_TIMERS)
+    meter.job("samples, lent", (150, 200, 1000, 12_500), synced(jobs.write_samples), LENT_THREAD_TIMERS)
+
+
+def large_reads(meter, top):
+    size, dice = 32 * len(NOISE), random.Random(1)
+    (top / "model").write_bytes(NOISE * 32)
+    borders = [0, *sorted(dice.sample(range(0, size, 2 << 20), 24)), size]
+    tensors = dice.sample(list(zip(borders, borders[1:])), 25)
+    rows = [(start, start + 4096) for start in dice.sample(range(0, size, 4096), 60)]
+
+    def read(pieces, is_mapped):
+        with open(top / "model", "rb", buffering=0) as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as model:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+            for start, end in pieces:
+                piece = model[start:end] if is_mapped else os.pread(file.fileno(), end - start, start)
+                assert len(piece) == end - start and NOISE.startswith(piece[:4096], start % len(NOISE))
+
+    for is_mapped, how in enumerate(["by read", "by mmap"]):
+        counts, _ = meter.count(lambda: read(tensors, is_mapped))
+        assert counts["bytes asked"] > size / 2, "the kernel has kept the pages"
+        meter.demand(f"all pieces {how}", "bytes fetched", counts["bytes fetched"], 1.1 * size, counts)
+        counts, _ = meter.count(lambda: read(rows, is_mapped))
+        limit = counts["bytes asked"] + len(rows) * (128 << 10)
+        meter.demand(f"random rows {how}", "bytes fetched", counts["bytes fetched"], limit, counts)
+
+
+def idle(meter, _top):
+    """Each loop of the collector has to see a shard at rest once. So this waits for the first calm 20 seconds."""
+    periods = []
+    for _ in range(12):
+        periods = [*periods[-3:], meter.count(lambda: time.sleep(5))]
+        counts, seconds = sum((it for it, _ in periods), Counter()), sum(it for _, it in periods)
+        if len(periods) == 4 and counts["server"] <= seconds:
+            break
+    meter.demand("idle", "requests to shards", counts["server"], seconds, counts)
+    meter.demand("idle", "registry entries", counts["registry entries"], 2 * seconds, counts)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("mount", type=Path)
+    parser.add_argument("dashboard", help="HOST:PORT")
+    parser.add_argument("metrics", help="HOST:PORT of `eggsfuse --http`")
+    args, misses = parser.parse_args(), []
+    for group in idle, single_calls, whole_jobs, threads, lent_jobs, large_reads:
+        for _ in range(ATTEMPTS):
+            meter = Meter(args.dashboard, args.metrics)
+            group(meter, Path(tempfile.mkdtemp(dir=args.mount)))
+            if not meter.misses:
+                break
+        misses += meter.misses
+    sys.exit("\n".join(misses) or None)
+
+
+if __name__ == "__main__":
+    main()

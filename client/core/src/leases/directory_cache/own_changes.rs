@@ -1,0 +1,258 @@
+//! How the cache follows the changes and loans of its own client.
+
+use std::time::Duration;
+
+use eggs_proto::{Attributes, FileTime, InodeId, Name, Time};
+
+use super::{
+    CachedDirectory, CachedFile, CachedName, DirectoryCache, FileOrigin, NameState, QueryStamp,
+    RemovedDirectory,
+};
+
+/// What a change has done to the attributes of its directory, apart from the number of names.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum DirectoryEffect {
+    Unknown,
+    /// The directory has these times afterwards.
+    Times {
+        ctime: FileTime,
+        mtime: FileTime,
+    },
+    /// The directory has these attributes afterwards.
+    Attributes(Attributes),
+}
+
+impl DirectoryEffect {
+    /// The effect of a change of names.
+    pub(crate) const fn at(time: FileTime) -> Self {
+        Self::Times {
+            ctime: time,
+            mtime: time,
+        }
+    }
+}
+
+impl From<Option<Time>> for DirectoryEffect {
+    fn from(time: Option<Time>) -> Self {
+        time.map_or(Self::Unknown, |time| Self::at(time.into()))
+    }
+}
+
+/// A file that the lease of a directory covers, if that lease has not been interrupted since.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CoveredFile {
+    pub(crate) dir: InodeId,
+    pub(crate) since: QueryStamp,
+    pub(crate) attributes: Attributes,
+}
+
+impl CachedDirectory {
+    /// `is_alone` is false if other changes of this client may have come after this one.
+    fn apply_effect(&mut self, effect: DirectoryEffect, size: Option<u64>, is_alone: bool) {
+        let known = self
+            .attributes
+            .zip(size)
+            .map(|(known, size)| Attributes { size, ..known });
+        self.attributes = match effect {
+            DirectoryEffect::Times { ctime, mtime } => {
+                self.latest = self.latest.max((ctime, mtime));
+                known.map(|known| match is_alone || ctime > known.ctime {
+                    true => Attributes {
+                        ctime,
+                        mtime,
+                        ..known
+                    },
+                    false => known,
+                })
+            }
+            DirectoryEffect::Attributes(told) => {
+                self.obscured = self.changed;
+                let known = known.filter(|known| is_alone || told.ctime >= known.ctime);
+                known.map(|Attributes { size, .. }| Attributes { size, ..told })
+            }
+            DirectoryEffect::Unknown => {
+                self.obscured = self.changed;
+                None
+            }
+        };
+    }
+}
+
+impl DirectoryCache {
+    /// What the cache has of a file that this client is about to change.
+    pub(crate) fn covered_file(&mut self, file: InodeId) -> Option<CoveredFile> {
+        Some(CoveredFile {
+            attributes: self.files.get(file)?.attributes,
+            dir: self.covering_dir(file)?,
+            since: self.query_stamp(),
+        })
+    }
+
+    /// The inode of a name, if the lease of its directory is not interrupted.
+    pub(crate) fn last_inode(&self, dir: InodeId, name: &Name) -> Option<InodeId> {
+        let NameState::Inode(inode, _) = self.directories.get(&dir)?.name_state(name) else {
+            return None;
+        };
+        Some(inode)
+    }
+
+    /// Registers a change of this client to a file. [`DirectoryCache::end_file`] must follow.
+    pub(crate) fn begin_file(&mut self, file: InodeId) {
+        self.files.begin_change(file);
+    }
+
+    /// Records the end of a change to a file, and its result if that is known.
+    pub(crate) fn end_file(&mut self, file: InodeId, result: Option<CoveredFile>) {
+        let cached = result.and_then(
+            |CoveredFile {
+                 dir,
+                 since,
+                 attributes,
+             }| {
+                let directory = self.directories.get(&dir)?;
+                let origin = FileOrigin {
+                    dir,
+                    listing: directory.since,
+                    asked: Duration::ZERO,
+                };
+                (directory.lease != 0 && directory.since < since.0).then_some(CachedFile {
+                    origin,
+                    attributes,
+                    extents: None,
+                    next: None,
+                })
+            },
+        );
+        self.files.end_change(file, cached);
+    }
+
+    /// This client has made a directory, so its first use asks for a lease.
+    pub(crate) fn note_own_directory(&mut self, now: Duration, dir: InodeId) {
+        self.make_room(now, dir);
+        self.directories.entry(dir).or_default().is_own = true;
+    }
+
+    /// This client has queued a new directory below a borrowed one.
+    pub(crate) fn add_lent_directory(&mut self, parent: InodeId, attributes: Attributes) {
+        let directory = CachedDirectory {
+            lent_until: self
+                .directories
+                .get(&parent)
+                .map_or(Duration::ZERO, |it| it.lent_until),
+            is_held: true,
+            is_own: true,
+            complete: true,
+            attributes: Some(attributes),
+            ..CachedDirectory::default()
+        };
+        self.directories.insert(attributes.inode, directory);
+    }
+
+    /// Begins or extends the loan of a directory, or ends it with `None`.
+    pub(crate) fn set_loan(&mut self, now: Duration, dir: InodeId, until: Option<Duration>) {
+        let directory = self.directories.entry(dir).or_default();
+        directory.lent_until = until.unwrap_or_default();
+        directory.is_held &= until.is_some();
+        directory.try_hold(now);
+    }
+
+    /// Registers a change of this client to some names. [`DirectoryCache::end_change`] must follow.
+    pub(crate) fn begin_change(&mut self, dir: InodeId, names: &[Name]) -> QueryStamp {
+        let query_stamp = self.query_stamp();
+        let directory = self.directories.entry(dir).or_default();
+        directory.changes += 1;
+        for name in names {
+            if let NameState::Inode(inode, _) = directory.name_state(name) {
+                self.files.forget_file(inode);
+            }
+            let changing = directory.changing.entry(name.clone()).or_default();
+            changing.count += 1;
+            changing.overlap |= changing.count > 1;
+        }
+        query_stamp
+    }
+
+    /// Records the end of a change and what its names refer to now.
+    pub(crate) fn end_change(
+        &mut self,
+        dir: InodeId,
+        query_stamp: QueryStamp,
+        names: &[(Name, NameState)],
+        effect: impl Into<DirectoryEffect>,
+    ) {
+        self.clock += 1;
+        let ended = self.clock;
+        let Some(directory) = self.directories.get_mut(&dir) else {
+            return;
+        };
+        directory.changes = directory.changes.saturating_sub(1);
+        let is_alone = std::mem::replace(&mut directory.changed, ended) < query_stamp.0;
+        // Without a continuous lease, other clients may have changed the same names later.
+        let is_latest = directory.since < query_stamp.0;
+        let effect = if is_latest {
+            effect.into()
+        } else {
+            DirectoryEffect::Unknown
+        };
+        let mut size = directory.attributes.map(|known| known.size);
+        for (name, stands) in names {
+            let mut stands = if is_latest {
+                *stands
+            } else {
+                NameState::Unknown
+            };
+            if let Some(changing) = directory.changing.get_mut(name) {
+                if changing.overlap {
+                    stands = NameState::Unknown;
+                }
+                changing.count -= 1;
+                if changing.count == 0 {
+                    directory.changing.remove(name);
+                }
+            }
+            let before = match directory
+                .names
+                .insert(name.clone(), CachedName { stands, ended })
+            {
+                Some(before) => before.stands,
+                None => {
+                    self.names += 1;
+                    if directory.complete {
+                        NameState::Free
+                    } else {
+                        NameState::Unknown
+                    }
+                }
+            };
+            size = match (before, stands) {
+                (NameState::Free, NameState::Inode(..)) => size.map(|size| size + 1),
+                (NameState::Inode(..), NameState::Free) => size.map(|size| size.saturating_sub(1)),
+                (NameState::Free, NameState::Free)
+                | (NameState::Inode(..), NameState::Inode(..)) => size,
+                (NameState::Unknown, _) | (_, NameState::Unknown) => None,
+            };
+        }
+        directory.apply_effect(effect, size, is_alone);
+    }
+
+    /// Returns the directory that disappears when this name is removed or replaced.
+    pub(crate) fn directory_at(
+        &self,
+        now: Duration,
+        dir: InodeId,
+        name: &Name,
+    ) -> RemovedDirectory {
+        match self.name_state(now, dir, name) {
+            NameState::Inode(inode, _) if inode.is_directory() => RemovedDirectory::One(inode),
+            NameState::Inode(..) | NameState::Free => RemovedDirectory::None,
+            NameState::Unknown => RemovedDirectory::Any,
+        }
+    }
+
+    /// Drops a removed directory.
+    pub(crate) fn forget_dir(&mut self, dir: InodeId) {
+        if let Some(gone) = self.directories.remove(&dir) {
+            self.names -= gone.names.len();
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Transactions whose inodes are all on one shard, which runs each as one command (ADR 105).
+//!
+//! The shard refuses with `NeedsCoordinator` what it cannot do alone.
+
+use serde::{Deserialize, Serialize};
+
+use super::{NewTransient, Replace, ShardChange};
+use crate::cdc::{CdcOperation, EntryName, RemovalCondition};
+use crate::{InodeId, NewAttributes};
+
+/// Makes a directory on the shard of its parent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MakeSubdirectory {
+    /// Its name, which must be free.
+    pub entry: EntryName,
+    /// Its attributes.
+    pub attributes: NewAttributes,
+    /// An empty transient file, if the client has to know the number in advance. The request
+    /// removes it, and the directory is its [`InodeId::to_subdirectory`].
+    pub reserved: Option<NewTransient>,
+}
+
+/// Removes an empty directory that its shard has made, and that has never had another parent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveSubdirectory {
+    /// Its name.
+    pub entry: EntryName,
+    /// The directory that the client has found under this name.
+    pub dir: InodeId,
+    /// Refused with `Changed` unless it holds.
+    pub condition: Option<RemovalCondition>,
+}
+
+/// Moves a file or symlink with one name into another directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MoveFile {
+    /// The old name.
+    pub source: EntryName,
+    /// The new name.
+    pub target: EntryName,
+    /// What to do if the new name is taken. An exchange needs the coordinator.
+    pub replace: Replace,
+}
+
+impl ShardChange {
+    /// The operation of the coordinator with the same effect, if there is one. Both need the same
+    /// rights, and pass the same checks of quotas and retention.
+    pub fn to_transaction(&self) -> Option<CdcOperation> {
+        Some(match self {
+            Self::MakeSubdirectory(make) => CdcOperation::MakeDirectory {
+                entry: make.entry.clone(),
+                attributes: make.attributes,
+                shard: Some(make.entry.dir.shard()),
+            },
+            Self::RemoveSubdirectory(remove) => CdcOperation::RemoveDirectory {
+                entry: remove.entry.clone(),
+                condition: remove.condition.clone(),
+            },
+            Self::MoveFile(moved) => CdcOperation::Rename {
+                source: moved.source.clone(),
+                target: moved.target.clone(),
+                replace: moved.replace,
+            },
+            _other => return None,
+        })
+    }
+}
