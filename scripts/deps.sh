@@ -106,6 +106,9 @@ for part in "$@"; do
     rclone)
         need rclone rclone
         ;;
+    ceph)
+        for part in mon mgr osd mds fuse; do need ceph-$part ceph-$part; done
+        ;;
     moosefs)
         need mfsmaster moosefs-master
         need mfschunkserver moosefs-chunkserver

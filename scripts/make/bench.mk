@@ -32,11 +32,12 @@ bench-mount: bench-programs $(if $(IS_ROOT),bench-jobs) ## also small files and 
 	$(if $(BASELINE),BASELINE=$(BASELINE)) $(BENCH) mount $(MOUNT)
 
 JOB_PACKAGES := $(CARGO_TARGET_DIR)/jobs/packages
-bench-jobs: $(MEASURED_TARGET) ## whole jobs on the mount, beside MooseFS; needs root; JOBS="--only tar,find" for some
+PEERS ?= moosefs
+bench-jobs: $(MEASURED_TARGET) ## whole jobs on the mount, beside PEERS="ceph moosefs"; needs root; JOBS="--only tar,find" for some
 	@test -d $(JOB_PACKAGES) || { scripts/deps.sh python && python3 -m venv $(JOB_PACKAGES)-pip && \
 		$(JOB_PACKAGES)-pip/bin/pip install -q --target $(JOB_PACKAGES) numpy==2.4.6; }
-	@scripts/deps.sh moosefs
-	PATH="$(MEASURED_BIN):$$PATH" $(RECORD) scripts/with-cluster.sh chaos/bench/jobs/run.sh $(JOB_PACKAGES) --json $(JOBS)
+	@for peer in $(PEERS); do scripts/deps.sh $$peer || exit; done
+	PEERS="$(PEERS)" PATH="$(MEASURED_BIN):$$PATH" $(RECORD) scripts/with-cluster.sh chaos/bench/jobs/run.sh $(JOB_PACKAGES) --json $(JOBS)
 
 bench-repair: bench-programs ## one of 16 disks, rebuilt by 1, 2 and 4 collectors
 	$(BENCH) repair

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # `make bench-jobs`: run.sh PACKAGES [OPTION...], inside scripts/with-cluster.sh, whose namespaces take all processes with them.
-# PACKAGES is a folder with numpy.
+# PACKAGES is a folder with numpy. $PEERS has `moosefs`, `ceph`, or both.
 set -euo pipefail
 packages=$1
 shift
@@ -27,5 +27,40 @@ start_moosefs() {
     timeout 120 sh -c "until dd if=/dev/zero of='$dir/mnt/ready' count=1 conv=fsync; do sleep 1; done"
 }
 
-start_moosefs >"$WORK/moosefs.log" 2>&1 || { cat "$WORK/moosefs.log" >&2 && exit 1; }
-python3 -B "$(dirname "$0")/jobs.py" --packages "$packages" "$@" "eggs=$EGGS_MOUNT" "mfs=$WORK/moosefs/mnt"
+# Three copies on BlueStore, without authentication or encryption.
+start_ceph() {
+    local dir=$WORK/ceph cluster number disk pool
+    cluster=$(</proc/sys/kernel/random/uuid)
+    mkdir -p "$dir"/{mnt,mgr.a,mds.a,osd.{0,1,2}}
+    export CEPH_CONF=$dir/ceph.conf
+    printf '%s\n' '[global]' "fsid=$cluster" mon_host=v2:127.0.0.1:3300 {public,cluster}_addr=127.0.0.1 \
+        auth_{cluster,service,client}_required=none "run_dir=$dir" "log_file=$dir/\$name.log" mon_cluster_log_to_file=false \
+        {mon,mgr,mds,osd}_data="$dir/\$name" osd_crush_chooseleaf_type=0 osd_pool_default_pg_autoscale_mode=off \
+        osd_memory_target=1G bluestore_block_size=20G mon_data_avail_crit=1 >"$CEPH_CONF"
+    monmaptool --create --fsid "$cluster" --addv a '[v2:127.0.0.1:3300]' "$dir/monitors"
+    ceph-mon -i a --mkfs --monmap "$dir/monitors"
+    ceph-mon -i a
+    ceph-mgr -i a
+    for number in 0 1 2; do
+        disk=$(</proc/sys/kernel/random/uuid)
+        ceph osd new "$disk" $number
+        ceph-osd -i $number --mkfs --osd-uuid "$disk"
+        ceph-osd -i $number
+    done
+    ceph-mds -i a
+    for pool in names content; do ceph osd pool create $pool 32; done
+    ceph fs new jobs names content
+    timeout 180 sh -c 'until ceph mds stat | grep up:active; do sleep 1; done'
+    ceph-fuse "$dir/mnt" && timeout 120 dd if=/dev/zero of="$dir/mnt/ready" count=1 conv=fsync
+}
+
+mounts=()
+for peer in $PEERS; do
+    "start_$peer" >"$WORK/$peer.log" 2>&1 || { cat "$WORK/$peer.log" >&2 && exit 1; }
+    mounts+=("${peer/moosefs/mfs}=$WORK/$peer/mnt")
+done
+mkdir "$WORK/counted"
+eggsfuse --mount "$WORK/counted" --http 127.0.0.1:9100 2>"$WORK/counted.log" &
+timeout 60 sh -c "until mountpoint -q '$WORK/counted'; do sleep 0.1; done"
+export EGGS_COUNTERS='127.0.0.1:5000 127.0.0.1:9100'
+python3 -B "$(dirname "$0")/jobs.py" --packages "$packages" "$@" "eggs=$WORK/counted" "${mounts[@]}"
