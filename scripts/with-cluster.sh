@@ -19,5 +19,5 @@ ip link set lo up
 eggsrun --dir "$WORK/cluster" --daemon >"$WORK/start.log" 2>&1 || { cat "$WORK/start.log" && exit 1; }
 (umask 077 && printf 'public-buckets = ["public"]\n[[key]]\nid = "test"\nsecret = "%s"\n' "$AWS_SECRET_ACCESS_KEY" >"$WORK/keys.toml")
 eggss3 --keys "$WORK/keys.toml" 2>"$WORK/s3.log" &
-curl -s -o /dev/null --retry 6 --retry-connrefused "$AWS_ENDPOINT_URL"
+curl -s -o /dev/null --retry 6 --retry-connrefused "$AWS_ENDPOINT_URL" || { cat "$WORK/s3.log" && exit 1; }
 "$@"

@@ -9,6 +9,7 @@ use eggs_client::ClientError;
 use eggs_client::{Client, DamageCensus};
 use eggs_proto::damage::{DataNews, ShardDamage};
 use eggs_proto::{BlockServiceId, ServiceState, ShardId};
+use eggs_rpc::next_tick;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
@@ -104,10 +105,9 @@ pub(crate) async fn census_loop(client: &Client, args: &Args, wakeups: &Wakeups)
         before = now;
         sleep(REST_PER_FILE.saturating_mul(examined).min(REST_MAX)).await;
         while Instant::now() < until && disk_states(&client) == states {
-            let poll = POLL.min(until - Instant::now());
-            let woken = tokio::time::timeout(poll, wakeups.census.notified());
-            if woken.await.is_ok() {
-                break;
+            tokio::select! {
+                () = next_tick(POLL.min(pause)) => {}
+                () = wakeups.census.notified() => break,
             }
         }
     }

@@ -9,7 +9,7 @@ use eggs_client::Client;
 use eggs_proto::NodeId;
 use eggs_proto::registry::ReportWork;
 use eggs_proto::work::{WorkKind, WorkProgress, WorkStatus};
-use eggs_rpc::TokenBucket;
+use eggs_rpc::{TokenBucket, next_tick};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -157,7 +157,7 @@ impl WorkControls {
                 Err(error) => tracing::debug!(%error, "the progress was not reported"),
             }
             self.prioritize_repair(&progress[WorkKind::Repair as usize].1);
-            tokio::time::sleep(REPORT_EVERY).await;
+            next_tick(REPORT_EVERY).await;
         }
     }
 

@@ -13,10 +13,12 @@ use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError, ConversionWalk, OutdatedExtent, OutdatedFile};
+use eggs_cluster::ClusterClient;
 use eggs_proto::conversion::{ConversionPart, ConversionRequest, ConversionScope};
 use eggs_proto::registry::GetSettings;
 use eggs_proto::settings::{ClusterSettings, SettingChange};
 use eggs_proto::{BlockId, InodeId, Refusal, Time};
+use eggs_rpc::next_tick;
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
@@ -54,7 +56,12 @@ struct ConversionPosition {
 }
 
 /// Works on all requests, one after the other. A cancelled request stops at once.
-pub(crate) async fn convert_loop(client: &Client, args: &Args, work: &WorkControl) {
+pub(crate) async fn convert_loop(
+    client: &Client,
+    registry: &ClusterClient,
+    args: &Args,
+    work: &WorkControl,
+) {
     let (sender, mut requests) = watch::channel(ConversionRequests::new());
     let serve = async {
         let (file, mut stuck_rounds) = (PositionFile::new(&args.dir, "convert"), 0u32);
@@ -87,11 +94,17 @@ pub(crate) async fn convert_loop(client: &Client, args: &Args, work: &WorkContro
             let _rested_or_asked = tokio::time::timeout(rest, requests.changed()).await;
         }
     };
-    tokio::join!(poll_requests(client, &sender), serve);
+    tokio::join!(poll_requests(client, registry, &sender), serve);
 }
 
-async fn poll_requests(client: &Client, requests: &watch::Sender<ConversionRequests>) {
+/// `registry` sends the heartbeats of this process, whose answers announce new settings.
+async fn poll_requests(
+    client: &Client,
+    registry: &ClusterClient,
+    requests: &watch::Sender<ConversionRequests>,
+) {
     loop {
+        let asked = tokio::time::Instant::now();
         match client.call_registry(GetSettings).await {
             Ok(ClusterSettings { conversions, .. }) => {
                 let is_new = |(scope, request): (&ConversionScope, &ConversionRequest)| {
@@ -103,10 +116,15 @@ async fn poll_requests(client: &Client, requests: &watch::Sender<ConversionReque
                 if *requests.borrow() != conversions {
                     requests.send_replace(conversions);
                 }
+                if requests.borrow().is_empty() {
+                    next_tick(ASK_EVERY).await;
+                    registry.wait_for_repeat(asked).await;
+                    continue;
+                }
             }
             Err(error) => tracing::debug!(%error, "the requests for conversion are not known"),
         }
-        tokio::time::sleep(ASK_EVERY).await;
+        next_tick(ASK_EVERY).await;
     }
 }
 

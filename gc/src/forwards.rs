@@ -9,6 +9,7 @@ use eggs_proto::block::{BlockReply, BlockRequest};
 use eggs_proto::forward::{ExtentForward, forward_disks};
 use eggs_proto::image::PieceId;
 use eggs_proto::{BlockServiceId, BlockServiceInfo, ClusterMap, ServiceState, ShardId, encode};
+use eggs_rpc::next_tick;
 use futures::future::join_all;
 
 use crate::Args;
@@ -66,7 +67,7 @@ pub(crate) async fn store_forwards(
 pub(crate) async fn renew_loop(client: &Client, cluster: &RemoteCluster, args: &Args) {
     let (mut done, mut pause) = (BTreeSet::new(), LOOK_EVERY);
     loop {
-        tokio::time::sleep(pause).await;
+        next_tick(pause).await;
         let map = client.map();
         let is_gone = |info: &&BlockServiceInfo| match info.state {
             ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => false,

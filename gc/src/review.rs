@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eggs_client::{Client, ClientError};
+use eggs_cluster::ClusterClient;
 use eggs_proto::location::{DiskReview, ReviewProgress};
 use eggs_proto::registry::ListReviews;
 use eggs_proto::{
@@ -44,6 +45,7 @@ pub(crate) type UnfinishedFiles = BTreeMap<ShardId, Vec<InodeId>>;
 
 pub(crate) async fn review_loop(
     client: &Client,
+    registry: &ClusterClient,
     args: &Args,
     work: &WorkControl,
     metrics: &GcMetrics,
@@ -51,10 +53,15 @@ pub(crate) async fn review_loop(
     let repairer = RemoteRepairCluster::new(client, args.node(), work);
     let mut known = BTreeMap::new();
     loop {
-        if let Err(error) = run_round(client, &repairer, &mut known, metrics).await {
-            tracing::debug!(%error, "a review of disks was incomplete; trying again");
-        }
+        let asked = tokio::time::Instant::now();
+        let outcome = run_round(client, &repairer, &mut known, metrics).await;
         tokio::time::sleep(PAUSE).await;
+        match outcome {
+            Err(error) => tracing::debug!(%error, "a review of disks was incomplete; trying again"),
+            // A new review begins an epoch.
+            Ok(()) if known.is_empty() => registry.wait_for_repeat(asked).await,
+            Ok(()) => {}
+        }
     }
 }
 

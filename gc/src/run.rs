@@ -69,7 +69,12 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     let rpc = eggs_rpc::Client::new(credentials.clone(), &program, ClientLimits::default());
     let registry = ClusterClient::new(rpc, args.registry.clone());
     registry.keep_credentials();
-    let announcing = announce_process(registry, member, Condition::default, stop.clone());
+    let announcing = announce_process(
+        registry.clone(),
+        member,
+        |_| Condition::default(),
+        stop.clone(),
+    );
     let config = ClientConfig::new(args.registry.clone(), credentials, &program);
     let cadence = PassSchedule {
         interval: Duration::from_millis(args.interval_ms),
@@ -94,15 +99,17 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
             }),
             draft_loop(&remote),
             Box::pin(renew_loop(&client, &remote, &args)),
-            convert.run_pausable(async || convert_loop(&client, &args, convert).await),
+            convert.run_pausable(async || convert_loop(&client, &registry, &args, convert).await),
             repair
                 .run_pausable(async || repair_loop(&client, &args, repair, &table, &wakeups).await),
             // Damage is marked and counted also while repair is paused.
             repair_reported_loop(&client, &args, repair, &table, &wakeups),
             Box::pin(probe_loop(&client, &args, repair)),
             Box::pin(census_loop(&client, &args, &wakeups)),
-            repair
-                .run_pausable(async || Box::pin(review_loop(&client, &args, repair, &table)).await),
+            repair.run_pausable(async || Box::pin(review_loop(
+                &client, &registry, &args, repair, &table
+            ))
+            .await),
             balance.run_pausable(async || balance_loop(&client, &args, balance).await),
             balance.run_pausable(async || ageing_loop(&client, &args, balance).await),
             scrub.run_pausable(async || scrub_loop(&client, &args, scrub, &table, &wakeups).await),

@@ -96,7 +96,7 @@ static void questions(void)
 	ASK("BlockRequest.Read", eggs_put_read_known(&w, &block, 1, 2));
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_map(&w);
-	check(w.len == 4 && !memcmp(bytes, "\0\0\0\0", 4), "RegistryRequest.GetMap");
+	check(w.len == 5 && !memcmp(bytes, "\0\0\0\0\0", 5), "RegistryRequest.GetMap");
 	eggs_writer_init(&w, bytes, 4);
 	eggs_put_lookup(&w, DIR, "n", 1);
 	check(w.bad, "a question without room is refused");

@@ -31,11 +31,8 @@ bench-data: bench-programs ## content in depth; BASELINE=DIR runs the programs o
 bench-mount: bench-programs $(if $(IS_ROOT),bench-jobs) ## also small files and trees through the mount; with BASELINE=DIR two builds take turns
 	$(if $(BASELINE),BASELINE=$(BASELINE)) $(BENCH) mount $(MOUNT)
 
-JOB_PACKAGES := $(CARGO_TARGET_DIR)/jobs/packages
 PEERS ?= moosefs
-bench-jobs: $(MEASURED_TARGET) ## whole jobs on the mount, beside PEERS="ceph moosefs"; needs root; JOBS="--only tar,find" for some
-	@test -d $(JOB_PACKAGES) || { scripts/deps.sh python && python3 -m venv $(JOB_PACKAGES)-pip && \
-		$(JOB_PACKAGES)-pip/bin/pip install -q --target $(JOB_PACKAGES) numpy==2.4.6; }
+bench-jobs: $(MEASURED_TARGET) $(JOB_PACKAGES) ## whole jobs on the mount, beside PEERS="ceph moosefs"; needs root; JOBS="--only tar,find" for some
 	@for peer in $(PEERS); do scripts/deps.sh $$peer || exit; done
 	PEERS="$(PEERS)" PATH="$(MEASURED_BIN):$$PATH" $(RECORD) scripts/with-cluster.sh chaos/bench/jobs/run.sh $(JOB_PACKAGES) --json $(JOBS)
 

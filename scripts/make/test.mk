@@ -38,7 +38,14 @@ require = $(if $(1),,$(error $@ needs $(2)))
 TEST_LIST := $(CARGO_TARGET_DIR)/test-programs.json
 nextest = cargo nextest run --profile $(1) --binaries-metadata $(TEST_LIST)
 
-deps-test: deps ## installs what `make test` needs
+# The test of the budgets unpacks and imports NumPy, and so does `make bench-jobs`.
+JOB_PACKAGES := $(CARGO_TARGET_DIR)/jobs/packages
+$(JOB_PACKAGES):
+	@scripts/deps.sh python
+	python3 -m venv $@-pip
+	$@-pip/bin/pip install -q --target $@ numpy==2.4.6
+
+deps-test: deps $(JOB_PACKAGES) ## installs what `make test` needs
 	@scripts/deps.sh test
 
 test-programs: deps-test ## builds the programs and the tests

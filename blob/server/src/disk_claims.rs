@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 use crate::ServedDisks;
 
 /// Shortest time between two marks of a disk. Each costs an fsync and a command of the registry.
-const MARK_PAUSE: Duration = Duration::from_secs(5);
+/// Inspections come once a second, so a busy disk draws a mark at every fourth.
+const MARK_PAUSE: Duration = Duration::from_millis(3500);
 
 /// Whether this process may serve a disk.
 pub(crate) struct DiskStanding {

@@ -16,6 +16,8 @@ pub(crate) struct LatencyWindow {
     since: Instant,
     /// Number of the newest slot, counted from `since`.
     slot: u64,
+    /// The window is empty from this slot on. So an idle disk sums no histograms.
+    empty_from: u64,
 }
 
 impl LatencyWindow {
@@ -26,12 +28,14 @@ impl LatencyWindow {
             micros: std::array::from_fn(|_| empty.clone()),
             since,
             slot: 0,
+            empty_from: 0,
         }
     }
 
     /// Records a successful operation that has ended `now`.
     pub(crate) fn record(&mut self, now: Instant, took: Duration) {
         self.advance_to(now);
+        self.empty_from = self.slot + SLOTS;
         let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX);
         let slot = &mut self.micros[(self.slot % SLOTS) as usize];
         slot.increment(micros.into()).expect("each u32 is in range");
@@ -39,6 +43,9 @@ impl LatencyWindow {
 
     pub(crate) fn latency(&mut self, now: Instant) -> Latency {
         self.advance_to(now);
+        if self.slot >= self.empty_from {
+            return Latency::default();
+        }
         let all = Histogram::checked_sum(&self.micros.each_ref()).expect("all slots are alike");
         let narrow = |value: u64| u32::try_from(value).unwrap_or(u32::MAX);
         let micros_at = |quantile| {

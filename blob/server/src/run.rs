@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use eggs_cluster::{
-    AnnounceEnd, ClusterClient, Condition, Member, ProcessLocation, announce_process, location_of,
-    report_activity,
+    AnnounceEnd, ClusterClient, Condition, HeartbeatExtra, Member, ProcessLocation,
+    announce_process, location_of,
 };
 use eggs_durable::replace_file;
 use eggs_obs::http::{HttpServer, routes};
@@ -17,7 +17,7 @@ use eggs_proto::founding::FoundingRule;
 use eggs_proto::hello::WireProtection;
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_rpc::{
-    ActivityMeter, Client, ClientLimits, Credentials, FoundingGate, Server, ServerLimits,
+    ActivityMeter, Client, ClientLimits, Credentials, FoundingGate, Server, ServerLimits, next_tick,
 };
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -100,14 +100,17 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     });
     let (cluster, stopped) = (registry.clone(), stop.clone());
     tokio::spawn(async move { cluster.keep_fresh(stopped).await });
-    let reporting = report_activity(registry.clone(), member.node, meter, stop.clone());
-    tokio::spawn(reporting);
-    let reported = disks.clone();
-    let condition = move || Condition {
-        leads: Vec::new(),
-        services: reported.reports(),
-        latencies: reported.latencies(),
-        has_damage: reported.has_damage(),
+    let (reported, mut activity) = (disks.clone(), meter.into_reports());
+    let condition = move |extra| {
+        let mut condition = Condition {
+            services: reported.reports(),
+            has_damage: reported.has_damage(),
+            ..Condition::default()
+        };
+        if extra == HeartbeatExtra::Statistics {
+            (condition.latencies, condition.activity) = (reported.latencies(), Some(activity()));
+        }
+        condition
     };
     let announcing = tokio::spawn(announce_process(registry, member, condition, stop.clone()));
     tokio::spawn(run_upkeep(disks, table, stop.clone()));
@@ -150,7 +153,7 @@ async fn run_upkeep(disks: ServedDisks, metrics: BlockMetrics, stop: Cancellatio
         update_gauges(&metrics, &disks);
         tokio::select! {
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(LOOK) => {}
+            () = next_tick(LOOK) => {}
         }
     }
 }

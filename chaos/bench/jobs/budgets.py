@@ -5,18 +5,16 @@ passes if it keeps its budgets in one of three attempts.
 """
 
 import argparse
-import io
 import mmap
 import os
 import random
 import sys
-import tarfile
 import tempfile
 import time
 from collections import Counter
 from pathlib import Path
 
-from counters import read_counters
+from counters import read_counters, read_wakeups
 from jobs import NOISE, Jobs, run
 
 COLUMNS = "entries", "queries", "block requests", "FUSE requests"
@@ -25,14 +23,15 @@ TIMERS = 1, 30, 0, 120
 # A loan also sends five batches in a second, and threads keep twenty directories in use, whose leases last 0.1 s.
 # A group of uploads waits for at most 50 ms, so it splits on a slow machine.
 LENT_TIMERS, THREAD_TIMERS, LENT_THREAD_TIMERS = (6, 30, 40, 120), (1, 100, 40, 500), (6, 60, 40, 500)
+# A walk has listed up to twenty directories that it has not entered yet. After each time-out, the kernel asks for them again.
+WALK_TIMERS = 1, 30, 0, 500
 CALLS, ATTEMPTS = 200, 3
-# The shape of NumPy 2.4: files, those with blocks, and directories.
-FILES, FILES_WITH_BLOCKS, DIRECTORIES = 1533, 698, 171
 
 
 class Meter:
-    def __init__(self, dashboard, metrics):
-        self.addresses, self.misses = (dashboard, metrics), []
+    def __init__(self, args):
+        self.addresses, self.misses = (args.dashboard, args.metrics), []
+        self.cluster, self.packages = args.cluster, args.packages
 
     def count(self, work):
         before, began = read_counters(*self.addresses), time.monotonic()
@@ -52,10 +51,10 @@ class Meter:
         counts, seconds = self.count(work)
         for what, limit, each_second in zip(COLUMNS, budget, timers):
             self.demand(name, what, counts[what], limit + each_second * (seconds + 0.2), counts)
-        return counts, seconds
+        self.demand(name, "registry entries", counts["registry entries"], 2 * (seconds + 2), counts)
 
     def calls(self, name, budget, call):
-        return self.job(name, [CALLS * each for each in budget], lambda: [call(number) for number in range(CALLS)])
+        self.job(name, [CALLS * each for each in budget], lambda: [call(number) for number in range(CALLS)])
 
 
 def write(path, size, flags=0, mode=None):
@@ -83,9 +82,7 @@ def single_calls(meter, top):
         os.unlink("4/temporary")
 
     meter.calls("create", (1.05, 0, 0, 5), lambda it: write(f"0/{it}", 1000))
-    counts, seconds = meter.calls("create with O_EXCL", (2.05, 0, 0, 5), lambda it: write(f"1/{it}", 1000, os.O_EXCL))
-    # These files have no blocks. The new mark of a disk that takes writes still gets an entry of its own.
-    meter.demand("busy shards", "registry entries", counts["registry entries"], 2 * (seconds + 1), counts)
+    meter.calls("create with O_EXCL", (2.05, 0, 0, 5), lambda it: write(f"1/{it}", 1000, os.O_EXCL))
     meter.calls("create 110 KB", (1.1, 0, 8, 5), lambda it: write(f"2/{it}", 110_000))
     meter.calls("chmod", (1, 0, 0, 2), lambda it: os.chmod(f"0/{it}", 0o600))
     meter.calls("rename", (1, 0, 0, 3), lambda it: os.rename(f"0/{it}", f"0/new{it}"))
@@ -98,29 +95,21 @@ def single_calls(meter, top):
     os.chdir("/")
 
 
-def pack_tree(archive):
-    dice, directories = random.Random(1), ["."]
-    while len(directories) <= DIRECTORIES:
-        directories.append(f"{dice.choice([it for it in directories if it.count('/') < 4])}/d{len(directories)}")
-    sizes = dice.sample([1000] * (FILES - FILES_WITH_BLOCKS) + [20_000] * (FILES_WITH_BLOCKS - 120) + [200_000] * 120, FILES)
-    members = {name: None for name in directories}
-    members |= {f"{directories[number % len(directories)]}/f{number}": size for number, size in enumerate(sizes)}
-    with tarfile.open(archive, "w", format=tarfile.GNU_FORMAT) as tar:
-        for name in sorted(members, key=lambda it: it.split("/")):
-            member = tarfile.TarInfo(name)
-            member.size, member.mode, member.mtime = members[name] or 0, 0o755, 1
-            member.type = tarfile.REGTYPE if member.size else tarfile.DIRTYPE
-            tar.addfile(member, io.BytesIO(NOISE[: member.size]))
+def pack_numpy(meter, top):
+    archive = meter.cluster / "numpy.tar"
+    run(f"tar cf {archive} -C {meter.packages} .")
+    return Jobs(top, archive, sum(path.is_file() for path in meter.packages.rglob("*")))
 
 
 def whole_jobs(meter, top):
-    with tempfile.NamedTemporaryFile() as archive:
-        pack_tree(archive.name)
-        jobs = Jobs(top, archive.name, FILES)
-        meter.job("tar x", (3850, 400, 3852, 22_000), jobs.unpack)
+    jobs = pack_numpy(meter, top)
+    # The kernel asks for the mode before each `chown`, to clear set-id bits (ADR 106).
+    meter.job("tar x", (3850, 400, 3852, 22_000 + jobs.files), jobs.unpack)
+    meter.job("import numpy", (2, 50, 331, 700), jobs.import_numpy)
+    meter.job("import numpy again", (2, 20, 0, 450), jobs.import_numpy)
     for name in "find", "find again":
-        meter.job(name, (2, 180, 0, 720), jobs.find)
-    assert not run(f"find {jobs.site} -newermt 1971-01-01"), "a late close has changed the time of a directory"
+        meter.job(name, (2, 180, 0, 720), jobs.find, WALK_TIMERS)
+    assert not run(f"find {jobs.site} -newer {jobs.archive}"), "a late close has changed the time of a directory"
     meter.job("rm -r", (1720, 200, 0, 4800), jobs.remove)
 
 
@@ -135,12 +124,10 @@ def lent_jobs(meter, top):
         """A shard applies the changes in order, and the last ones of each job are at the top."""
         return lambda: (work(), run(f"sync {top} $(find {top} -mindepth 1 -maxdepth 1)"))
 
-    with tempfile.NamedTemporaryFile() as archive:
-        pack_tree(archive.name)
-        jobs = Jobs(top, archive.name, FILES)
-        meter.job("tar x, lent", (150, 200, 600, 23_000), synced(jobs.unpack), LENT_TIMERS)
+    jobs = pack_numpy(meter, top)
+    meter.job("tar x, lent", (150, 200, 600, 22_000 + jobs.files), synced(jobs.unpack), LENT_TIMERS)
     run(f"eggscli ls /{top.name}/site")  # another client ends the loan
-    assert not run(f"find {jobs.site} -newermt 1971-01-01"), "a batch has changed the time of a directory"
+    assert not run(f"find {jobs.site} -newer {jobs.archive}"), "a batch has changed the time of a directory"
     time.sleep(2)  # the mount does not borrow a recalled directory at once
     meter.job("rm -r, lent", (50, 200, 0, 4800), synced(jobs.remove), LENT_TIMERS)
     meter.job("samples, lent", (150, 200, 1000, 12_500), synced(jobs.write_samples), LENT_THREAD_TIMERS)
@@ -171,14 +158,21 @@ def large_reads(meter, top):
 
 def idle(meter, _top):
     """Each loop of the collector has to see a shard at rest once. So this waits for the first calm 20 seconds."""
-    periods = []
-    for _ in range(12):
-        periods = [*periods[-3:], meter.count(lambda: time.sleep(5))]
-        counts, seconds = sum((it for it, _ in periods), Counter()), sum(it for _, it in periods)
-        if len(periods) == 4 and counts["server"] <= seconds:
+    budgets = {"server": 1, "registry requests": 30, "registry entries": 2, "wake-ups": 400}
+    readings, wakeups = [], Counter()
+    for _ in range(13):
+        readings = [*readings[-4:], (time.monotonic(), read_counters(*meter.addresses) + wakeups)]
+        seconds, counts = (last - first for first, last in zip(readings[0], readings[-1]))
+        if len(readings) == 5 and all(counts[what] <= limit * seconds for what, limit in budgets.items()):
             break
-    meter.demand("idle", "requests to shards", counts["server"], seconds, counts)
-    meter.demand("idle", "registry entries", counts["registry entries"], 2 * seconds, counts)
+        # The requests for the metrics wake the servers, too. So the rate of the pause counts for the whole period.
+        before = read_wakeups(meter.cluster)
+        time.sleep(5)
+        rate = (read_wakeups(meter.cluster) - before).total() / 5
+        wakeups["wake-ups"] += round(rate * (time.monotonic() - readings[-1][0]))
+    for what, limit in budgets.items():
+        assert counts[what], f"nothing counts {what}"
+        meter.demand("idle", what, counts[what], limit * seconds, counts)
 
 
 def main():
@@ -186,10 +180,12 @@ def main():
     parser.add_argument("mount", type=Path)
     parser.add_argument("dashboard", help="HOST:PORT")
     parser.add_argument("metrics", help="HOST:PORT of `eggsfuse --http`")
+    parser.add_argument("cluster", type=Path, help="the folder of `eggsrun`")
+    parser.add_argument("packages", type=Path, help="a folder into which pip has installed numpy")
     args, misses = parser.parse_args(), []
     for group in idle, single_calls, whole_jobs, threads, lent_jobs, large_reads:
         for _ in range(ATTEMPTS):
-            meter = Meter(args.dashboard, args.metrics)
+            meter = Meter(args)
             group(meter, Path(tempfile.mkdtemp(dir=args.mount)))
             if not meter.misses:
                 break

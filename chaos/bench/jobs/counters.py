@@ -4,6 +4,8 @@ import json
 import re
 import urllib.request
 from collections import Counter
+from contextlib import suppress
+from pathlib import Path
 
 SAMPLE = re.compile(r'^(eggs_\w+)(?:\{\w+="(\w+)"\})? (\d+)$', re.MULTILINE)
 # The metrics that count, and what they are called here.
@@ -13,6 +15,7 @@ NAMES = {
     "eggs_raft_commands_total": "commands",
     "eggs_shard_client_requests_total": "client",
     "eggs_shard_server_requests_total": "server",
+    "eggs_registry_requests_total": "requests",
     "eggs_blocks_requests_total": "disk",
     "eggs_blocks_read_bytes_total": "bytes fetched",
     "eggs_mount_read_bytes_total": "bytes asked",
@@ -39,3 +42,13 @@ def read_counters(dashboard, mount):
     sums["block requests"] = sums["disk read"] + sums["disk write"]
     sums["FUSE requests"] = sums["FUSE"] - sums["FUSE forget"]  # the kernel sends those in batches, and awaits no answer
     return sums
+
+
+def read_wakeups(cluster):
+    """How often each thread of the servers has slept so far. `cluster` is the folder of `eggsrun`."""
+    counts = Counter()
+    for process in cluster.glob("run/*.pid"):
+        for status in Path("/proc", process.read_text().strip()).glob("task/*/status"):
+            with suppress(OSError):  # the thread has ended
+                counts[status] = int(re.search(r"^voluntary_ctxt_switches:\s*(\d+)", status.read_text(), re.MULTILINE)[1])
+    return counts

@@ -11,11 +11,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
+use eggs_cluster::HeartbeatSender;
 use eggs_harness::{ClusterOptions, TestCluster};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::registry::{
-    GetMap, GetUpgradeStatus, Heartbeat, HeartbeatAck, RegisterNode, RegistryReply, ReportProgram,
-    ServiceRegistration, ServiceReport, TypedRequest,
+    GetMap, GetUpgradeStatus, HeartbeatAck, ProcessReport, RegisterNode, RegistryReply,
+    ReportProgram, ServiceRegistration, ServiceReport, TypedRequest,
 };
 use eggs_proto::upgrade::UpgradeStatus;
 use eggs_proto::{
@@ -114,7 +115,7 @@ impl StandInHost {
     }
 
     /// Sends a heartbeat, and fetches the changes that its answer announces.
-    async fn beat(&self, known: &mut Epoch) -> Result<()> {
+    async fn beat(&self, sender: &mut HeartbeatSender, known: &mut Epoch) -> Result<()> {
         let mut percent = self.percent.load(Ordering::Relaxed);
         let report = |service| {
             let used_bytes = DISK_BYTES / 100 * std::mem::replace(&mut percent, 50);
@@ -129,33 +130,33 @@ impl StandInHost {
             }
         };
         let (node, leads, services) = (self.node(), Vec::new(), self.disks().map(report).collect());
-        match self
-            .ask(
-                0,
-                Heartbeat {
-                    node,
-                    leads,
-                    services,
-                },
-            )
-            .await?
-        {
+        let report = ProcessReport {
+            node,
+            leads,
+            services,
+        };
+        let reply = self.ask(0, sender.next_heartbeat(&report)).await?;
+        sender.record_accepted(report);
+        match reply {
             // A real host fetches the whole map once, at its start.
             RegistryReply::Heard(Some(HeartbeatAck { epoch, .. })) if *known == Epoch(0) => {
                 *known = epoch
             }
             RegistryReply::Heard(Some(HeartbeatAck { epoch, .. })) if epoch > *known => {
-                self.refresh(self.number as usize, known).await?;
+                self.refresh(self.number, known, false).await?;
             }
             _unchanged => {}
         }
         Ok(())
     }
 
-    async fn refresh(&self, replica: usize, known: &mut Epoch) -> Result<()> {
+    async fn refresh(&self, peer: u32, known: &mut Epoch, is_poll: bool) -> Result<()> {
+        let replica = 1 + peer as usize % (self.fleet.replicas.len() - 1); // a follower
+
         let request = GetMap {
             known: Some(*known),
             known_fills: None,
+            is_poll,
         };
         match self.ask(replica, request).await? {
             RegistryReply::Unchanged => {}
@@ -226,9 +227,9 @@ async fn measure_fleet(cluster: &TestCluster, count: u32, report: &mut BenchRepo
     registering.buffer_unordered(64).try_collect::<()>().await?;
     let mut peers = JoinSet::new();
     for host in hosts.clone() {
-        let mut known = Epoch(0);
+        let (mut sender, mut known) = (HeartbeatSender::new(0), Epoch(0));
         peers.spawn_local(async move {
-            host.repeat(HEARTBEAT, async || host.beat(&mut known).await)
+            host.repeat(HEARTBEAT, async || host.beat(&mut sender, &mut known).await)
                 .await
         });
     }
@@ -239,7 +240,7 @@ async fn measure_fleet(cluster: &TestCluster, count: u32, report: &mut BenchRepo
         .flat_map(|it| (0..CLIENTS_PER_HOST).map(|n| (it.clone(), n)))
     {
         peers.spawn_local(async move {
-            let refresh = async || host.refresh(number as usize, &mut known).await;
+            let refresh = async || host.refresh(number, &mut known, true).await;
             host.repeat(REFRESH, refresh).await;
         });
     }
@@ -273,6 +274,10 @@ async fn measure_fleet(cluster: &TestCluster, count: u32, report: &mut BenchRepo
         let busiest = replicas.map(|it| *it.1).fold(0.0, f64::max);
         let percent = 100.0 * busiest / seconds;
         report.add("CPU of the busiest shuckle process", percent, "% of a core");
+        let leader = client.refresh_map().await?.groups[usize::from(GroupId::REGISTRY.0)].leader;
+        let of_leader = leader.and_then(|it| by_name.get(&it.to_string()));
+        let percent = 100.0 * of_leader.context("find the leader of the registry")? / seconds;
+        report.add("CPU of the leading shuckle process", percent, "% of a core");
         let received = fleet.received_bytes.load(Ordering::Relaxed) as f64;
         report.add(
             "answers to each peer",

@@ -4,8 +4,8 @@ use eggs_cdc::StepOutcome;
 use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::hello::{Hello, PeerRole};
 use eggs_proto::registry::{
-    Heartbeat, RegisterNode, RegistryCall, ServiceRegistration, ServiceReport, SetServiceState,
-    TypedRequest as _,
+    Heartbeat, ProcessReport, RegisterNode, RegistryCall, ServiceRegistration, ServiceReport,
+    SetServiceState, TypedRequest as _,
 };
 use eggs_proto::shard::{
     AbortTransient, AddHole, AddInline, CertifyExtent, CommitContent, ContentChange, CreateFile,
@@ -429,7 +429,7 @@ pub(crate) fn with_registry() -> Vec<Vec<u8>> {
             class: StorageClass::Hdd,
         }],
     };
-    let heartbeat = Heartbeat {
+    let heartbeat = ProcessReport {
         node,
         leads: vec![GroupId::CDC],
         services: vec![ServiceReport {
@@ -453,7 +453,10 @@ pub(crate) fn with_registry() -> Vec<Vec<u8>> {
         })
     };
     let register = |sequence| registration.clone().into_call(id(sequence));
-    let (set, heartbeat) = (set.into_call(id(9)), heartbeat.into_call(None));
+    let (set, heartbeat) = (
+        set.into_call(id(9)),
+        Heartbeat::from(heartbeat).into_call(None),
+    );
     let sessions = [
         vec![register(1), heartbeat.clone()],
         vec![register(1), set.clone(), heartbeat.clone()],

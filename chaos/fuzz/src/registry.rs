@@ -1,7 +1,9 @@
 //! Requests to the registry.
 
 use eggs_proto::Time;
-use eggs_proto::registry::{ConfirmName, RaiseLevel, RegistryCall, RegistryRequest};
+use eggs_proto::registry::{
+    ConfirmName, Heartbeat, ProcessLatencies, RaiseLevel, RegistryCall, RegistryRequest,
+};
 use eggs_registry_state::{
     ClusterActivity, ClusterView, Observation, RegistryChange, RegistryCommand, RegistryMachine,
     STALE_MS, SlowRules, check_health,
@@ -40,19 +42,27 @@ pub fn registry(bytes: &[u8]) {
 /// What the leader proposes for a request.
 fn command_of(call: RegistryCall) -> Option<(Option<eggs_proto::RequestId>, RegistryCommand)> {
     let command = match call.request {
-        RegistryRequest::Heartbeat(heartbeat) => RegistryCommand::Observe(Observation {
+        RegistryRequest::Heartbeat(Heartbeat {
+            report,
+            activity: Some(it),
+            ..
+        }) => RegistryCommand::NoteActivity(ClusterActivity::sum_reports([(report.node, &*it)])),
+        RegistryRequest::Heartbeat(it) if !it.latencies.is_empty() => {
+            RegistryCommand::NoteLatencies {
+                rules: SlowRules::default(),
+                timed: vec![ProcessLatencies {
+                    node: it.report.node,
+                    disks: it.latencies,
+                }],
+            }
+        }
+        RegistryRequest::Heartbeat(it) => RegistryCommand::Observe(Observation {
             term: 1,
             elapsed_ms: 1000,
             stale_ms: STALE_MS,
-            heartbeats: vec![heartbeat],
+            unchanged: vec![it.report.node],
+            heartbeats: Vec::from_iter(it.since.is_none().then_some(it.report)),
         }),
-        RegistryRequest::ReportActivity(it) => {
-            RegistryCommand::NoteActivity(ClusterActivity::sum_reports([(it.node, &it.report)]))
-        }
-        RegistryRequest::ReportLatencies(report) => RegistryCommand::NoteLatencies {
-            rules: SlowRules::default(),
-            timed: vec![report],
-        },
         RegistryRequest::ReportMembers(report) => RegistryCommand::NoteMembers(report.groups),
         RegistryRequest::ConfirmName(ConfirmName(claim)) => claim.into(),
         RegistryRequest::RaiseLevel(RaiseLevel { level }) => RegistryCommand::RaiseLevel {

@@ -180,7 +180,7 @@ impl SimHost {
 
     pub async fn lookup(&self, place: EntryName) -> FsResult<Option<SeenAttributes>> {
         self.send_request(&[]).await;
-        match self.fs.lookup(self.caller(0), place).await {
+        match self.fs.lookup(place).await {
             Err(Errno::NOENT) => Ok(None),
             found => Ok(Some(self.take_attributes(found?).await)),
         }

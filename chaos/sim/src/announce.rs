@@ -4,13 +4,16 @@
 //! Heartbeats are messages like all others: lost, late, doubled. What the registry makes of them is
 //! its own business; the oracle knows what it may make of those that were committed.
 
-use eggs_cluster::{ANNOUNCE_TIMEOUT, AnnounceAction, AnnounceEvent, Announcer, HeartbeatExtra};
-use eggs_proto::registry::{
-    Heartbeat, RegisterNode, RegistryCall, ServiceRegistration, ServiceReport, TypedRequest as _,
+use eggs_cluster::{
+    ANNOUNCE_TIMEOUT, AnnounceAction, AnnounceEvent, Announcer, HeartbeatExtra, HeartbeatSender,
 };
-use eggs_proto::{GroupId, NodeId, ProcessRole, StorageClass};
+use eggs_proto::registry::{
+    ProcessReport, RegisterNode, RegistryCall, ServiceRegistration, ServiceReport,
+    TypedRequest as _,
+};
+use eggs_proto::{GroupId, NodeId, ProcessRole, Refusal, StorageClass};
 
-use crate::client::Client;
+use crate::client::{Client, Failure};
 use crate::disk::{CAPACITY_BYTES, Disk};
 use crate::world::World;
 
@@ -20,6 +23,7 @@ pub(crate) async fn announce(client: Client) {
     let mut announcer = Announcer::default();
     let mut event = AnnounceEvent::Resumed;
     let mut registrations = 0;
+    let mut sender = HeartbeatSender::new(client.sim.with(|world| world.now_us));
     loop {
         event = match announcer.next_action(event) {
             AnnounceAction::Register => {
@@ -34,9 +38,20 @@ pub(crate) async fn announce(client: Client) {
                 event
             }
             // Simulated disks have no latency to report.
-            AnnounceAction::Heartbeat(HeartbeatExtra::None | HeartbeatExtra::Latencies) => {
-                let heartbeat = client.sim.with(|world| world.heartbeat(node));
-                tell(&client, heartbeat.into_call(None)).await
+            AnnounceAction::Heartbeat(HeartbeatExtra::None | HeartbeatExtra::Statistics) => {
+                let report = client.sim.with(|world| world.heartbeat(node));
+                let mut send = || {
+                    let deadline_us = client.deadline(ANNOUNCE_TIMEOUT.as_secs());
+                    client.registry(sender.next_heartbeat(&report).into_call(None), deadline_us)
+                };
+                let sent = match send().await {
+                    Err(Failure::Refused(Refusal::Changed)) => send().await,
+                    sent => sent,
+                };
+                if sent.is_ok() {
+                    sender.record_accepted(report);
+                }
+                sent.map_or(AnnounceEvent::Failed, |_| AnnounceEvent::Accepted)
             }
             AnnounceAction::Pause(pause) => {
                 client.sim.sleep_us(pause.as_micros() as u64).await;
@@ -71,7 +86,7 @@ impl World {
     }
 
     /// How a process is.
-    fn heartbeat(&self, node: NodeId) -> Heartbeat {
+    fn heartbeat(&self, node: NodeId) -> ProcessReport {
         let leads = |group: &GroupId| {
             let process = self.processes.get(&node);
             process.is_some_and(|process| process.leads(*group, self.now_us))
@@ -83,7 +98,7 @@ impl World {
             }
             ProcessRole::Blocks | ProcessRole::Gc | ProcessRole::Client => Vec::new(),
         };
-        Heartbeat {
+        ProcessReport {
             node,
             leads: groups,
             services: self.disks_of(node).map(report_of).collect(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use eggs_cdc::{DrivenTransactions, SEARCH_INTERVAL};
 use eggs_proto::{GroupId, NodeId, ProcessRole, ServiceKey, encode};
-use eggs_registry_state::{ClusterView, Observation, RegistryCommand, STALE_MS, service_keys};
+use eggs_registry_state::{ClusterView, RegistryCommand, STALE_MS, service_keys};
 
 use crate::disk::{CAPACITY_BYTES, Disk};
 use crate::group::{Known, REPLICAS, Waiter};
@@ -215,7 +215,7 @@ impl World {
             if process.leads(GroupId::REGISTRY, now_us) {
                 self.observe(registry);
             } else {
-                process.memory.heard.clear();
+                process.memory.heard = Default::default();
                 process.memory.observed = None;
             }
         }
@@ -229,15 +229,14 @@ impl World {
         };
         let last = process.memory.observed.filter(|(of, _)| *of == term);
         process.memory.observed = Some((term, now_us));
-        let observation = Observation {
-            term,
-            elapsed_ms: last.map_or(0, |(_, at)| (now_us - at) / 1000),
-            stale_ms: STALE_MS,
-            heartbeats: std::mem::take(&mut process.memory.heard)
-                .into_values()
-                .collect(),
-        };
-        self.propose_registry(registry, RegistryCommand::Observe(observation));
+        let elapsed_ms = last.map_or(0, |(_, at)| (now_us - at) / 1000);
+        for observation in process
+            .memory
+            .heard
+            .take_observations(term, elapsed_ms, STALE_MS)
+        {
+            self.propose_registry(registry, RegistryCommand::Observe(observation));
+        }
     }
 
     fn propose_registry(&mut self, registry: NodeId, command: RegistryCommand) {

@@ -8,12 +8,12 @@ use eggs_cdc::DrivenTransactions;
 use eggs_machine::{MemoryStore, SteadyClock};
 use eggs_proto::clock::{HostClocks, KeptDate};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::registry::Heartbeat;
 use eggs_proto::shard::ShardCall;
 use eggs_proto::snapshot::SnapshotId;
 use eggs_proto::{
     BlockServiceId, ClusterMap, GroupId, NodeId, RequestId, ServiceKey, ShardId, Time,
 };
+use eggs_registry_state::HeardProcesses;
 use eggs_shard::leader::{PendingRequest, RequestTicket, ShardLeader};
 
 use crate::tasks::Slot;
@@ -74,8 +74,8 @@ pub struct Memory {
     pub changed: BTreeSet<ShardId>,
     /// Filled at the next such change.
     pub awaits_change: Option<Slot<()>>,
-    /// Heartbeats since the last observation.
-    pub heard: BTreeMap<NodeId, Heartbeat>,
+    /// What this leader of the registry has heard.
+    pub heard: HeardProcesses,
     /// Term and true time of its last observation.
     pub observed: Option<(u64, u64)>,
 }

@@ -66,6 +66,7 @@ impl RepairCluster for SimulatedRepairer {
         let request = GetMap {
             known: None,
             known_fills: None,
+            is_poll: false,
         };
         match self.0.registry(request.into_call(None), deadline_us).await {
             Ok(RegistryReply::Map(map)) => Ok(Arc::new(map)),

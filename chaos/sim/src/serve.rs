@@ -284,7 +284,7 @@ impl World {
 
     fn serve_registry(&mut self, caller: Caller, to: NodeId, call: RegistryCall) {
         let answer = match call.request {
-            RegistryRequest::Heartbeat(heartbeat) => self.receive_heartbeat(to, heartbeat),
+            RegistryRequest::Heartbeat(heartbeat) => self.receive_heartbeat(to, &heartbeat),
             RegistryRequest::GetMap(_) => self.read_map(to),
             request => match RegistryChange::from_request(request) {
                 Some(change) => {
@@ -306,18 +306,24 @@ impl World {
         self.respond(to, caller, Response::Registry(answer));
     }
 
-    fn receive_heartbeat(&mut self, to: NodeId, heartbeat: Heartbeat) -> CallResult<RegistryReply> {
-        let state = &self.group(GroupId::REGISTRY).state;
-        if !eggs_registry_state::is_registered(state, heartbeat.node, &heartbeat.services)
-            .unwrap_or(false)
-        {
-            self.coverage
-                .hit("registry: a heartbeat of somebody unknown");
-            return Err(Refusal::NotFound.into());
-        }
-        if let Some(process) = self.processes.get_mut(&to) {
-            process.memory.heard.insert(heartbeat.node, heartbeat);
-        }
+    fn receive_heartbeat(
+        &mut self,
+        to: NodeId,
+        heartbeat: &Heartbeat,
+    ) -> CallResult<RegistryReply> {
+        let state = &self.groups[&GroupId::REGISTRY].state;
+        let process = self.processes.get_mut(&to).ok_or(CallError::NotHosted)?;
+        let received = process
+            .memory
+            .heard
+            .receive_heartbeat(state, heartbeat)
+            .expect("the simulated store has no faults");
+        self.coverage.hit(match received {
+            Ok(_) => "registry: a heartbeat",
+            Err(Refusal::Changed) => "registry: changes of an unknown report",
+            Err(_) => "registry: a heartbeat of somebody unknown",
+        });
+        received?;
         Ok(RegistryReply::Heard(None))
     }
 

@@ -19,7 +19,6 @@ use crate::handles::HandleTable;
 use crate::kernel_link::HostKernel;
 use crate::loans::MountLoans;
 use crate::locks::MountLocks;
-use crate::lookup_cache::LookupCache;
 use crate::names::NameTable;
 use crate::open_files::OpenFiles;
 use crate::publish_barrier::PublishBarrier;
@@ -56,7 +55,6 @@ pub struct FileSystem {
     pub(crate) loans: Arc<MountLoans>,
     pub(crate) gates: PublishBarrier,
     pub(crate) recalls: RecallListeners,
-    pub(crate) recent: LookupCache,
     pub(crate) walks: WalkAhead,
     /// Whether the task runs that lets open files follow other hosts.
     pub(crate) is_watching: AtomicBool,
@@ -101,7 +99,6 @@ impl FileSystem {
             loans,
             gates: PublishBarrier::default(),
             recalls: RecallListeners::default(),
-            recent: LookupCache::default(),
             walks: WalkAhead::default(),
             is_watching: AtomicBool::new(false),
             stranded: Mutex::default(),

@@ -29,7 +29,6 @@ mod interrupts;
 mod kernel_link;
 mod loans;
 mod locks;
-mod lookup_cache;
 pub mod mount;
 pub mod mount_metrics;
 mod mount_point;

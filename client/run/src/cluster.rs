@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
 use eggs_proto::{AttributeChange, InodeId};
+use eggs_rpc::next_tick;
 use rustix::process::{getegid, geteuid};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -24,6 +25,7 @@ use crate::supervisor::{ProcessSupervisor, RestartPolicy};
 use crate::{control, files, lock, mounts, orphans, preflight, ready, secrets};
 
 const TICK: Duration = Duration::from_millis(100);
+const TICK_WHILE_SERVING: Duration = Duration::from_millis(250);
 
 /// Starts the cluster, and supervises it until a signal ends it.
 pub async fn run_cluster(layout: &ClusterLayout, args: &StartArgs) -> Result<()> {
@@ -271,11 +273,11 @@ async fn supervise_cluster(
     mut current: RunningCluster,
     signals: &mut StopSignals,
 ) -> Result<()> {
-    let mut tick = tokio::time::interval(TICK);
+    eggs_rpc::start_ticks().context("create a timer")?;
     loop {
         tokio::select! {
             () = signals.next() => return Ok(()),
-            _ = tick.tick() => {
+            () = next_tick(TICK_WHILE_SERVING) => {
                 if layout.roster_changed().exists() {
                     files::remove_if_exists(&layout.roster_changed())?;
                     apply_roster(layout, supervisor, &mut current)?;

@@ -10,7 +10,7 @@ use eggs_proto::{GroupId, NodeId, RequestId};
 use eggs_rpc::Client;
 use tokio::runtime::Handle;
 
-use crate::confirmation::Confirmation;
+use crate::confirmation::{Confirmation, SteadyPeriod};
 use crate::identities::IdentityList;
 use crate::map::{KeyFetching, MapCache};
 use crate::pacing::ClientPace;
@@ -32,6 +32,7 @@ pub(crate) struct ClientState {
     pub(crate) map: MapCache,
     /// Whether the registry has the same date as this process.
     pub(crate) date: Confirmation,
+    pub(crate) steady: parking_lot::Mutex<Option<SteadyPeriod>>,
     /// `None` until a server has fetched it.
     pub(crate) identities: ArcSwapOption<IdentityList>,
     /// Keeps an earlier fetch of identities and settings from overwriting a later one.
@@ -66,6 +67,7 @@ impl ClusterClient {
                 registry,
                 map: MapCache::new(keys),
                 date: Confirmation::default(),
+                steady: Default::default(),
                 identities: ArcSwapOption::empty(),
                 fetching_identities: tokio::sync::Mutex::default(),
                 settings: ArcSwap::default(),

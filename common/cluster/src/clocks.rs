@@ -7,16 +7,15 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::clock::{ClockSample, ClockSkew};
 use eggs_proto::registry::{ClockReading, GetClock, ReportClock, TypedRequest};
-use eggs_proto::{GroupId, NodeId, ProcessRole};
+use eggs_proto::{GroupId, NodeId};
 use eggs_rpc::clock;
 use futures::future::join_all;
 
+use crate::confirmation::REPEAT_MAX;
 use crate::{ClusterClient, agreed_date, routing};
 
 /// Time between two surveys of a process, unless heartbeats confirm its date.
 pub const CLOCK_SURVEY_PERIOD: Duration = Duration::from_secs(1);
-/// Time between two surveys while they do.
-const CONFIRMED_SURVEY_PERIOD: Duration = Duration::from_secs(30);
 /// Time between two surveys until the date is known.
 const FIRST_SURVEYS_PERIOD: Duration = Duration::from_millis(200);
 /// Later answers are ignored. A sample is wrong by at most half of its round trip.
@@ -103,15 +102,12 @@ pub(crate) async fn keep_date(registry: &ClusterClient, node: NodeId) -> Infalli
         reported = skew;
         let period = clock::agreed_date().map_or(FIRST_SURVEYS_PERIOD, |_| CLOCK_SURVEY_PERIOD);
         let surveyed = Instant::now();
-        // The leader of the registry confirms the dates of others, so its own must be current.
-        let may_skip = node.role() != ProcessRole::Registry
-            && clock::agreed_date().is_some()
-            && reported.is_none()
-            && was_correct;
+        let may_skip = clock::agreed_date().is_some() && reported.is_none() && was_correct;
         loop {
-            registry.state.date.sleep_while_agreed(period).await;
-            let is_confirmed = registry.state.date.is_recent() && clock::skew().is_none();
-            if !may_skip || !is_confirmed || surveyed.elapsed() >= CONFIRMED_SURVEY_PERIOD {
+            let is_confirmed = registry.state.date.sleep_while_agreed(period).await
+                && registry.state.date.is_recent()
+                && clock::skew().is_none();
+            if !may_skip || !is_confirmed || surveyed.elapsed() >= REPEAT_MAX {
                 break;
             }
         }

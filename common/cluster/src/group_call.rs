@@ -16,6 +16,7 @@ use eggs_trace::{fallible_step, note_event};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::replica_health::{AVOIDED, DETOUR};
 use crate::routing::{self, NextAttempt, ReplicaAddress, ReplicaOrder, RetryPause};
 use crate::{Backoff, ClusterClient, Deadline, GroupError};
 
@@ -199,13 +200,16 @@ impl ClusterClient {
         match (next, call.replica) {
             (NextAttempt::Elsewhere | NextAttempt::ElsewhereWithNewMap, ReplicaChoice::Leader) => {
                 self.state.leaders.set(call.group, None);
+                if let Some(node) = asked.node.filter(|_| call.group == GroupId::REGISTRY) {
+                    self.state.replica_health.record_failure(node, DETOUR);
+                }
             }
             (
                 NextAttempt::Elsewhere | NextAttempt::ElsewhereWithNewMap | NextAttempt::Named(_),
                 ReplicaChoice::AnyReplica(_),
             ) => {
                 if let Some(node) = asked.node {
-                    self.state.replica_health.record_failure(node);
+                    self.state.replica_health.record_failure(node, AVOIDED);
                 }
             }
             (NextAttempt::Named(_), ReplicaChoice::Leader)
@@ -220,7 +224,7 @@ impl ClusterClient {
         }
     }
 
-    fn targets_of(&self, group: GroupId) -> Vec<ReplicaAddress> {
+    pub(crate) fn targets_of(&self, group: GroupId) -> Vec<ReplicaAddress> {
         routing::targets(&self.map(), group, &self.state.registry)
     }
 
@@ -228,6 +232,14 @@ impl ClusterClient {
     pub(crate) fn leader_of(&self, group: GroupId) -> Option<NodeId> {
         let hint = |map: &ClusterMap| map.groups.get(usize::from(group.0))?.leader;
         let known = self.state.leaders.get(group);
+        if group == GroupId::REGISTRY {
+            // Its followers forward requests, so the replica that has answered need not lead.
+            let named = hint(&self.map());
+            return named
+                .filter(|it| self.state.replica_health.is_healthy(*it))
+                .or(known)
+                .or(named);
+        }
         known.or_else(|| hint(&self.map()))
     }
 

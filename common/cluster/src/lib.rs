@@ -49,10 +49,9 @@ pub use group_call::{GroupCall, ReplicaChoice};
 pub use map::KnownCluster;
 pub use program::{SUPPORTED_LEVELS, program_version};
 pub use replica_move::MoveProgress;
-pub use report::activity::report_activity;
 pub use report::announce::{AnnounceEnd, Condition, Member, announce_process};
 pub use report::announcer::{
-    ANNOUNCE_TIMEOUT, AnnounceAction, AnnounceEvent, Announcer, HeartbeatExtra,
+    ANNOUNCE_TIMEOUT, AnnounceAction, AnnounceEvent, Announcer, HeartbeatExtra, HeartbeatSender,
 };
 pub use report::location::{
     ClaimOutcome, ClaimedDisks, CopyRefused, LocationClaimer, ProcessLocation, location_of,

@@ -85,7 +85,7 @@ pub(crate) struct MapCache {
 enum RefreshReason {
     /// The map is in use and may be old.
     MapAge,
-    /// The map seems to be wrong.
+    /// The map seems to be wrong, or the caller needs the current one.
     MapWrong,
 }
 
@@ -177,7 +177,9 @@ impl ClusterClient {
         }
         let cluster = self.clone();
         self.state.runtime.spawn(async move {
-            if let Err(error) = Box::pin(cluster.refresh_map(TIMEOUT)).await {
+            let refresh =
+                cluster.fetch_newer(cluster.map(), cluster.fill_interest(), reason, TIMEOUT);
+            if let Err(error) = Box::pin(refresh).await {
                 tracing::debug!(%error, "cannot refresh the cluster map");
             }
             cluster.state.map.end_refresh();
@@ -189,14 +191,24 @@ impl ClusterClient {
     /// Heartbeats are no changes. So the silence of processes in the cached map may be hours old.
     /// [`ClusterClient::reload_map`] fetches it.
     pub async fn refresh_map(&self, timeout: Duration) -> Result<(), GroupError> {
-        self.fetch_newer(self.map(), self.fill_interest(), timeout)
-            .await
+        self.fetch_newer(
+            self.map(),
+            self.fill_interest(),
+            RefreshReason::MapWrong,
+            timeout,
+        )
+        .await
     }
 
     /// Like [`ClusterClient::refresh_map`], and brings each fill level to within two percent.
     pub async fn refresh_with_fills(&self, timeout: Duration) -> Result<(), GroupError> {
-        self.fetch_newer(self.map(), FillInterest::All, timeout)
-            .await
+        self.fetch_newer(
+            self.map(),
+            FillInterest::All,
+            RefreshReason::MapWrong,
+            timeout,
+        )
+        .await
     }
 
     /// Shards and collectors choose disks by their free space.
@@ -222,8 +234,13 @@ impl ClusterClient {
 
     /// Fetches the whole cluster map, with the exact fill levels and silences.
     pub async fn reload_map(&self, timeout: Duration) -> Result<(), GroupError> {
-        self.fetch_newer(Arc::default(), FillInterest::None, timeout)
-            .await
+        self.fetch_newer(
+            Arc::default(),
+            FillInterest::None,
+            RefreshReason::MapWrong,
+            timeout,
+        )
+        .await
     }
 
     /// Fetches what has changed, the date, and the silences that background work depends on: those
@@ -260,12 +277,17 @@ impl ClusterClient {
         &self,
         base: Arc<ClusterMap>,
         fills: FillInterest,
+        reason: RefreshReason,
         timeout: Duration,
     ) -> Result<(), GroupError> {
         let cache = &self.state.map;
         let known = (base.epoch != Epoch::default()).then_some(base.epoch);
         let known_fills = (fills == FillInterest::All).then_some(base.fill_epoch);
-        let request = GetMap { known, known_fills };
+        let request = GetMap {
+            known,
+            known_fills,
+            is_poll: matches!(reason, RefreshReason::MapAge),
+        };
         let newer = match self.ask_any_replica(request, timeout).await? {
             RegistryReply::Unchanged => None,
             RegistryReply::Map(map) => Some(Box::pin(self.complete_map(map, timeout)).await?),

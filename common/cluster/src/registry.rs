@@ -11,12 +11,14 @@ use eggs_proto::registry::{
     RegistryReply, TypedRequest,
 };
 use eggs_proto::{
-    BlockServiceId, CallResult, ClusterMap, GroupId, MessageKind, NAMED_ENTRIES_MAX,
-    PAGE_DISKS_MAX, ServiceKey, decode, encode,
+    BlockServiceId, CallResult, Checksum, ClusterMap, GroupId, MessageKind, NAMED_ENTRIES_MAX,
+    PAGE_DISKS_MAX, ProcessRole, ServiceKey, Time, decode, encode,
 };
 use futures::future::join_all;
+use tokio::time::Instant;
 
 use crate::ReplicaChoice;
+use crate::confirmation::SteadyPeriod;
 use crate::map::FillInterest;
 use crate::{ClusterClient, Deadline, GroupCall, GroupError};
 
@@ -70,7 +72,11 @@ impl ClusterClient {
     /// Fetches the whole cluster map, past the cache.
     pub async fn fetch_map(&self, timeout: Duration) -> Result<ClusterMap, GroupError> {
         let (known, known_fills) = (None, None);
-        let request = GetMap { known, known_fills };
+        let request = GetMap {
+            known,
+            known_fills,
+            is_poll: false,
+        };
         let first_page = self.ask_any_replica(request, timeout).await?;
         self.complete_map(extract_reply(first_page)?, timeout).await
     }
@@ -91,13 +97,23 @@ impl ClusterClient {
         Ok(map)
     }
 
-    /// Sends a query that every replica can answer. Each client prefers a different replica.
+    /// Sends a query that every replica can answer. Clients spread over the followers, because
+    /// the leader has the heartbeats to answer.
     pub(crate) async fn ask_any_replica<R: TypedRequest>(
         &self,
         request: R,
         timeout: Duration,
     ) -> Result<R::Reply, GroupError> {
-        let replica = ReplicaChoice::AnyReplica(usize::from(self.state.client as u16));
+        let (targets, leader) = (
+            self.targets_of(GroupId::REGISTRY),
+            self.leader_of(GroupId::REGISTRY),
+        );
+        let leader = targets
+            .iter()
+            .position(|it| leader.is_some() && it.node == leader);
+        let own = usize::from(self.state.client as u16);
+        let follower = leader.and_then(|at| Some(at + 1 + own.checked_rem(targets.len() - 1)?));
+        let replica = ReplicaChoice::AnyReplica(follower.unwrap_or(own));
         self.ask_registry(replica, request.into_call(None), timeout)
             .await
     }
@@ -119,11 +135,21 @@ impl ClusterClient {
     /// Sends a heartbeat. Its reply confirms the cached map and the date, or invalidates them.
     pub async fn send_heartbeat(
         &self,
-        request: Heartbeat,
+        request: impl Into<Heartbeat>,
         timeout: Duration,
     ) -> Result<(), GroupError> {
-        let asked = tokio::time::Instant::now();
+        let (mut request, asked): (Heartbeat, _) = (request.into(), Instant::now());
+        if request.report.node.role() == ProcessRole::Registry {
+            request.clock_and_trust = Some((eggs_rpc::clock::wall(), self.trust_checksum()));
+        }
+        if request.since.is_none() {
+            *self.state.steady.lock() = None;
+        }
         if let Some(ack) = self.call_registry(request, timeout).await? {
+            let mut steady = self.state.steady.lock();
+            *steady = (ack.trust == self.trust_checksum())
+                .then(|| SteadyPeriod::after_answer(*steady, ack.epoch, Instant::now()));
+            self.rpc().credentials().learn_date(ack.date);
             let is_same_date = ClockSkew::between(ack.date, eggs_rpc::clock::date()).is_none();
             self.state.date.record_answer(asked, is_same_date);
             let (cache, map) = (&self.state.map, self.map());
@@ -134,6 +160,36 @@ impl ClusterClient {
                 .record_answer(asked, ack.epoch <= map.epoch && has_fills);
         }
         Ok(())
+    }
+
+    /// Returns true if a report that was sent at `sent` has to be repeated, although it has not
+    /// changed. That is after `pause`, unless the answers to heartbeats show no news.
+    pub fn is_repeat_due(&self, sent: Instant, pause: Duration) -> bool {
+        let (steady, now) = (*self.state.steady.lock(), Instant::now());
+        now - sent >= pause && !steady.is_some_and(|it| it.covers_report(sent, now))
+    }
+
+    /// Waits as long as the answers to heartbeats show that a query from `sent` is current.
+    pub async fn wait_for_repeat(&self, sent: Instant) {
+        while !self.is_repeat_due(sent, Duration::ZERO) {
+            eggs_rpc::next_tick(Duration::from_secs(1)).await;
+        }
+    }
+
+    /// The checksum of the authority and the revocations that this process knows.
+    pub fn trust_checksum(&self) -> Checksum {
+        self.rpc().credentials().current().trust_checksum()
+    }
+
+    /// The registry's leader answers its own heartbeats, so they confirm nothing. This makes it
+    /// ask the other replicas as soon as one of them has another clock or another authority.
+    pub fn compare_with_replica(&self, wall: Time, trust: Checksum) {
+        if ClockSkew::between(wall, eggs_rpc::clock::date()).is_some() {
+            self.state.date.record_answer(Instant::now(), false);
+        }
+        if trust != self.trust_checksum() {
+            *self.state.steady.lock() = None;
+        }
     }
 
     /// Fetches latencies, errors and reasons of all disks.

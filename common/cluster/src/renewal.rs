@@ -11,12 +11,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_proto::authority::{AuthorityReply, AuthorityRequest};
 use eggs_proto::{CallResult, GroupId, MessageKind, decode, encode};
-use eggs_rpc::{CertifiedKey, NewKey};
+use eggs_rpc::{CertifiedKey, NewKey, next_tick};
+use tokio::time::Instant;
 
 use crate::group_call::{AttemptFailure, permanent_error};
 use crate::{ClusterClient, GroupError};
 
-/// Time between two check-ins of a server process.
+/// Time between two check-ins of a server process, unless its heartbeats show that nothing is new.
 const PROCESS_PERIOD: Duration = Duration::from_secs(3);
 /// Time between two check-ins of a client.
 const CLIENT_PERIOD: Duration = Duration::from_secs(15);
@@ -35,20 +36,26 @@ impl ClusterClient {
         };
         let state = Arc::downgrade(&self.state);
         self.state.runtime.spawn(async move {
-            let mut last_complaint = None;
+            let (mut last_complaint, mut last_noted) = (None, None);
             // A client has checked in when it connected.
             let mut pause = if is_process { Duration::ZERO } else { period };
             for turn in usize::from(rand::random::<u8>()).. {
-                tokio::time::sleep(std::mem::replace(&mut pause, period)).await;
+                next_tick(std::mem::replace(&mut pause, period)).await;
                 let Some(cluster) = state.upgrade().map(|state| Self { state }) else {
                     return;
                 };
-                let complaint = match cluster.check_in_from(turn).await {
+                if cluster.may_skip_check_in(last_noted.as_ref()).await {
+                    continue;
+                }
+                let began = (cluster.rpc().credentials().current(), Instant::now());
+                let is_noted = cluster.check_in_from(turn).await;
+                last_noted = matches!(is_noted, Ok(true)).then_some(began);
+                let complaint = match is_noted {
                     Err(error @ (GroupError::Unauthorized { .. } | GroupError::Refused(_))) => {
                         Some(error.to_string())
                     }
                     // Other requests report a registry that does not answer.
-                    Ok(()) | Err(_) => cluster
+                    Ok(_) | Err(_) => cluster
                         .store_credentials()
                         .await
                         .err()
@@ -67,14 +74,27 @@ impl ClusterClient {
 
     /// Brings the credential up to date, and its file if that can be replaced. A retry is safe.
     pub async fn check_in(&self) -> Result<(), GroupError> {
-        self.check_in_from(0).await
+        self.check_in_from(0).await.map(drop)
     }
 
-    async fn check_in_from(&self, turn: usize) -> Result<(), GroupError> {
+    /// `noted` is the credential that the registry has recorded, and the time of that check-in.
+    async fn may_skip_check_in(&self, noted: Option<&(Arc<CertifiedKey>, Instant)>) -> bool {
+        let Some((noted, at)) = noted else {
+            return false;
+        };
+        !self.is_repeat_due(*at, Duration::ZERO)
+&& noted.claims().due_expiry(eggs_rpc::clock::date()).is_none()
+&& self.store_credentials().await.is_ok() // it also reads a file that was replaced
+&& Arc::ptr_eq(noted, &self.rpc().credentials().current())
+    }
+
+    /// Returns true if the registry has recorded the certificate.
+    async fn check_in_from(&self, turn: usize) -> Result<bool, GroupError> {
         let (address, news) = self
             .ask_authority_from(turn, &self.check_in_request().await)
             .await?;
-        self.follow_news(address, news).await
+        let is_noted = matches!(news, AuthorityReply::News { is_noted: true, .. });
+        self.follow_news(address, news).await.map(|()| is_noted)
     }
 
     /// Sends [`AuthorityRequest::Replace`] or [`AuthorityRequest::Finish`], and follows the change.
@@ -129,7 +149,7 @@ impl ClusterClient {
         address: SocketAddr,
         news: AuthorityReply,
     ) -> Result<(), GroupError> {
-        let AuthorityReply::News { trust, date } = news else {
+        let AuthorityReply::News { trust, date, .. } = news else {
             return Err(unexpected_reply());
         };
         let credentials = self.rpc().credentials();

@@ -87,8 +87,8 @@ impl Fake {
                 self.registered.fetch_add(1, Ordering::SeqCst);
                 Ok(RegistryReply::Done)
             }
-            RegistryRequest::Heartbeat(Heartbeat { leads, .. }) => {
-                assert_eq!(leads, &[GroupId::CDC]);
+            RegistryRequest::Heartbeat(Heartbeat { report, since, .. }) => {
+                assert_eq!(report.leads == [GroupId::CDC], since.is_none());
                 self.heartbeats.fetch_add(1, Ordering::SeqCst);
                 Ok(RegistryReply::Heard(None))
             }
@@ -236,7 +236,7 @@ async fn the_map_follows_the_epoch_and_a_member_is_heard_of() {
         devices: Vec::new(),
         http: None,
     };
-    let condition = || Condition {
+    let condition = |_| Condition {
         leads: vec![GroupId::CDC],
         ..Condition::default()
     };

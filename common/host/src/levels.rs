@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use eggs_cluster::ClusterClient;
 use eggs_proto::FeatureLevel;
+use eggs_rpc::next_tick;
 
 use crate::DataDirectory;
 
@@ -16,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) async fn note_levels(cluster: ClusterClient, directory: DataDirectory) {
     let mut noted = FeatureLevel::FIRST;
     loop {
-        tokio::time::sleep(PERIOD).await;
+        next_tick(PERIOD).await;
         if cluster.refresh_unconfirmed(TIMEOUT).await.is_err() {
             continue; // an unreachable registry raises no level
         }

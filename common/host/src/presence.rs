@@ -11,6 +11,7 @@ use std::{fs, io};
 
 use eggs_raft::Node;
 use eggs_raft::lost_store::{LOG_MARK, STORE};
+use eggs_rpc::next_tick;
 
 /// Time between two checks.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -30,7 +31,7 @@ pub(crate) async fn watch_store(dir: PathBuf, replicas: Arc<Node>) {
                 "the store in {dir} was deleted, moved, unmounted or replaced while in use"
             ));
         }
-        tokio::time::sleep(PERIOD).await;
+        next_tick(PERIOD).await;
     }
 }
 

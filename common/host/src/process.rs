@@ -5,13 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_cluster::{
-    AnnounceEnd, ClusterClient, Condition, Member, announce_process, report_members, report_space,
+    AnnounceEnd, ClusterClient, Condition, HeartbeatExtra, Member, announce_process,
+    report_members, report_space,
 };
 use eggs_proto::NodeId;
 use eggs_proto::meta::GroupMembers;
 use eggs_raft::{
     Group, GroupSpec, Node, NodeConfig, ResetCheck, StartError, Transport, lost_store,
 };
+use eggs_rpc::ActivityMeter;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -119,6 +121,7 @@ impl ReplicaHost {
         node: &Arc<Node>,
         address: String,
         http: Option<SocketAddr>,
+        meter: ActivityMeter,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) {
@@ -140,8 +143,9 @@ impl ReplicaHost {
             http,
         };
         let cluster = || self.cluster.clone();
-        let leader = node.clone();
-        let condition = move || Condition {
+        let (leader, mut activity) = (node.clone(), meter.into_reports());
+        let condition = move |extra| Condition {
+            activity: (extra == HeartbeatExtra::Statistics).then(&mut activity),
             leads: leader
                 .groups()
                 .filter(Group::is_leader)

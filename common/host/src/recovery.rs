@@ -22,7 +22,7 @@ use eggs_proto::recovery::{ProcessSurvey, RecoveryPlan, RecoveryStep};
 use eggs_proto::{CallError, CallResult, NodeId, decode, encode};
 use eggs_raft::Node;
 use eggs_raft::lost_store::STORE;
-use eggs_rpc::FoundingGate;
+use eggs_rpc::{FoundingGate, next_tick};
 use futures::future::join_all;
 use parking_lot::Mutex;
 
@@ -212,10 +212,10 @@ async fn refound_groups(node: &Node, plan: &RecoveryPlan) -> bool {
 pub(crate) async fn announce_address(cluster: &ClusterClient, node: NodeId, address: String) {
     let present = MetaRequest::Recovery(RecoveryStep::Present { node, address });
     loop {
-        if cluster.refresh_map(PERIOD).await.is_err() {
+        if cluster.refresh_unconfirmed(PERIOD).await.is_err() {
             notify_registry(cluster, &present).await;
         }
-        tokio::time::sleep(2 * PERIOD).await;
+        next_tick(2 * PERIOD).await;
     }
 }
 

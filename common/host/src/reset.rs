@@ -8,7 +8,7 @@ use std::fs;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, GroupError};
 use eggs_durable::{ignore_missing, replace_file, sync_directory};
@@ -17,6 +17,8 @@ use eggs_proto::replicas::{ReplicaReport, StorePosition};
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_raft::lost_store::STORE;
 use eggs_raft::{Node, ResetCheck};
+use eggs_rpc::next_tick;
+use tokio::time::Instant;
 
 use crate::label::{draw_incarnation, io_error};
 use crate::{HostError, ReplicaHost};
@@ -31,7 +33,7 @@ const TRUSTED: &str = "trusted";
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Time between two reports.
 const PERIOD: Duration = Duration::from_millis(500);
-/// Time between reports without changes. The registry itself may have lost the last one.
+/// Least time between equal reports. The registry itself may have lost the last one.
 const AGAIN: Duration = Duration::from_secs(10);
 
 impl ReplicaHost {
@@ -130,15 +132,16 @@ pub(crate) async fn report_replicas(cluster: ClusterClient, replicas: Arc<Node>)
         match last_position(&cluster, node).await {
             Ok(known) if replicas.check_position(known) => break,
             Ok(_) => return,
-            Err(_) => tokio::time::sleep(PERIOD).await,
+            Err(_) => next_tick(PERIOD).await,
         }
     }
     let mut said: Option<(ReplicaReport, Instant)> = None;
     loop {
         let mut report = replicas.report();
         report.position = report.position.filter(|_| is_remembered(node));
-        let is_known =
-            |(last, at): &(ReplicaReport, Instant)| *last == report && at.elapsed() < AGAIN;
+        let is_known = |(last, at): &(ReplicaReport, Instant)| {
+            *last == report && !cluster.is_repeat_due(*at, AGAIN)
+        };
         if !said.as_ref().is_some_and(is_known) {
             let request = ReportReplicas {
                 node,
@@ -149,6 +152,6 @@ pub(crate) async fn report_replicas(cluster: ClusterClient, replicas: Arc<Node>)
                 Err(error) => tracing::debug!(%error, "the registry was not told of the replicas"),
             }
         }
-        tokio::time::sleep(PERIOD).await;
+        next_tick(PERIOD).await;
     }
 }

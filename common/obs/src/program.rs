@@ -30,6 +30,7 @@ pub fn run_program<F: Future<Output = Result<()>>>(
     }
     let result = start_runtime(threads).and_then(|runtime| {
         let result = runtime.block_on(async {
+            eggs_rpc::start_ticks().context("create a timer")?;
             Box::pin(serve(shutdown_signal().context("listen for signals")?)).await
         });
         // A blocked task must not keep the process alive.

@@ -35,6 +35,11 @@ pub fn boot_time() -> Duration {
     read_clock(libc::CLOCK_BOOTTIME)
 }
 
+/// The CPU time that the calling thread has used.
+pub fn thread_time() -> Duration {
+    read_clock(libc::CLOCK_THREAD_CPUTIME_ID)
+}
+
 #[allow(unsafe_code)]
 fn read_clock(clock: libc::clockid_t) -> Duration {
     let mut time = std::mem::MaybeUninit::<libc::timespec>::zeroed();

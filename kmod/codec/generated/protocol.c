@@ -13,6 +13,7 @@ void wire_put_get_map(struct eggs_writer *w, const struct wire_get_map *v)
 {
 	wire_put_option_u64(w, &v->known);
 	wire_put_option_u64(w, &v->known_fills);
+	eggs_put_u8(w, v->is_poll);
 }
 
 void wire_put_registry_request(struct eggs_writer *w, const struct wire_registry_request *v)

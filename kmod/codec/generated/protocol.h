@@ -23,7 +23,7 @@
 #define EGGS_LOCK_RANGES_MAX 256U
 #define EGGS_DEPTH_MAX 4096U
 #define EGGS_QUOTAS_MAX 10000U
-#define EGGS_PROTOCOL_VERSION 10U
+#define EGGS_PROTOCOL_VERSION 11U
 
 struct wire_option_u64 {
 	bool is_some;
@@ -34,6 +34,7 @@ void wire_put_option_u64(struct eggs_writer *w, const struct wire_option_u64 *v)
 struct wire_get_map {
 	struct wire_option_u64 known;
 	struct wire_option_u64 known_fills;
+	bool is_poll;
 };
 void wire_put_get_map(struct eggs_writer *w, const struct wire_get_map *v);
 
@@ -62,40 +63,38 @@ enum {
 	wire_registry_request_is_report_space = 21,
 	wire_registry_request_is_report_schemes = 22,
 	wire_registry_request_is_replace_schemes = 23,
-	wire_registry_request_is_report_activity = 24,
-	wire_registry_request_is_report_work = 25,
-	wire_registry_request_is_note_data = 26,
-	wire_registry_request_is_get_clock = 27,
-	wire_registry_request_is_report_clock = 28,
-	wire_registry_request_is_get_keys = 29,
-	wire_registry_request_is_set_service_state = 30,
-	wire_registry_request_is_list_disks = 31,
-	wire_registry_request_is_list_reviews = 32,
-	wire_registry_request_is_note_review = 33,
-	wire_registry_request_is_report_latencies = 34,
-	wire_registry_request_is_report_damage = 35,
-	wire_registry_request_is_list_damage_reporters = 36,
-	wire_registry_request_is_get_settings = 37,
-	wire_registry_request_is_change_setting = 38,
-	wire_registry_request_is_set_quota = 39,
-	wire_registry_request_is_raise_level = 40,
-	wire_registry_request_is_note_recovery = 41,
-	wire_registry_request_is_list_identities = 42,
-	wire_registry_request_is_issue_identity = 43,
-	wire_registry_request_is_renew_identity = 44,
-	wire_registry_request_is_revoke_identity = 45,
-	wire_registry_request_is_get_rate_allowance = 46,
-	wire_registry_request_is_list_certificates = 47,
-	wire_registry_request_is_change_certificates = 48,
-	wire_registry_request_is_issue_sign_in_code = 49,
-	wire_registry_request_is_sign_in = 50,
-	wire_registry_request_is_sign_out = 51,
-	wire_registry_request_is_verify_token = 52,
-	wire_registry_request_is_issue_metrics_token = 53,
-	wire_registry_request_is_revoke_metrics_token = 54,
-	wire_registry_request_is_list_metrics_tokens = 55,
-	wire_registry_request_is_report_snapshot_duty = 56,
-	wire_registry_request_is_list_snapshot_duties = 57,
+	wire_registry_request_is_report_work = 24,
+	wire_registry_request_is_note_data = 25,
+	wire_registry_request_is_get_clock = 26,
+	wire_registry_request_is_report_clock = 27,
+	wire_registry_request_is_get_keys = 28,
+	wire_registry_request_is_set_service_state = 29,
+	wire_registry_request_is_list_disks = 30,
+	wire_registry_request_is_list_reviews = 31,
+	wire_registry_request_is_note_review = 32,
+	wire_registry_request_is_report_damage = 33,
+	wire_registry_request_is_list_damage_reporters = 34,
+	wire_registry_request_is_get_settings = 35,
+	wire_registry_request_is_change_setting = 36,
+	wire_registry_request_is_set_quota = 37,
+	wire_registry_request_is_raise_level = 38,
+	wire_registry_request_is_note_recovery = 39,
+	wire_registry_request_is_list_identities = 40,
+	wire_registry_request_is_issue_identity = 41,
+	wire_registry_request_is_renew_identity = 42,
+	wire_registry_request_is_revoke_identity = 43,
+	wire_registry_request_is_get_rate_allowance = 44,
+	wire_registry_request_is_list_certificates = 45,
+	wire_registry_request_is_change_certificates = 46,
+	wire_registry_request_is_issue_sign_in_code = 47,
+	wire_registry_request_is_sign_in = 48,
+	wire_registry_request_is_sign_out = 49,
+	wire_registry_request_is_verify_token = 50,
+	wire_registry_request_is_issue_metrics_token = 51,
+	wire_registry_request_is_revoke_metrics_token = 52,
+	wire_registry_request_is_list_metrics_tokens = 53,
+	wire_registry_request_is_report_snapshot_duty = 54,
+	wire_registry_request_is_list_snapshot_duties = 55,
 };
 
 struct wire_registry_request {

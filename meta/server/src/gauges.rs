@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_obs::Health;
-use eggs_raft::{Group, Node};
+use eggs_raft::Node;
+use eggs_rpc::next_tick;
 
 use crate::metrics::NodeMetrics;
 
@@ -22,20 +23,28 @@ pub(crate) struct GroupGauges {
 
 impl GroupGauges {
     pub async fn run(self) -> Infallible {
+        let mut leaderless = self.update_once();
         loop {
-            let period = match self.update_once() {
+            if leaderless > 0 || !self.node.is_at_rest() {
+                leaderless = self.update_once();
+            }
+            let period = match leaderless {
                 0 => PERIOD,
                 _ => PERIOD_UNTIL_READY,
             };
-            tokio::time::sleep(period).await;
+            next_tick(period).await;
         }
     }
 
     /// Returns the number of groups without a leader.
     fn update_once(&self) -> usize {
-        let led = self.node.groups().filter(Group::is_leader).count();
-        let leaderless = self.node.groups().filter(|group| group.leader().is_none());
-        let leaderless = leaderless.filter(Group::is_member).count();
+        let (mut led, mut leaderless) = (0, 0);
+        for group in self.node.groups() {
+            match group.leader() {
+                Some(leader) => led += usize::from(leader == self.node.id() && group.is_leader()),
+                None => leaderless += usize::from(group.is_member()),
+            }
+        }
         let gauge = |n: usize| i64::try_from(n).unwrap_or(i64::MAX);
         self.metrics.led.set(gauge(led));
         self.metrics.leaderless.set(gauge(leaderless));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use eggs_cluster::{ClusterClient, report_activity};
+use eggs_cluster::ClusterClient;
 use eggs_host::{DataDirectory, NodePlan, RecoveryAgent, ReplicaHost};
 use eggs_machine::TableSpec;
 use eggs_obs::{Health, Metrics, http};
@@ -182,9 +182,14 @@ impl ProcessParts {
         let reached = self.config.peers.get(&self.config.id).unwrap_or(&address);
         let (tasks, serving) = (&background.tasks, &background.serving);
         let host = &self.host;
-        host.spawn_reports(&node, reached.to_string(), http_address, tasks, serving);
-        let (cluster, id, meter) = (host.cluster.clone(), node.id(), self.meter.clone());
-        background.spawn(|stop| report_activity(cluster, id, meter, stop));
+        host.spawn_reports(
+            &node,
+            reached.to_string(),
+            http_address,
+            self.meter.clone(),
+            tasks,
+            serving,
+        );
         let (cluster, incarnation) = (host.cluster.clone(), host.incarnation.clone());
         let confirming = incarnation::confirm_again(cluster, incarnation, self.fault.clone());
         background.spawn(|stop| async move {

@@ -1,7 +1,7 @@
 //! The activity that processes report. The leader keeps the reports in memory, and proposes their
 //! sum.
 //!
-//! **Invariant:** at most one report per described process is kept, the latest.
+//! **Invariant:** at most one report per registered process is kept, the latest.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_authorize::AuditLog;
-use eggs_cluster::{ClusterClient, GroupError};
+use eggs_cluster::GroupError;
 use eggs_proto::authority::{
     AuthorityReply, AuthorityRequest, CertificateChange, CertificateList, KnownCertificate,
 };
@@ -15,7 +15,7 @@ use eggs_proto::credential::{CertificateClaims, CertificateHolder, JoinToken};
 use eggs_proto::registry::{ListCertificates, RenewIdentity, TypedRequest};
 use eggs_proto::{AdmissionVerdict, CallError, CallResult, Checksum, Refusal};
 use eggs_registry_state::{known_certificate, read_revocations};
-use eggs_rpc::{Credentials, Peer, clock};
+use eggs_rpc::{Credentials, Peer, clock, next_tick};
 
 use crate::replica::Replica;
 
@@ -27,13 +27,11 @@ const COMMIT: Duration = Duration::from_secs(2);
 /// Answers [`AuthorityRequest`]s.
 pub(crate) struct AuthorityService {
     pub replica: Arc<Replica>,
-    /// Reaches the leader.
-    pub cluster: ClusterClient,
 }
 
 impl AuthorityService {
     fn credentials(&self) -> &Credentials {
-        self.cluster.rpc().credentials()
+        self.replica.cluster.rpc().credentials()
     }
 
     /// Copies the revocations from the replicated state into the credential of this process.
@@ -42,7 +40,7 @@ impl AuthorityService {
             if let Err(error) = self.copy_revocations() {
                 tracing::warn!(%error, "cannot read the revocations");
             }
-            tokio::time::sleep(FOLLOW_PERIOD).await;
+            next_tick(FOLLOW_PERIOD).await;
         }
     }
 
@@ -79,20 +77,19 @@ impl AuthorityService {
             (Join { .. } | Replace { .. } | Finish { .. }, _)
             | (_, CertificateHolder::Token(_)) => Err(CallError::Forbidden),
             (CheckIn { known, is_stored }, _) => {
-                if is_stored {
-                    self.note_certificate(peer.claims()).await?;
-                }
-                Ok(self.news_reply(Some(known)))
+                let is_noted = is_stored && self.note_certificate(peer.claims()).await?;
+                Ok(self.news_reply(Some(known), is_noted))
             }
             (Renew { public_key }, _) => self.renew_certificate(peer, &public_key).await,
         }
     }
 
-    fn news_reply(&self, known: Option<Checksum>) -> AuthorityReply {
+    fn news_reply(&self, known: Option<Checksum>, is_noted: bool) -> AuthorityReply {
         let own = self.credentials().current();
         AuthorityReply::News {
             trust: (known != Some(own.trust_checksum())).then(|| own.trust().clone()),
             date: clock::agreed_date(),
+            is_noted,
         }
     }
 
@@ -101,16 +98,17 @@ impl AuthorityService {
             .read_local(|store| known_certificate(store, &holder.to_string()))
     }
 
-    async fn note_certificate(&self, claims: &CertificateClaims) -> CallResult<()> {
+    /// Returns true if the replicated state has the certificate.
+    async fn note_certificate(&self, claims: &CertificateClaims) -> CallResult<bool> {
         let is_new =
             KnownCertificate::from(claims).supersedes(self.newest_known(&claims.holder)?.as_ref());
         if is_new && self.replica.group.leader().is_some() {
-            // The next check-in makes up for a failure.
-            let _ = self
+            return Ok(self
                 .ask_leader(CertificateChange::Note(claims.into()))
-                .await;
+                .await
+                .is_ok());
         }
-        Ok(())
+        Ok(!is_new)
     }
 
     async fn renew_certificate(
@@ -202,8 +200,8 @@ impl AuthorityService {
             ));
         }
         // After a failure, this process stays `pending`. A retry elsewhere would make a rival.
-        let _ = self.cluster.store_credentials().await;
-        Ok(self.news_reply(None))
+        let _ = self.replica.cluster.store_credentials().await;
+        Ok(self.news_reply(None, false))
     }
 
     async fn finish_replacement(&self, peer: &Peer, generation: u32) -> CallResult<AuthorityReply> {
@@ -217,15 +215,17 @@ impl AuthorityService {
                 .map_err(unavailable)?;
             AuditLog::log_change(peer, "finish authority", &generation.to_string());
         }
-        self.cluster
+        self.replica
+            .cluster
             .store_credentials()
             .await
             .map_err(unavailable)?;
-        Ok(self.news_reply(None))
+        Ok(self.news_reply(None, false))
     }
 
     async fn ask_leader<R: TypedRequest>(&self, request: R) -> CallResult<R::Reply> {
-        self.cluster
+        self.replica
+            .cluster
             .call_registry(request, COMMIT)
             .await
             .map_err(|error| match error {

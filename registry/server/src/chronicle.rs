@@ -5,16 +5,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_machine::{Fault, StoreRead};
-use eggs_registry_state::{ClusterEvent, NewEvent, RegistryCommand, check_health, detect_events};
+use eggs_registry_state::{
+    ClusterEvent, NewEvent, RegistryCommand, check_health, detect_events, map_epochs,
+};
+use eggs_rpc::{clock, next_tick};
 
 use crate::replica::Replica;
 
-/// Time between two looks at the cluster, in observations.
-const OBSERVATIONS_PER_LOOK: u32 = 2;
 /// Time between two proposals of the load.
 const ACTIVITY_EVERY: Duration = Duration::from_secs(5);
-/// A look reads the whole state. The pause after it is at least this many times as long.
+/// A look reads the whole state. The pause after it is at least this many times its CPU time, if
+/// the map has changed and otherwise. Wall time would make a busy host miss events.
 const PAUSE_PER_LOOK: u32 = 50;
+const PAUSE_PER_IDLE_LOOK: u32 = 250;
 /// Longest pause between two looks.
 const PAUSE_MAX: Duration = Duration::from_secs(20);
 /// Timeout of a proposal. It is short, because an operator's command waits for it.
@@ -22,23 +25,32 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until dropped, which is safe at any moment. Each look makes up for proposals that failed.
 pub(crate) async fn record_events(replica: &Arc<Replica>) {
-    let pause_min = replica.observe_every * OBSERVATIONS_PER_LOOK;
-    let (mut pause, mut summed) = (pause_min, Instant::now());
+    let (mut looked, mut took, mut seen_epoch) = (Instant::now(), Duration::ZERO, None);
+    let mut summed = Instant::now();
     loop {
-        tokio::time::sleep(pause).await;
+        next_tick(replica.observe_every).await;
         if !replica.group.is_leader() {
             replica.activity.clear();
             continue;
         }
-        let began = Instant::now();
+        let epoch = replica.read_local(map_epochs).ok().map(|(epoch, _)| epoch);
+        let pause = match epoch == seen_epoch {
+            true => (took * PAUSE_PER_IDLE_LOOK).max(replica.observe_every * 3 / 2),
+            false => took * PAUSE_PER_LOOK,
+        };
+        if looked.elapsed() < pause.min(PAUSE_MAX) {
+            continue;
+        }
         let reader = replica.clone();
-        let look = move || reader.group.read_local(|store| new_events(&reader, store));
-        let Ok(events) = tokio::task::spawn_blocking(look).await else {
+        let look = move || {
+            let began = clock::thread_time();
+            let events = reader.group.read_local(|store| new_events(&reader, store));
+            (events, clock::thread_time().saturating_sub(began))
+        };
+        let Ok((events, used)) = tokio::task::spawn_blocking(look).await else {
             return; // the process stops
         };
-        pause = (began.elapsed() * PAUSE_PER_LOOK)
-            .min(PAUSE_MAX)
-            .max(pause_min);
+        (looked, took, seen_epoch) = (Instant::now(), used, epoch);
         match events {
             Ok(events) if events.is_empty() => {}
             Ok(events) => propose_or_log(replica, RegistryCommand::NoteEvents(events)).await,

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use eggs_proto::NodeId;
-use eggs_proto::registry::{DiskLatencies, ReportLatencies};
+use eggs_proto::registry::{DiskLatencies, ProcessLatencies};
 use parking_lot::Mutex;
 
 /// Most disks in one command, well within a log entry. The others follow in the next command.
@@ -22,7 +22,7 @@ impl PendingLatencies {
     }
 
     /// Takes waiting reports, up to the size of one command.
-    pub(crate) fn take_batch(&self) -> Vec<ReportLatencies> {
+    pub(crate) fn take_batch(&self) -> Vec<ProcessLatencies> {
         let mut waiting = self.0.lock();
         let (mut taken, mut weight) = (Vec::new(), 0);
         while weight < DISKS_MAX {
@@ -30,7 +30,7 @@ impl PendingLatencies {
                 break;
             };
             weight += 1 + disks.len();
-            taken.push(ReportLatencies { node, disks });
+            taken.push(ProcessLatencies { node, disks });
         }
         taken
     }

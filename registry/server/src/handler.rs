@@ -119,16 +119,19 @@ impl RegistryHandler {
             return Err(CallError::Forbidden);
         }
         if request.kind == MessageKind::Meta {
-            return Ok(reply_with(encode(&self.answer_meta(&request).await)));
+            return Ok(reply_with(encode(
+                &Box::pin(self.answer_meta(&request)).await,
+            )));
         }
         let StartedReplica {
             node, authority, ..
         } = self.require_started()?;
         match request.kind {
             MessageKind::Authority => {
+                authority.replica.count_request("Authority");
                 let asked = decode(&request.body).map_err(|_| CallError::Malformed)?;
                 Ok(reply_with(encode(
-                    &authority.answer_request(peer, asked).await,
+                    &Box::pin(authority.answer_request(peer, asked)).await,
                 )))
             }
             MessageKind::Registry => {
@@ -141,7 +144,8 @@ impl RegistryHandler {
                 reply
             }
             MessageKind::Raft => {
-                let (body, payload) = node.handle_peer(request.body, request.payload).await;
+                let (body, payload) =
+                    Box::pin(node.handle_peer(request.body, request.payload)).await;
                 Ok(Reply { body, payload })
             }
             MessageKind::Meta
@@ -167,6 +171,7 @@ impl RegistryHandler {
             return Err(error);
         };
         name_request(request.kind());
+        started.replica.count_request(request.kind());
         let cx = RequestContext {
             node: &started.node,
             replica: &started.replica,
@@ -177,13 +182,17 @@ impl RegistryHandler {
         let reply = match serve_request(request, &cx).await {
             Ok(reply) => {
                 if let Some(entry) = &permitted.audit_entry {
-                    chronicle::note_command(cx.replica, command_event(entry, peer)).await;
+                    Box::pin(chronicle::note_command(
+                        cx.replica,
+                        command_event(entry, peer),
+                    ))
+                    .await;
                 }
                 reply_with(reply.0)
             }
             Err(error) if permitted.is_forwarded => {
                 let known = |node| cx.replica.address_of(node);
-                let forwarded = started.forward.ask_leader(peer, &error, message, known);
+                let forwarded = Box::pin(started.forward.ask_leader(peer, &error, message, known));
                 forwarded.await.ok_or(error)?
             }
             Err(error) => return Err(error),

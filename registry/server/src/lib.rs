@@ -21,7 +21,6 @@ mod damage_reporters;
 mod disk_latencies;
 mod error;
 mod handler;
-mod heartbeats;
 mod http;
 mod incarnation;
 mod leader_forwarding;

@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use eggs_machine::Fault;
 use eggs_proto::CallError;
-use eggs_registry_state::{Observation, RegistryCommand, map_version};
+use eggs_registry_state::{RegistryCommand, map_version};
+use eggs_rpc::next_tick;
 
 use crate::replica::Replica;
 
@@ -25,8 +26,9 @@ pub(crate) async fn observe_cluster(replica: &Replica, health: &eggs_obs::Health
     let (mut last, mut judged) = (None, Instant::now());
     loop {
         tokio::select! {
-            () = tokio::time::sleep(replica.observe_every) => {}
-            () = replica.heartbeats.wait_for_change() => tokio::time::sleep(BATCH_DELAY).await,
+            // The heartbeats of this host leave at the same tick, and need a moment.
+            () = next_tick(replica.observe_every) => next_tick(replica.observe_every / 10).await,
+            () = replica.urgent_report.notified() => tokio::time::sleep(BATCH_DELAY).await,
         }
         note_state_age(replica, health);
         match replica.group.leader() {
@@ -40,7 +42,7 @@ pub(crate) async fn observe_cluster(replica: &Replica, health: &eggs_obs::Health
                 propose_latencies(replica).await;
             }
         } else {
-            replica.heartbeats.clear();
+            *replica.heard.lock() = Default::default();
             replica.latencies.clear();
             last = None;
         }
@@ -74,16 +76,12 @@ async fn propose_heartbeats(
     let now = Instant::now();
     let term = replica.group.status().term;
     let same_term = last.filter(|last| last.term == term);
-    let mut elapsed = same_term.map_or(Duration::ZERO, |last| now - last.at);
-    let mut portions = replica.heartbeats.take_batches().into_iter();
-    while let Some(heartbeats) = portions.next() {
-        let observation = Observation {
-            term,
-            elapsed_ms: u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
-            stale_ms: replica.stale_ms,
-            heartbeats: heartbeats.clone(),
-        };
-        elapsed = Duration::ZERO;
+    let elapsed_ms = same_term.map_or(0, |last| (now - last.at).as_millis() as u64);
+    let observations = replica
+        .heard
+        .lock()
+        .take_observations(term, elapsed_ms, replica.stale_ms);
+    for observation in observations {
         let command = RegistryCommand::Observe(observation);
         let outcome = replica.propose(&command, None, now + PROPOSE_TIMEOUT).await;
         if let Err(error) = outcome {
@@ -91,10 +89,6 @@ async fn propose_heartbeats(
             if matches!(error, CallError::NotLeader { .. }) {
                 return None;
             }
-            replica.heartbeats.requeue_heartbeats(heartbeats);
-            portions
-                .by_ref()
-                .for_each(|left| replica.heartbeats.requeue_heartbeats(left));
         }
     }
     Some(LastObservation { term, at: now })

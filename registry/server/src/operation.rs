@@ -4,7 +4,7 @@
 //! **Invariant:** only shards and the authority learn the keys of disks.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use eggs_host::read_error;
@@ -135,8 +135,19 @@ impl RequestContext<'_> {
         &self,
         command: impl Into<RegistryCommand>,
     ) -> CallResult<T> {
+        self.propose_within(command, Duration::ZERO).await
+    }
+
+    /// The command waits for up to `deferral`, so that it can share an entry.
+    pub(crate) async fn propose_within<T: TryFrom<RegistryReply>>(
+        &self,
+        command: impl Into<RegistryCommand>,
+        deferral: Duration,
+    ) -> CallResult<T> {
         let command = command.into();
-        let reply = self.replica.propose(&command, self.id, self.deadline);
+        let reply = self
+            .replica
+            .propose_within(&command, self.id, deferral, self.deadline);
         // The type differs only if the sender has used the id for another request.
         reply.await?.try_into().map_err(|_| CallError::Malformed)
     }

@@ -4,30 +4,39 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use eggs_cluster::ClusterClient;
 use eggs_host::propose_error;
 use eggs_machine::{Command, Fault, StoreRead};
-use eggs_proto::registry::{ServiceReport, SpaceLevel};
+use eggs_obs::Metrics;
+use eggs_proto::registry::SpaceLevel;
 use eggs_proto::settings::ClusterSettings;
 use eggs_proto::sign_in::{DashboardGrant, TokenHash};
 use eggs_proto::{CallError, CallResult, Epoch, NodeId, Refusal, RequestId, decode, encode};
-use eggs_raft::Group;
+use eggs_raft::{Group, ReadPoint};
 use eggs_registry_state::{
-    ClusterView, RegistryCommand, RegistryOutcome, SlowRules, address_of, dashboard_grant,
-    is_registered, map_version,
+    ClusterView, HeardProcesses, RegistryCommand, RegistryOutcome, SlowRules, address_of,
+    dashboard_grant, map_version,
 };
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use crate::activity_reports::ActivityReports;
 use crate::clock_reports::ClockReports;
 use crate::config::UnknownProcess;
 use crate::damage_reporters::DamageReporters;
 use crate::disk_latencies::PendingLatencies;
-use crate::heartbeats::PendingHeartbeats;
 use crate::map_replies::RecentReplies;
 use crate::rate_allowances::RateAllowances;
 use crate::staleness::StateAge;
 use crate::view_cache::ViewCache;
 use crate::work_reports::WorkReports;
+
+eggs_obs::metric_table! {
+    /// What this replica has been asked.
+    pub(crate) struct RequestCounters {
+        requests: CounterBy = "eggs_registry_requests_total", "Requests by kind, without those of Raft";
+    }
+}
 
 /// This process's replica of the registry, with its state in memory.
 pub(crate) struct Replica {
@@ -35,7 +44,15 @@ pub(crate) struct Replica {
     pub unknown_process: UnknownProcess,
     pub cluster_name: String,
     pub group: Group,
-    pub heartbeats: PendingHeartbeats,
+    /// Reaches the other replicas, and has the credential of this process.
+    pub cluster: ClusterClient,
+    pub heard: Mutex<HeardProcesses>,
+    /// Signals a heartbeat with a change that clients act upon.
+    pub urgent_report: Notify,
+    /// The last read of the map that the leader has confirmed, and when it began.
+    pub last_map_read: Mutex<Option<(ReadPoint, Instant)>>,
+    pub metrics: Metrics,
+    pub counters: RequestCounters,
     pub state_age: StateAge,
     pub stale_ms: u64,
     pub observe_every: Duration,
@@ -143,11 +160,11 @@ impl Replica {
         Err(CallError::NotLeader { leader })
     }
 
-    /// The leader keeps reports in memory, but only those of registered processes and disks.
-    pub(crate) fn accept_reporter(&self, node: NodeId, disks: &[ServiceReport]) -> CallResult<()> {
-        self.require_leader()?;
-        let is_known = self.read_local(|store| is_registered(store, node, disks))?;
-        is_known.then_some(()).ok_or(Refusal::NotFound.into())
+    pub(crate) fn count_request(&self, kind: &'static str) {
+        self.counters
+            .requests
+            .get_or_create(&[("kind", kind)])
+            .inc();
     }
 
     /// What a dashboard token grants in the state that this replica has applied.

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use eggs_client::ClientConfig;
-use eggs_cluster::{ClusterClient, report_activity};
+use eggs_cluster::ClusterClient;
 use eggs_dashboard::DashboardApi;
 use eggs_host::{DataDirectory, HostError, NodePlan, RecoveryAgent, ReplicaHost};
 use eggs_obs::http::HttpServer;
@@ -23,10 +23,9 @@ use tokio_util::task::TaskTracker;
 use crate::authority::AuthorityService;
 use crate::disk_latencies::PendingLatencies;
 use crate::handler::{RegistryHandler, standing_of};
-use crate::heartbeats::PendingHeartbeats;
 use crate::http::{HttpContext, prepare_certificate, serve_http};
 use crate::leader_forwarding::LeaderForwarder;
-use crate::replica::{Replica, applied_address};
+use crate::replica::{Replica, RequestCounters, applied_address};
 use crate::samples::SampleHistory;
 use crate::staleness::StateAge;
 use crate::{Beginning, Config, RunError, chronicle, incarnation, observer};
@@ -171,12 +170,18 @@ async fn start_replica(
     let group = node.group(GroupId::REGISTRY).ok_or_else(|| {
         RunError::Fault("the replica of the registry is not there after its start".into())
     })?;
+    let metrics = Metrics::new("eggsshuckle");
     let replica = Arc::new(Replica {
         node: node.id(),
         unknown_process: config.unknown_process(),
         cluster_name: config.cluster_name.clone(),
         group,
-        heartbeats: PendingHeartbeats::default(),
+        cluster: host.cluster.clone(),
+        heard: Default::default(),
+        urgent_report: Default::default(),
+        last_map_read: Default::default(),
+        counters: RequestCounters::register(&metrics),
+        metrics,
         clocks: crate::clock_reports::ClockReports::default(),
         state_age: StateAge::new(),
         stale_ms: config.stale_ms,
@@ -198,7 +203,6 @@ async fn start_replica(
     let forward = LeaderForwarder::new(connect, config.members());
     let authority = AuthorityService {
         replica: replica.clone(),
-        cluster: host.cluster.clone(),
     };
     handler.start_serving(node.clone(), authority, forward);
     Ok((node, replica))
@@ -214,20 +218,23 @@ async fn serve_replica(
     shutdown: CancellationToken,
 ) -> Result<(), RunError> {
     let health = Health::default();
-    let metrics = Metrics::new("eggsshuckle");
+    let metrics = replica.metrics.clone();
     let (working, tasks) = (CancellationToken::new(), TaskTracker::new());
     let samples = SampleHistory::open(&config.dir);
     let web = HttpContext::new(replica.clone(), metrics, health.clone(), samples.clone());
     tasks.spawn(samples.run(replica.clone(), working.clone()));
     let own = config.peers.get(&config.id).unwrap_or(&config.listen);
     let metrics_address = Some(http.local_addr());
-    host.spawn_reports(&node, own.to_string(), metrics_address, &tasks, &working);
-    let cluster = host.cluster.clone();
-    let reporting = report_activity(cluster, node.id(), meter, working.clone());
-    tasks.spawn(reporting);
+    host.spawn_reports(
+        &node,
+        own.to_string(),
+        metrics_address,
+        meter,
+        &tasks,
+        &working,
+    );
     let authority = AuthorityService {
         replica: replica.clone(),
-        cluster: host.cluster.clone(),
     };
     tasks.spawn(run_until_stopped(working.clone(), async move {
         authority.follow_revocations().await;

@@ -6,8 +6,8 @@ use eggs_proto::location::{LocationClaim, ReviewProgress};
 use eggs_proto::meta::GroupMembers;
 use eggs_proto::recovery::RecoveryPlan;
 use eggs_proto::registry::{
-    ClaimName, DescribeNode, IssueIdentity, NameSuccessor, RegisterNode, RegistryReply,
-    RegistryRequest, RenewIdentity, ReplaceSchemes, ReportLatencies, ReportMetricsAddress,
+    ClaimName, DescribeNode, IssueIdentity, NameSuccessor, ProcessLatencies, RegisterNode,
+    RegistryReply, RegistryRequest, RenewIdentity, ReplaceSchemes, ReportMetricsAddress,
     ReportProgram, ReportReplicas, ReportSchemes, ReportSnapshotDuty, ReportSpace, RetireNode,
     RevokeIdentity, SetQuota, SetServiceState,
 };
@@ -95,7 +95,7 @@ pub enum RegistryCommand {
         /// When a disk counts as slow.
         rules: SlowRules,
         /// At most one entry per process.
-        timed: Vec<ReportLatencies>,
+        timed: Vec<ProcessLatencies>,
     },
     /// The operator finishes an upgrade.
     RaiseLevel {

@@ -43,8 +43,3 @@ pub fn read_devices(store: &dyn StoreRead) -> Result<BTreeMap<BlockServiceId, Di
     let all = tables::list::<BlockServiceId, DeviceRecord>(store, DEVICES)?;
     Ok(all.into_iter().map(|(id, found)| (id, found.0)).collect())
 }
-
-/// Returns true if a process has described itself.
-pub fn is_described(store: &dyn StoreRead, node: NodeId) -> Result<bool, Fault> {
-    Ok(tables::get::<_, HostRecord>(store, HOSTS, node)?.is_some())
-}

@@ -29,6 +29,7 @@ mod disk_latency;
 mod events;
 mod fill_level;
 mod health;
+mod heard_processes;
 mod inventory;
 mod limits;
 mod machine;
@@ -57,7 +58,8 @@ pub use fill_level::FillLevel;
 pub use health::{
     GroupCondition, HEALTH_CODES, IF_LOST, check_health, registry_without_quorum, replica_troubles,
 };
-pub use inventory::{HostRecord, is_described, read_devices, read_hosts};
+pub use heard_processes::{HeardProcesses, ReportUrgency};
+pub use inventory::{HostRecord, read_devices, read_hosts};
 pub use limits::{
     ADDRESS_BYTES_MAX, BACKUP_AGE_MS_MAX, ELAPSED_MS_MAX, GROUPS_MAX, NODES_MAX, REPLICAS_MAX,
     SCHEME_AGAIN_MS, SCHEME_KEPT_MS, SERVICES_MAX, SERVICES_PER_NODE_MAX, STALE_MS,
@@ -65,8 +67,8 @@ pub use limits::{
 };
 pub use machine::{RegistryMachine, RegistryOutcome};
 pub use map_log::{map_changes, named_entries};
+pub use ops::{ClaimNews, NameContender, compare_claim, read_reviews};
 pub use ops::{GrantChange, dashboard_grant, metrics_tokens};
-pub use ops::{NameContender, is_granted, read_reviews};
 pub use ops::{Observation, read_duties, read_settings};
 pub use ops::{known_certificate, lost_processes, read_certificates, read_revocations};
 pub use replicas::{HANDOVER_MS, ReplicaFacts, replica_report};
@@ -74,7 +76,7 @@ pub use schemes::{ClassNeeds, SchemeNeeds};
 pub use tables::TABLES;
 pub use totals::{ClassTotals, ClusterTotals};
 pub use view::{
-    ClusterView, NodeCondition, address_of, client_identities, client_identity, fill_epoch,
-    is_bound, is_registered, map_version, observed_time, read_members, schemes_need_note,
-    service_keys, space_of, upgrade_status,
+    ClusterView, NodeCondition, address_of, client_identities, client_identity, is_bound,
+    map_epochs, map_version, observed_time, read_members, schemes_need_note, service_keys,
+    space_of, upgrade_status,
 };

@@ -5,8 +5,8 @@ use eggs_proto::registry::SpaceReport;
 use eggs_proto::settings::ClusterSettings;
 use eggs_proto::upgrade::ProgramVersion;
 use eggs_proto::{
-    BlockServiceId, BlockServiceInfo, Epoch, FailureDomainId, FeatureLevel, IssuedIdentity, NodeId,
-    NodeInfo, QuotaLimits, ServiceKey, StorageClass, Time,
+    BlockServiceId, BlockServiceInfo, Checksum, Epoch, FailureDomainId, FeatureLevel, GroupId,
+    IssuedIdentity, NodeId, NodeInfo, QuotaLimits, ServiceKey, StorageClass, Time,
 };
 use serde::{Deserialize, Serialize};
 
@@ -74,8 +74,10 @@ pub(crate) struct NodeRecord {
     pub seen_ms: u64,
     /// Its disks in that heartbeat, in order. They were seen whenever the process was.
     pub reported: Vec<BlockServiceId>,
-    /// Observed time at which the figures of all these disks were stored.
-    pub figures_ms: u64,
+    /// The groups that it led then.
+    pub leads: Vec<GroupId>,
+    /// The checksum of its last logged report. `None` makes the leader log the report again.
+    pub report_checksum: Option<Checksum>,
 }
 
 impl NodeRecord {
@@ -330,14 +332,15 @@ mod tests {
         check(&cluster, expect!["0101020304050607080909"]);
         let process = NodeRecord {
             reported: vec![BlockServiceId(7)],
-            figures_ms: 8,
+            leads: vec![GroupId(8)],
+            report_checksum: Some(Checksum(9)),
             address: "a".into(),
             disks_added: 9,
             started: Time(1),
             last_seen: Time(2),
             seen_ms: 300,
         };
-        check(&process, expect!["010161090102ac02010708"]);
+        check(&process, expect!["010161090102ac02010701080109"]);
         let service = ServiceRecord {
             node,
             domain: FailureDomainId(1),

@@ -4,7 +4,7 @@ use eggs_machine::{Fault, StoreRead};
 use eggs_proto::clock::ClockSkew;
 use eggs_proto::meta::GroupMembers;
 use eggs_proto::recovery::LostProcess;
-use eggs_proto::registry::{DiskCondition, DiskLatencies, SchemeInUse, ServiceReport, SpaceReport};
+use eggs_proto::registry::{DiskCondition, DiskLatencies, SchemeInUse, SpaceReport};
 use eggs_proto::upgrade::{ProcessVersion, ProgramVersion, UpgradeStatus};
 use eggs_proto::{
     BlockServiceId, Checksum, ClusterMap, Epoch, GroupId, GroupInfo, InodeId, IssuedIdentity,
@@ -15,11 +15,11 @@ use crate::ops::known_identity;
 use crate::record::{
     ClientIdentityRecord, ClusterRecord, GroupRecord, IncarnationRecord, IncarnationState,
     KeyRecord, LevelRecord, MembersRecord, MetricsRecord, NodeRecord, ProgramRecord, QuotaRecord,
-    SchemeRecord, ServiceRecord, SpaceRecord, SuccessorRecord,
+    SchemeRecord, SpaceRecord, SuccessorRecord,
 };
 use crate::tables::{
     self, CLIENT_IDENTITIES, CLUSTER, GROUPS, INCARNATIONS, KEYS, LEVEL, MEMBERS, METRICS, NODES,
-    PROGRAMS, QUOTAS, SCHEMES, SERVICES, SPACE, SUCCESSORS,
+    PROGRAMS, QUOTAS, SCHEMES, SPACE, SUCCESSORS,
 };
 use crate::{ClassNeeds, GROUPS_MAX, SCHEME_AGAIN_MS, ServiceCondition, schemes, services};
 
@@ -224,10 +224,10 @@ pub fn map_version(store: &dyn StoreRead) -> Result<(Epoch, Time), Fault> {
     Ok((cluster.epoch, cluster.time))
 }
 
-/// The version of the fill levels of disks.
-pub fn fill_epoch(store: &dyn StoreRead) -> Result<Epoch, Fault> {
+/// The epoch of the map, and the version of the fill levels of disks.
+pub fn map_epochs(store: &dyn StoreRead) -> Result<(Epoch, Epoch), Fault> {
     let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
-    Ok(cluster.fill_epoch)
+    Ok((cluster.epoch, cluster.fill_epoch))
 }
 
 /// For how long leaders have accepted heartbeats. No jump of the date moves this time.
@@ -285,25 +285,4 @@ pub fn read_members(store: &dyn StoreRead, group: GroupId) -> Result<Option<Grou
         version,
         voters,
     }))
-}
-
-/// Returns true if a process and all disks that it reports on are registered. If not, it has to
-/// register again.
-pub fn is_registered(
-    store: &dyn StoreRead,
-    node: NodeId,
-    reports: &[ServiceReport],
-) -> Result<bool, Fault> {
-    let Some(process) = tables::get::<_, NodeRecord>(store, NODES, node)? else {
-        return Ok(false);
-    };
-    // A disk that has moved away leaves that list with the next observation.
-    let is_new = |report: &&ServiceReport| !process.reported.contains(&report.service);
-    for report in reports.iter().filter(is_new) {
-        let record: Option<ServiceRecord> = tables::get(store, SERVICES, report.service)?;
-        if record.is_none_or(|record| record.node != node) {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }

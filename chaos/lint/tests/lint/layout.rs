@@ -231,6 +231,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "eggs-bench",
         &[
+            "eggs-cluster",
             "eggs-proto",
             "eggs-rpc",
             "eggs-client",

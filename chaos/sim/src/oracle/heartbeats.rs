@@ -16,6 +16,8 @@ pub(crate) struct KnownDisk {
     pub home: NodeId,
     pub silent_ms: u64,
     pub stale: bool,
+    /// The last report of its process names it.
+    pub is_reported: bool,
     pub by_hand: ServiceState,
 }
 
@@ -28,7 +30,14 @@ pub(crate) struct Heard {
 }
 
 impl Heard {
+    fn forget_report(&mut self, node: NodeId) {
+        for disk in self.disks.values_mut() {
+            disk.is_reported &= disk.home != node;
+        }
+    }
+
     pub fn register(&mut self, registration: &RegisterNode) {
+        self.forget_report(registration.node);
         self.processes.insert(registration.node, 0);
         for service in &registration.services {
             let known = self.disks.get(&service.service);
@@ -37,6 +46,7 @@ impl Heard {
                 home: registration.node,
                 silent_ms: 0,
                 stale: false,
+                is_reported: false,
                 by_hand,
             };
             self.disks.insert(service.service, disk);
@@ -57,14 +67,25 @@ impl Heard {
         self.term = observation.term;
         let mut elsewhere = 0;
         for beat in &observation.heartbeats {
-            if let Some(silent_ms) = self.processes.get_mut(&beat.node) {
-                *silent_ms = 0;
-            }
+            self.forget_report(beat.node);
             for report in &beat.services {
                 match self.disks.get_mut(&report.service) {
-                    Some(disk) if disk.home == beat.node => disk.silent_ms = 0,
+                    Some(disk) if disk.home == beat.node => disk.is_reported = true,
                     Some(_) | None => elsewhere += 1,
                 }
+            }
+        }
+        let changed = observation.heartbeats.iter().map(|beat| &beat.node);
+        for node in changed.chain(&observation.unchanged) {
+            self.processes
+                .entry(*node)
+                .and_modify(|silent_ms| *silent_ms = 0);
+            for disk in self
+                .disks
+                .values_mut()
+                .filter(|it| it.home == *node && it.is_reported)
+            {
+                disk.silent_ms = 0;
             }
         }
         for disk in self.disks.values_mut() {

@@ -26,7 +26,10 @@ impl Client {
     /// leader may have been deposed a moment ago.
     pub async fn quiet_shards(&self) -> Vec<QuietShard> {
         let (map, cluster) = (self.map(), &self.inner.cluster);
+        // Each call asks through other shards, because two requests in a row would wake one.
+        let turn: u8 = rand::random();
         let leaders = ShardId::all().filter_map(|shard| {
+            let shard = ShardId(shard.0.wrapping_add(turn));
             Some((
                 map.groups
                     .get(usize::from(GroupId::of_shard(shard).0))?

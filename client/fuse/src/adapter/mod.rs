@@ -105,8 +105,8 @@ impl Filesystem for FuseAdapter {
             });
         }
         let place = take!(self.fs.entry_name(dir, name), reply);
-        self.serve(Op::Lookup, req, Nodes(&[]), |fs, who| async move {
-            answer_lookup(&fs, reply, &place, fs.lookup(who, place.clone()).await);
+        self.serve(Op::Lookup, req, Nodes(&[]), |fs, _| async move {
+            answer_lookup(&fs, reply, &place, fs.lookup(place.clone()).await);
         });
     }
 

@@ -72,9 +72,6 @@ impl FuseAdapter {
             uid: request.uid().unwrap_or(UNNAMED_ID),
             gid: request.gid().unwrap_or(UNNAMED_ID),
         };
-        if !matches!(op, Op::Lookup | Op::Getattr) {
-            fs.recent.forget_thread(who.pid); // the system call that made the lookup has ended
-        }
         // The audit log has no line for these, and they are too frequent to ask for their user.
         let is_audited = !matches!(op, Op::Lookup | Op::Getattr | Op::Getxattr | Op::Statfs);
         let (id, uid, touched) = match subject {

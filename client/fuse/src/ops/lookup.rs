@@ -16,11 +16,7 @@ use crate::node::FileNode;
 
 impl FileSystem {
     /// The inode of a name. A new file of this mount comes before what other clients see.
-    pub async fn lookup(
-        self: &Arc<Self>,
-        who: Caller,
-        place: EntryName,
-    ) -> FsResult<SeenAttributes> {
+    pub async fn lookup(self: &Arc<Self>, place: EntryName) -> FsResult<SeenAttributes> {
         let known = self.names.lock().inode_at(&place);
         // Each path leads through directories, so those do not wait for the closes in them.
         self.gates
@@ -45,10 +41,6 @@ impl FileSystem {
         };
         let seen = self.with_current_pages(seen).await;
         self.names.lock().record_lookup(place, &seen);
-        // One thread of an NFS server works for many clients.
-        if !seen.is_volatile && !self.settings.gateway {
-            self.recent.put(who.pid, seen.attributes);
-        }
         Ok(seen)
     }
 
@@ -124,7 +116,7 @@ impl FileSystem {
         self.lookup_node(to_node(parent)).await
     }
 
-    /// Attributes of a node, perhaps those that the same thread has just been told.
+    /// Attributes of a node, for a thread that has asked the kernel.
     pub async fn getattr_by(
         self: &Arc<Self>,
         who: Caller,
@@ -134,11 +126,7 @@ impl FileSystem {
         if let Some(node) = self.files.get(id) {
             node.note_time_seen(who.pid);
         }
-        let recent = self.recent.get(who.pid, to_inode(id)?);
-        match recent.map(SeenAttributes::closed) {
-            Some(seen) if seen.node == id && self.files.get(id).is_none() => Ok(seen),
-            Some(_) | None => Ok(self.with_current_pages(self.getattr(id).await?).await),
-        }
+        Ok(self.with_current_pages(self.getattr(id).await?).await)
     }
 
     /// Linux takes a larger size first, and drops its pages afterwards. In between, other readers

@@ -245,7 +245,7 @@ impl FileSystem {
             },
             Err(Errno::EXIST) if flags & libc::O_EXCL == 0 => {
                 // With `ESTALE` the kernel begins again, and checks the caller's rights itself.
-                let found = self.lookup(who, place).await;
+                let found = self.lookup(place).await;
                 let seen = found.map_err(|errno| match errno {
                     Errno::NOENT => Errno::STALE,
                     other => other,

@@ -3,26 +3,27 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use eggs_proto::activity::DiskDevice;
+use eggs_proto::activity::{ActivityReport, DiskDevice, ProcessDescription, to_label};
 use eggs_proto::registry::{
-    DiskLatencies, Heartbeat, RegisterNode, ReportDamage, ReportLatencies, ReportMetricsAddress,
-    ReportProgram, ServiceRegistration, ServiceReport,
+    DescribeNode, DiskLatencies, Heartbeat, ProcessReport, RegisterNode, ReportDamage,
+    ReportMetricsAddress, ReportProgram, ServiceRegistration, ServiceReport,
 };
 use eggs_proto::upgrade::{Admission, ProgramVersion};
-use eggs_proto::{BlockServiceId, FeatureLevel, GroupId, NodeId};
+use eggs_proto::{BlockServiceId, FeatureLevel, GroupId, NodeId, Refusal};
+use eggs_rpc::next_tick;
 use tokio_util::sync::CancellationToken;
 
-use super::activity::describe_process;
 use super::announcer::{
-    ANNOUNCE_TIMEOUT, AnnounceAction, AnnounceEvent, Announcer, HeartbeatExtra,
+    ANNOUNCE_TIMEOUT, AnnounceAction, AnnounceEvent, Announcer, HeartbeatExtra, HeartbeatSender,
 };
 use crate::{
     ClaimOutcome, ClusterClient, CopyRefused, GroupError, LocationClaimer, ProcessLocation,
     program_version,
 };
 
-/// Timeout of a claim between two heartbeats. It must not make the next one late.
-const CLAIM_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout of a claim between two heartbeats. New marks wait a second for an entry that they can
+/// share, and the claim must not delay the next heartbeat much.
+const CLAIM_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// What a process registers when it starts.
 #[derive(Clone, Debug)]
@@ -64,7 +65,9 @@ pub struct Condition {
     pub leads: Vec<GroupId>,
     /// Space and errors of its disks.
     pub services: Vec<ServiceReport>,
-    /// Recent latencies of its disks.
+    /// Its load since the last such report. Only for [`HeartbeatExtra::Statistics`].
+    pub activity: Option<ActivityReport>,
+    /// Recent latencies of its disks. Only for [`HeartbeatExtra::Statistics`].
     pub latencies: Vec<DiskLatencies>,
     /// Whether it knows of damaged blocks. The collectors then ask it for them.
     pub has_damage: bool,
@@ -109,7 +112,7 @@ fn wrong_level(program: &ProgramVersion, level: FeatureLevel, install: &str) -> 
 pub async fn announce_process(
     registry: ClusterClient,
     member: Member,
-    mut condition: impl FnMut() -> Condition + Send,
+    mut condition: impl FnMut(HeartbeatExtra) -> Condition + Send,
     stop: CancellationToken,
 ) -> AnnounceEnd {
     let mut keeping_date = std::pin::pin!(crate::clocks::keep_date(&registry, member.node));
@@ -117,6 +120,7 @@ pub async fn announce_process(
     let mut event = AnnounceEvent::Resumed;
     let (mut complained, mut is_described) = (false, false);
     let run = rand::random();
+    let mut sender = HeartbeatSender::new(run);
     let location = member.location.clone();
     let mut claimer = LocationClaimer::new(member.node, member.address.clone(), location);
     let mut registered = member.clone();
@@ -142,25 +146,29 @@ pub async fn announce_process(
                     register_process(&registry, &registered, &mut complained).await?
                 }
                 AnnounceAction::Heartbeat(extra) => {
-                    let mut condition = condition();
+                    let mut condition = condition(extra);
                     condition
                         .services
                         .retain(|disk| claimer.can_serve(disk.service));
                     condition
                         .latencies
                         .retain(|disk| claimer.can_serve(disk.service));
-                    let heartbeat = send_heartbeat(&registry, member.node, condition, extra).await;
+                    let heartbeat =
+                        send_heartbeat(&registry, &mut sender, member.node, condition).await;
                     if heartbeat.is_ok() && !is_described {
                         is_described = report_metrics_address(&registry, &member).await
                             && describe_process(&registry, &registered, run).await;
                     }
-                    match heartbeat {
-                        Ok(()) => claim_again(&registry, &mut claimer, &registered).await?,
-                        Err(_) => AnnounceEvent::Failed,
-                    }
+                    heartbeat.map_or(AnnounceEvent::Failed, |()| AnnounceEvent::Accepted)
                 }
                 AnnounceAction::Pause(pause) => {
-                    tokio::time::sleep(pause).await;
+                    let tick = next_tick(pause);
+                    if event == AnnounceEvent::Accepted
+                        && !claim_again(&registry, &mut claimer, &registered).await?
+                    {
+                        return Ok(AnnounceEvent::Outdated);
+                    }
+                    tick.await;
                     AnnounceEvent::Resumed
                 }
             };
@@ -179,21 +187,18 @@ pub async fn announce_process(
     }
 }
 
-/// Checks that the process still has its name, and has registered all disks that it may serve.
+/// Returns true if the process still has its name, and has registered all disks that it may serve.
 async fn claim_again(
     registry: &ClusterClient,
     claimer: &mut LocationClaimer,
     registered: &Member,
-) -> Result<AnnounceEvent, CopyRefused> {
+) -> Result<bool, CopyRefused> {
     let outcome = claimer.claim_location(registry, CLAIM_TIMEOUT).await?;
     let is_registered = |service: BlockServiceId| {
         let mut disks = registered.services.iter();
         disks.any(|disk| disk.service == service)
     };
-    if matches!(outcome, ClaimOutcome::Waits) || !claimer.granted().all(is_registered) {
-        return Ok(AnnounceEvent::Outdated);
-    }
-    Ok(AnnounceEvent::Accepted)
+    Ok(!matches!(outcome, ClaimOutcome::Waits) && claimer.granted().all(is_registered))
 }
 
 /// Reports the program and registers the process. Logs only the first failure in a row. Fails if
@@ -245,28 +250,32 @@ fn not_registered(node: NodeId, error: &GroupError, complained: &mut bool) -> An
 
 async fn send_heartbeat(
     registry: &ClusterClient,
+    sender: &mut HeartbeatSender,
     node: NodeId,
     condition: Condition,
-    extra: HeartbeatExtra,
 ) -> Result<(), GroupError> {
-    let heartbeat = Heartbeat {
+    let report = ProcessReport {
         node,
         leads: condition.leads,
         services: condition.services,
     };
-    registry.send_heartbeat(heartbeat, ANNOUNCE_TIMEOUT).await?;
+    let mut send = || {
+        let heartbeat = Heartbeat {
+            latencies: condition.latencies.clone(),
+            activity: condition.activity.clone().map(Box::new),
+            ..sender.next_heartbeat(&report)
+        };
+        registry.send_heartbeat(heartbeat, ANNOUNCE_TIMEOUT)
+    };
+    match send().await {
+        Err(GroupError::Refused(Refusal::Changed)) => send().await?, // now it is whole
+        sent => sent?,
+    }
+    sender.record_accepted(report);
     if condition.has_damage {
         let reported = registry.call_registry(ReportDamage(node), ANNOUNCE_TIMEOUT);
         if let Err(error) = reported.await {
             tracing::debug!(%error, "damage was not reported; the next heartbeat repeats it");
-        }
-    }
-    let disks = condition.latencies;
-    if extra == HeartbeatExtra::Latencies && !disks.is_empty() {
-        // The next report replaces one that a new leader missed.
-        let reported = registry.call_registry(ReportLatencies { node, disks }, ANNOUNCE_TIMEOUT);
-        if let Err(error) = reported.await {
-            tracing::debug!(%error, "cannot report disk latencies to the registry");
         }
     }
     Ok(())
@@ -277,6 +286,25 @@ async fn report_metrics_address(registry: &ClusterClient, member: &Member) -> bo
     let (node, address) = (member.node, member.metrics_address());
     let reported = registry.call_registry(ReportMetricsAddress { node, address }, ANNOUNCE_TIMEOUT);
     matches!(reported.await, Ok(()) | Err(GroupError::Refused(_)))
+}
+
+/// Describes a process and the disks that it has registered. `run` is its random number. Returns
+/// false if the next heartbeat has to repeat it.
+async fn describe_process(registry: &ClusterClient, registered: &Member, run: u64) -> bool {
+    let mut disks = registered.devices.clone();
+    disks.retain(|(id, _)| registered.services.iter().any(|disk| disk.service == *id));
+    let host = host_name();
+    let request = DescribeNode {
+        node: registered.node,
+        description: ProcessDescription { host, run, disks },
+    };
+    let described = registry.call_registry(request, ANNOUNCE_TIMEOUT).await;
+    matches!(described, Ok(()) | Err(GroupError::Refused(_)))
+}
+
+/// The name of this host; empty if the kernel does not tell it.
+fn host_name() -> String {
+    to_label(&std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use eggs_machine::bugs::{Bug, planted};
+use eggs_proto::registry::{Heartbeat, ProcessReport};
 
 /// Timeout of each request.
 pub const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -12,8 +13,8 @@ const HEARTBEAT_PERIOD: Duration = Duration::from_millis(1000);
 const PAUSE: Duration = Duration::from_millis(500);
 /// Failed heartbeats in a row after which the process registers again.
 const FAILED_HEARTBEATS_MAX: u32 = 3;
-/// Heartbeats per latency report.
-const HEARTBEATS_PER_LATENCY_REPORT: u32 = 10;
+/// One of so many heartbeats carries statistics.
+const HEARTBEATS_PER_STATISTICS: u32 = 10;
 
 /// What the process does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,13 +27,13 @@ pub enum AnnounceAction {
     Pause(Duration),
 }
 
-/// What the process reports after a heartbeat.
+/// What a heartbeat carries besides the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeartbeatExtra {
     /// Nothing.
     None,
-    /// The latencies of its disks. A later report makes up for a failed one.
-    Latencies,
+    /// The load, and the latencies of the disks. A later heartbeat makes up for a failed one.
+    Statistics,
 }
 
 /// The result of the last action.
@@ -106,12 +107,53 @@ impl Announcer {
 
     fn next_heartbeat(&mut self) -> AnnounceAction {
         self.heartbeats = self.heartbeats.wrapping_add(1);
-        let with_latencies = self.heartbeats % HEARTBEATS_PER_LATENCY_REPORT == 0;
-        AnnounceAction::Heartbeat(if with_latencies {
-            HeartbeatExtra::Latencies
+        let with_statistics = self.heartbeats % HEARTBEATS_PER_STATISTICS == 0;
+        AnnounceAction::Heartbeat(if with_statistics {
+            HeartbeatExtra::Statistics
         } else {
             HeartbeatExtra::None
         })
+    }
+}
+
+/// Leaves out of each heartbeat what the leader of the registry has already (ADR 109).
+#[derive(Debug)]
+pub struct HeartbeatSender {
+    version: u64,
+    accepted: Option<ProcessReport>,
+}
+
+impl HeartbeatSender {
+    /// `run` is a random number, which tells this process from its copies and its earlier runs.
+    pub const fn new(run: u64) -> Self {
+        Self {
+            version: run,
+            accepted: None,
+        }
+    }
+
+    /// The heartbeat for a report. It is whole unless the leader has accepted the last one.
+    pub fn next_heartbeat(&mut self, report: &ProcessReport) -> Heartbeat {
+        let mut heartbeat = Heartbeat::from(report.clone());
+        if let Some(accepted) = self.accepted.take().filter(|it| it.has_same_parts(report)) {
+            let mut known = accepted.services.iter();
+            heartbeat
+                .report
+                .services
+                .retain(|disk| known.next() != Some(disk));
+            heartbeat.report.leads.clear();
+            heartbeat.since = Some(self.version);
+        }
+        self.version = self.version.wrapping_add(1);
+        Heartbeat {
+            version: self.version,
+            ..heartbeat
+        }
+    }
+
+    /// Notes that the leader has accepted the last heartbeat, which was for this report.
+    pub fn record_accepted(&mut self, report: ProcessReport) {
+        self.accepted = Some(report);
     }
 }
 
@@ -149,7 +191,7 @@ mod tests {
         let mut reports = 0;
         let mut action = announcer.next_action(AnnounceEvent::Accepted);
         for _ in 0..30 {
-            reports += u32::from(action == AnnounceAction::Heartbeat(HeartbeatExtra::Latencies));
+            reports += u32::from(action == AnnounceAction::Heartbeat(HeartbeatExtra::Statistics));
             announcer.next_action(AnnounceEvent::Accepted);
             action = announcer.next_action(AnnounceEvent::Resumed);
         }

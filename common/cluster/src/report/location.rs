@@ -5,17 +5,18 @@ use std::net::{SocketAddr, UdpSocket};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fmt, fs, io};
 
 use eggs_proto::location::{
     ClaimVerdicts, DiskClaim, LocationClaim, LocationId, LocationVerdict, NameHolder,
 };
 use eggs_proto::{BlockServiceId, Checksum, NodeId, ProcessRole, encode};
+use tokio::time::Instant;
 
 use crate::{ClusterClient, GroupError};
 
-/// Time between equal claims. They tell a process that was cut off that it has lost its name.
+/// Least time between equal claims. They tell a process that was cut off that its name is lost.
 const CLAIM_AGAIN: Duration = Duration::from_secs(5);
 
 /// The location of a directory: its inode, in this run of this kernel.
@@ -136,7 +137,7 @@ impl LocationClaimer {
         self.granted_at = None;
     }
 
-    /// Claims the name and the disks, unless the registry has granted the same a moment ago.
+    /// Claims the name and the disks, unless the registry has granted the same lately.
     pub async fn claim_location(
         &mut self,
         registry: &ClusterClient,
@@ -144,7 +145,10 @@ impl LocationClaimer {
     ) -> Result<ClaimOutcome, CopyRefused> {
         let disks = self.location.disks.as_ref();
         let claims = disks.map(|disks| disks.claims()).unwrap_or_default();
-        let is_recent = |at: Instant| at.elapsed() < CLAIM_AGAIN;
+        let is_recent = |at: Instant| match claims.iter().any(|disk| disk.was_refused) {
+            true => at.elapsed() < CLAIM_AGAIN, // or health would forget the copy
+            false => !registry.is_repeat_due(at, CLAIM_AGAIN),
+        };
         if self.granted_at.is_some_and(is_recent) && claims == self.claim.disks {
             return Ok(ClaimOutcome::Acts);
         }

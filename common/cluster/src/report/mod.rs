@@ -1,9 +1,8 @@
 //! What a server reports to the registry in the background.
 //!
 //! [`announce`] claims the location of a process, registers it, and sends its heartbeats. The other
-//! tasks report the voters of its groups, its free space, the erasure schemes in use, and its load.
+//! tasks report the voters of its groups, its free space, and the erasure schemes in use.
 
-pub(crate) mod activity;
 pub(crate) mod announce;
 pub(crate) mod announcer;
 pub(crate) mod location;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use eggs_proto::NodeId;
 use eggs_proto::registry::{ReplaceSchemes, ReportSchemes, SCHEMES_MAX, SchemeInUse};
+use eggs_rpc::next_tick;
 use tokio_util::sync::CancellationToken;
 
 use crate::{ClusterClient, GroupError};
@@ -58,9 +59,7 @@ pub async fn report_schemes(
     stop: CancellationToken,
 ) {
     let mut untold = SchemeNews::default();
-    let mut ticks = tokio::time::interval(PERIOD);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+    while stop.run_until_cancelled(next_tick(PERIOD)).await.is_some() {
         untold.extend(take());
         let Some(answer) = stop
             .run_until_cancelled(send_news(&registry, node, &mut untold))

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::NodeId;
 use eggs_proto::registry::{ReportSpace, SpaceLevel, SpaceReport};
+use eggs_rpc::next_tick;
 use tokio_util::sync::CancellationToken;
 
 use crate::ClusterClient;
@@ -24,9 +25,7 @@ pub async fn report_space(
     stop: CancellationToken,
 ) {
     let mut said: Option<(SpaceLevel, Instant)> = None;
-    let mut ticks = tokio::time::interval(PERIOD);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+    while stop.run_until_cancelled(next_tick(PERIOD)).await.is_some() {
         let report = look();
         let is_known = said.is_some_and(|(level, at)| {
             level == report.level && (level == SpaceLevel::Ample || at.elapsed() < AGAIN)

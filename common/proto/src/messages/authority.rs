@@ -53,6 +53,8 @@ pub enum AuthorityReply {
         trust: Option<TrustBundle>,
         /// The date of the cluster, once a majority agrees on it.
         date: Option<Time>,
+        /// True if the registry has recorded the certificate of this check-in.
+        is_noted: bool,
     },
     /// One certificate for each key.
     Signed(Vec<SignedCertificate>),

@@ -67,6 +67,7 @@ fn claims_and_messages_keep_their_bytes() {
         encode(&AuthorityReply::News {
             trust: None,
             date: Some(Time(2)),
+            is_noted: true,
         }),
         encode(&AuthorityReply::Signed(vec![signed])),
     ];
@@ -80,7 +81,7 @@ fn claims_and_messages_keep_their_bytes() {
         0203010102
         0301
         0401
-        00000102
+        0000010201
         0101010101020103010104010105010367633006010102"#]]
     .assert_eq(&all.map(|bytes| crate::hex(&bytes)).join("\n"));
 }

@@ -402,8 +402,8 @@ fn registry_messages_are_pinned() {
             ListLostProcesses, ReportProgram, RegisterNode, DescribeNode, ReportMetricsAddress,
             Heartbeat, ClaimLocation, ClaimName, ConfirmName, NameSuccessor, RetireNode,
             ReportMembers, ReportReplicas, GetStorePosition, ReportSpace, ReportSchemes,
-            ReplaceSchemes, ReportActivity, ReportWork, NoteData, GetClock, ReportClock, GetKeys,
-            SetServiceState, ListDisks, ListReviews, NoteReview, ReportLatencies, ReportDamage,
+            ReplaceSchemes, ReportWork, NoteData, GetClock, ReportClock, GetKeys,
+            SetServiceState, ListDisks, ListReviews, NoteReview, ReportDamage,
             ListDamageReporters, GetSettings, ChangeSetting, SetQuota, RaiseLevel, NoteRecovery,
             ListIdentities, IssueIdentity, RenewIdentity, RevokeIdentity, GetRateAllowance,
             ListCertificates, ChangeCertificates, IssueSignInCode, SignIn, SignOut, VerifyToken,
@@ -411,7 +411,7 @@ fn registry_messages_are_pinned() {
             ListSnapshotDuties,
         ],
         [
-            GetMap { known: Some(Epoch(1)), known_fills: None }.into(),
+            GetMap { known: Some(Epoch(1)), known_fills: None, is_poll: false }.into(),
             eggs_proto::MapPart::Named { nodes: vec![node], services: vec![SERVICE] }.into(),
             GetLastKnown.into(),
             GetHealth.into(),
@@ -423,7 +423,14 @@ fn registry_messages_are_pinned() {
             RegisterNode { node, address: address.clone(), groups, services: vec![registration] }.into(),
             DescribeNode { node, description: description() }.into(),
             ReportMetricsAddress { node, address: Some(address.clone()) }.into(),
-            Heartbeat { node, leads: vec![GroupId(1)], services: vec![report] }.into(),
+            Heartbeat {
+                report: ProcessReport { node, leads: vec![GroupId(1)], services: vec![report] },
+                version: 3,
+                since: Some(2),
+                latencies: vec![latencies()],
+                activity: Some(activity().into()),
+                clock_and_trust: Some((eggs_proto::Time(4), eggs_proto::Checksum(5))),
+            }.into(),
             locations::claim(node).into(),
             ClaimName { node, incarnation: 1 }.into(),
             ConfirmName(ClaimName { node, incarnation: 1 }).into(),
@@ -435,7 +442,6 @@ fn registry_messages_are_pinned() {
             ReportSpace { node, report: space }.into(),
             ReportSchemes { node, in_use: vec![in_use] }.into(),
             ReplaceSchemes(ReportSchemes { node, in_use: vec![in_use] }).into(),
-            ReportActivity { node, report: activity() }.into(),
             ReportWork { node, progress: vec![(WORK.kind, WORK.progress)] }.into(),
             damage::DataNews::OtherPolicy.into(),
             GetClock.into(),
@@ -445,7 +451,6 @@ fn registry_messages_are_pinned() {
             ListDisks { after: Some(SERVICE) }.into(),
             ListReviews.into(),
             locations::progress().into(),
-            ReportLatencies { node, disks: vec![latencies()] }.into(),
             ReportDamage(node).into(),
             ListDamageReporters.into(),
             GetSettings.into(),
@@ -570,7 +575,7 @@ fn registry_messages_are_pinned() {
             }),
             RegistryReply::Grant(crate::dashboard::grant()),
             RegistryReply::Grants(vec![crate::dashboard::grant()]),
-            RegistryReply::Heard(Some(HeartbeatAck { epoch: Epoch(1), fill_epoch: Epoch(3), date: eggs_proto::Time(2) })),
+            RegistryReply::Heard(Some(HeartbeatAck { trust: eggs_proto::Checksum(5), epoch: Epoch(1), fill_epoch: Epoch(3), date: eggs_proto::Time(2) })),
             RegistryReply::MapChanges(eggs_proto::MapChanges { epoch: Epoch(1), fill_epoch: Some(Epoch(2)), quotas: Some(Vec::new()), ..Default::default() }),
             RegistryReply::Nodes(vec![node]),
             RegistryReply::Duties(vec![crate::duties::status()]),
@@ -601,7 +606,7 @@ fn registry_messages_are_pinned() {
             Clock 16818080803001020301818080803001
             Grant 170101017802
             Grants 18010101017802
-            Heard 1901010302
+            Heard 190101030205
             MapChanges 1a0101020000000000010001
             Nodes 1b018180808030
             Duties 1c018080808080808004010178022f61020304

@@ -21,41 +21,40 @@ pub(crate) mod stamp;
 pub(crate) mod terms;
 pub(crate) mod witness;
 
-use std::collections::BTreeSet;
 use std::sync::Weak;
 use std::time::Duration;
 
-use eggs_proto::NodeId;
+use eggs_rpc::next_tick;
 use openraft::async_runtime::WatchReceiver;
+use tokio::time::Instant;
 
 use crate::node::NodeInner;
 use crate::node::scan_throttle::ScanRounds;
 
-/// Interval at which the positions of peers are stored.
+/// Interval at which the positions of peers are stored while they change, and otherwise.
 const ROUND: Duration = Duration::from_millis(100);
-/// Every tenth round stores the commit indexes, too.
-const COMMITS_EVERY: u32 = 10;
+const IDLE_ROUND: Duration = Duration::from_millis(250);
+/// The first round after this time stores the commit indexes, too.
+const COMMITS_EVERY: Duration = Duration::from_millis(900);
 
 /// Stores what this process has seen, without a sync of its own, until the node is dropped.
 pub(crate) async fn persist_positions(node: Weak<NodeInner>) {
-    let mut rounds = tokio::time::interval(ROUND);
-    rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let (mut alive, mut scans) = (BTreeSet::new(), ScanRounds::default());
-    for round in (0..COMMITS_EVERY).cycle() {
-        rounds.tick().await;
+    let (mut period, mut commits_due) = (ROUND, Instant::now());
+    let mut scans = ScanRounds::default();
+    loop {
+        next_tick(period).await;
         let Some(node) = node.upgrade() else {
             return;
         };
-        let before = std::mem::replace(&mut alive, live_peers(&node));
-        // A host that is reset with its memory does not start again. Before it can do harm, it
-        // loses the peers that know better. So that loss begins a run, as a start does.
-        if !before.is_subset(&alive) {
-            node.log.witness.end_run();
-        }
-        node.log.store_seen_positions();
-        if round > 0 {
+        period = if node.log.store_seen_positions() {
+            ROUND
+        } else {
+            IDLE_ROUND
+        };
+        if Instant::now() < commits_due {
             continue;
         }
+        commits_due = Instant::now() + COMMITS_EVERY;
         let covers = scans.begin_scan(&node);
         for group in node.groups.iter().filter(|group| covers(group)) {
             let metrics = group.replica.raft.metrics();
@@ -63,12 +62,4 @@ pub(crate) async fn persist_positions(node: Weak<NodeInner>) {
             group.replica.log.note_committed(committed);
         }
     }
-}
-
-fn live_peers(node: &NodeInner) -> BTreeSet<NodeId> {
-    let detector = node.monitor.detector();
-    let peers = detector.watched_peers();
-    peers
-        .filter(|peer| detector.status(*peer).is_alive())
-        .collect()
 }

@@ -74,11 +74,13 @@ impl Node {
             .collect()
     }
 
-    /// True if all groups have been quiesced for some seconds, so that their members are the same.
+    /// True if all groups have been quiesced for some seconds and all peers answer, so that
+    /// members and leaders are the same.
     pub fn is_at_rest(&self) -> bool {
         let now = tokio::time::Instant::now();
         self.groups()
             .all(|group| group.replica.quiesce_state.is_resting(now))
+            && self.shared.monitor.detector().are_all_alive()
     }
 
     /// Learns newer memberships from the registry. This node may have been removed from a group

@@ -19,7 +19,7 @@ use crate::group::Group;
 use crate::node::NodeInner;
 use crate::node::catch_up::{self, LogBudget};
 use crate::node::reclaim;
-use crate::node::scan_throttle::{ScanRounds, pause_after};
+use crate::node::scan_throttle::{ScanRounds, next_scan};
 use crate::storage::state::CompactionPolicy;
 
 const ROUND: Duration = Duration::from_secs(1);
@@ -41,7 +41,6 @@ pub(crate) async fn maintain_groups(node: Weak<NodeInner>) {
     let mut compaction = CompactionPolicy::default();
     let (mut due, mut rounds) = (Instant::now(), ScanRounds::default());
     loop {
-        tokio::time::sleep_until(due).await;
         let Some(node) = node.upgrade() else {
             return;
         };
@@ -80,7 +79,8 @@ pub(crate) async fn maintain_groups(node: Weak<NodeInner>) {
             rounds.cover_all();
         }
         hand_back(&misplaced, &mut up_to_date_since).await;
-        due = Instant::now() + pause_after(due, ROUND);
+        drop(node);
+        due = next_scan(due, ROUND).await;
     }
 }
 

@@ -6,13 +6,15 @@
 
 use std::time::Duration;
 
+use eggs_rpc::{next_tick, until_tick};
 use tokio::time::Instant;
 
 use crate::Group;
 use crate::node::NodeInner;
 
 /// A scan that ends later than this after it was due stretches the next pause in proportion.
-const LAG_NORMAL: Duration = Duration::from_millis(10);
+/// All periodic work of a host is due at the same moment.
+const LAG_NORMAL: Duration = Duration::from_millis(20);
 /// A pause is at most so many times its period.
 const STRETCH_MAX: f64 = 5.0;
 
@@ -38,9 +40,18 @@ impl ScanRounds {
     }
 }
 
-/// The time between a scan that was due at `due` and has just ended, and the next one.
-pub(crate) fn pause_after(due: Instant, period: Duration) -> Duration {
-    period.mul_f64(stretch_factor(due.elapsed()))
+/// Waits between a scan that was due at `due` and has just ended, and the next one. Returns when
+/// that one was due.
+pub(crate) fn next_scan(due: Instant, period: Duration) -> impl Future<Output = Instant> + use<> {
+    let ticks = stretch_factor(due.elapsed()).round() as u32;
+    async move {
+        for _ in 1..ticks {
+            next_tick(period).await;
+        }
+        let due = Instant::now() + until_tick(period);
+        next_tick(period).await;
+        due
+    }
 }
 
 fn stretch_factor(lag: Duration) -> f64 {
@@ -55,7 +66,7 @@ mod tests {
     fn only_a_late_scan_stretches_the_pause_and_only_so_far() {
         let period = Duration::from_secs(1);
         let pauses =
-            [0, 10, 30, 60_000].map(|ms| period.mul_f64(stretch_factor(Duration::from_millis(ms))));
+            [0, 20, 60, 60_000].map(|ms| period.mul_f64(stretch_factor(Duration::from_millis(ms))));
         assert_eq!(
             pauses.map(|pause| pause.as_secs_f64().round() as u64),
             [1, 1, 3, 5]

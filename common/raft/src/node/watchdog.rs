@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use eggs_proto::replicas::{ReplicaReport, ReplicaTrouble, TROUBLES_MAX, TroubleKind};
 use eggs_proto::{GroupId, NodeId};
+use eggs_rpc::next_tick;
 
 use crate::Group;
 use crate::node::NodeInner;
@@ -70,11 +71,10 @@ struct GroupWatch {
 pub(crate) async fn watch_groups(node: Weak<NodeInner>) {
     let mut watches: BTreeMap<GroupId, GroupWatch> = BTreeMap::new();
     // The first round is at once, so that a restart does not interrupt the report of a fork.
-    let mut rounds = tokio::time::interval(ROUND);
-    rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut period = Duration::ZERO;
     let mut scans = ScanRounds::default();
     loop {
-        rounds.tick().await;
+        next_tick(std::mem::replace(&mut period, ROUND)).await;
         let Some(node) = node.upgrade() else {
             return;
         };
@@ -94,9 +94,8 @@ pub(crate) async fn watch_groups(node: Weak<NodeInner>) {
         }
         troubles.sort_by_key(|trouble| trouble.kind);
         troubles.truncate(TROUBLES_MAX);
-        let led = node.groups.iter().filter(|group| group.is_leader());
-        let mut equal: Vec<GroupId> = led.map(Group::id).collect();
-        equal.retain(|group| node.comparisons.is_equal(*group));
+        let is_equal = |group: &&Group| node.comparisons.is_equal(group.id()) && group.is_leader();
+        let equal = node.groups.iter().filter(is_equal).map(Group::id).collect();
         *node.findings.lock() = ReplicaReport {
             position: None,
             troubles,

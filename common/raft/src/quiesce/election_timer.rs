@@ -16,12 +16,12 @@ use super::quiesce_state::WakeResult;
 use crate::Timing;
 use crate::group::Group;
 use crate::node::NodeInner;
-use crate::node::scan_throttle::pause_after;
+use crate::node::scan_throttle::{ScanRounds, next_scan};
 
 /// Interval of the checks, unless a peer's status changes.
 const ROUND: Duration = Duration::from_millis(100);
 /// Interval of the checks while all groups have leaders and no peer's status changes. A check
-/// reads the state of every group, which an idle process should not do often.
+/// mostly leaves out groups that rest, because a leader that steps down disputes their rest.
 const ROUND_WITH_LEADERS: Duration = Duration::from_millis(500);
 /// Interval while this replica campaigns as the successor.
 const ROUND_AS_SUCCESSOR: Duration = Duration::from_millis(25);
@@ -32,13 +32,19 @@ const CAMPAIGN_AGAIN: Duration = Duration::from_millis(75);
 pub(crate) async fn run_timers(node: Weak<NodeInner>, timing: Timing) {
     let mut known = BTreeMap::new();
     let mut window = CampaignWindow::new(timing.campaign_turn());
-    let mut timers = ElectionTimers::default();
-    let mut due = Instant::now();
+    let (mut timers, mut scans) = (ElectionTimers::default(), ScanRounds::default());
+    let mut scan = std::pin::pin!(next_scan(Instant::now(), ROUND));
+    let mut due = Some(Instant::now());
     loop {
         let Some(node) = node.upgrade() else {
             return;
         };
         let changes = peer_changes(&node, &mut known);
+        // A host that is reset with its memory does not start again. Before it can do harm, it
+        // loses the peers that know better. So that loss begins a run, as a start does.
+        if changes.left {
+            node.log.witness.end_run();
+        }
         for group in node.groups.iter().filter(|_| changes.returned) {
             if !changes.restarted.is_empty()
                 && group
@@ -51,14 +57,21 @@ pub(crate) async fn run_timers(node: Weak<NodeInner>, timing: Timing) {
                 wake_group(group).await;
             }
         }
-        if changes.returned || changes.left || Instant::now() >= due {
-            let round = adjust_timers(&node, &mut window, &mut timers).await;
-            due = Instant::now() + pause_after(due, round);
+        if changes.returned || changes.left || due.is_some() {
+            if changes.returned || changes.left {
+                scans.cover_all();
+            }
+            let round =
+                adjust_timers(&node, scans.begin_scan(&node), &mut window, &mut timers).await;
+            if round != ROUND_WITH_LEADERS {
+                scans.cover_all();
+            }
+            scan.set(next_scan(due.take().unwrap_or_else(Instant::now), round));
         }
         let monitor = std::sync::Arc::clone(&node.monitor);
         drop(node);
         tokio::select! {
-            () = tokio::time::sleep_until(due) => {}
+            at = &mut scan => due = Some(at),
             () = monitor.news.notified() => {}
         }
     }
@@ -135,11 +148,12 @@ async fn wake_group(group: &Group) {
 /// check.
 async fn adjust_timers(
     node: &NodeInner,
+    covers: impl Fn(&Group) -> bool,
     window: &mut CampaignWindow,
     timers: &mut ElectionTimers,
 ) -> Duration {
     let (mut candidates, mut lacks_leader) = (Vec::new(), false);
-    for group in &node.groups {
+    for group in node.groups.iter().filter(|group| covers(group)) {
         let replica = &group.replica;
         let policy = node.monitor.election_policy(replica.view());
         lacks_leader |= policy != ElectionPolicy::Stay;

@@ -7,17 +7,18 @@ use std::collections::BTreeSet;
 use std::sync::Weak;
 use std::time::Duration;
 
+use eggs_rpc::next_tick;
 use futures::{Stream, StreamExt as _, stream};
 
 use super::agree;
+use super::peer_monitor::PROBE_PERIOD;
 use crate::node::NodeInner;
 use crate::node::scan_throttle::ScanRounds;
 use crate::published::PublishedState as _;
 
 /// Runs until the node is dropped.
 pub(crate) async fn send_heartbeats(node: Weak<NodeInner>, period: Duration) {
-    let mut heartbeats = tokio::time::interval(period);
-    heartbeats.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut tick = std::pin::pin!(next_tick(period));
     let Some(mut changes) = node.upgrade().map(|node| leader_changes(&node)) else {
         return;
     };
@@ -26,7 +27,7 @@ pub(crate) async fn send_heartbeats(node: Weak<NodeInner>, period: Duration) {
     let mut scans = ScanRounds::default();
     loop {
         tokio::select! {
-            _ = heartbeats.tick() => {}
+            () = &mut tick => {}
             Some((at, leads)) = changes.next() => {
                 if leads { led.insert(at) } else { led.remove(&at) };
                 if let Some(node) = node.upgrade() {
@@ -38,6 +39,14 @@ pub(crate) async fn send_heartbeats(node: Weak<NodeInner>, period: Duration) {
         let Some(node) = node.upgrade() else {
             return;
         };
+        // A request that wakes a group renews its lease, so the first heartbeat may come later.
+        let is_awake = |at: &usize| !node.groups[*at].replica.quiesce_state.is_quiesced();
+        let pause = if led.iter().any(is_awake) {
+            period
+        } else {
+            PROBE_PERIOD.min(period * 5 / 2)
+        };
+        tick.set(next_tick(pause));
         let covers = scans.begin_scan(&node);
         for group in led.iter().map(|at| &node.groups[*at]) {
             let is_quiesced = group.replica.quiesce_state.is_quiesced();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_proto::{GroupId, NodeId};
+use eggs_rpc::next_tick;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::Instant;
 
@@ -32,7 +33,7 @@ pub(crate) async fn probe_peers(node: Weak<NodeInner>) {
         let now = Instant::now();
         let is_claiming = now >= claim_at;
         if is_claiming {
-            claim_at = now + CLAIM_EVERY;
+            claim_at = now + CLAIM_EVERY - PROBE_PERIOD / 2; // ticks do not come exactly on time
         }
         let may_differ = is_claiming && node.groups.iter().any(scans.begin_scan(&node));
         let members = may_differ.then(|| all_members(&node));
@@ -61,7 +62,7 @@ pub(crate) async fn probe_peers(node: Weak<NodeInner>) {
         let monitor = Arc::clone(&node.monitor);
         drop(node);
         tokio::select! {
-            () = tokio::time::sleep(period) => {}
+            () = next_tick(period) => {}
             () = monitor.doubt.notified() => tokio::time::sleep(RETRY_DELAY).await,
         }
         monitor.news.notify_one();

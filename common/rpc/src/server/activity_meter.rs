@@ -56,6 +56,12 @@ pub(super) struct PayloadBytes {
 }
 
 impl ActivityMeter {
+    /// Returns a function that reports the activity since its last call.
+    pub fn into_reports(self) -> impl FnMut() -> ActivityReport {
+        let mut since = std::time::Instant::now();
+        move || self.take_report(std::mem::replace(&mut since, std::time::Instant::now()).elapsed())
+    }
+
     /// Counts a metadata request of a client.
     pub fn record_latency(&self, operation: MetadataOperation, took: Duration) {
         let counters = match operation {

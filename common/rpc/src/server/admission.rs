@@ -45,7 +45,7 @@ impl<H: Handler> ServerState<H> {
     pub(super) async fn until_dismissed(&self, peer: &Peer) {
         let mut verified_by = peer.certificate.verified_by.clone();
         let reason = loop {
-            tokio::time::sleep(peer.identity.as_ref().map_or(CHECK, |_| IDENTITY_CHECK)).await;
+            crate::next_tick(peer.identity.as_ref().map_or(CHECK, |_| IDENTITY_CHECK)).await;
             if let Some(identity) = &peer.identity {
                 self.update_buckets(identity);
             }

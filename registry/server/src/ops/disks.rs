@@ -6,13 +6,12 @@ use eggs_host::read_error;
 use eggs_proto::ProcessRole::{Blocks, Gc, Shard};
 use eggs_proto::location::{REVIEWS_MAX, ReviewProgress};
 use eggs_proto::registry::{
-    GetKeys, ListDamageReporters, ListDisks, ListReviews, ReportDamage, ReportLatencies,
-    SetServiceState,
+    GetKeys, ListDamageReporters, ListDisks, ListReviews, ReportDamage, SetServiceState,
 };
-use eggs_proto::{CallResult, NAMED_ENTRIES_MAX, PAGE_DISKS_MAX};
-use eggs_registry_state::{SERVICES_PER_NODE_MAX, read_reviews, service_keys};
+use eggs_proto::{CallResult, NAMED_ENTRIES_MAX, PAGE_DISKS_MAX, Refusal};
+use eggs_registry_state::{read_reviews, service_keys};
 
-use crate::operation::{AuditEntry, Caller, Operation, RequestContext, SERVERS, check_length};
+use crate::operation::{AuditEntry, Caller, Operation, RequestContext, check_length};
 use crate::view_cache::SharedView;
 
 impl Operation for GetKeys {
@@ -69,22 +68,12 @@ impl Operation for ReviewProgress {
     }
 }
 
-impl Operation for ReportLatencies {
-    const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
-
-    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
-        check_length(&self.disks, SERVICES_PER_NODE_MAX)?;
-        cx.replica.accept_reporter(self.node, &[])?;
-        cx.replica.latencies.store_report(self.node, self.disks);
-        Ok(())
-    }
-}
-
 impl Operation for ReportDamage {
     const CALLER: Caller<Self> = Caller::Itself(&[Blocks], |it| it.0);
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
-        cx.replica.accept_reporter(self.0, &[])?;
+        cx.replica.require_leader()?;
+        cx.replica.address_of(self.0).ok_or(Refusal::NotFound)?;
         cx.replica.damage.record_report(self.0, Instant::now());
         Ok(())
     }

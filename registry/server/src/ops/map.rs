@@ -5,11 +5,16 @@ use eggs_host::read_error;
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::registry::{GetMap, RegistryReply};
 use eggs_proto::{AccessRight, CallError, CallResult, MapPart, NAMED_ENTRIES_MAX, Quota};
-use eggs_registry_state::{fill_epoch, map_changes, map_version, named_entries};
+use eggs_raft::ReadPoint;
+use eggs_registry_state::{map_changes, map_epochs, named_entries};
+use std::time::{Duration, Instant};
 
 use crate::map_replies::{MapVersion, VersionStep};
 use crate::operation::{Caller, EncodedReply, Operation, RequestContext, check_length};
 use crate::replica::{Replica, unreadable_state};
+
+/// The reply to a poll may be this old.
+const POLL_LAG_MAX: Duration = Duration::from_millis(250);
 
 /// A restricted client sees only the quotas of its own directories.
 impl Operation<EncodedReply> for GetMap {
@@ -22,10 +27,15 @@ impl Operation<EncodedReply> for GetMap {
         let is_shown = move |quota: &Quota| {
             (identity.as_ref()).is_none_or(|it| it.has_right(quota.dir, AccessRight::Read))
         };
-        let group = &replica.group;
-        let point = group.wait_readable_anywhere(cx.deadline).await;
-        let changes = group.read_at(point.map_err(read_error)?, |store| match self.known {
-            Some(epoch) => encoded_changes(replica, store, MapVersion { epoch, fills }, &is_shown),
+        let point = wait_for_map(&self, cx).await?;
+        let changes = replica.group.read_at(point, |store| match self.known {
+            Some(epoch) => encoded_changes(
+                replica,
+                store,
+                MapVersion { epoch, fills },
+                self.is_poll,
+                &is_shown,
+            ),
             None => Ok(None),
         });
         let changes = changes.ok_or_else(being_replaced)?;
@@ -48,17 +58,39 @@ impl Operation<EncodedReply> for GetMap {
     }
 }
 
+/// Waits until this replica has a map that is recent enough for the request.
+async fn wait_for_map(request: &GetMap, cx: &RequestContext<'_>) -> CallResult<ReadPoint> {
+    let (replica, began) = (cx.replica, Instant::now());
+    let last = *replica.last_map_read.lock();
+    if let Some((point, at)) = last
+        && request.is_poll
+        && began - at < POLL_LAG_MAX
+    {
+        return Ok(point);
+    }
+    let point = replica
+        .group
+        .wait_readable_anywhere(cx.deadline)
+        .await
+        .map_err(read_error)?;
+    *replica.last_map_read.lock() = Some((point, began));
+    Ok(point)
+}
+
 /// Returns `None` if the peer needs the whole map.
 fn encoded_changes(
     replica: &Replica,
     store: &dyn StoreRead,
     known: MapVersion,
+    is_poll: bool,
     is_shown: &impl Fn(&Quota) -> bool,
 ) -> Result<Option<Bytes>, Fault> {
-    let fills = known.fills.map(|_| fill_epoch(store)).transpose()?;
-    let (epoch, _) = map_version(store)?;
+    let (epoch, fills) = map_epochs(store)?;
+    let fills = known.fills.and(Some(fills));
     let current = MapVersion { epoch, fills };
-    if known == current {
+    // A peer that polls may have a newer map from another replica.
+    let is_ahead = known.epoch > epoch || known.fills > fills;
+    if known == current || (is_poll && is_ahead) {
         return Ok(Some(encode_reply(RegistryReply::Unchanged)));
     }
     let step = VersionStep { known, current };

@@ -43,13 +43,13 @@ macro_rules! dispatch {
             }
         }
 
-        /// See [`Operation::serve`].
+        /// See [`Operation::serve`]. With a box for each kind, no request pays for the largest.
         pub(crate) async fn serve_request(
             request: RegistryRequest,
             cx: &RequestContext<'_>,
         ) -> CallResult<EncodedReply> {
             match request {
-                $(RegistryRequest::$kind(request) => request.serve(cx).await.map(Into::into),)*
+                $(RegistryRequest::$kind(request) => Box::pin(request.serve(cx)).await.map(Into::into),)*
             }
         }
     };

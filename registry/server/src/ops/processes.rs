@@ -8,9 +8,10 @@ use eggs_proto::registry::{
     ReportMetricsAddress, ReportProgram, RetireNode, Succession,
 };
 use eggs_proto::upgrade::Admission;
-use eggs_proto::{CallError, CallResult, NodeId, Refusal};
+use eggs_proto::{CallError, CallResult, InvalidArgument, NodeId, Refusal};
 use eggs_registry_state::{
-    GROUPS_MAX, SERVICES_PER_NODE_MAX, fill_epoch, is_bound, is_granted, map_version,
+    ClaimNews, GROUPS_MAX, ReportUrgency, SERVICES_PER_NODE_MAX, compare_claim, is_bound,
+    map_epochs,
 };
 
 use crate::config::UnknownProcess;
@@ -73,42 +74,71 @@ impl Operation for ReportMetricsAddress {
 }
 
 impl Operation for Heartbeat {
-    const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
+    const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.report.node);
 
     fn caller(&self) -> Caller<Self> {
-        match self.leads[..] {
-            [] => Self::CALLER,
-            _ => Caller::Itself(METADATA_SERVERS, |it| it.node),
+        match (self.clock_and_trust, &self.report.leads[..]) {
+            (Some(_), _) => Caller::Authority,
+            (None, []) => Self::CALLER,
+            (None, _) => Caller::Itself(METADATA_SERVERS, |it| it.report.node),
         }
     }
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        check_length(&self.leads, GROUPS_MAX)?;
-        check_length(&self.services, SERVICES_PER_NODE_MAX)?;
-        cx.replica.accept_reporter(self.node, &self.services)?;
-        cx.replica.heartbeats.store_heartbeat(self);
+        check_length(&self.report.leads, GROUPS_MAX)?;
+        check_length(&self.report.services, SERVICES_PER_NODE_MAX)?;
+        check_length(&self.latencies, SERVICES_PER_NODE_MAX)?;
+        if self
+            .activity
+            .as_ref()
+            .is_some_and(|it| !it.is_within_limits())
+        {
+            return Err(Refusal::Invalid(InvalidArgument::List).into());
+        }
+        let (replica, node) = (cx.replica, self.report.node);
+        replica.require_leader()?;
+        let urgency =
+            replica.read_local(|store| replica.heard.lock().receive_heartbeat(store, &self))??;
+        if urgency == ReportUrgency::AtOnce {
+            replica.urgent_report.notify_one();
+        }
+        if !self.latencies.is_empty() {
+            replica.latencies.store_report(node, self.latencies);
+        }
+        if let Some(activity) = self.activity {
+            replica
+                .activity
+                .store_report(node, *activity, Instant::now());
+        }
+        if let Some((wall, trust)) = self.clock_and_trust {
+            replica.cluster.compare_with_replica(wall, trust);
+        }
+
         let deadline = cx.deadline.min(Instant::now() + CONFIRM_TIMEOUT);
         let cx = RequestContext { deadline, ..*cx };
-        let epochs = cx.read_state(|store| Ok((map_version(store)?.0, fill_epoch(store)?)));
+        let epochs = cx.read_state(map_epochs);
         let confirmed = epochs.await.ok().zip(eggs_rpc::clock::agreed_date());
         Ok(confirmed.map(|((epoch, fill_epoch), date)| HeartbeatAck {
             epoch,
             fill_epoch,
             date,
+            trust: replica.cluster.trust_checksum(),
         }))
     }
 }
 
-/// Most claims repeat an earlier one, and cost no log entry.
+/// A claim that repeats an earlier one costs no log entry. New marks share that of the heartbeats.
 impl Operation for LocationClaim {
     const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        if cx.read_state(|store| is_granted(store, &self)).await? {
-            return Ok(ClaimVerdicts::granted(&self));
-        }
+        let deferral = match cx.read_state(|store| compare_claim(store, &self)).await? {
+            ClaimNews::Nothing => return Ok(ClaimVerdicts::granted(&self)),
+            ClaimNews::NextMarks => cx.replica.observe_every,
+            ClaimNews::Other => Duration::ZERO,
+        };
         let (node, address) = (self.node, self.address.clone());
-        let verdicts: ClaimVerdicts = cx.propose(self).await?;
+        let verdicts: ClaimVerdicts = cx.propose_within(self, deferral).await?;
         if let LocationVerdict::Copy(holder) = &verdicts.process {
             tracing::warn!(%node, address, original = holder.address, "refused a clone of a running process");
         }

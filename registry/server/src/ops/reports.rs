@@ -9,13 +9,13 @@ use eggs_proto::clock::ClockSample;
 use eggs_proto::damage::DataNews;
 use eggs_proto::registry::{
     ClockReading, DutyKind, GetClock, GetStorePosition, ListSnapshotDuties, ListWork,
-    ReplaceSchemes, ReportActivity, ReportClock, ReportMembers, ReportReplicas, ReportSchemes,
-    ReportSnapshotDuty, ReportSpace, ReportWork, SCHEMES_MAX, SpaceLevel,
+    ReplaceSchemes, ReportClock, ReportMembers, ReportReplicas, ReportSchemes, ReportSnapshotDuty,
+    ReportSpace, ReportWork, SCHEMES_MAX, SpaceLevel,
 };
 use eggs_proto::replicas::TROUBLES_MAX;
 use eggs_proto::{CallError, CallResult, InvalidArgument, Refusal};
 use eggs_registry_state::{
-    GROUPS_MAX, RegistryCommand, is_described, is_news, read_duties, read_members, replica_report,
+    GROUPS_MAX, RegistryCommand, is_news, read_duties, read_members, replica_report,
     schemes_need_note, space_of,
 };
 
@@ -120,25 +120,6 @@ impl Operation for ReplaceSchemes {
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
         cx.propose(self).await
-    }
-}
-
-impl Operation for ReportActivity {
-    const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
-
-    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
-        let Self { node, report } = self;
-        cx.replica.require_leader()?;
-        if !report.is_within_limits() {
-            return Err(Refusal::Invalid(InvalidArgument::List).into());
-        }
-        if !cx.replica.read_local(|store| is_described(store, node))? {
-            return Err(Refusal::NotFound.into());
-        }
-        cx.replica
-            .activity
-            .store_report(node, report, Instant::now());
-        Ok(())
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use eggs_cluster::{ClusterClient, program_version};
 use eggs_proto::activity::{ActivityReport, ClientName, DiskDevice, ProcessDescription, Traffic};
 use eggs_proto::registry::{
-    DescribeNode, GetMap, Heartbeat, RegisterNode, RegistryReply, ReportActivity, ReportProgram,
+    DescribeNode, GetMap, Heartbeat, ProcessReport, RegisterNode, RegistryReply, ReportProgram,
     ServiceRegistration, ServiceReport, SetServiceState,
 };
 use eggs_proto::sign_in::DashboardRole;
@@ -59,7 +59,7 @@ async fn add_host(client: &ClusterClient, host: u32) {
         ..report(host % 10, StorageClass::Hdd)
     });
     let heartbeat = client.send_heartbeat(
-        Heartbeat {
+        ProcessReport {
             node,
             leads: vec![],
             services: reports.collect(),
@@ -103,7 +103,12 @@ async fn report_load(client: &ClusterClient, host: u32) {
         ..ActivityReport::default()
     };
     let node = NodeId::new(ProcessRole::Blocks, host);
-    let request = ReportActivity { node, report };
+    let mut request = Heartbeat::from(ProcessReport {
+        node,
+        leads: vec![],
+        services: vec![],
+    });
+    request.activity = Some(report.into());
     client.call_registry(request, TIMEOUT).await.unwrap();
 }
 
@@ -245,7 +250,11 @@ async fn map_changes_are_small_and_fill_levels_are_sent_on_request() {
     }
     let changed = disk(7, 3);
     let ask = async |known, known_fills| {
-        let request = GetMap { known, known_fills };
+        let request = GetMap {
+            known,
+            known_fills,
+            is_poll: false,
+        };
         client.call_registry(request, TIMEOUT).await.unwrap()
     };
     let state = ServiceState::NoWrite;
@@ -271,7 +280,7 @@ async fn map_changes_are_small_and_fill_levels_are_sent_on_request() {
         let node = NodeId::new(ProcessRole::Blocks, 7);
         client
             .send_heartbeat(
-                Heartbeat {
+                ProcessReport {
                     node,
                     leads: vec![],
                     services: vec![filled],

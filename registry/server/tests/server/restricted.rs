@@ -11,10 +11,10 @@ use eggs_proto::registry::{
     GetLastKnown, GetSettings, GetStorePosition, GetUpgradeStatus, Heartbeat, IssueIdentity,
     IssueMetricsToken, IssueSignInCode, ListCertificates, ListDamageReporters, ListDisks,
     ListIdentities, ListLostProcesses, ListMetricsTokens, ListReviews, ListWork, NameSuccessor,
-    RaiseLevel, RegisterNode, RegistryRequest, RenewIdentity, ReplaceSchemes, ReportActivity,
-    ReportClock, ReportDamage, ReportLatencies, ReportMembers, ReportMetricsAddress, ReportProgram,
-    ReportReplicas, ReportSchemes, ReportSpace, ReportWork, RetireNode, RevokeIdentity,
-    RevokeMetricsToken, SetQuota, SetServiceState, SignOut, SpaceLevel, SpaceReport, VerifyToken,
+    ProcessReport, RaiseLevel, RegisterNode, RegistryRequest, RenewIdentity, ReplaceSchemes,
+    ReportClock, ReportDamage, ReportMembers, ReportMetricsAddress, ReportProgram, ReportReplicas,
+    ReportSchemes, ReportSpace, ReportWork, RetireNode, RevokeIdentity, RevokeMetricsToken,
+    SetQuota, SetServiceState, SignOut, SpaceLevel, SpaceReport, VerifyToken,
 };
 use eggs_proto::settings::SettingChange;
 use eggs_proto::sign_in::{CodeExchange, TokenHash};
@@ -95,11 +95,11 @@ pub fn requests_about(node: NodeId) -> Vec<RegistryRequest> {
             services: member.services,
         }
         .into(),
-        Heartbeat {
+        Heartbeat::from(ProcessReport {
             node,
             leads: Vec::new(),
             services: condition.services,
-        }
+        })
         .into(),
         SetServiceState {
             service: disk(1, StorageClass::Hdd),
@@ -146,16 +146,6 @@ pub fn requests_about(node: NodeId) -> Vec<RegistryRequest> {
         DescribeNode {
             node,
             description: Default::default(),
-        }
-        .into(),
-        ReportActivity {
-            node,
-            report: Default::default(),
-        }
-        .into(),
-        ReportLatencies {
-            node,
-            disks: Vec::new(),
         }
         .into(),
         ReportSchemes {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use eggs_cluster::GroupError;
 use eggs_proto::conversion::ConversionScope;
-use eggs_proto::registry::{GetMap, GetRateAllowance, Heartbeat, RegistryRequest};
+use eggs_proto::registry::{GetMap, GetRateAllowance, Heartbeat, ProcessReport, RegistryRequest};
 use eggs_proto::settings::SettingChange;
 use eggs_proto::{GroupId, InodeId, MapPart, NodeId, Time};
 use eggs_rpc::test_cluster::named;
@@ -27,7 +27,7 @@ const RIGHTS: &[(&str, &str)] = &[
     (
         "own shard, own cdc, own blocks, own gc",
         "ReportProgram RegisterNode DescribeNode ReportMetricsAddress Heartbeat ClaimLocation \
-         ReportActivity ReportClock ReportLatencies",
+         ReportClock",
     ),
     (
         "own shard, own cdc",
@@ -46,7 +46,8 @@ const RIGHTS: &[(&str, &str)] = &[
         "",
         "SetServiceState ChangeSetting SetQuota RaiseLevel NoteRecovery IssueIdentity \
          RenewIdentity RevokeIdentity GetRateAllowance ListCertificates ChangeCertificates SignIn \
-         SignOut VerifyToken IssueMetricsToken RevokeMetricsToken ListMetricsTokens",
+         SignOut VerifyToken IssueMetricsToken RevokeMetricsToken ListMetricsTokens \
+         Heartbeat/clock",
     ),
 ];
 
@@ -56,6 +57,7 @@ fn all_requests(about: &str) -> BTreeMap<&'static str, RegistryRequest> {
         GetMap {
             known: None,
             known_fills: None,
+            is_poll: false,
         }
         .into(),
         MapPart::Named {
@@ -74,12 +76,14 @@ fn all_requests(about: &str) -> BTreeMap<&'static str, RegistryRequest> {
         .chain(of_restricted_clients);
     let mut all: BTreeMap<_, _> = all.map(|request| (request.kind(), request)).collect();
     assert_eq!(all.len(), RegistryRequest::KINDS.len());
-    let of_leader = Heartbeat {
+    let mut of_leader = Heartbeat::from(ProcessReport {
         node,
         leads: vec![GroupId::CDC],
         services: Vec::new(),
-    };
-    all.insert("Heartbeat/leads", of_leader.into());
+    });
+    all.insert("Heartbeat/leads", of_leader.clone().into());
+    of_leader.clock_and_trust = Some((Time(1), eggs_proto::Checksum(1)));
+    all.insert("Heartbeat/clock", of_leader.into());
     let converted = SettingChange::Converted {
         scope: ConversionScope {
             dir: InodeId::ROOT,

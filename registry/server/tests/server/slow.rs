@@ -2,7 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use eggs_proto::registry::{DiskLatencies, GetHealth, Latency, ReportLatencies, StateReason};
+use eggs_proto::registry::{
+    DiskLatencies, GetHealth, Heartbeat, Latency, ProcessReport, StateReason,
+};
 use eggs_proto::{ServiceState, StorageClass};
 use tokio_util::sync::CancellationToken;
 
@@ -34,7 +36,11 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
     let nodes: Vec<_> = members
         .iter()
         .filter(|(member, _)| !member.services.is_empty())
-        .map(|(member, _)| member.node)
+        .map(|(member, condition)| ProcessReport {
+            node: member.node,
+            leads: vec![],
+            services: condition.services.clone(),
+        })
         .collect();
     announce_all(&replicas.client(), members, &stop);
     let registered = |status: &serde_json::Value| status["totals"]["services"]["active"] == 30;
@@ -44,13 +50,13 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
     let until = async |wanted: ServiceState, slow_us: u32| {
         let start = Instant::now();
         loop {
-            for node in &nodes {
+            for report @ ProcessReport { node, .. } in &nodes {
                 let us = if node.index() == SLOW { slow_us } else { 5_000 };
                 let told = client
                     .call_registry(
-                        ReportLatencies {
-                            node: *node,
-                            disks: vec![latencies(node.index(), us)],
+                        Heartbeat {
+                            latencies: vec![latencies(node.index(), us)],
+                            ..report.clone().into()
                         },
                         CALL,
                     )

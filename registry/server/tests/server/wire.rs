@@ -2,7 +2,7 @@
 
 use eggs_cluster::GroupError;
 use eggs_proto::registry::{
-    GetHealth, GetMap, HealthReport, Heartbeat, RegisterNode, ReportProgram, SetServiceState,
+    GetHealth, GetMap, HealthReport, ProcessReport, RegisterNode, ReportProgram, SetServiceState,
     Severity,
 };
 use eggs_proto::{NodeId, ProcessRole, Refusal, ServiceState, StorageClass};
@@ -27,7 +27,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     let hdd = disk(3, StorageClass::Hdd);
     let heartbeat = || {
         client.send_heartbeat(
-            Heartbeat {
+            ProcessReport {
                 node: member.node,
                 leads: vec![],
                 services: condition.services.clone(),
@@ -87,7 +87,8 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
             .call_registry(
                 GetMap {
                     known: Some(epoch),
-                    known_fills: None
+                    known_fills: None,
+                    is_poll: false
                 },
                 CALL
             )
@@ -139,7 +140,7 @@ async fn clients_see_the_map_and_never_a_key() {
     server.call_registry(register.clone(), CALL).await.unwrap();
     server.call_registry(register, CALL).await.unwrap();
     let heartbeat = client.send_heartbeat(
-        Heartbeat {
+        ProcessReport {
             node: member.node,
             leads: vec![],
             services: condition.services,

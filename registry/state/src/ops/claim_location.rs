@@ -84,19 +84,37 @@ pub(crate) fn read_contenders(
     Ok(all)
 }
 
-/// Returns true if the registry has granted all of this claim before. It needs no command then.
-pub fn is_granted(store: &dyn StoreRead, claim: &LocationClaim) -> Result<bool, Fault> {
+/// How a claim differs from what the registry has granted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClaimNews {
+    /// It needs no command.
+    Nothing,
+    /// Disks have drawn their next marks, as each does while it takes writes.
+    NextMarks,
+    /// It needs a decision.
+    Other,
+}
+
+/// Compares a claim with what the registry has granted.
+pub fn compare_claim(store: &dyn StoreRead, claim: &LocationClaim) -> Result<ClaimNews, Fault> {
     let known: Option<ProcessLocationRecord> = tables::get(store, PROCESS_LOCATIONS, claim.node)?;
-    let mut is_granted = known.is_some_and(|known| known.location == claim.location)
-        && claim.disks.len() <= SERVICES_PER_NODE_MAX;
-    for disk in &claim.disks {
-        let claimed = (claim.node, disk.location, disk.mark.next);
-        is_granted = is_granted
-            && !disk.was_refused
-            && tables::get::<_, DiskLocationRecord>(store, DISK_LOCATIONS, disk.service)?
-                .is_some_and(|known| (known.node, known.location, known.mark) == claimed);
+    if known.is_none_or(|known| known.location != claim.location)
+        || claim.disks.len() > SERVICES_PER_NODE_MAX
+    {
+        return Ok(ClaimNews::Other);
     }
-    Ok(is_granted)
+    let mut news = ClaimNews::Nothing;
+    for disk in &claim.disks {
+        let known: Option<DiskLocationRecord> = tables::get(store, DISK_LOCATIONS, disk.service)?;
+        match known
+            .filter(|it| (it.node, it.location) == (claim.node, disk.location) && !disk.was_refused)
+        {
+            Some(known) if known.mark == disk.mark.next => {}
+            Some(known) if known.mark == disk.mark.confirmed => news = ClaimNews::NextMarks,
+            Some(_) | None => return Ok(ClaimNews::Other),
+        }
+    }
+    Ok(news)
 }
 
 /// Decides on a claim. Only registered processes and disks get a record, which limits the tables.

@@ -36,7 +36,7 @@ pub(crate) use change_grants::change_grants;
 pub use change_grants::{GrantChange, dashboard_grant, metrics_tokens};
 pub use change_setting::read_settings;
 pub(crate) use claim_location::read_contenders;
-pub use claim_location::{NameContender, is_granted};
+pub use claim_location::{ClaimNews, NameContender, compare_claim};
 pub(crate) use future_dates::note_step_back;
 pub(crate) use issue_identity::find_record as known_identity;
 pub(crate) use note_activity::note_activity;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::Fault;
-use eggs_proto::registry::ReportLatencies;
+use eggs_proto::registry::ProcessLatencies;
 use eggs_proto::{BlockServiceId, ServiceState};
 
 use crate::disk_latency::{DiskLatency, PeerLatencies};
@@ -16,7 +16,7 @@ use crate::{SlowRules, redundancy_guard, schemes, services};
 pub(crate) fn note_latencies(
     tx: &mut Transaction<'_>,
     rules: &SlowRules,
-    timed: &[ReportLatencies],
+    timed: &[ProcessLatencies],
 ) -> Result<(), Fault> {
     let observed_ms = tx.cluster.observed_ms;
     let mut records = services::list(tx.store)?;

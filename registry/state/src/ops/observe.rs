@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::Fault;
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::registry::{Heartbeat, ServiceReport};
+use eggs_proto::registry::{ProcessReport, ServiceReport};
 use eggs_proto::{BlockServiceId, GroupId, NodeId, ServiceState};
 use serde::{Deserialize, Serialize};
 
 use crate::disk_latency::DiskLatency;
 use crate::fill_level::FillChange;
+use crate::heard_processes::checksum_of;
 use crate::map_log::MapEntry;
 use crate::record::{GroupRecord, NodeRecord, ServiceRecord};
 use crate::replicas::HandoverRecord;
@@ -30,15 +31,14 @@ pub struct Observation {
     pub elapsed_ms: u64,
     /// Silence after which a process or disk is stale, in milliseconds; configured at the leader.
     pub stale_ms: u64,
-    /// The last heartbeat of each process since the last observation.
-    pub heartbeats: Vec<Heartbeat>,
+    /// The reports of the processes that were heard since the last observation, and have news.
+    pub heartbeats: Vec<ProcessReport>,
+    /// The other processes that were heard. Their last logged reports still hold.
+    pub unchanged: Vec<NodeId>,
 }
 
-/// A large cluster stores small changes in the figures of disks this often, in milliseconds.
-const FIGURES_MS: u64 = 30_000;
-
-/// The last heartbeat of each process.
-type LatestHeartbeats<'a> = BTreeMap<NodeId, &'a Heartbeat>;
+/// The processes that were heard, each with the groups that it leads.
+type LatestHeartbeats = BTreeMap<NodeId, Vec<GroupId>>;
 
 /// Stores the heartbeats, marks silent disks stale, and fences disks with errors. Ignores unknown
 /// disks; never refuses.
@@ -47,13 +47,22 @@ pub(crate) fn observe_heartbeats(
     heard: &Observation,
 ) -> Result<(), Fault> {
     advance_time(tx, heard);
-    let heartbeats: LatestHeartbeats<'_> = heard
-        .heartbeats
-        .iter()
-        .map(|heartbeat| (heartbeat.node, heartbeat))
-        .collect();
-    for heartbeat in heartbeats.values() {
-        note_process(tx, heartbeat)?;
+    let unchanged = heard.unchanged.iter().map(|node| (*node, None));
+    let changed = heard.heartbeats.iter().map(|it| (it.node, Some(it)));
+    let mut heartbeats = LatestHeartbeats::new();
+    for (node, report) in BTreeMap::from_iter(unchanged.chain(changed)) {
+        let Some(mut process) = tables::get::<_, NodeRecord>(tx.store, NODES, node)? else {
+            continue;
+        };
+        if let Some(report) = report {
+            note_process(tx, &mut process, report)?;
+        }
+        if tx.cluster.is_stale(process.seen_ms) {
+            tx.cluster.states_valid_ms = 0;
+        }
+        (process.last_seen, process.seen_ms) = (tx.now, tx.cluster.observed_ms);
+        tables::put(tx.store, NODES, node, &process);
+        heartbeats.insert(node, process.leads);
     }
     note_leaders(tx, &heartbeats)?;
     if tx.cluster.is_small() || tx.cluster.observed_ms >= tx.cluster.states_valid_ms {
@@ -78,13 +87,11 @@ fn advance_time(tx: &mut Transaction<'_>, heard: &Observation) {
     }
 }
 
-fn note_process(tx: &mut Transaction<'_>, heartbeat: &Heartbeat) -> Result<(), Fault> {
-    let Some(mut process) = tables::get::<_, NodeRecord>(tx.store, NODES, heartbeat.node)? else {
-        return Ok(());
-    };
-    let observed_ms = tx.cluster.observed_ms;
-    let stores_figures =
-        tx.cluster.is_small() || observed_ms.saturating_sub(process.figures_ms) >= FIGURES_MS;
+fn note_process(
+    tx: &mut Transaction<'_>,
+    process: &mut NodeRecord,
+    heartbeat: &ProcessReport,
+) -> Result<(), Fault> {
     let last_reports: BTreeMap<_, _> = heartbeat
         .services
         .iter()
@@ -98,31 +105,27 @@ fn note_process(tx: &mut Transaction<'_>, heartbeat: &Heartbeat) -> Result<(), F
         };
         reported.push(service);
         let mut record = known.clone();
-        let is_published = note_report(tx, &mut record, report);
+        note_report(tx, &mut record, report);
         if known.condition.stale || known.condition.fence_reported != report.fenced {
             tx.cluster.states_valid_ms = 0;
         }
-        let is_news = is_published || record.condition != known.condition;
-        if is_news || (stores_figures && record != known) {
+        if record != known {
             services::put(tx.store, service, &record);
         }
     }
     let is_missing = |service: &&BlockServiceId| reported.binary_search(service).is_err();
     services::store_last_seen(tx.store, process.reported.iter().filter(is_missing))?;
-    (process.last_seen, process.seen_ms, process.reported) = (tx.now, observed_ms, reported);
-    if stores_figures {
-        process.figures_ms = observed_ms;
-    }
-    tables::put(tx.store, NODES, heartbeat.node, &process);
+    (process.reported, process.leads) = (reported, heartbeat.leads.clone());
+    process.report_checksum = Some(checksum_of(heartbeat));
     Ok(())
 }
 
 /// A leader that claims its group again keeps it. Otherwise the group's first claimant becomes its
 /// leader.
-fn note_leaders(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats<'_>) -> Result<(), Fault> {
+fn note_leaders(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats) -> Result<(), Fault> {
     let mut claims: BTreeMap<GroupId, BTreeSet<NodeId>> = BTreeMap::new();
-    for (node, heartbeat) in heartbeats {
-        for group in &heartbeat.leads {
+    for (node, leads) in heartbeats {
+        for group in leads {
             claims.entry(*group).or_default().insert(*node);
         }
     }
@@ -155,7 +158,7 @@ fn note_leaders(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats<'_>) -> 
 }
 
 /// Marks silent disks stale, and decides which disks with errors are fenced.
-fn decide_states(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats<'_>) -> Result<(), Fault> {
+fn decide_states(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats) -> Result<(), Fault> {
     let mut records = services::list(tx.store)?;
     let latencies: BTreeMap<BlockServiceId, DiskLatency> = records
         .iter()
@@ -201,12 +204,7 @@ fn decide_states(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats<'_>) ->
     Ok(())
 }
 
-/// Returns true if peers learn of the new fill level.
-fn note_report(
-    tx: &mut Transaction<'_>,
-    record: &mut ServiceRecord,
-    report: &ServiceReport,
-) -> bool {
+fn note_report(tx: &mut Transaction<'_>, record: &mut ServiceRecord, report: &ServiceReport) {
     record.capacity_bytes = report.capacity_bytes;
     record.available_bytes = report.available_bytes.min(report.capacity_bytes);
     record.used_bytes = report.used_bytes;
@@ -227,5 +225,4 @@ fn note_report(
     if change.changes_level() {
         tx.advance_epoch(MapEntry::Service(report.service));
     }
-    change.is_significant()
 }

@@ -122,7 +122,8 @@ fn register_process(
     services::store_last_seen(tx.store, known.iter().flat_map(|it| &it.reported))?;
     let record = NodeRecord {
         reported: Vec::new(),
-        figures_ms: 0,
+        leads: known.map(|known| known.leads).unwrap_or_default(),
+        report_checksum: None,
         address: address.to_owned(),
         disks_added,
         started: tx.now,
@@ -165,6 +166,15 @@ fn register_service(
         .is_some_and(|known| known.domain != new.domain)
     {
         begin_review(tx, new.service, ReviewCause::Moved)?;
+    }
+    if let Some(former) = known
+        .as_ref()
+        .map(|known| known.node)
+        .filter(|it| *it != node)
+        && let Some(mut process) = tables::get::<_, NodeRecord>(tx.store, NODES, former)?
+    {
+        process.reported.retain(|service| *service != new.service);
+        tables::put(tx.store, NODES, former, &process);
     }
     let record = match known {
         Some(known) => move_service(tx, known, node, &new),

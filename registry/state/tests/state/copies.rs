@@ -3,9 +3,9 @@
 use eggs_proto::location::{
     ClaimVerdicts, DiskClaim, DiskMark, LocationClaim, LocationId, LocationVerdict, ReviewProgress,
 };
-use eggs_proto::registry::Heartbeat;
+use eggs_proto::registry::ProcessReport;
 use eggs_proto::{FailureDomainId, ShardId};
-use eggs_registry_state::{RegistryCommand, is_granted};
+use eggs_registry_state::{ClaimNews, RegistryCommand, compare_claim};
 
 use crate::support::{Registry, blocks, blocks_registration, hdd};
 
@@ -39,7 +39,7 @@ fn ask(registry: &mut Registry, claim: &LocationClaim) -> &'static str {
 
 /// A healthy cluster in which `blocks1` is at location 1. Returns all heartbeats, and those of
 /// the other processes.
-fn cluster() -> (Registry, Vec<Heartbeat>, Vec<Heartbeat>) {
+fn cluster() -> (Registry, Vec<ProcessReport>, Vec<ProcessReport>) {
     let (mut registry, heartbeats) = Registry::healthy();
     assert_eq!(ask(&mut registry, &claim(1, 1)), "granted");
     registry.seconds(20, &heartbeats);
@@ -51,13 +51,19 @@ fn cluster() -> (Registry, Vec<Heartbeat>, Vec<Heartbeat>) {
 #[test]
 fn a_restart_is_granted_at_once() {
     let (mut registry, ..) = cluster();
-    assert!(is_granted(&registry.store, &claim(1, 1)).unwrap());
+    assert_eq!(
+        compare_claim(&registry.store, &claim(1, 1)).unwrap(),
+        ClaimNews::Nothing
+    );
     let mut new_address = claim(1, 1);
     new_address.address = "127.0.0.9:1".into();
     assert_eq!(ask(&mut registry, &new_address), "granted");
     let mut rebooted = claim(1, 2);
     rebooted.has_bound_address = true;
-    assert!(!is_granted(&registry.store, &rebooted).unwrap());
+    assert_eq!(
+        compare_claim(&registry.store, &rebooted).unwrap(),
+        ClaimNews::Other
+    );
     assert_eq!(ask(&mut registry, &rebooted), "granted");
     assert_eq!(registry.codes(), [""; 0]);
 }

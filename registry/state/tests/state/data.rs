@@ -1,7 +1,7 @@
 //! News about the data reach the health report, and leave it again.
 
 use eggs_proto::damage::{DataNews, LostDisks, RefusedWrite, ShardDamage};
-use eggs_proto::registry::{Heartbeat, ReportSchemes, SchemeInUse, SetServiceState};
+use eggs_proto::registry::{ProcessReport, ReportSchemes, SchemeInUse, SetServiceState};
 use eggs_proto::settings::SettingChange;
 use eggs_proto::work::WorkKind;
 use eggs_proto::{
@@ -40,7 +40,7 @@ fn counted(shard: u8, unreadable: u32, endangered: u32) -> DataNews {
 }
 
 /// Heartbeats of disks of 1 GiB with so many MiB free.
-fn with_free(heartbeats: &[Heartbeat], mib: u64) -> Vec<Heartbeat> {
+fn with_free(heartbeats: &[ProcessReport], mib: u64) -> Vec<ProcessReport> {
     let mut heartbeats = heartbeats.to_vec();
     for disk in heartbeats
         .iter_mut()

@@ -3,7 +3,7 @@
 use eggs_proto::activity::{
     ActivityReport, ClientName, DiskDevice, ProcessDescription, Traffic, latency_bucket,
 };
-use eggs_proto::registry::{DescribeNode, Heartbeat, SetServiceState, Severity};
+use eggs_proto::registry::{DescribeNode, ProcessReport, SetServiceState, Severity};
 use eggs_proto::{Refusal, ServiceState};
 use eggs_registry_state::{
     ClusterActivity, ClusterEvent, EVENTS_MAX, EventKind, EventNumber, NewEvent, RegistryCommand,
@@ -52,7 +52,7 @@ pub fn describe(index: u32, run: u64) -> RegistryCommand {
     })
 }
 
-fn noted_cluster() -> (Registry, Vec<Heartbeat>) {
+fn noted_cluster() -> (Registry, Vec<ProcessReport>) {
     let (mut registry, heartbeats) = Registry::healthy();
     while !note_events(&mut registry).is_empty() {}
     (registry, heartbeats)

@@ -1,12 +1,12 @@
 //! Provokes each health finding.
 
-use eggs_proto::registry::{Heartbeat, Severity};
+use eggs_proto::registry::{ProcessReport, Severity};
 use eggs_proto::{GroupId, NodeId, ProcessRole};
 use eggs_registry_state::check_health;
 
 use crate::support::{self, GIB, Registry, blocks, shard_node};
 
-fn without(heartbeats: &[Heartbeat], gone: &[NodeId]) -> Vec<Heartbeat> {
+fn without(heartbeats: &[ProcessReport], gone: &[NodeId]) -> Vec<ProcessReport> {
     let kept = heartbeats
         .iter()
         .filter(|heartbeat| !gone.contains(&heartbeat.node));
@@ -137,7 +137,7 @@ fn missing_collector_raises_a_finding() {
 #[test]
 fn errors_on_many_disks_trigger_the_fence_guard() {
     let (mut registry, mut heartbeats) = Registry::healthy();
-    let mut fence = |domains: u32, heartbeats: &mut Vec<Heartbeat>| {
+    let mut fence = |domains: u32, heartbeats: &mut Vec<ProcessReport>| {
         for heartbeat in heartbeats.iter_mut() {
             if heartbeat.node.role() == ProcessRole::Blocks && heartbeat.node.index() < domains {
                 heartbeat.services[0].fenced = true;
@@ -162,7 +162,7 @@ fn errors_on_many_disks_trigger_the_fence_guard() {
 #[test]
 fn full_disks_raise_findings() {
     let (mut registry, mut heartbeats) = Registry::healthy();
-    let mut leave = |disks: usize, available_bytes, heartbeats: &mut Vec<Heartbeat>| {
+    let mut leave = |disks: usize, available_bytes, heartbeats: &mut Vec<ProcessReport>| {
         let of_disks = heartbeats
             .iter_mut()
             .filter(|heartbeat| !heartbeat.services.is_empty());

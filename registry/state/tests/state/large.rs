@@ -1,7 +1,7 @@
 //! A large cluster skips work for heartbeats without news, and decides the same as a small one.
 
 use eggs_machine::golden::dump;
-use eggs_proto::registry::Heartbeat;
+use eggs_proto::registry::ProcessReport;
 use eggs_proto::{ServiceState, Time};
 
 use crate::support::{Registry, blocks_heartbeat, blocks_registration, hdd};
@@ -10,7 +10,7 @@ use crate::support::{Registry, blocks_heartbeat, blocks_registration, hdd};
 const SMALL_HOSTS: u32 = 20;
 const LARGE_HOSTS: u32 = 510;
 
-fn cluster_of(hosts: u32) -> (Registry, Vec<Heartbeat>) {
+fn cluster_of(hosts: u32) -> (Registry, Vec<ProcessReport>) {
     let mut registry = Registry::new();
     (0..hosts).for_each(|host| registry.register(blocks_registration(host)));
     let heartbeats: Vec<_> = (0..hosts).map(blocks_heartbeat).collect();
@@ -62,9 +62,10 @@ fn disks_change_their_states_at_the_same_moments_as_in_a_small_cluster() {
 #[test]
 fn a_heartbeat_writes_one_row_and_small_figures_follow_later() {
     let (mut registry, mut heartbeats) = cluster_of(LARGE_HOSTS);
+    registry.seconds(1, &heartbeats);
     heartbeats[0].services[0].blocks += 1;
     let before = dump(&registry.store);
-    registry.observe(1000, vec![heartbeats[0].clone()]);
+    registry.seconds(1, &heartbeats[..1]);
     let changed = dump(&registry.store);
     let changed = changed.lines().zip(before.lines()).filter(|(a, b)| a != b);
     // The others are the clock of the log, and the record of the cluster.

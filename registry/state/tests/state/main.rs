@@ -12,6 +12,7 @@ mod golden;
 mod grants;
 mod health;
 mod health_page;
+mod heartbeats;
 mod identities;
 mod large;
 mod members;

@@ -2,8 +2,8 @@
 
 use eggs_machine::{Command, CommandHeader, Entry, Fault, MemoryStore, apply_entry};
 use eggs_proto::registry::{
-    DiskLatencies, Heartbeat, Latency, ReportLatencies, ReportSchemes, SchemeInUse, ServiceReport,
-    SetServiceState,
+    DiskLatencies, Latency, ProcessLatencies, ProcessReport, ReportSchemes, SchemeInUse,
+    ServiceReport, SetServiceState,
 };
 use eggs_proto::{
     BlockServiceId, ClusterMap, GroupId, NodeId, ProcessRole, Scheme, ServiceState, StorageClass,
@@ -31,11 +31,11 @@ fn report() -> impl Strategy<Value = ServiceReport> {
     )
 }
 
-fn heartbeat() -> impl Strategy<Value = Heartbeat> {
+fn heartbeat() -> impl Strategy<Value = ProcessReport> {
     let node = prop_oneof![(0..4u32).prop_map(blocks), (0..4u32).prop_map(shard_node)];
     let leads = proptest::collection::vec((0..3u16).prop_map(GroupId), 0..3);
     (node, leads, proptest::collection::vec(report(), 0..3)).prop_map(|(node, leads, services)| {
-        Heartbeat {
+        ProcessReport {
             node,
             leads,
             services,
@@ -76,6 +76,7 @@ fn command() -> impl Strategy<Value = Vec<u8>> {
                 elapsed_ms,
                 stale_ms: 3000,
                 heartbeats,
+                unchanged: Vec::new(),
             })
         });
     let latency = (0..8u64, 0..4u32, 0..4u32).prop_map(|(service, reads, writes)| {
@@ -94,7 +95,7 @@ fn command() -> impl Strategy<Value = Vec<u8>> {
         (0..4u32).prop_map(blocks),
         proptest::collection::vec(latency, 0..6),
     )
-        .prop_map(|(node, disks)| ReportLatencies { node, disks });
+        .prop_map(|(node, disks)| ProcessLatencies { node, disks });
     let note_latencies =
         proptest::collection::vec(timed, 0..4).prop_map(|timed| RegistryCommand::NoteLatencies {
             rules: SlowRules {

@@ -5,7 +5,7 @@ use eggs_proto::{
     BlockServiceId, FailureDomainId, GroupId, InvalidArgument, NodeId, ProcessRole, Refusal,
     RequestId, ServiceKey, ServiceState, StorageClass, encode,
 };
-use eggs_registry_state::{RegistryCommand, is_registered, service_keys};
+use eggs_registry_state::{RegistryCommand, service_keys};
 
 use crate::support::{
     self, Registry, blocks, blocks_heartbeat, blocks_registration, disk, hdd, replica_registration,
@@ -63,6 +63,7 @@ fn a_disk_name_belongs_to_its_key() {
 fn a_disk_may_move_to_another_host() {
     let mut registry = Registry::new();
     registry.register(blocks_registration(1));
+    registry.seconds(1, &[support::blocks_heartbeat(1)]);
     let epoch = registry.epoch();
     let mut moved = blocks_registration(2);
     moved.services = vec![disk(hdd(1), 2, StorageClass::Hdd)];
@@ -70,9 +71,11 @@ fn a_disk_may_move_to_another_host() {
     assert!(registry.epoch() > epoch);
     let map = registry.view().map;
     assert_eq!(map.service(hdd(1)).unwrap().node, blocks(2));
-    let of_old_host = [support::report(hdd(1))];
-    assert!(!is_registered(&registry.store, blocks(1), &of_old_host).unwrap());
-    assert!(is_registered(&registry.store, blocks(2), &of_old_host).unwrap());
+    let mut report = support::blocks_heartbeat(1);
+    report.services.truncate(1);
+    assert_eq!(registry.receive(report.clone()), Err(Refusal::NotFound));
+    report.node = blocks(2);
+    assert!(registry.receive(report).is_ok());
 }
 
 #[test]

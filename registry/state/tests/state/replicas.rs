@@ -1,6 +1,6 @@
 //! Health of replicas that send heartbeats, and the positions of their stores.
 
-use eggs_proto::registry::{Heartbeat, ReportReplicas};
+use eggs_proto::registry::{ProcessReport, ReportReplicas};
 use eggs_proto::replicas::{ReplicaReport, ReplicaTrouble, StorePosition, TroubleKind};
 use eggs_proto::{GroupId, NodeId};
 use eggs_registry_state::{RegistryCommand, replica_report};
@@ -23,7 +23,7 @@ fn report(registry: &mut Registry, from: u32, troubles: &[(u32, TroubleKind)]) {
     registry.command(&command).unwrap();
 }
 
-fn without(heartbeats: &[Heartbeat], gone: NodeId) -> Vec<Heartbeat> {
+fn without(heartbeats: &[ProcessReport], gone: NodeId) -> Vec<ProcessReport> {
     let kept = heartbeats.iter().filter(|heartbeat| heartbeat.node != gone);
     kept.cloned().collect()
 }

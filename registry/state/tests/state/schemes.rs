@@ -1,7 +1,8 @@
 //! The erasure schemes in use determine which failure domains the cluster needs.
 
 use eggs_proto::registry::{
-    Heartbeat, ReplaceSchemes, ReportSchemes, SCHEMES_MAX, SchemeInUse, SetServiceState, Severity,
+    ProcessReport, ReplaceSchemes, ReportSchemes, SCHEMES_MAX, SchemeInUse, SetServiceState,
+    Severity,
 };
 use eggs_proto::{InvalidArgument, ProcessRole, Refusal, Scheme, ServiceState, StorageClass};
 use eggs_registry_state::{
@@ -55,7 +56,7 @@ fn small_cluster_is_healthy_with_schemes_that_fit() {
     registry.command(&note(&in_use)).unwrap();
     assert_eq!(registry.codes(), Vec::<String>::new());
     // And it says so when there is no longer room for that.
-    heartbeats.retain(|heartbeat: &Heartbeat| heartbeat.node != blocks(0));
+    heartbeats.retain(|heartbeat: &ProcessReport| heartbeat.node != blocks(0));
     registry.seconds(9, &heartbeats);
     let codes = registry.codes();
     assert!(
@@ -70,7 +71,7 @@ fn the_scheme_that_cannot_be_written_is_named_before_the_widest() {
     let (mut registry, mut heartbeats) = Registry::healthy();
     let hdd = StorageClass::Hdd;
     registry.command(&note(&[used(hdd, 2, 9)])).unwrap();
-    heartbeats.retain(|heartbeat: &Heartbeat| {
+    heartbeats.retain(|heartbeat: &ProcessReport| {
         heartbeat.node.role() != ProcessRole::Blocks || heartbeat.node.index() < 4
     });
     registry.seconds(9, &heartbeats);
@@ -189,7 +190,7 @@ fn a_policy_that_fits_is_proposed() {
         (10, "64K=1+3,20M=7+3"),
     ] {
         let mut registry = Registry::new();
-        let heartbeats: Vec<Heartbeat> =
+        let heartbeats: Vec<ProcessReport> =
             (0..domains).map(crate::support::blocks_heartbeat).collect();
         for domain in 0..domains {
             registry.register(crate::support::blocks_registration(domain));

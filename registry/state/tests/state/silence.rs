@@ -1,6 +1,6 @@
 //! Silent disks become stale, and recover with their next report. Only observed time counts.
 
-use eggs_proto::registry::{Heartbeat, SetServiceState};
+use eggs_proto::registry::{ProcessReport, SetServiceState};
 use eggs_proto::{BlockServiceId, GroupId, ServiceState};
 use eggs_registry_state::{ELAPSED_MS_MAX, RegistryCommand};
 
@@ -111,7 +111,7 @@ fn report_on_a_foreign_disk_is_ignored() {
     let mut heartbeat = blocks_heartbeat(0);
     heartbeat.services[0].service = hdd(1);
     heartbeat.services[0].fenced = true;
-    let stranger = Heartbeat {
+    let stranger = ProcessReport {
         node: blocks(9),
         ..blocks_heartbeat(1)
     };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_proto::registry::{
-    DiskLatencies, Heartbeat, Latency, ReportLatencies, SetServiceState, StateReason,
+    DiskLatencies, Latency, ProcessLatencies, ProcessReport, SetServiceState, StateReason,
 };
 use eggs_proto::{BlockServiceId, FailureDomainId, ServiceState, StorageClass};
 use eggs_registry_state::{RegistryCommand, SlowRules, check_health};
@@ -35,8 +35,8 @@ fn latency(p95_us: u32) -> Latency {
 }
 
 /// The latency report of a failure domain's HDD.
-fn timed(domain: u32, p95_us: u32) -> ReportLatencies {
-    ReportLatencies {
+fn timed(domain: u32, p95_us: u32) -> ProcessLatencies {
+    ProcessLatencies {
         node: blocks(domain),
         disks: vec![DiskLatencies {
             service: hdd(domain),
@@ -46,12 +46,12 @@ fn timed(domain: u32, p95_us: u32) -> ReportLatencies {
     }
 }
 
-fn cluster(domains: u32) -> (Registry, Vec<Heartbeat>) {
+fn cluster(domains: u32) -> (Registry, Vec<ProcessReport>) {
     let mut registry = Registry::new();
     for domain in 0..domains {
         registry.register(blocks_registration(domain));
     }
-    let heartbeats: Vec<Heartbeat> = (0..domains).map(blocks_heartbeat).collect();
+    let heartbeats: Vec<ProcessReport> = (0..domains).map(blocks_heartbeat).collect();
     registry.observe(0, heartbeats.clone());
     (registry, heartbeats)
 }
@@ -59,7 +59,7 @@ fn cluster(domains: u32) -> (Registry, Vec<Heartbeat>) {
 /// Advances time while every disk reports its write latency: `slow_us` for disks in `slow`.
 fn rounds(
     registry: &mut Registry,
-    heartbeats: &[Heartbeat],
+    heartbeats: &[ProcessReport],
     slow: &[u32],
     slow_us: u32,
     count: u64,
@@ -176,7 +176,7 @@ fn slow_disks_yield_to_errors() {
     assert_eq!(reason(&registry, 9), Some(StateReason::Errors));
     assert_eq!(aside(&registry), [1, 2, 3]);
     // The silence of two disks counts, too.
-    let heard: Vec<Heartbeat> = heartbeats
+    let heard: Vec<ProcessReport> = heartbeats
         .iter()
         .filter(|b| b.node.index() < 14)
         .cloned()
@@ -272,7 +272,7 @@ impl Story {
                     heartbeat
                 };
                 let heard = (0..domains).filter(|domain| !self.silent.contains(domain));
-                let heartbeats: Vec<Heartbeat> = heard.map(heartbeat).collect();
+                let heartbeats: Vec<ProcessReport> = heard.map(heartbeat).collect();
                 let slow: Vec<u32> = self.slow.iter().copied().collect();
                 for _ in 0..count {
                     rounds(registry, &heartbeats, &slow, 900_000, 1);

@@ -2,7 +2,7 @@
 
 use eggs_proto::meta::GroupMembers;
 use eggs_proto::registry::{
-    ClaimName, Heartbeat, NameSuccessor, RegistryReply, RetireNode, Succession, SuccessionWait,
+    ClaimName, NameSuccessor, ProcessReport, RegistryReply, RetireNode, Succession, SuccessionWait,
 };
 use eggs_proto::{GroupId, NodeId, ProcessRole, Refusal};
 use eggs_registry_state::{RegistryCommand, SUCCESSION_PAUSE_MS, check_health};
@@ -16,7 +16,7 @@ fn next(index: u32) -> NodeId {
     shard_node(index).successor().unwrap()
 }
 
-fn heartbeats(of: &[NodeId]) -> Vec<Heartbeat> {
+fn heartbeats(of: &[NodeId]) -> Vec<ProcessReport> {
     of.iter()
         .map(|node| replica_heartbeat(*node, &[]))
         .collect()

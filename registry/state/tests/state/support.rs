@@ -1,13 +1,16 @@
 //! A registry in memory, driven as production drives it.
 
 use eggs_machine::{Command, CommandHeader, Entry, MemoryStore, apply_entry};
-use eggs_proto::registry::{Heartbeat, RegisterNode, ServiceRegistration, ServiceReport};
+use eggs_proto::registry::{
+    Heartbeat, ProcessReport, RegisterNode, ServiceRegistration, ServiceReport,
+};
 use eggs_proto::{
     BlockServiceId, CallError, FailureDomainId, GroupId, NodeId, ProcessRole, Refusal, RequestId,
     ServiceKey, StorageClass, Time, decode, encode,
 };
 use eggs_registry_state::{
-    ClusterView, Observation, RegistryCommand, RegistryMachine, RegistryOutcome, STALE_MS,
+    ClusterView, HeardProcesses, Observation, RegistryCommand, RegistryMachine, RegistryOutcome,
+    ReportUrgency, STALE_MS,
 };
 
 pub const GIB: u64 = 1 << 30;
@@ -17,6 +20,7 @@ pub struct Registry {
     pub store: MemoryStore,
     pub clock: u64,
     pub term: u64,
+    pub heard: HeardProcesses,
 }
 
 pub fn blocks(index: u32) -> NodeId {
@@ -81,16 +85,16 @@ pub fn report(service: BlockServiceId) -> ServiceReport {
     }
 }
 
-pub fn blocks_heartbeat(index: u32) -> Heartbeat {
-    Heartbeat {
+pub fn blocks_heartbeat(index: u32) -> ProcessReport {
+    ProcessReport {
         node: blocks(index),
         leads: vec![],
         services: vec![report(hdd(index)), report(BlockServiceId(hdd(index).0 + 1))],
     }
 }
 
-pub fn replica_heartbeat(node: NodeId, leads: &[GroupId]) -> Heartbeat {
-    Heartbeat {
+pub fn replica_heartbeat(node: NodeId, leads: &[GroupId]) -> ProcessReport {
+    ProcessReport {
         node,
         leads: leads.to_vec(),
         services: vec![],
@@ -107,7 +111,7 @@ impl Registry {
     }
 
     /// Sixteen failure domains, three replicas of everything, everybody heard of.
-    pub fn healthy() -> (Self, Vec<Heartbeat>) {
+    pub fn healthy() -> (Self, Vec<ProcessReport>) {
         let mut registry = Self::new();
         let shards: Vec<GroupId> = (0..256).map(GroupId).collect();
         let roles = [
@@ -158,23 +162,45 @@ impl Registry {
         }
     }
 
-    pub fn observe(&mut self, elapsed_ms: u64, heartbeats: Vec<Heartbeat>) {
+    pub fn observe(&mut self, elapsed_ms: u64, heartbeats: Vec<ProcessReport>) {
         self.clock += elapsed_ms;
         let observation = Observation {
             term: self.term,
             elapsed_ms,
             stale_ms: STALE_MS,
             heartbeats,
+            unchanged: Vec::new(),
         };
         self.command(&RegistryCommand::Observe(observation))
             .unwrap();
     }
 
     /// Time goes by while only `heartbeats` are heard, once a second.
-    pub fn seconds(&mut self, seconds: u64, heartbeats: &[Heartbeat]) {
+    pub fn seconds(&mut self, seconds: u64, heartbeats: &[ProcessReport]) {
         for _ in 0..seconds {
-            self.observe(1000, heartbeats.to_vec());
+            for report in heartbeats {
+                let _may_be_unknown = self.receive(report.clone());
+            }
+            self.log_second();
         }
+    }
+
+    pub fn receive(&mut self, heartbeat: impl Into<Heartbeat>) -> Result<ReportUrgency, Refusal> {
+        self.heard
+            .receive_heartbeat(&self.store, &heartbeat.into())
+            .unwrap()
+    }
+
+    /// Logs what the leader has received in a second. Returns the number of reports in each entry.
+    pub fn log_second(&mut self) -> Vec<usize> {
+        self.clock += 1000;
+        let all = self.heard.take_observations(self.term, 1000, STALE_MS);
+        let counts = all.iter().map(|it| it.heartbeats.len()).collect();
+        for observation in all {
+            self.command(&RegistryCommand::Observe(observation))
+                .unwrap();
+        }
+        counts
     }
 
     pub fn view(&self) -> ClusterView {

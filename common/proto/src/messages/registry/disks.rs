@@ -31,9 +31,9 @@ pub struct ListDisks {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListReviews;
 
-/// Reports the recent latencies of the disks of a process. The leader replicates them in batches.
+/// The recent latencies of the disks of a process. The leader replicates them in batches.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReportLatencies {
+pub struct ProcessLatencies {
     /// The process.
     pub node: NodeId,
     /// Its disks.

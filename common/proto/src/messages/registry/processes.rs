@@ -2,10 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::DiskLatencies;
 use super::disks::{ServiceRegistration, ServiceReport};
-use crate::activity::ProcessDescription;
+use crate::activity::{ActivityReport, ProcessDescription};
 use crate::upgrade::ProgramVersion;
-use crate::{Epoch, GroupId, NodeId, Time};
+use crate::{Checksum, Epoch, GroupId, NodeId, Time};
 
 /// Reports the version of a process before it registers. The reply says whether it may run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,10 +48,41 @@ pub struct ReportMetricsAddress {
     pub address: Option<String>,
 }
 
-/// Reports that a process is alive. The leader replicates heartbeats in batches. Refused with
-/// `NotFound` if the process has to register again.
+/// Reports that a process is alive, and what has changed (ADR 109). Refused with `NotFound` if the
+/// process has to register again, and with `Changed` if the leader lacks the version `since`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
+    /// With `since`, this has no groups, and only the disks whose figures have changed.
+    pub report: ProcessReport,
+    /// Identifies the whole report. Each run of a process counts from a random number.
+    pub version: u64,
+    /// The last version that the leader has accepted, unless the report is whole.
+    pub since: Option<u64>,
+    /// Recent latencies of the disks. Most heartbeats have none.
+    pub latencies: Vec<DiskLatencies>,
+    /// Recent load, which the leader sums in memory. Most heartbeats have none.
+    pub activity: Option<Box<ActivityReport>>,
+    /// Only from a process of the registry: its wall clock, and the checksum of its authority and
+    /// revocations. If they differ from the leader's own, the leader asks the replicas.
+    pub clock_and_trust: Option<(Time, Checksum)>,
+}
+
+impl From<ProcessReport> for Heartbeat {
+    fn from(report: ProcessReport) -> Self {
+        Self {
+            report,
+            version: 0,
+            since: None,
+            latencies: Vec::new(),
+            activity: None,
+            clock_and_trust: None,
+        }
+    }
+}
+
+/// What a process leads, and the condition of its disks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProcessReport {
     /// The process.
     pub node: NodeId,
     /// Groups that it leads.
@@ -59,8 +91,21 @@ pub struct Heartbeat {
     pub services: Vec<ServiceReport>,
 }
 
-/// Saves the sender of a heartbeat from polling for the map and the date. The leader omits it while
-/// it cannot confirm its leadership or the date.
+impl ProcessReport {
+    /// Returns true if both reports have the same groups and disks, in the same order.
+    pub fn has_same_parts(&self, other: &Self) -> bool {
+        let id = |disk: &ServiceReport| disk.service;
+        self.leads == other.leads
+            && self
+                .services
+                .iter()
+                .map(id)
+                .eq(other.services.iter().map(id))
+    }
+}
+
+/// Saves the sender of a heartbeat from polling for the map, the date and the authority. The leader
+/// omits it while it cannot confirm its leadership or the date.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeartbeatAck {
     /// The current epoch of the cluster map.
@@ -69,6 +114,8 @@ pub struct HeartbeatAck {
     pub fill_epoch: Epoch,
     /// The date of the cluster.
     pub date: Time,
+    /// The checksum of the authority and the revocations.
+    pub trust: Checksum,
 }
 
 /// Binds the name of a metadata process to one data directory, permanently. Idempotent. Refused

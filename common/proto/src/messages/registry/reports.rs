@@ -1,8 +1,7 @@
-//! Periodic reports of servers about their replicas, load, background work and clocks.
+//! Periodic reports of servers about their replicas, background work and clocks.
 
 use serde::{Deserialize, Serialize};
 
-use crate::activity::ActivityReport;
 use crate::clock::{ClockSample, ClockSkew};
 use crate::meta::GroupMembers;
 use crate::replicas::ReplicaReport;
@@ -57,16 +56,6 @@ pub struct ReportSchemes {
 /// reports the schemes of other policies again with their next write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplaceSchemes(pub ReportSchemes);
-
-/// Reports recent load, which the leader sums in memory. Refused with `NotFound` until the process
-/// has sent its description.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReportActivity {
-    /// The process.
-    pub node: NodeId,
-    /// Its traffic, latencies and clients.
-    pub report: ActivityReport,
-}
 
 /// Reports a collector's progress, which the leader keeps in memory. Returns the state of all work.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

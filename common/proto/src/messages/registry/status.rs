@@ -12,6 +12,9 @@ pub struct GetMap {
     pub known: Option<Epoch>,
     /// The version of the caller's fill levels, if it wants newer ones.
     pub known_fills: Option<Epoch>,
+    /// True for a periodic refresh that nothing waits for. Its reply may be a quarter of a second
+    /// old, so a follower seldom has to ask the leader.
+    pub is_poll: bool,
 }
 
 /// Returns what the receiving replica has applied. It needs no leader.

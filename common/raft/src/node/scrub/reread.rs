@@ -18,7 +18,7 @@ const PIECE_BYTES: usize = 1 << 20;
 /// Cache of the second reader, in bytes. It holds the indexes of the files.
 const CACHE_BYTES: usize = 4 << 20;
 /// Interval at which the thread checks that its node still exists.
-const LOOK: Duration = Duration::from_millis(500);
+const LOOK: Duration = Duration::from_secs(5);
 
 /// Why a read ended early.
 enum ReadStop {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use eggs_proto::registry::{SpaceLevel, SpaceReport};
+use eggs_rpc::next_tick;
 use tokio::time::Instant;
 
 use super::disk;
@@ -22,11 +23,10 @@ const TRANSFERS_PER_ROUND: usize = 32;
 
 /// Runs until the node is dropped.
 pub(crate) async fn watch_space(node: Weak<NodeInner>) {
-    let mut rounds = tokio::time::interval(ROUND);
-    rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut period = Duration::ZERO;
     let mut compacted: Option<Instant> = None;
     loop {
-        rounds.tick().await;
+        next_tick(std::mem::replace(&mut period, ROUND)).await;
         let Some(node) = node.upgrade() else {
             return;
         };

@@ -112,11 +112,14 @@ impl LogDb {
         jobs.as_ref().is_some_and(|jobs| jobs.try_send(job).is_ok())
     }
 
-    /// Queues the positions of peers that have changed.
-    pub(crate) fn store_seen_positions(&self) {
+    /// Queues the positions of peers that have changed. Returns true if there are any.
+    pub(crate) fn store_seen_positions(&self) -> bool {
+        let mut has_changed = false;
         self.witness.store_seen(|peer, position| {
+            has_changed = true;
             self.store_fact(&keys::seen_key(peer), eggs_proto::encode(&position))
         });
+        has_changed
     }
 
     /// Frees the space of purged entries; blocks.

@@ -135,7 +135,7 @@ pub fn announce_all(
         let (registry, stop) = (registry.clone(), stop.clone());
         tokio::spawn(async move {
             bind(&registry, member.node).await;
-            announce_process(registry, member, move || condition.clone(), stop).await;
+            announce_process(registry, member, move |_| condition.clone(), stop).await;
         });
     }
 }
