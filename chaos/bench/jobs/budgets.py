@@ -105,6 +105,10 @@ def whole_jobs(meter, top):
     jobs = pack_numpy(meter, top)
     # The kernel asks for the mode before each `chown`, to clear set-id bits (ADR 106).
     meter.job("tar x", (3850, 400, 3852, 22_000 + jobs.files), jobs.unpack)
+    # The kernel forgets a tree that another client has moved, so the first import is cold.
+    run(f"eggscli mv /{top.name}/site /{top.name}/moved && ! test -e {jobs.site}")
+    jobs.site = top / "moved"
+    time.sleep(2)  # a directory gets no lease right after a change by another client
     meter.job("import numpy", (2, 50, 331, 700), jobs.import_numpy)
     meter.job("import numpy again", (2, 20, 0, 450), jobs.import_numpy)
     for name in "find", "find again":
