@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use eggs_machine::Fault;
 use eggs_proto::CallError;
 use eggs_registry_state::{RegistryCommand, map_version};
-use eggs_rpc::next_tick;
 
 use crate::replica::Replica;
 
@@ -26,8 +25,8 @@ pub(crate) async fn observe_cluster(replica: &Replica, health: &eggs_obs::Health
     let (mut last, mut judged) = (None, Instant::now());
     loop {
         tokio::select! {
-            // The heartbeats of this host leave at the same tick, and need a moment.
-            () = next_tick(replica.observe_every) => next_tick(replica.observe_every / 10).await,
+            // With exact ticks, a silence would equal its limit, and pass it only a round later.
+            () = tokio::time::sleep(replica.observe_every) => {}
             () = replica.urgent_report.notified() => tokio::time::sleep(BATCH_DELAY).await,
         }
         note_state_age(replica, health);

@@ -59,7 +59,8 @@ pub(crate) enum CampaignProspect {
 
 impl PeerMonitor {
     pub(crate) fn new(node: NodeId, transport: Arc<dyn Transport>, timing: Timing) -> Arc<Self> {
-        let silence = timing.peer_silence();
+        // The limit may fall on a tick, and jitter must not put the verdict off to the next one.
+        let silence = timing.peer_silence() * 49 / 50;
         Arc::new(Self {
             node,
             incarnation: rand::random(),
