@@ -38,8 +38,8 @@ pub struct FailoverPlan {
     pub transfers: u16,
 }
 
-/// After this time, unused groups are certainly quiesced.
-const FALL_ASLEEP: Duration = Duration::from_secs(4);
+/// After this time, unused groups are quiesced. Four seconds after a failover, they may not be.
+const FALL_ASLEEP: Duration = Duration::from_secs(12);
 
 /// Starts a cluster and measures it.
 pub fn run(
