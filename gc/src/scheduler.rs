@@ -143,12 +143,16 @@ impl SnapshotScheduler<'_> {
             path: self.find_path(memory).await,
             allowed_lag_ms: plan.allowed_lag_ms,
             lag_ms: plan.lag_ms,
+            verified: None,
         };
         self.report_duty(tree, Some(progress)).await;
         for snapshot in plan.surplus {
             match self.client.delete_snapshot(snapshot).await {
                 Ok(()) => drop(self.metrics.pruned_snapshots.inc()),
-                Err(ClientError::Refused(Refusal::NoSnapshot)) => {}
+                // A later turn deletes what a mirror or a retention lock still keeps.
+                Err(ClientError::Refused(
+                    Refusal::NoSnapshot | Refusal::SnapshotBusy | Refusal::RetentionLocked,
+                )) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -178,6 +182,7 @@ impl SnapshotScheduler<'_> {
             tree,
             name: scheduled_name(eggs_rpc::clock::date()),
             origin: SnapshotOrigin::Schedule,
+            copy_of: None,
         };
         let (began, progress) = (Instant::now(), SnapshotProgress::default());
         let recorded = self.client.record_snapshot(request, &progress).await?;

@@ -41,8 +41,16 @@ impl CaptureTarget for TestCluster {
 /// Records a snapshot, and leaves it unfinished.
 fn record(cluster: &TestCluster, tree: InodeId, text: &str) -> SnapshotId {
     let (name, origin) = (name(text), SnapshotOrigin::Request);
-    let begun = cluster.must(tree.shard(), BeginSnapshot { tree, name, origin });
-    let id = SnapshotInfo::try_from(begun).unwrap().id;
+    let begun = cluster.must(
+        tree.shard(),
+        BeginSnapshot {
+            tree,
+            name,
+            origin,
+            copy_of: None,
+        },
+    );
+    let id = Box::<SnapshotInfo>::try_from(begun).unwrap().id;
     let progress = SnapshotProgress::default();
     // This may run within a pass, so it cannot start a runtime. No request ever waits.
     let mut walk = Box::pin(record_tree(cluster, id, &progress));

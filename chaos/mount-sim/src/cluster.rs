@@ -299,8 +299,9 @@ impl SimCluster {
             tree: DIR,
             name: place(name).name,
             origin: SnapshotOrigin::Request,
+            copy_of: None,
         };
-        let begun = SnapshotInfo::try_from(self.apply_as_server(begin)?);
+        let begun = Box::<SnapshotInfo>::try_from(self.apply_as_server(begin)?);
         let snapshot = begun.expect("the reply fits the request").id;
         self.shard.lock().cut_epoch += 1;
         let pinned = PinnedShard(self, self.shard.lock().store.clone());

@@ -30,13 +30,17 @@ pub enum SeededTest {
     RaftCrash,
     /// Transactions of the coordinator, with faults and restores.
     Transactions,
+    /// Copies of random trees, compared by rsync.
+    TreeCopies,
+    /// Mirrors with damage, rollbacks and interruptions.
+    MirrorModel,
 }
 
 impl SeededTest {
     /// The drawn seeds that have ever failed. Add to them, and never remove one.
     pub const fn failed_seeds(self) -> &'static [u64] {
         match self {
-            Self::Simulation => &[],
+            Self::Simulation | Self::TreeCopies | Self::MirrorModel => &[],
             Self::MountSimulation => &[
                 2587, 3170, 3567, 5227, 6030, 100_126, 102_027, 503_489, 507_840, 703_548, 704_254,
                 707_129, 707_213,

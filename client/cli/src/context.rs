@@ -116,3 +116,23 @@ pub(crate) fn masked_attributes(mode: u32) -> NewAttributes {
 pub(crate) fn show_path(path: &OsStr) -> String {
     String::from_utf8_lossy(path.as_bytes()).into_owned()
 }
+
+/// Checks a path that must stay below its directory.
+pub(crate) fn parse_relative(text: &OsStr) -> Result<std::path::PathBuf, VerbFailure> {
+    let path = std::path::Path::new(text);
+    if path.is_absolute() || path.iter().any(|name| name == "..") {
+        return Err(VerbFailure::usage(format!(
+            "{} is not a path within DIR; give one such as train/a.bin",
+            show_path(text)
+        )));
+    }
+    Ok(path.iter().filter(|name| *name != ".").collect())
+}
+
+/// Says what a directory needs that takes the place of another one.
+pub(crate) fn advise_identities(path: &str) {
+    eprintln!(
+        "eggscli: identities, quotas and policies stay with the old directory. If {path} replaces \
+         a team's, type `eggscli identity issue NAME --root={path} FILE` with its former options"
+    );
+}

@@ -6,6 +6,7 @@ use eggs_admin::format::show_printable;
 use eggs_admin::{AdminError, ReportVerdict};
 use eggs_client::{ClientError, PathCause, PathError};
 use eggs_proto::Refusal;
+use eggs_sync::{SyncCause, SyncError};
 
 /// Exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,7 +125,20 @@ impl From<PathError> for VerbFailure {
         match &error.cause {
             PathCause::Cluster(cause) => Self::remote(error.action, path, cause),
             PathCause::Local(cause) => Self::local(error.action, path, cause),
-            PathCause::SpecialFile => Self::usage(show_printable(error.to_string())),
+        }
+    }
+}
+
+impl From<SyncError> for VerbFailure {
+    fn from(error: SyncError) -> Self {
+        let (verb, path) = (
+            error.side.verb(),
+            show_printable(error.path.display().to_string()),
+        );
+        match &error.cause {
+            SyncCause::Cluster(cause) => Self::remote(verb, path, cause),
+            SyncCause::Local(cause) => Self::local(verb, path, cause),
+            _self_explaining => Self::new(ExitStatus::Failed, show_printable(error.to_string())),
         }
     }
 }

@@ -59,7 +59,7 @@ enum CliVerb {
 }
 
 impl CliVerb {
-    const fn secret_use(&self) -> SecretUse {
+    fn secret_use(&self) -> SecretUse {
         match self {
             Self::Files(verb) => verb.secret_use(),
             Self::Operate(verb) => verb.secret_use(),

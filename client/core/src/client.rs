@@ -284,3 +284,10 @@ impl Inner {
         self.weak_self.upgrade()
     }
 }
+
+impl Client {
+    /// Returns true if both are clones of one client, so that their inode numbers mean the same.
+    pub fn is_clone_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.inner, &other.inner)
+    }
+}

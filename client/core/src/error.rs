@@ -189,6 +189,11 @@ impl ClientError {
         Self::Deadline { what }
     }
 
+    /// Returns true if a read has failed because too many blocks of the file are lost or away.
+    pub const fn is_unreadable(&self) -> bool {
+        matches!(self, Self::Damaged { .. } | Self::TooFewBlocks { .. })
+    }
+
     /// Returns true if the name or inode does not exist.
     pub fn is_not_found(&self) -> bool {
         *self == Self::Refused(Refusal::NotFound)

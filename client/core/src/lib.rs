@@ -149,7 +149,7 @@ pub use error::{ClientError, ClosedReason};
 pub use leases::{ChangeQueue, QueueNeed, boot_time};
 pub use namespace::{
     ClassStatistics, CommitTurn, POLICY_LIFETIME, Page, RenameEntry, Statistics, VersionPage,
-    was_shown,
+    own_attributes, was_shown,
 };
 pub use path::{FollowLast, NewEntry, PathVersions, Resolved, Versions, WayDirectory};
 pub use read::{FileReader, RebuiltBlock, SeekTarget};
@@ -157,9 +157,8 @@ pub use read_from::{NotAReplica, ReadFrom};
 pub use repair::{ExtentRepair, RepairAction, RepairEvent, Repaired};
 pub use size::parse_size;
 pub use tree::{
-    CopyCounts, EntryPath, ExtraEntries, FileCopier, OptionalResult, PathCause, PathContext,
-    PathError, RemovalCounts, RunMode, TreeEntry, TreeOptions, TreeWalk, UPLOAD_PART_BYTES,
-    Undeleted, UploadSource, UploadedFile, own_attributes, push_if_newest,
+    EntryPath, OptionalResult, PathCause, PathContext, PathError, RemovalCounts, RunMode,
+    TreeEntry, TreeOptions, TreeWalk, Undeleted, push_if_newest,
 };
 pub use write::{
     ChangedRanges, CommitTarget, FileEditor, FileInDirectory, FileWriter, Publication, Published,

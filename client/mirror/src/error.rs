@@ -1,10 +1,17 @@
 //! Why a mirror failed.
 
+use std::path::PathBuf;
+use std::sync::Arc;
+
 use eggs_client::ClientError;
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{Name, Refusal};
+use eggs_sync::{SyncCause, SyncError, SyncSide};
 
 pub(crate) type MirrorResult<T> = Result<T, MirrorError>;
+
+const CHOICES: &str = "To get it back, mirror in the other direction. Or choose another target. \
+    Or give --adopt, which goes on and leaves that snapshot at the target";
 
 /// One of the two ends of a mirror.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +31,7 @@ impl std::fmt::Display for MirrorSide {
     }
 }
 
-/// Why a mirror failed. The target never shows a part of a snapshot afterwards.
+/// Why a mirror failed.
 #[derive(Debug, thiserror::Error)]
 pub enum MirrorError {
     /// A request to a cluster failed.
@@ -54,18 +61,18 @@ pub enum MirrorError {
         /// The failure.
         source: Box<object_store::Error>,
     },
-    /// An object is missing, or does not have the content that the mirror wrote.
+    /// A file or directory could not be copied, and the others would fail, too.
+    #[error(transparent)]
+    Entry(SyncError),
+    /// Another process has deleted packs that the new snapshot may need.
+    #[error("{0} has lost packs during the transfer; run the command again")]
+    PacksDeleted(String),
+    /// The store ignores or refuses ranges.
     #[error(
-        "{object} is damaged: {problem}; `eggscli mirror verify` names the affected snapshots, \
-         which you can delete and send again"
+        "{0} does not answer a ranged read with that range, so no restore would work; use another S3 service"
     )]
-    DamagedData {
-        /// The address of the object.
-        object: String,
-        /// What is wrong with it.
-        problem: String,
-    },
-    /// The marker of a bucket, or the record of a snapshot, is damaged.
+    NoRanges(String),
+    /// The marker of a bucket is damaged.
     #[error("{object} is damaged; {remedy}")]
     DamagedRecord {
         /// The address of the object.
@@ -73,23 +80,59 @@ pub enum MirrorError {
         /// What the operator can do.
         remedy: &'static str,
     },
-    /// The place holds data that no mirror has written.
+    /// The bucket holds data that no mirror has written.
     #[error("{0} is not empty, and is no mirror; choose an empty or a new place")]
     NotAMirror(String),
+    /// The directory has entries of its own, and has never had a snapshot.
+    #[error(
+        "{0} is not empty, and is no mirror; choose an empty or a new directory, or give --adopt, \
+         which saves its content in a snapshot and then replaces it"
+    )]
+    Occupied(String),
     /// The mirror makes only the last directory of the target's path.
     #[error("the directory above {0} does not exist; make it with `eggscli mkdir -p`")]
     NoParent(String),
     /// The bucket has no marker.
-    #[error("{0} holds no mirror; check the bucket and the prefix")]
+    #[error("{0} holds no mirror, or has lost all snapshots; check the bucket and the prefix")]
     NoMirror(String),
-    /// The place is the mirror of another directory.
+    /// The target has a later snapshot that the source has never had.
     #[error(
-        "{0} is the mirror of another directory; choose another place, or give --adopt if this \
-         source replaces that directory"
+        "{target} has the snapshot {name:?}, which the source does not know: the source was \
+         restored or replaced, or the target is the mirror of another directory. {CHOICES}"
     )]
-    OtherOrigin(String),
-    /// A later release has written the bucket.
-    #[error("{bucket} has format {format}, which this release cannot read; upgrade eggscli")]
+    Diverged {
+        /// Its address.
+        target: String,
+        /// The newest such snapshot.
+        name: Name,
+    },
+    /// The source has deleted or lost its newest snapshots.
+    #[error(
+        "{target} has the snapshot {name:?}, which is newer than all of the source. If it was \
+         deleted on purpose, take a new one. {CHOICES}"
+    )]
+    TargetAhead {
+        /// Its address.
+        target: String,
+        /// Its newest snapshot.
+        name: Name,
+    },
+    /// The directory of the target has a change that no snapshot explains.
+    #[error(
+        "another program has changed {path:?} in {target}, or an interrupted mirror whose snapshot \
+         is gone. --adopt saves the changes in a snapshot, and then overwrites them. If they are \
+         the better state, take a snapshot there, and mirror it in the other direction"
+    )]
+    ChangedByOthers {
+        /// Its address.
+        target: String,
+        /// One of the changed entries.
+        path: PathBuf,
+    },
+    /// Another release has written the bucket.
+    #[error(
+        "{bucket} has format {format}, which this release cannot read; use the eggscli that wrote it"
+    )]
     UnknownFormat {
         /// Its address.
         bucket: String,
@@ -126,12 +169,7 @@ pub enum MirrorError {
     /// The source has nothing to send.
     #[error("{0} has no snapshots; make one with `eggscli snapshot create`, or give --every")]
     NothingToSend(String),
-    /// The target uses the name for another tree.
-    #[error(
-        "the target has another snapshot with the name {0:?}; delete one of the two, or choose \
-         other snapshots with --snapshot"
-    )]
-    NameTaken(Name),
+
     /// The copy differed from the source in each attempt.
     #[error(
         "the copy of snapshot {0:?} keeps differing from its source, so the target does not show \
@@ -139,9 +177,7 @@ pub enum MirrorError {
          `eggscli fsck` or `eggscli mirror verify`"
     )]
     CopyDiffers(Name),
-    /// The content of a file at the source does not have its recorded digest.
-    #[error("{0} does not match its digest at the source; run `eggscli fsck` there")]
-    SourceDiffers(String),
+
     /// The tree exceeds a limit.
     #[error("{what} is too large for a mirror: {limit}")]
     TooLarge {
@@ -161,9 +197,23 @@ impl MirrorError {
         if let Self::Bucket { source, .. } = self {
             return matches!(**source, object_store::Error::Generic { .. });
         }
+        if let Self::Entry(SyncError {
+            cause: SyncCause::Store(source),
+            ..
+        }) = self
+        {
+            return source.downcast_ref().is_some_and(Self::is_transient);
+        }
         // A cluster also has no space while too many of its disks restart.
         let (Self::Cluster { source, .. } | Self::TargetFull(source)) = self else {
-            return false;
+            return matches!(
+                self,
+                Self::PacksDeleted(_)
+                    | Self::Entry(SyncError {
+                        cause: SyncCause::Changed,
+                        ..
+                    })
+            );
         };
         // A snapshot was deleted or has expired, or another mirror was faster.
         source.is_retryable()
@@ -177,28 +227,56 @@ impl MirrorError {
                             | Refusal::Expired
                             | Refusal::Exists
                             | Refusal::SnapshotBusy
+                            | Refusal::Changed
+                            | Refusal::NotEmpty
+                            | Refusal::NoAttribute
+                            | Refusal::IsDirectory
                     )
             )
     }
 
-    /// Returns true if the working tree was not as the mirror expected.
-    pub(crate) const fn is_conflict(&self) -> bool {
+    /// Returns true if an operator has to choose between the two sides.
+    pub(crate) const fn needs_choice(&self) -> bool {
         matches!(
             self,
-            Self::Cluster {
-                side: MirrorSide::Target,
-                source: ClientError::Refused(
-                    Refusal::NotFound
-                        | Refusal::Exists
-                        | Refusal::IsDirectory
-                        | Refusal::NotDirectory
-                        | Refusal::NotEmpty
-                        | Refusal::NoAttribute
-                        | Refusal::Changed
-                ),
-                ..
-            }
+            Self::Diverged { .. } | Self::ChangedByOthers { .. } | Self::Occupied(_)
         )
+    }
+}
+
+impl From<SyncError> for MirrorError {
+    fn from(error: SyncError) -> Self {
+        let side = match error.side {
+            SyncSide::Source => MirrorSide::Source,
+            SyncSide::Target => MirrorSide::Target,
+        };
+        let SyncCause::Cluster(cause) = error.cause else {
+            return Self::Entry(error);
+        };
+        side.failed(error.side.verb(), error.path.display())(cause)
+    }
+}
+
+impl From<MirrorError> for SyncCause {
+    fn from(error: MirrorError) -> Self {
+        Self::Store(Arc::new(error))
+    }
+}
+
+/// Returns true if a failure costs only its own entry, and another attempt would not help soon.
+pub(crate) const fn is_lost_entry(error: &SyncError) -> bool {
+    match &error.cause {
+        SyncCause::Damaged(_)
+        | SyncCause::NotKept(_)
+        | SyncCause::TooDeep
+        | SyncCause::OtherKind => true,
+        SyncCause::Cluster(
+            ClientError::SnapshotDamaged { .. } | ClientError::Refused(Refusal::HasSnapshots),
+        ) => true,
+        SyncCause::Cluster(cause) => {
+            cause.is_unreadable() && matches!(error.side, SyncSide::Source)
+        }
+        SyncCause::Local(_) | SyncCause::Store(_) | SyncCause::Changed | SyncCause::Nested => false,
     }
 }
 

@@ -1,19 +1,22 @@
-//! Copies snapshots to another cluster or to a bucket, and back (ADR 94).
+//! Copies snapshots to another cluster or to a bucket, and back (ADR 94 and 112).
 //!
-//! A [`Mirror`] joins a [`MirrorSource`] with a [`MirrorTarget`]. Both kinds of source show their
-//! snapshots as trees of the same nodes, so one target in a cluster serves mirrors and restores.
+//! A [`Mirror`] joins a [`MirrorSource`] with a [`MirrorTarget`]. Read `mirror.rs` first. `plan.rs`
+//! and `keep.rs` decide what it sends and deletes.
 //!
-//! **Invariant:** a target lists a snapshot only after it has all of it, with the source's digest.
+//! **Invariant:** a target lists a snapshot as whole only if it has the source's digest.
+//!
+//! **Invariant:** the mirror overwrites only what a snapshot has, and deletes only snapshots that
+//! its source knows.
 //!
 //! **Invariant:** the mirror keeps no state of its own. It learns from the target where to resume.
 
 mod bucket;
-mod changes;
 mod cluster;
 mod error;
 mod follow;
+mod keep;
 mod mirror;
-mod node;
+mod plan;
 mod source;
 mod transfer;
 
@@ -21,6 +24,8 @@ pub use bucket::{BucketCheck, BucketKey, MirrorBucket, connect_s3};
 pub use cluster::ClusterTarget;
 pub use error::{MirrorError, MirrorSide};
 pub use follow::FollowOptions;
+pub use keep::KeepPolicy;
 pub use mirror::{ForeignTarget, Mirror, MirrorEvent, MirrorOptions, MirrorTarget, SentSnapshot};
-pub use source::{ClusterSource, MirrorSource, SnapshotSummary};
+pub use plan::{MissingEntries, SnapshotCondition, SnapshotSummary};
+pub use source::{ClusterSource, MirrorSource};
 pub use transfer::{MirrorStage, TransferState};

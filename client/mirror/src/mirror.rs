@@ -1,16 +1,21 @@
 //! Decides which snapshots to send, and tries again after failures.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use eggs_proto::Name;
 use eggs_proto::snapshot::MerkleDigest;
+use eggs_proto::{Name, Time};
+use eggs_sync::NodeRef;
 
-use crate::bucket::MirrorBucket;
-use crate::cluster::ClusterTarget;
+use crate::bucket::{BucketRound, MirrorBucket};
+use crate::cluster::{ClusterRound, ClusterTarget};
 use crate::error::{MirrorError, MirrorResult};
 use crate::follow::OwnNames;
-use crate::source::{MirrorSource, SnapshotRoot, SnapshotSummary, SourceSnapshot};
-use crate::transfer::{MirrorStage, TransferState};
+use crate::plan::{BothSides, SideSnapshots};
+use crate::source::{MirrorSource, OpenSource};
+use crate::{
+    KeepPolicy, MirrorStage, MissingEntries, SnapshotCondition, SnapshotSummary, TransferState,
+};
 
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -23,12 +28,13 @@ pub enum MirrorTarget {
     Bucket(MirrorBucket),
 }
 
-/// What happens if the target is the mirror of another directory.
+/// What happens if the target has snapshots or changes that the source does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForeignTarget {
     /// The mirror fails.
     Refuse,
-    /// The target belongs to this source from now on. Its snapshots stay.
+    /// The target belongs to this source from now on. Its snapshots stay, and a new one saves its
+    /// changes.
     Adopt,
 }
 
@@ -37,11 +43,11 @@ pub enum ForeignTarget {
 pub struct MirrorOptions {
     /// Names or digests of the snapshots to send. An empty list stands for all.
     pub chosen: Vec<Name>,
-    /// Sends only so many of the newest snapshots.
-    pub newest: Option<usize>,
-    /// Deletes the oldest copies at the target beyond this number. With `None`, all stay.
-    pub keep: Option<usize>,
-    /// What happens if the target is the mirror of another directory.
+    /// Whether to send only the newest snapshot.
+    pub is_latest_only: bool,
+    /// Which copies stay at the target. With `None`, all do.
+    pub keep: Option<KeepPolicy>,
+    /// What happens if the target has snapshots or changes that the source does not know.
     pub foreign: ForeignTarget,
     /// A single run gives up after it has failed for so long without progress.
     pub patience: Duration,
@@ -50,9 +56,9 @@ pub struct MirrorOptions {
 /// A snapshot that has arrived.
 #[derive(Clone, Debug)]
 pub struct SentSnapshot {
-    /// Its name.
+    /// Its name at the target.
     pub name: Name,
-    /// Its digest, on both sides.
+    /// Its digest there. That of a whole snapshot is the same at the source.
     pub digest: MerkleDigest,
     /// The files whose content this process has transferred for it.
     pub files: u64,
@@ -69,6 +75,16 @@ pub enum MirrorEvent<'a> {
     Deleted(&'a Name),
     /// An attempt has failed, and the mirror tries again.
     Retrying(&'a MirrorError),
+    /// The target lacks entries of this snapshot.
+    Missing(&'a Name, &'a MissingEntries),
+    /// A damaged snapshot in a bucket is whole again, with content of other snapshots.
+    Repaired(&'a Name),
+    /// This new snapshot at the target has the changes that other programs had made there.
+    Saved(&'a Name),
+    /// The target has refused to delete old snapshots.
+    NotDeleted(&'a MirrorError),
+    /// The mirror has made the target directory equal to this snapshot, which it had already.
+    Returned(&'a Name),
 }
 
 /// Sends the snapshots of one source to one target.
@@ -85,11 +101,18 @@ pub struct Mirror<'a> {
     pub on_event: &'a dyn Fn(MirrorEvent<'_>),
 }
 
-/// The files and bytes that earlier events have reported.
+/// What one round hands to the next.
 #[derive(Default)]
-pub(crate) struct ReportedCounts {
+pub(crate) struct RoundMemory {
+    /// The files and bytes that earlier events have reported.
     files: u64,
     bytes: u64,
+    /// [`ForeignTarget::Adopt`] holds only until the two sides agree.
+    has_adopted: bool,
+    /// Whether the target has all of the newest snapshot.
+    pub(crate) is_whole: bool,
+    /// When the target last passed a verification.
+    pub(crate) verified: Option<Time>,
 }
 
 /// Pauses that double.
@@ -109,10 +132,10 @@ impl RetryPause {
 impl Mirror<'_> {
     /// Sends the snapshots that the target lacks, the oldest one first.
     pub async fn run_once(&self) -> Result<(), MirrorError> {
-        let mut reported = ReportedCounts::default();
+        let mut memory = RoundMemory::default();
         let (mut pause, mut failing) = (RetryPause::new(), None);
         loop {
-            let Err(error) = self.run_round(&mut reported).await else {
+            let Err(error) = Box::pin(self.run_round(&mut memory)).await else {
                 return Ok(());
             };
             let checkpoints = self.transfer.checkpoint_count();
@@ -128,57 +151,38 @@ impl Mirror<'_> {
         }
     }
 
-    /// One attempt. It changes nothing before all its checks have passed.
-    pub(crate) async fn run_round(&self, reported: &mut ReportedCounts) -> MirrorResult<()> {
-        let origin = self.source.origin_id()?;
-        let offered = self.source.list_snapshots().await?;
-        let wanted = self.select_snapshots(&offered, &origin)?;
-        let mut present = self.check_target(&origin).await?;
-        let mut missing = Vec::new();
-        for snapshot in &wanted {
-            let name = &snapshot.summary.name;
-            let Some(found) = present.iter().find(|found| found.name == *name) else {
-                missing.push(*snapshot);
-                continue;
-            };
-            let digest = match snapshot.summary.digest {
-                Some(digest) => digest,
-                None => snapshot.open_root(self.transfer).await?.facts.digest,
-            };
-            if found.digest != Some(digest) {
-                return Err(MirrorError::NameTaken(name.clone()));
-            }
-        }
-        for snapshot in missing {
-            let digest = self.send_snapshot(snapshot, &origin).await?;
-            self.transfer.count_checkpoint();
-            let (files, bytes) = (self.transfer.sent_files(), self.transfer.sent_bytes());
-            (self.on_event)(MirrorEvent::Sent(SentSnapshot {
-                name: snapshot.summary.name.clone(),
-                digest,
-                files: files - std::mem::replace(&mut reported.files, files),
-                bytes: bytes - std::mem::replace(&mut reported.bytes, bytes),
-            }));
-            present.push(snapshot.summary.clone());
-        }
-        self.transfer.end_stage();
-        self.delete_surplus(&wanted, present.len()).await
-    }
-
-    /// Returns the snapshots of the target, if this source may use it.
-    pub(crate) async fn check_target(&self, origin: &str) -> MirrorResult<Vec<SnapshotSummary>> {
-        let (found, snapshots) = match &self.target {
-            MirrorTarget::Cluster(target) => target.inspect_directory().await?,
-            MirrorTarget::Bucket(bucket) => {
-                (bucket.origin_id().ok(), bucket.list_snapshots().await?)
-            }
+    /// Copies one file or directory of the chosen snapshot, or of the newest one, to the same
+    /// relative path at the target. It removes nothing, and takes no snapshot.
+    pub async fn restore_path(&self, path: &Path) -> Result<(), MirrorError> {
+        let (MirrorTarget::Cluster(target), [] | [_]) = (&self.target, &self.options.chosen[..])
+        else {
+            return Err(MirrorError::Unsupported(
+                "--path restores from one snapshot into a directory",
+            ));
         };
-        if found.is_some_and(|found| found != origin)
-            && self.options.foreign == ForeignTarget::Refuse
-        {
-            return Err(MirrorError::OtherOrigin(self.show_target()));
+        let source = self.source.open_round(&self.own_names()).await?;
+        let snapshot = self
+            .find_chosen(&source.snapshots)?
+            .pop()
+            .or(source.snapshots.newest());
+        let snapshot =
+            snapshot.ok_or_else(|| MirrorError::NothingToSend(self.source.show_address()))?;
+        let (root, mut missing) = source.open_root(snapshot).await?;
+        let wanted = Path::new(".").join(path);
+        missing
+            .listed
+            .retain(|(lost, _)| wanted.starts_with(lost) || Path::new(lost).starts_with(&wanted));
+        missing.count = missing.listed.len() as u64;
+        self.report_missing(&snapshot.name, &missing);
+        if let Some(root) = root {
+            self.transfer
+                .begin_stage(MirrorStage::Sending, &snapshot.name);
+            self.report_missing(
+                &snapshot.name,
+                &Box::pin(target.restore_path(root, path, self.transfer)).await?,
+            );
         }
-        Ok(snapshots)
+        Ok(())
     }
 
     pub(crate) fn show_target(&self) -> String {
@@ -188,83 +192,236 @@ impl Mirror<'_> {
         }
     }
 
-    fn select_snapshots<'s>(
-        &self,
-        offered: &'s [SourceSnapshot],
-        origin: &str,
-    ) -> MirrorResult<Vec<&'s SourceSnapshot>> {
-        let mut chosen = Vec::new();
-        for name in &self.options.chosen {
-            let found = offered
-                .iter()
-                .position(|offer| offer.summary.is_called(name));
-            chosen.push(found.ok_or_else(|| MirrorError::NoSnapshot {
-                place: self.source.show_address(),
-                name: name.clone(),
-            })?);
+    pub(crate) fn own_names(&self) -> OwnNames {
+        OwnNames::new(&self.show_target())
+    }
+
+    fn report_missing(&self, snapshot: &Name, missing: &MissingEntries) {
+        if missing.count > 0 {
+            (self.on_event)(MirrorEvent::Missing(snapshot, missing));
         }
-        let own = OwnNames::new(origin, &self.show_target());
-        let is_wanted = |(at, offer): &(usize, &SourceSnapshot)| match &offer.root {
-            _ if !chosen.is_empty() => chosen.contains(at),
-            SnapshotRoot::Frozen(..) => !own.is_for_other_target(&offer.summary.name),
-            SnapshotRoot::Stored(_) => true,
+    }
+
+    fn find_chosen<'s>(
+        &self,
+        offered: &'s SideSnapshots,
+    ) -> MirrorResult<Vec<&'s SnapshotSummary>> {
+        let find = |name: &Name| {
+            offered
+                .find_called(name)
+                .ok_or_else(|| MirrorError::NoSnapshot {
+                    place: self.source.show_address(),
+                    name: name.clone(),
+                })
         };
-        let wanted = offered.iter().enumerate().filter(is_wanted);
-        let mut wanted: Vec<_> = wanted.map(|(_, offer)| offer).collect();
+        self.options.chosen.iter().map(find).collect()
+    }
+
+    fn select_wanted<'s>(&self, both: BothSides<'s>) -> MirrorResult<Vec<&'s SnapshotSummary>> {
+        Ok(match &self.source {
+            _any if !self.options.chosen.is_empty() => self.find_chosen(both.source)?,
+            _any if self.options.is_latest_only => Vec::from_iter(both.source.newest()),
+            // A restore also brings back the snapshots that the cluster has deleted.
+            MirrorSource::Bucket(_) => Vec::from_iter(&both.source.present),
+            MirrorSource::Cluster(_) => {
+                both.select_usual(self.options.keep, eggs_rpc::clock::date())
+            }
+        })
+    }
+
+    async fn open_target<'s>(&'s self, source: &'s OpenSource<'s>) -> MirrorResult<OpenTarget<'s>> {
+        Ok(match &self.target {
+            MirrorTarget::Cluster(target) => OpenTarget::Cluster(
+                Box::pin(target.open_round(source, self.transfer))
+                    .await?
+                    .into(),
+            ),
+            MirrorTarget::Bucket(bucket) => {
+                OpenTarget::Bucket(Box::pin(bucket.open_round(self.transfer)).await?.into())
+            }
+        })
+    }
+
+    /// Fails if the target is unusable, or belongs to another source.
+    pub(crate) async fn check_target(&self) -> MirrorResult<()> {
+        let source = self.source.open_round(&self.own_names()).await?;
+        let mut target = self.open_target(&source).await?;
+        let both = BothSides {
+            source: &source.snapshots,
+            target: &target.list_snapshots(),
+        };
+        if let OpenTarget::Cluster(target) = &mut target
+            && both.target.present.is_empty()
+            && self.options.foreign == ForeignTarget::Refuse
+        {
+            target.check_unchanged(&[]).await?;
+        }
+        match both.check_lineage(&self.show_target()) {
+            Err(error) if error.needs_choice() && self.options.foreign == ForeignTarget::Refuse => {
+                Err(error)
+            }
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
+    /// One attempt. It changes nothing before all its checks have passed.
+    pub(crate) async fn run_round(&self, memory: &mut RoundMemory) -> MirrorResult<()> {
+        let source = self.source.open_round(&self.own_names()).await?;
+        let mut target = self.open_target(&source).await?;
+        let both = BothSides {
+            source: &source.snapshots,
+            target: &target.list_snapshots(),
+        };
+        let foreign = if memory.has_adopted {
+            ForeignTarget::Refuse
+        } else {
+            self.options.foreign
+        };
+        let wanted = self.select_wanted(both)?;
+        if foreign == ForeignTarget::Refuse {
+            both.check_lineage(&self.show_target())?;
+        }
         if wanted.is_empty() {
             return Err(MirrorError::NothingToSend(self.source.show_address()));
         }
-        let most = self
-            .options
-            .newest
-            .into_iter()
-            .chain(self.options.keep)
-            .min();
-        Ok(wanted.split_off(wanted.len().saturating_sub(most.unwrap_or(usize::MAX))))
+        let unsent = both.select_unsent(wanted.clone());
+        if let OpenTarget::Cluster(target) = &mut target
+            && let Some(saved) = Box::pin(target.claim_tree(&unsent, foreign)).await?
+        {
+            (self.on_event)(MirrorEvent::Saved(&saved));
+        }
+        for snapshot in &unsent {
+            let sent = Box::pin(self.send_snapshot(&source, &mut target, snapshot, memory)).await;
+            if let Err(MirrorError::TargetFull(_)) = sent {
+                self.delete_expired(&source, &target).await;
+            }
+            sent?;
+        }
+        for known in wanted
+            .iter()
+            .filter(|it| it.condition != SnapshotCondition::Whole)
+        {
+            if unsent.iter().all(|it| it.name != known.name)
+                && both
+                    .target
+                    .find_copy(known)
+                    .is_some_and(|it| it.condition != SnapshotCondition::Whole)
+            {
+                self.report_missing(&known.name, &source.open_root(known).await?.1);
+            }
+        }
+        memory.verified = match &mut target {
+            OpenTarget::Cluster(target) => Box::pin(target.finish_round(self.on_event)).await?,
+            OpenTarget::Bucket(target) => Box::pin(target.finish_round(self.on_event)).await?,
+        };
+        self.transfer.end_stage();
+        let both = BothSides {
+            target: &target.list_snapshots(),
+            ..both
+        };
+        memory.has_adopted |= both.check_lineage("").is_ok();
+        memory.is_whole = both
+            .source
+            .newest()
+            .and_then(|it| both.target.find_copy(it))
+            .is_some_and(|it| it.condition == SnapshotCondition::Whole);
+        self.delete_expired(&source, &target).await;
+        Ok(())
     }
 
     async fn send_snapshot(
         &self,
-        snapshot: &SourceSnapshot,
-        origin: &str,
-    ) -> MirrorResult<MerkleDigest> {
-        let (summary, transfer) = (&snapshot.summary, self.transfer);
-        let root = snapshot.open_root(transfer).await?;
-        transfer.begin_stage(MirrorStage::Sending, &summary.name);
-        match &self.target {
-            MirrorTarget::Cluster(target) => {
-                let sent = target.receive_snapshot(&self.source, &summary.name, &root, transfer);
-                Box::pin(sent).await?;
+        source: &OpenSource<'_>,
+        target: &mut OpenTarget<'_>,
+        snapshot: &SnapshotSummary,
+        memory: &mut RoundMemory,
+    ) -> MirrorResult<()> {
+        let transfer = self.transfer;
+        transfer.begin_stage(MirrorStage::Preparing, &snapshot.name);
+        let send = Box::pin(async {
+            let (root, mut missing) = source.open_root(snapshot).await?;
+            transfer.begin_stage(MirrorStage::Sending, &snapshot.name);
+            if let Some(root) = root
+                && let Some((name, digest)) = target
+                    .receive_snapshot(snapshot, root, &mut missing)
+                    .await?
+            {
+                transfer.count_checkpoint();
+                let (files, bytes) = (transfer.sent_files(), transfer.sent_bytes());
+                (self.on_event)(MirrorEvent::Sent(SentSnapshot {
+                    name,
+                    digest,
+                    files: files - std::mem::replace(&mut memory.files, files),
+                    bytes: bytes - std::mem::replace(&mut memory.bytes, bytes),
+                }));
             }
-            MirrorTarget::Bucket(bucket) => {
-                Box::pin(bucket.receive_snapshot(origin, summary, &root, transfer)).await?;
-            }
-        }
-        Ok(root.facts.digest)
+            self.report_missing(&snapshot.name, &missing);
+            Ok(())
+        });
+        source
+            .while_holding(snapshot, self.own_names().holder, transfer, send)
+            .await
     }
 
-    /// Deletes the oldest copies beyond the number to keep, but none that the mirror would send.
-    async fn delete_surplus(&self, wanted: &[&SourceSnapshot], count: usize) -> MirrorResult<()> {
-        let Some(keep) = self.options.keep.filter(|keep| count > *keep) else {
-            return Ok(());
+    /// A failure does not keep the next snapshots from the target.
+    async fn delete_expired(&self, source: &OpenSource<'_>, target: &OpenTarget<'_>) {
+        let Some(keep) = self.options.keep else {
+            return;
         };
-        let mut copies = match &self.target {
-            MirrorTarget::Cluster(target) => target.list_copies().await?,
-            MirrorTarget::Bucket(bucket) => {
-                let snapshots = bucket.list_snapshots().await?;
-                snapshots.into_iter().map(|summary| summary.name).collect()
+        let both = BothSides {
+            source: &source.snapshots,
+            target: &target.list_snapshots(),
+        };
+        let expired = keep.select_expired(
+            &Vec::from_iter(both.common().filter(|it| it.is_copy)),
+            eggs_rpc::clock::date(),
+        );
+        let on_deleted = |name: &Name| (self.on_event)(MirrorEvent::Deleted(name));
+        let deleted = match target {
+            _any if expired.is_empty() => Ok(()),
+            OpenTarget::Cluster(target) => {
+                Box::pin(target.delete_copies(&expired, on_deleted)).await
             }
+            OpenTarget::Bucket(target) => Box::pin(target.delete_expired(&expired, keep))
+                .await
+                .map(|()| expired.iter().for_each(|it| on_deleted(&it.name))),
         };
-        let surplus = copies.len().saturating_sub(keep);
-        copies.retain(|name| wanted.iter().all(|snapshot| snapshot.summary.name != *name));
-        copies.truncate(surplus);
-        match &self.target {
-            MirrorTarget::Cluster(target) => target.delete_copies(&copies).await?,
-            MirrorTarget::Bucket(bucket) => bucket.delete_snapshots(&copies).await.map(drop)?,
+        if let Err(error) = deleted {
+            (self.on_event)(MirrorEvent::NotDeleted(&error));
         }
-        copies
-            .iter()
-            .for_each(|name| (self.on_event)(MirrorEvent::Deleted(name)));
-        Ok(())
+    }
+}
+
+/// A target during one round.
+enum OpenTarget<'a> {
+    Cluster(Box<ClusterRound<'a>>),
+    Bucket(Box<BucketRound<'a>>),
+}
+
+/// The name and the digest of a new copy. `None` if it would be no better than an existing one.
+pub(crate) type NewCopy = Option<(Name, MerkleDigest)>;
+
+impl OpenTarget<'_> {
+    fn list_snapshots(&self) -> SideSnapshots {
+        match self {
+            Self::Cluster(target) => target.list_snapshots(),
+            Self::Bucket(target) => target.list_snapshots(),
+        }
+    }
+
+    async fn receive_snapshot(
+        &mut self,
+        snapshot: &SnapshotSummary,
+        root: NodeRef,
+        missing: &mut MissingEntries,
+    ) -> MirrorResult<NewCopy> {
+        match self {
+            Self::Cluster(target) => {
+                Box::pin(target.receive_snapshot(snapshot, root, missing)).await
+            }
+            Self::Bucket(target) => {
+                Box::pin(target.receive_snapshot(snapshot, root, missing)).await
+            }
+        }
     }
 }

@@ -1,111 +1,56 @@
 //! Where a mirror takes snapshots from.
 
-use eggs_client::Client;
-use eggs_proto::snapshot::{MerkleDigest, SnapshotInfo};
-use eggs_proto::{InodeId, Name, Time};
+use std::cell::Cell;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
+use std::time::Duration;
 
-use crate::bucket::MirrorBucket;
-use crate::error::{MirrorError, MirrorResult, MirrorSide};
-use crate::node::{SideClient, TreeNode};
-use crate::transfer::{MirrorStage, TransferState};
+use eggs_client::snapshot::SnapshotUpdate;
+use eggs_client::{Client, ClientError, FollowLast};
+use eggs_proto::InodeId;
+use eggs_proto::snapshot::{HOLD_MS, SnapshotCatalog, SnapshotId, SnapshotOrigin};
+use eggs_sync::{NodeRef, TreeNode};
 
-/// A snapshot at a source or a target.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SnapshotSummary {
-    /// Its name.
-    pub name: Name,
-    /// Its digest. A cluster may not have computed it yet.
-    pub digest: Option<MerkleDigest>,
-    /// The date at which it was recorded.
-    pub created: Time,
-    /// Its files and symlinks.
-    pub files: u64,
-    /// The bytes of its files.
-    pub bytes: u64,
-}
+use crate::bucket::{BucketView, MirrorBucket};
+use crate::error::MirrorResult;
+use crate::error::MirrorSide::Source;
+use crate::follow::OwnNames;
+use crate::plan::SideSnapshots;
+use crate::{MissingEntries, SnapshotSummary, TransferState};
 
-impl SnapshotSummary {
-    /// Returns true if the text is the name or the digest of this snapshot.
-    pub(crate) fn is_called(&self, text: &Name) -> bool {
-        self.name == *text
-            || (self.digest.is_some() && self.digest == MerkleDigest::from_name(text))
-    }
-}
-
-impl From<&SnapshotInfo> for SnapshotSummary {
-    fn from(info: &SnapshotInfo) -> Self {
-        Self {
-            name: info.name.clone(),
-            digest: info.digest,
-            created: info.created,
-            files: info.sums.files,
-            bytes: info.sums.bytes.try_into().unwrap_or(u64::MAX),
-        }
-    }
-}
-
-/// A snapshot that a source offers.
-pub(crate) struct SourceSnapshot {
-    pub(crate) summary: SnapshotSummary,
-    pub(crate) root: SnapshotRoot,
-}
-
-pub(crate) enum SnapshotRoot {
-    /// The mirror has to make sure of its digests before it reads it.
-    Frozen(SideClient, InodeId),
-    Stored(TreeNode),
-}
-
-impl SourceSnapshot {
-    /// Returns the root directory. It computes the digests that are missing.
-    pub(crate) async fn open_root(&self, transfer: &TransferState) -> MirrorResult<TreeNode> {
-        let (cluster, root) = match &self.root {
-            SnapshotRoot::Stored(root) => return Ok(root.clone()),
-            SnapshotRoot::Frozen(cluster, root) => (cluster, *root),
-        };
-        if self.summary.digest.is_none() {
-            let name = &self.summary.name;
-            transfer.begin_stage(MirrorStage::Preparing, name);
-            let digest = cluster
-                .client
-                .digest_snapshot(root, &transfer.snapshots)
-                .await;
-            digest.map_err(cluster.side.failed("compute the digest of", name))?;
-        }
-        cluster.to_node(cluster.describe_root(root).await?)
-    }
-}
-
-/// A directory with snapshots in a cluster.
+/// A path with snapshots in a cluster.
 pub struct ClusterSource {
-    pub(crate) cluster: SideClient,
-    pub(crate) tree: InodeId,
-    pub(crate) path: String,
-    origin: String,
+    pub(crate) client: Client,
+    pub(crate) path: PathBuf,
+    /// The directory that had the path at the last look.
+    pub(crate) tree: Cell<InodeId>,
 }
 
 impl ClusterSource {
-    /// Opens the directory `tree`. Messages call it `path`.
-    pub async fn open(client: Client, tree: InodeId, path: String) -> Result<Self, MirrorError> {
-        let side = MirrorSide::Source;
-        let attributes = client
-            .stat(tree)
-            .await
-            .map_err(side.failed("read", &path))?;
-        Ok(Self {
-            cluster: SideClient { client, side },
-            tree,
+    /// Takes a path, and the directory that has it now. The mirror follows the path.
+    pub const fn new(client: Client, path: PathBuf, tree: InodeId) -> Self {
+        Self {
+            client,
             path,
-            // Two clusters use the same numbers, but not in the same nanosecond.
-            origin: format!("{:x}-{:x}", tree.get(), attributes.created.0),
-        })
+            tree: Cell::new(tree),
+        }
     }
 
-    /// The published snapshots, the oldest one first.
-    pub(crate) async fn list_published(&self) -> MirrorResult<Vec<SnapshotInfo>> {
-        let catalog = self.cluster.client.snapshot_catalog(self.tree).await;
-        let failed = MirrorSide::Source.failed("list the snapshots of", &self.path);
-        Ok(catalog.map_err(failed)?.published().cloned().collect())
+    pub(crate) async fn read_catalog(&self) -> MirrorResult<SnapshotCatalog> {
+        let read = async {
+            let tree = self
+                .client
+                .resolve(self.path.as_os_str().as_bytes(), FollowLast::Yes)
+                .await?
+                .inode;
+            self.client
+                .snapshot_catalog(tree)
+                .await
+                .inspect(|_| self.tree.set(tree))
+        };
+        Box::pin(read)
+            .await
+            .map_err(Source.failed("list the snapshots of", self.path.display()))
     }
 }
 
@@ -117,44 +62,126 @@ pub enum MirrorSource {
     Bucket(MirrorBucket),
 }
 
-impl MirrorSource {
-    /// Identifies the directory that the snapshots were taken of, among all clusters.
-    pub(crate) fn origin_id(&self) -> MirrorResult<String> {
-        match self {
-            Self::Cluster(source) => Ok(source.origin.clone()),
-            Self::Bucket(bucket) => bucket.origin_id(),
-        }
-    }
+/// A source during one round.
+pub(crate) struct OpenSource<'a> {
+    pub(crate) snapshots: SideSnapshots,
+    pub(crate) place: SourcePlace<'a>,
+}
 
+pub(crate) enum SourcePlace<'a> {
+    Cluster(&'a ClusterSource),
+    Bucket(Box<BucketView<'a>>),
+}
+
+impl MirrorSource {
     pub(crate) fn show_address(&self) -> String {
         match self {
-            Self::Cluster(source) => source.path.clone(),
+            Self::Cluster(source) => source.path.display().to_string(),
             Self::Bucket(bucket) => bucket.show_address(),
         }
     }
 
-    /// The oldest one first.
-    pub(crate) async fn list_snapshots(&self) -> MirrorResult<Vec<SourceSnapshot>> {
-        match self {
+    /// Leaves out the snapshots that other mirrors have taken for themselves.
+    pub(crate) async fn open_round(&self, own: &OwnNames) -> MirrorResult<OpenSource<'_>> {
+        let (snapshots, place) = match self {
             Self::Cluster(source) => {
-                let convert = |info: &SnapshotInfo| SourceSnapshot {
-                    summary: info.into(),
-                    root: SnapshotRoot::Frozen(source.cluster.clone(), info.id.root),
-                };
-                Ok(source.list_published().await?.iter().map(convert).collect())
+                let mut catalog = source.read_catalog().await?;
+                catalog
+                    .snapshots
+                    .retain(|it| it.origin != SnapshotOrigin::Mirror || own.is_own(it));
+                ((&catalog).into(), SourcePlace::Cluster(source))
             }
             Self::Bucket(bucket) => {
-                let convert = |(summary, root)| SourceSnapshot {
-                    summary,
-                    root: SnapshotRoot::Stored(root),
-                };
-                Ok(bucket
-                    .read_snapshots()
-                    .await?
-                    .into_iter()
-                    .map(convert)
-                    .collect())
+                let view = bucket.read_mirror().await?;
+                (view.list_snapshots(), SourcePlace::Bucket(view.into()))
+            }
+        };
+        Ok(OpenSource { snapshots, place })
+    }
+}
+
+impl OpenSource<'_> {
+    /// Returns the top directory, unless it is lost, and what the snapshot is known to lack.
+    pub(crate) async fn open_root(
+        &self,
+        snapshot: &SnapshotSummary,
+    ) -> MirrorResult<(Option<NodeRef>, MissingEntries)> {
+        match (&self.place, snapshot.root) {
+            (SourcePlace::Bucket(view), _) => Ok(view.open_root(snapshot)),
+            (SourcePlace::Cluster(source), root) => {
+                let root =
+                    TreeNode::open_cluster(&source.client, root.expect("it is from a catalog"))
+                        .await;
+                let mut missing = MissingEntries::default();
+                if snapshot.condition != crate::SnapshotCondition::Whole {
+                    missing.add_entry(".".as_ref(), "the source is an incomplete copy itself");
+                }
+                Ok((
+                    Some(root.map_err(Source.failed("read the snapshot", &snapshot.name))?),
+                    missing,
+                ))
             }
         }
+    }
+
+    /// Computes the digest of a snapshot, and runs `send`. It holds the snapshot until that has
+    /// succeeded, also beyond the end of this process, so that the next run can resume.
+    pub(crate) async fn while_holding<T>(
+        &self,
+        snapshot: &SnapshotSummary,
+        holder: u64,
+        transfer: &TransferState,
+        send: impl Future<Output = MirrorResult<T>>,
+    ) -> MirrorResult<T> {
+        let (SourcePlace::Cluster(source), Some(root)) = (&self.place, snapshot.root) else {
+            return send.await;
+        };
+        let (client, id) = (
+            &source.client,
+            SnapshotId {
+                tree: source.tree.get(),
+                root,
+            },
+        );
+        let update = async |update| {
+            Box::pin(client.update_snapshot(id, update))
+                .await
+                .map_err(Source.failed("hold the snapshot", &snapshot.name))
+        };
+        update(SnapshotUpdate::Hold(holder)).await?;
+        let mut work = Box::pin(async {
+            complete_digest(client, root, transfer)
+                .await
+                .map_err(Source.failed("compute the digest of", &snapshot.name))?;
+            send.await
+        });
+        loop {
+            match tokio::time::timeout(Duration::from_millis(HOLD_MS / 7), &mut work).await {
+                Ok(sent) => {
+                    let sent = sent?;
+                    return update(SnapshotUpdate::Release(holder)).await.map(|()| sent);
+                }
+                Err(_) => update(SnapshotUpdate::Hold(holder)).await?,
+            }
+        }
+    }
+}
+
+/// Computes as many digests as it can. A mirror compares the bytes of files that have none.
+pub(crate) async fn complete_digest(
+    client: &Client,
+    root: InodeId,
+    transfer: &TransferState,
+) -> Result<(), ClientError> {
+    if client.identity().is_some() {
+        return Ok(()); // it could not store them
+    }
+    match Box::pin(client.digest_snapshot(root, &transfer.snapshots)).await {
+        Err(error)
+            if error.is_unreadable() || matches!(error, ClientError::SnapshotDamaged { .. }) =>
+        {
+            Ok(())
+        }
+        digested => digested.map(drop),
     }
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use eggs_client::snapshot::SnapshotProgress;
 use eggs_proto::Name;
 use eggs_rpc::TokenBucket;
+use eggs_sync::{EntryAction, SyncEvent};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -33,7 +34,7 @@ pub struct TransferState {
     checkpoints: AtomicU64,
     /// What the client has recorded and hashed, on both sides.
     pub snapshots: SnapshotProgress,
-    throttle: TokenBucket,
+    pub(crate) throttle: TokenBucket,
     transit: Semaphore,
 }
 
@@ -82,6 +83,22 @@ impl TransferState {
 
     pub(crate) fn count_file(&self) {
         self.files.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn count_event(&self, event: SyncEvent<'_>) {
+        match event {
+            SyncEvent::Transferred(bytes) => drop(self.bytes.fetch_add(bytes, Ordering::Relaxed)),
+            SyncEvent::FileWritten => {
+                self.count_file();
+                self.count_checkpoint();
+            }
+            SyncEvent::PartStored
+            | SyncEvent::Entry(EntryAction::Create | EntryAction::Remove, _) => {
+                self.count_checkpoint()
+            }
+            SyncEvent::Skipped(_)
+            | SyncEvent::Entry(EntryAction::Keep | EntryAction::Change, _) => {}
+        }
     }
 
     pub(crate) fn count_checkpoint(&self) {

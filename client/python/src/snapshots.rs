@@ -12,7 +12,7 @@ fn to_row(info: &SnapshotInfo) -> SnapshotRow {
     (
         info.name.as_bytes().to_vec(),
         info.digest.map(|digest| digest.to_string()),
-        FileTime::from(info.created).0,
+        FileTime::from(info.lineage.identity.date).0,
         info.sums.files,
         info.sums.bytes,
     )
@@ -52,6 +52,7 @@ pub(crate) async fn create_snapshot(
         tree: find_directory(client, path).await?,
         name: Name::new(name)?,
         origin: SnapshotOrigin::Request,
+        copy_of: None,
     };
     let progress = SnapshotProgress::default();
     with_digest(client, client.create_snapshot(request, &progress).await?).await

@@ -28,7 +28,7 @@ kinds! {
     VisitGarbage FilesOnService Usage Walk GetXattr ListXattrs Fsck Tree
     FsckTrees TestLock Owners ListSorted VisitVersionDirectories Catalog VisitCatalogs VisitSnapshots
     DescribeFrozen ListFrozen HeldSpace
-    Subdirectories
+    Subdirectories ListImages HoldingFiles
 }
 
 kinds! {

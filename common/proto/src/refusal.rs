@@ -151,8 +151,8 @@ pub enum Refusal {
     /// The snapshot does not exist, or it has expired before it was complete.
     #[error("no such snapshot; `eggscli snapshot list` shows those that exist")]
     NoSnapshot,
-    /// Another client records a snapshot of the same directory.
-    #[error("another snapshot of this directory is being recorded; try again")]
+    /// Another client records a snapshot of the same directory, or a mirror holds the snapshot.
+    #[error("a snapshot of this directory is being recorded or mirrored; try again later")]
     SnapshotBusy,
     /// The name could be mistaken for a digest.
     #[error("a snapshot cannot be named like a digest; choose another name")]

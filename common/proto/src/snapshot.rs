@@ -23,6 +23,12 @@ pub const RECORDING_MS: u64 = 15_000;
 pub const FROZEN_BATCH_MAX: usize = 1024;
 /// The shortest period of a schedule, in milliseconds.
 pub const SCHEDULE_MS_MIN: u64 = 1_000;
+/// The number of its latest snapshots that a directory remembers, also after their deletion.
+pub const HISTORY_MAX: usize = SNAPSHOTS_MAX;
+/// A hold that its mirror neither renews nor releases ends after this time: a week.
+pub const HOLD_MS: u64 = 7 * 24 * 3600 * 1000;
+/// Most holds of one snapshot.
+pub const SNAPSHOT_HOLDS_MAX: usize = 16;
 
 impl Name {
     /// Returns true if this is [`CATALOG_NAME`].
@@ -68,6 +74,69 @@ impl fmt::Debug for MerkleDigest {
     }
 }
 
+/// What a client has computed together with a digest, to save later work.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DigestDetail {
+    /// Nothing.
+    #[default]
+    None,
+    /// For a large file. A file that has grown inherits it before it has a digest.
+    Prefix(HashedPrefix),
+    /// For a directory.
+    Tree(TreeFingerprint),
+}
+
+/// The state of a file's digest after its last whole chunk. It resumes there after an append.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HashedPrefix {
+    /// The bytes that it covers.
+    pub bytes: u64,
+    /// The chaining value.
+    pub chain: MerkleDigest,
+    /// A short hash of the first chunk with data. Files with the same one may share their prefix.
+    pub head: u64,
+}
+
+/// Covers what the digest of a directory leaves out. A copy skips trees with equal fingerprints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct TreeFingerprint {
+    /// A hash of all names, contents, modes, owners, mtimes and extended attributes below it.
+    pub entries: [u8; 32],
+    /// A hash of the paths and inode numbers of the files with several names. Zero without any.
+    pub links: u64,
+}
+
+/// Identifies a snapshot and its copies among all clusters and buckets, whatever their names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct SnapshotIdentity {
+    /// The date of the original. A cluster that was restored from a backup uses numbers again.
+    pub date: Time,
+    /// The directory of the original.
+    pub tree: InodeId,
+    /// The root of the original.
+    pub root: InodeId,
+}
+
+/// What travels with each copy of a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotLineage {
+    /// Its identity.
+    pub identity: SnapshotIdentity,
+    /// The newest snapshot that its directory had had before.
+    pub parent: Option<SnapshotIdentity>,
+    /// Orders snapshots: the date, but later than that of the parent even if a clock went back.
+    pub order: Time,
+}
+
+/// Keeps a snapshot from being deleted while a mirror sends it, like `zfs hold`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotHold {
+    /// Identifies the mirror.
+    pub holder: u64,
+    /// The steady time of the catalog's shard at which the hold ends.
+    pub until: Time,
+}
+
 /// Identifies a snapshot in its cluster, for ever.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SnapshotId {
@@ -80,12 +149,28 @@ pub struct SnapshotId {
 /// What has made a snapshot. Schedules and mirrors delete only their own snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotOrigin {
-    /// A person or a program.
+    /// A client.
     Request,
     /// The schedule of the directory.
     Schedule,
-    /// A mirror, to send it or as the copy that it has received.
+    /// A mirror, to send it.
     Mirror,
+    /// An operator. The shard puts this in the place of `Request`.
+    Operator,
+    /// A mirror, as the copy that it has received.
+    Copy,
+    /// The same, but the source could not deliver all files.
+    PartialCopy,
+}
+
+impl SnapshotOrigin {
+    /// Returns true if only operators and servers may delete such a snapshot.
+    pub const fn is_protected(self) -> bool {
+        match self {
+            Self::Request | Self::Mirror => false,
+            Self::Schedule | Self::Operator | Self::Copy | Self::PartialCopy => true,
+        }
+    }
 }
 
 /// Whether clients can see a snapshot.
@@ -119,6 +204,10 @@ pub struct SnapshotInfo {
     pub sums: TreeSums,
     /// Its digest, once a client has computed it.
     pub digest: Option<MerkleDigest>,
+    /// Its identity and its date, or those of its original.
+    pub lineage: SnapshotLineage,
+    /// The mirrors that have begun to send it.
+    pub holds: Vec<SnapshotHold>,
 }
 
 impl SnapshotInfo {
@@ -147,6 +236,10 @@ pub struct SnapshotCatalog {
     pub snapshots: Vec<SnapshotInfo>,
     /// The schedule. Subdirectories do not inherit it, because a snapshot includes them.
     pub schedule: Option<SnapshotSchedule>,
+    /// The last [`HISTORY_MAX`] published snapshots, deleted or not, in the order of publication.
+    pub history: Vec<SnapshotIdentity>,
+    /// The published snapshot with the highest order, deleted or not: the parent of the next one.
+    pub newest: Option<SnapshotLineage>,
 }
 
 impl SnapshotCatalog {

@@ -87,6 +87,7 @@ pub fn scheduled_name(date: Time) -> Name {
 mod tests {
     use SnapshotOrigin::{Mirror, Request, Schedule};
     use eggs_proto::snapshot::{MerkleDigest, SnapshotSchedule, SnapshotStage};
+    use eggs_proto::snapshot::{SnapshotIdentity, SnapshotLineage};
     use eggs_proto::{InodeId, InodeKind, ShardId};
 
     use super::*;
@@ -94,7 +95,19 @@ mod tests {
     fn snapshot(origin: SnapshotOrigin, steady: u64) -> SnapshotInfo {
         let root = InodeId::new(InodeKind::Directory, ShardId(0), steady).to_frozen();
         let tree = InodeId::ROOT;
+        let (date, parent) = (Time(0), None);
+        let identity = SnapshotIdentity {
+            date,
+            tree: InodeId::ROOT,
+            root: InodeId::ROOT,
+        };
         SnapshotInfo {
+            lineage: SnapshotLineage {
+                identity,
+                parent,
+                order: date,
+            },
+            holds: Vec::new(),
             id: SnapshotId { tree, root },
             name: scheduled_name(Time(steady)),
             origin,
@@ -108,6 +121,8 @@ mod tests {
 
     fn catalog(snapshots: &[(SnapshotOrigin, u64)]) -> SnapshotCatalog {
         SnapshotCatalog {
+            history: Vec::new(),
+            newest: None,
             snapshots: snapshots.iter().map(|it| snapshot(it.0, it.1)).collect(),
             schedule: Some(SnapshotSchedule {
                 every_ms: 5_000,

@@ -23,7 +23,7 @@
 #define EGGS_LOCK_RANGES_MAX 256U
 #define EGGS_DEPTH_MAX 4096U
 #define EGGS_QUOTAS_MAX 10000U
-#define EGGS_PROTOCOL_VERSION 11U
+#define EGGS_PROTOCOL_VERSION 12U
 
 struct wire_option_u64 {
 	bool is_some;
@@ -396,6 +396,8 @@ enum {
 	wire_shard_query_is_list_frozen = 27,
 	wire_shard_query_is_held_space = 28,
 	wire_shard_query_is_subdirectories = 29,
+	wire_shard_query_is_list_images = 30,
+	wire_shard_query_is_holding_files = 31,
 };
 
 struct wire_shard_query {
@@ -1614,6 +1616,8 @@ enum {
 	wire_shard_reply_is_granted = 46,
 	wire_shard_reply_is_many_leased = 47,
 	wire_shard_reply_is_quiet = 48,
+	wire_shard_reply_is_images = 49,
+	wire_shard_reply_is_holding_files = 50,
 };
 
 struct wire_shard_reply {

@@ -82,8 +82,14 @@ impl AuditedChange {
             C::ClearPolicy(change) => of_inode("clearpolicy", change.dir),
             C::BeginSnapshot(snapshot) => named("snapshot", snapshot.tree, &[&snapshot.name]),
             C::ScheduleSnapshots(change) => of_inode("schedule", change.tree),
-            C::UpdateSnapshot(change) => of_inode("deletesnapshot", change.snapshot.tree)
-                .filter(|_| change.update == SnapshotUpdate::Delete),
+            C::UpdateSnapshot(change) => {
+                of_inode("deletesnapshot", change.snapshot.tree).filter(|_| {
+                    matches!(
+                        change.update,
+                        SnapshotUpdate::Delete | SnapshotUpdate::DeleteHeld
+                    )
+                })
+            }
             transient_write!()
             | C::FreezeInodes(_)
             | C::RecordEntries(_)

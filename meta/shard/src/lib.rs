@@ -59,7 +59,7 @@ pub use prepare::{PrepareContext, prepare_command};
 pub use queries::snapshots::capture::{CaptureStates, answer_capture, has_expired_since};
 pub use query::{QueryContext, answer_query, needs_time};
 pub use quota::{quota_charge, quota_charges, quota_rule};
-pub use retention::lock_demand;
+pub use retention::{deleted_snapshot, lock_demand};
 
 #[cfg(test)]
 mod fuzz;

@@ -85,6 +85,7 @@ shard_changes!(dispatch);
 /// Applies one command.
 pub(crate) fn apply_command(state: &mut ShardState<'_>, command: ShardCommand) -> OpReply {
     check_origin(&command.change, command.origin)?;
+    state.caller = command.origin;
     let (holder, decision) = match command.decision {
         LeaderDecision::ForHolder(holder, decision) => (Some(holder), *decision),
         decision => (None, decision),

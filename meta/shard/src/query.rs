@@ -116,6 +116,11 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
             selection,
         } => snapshots::listing::list_frozen(read, *dir, from, *selection),
         Q::Subdirectories { dir, limit } => queries::tree::list_subdirectories(read, *dir, *limit),
+        Q::ListImages { dir, unless, after } => {
+            snapshots::capture::list_images(read, *dir, *unless, after.as_ref())
+                .map(ShardReply::Images)
+        }
+        Q::HoldingFiles { file } => snapshots::visit::list_holding(read, *file),
         Q::HeldSpace { after } => snapshots::visit::sum_held(read, *after),
     }
 }

@@ -6,7 +6,10 @@
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::retention::RetentionDemand;
-use eggs_proto::shard::{BeginCollect, CollectVersion, DraftFate, ShardChange as C};
+use eggs_proto::shard::{
+    BeginCollect, CollectVersion, DraftFate, ShardChange as C, SnapshotUpdate, UpdateSnapshot,
+};
+use eggs_proto::snapshot::{SnapshotInfo, SnapshotOrigin};
 use eggs_proto::{ShardId, Time, server_change, transient_write};
 
 use crate::draft_terms;
@@ -35,6 +38,16 @@ pub fn lock_demand(
             let age_ms = found.map_or(0, |found| steady.ms_since(found.removed_steady));
             return Ok(Some(RetentionDemand::Erases { dir: *dir, age_ms }));
         }
+        C::UpdateSnapshot(_) => {
+            // A mirror replaces its own snapshots all the time. Their content stays in old
+            // versions.
+            let deleted = deleted_snapshot(shard, store, change)?;
+            let deleted = deleted.filter(|info| info.origin != SnapshotOrigin::Mirror);
+            return Ok(deleted.map(|info| RetentionDemand::Erases {
+                dir: info.id.tree,
+                age_ms: steady.ms_since(info.created_steady),
+            }));
+        }
         C::Commit(commit) if commit.draft.is_some() => replaced_by(commit.file)?,
         C::Commit(commit) => Some(commit.file),
         C::SaveDraft(save) => save.terms.replaces,
@@ -58,7 +71,11 @@ pub fn lock_demand(
         | C::DiscardVersion(_) => None,
         transient_write!()
         | server_change!()
-        | eggs_proto::snapshot_change!()
+        | C::BeginSnapshot(_)
+        | C::ScheduleSnapshots(_)
+        | C::FreezeInodes(_)
+        | C::RecordEntries(_)
+        | C::StoreDigests(_)
         | C::ReserveName(_)
         | C::SetLocks(_)
         | C::SetAttributes(_)
@@ -75,6 +92,23 @@ pub fn lock_demand(
         }
         Some(InodeRecord::File(_) | InodeRecord::Directory(_)) | None => None,
     })
+}
+
+/// Returns the published snapshot that a change would delete.
+pub fn deleted_snapshot(
+    shard: ShardId,
+    store: &dyn StoreRead,
+    change: &C,
+) -> Result<Option<SnapshotInfo>, Fault> {
+    let C::UpdateSnapshot(UpdateSnapshot {
+        snapshot,
+        update: SnapshotUpdate::Delete | SnapshotUpdate::DeleteHeld,
+    }) = change
+    else {
+        return Ok(None);
+    };
+    let catalog = StateReader::new(shard, store).catalog(snapshot.tree)?;
+    Ok(catalog.published().find(|it| it.id == *snapshot).cloned())
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@
 //! **Invariant:** a page of another site cannot change anything: see [`session`].
 
 mod answer;
+mod copies;
 mod damaged;
 mod disks;
 mod files;
@@ -94,6 +95,7 @@ impl DashboardApi {
             .route("/files", get(files::list_files))
             .route("/deleted", get(files::list_deleted))
             .route("/file", get(inspect::inspect_path))
+            .route("/copies", get(copies::list_copies))
             .route("/damaged", get(damaged::list_damaged))
             .route("/restore", post(restore::restore_version))
             .route("/jobs", get(jobs::list_jobs))

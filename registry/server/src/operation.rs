@@ -11,8 +11,12 @@ use eggs_host::read_error;
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::ProcessRole::{self, Blocks, Cdc, Gc, Shard};
 use eggs_proto::credential::CertificateHolder;
+
 use eggs_proto::registry::{RegistryReply, TypedRequest};
-use eggs_proto::{CallError, CallResult, InvalidArgument, NodeId, Refusal, RequestId, encode};
+use eggs_proto::{
+    AccessRight, CallError, CallResult, IdentityRoot, InodeId, InvalidArgument, NodeId, Refusal,
+    RequestId, encode,
+};
 use eggs_raft::Node;
 use eggs_registry_state::{RegistryCommand, RegistryOutcome};
 use eggs_rpc::Peer;
@@ -59,6 +63,8 @@ pub(crate) enum Caller<T> {
     ClientSecretOr(ProcessRole),
     /// Restricted clients (ADR 57).
     RestrictedClient,
+    /// Holders of a client secret, and identities that have this directory as a read-only root.
+    ReaderOf(InodeId),
     /// Every process with one of these roles.
     Role(&'static [ProcessRole]),
     /// The process that the request names, if it has one of these roles.
@@ -80,6 +86,16 @@ impl<T> Caller<T> {
             Self::ClientSecret => has_client_secret,
             Self::ClientSecretOr(role) => has_client_secret || has_role(&[role]),
             Self::RestrictedClient => is_restricted,
+            Self::ReaderOf(dir) => {
+                let root = IdentityRoot {
+                    dir,
+                    right: AccessRight::Read,
+                };
+                has_client_secret
+                    || holder
+                        .identity()
+                        .is_some_and(|it| it.identity.roots.contains(&root))
+            }
             Self::Role(roles) => has_role(roles),
             Self::Itself(roles, node) => has_role(roles) && holder.is_process(node(request)),
             Self::Authority => false,

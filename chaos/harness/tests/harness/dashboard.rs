@@ -76,7 +76,13 @@ fn dashboard_follows_cluster_changes_in_a_browser() -> Result<()> {
         &["Affects:", "Next:", "2 processes silent", "30 of 32"],
     )?;
     browser.evaluate("location.hash = '#/data'")?;
-    let at_risk = ["endangered", "/load", "Convert"];
+    let at_risk = [
+        "Degraded files",
+        "No directory has snapshots",
+        "No mirror runs",
+        "/load",
+        "Convert",
+    ];
     shows(&mut browser, "the path of the file at risk", &at_risk)?;
     browser.evaluate("location.hash = '#/'")?;
     cluster.eggsrun(&["start", &victim])?.ok()?;

@@ -1,4 +1,4 @@
-//! What the tests of `eggscli mirror` share.
+//! What the tests of copies and mirrors share.
 
 use std::fs;
 use std::process::{Child, Command, Stdio};
@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use eggs_harness::{ClusterOptions, ProgramOutput, SeededContent, TestCluster, until};
+use rand::RngExt as _;
+use rand::rngs::StdRng;
 use serde_json::Value;
 
 pub const BOUND: Duration = Duration::from_secs(180);
@@ -56,6 +58,83 @@ pub fn run_script(cluster: &TestCluster, dir: &str, script: &str) -> Result<Stri
     cluster
         .shell("sh", &format!("set -e; cd {dir}\n{script}"))?
         .ok()
+}
+
+/// `exits CODE TEXT COMMAND...` demands an exit code and a part of the output. `same A B` asks
+/// rsync.
+const SHELL_FUNCTIONS: &str = r#"
+    umask 022; trap 'echo "failed: $BASH_COMMAND" >&2' ERR
+    operator() { eggscli --cluster-secret-file "$CLUSTER/secret/cluster" "$@"; }
+    exits() {
+        local code=0 said; said=$("${@:3}" 2>&1) || code=$?
+        [[ $code = "$1" && $said = *"$2"* ]] || { echo "$*: $code $said" >&2; return 1; }
+    }
+    soon() { for _ in {1..900}; do "$@" 2>/dev/null && return; sleep 0.2; done; "$@"; }
+    same() { rsync -aHXSnci --numeric-ids --delete -@-1 "$1/" "$2/" | diff /dev/null - >&2; }
+"#;
+
+/// Runs a script in the scratch directory. `$M` is the mount.
+pub fn run_bash(cluster: &TestCluster, script: &str) -> Result<String> {
+    let path = format!(
+        "{}:{}",
+        eggs_harness::program_dir()?.display(),
+        std::env::var("PATH")?
+    );
+    let mut bash = cluster.program("/bin/bash");
+    bash.args([
+        "-o",
+        "pipefail",
+        "-Eeuc",
+        &format!("{SHELL_FUNCTIONS}{script}"),
+    ])
+    .current_dir(cluster.scratch()?)
+    .env("PATH", path)
+    .env("M", cluster.mount())
+    .env("CLUSTER", cluster.dir());
+    ProgramOutput::from(bash.output()?).ok()
+}
+
+/// Draws shell commands that change the tree in the working directory. Many of them fail, because
+/// a name is missing or of another kind.
+pub fn draw_changes(random: &mut StdRng, count: usize) -> String {
+    let mut script = String::new();
+    for _ in 0..count {
+        let [a, b] = [(); 2].map(|()| {
+            let mut pick = |all: &[&'static str]| all[random.random_range(0..all.len())];
+            [
+                pick(&["", "", "d/", "e/", "d/e/"]),
+                pick(&["d", "e", "f", "g", "h", "$'i \\xff'"]),
+            ]
+            .concat()
+        });
+        let (number, size) = (
+            random.random_range(1..1000),
+            [0, 9, 9, 3000, 90_000, 4_500_000][random.random_range(0..6)],
+        );
+        let (bytes, plain) = (
+            format!("yes {number} | head -c {size}"),
+            format!("[ -f {a} -a ! -L {a} ] &&"),
+        );
+        let command = match random.random_range(0..17) {
+            0..=3 => format!("rm -f {a} && {bytes} >{a}"),
+            4 | 5 => format!("mkdir -p d/e e {a}"),
+            6 => format!("{plain} {bytes} >>{a}"),
+            7 => format!("{plain} truncate -s +5M {a} && echo {number} >>{a}"),
+            8 | 9 => format!("ln -fPT {a} {b}"),
+            10 => format!("ln -sfT nowhere{number} {a}"),
+            11 => format!("mv -T {a} {b}"),
+            12 => format!("rm -rf {a}; mkfifo {b}"),
+            13 => format!("chmod {} {a}", ["555", "700", "6755", "1777"][number % 4]),
+            14 => format!("chown -h {number}:7 {a}; touch -h -d @{number} {b}"),
+            15 => format!(
+                "setfattr -n user.{} -v {number} {a}; setfattr -x user.0 {b}",
+                number % 2
+            ),
+            _ => format!("{plain} cp -a {a} twin && mv twin {a}"),
+        };
+        script += &format!("{{ {command}; }} 2>/dev/null || :\n");
+    }
+    script
 }
 
 pub fn take_snapshot(cluster: &TestCluster, name: &str) -> Result<()> {

@@ -80,8 +80,9 @@ fn new_cluster_is_restored_from_the_bucket_alone() -> Result<()> {
     store.start_again()?;
     second.finish()?;
     let stored = list_packs(&store).len() as u64;
+    // The rest of the content takes one, and so do the spare manifests.
     assert!(
-        stored <= FILES * FILE_BYTES / PACK_BYTES + 1,
+        stored <= FILES * FILE_BYTES / PACK_BYTES + 2,
         "{stored} packs"
     );
 
@@ -137,15 +138,19 @@ fn new_cluster_is_restored_from_the_bucket_alone() -> Result<()> {
         check_refusal(mirror(&source, &store, &words), expected)?;
     }
     let continued = format!("/restored {place}");
-    check_refusal(mirror(&new, &store, &continued), "--adopt")?;
+
     assert_eq!(store.list_keys()?, keys);
     assert!(!source.mount().join("wrong").exists());
-    assert_eq!(
-        run_mirror(mirror(&new, &store, &format!("{continued} --adopt")))?,
-        [0; 0]
-    );
+    assert_eq!(run_mirror(mirror(&new, &store, &continued))?, [0; 0]);
 
-    // A damaged pack stops a restore. Deleting its snapshots and sending them again repairs it.
+    run_mirror(mirror(
+        &new,
+        &store,
+        &format!("{PLACE} /part --key-file={key} --path=odd/plain --snapshot=first"),
+    ))?;
+    assert_eq!(run_script(&new, "part", "cat */*")?, "text\n");
+
+    // The next run repairs damaged packs.
     let garbage = source.scratch()?.join("garbage");
     fs::write(&garbage, "garbage")?;
     for pack in list_packs(&store) {
@@ -155,10 +160,8 @@ fn new_cluster_is_restored_from_the_bucket_alone() -> Result<()> {
                 .ok()
         })?;
     }
-    check_refusal(
-        mirror(&new, &store, &format!("{PLACE} /again --key-file={key}")),
-        "is damaged",
-    )?;
+    let restored = mirror(&new, &store, &format!("{PLACE} /again --key-file={key}")).output()?;
+    assert_eq!(restored.status.code(), Some(3), "{restored:?}");
     assert_eq!(list_snapshots(&new, "/again")?, []);
     let verify = || {
         mirror(&new, &store, &format!("verify {place}"))
@@ -166,10 +169,20 @@ fn new_cluster_is_restored_from_the_bucket_alone() -> Result<()> {
             .map(ProgramOutput::from)
     };
     assert!(verify()?.stdout.contains("it is too short"));
-    ProgramOutput::from(mirror(&new, &store, &format!("delete {place} first second")).output()?)
-        .ok()?;
+    run_mirror(mirror(&new, &store, &continued))?;
+    verify()?.ok()?;
+    ProgramOutput::from(
+        mirror(
+            &new,
+            &store,
+            &format!("prune {place} --keep=1 --min-age=0s --yes"),
+        )
+        .output()?,
+    )
+    .ok()?;
+    ProgramOutput::from(mirror(&new, &store, &format!("delete {place} second")).output()?).ok()?;
     assert_eq!(list_packs(&store), [""; 0]);
-    run_mirror(mirror(&source, &store, &format!("{send} --latest --adopt")))?;
+    run_mirror(mirror(&source, &store, &format!("{send} --latest")))?;
     assert!(verify()?.ok()?.contains("second  intact"));
     Ok(())
 }

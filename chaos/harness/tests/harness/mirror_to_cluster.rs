@@ -32,7 +32,7 @@ fn target_shows_each_snapshot_whole_or_not_at_all() -> Result<()> {
     take_snapshot(&both.source, "first")?;
     both.resume_after_kills()?;
     both.send_only_changes()?;
-    both.heal_working_tree()?;
+    both.adopt_changed_target()?;
     both.resume_large_file()?;
     both.refuse_bad_input()?;
     both.follow_and_report_lag()?;
@@ -47,17 +47,21 @@ impl TwoClusters {
     fn mirror(&self, source: &str, dir: &str, options: &str) -> Command {
         let mut command = self.source.program("eggscli");
         command.args(["mirror", source, &self.address(dir), "--target-secret-file"]);
+        let secret = if options.contains("--keep") {
+            "secret/cluster"
+        } else {
+            "secret/client"
+        };
         command
-            .arg(self.target.dir().join("secret/client"))
+            .arg(self.target.dir().join(secret))
             .args(options.split_whitespace());
         command
     }
 
     fn check_all_arrived(&self, newest: &str) -> Result<()> {
-        assert_eq!(
-            list_snapshots(&self.target, "/copy")?,
-            list_snapshots(&self.source, "/data")?
-        );
+        let mut arrived = list_snapshots(&self.target, "/copy")?;
+        arrived.retain(|(name, _)| !name.contains("-mirror-"));
+        assert_eq!(arrived, list_snapshots(&self.source, "/data")?);
         check_copy(&self.source, &self.target, "copy", newest)
     }
 
@@ -109,7 +113,7 @@ impl TwoClusters {
         check_copy(&self.source, &self.target, "copy", "first")
     }
 
-    fn heal_working_tree(&self) -> Result<()> {
+    fn adopt_changed_target(&self) -> Result<()> {
         let content = "touch -r moved/0/0 time; head -c 100000 /dev/zero >moved/0/0; \
                        touch -r time moved/0/0; rm -r odd/deep; mkdir -p extra/dir";
         // No digest covers these.
@@ -122,11 +126,19 @@ impl TwoClusters {
                 &format!("echo {name} >odd/deep/{name}"),
             )?;
             take_snapshot(&self.source, name)?;
-            // Two mirrors may get in each other's way, but not publish a wrong snapshot.
-            let rival =
-                (name == "third").then(|| RunningMirror::start(&self.mirror("/data", "/copy", "")));
-            let sent = run_mirror(self.mirror("/data", "/copy", ""))?;
-            rival.transpose()?.map(RunningMirror::finish).transpose()?;
+            check_refusal(
+                self.mirror("/data", "/copy", ""),
+                "another program has changed",
+            )?;
+            if name == "third" {
+                // Two mirrors may stop each other, but not publish a wrong snapshot.
+                for rival in [(); 2]
+                    .map(|()| RunningMirror::start(&self.mirror("/data", "/copy", "--adopt")))
+                {
+                    rival?.finish().ok();
+                }
+            }
+            let sent = run_mirror(self.mirror("/data", "/copy", "--adopt"))?;
             assert!(sent.iter().sum::<u64>() < 4 * FILE_BYTES, "{sent:?}");
             self.check_all_arrived(name)?;
         }
@@ -148,7 +160,7 @@ impl TwoClusters {
             "--part-size=4M --bandwidth=100K",
         ))?;
         first.run_until("a part has arrived", || {
-            self.count_arrived(".eggsmirror-*") > 0
+            self.count_arrived(".eggscli-*") > 0
         })?;
         drop(first);
         let sent = run_mirror(self.mirror("/data", "/copy", "--part-size=4M"))?;
@@ -169,12 +181,7 @@ impl TwoClusters {
         let describe = || run_script(&self.target, ".", "find . -printf '%p %C@\n' | sort");
         let before = describe()?;
         for (source, dir, options, expected) in [
-            (
-                "/data",
-                "/foreign",
-                "--adopt",
-                "is not empty, and is no mirror",
-            ),
+            ("/data", "/foreign", "", "is not empty, and is no mirror"),
             (
                 "/data",
                 "/new",
@@ -184,12 +191,6 @@ impl TwoClusters {
             ("/data", "/no/parent", "", "eggscli mkdir -p"),
             ("/data", "/new", "--key-file=key", "are for buckets"),
             ("/other", "/copy", "", "is the mirror of another directory"),
-            (
-                "/other",
-                "/copy",
-                "--adopt",
-                "another snapshot with the name \"first\"",
-            ),
         ] {
             check_refusal(self.mirror(source, dir, options), expected)?;
         }
@@ -232,11 +233,12 @@ impl TwoClusters {
         };
         // A round of the mirror has to fit into this, also on a starved machine.
         const LAG_SECONDS: u64 = 15;
-        let options = format!("--every=1s --keep=2 --max-lag={LAG_SECONDS}s");
+        let options = format!("--every=1s --keep=2 --min-age=0s --max-lag={LAG_SECONDS}s");
         let mirror = RunningMirror::start(&self.mirror("/data", "/copy", &options))?;
         let started = std::time::Instant::now();
         eventually(BOUND, || {
-            let (kept, own) = (names(&self.target, "/copy")?, names(&self.source, "/data")?);
+            let (mut kept, own) = (names(&self.target, "/copy")?, names(&self.source, "/data")?);
+            kept.retain(|name| !name.contains("-mirror-"));
             let is_pruned = kept.len() == 2 && kept.iter().all(|name| name.starts_with("mirror-"));
             ensure!(
                 is_pruned && own.len() == 6 && own[0] == "first",

@@ -13,14 +13,14 @@ use serde_json::{Value, json};
 
 const BOUND: Duration = Duration::from_secs(120);
 
-/// All that `put -r` and `get -r` can copy.
+/// A plain tree.
 const LOCAL_TREE: &str = r"
     mkdir -p local/{dir/empty,dir/deep,closed,sticky}; cd local
     head -c 300000 /dev/urandom >large; head -c 9000 /dev/urandom >dir/deep/medium
     echo small >dir.txt; echo inside >closed/file; : >$'odd\xff'; ln -s dir/deep link
     chmod 751 large; chmod 555 closed; chmod 1777 sticky";
 
-/// What only a mount can add: files from other shards, hard links, holes, special files, owners.
+/// What a mount adds: files from other shards, hard links, holes, special files, owners.
 const OTHER_ENTRIES: &str = r"
     cd $MOUNT/data; mkdir in; head -c 70000 /dev/urandom >in/moved; mv in/moved dir
     head -c 20000 /dev/urandom >linked; ln linked dir/linked; mkfifo pipe
@@ -312,7 +312,7 @@ fn refuse_bad_input(shell: &Shell<'_>) -> Result<()> {
         (
             "snapshot restore /data plain log",
             1,
-            "cannot find in the snapshot /data/log",
+            "cannot read /data/log",
         ),
         (
             "snapshot restore /data plain ../copy",
@@ -420,7 +420,7 @@ fn delete_snapshots(shell: &Shell<'_>) -> Result<()> {
         let shown = shell.run(&format!("eggscli {show}"))?;
         ensure!(shown.contains("every 1d, keep 3"), "{shown}");
     }
-    shell.run("eggscli policy clear /part snapshots")?;
+    shell.0.operate("policy clear /part snapshots")?;
     ensure!(shell.json("snapshot list /part")?["schedule"].is_null());
 
     let bytes = fs::metadata(shell.0.mount().join("copy/large"))?.len();

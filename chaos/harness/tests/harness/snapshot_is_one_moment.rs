@@ -157,6 +157,7 @@ impl Tree<'_> {
                 tree: self.top,
                 name: Name::new(round.to_string())?,
                 origin: SnapshotOrigin::Request,
+                copy_of: None,
             };
             let began = Instant::now();
             let found = self.runtime.block_on(async {

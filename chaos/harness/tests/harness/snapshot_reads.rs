@@ -104,6 +104,7 @@ fn take_snapshot(
             tree: client.resolve(path, FollowLast::Yes).await?.inode,
             name: Name::new(name)?,
             origin: SnapshotOrigin::Request,
+            copy_of: None,
         };
         let progress = SnapshotProgress::default();
         let info = client.create_snapshot(request, &progress).await?;

@@ -47,7 +47,7 @@ fn wait_for_rotation(runtime: &Runtime, client: &Client, tree: InodeId) -> Resul
     let [by_hand, older, newer] = Vec::from_iter(catalog.published())[..] else {
         anyhow::bail!("{catalog:?}");
     };
-    ensure!(by_hand.origin == SnapshotOrigin::Request && by_hand.digest.is_none());
+    ensure!(by_hand.origin == SnapshotOrigin::Operator && by_hand.digest.is_none());
     ensure!(newer.origin == SnapshotOrigin::Schedule && newer.sums.files == 1);
     ensure!(newer.created_steady.ms_since(older.created_steady) >= SCHEDULE.every_ms);
     ensure!(newer.digest == older.digest);
@@ -66,6 +66,7 @@ fn silent_mirror_degrades_health(cluster: &TestCluster, runtime: &Runtime) -> Re
         path: "/".into(),
         allowed_lag_ms: 101_000,
         lag_ms: Some(100_000),
+        verified: None,
     }))?;
     eventually(BOUND, || {
         let status = cluster.cli(&["status"])?.stdout;
@@ -90,7 +91,7 @@ fn schedule_takes_digests_and_prunes_snapshots() -> Result<()> {
         Runtime::new()?,
     );
     let _collector = ImpatientCollector::replace_first(&cluster)?;
-    let client = runtime.block_on(cluster.client())?;
+    let client = runtime.block_on(cluster.server_client())?;
     let make_directory = |name: &str| {
         fs::create_dir(cluster.mount().join(name))?;
         let resolved = client.resolve(format!("/{name}"), FollowLast::No);
@@ -99,7 +100,12 @@ fn schedule_takes_digests_and_prunes_snapshots() -> Result<()> {
     let (tree, removed) = (make_directory("tree")?, make_directory("removed")?);
     fs::write(cluster.mount().join("tree/file"), [7; 100_000])?;
     let (name, origin) = (Name::new("by-hand")?, SnapshotOrigin::Request);
-    let request = BeginSnapshot { tree, name, origin };
+    let request = BeginSnapshot {
+        tree,
+        name,
+        origin,
+        copy_of: None,
+    };
     runtime.block_on(client.create_snapshot(request, &Default::default()))?;
     runtime.block_on(client.schedule_snapshots(tree, Some(SCHEDULE)))?;
     let slower = SnapshotSchedule {

@@ -40,7 +40,12 @@ fn content_of(file: &str) -> Vec<u8> {
 
 fn begin_request(tree: InodeId) -> Result<BeginSnapshot> {
     let (name, origin) = (Name::new("monday")?, SnapshotOrigin::Request);
-    Ok(BeginSnapshot { tree, name, origin })
+    Ok(BeginSnapshot {
+        tree,
+        name,
+        origin,
+        copy_of: None,
+    })
 }
 
 struct SnapshotBench {
@@ -260,7 +265,7 @@ fn snapshot_stays_whole_until_it_is_deleted() -> Result<()> {
         ensure!(parts.iter().all(|part| *part == snapshot.id), "{parts:?}");
         Ok(())
     })?;
-    ensure!(runtime.block_on(client.snapshot_catalog(twin))? == Default::default());
+    ensure!(runtime.block_on(client.snapshot_catalog(twin))?.snapshots == []);
     convert_and_drain(&bench)?;
     repair_rot(&bench)?;
     bench.check_snapshot()?;

@@ -68,12 +68,12 @@ fn careful_copies(cluster: &TestCluster) -> Result<()> {
     let script = "set -ex; PATH=$0:$PATH; mount=$1; mode() { test $(stat -c %a $1) = $2; }
         mkdir -m 700 own own/dir; echo a > own/file; echo b > own/program
         if chown 1000:1000 own/program && test $(id -u) = 0; then chmod 6755 own/program; else chmod 755 own/program; fi
-        eggscli put -r own /own; mode $mount/own/program 755
+        eggscli put -r own /own; eggscli put own/program /program; mode $mount/program 755
         eggscli get -r /own back; mode back 700
         eggscli cp -r /own /own2; chmod 600 $mount/own/file; eggscli cp -r /own /own2; mode $mount/own2/file 600
         for name in file dir; do rm -r $mount/own/$name; ln -s program $mount/own/$name; done
         eggscli sync --delete eggsfs:/own back; diff -r --no-dereference $mount/own back
-        eggscli get -r /own/program single; cmp single own/program";
+        eggscli get -r /own/program single; cmp single own/program; mode single 755";
     let mut bash = cluster.program("/bin/bash");
     bash.args(["-c", script])
         .args([eggs_harness::program_dir()?, cluster.mount()]);

@@ -160,10 +160,15 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-object-store",
         ],
     ),
-    ("eggs-mirror", &["eggs-proto", "eggs-rpc", "eggs-client"]),
+    ("eggs-sync", &["eggs-proto", "eggs-rpc", "eggs-client"]),
+    (
+        "eggs-mirror",
+        &["eggs-sync", "eggs-proto", "eggs-rpc", "eggs-client"],
+    ),
     (
         "eggs-csi",
         &[
+            "eggs-sync",
             "eggs-proto",
             "eggs-rpc",
             "eggs-obs",
@@ -174,6 +179,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "eggs-cli",
         &[
+            "eggs-sync",
             "eggs-mirror",
             "eggs-obs",
             "eggs-admin",

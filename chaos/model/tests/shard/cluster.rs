@@ -143,7 +143,11 @@ impl Cluster {
     pub fn snapshot_rows(&self) -> usize {
         let spec = TABLES.iter().find(|spec| spec.name == "snapshots");
         let table = spec.unwrap().table;
-        self.store.iter().filter(|(of, ..)| *of == table).count()
+        // A catalog, in section 0, keeps the history of its directory.
+        self.store
+            .iter()
+            .filter(|(of, key, _)| *of == table && key[0] != 0)
+            .count()
     }
 
     pub fn garbage(&self) -> Vec<GarbageBlock> {

@@ -51,6 +51,7 @@ impl Act {
             tree,
             name: any_name(random),
             origin: SnapshotOrigin::Request,
+            copy_of: None,
         };
         let reply = client.change(tree.shard(), begin, self.deadline_us).await?;
         let ShardReply::Snapshot(info) = reply else {

@@ -74,6 +74,8 @@ impl World {
             | ShardQuery::DescribeFrozen { .. }
             | ShardQuery::ListFrozen { .. }
             | ShardQuery::HeldSpace { .. }
+            | ShardQuery::HoldingFiles { .. }
+            | ShardQuery::ListImages { .. }
             | ShardQuery::Subdirectories { .. }
             | ShardQuery::FsckTrees { .. } => Ok(()),
         }

@@ -139,14 +139,18 @@ impl World {
             .ok_or("the snapshot is not in its catalog")?
             .is_published;
         match change.update {
-            SnapshotUpdate::Renew => return Ok(()),
+            SnapshotUpdate::Renew | SnapshotUpdate::Hold(_) | SnapshotUpdate::Release(_) => {
+                return Ok(());
+            }
             SnapshotUpdate::Publish(sums) => return self.see_published(id, sums),
             SnapshotUpdate::Expire if is_published => {
                 return Err("a published snapshot has expired".into());
             }
             SnapshotUpdate::Expire => self.coverage.hit("an unfinished snapshot expired"),
-            SnapshotUpdate::Delete if is_published => self.coverage.hit("a snapshot was deleted"),
-            SnapshotUpdate::Delete => {}
+            SnapshotUpdate::Delete | SnapshotUpdate::DeleteHeld if is_published => {
+                self.coverage.hit("a snapshot was deleted")
+            }
+            SnapshotUpdate::Delete | SnapshotUpdate::DeleteHeld => {}
         }
         self.oracle.snapshots.remove(&id);
         Ok(())

@@ -5,19 +5,15 @@
 
 use eggs_client::snapshot::SnapshotInfo;
 use eggs_client::{Client, ClientError};
+use eggs_proto::InodeId;
 use eggs_proto::fsck::{Finding, FindingCode};
-use eggs_proto::shard::ShardQuery;
-use eggs_proto::{InodeId, ShardId};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::TryStreamExt as _;
 
-use crate::requests::{SHARDS_IN_FLIGHT, list_inodes};
+use crate::reports::copies::list_trees;
 
 /// Returns the number of published snapshots, and a finding for each one that is not whole.
 pub(super) async fn check_snapshots(client: &Client) -> Result<(usize, Vec<Finding>), ClientError> {
-    let query = |after, limit| ShardQuery::VisitCatalogs { after, limit };
-    let lists = ShardId::all().map(|shard| list_inodes(client, shard, query).try_collect());
-    let lists = stream::iter(Vec::from_iter(lists)).buffer_unordered(SHARDS_IN_FLIGHT);
-    let trees: Vec<InodeId> = lists.try_concat().await?;
+    let trees = list_trees(client).await?;
     let (mut count, mut findings) = (0, Vec::new());
     for tree in trees {
         let mut whole = None;

@@ -300,12 +300,20 @@ impl DamageSummary {
 
 impl Display for DamageSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for file in &self.examples {
-            writeln!(f, "  damaged: {}", file.show_names()[0])?;
+        // The unreadable files come first.
+        let state = |at: usize| {
+            if (at as u64) < self.unreadable {
+                "damaged"
+            } else {
+                "degraded"
+            }
+        };
+        for (at, file) in self.examples.iter().enumerate() {
+            writeln!(f, "  {}: {}", state(at), file.show_names()[0])?;
         }
         let total = self.unreadable + self.endangered;
         if let more @ 1.. = total.saturating_sub(self.examples.len() as u64) {
-            writeln!(f, "  damaged: {more} more")?;
+            writeln!(f, "  and {more} more")?;
         }
         if let old @ 1.. = self.old_unreadable {
             writeln!(

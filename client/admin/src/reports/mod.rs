@@ -1,5 +1,6 @@
 //! Reports on the state of the cluster and its files.
 
+pub mod copies;
 pub mod damage;
 pub mod file;
 pub mod history;

@@ -37,11 +37,14 @@ impl From<&SnapshotInfo> for SnapshotReport {
         Self {
             info: info.clone(),
             name: String::from_utf8_lossy(info.name.as_bytes()).into(),
-            created: show_log_ms(info.created),
+            created: show_log_ms(info.lineage.identity.date),
             origin: match info.origin {
                 SnapshotOrigin::Request => "request",
                 SnapshotOrigin::Schedule => "schedule",
                 SnapshotOrigin::Mirror => "mirror",
+                SnapshotOrigin::Operator => "operator",
+                SnapshotOrigin::Copy => "copy",
+                SnapshotOrigin::PartialCopy => "partial copy",
             },
             files: info.sums.files,
             directories: info.sums.directories,
@@ -82,7 +85,10 @@ impl Display for CatalogReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut table = TextTable::new("NAME|CREATED|ORIGIN|>FILES|>SIZE|DIGEST");
         for row in &self.snapshots {
-            let (name, created) = (show_name(&row.info.name), show_log(row.info.created));
+            let (name, created) = (
+                show_name(&row.info.name),
+                show_log(row.info.lineage.identity.date),
+            );
             let (size, digest) = (show_size(row.bytes), show_optional(row.info.digest));
             table.add_row(&[&name, &created, &row.origin, &row.files, &size, &digest]);
         }

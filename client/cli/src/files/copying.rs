@@ -1,17 +1,25 @@
 //! Shows the progress, the failures and the summary of a copy.
 
+use std::cell::RefCell;
 use std::ffi::OsStr;
 use std::fmt;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use eggs_admin::format::size::show_size;
-use eggs_client::{Client, CopyCounts, ExtraEntries, FileCopier, PathError, UPLOAD_PART_BYTES};
+use eggs_admin::reports::snapshot::{DifferenceKind, PathDifference};
+use eggs_client::{Client, PathError, RunMode};
 use eggs_proto::Attributes;
+use eggs_sync::{
+    ContentCheck, ContentReuse, EntryAction, ExcludePattern, ExtraEntries, NodeRef, PART_BYTES,
+    SyncCounts, SyncError, SyncEvent, SyncTarget, Synchronizer,
+};
 use serde::Serialize;
 
 use crate::context::{VerbContext, show_path};
 use crate::failure::{ExitStatus, VerbFailure};
-use crate::output::VerbResult;
+use crate::output::{ListingPrinter, OutputFormat, VerbOutput, VerbResult};
 use crate::progress::{copy_bar, show_total};
 
 /// Prints the first failures of a recursive verb.
@@ -30,13 +38,42 @@ impl FailureLog {
     }
 }
 
+/// The options of all verbs that copy trees.
+#[derive(Debug, Default, clap::Args)]
+#[group(id = "tree")]
+pub(super) struct TreeCopyArgs {
+    /// Remove entries of the target that the source lacks. A cluster keeps them as old versions.
+    #[arg(long)]
+    delete: bool,
+    /// Only list what would be added (+), removed (-) or modified (M).
+    #[arg(short = 'n', long)]
+    dry_run: bool,
+    /// Neither copy nor remove what matches this pattern, such as '*.tmp'. A leading `/` anchors it
+    /// at the source, and a trailing `/` matches only directories. May be repeated.
+    #[arg(long, value_name = "PATTERN")]
+    exclude: Vec<ExcludePattern>,
+    /// Compare the content of files, not only their sizes and modification times.
+    #[arg(short, long)]
+    checksum: bool,
+}
+
+impl TreeCopyArgs {
+    /// Refuses these options for a copy that would ignore them.
+    pub(super) fn refuse_for_file(&self) -> Result<(), VerbFailure> {
+        if self.delete || self.dry_run || self.checksum || !self.exclude.is_empty() {
+            return Err(VerbFailure::usage(
+                "--delete, --dry-run, --exclude and --checksum need a directory as the source",
+            ));
+        }
+        Ok(())
+    }
+}
+
 /// One copy with its progress bar.
 pub(super) struct CopyJob<'a> {
     context: &'a VerbContext,
     source: String,
     pub(super) part_bytes: u64,
-    /// Whether to remove entries that only the target has.
-    pub(super) delete: bool,
 }
 
 impl<'a> CopyJob<'a> {
@@ -44,8 +81,7 @@ impl<'a> CopyJob<'a> {
         Self {
             context,
             source: show_path(source),
-            part_bytes: UPLOAD_PART_BYTES,
-            delete: false,
+            part_bytes: PART_BYTES,
         }
     }
 
@@ -54,9 +90,9 @@ impl<'a> CopyJob<'a> {
     pub(super) async fn run_copy<T>(
         &self,
         total: impl Future<Output = Option<u64>> + Send + 'static,
-        work: impl AsyncFnOnce(&FileCopier) -> Result<T, PathError>,
-    ) -> Result<T, PathError> {
-        let (bar, failures) = (copy_bar(self.source.clone(), None), FailureLog::default());
+        work: impl AsyncFnOnce(Synchronizer<'_>) -> T,
+    ) -> T {
+        let bar = copy_bar(self.source.clone(), None);
         if !bar.is_hidden() {
             let bar = bar.downgrade();
             tokio::spawn(async move {
@@ -65,29 +101,105 @@ impl<'a> CopyJob<'a> {
                 }
             });
         }
-        let copier = FileCopier {
-            client: &self.context.client,
+        let copier = Synchronizer {
+            reuse: ContentReuse::Conforming,
             part_bytes: self.part_bytes,
-            extra: if self.delete {
-                ExtraEntries::Remove
-            } else {
-                ExtraEntries::Keep
+            on_event: &|event| {
+                if let SyncEvent::Transferred(bytes) | SyncEvent::Skipped(bytes) = event {
+                    bar.inc(bytes);
+                }
             },
-            on_progress: &|bytes| bar.inc(bytes),
-            on_failure: &|error| bar.suspend(|| failures.print(error)),
+            on_failure: &|error| {
+                bar.suspend(|| VerbFailure::from(error).print());
+                Ok(())
+            },
+            ..Synchronizer::default()
         };
-        Box::pin(work(&copier)).await
+        Box::pin(work(copier)).await
     }
 
-    pub(super) fn print_summary(&self, counts: CopyCounts) -> VerbResult {
-        let delete = self.delete;
-        self.context.format.print(&CopySummary { counts, delete })?;
-        let sentence = match counts.failed {
-            0 => return Ok(ExitStatus::Fine),
-            failed => format!("entries not copied: {failed}; correct the errors, then retry"),
+    /// Copies a tree, and prints the summary or the plan.
+    pub(super) async fn copy_tree(
+        &self,
+        args: &TreeCopyArgs,
+        total: impl Future<Output = Option<u64>> + Send + 'static,
+        (source, from): (NodeRef, &Path),
+        (target, to): (SyncTarget, &Path),
+    ) -> VerbResult {
+        let (format, delete) = (self.context.format, args.delete);
+        let work = async |copier: Synchronizer<'_>| {
+            let copier = Synchronizer {
+                extra: if delete {
+                    ExtraEntries::Remove
+                } else {
+                    ExtraEntries::Keep
+                },
+                check: if args.checksum {
+                    ContentCheck::Bytes
+                } else {
+                    ContentCheck::SizeAndTime
+                },
+                exclude: &args.exclude,
+                ..copier
+            };
+            Box::pin(copier.sync_tree(source, target, [from, to])).await
         };
-        Err(VerbFailure::new(ExitStatus::Partly, sentence))
+        if args.dry_run {
+            return print_plan(format, work).await;
+        }
+        let counts = self.run_copy(total, work).await?;
+        let printed = format.print(&CopySummary { counts, delete });
+        check_failures(counts).and(printed)
     }
+}
+
+pub(super) fn check_failures(counts: SyncCounts) -> VerbResult {
+    let sentence = match counts.failed {
+        0 => return Ok(ExitStatus::Fine),
+        failed => format!("entries not copied: {failed}; correct the errors, then retry"),
+    };
+    Err(VerbFailure::new(ExitStatus::Partly, sentence))
+}
+
+/// Lists what a copy would change.
+pub(super) async fn print_plan(
+    format: OutputFormat,
+    work: impl AsyncFnOnce(Synchronizer<'_>) -> Result<SyncCounts, SyncError>,
+) -> VerbResult {
+    let (output, bar) = VerbOutput::for_search();
+    let printer = RefCell::new(Ok(ListingPrinter::new(format, output)));
+    let on_event = |event: SyncEvent<'_>| {
+        let SyncEvent::Entry(action, path) = event else {
+            return;
+        };
+        bar.inc(1);
+        let change = match action {
+            EntryAction::Keep => return,
+            EntryAction::Create => DifferenceKind::Added,
+            EntryAction::Change => DifferenceKind::Changed,
+            EntryAction::Remove => DifferenceKind::Removed,
+        };
+        let (line, mut printer) = (
+            PathDifference::new(change, path.as_os_str().as_bytes()),
+            printer.borrow_mut(),
+        );
+        if let Ok(Err(failure)) = printer.as_mut().map(|it| it.print_item(&line)) {
+            *printer = Err(failure);
+        }
+    };
+    let planner = Synchronizer {
+        mode: RunMode::Plan,
+        on_event: &on_event,
+        on_failure: &|error| {
+            bar.suspend(|| VerbFailure::from(error).print());
+            Ok(())
+        },
+        ..Synchronizer::default()
+    };
+    let counts = Box::pin(work(planner)).await?;
+    bar.finish_and_clear();
+    printer.into_inner()?.finish()?;
+    check_failures(counts)
 }
 
 /// The bytes of a file, or of all files below a directory.
@@ -102,7 +214,7 @@ pub(super) async fn count_bytes(client: Client, source: Attributes) -> Option<u6
 #[derive(Serialize)]
 #[serde(transparent)]
 struct CopySummary {
-    counts: CopyCounts,
+    counts: SyncCounts,
     #[serde(skip)]
     delete: bool,
 }
@@ -115,6 +227,13 @@ impl fmt::Display for CopySummary {
         write!(f, "; {} files were there already", counts.unchanged)?;
         if self.delete {
             write!(f, "; removed {}", counts.removed)?;
+        }
+        if counts.other_owners > 0 {
+            write!(
+                f,
+                "; {} entries have an owner or group that you may not set",
+                counts.other_owners
+            )?;
         }
         Ok(())
     }

@@ -3,10 +3,11 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use eggs_client::{FileCopier, FollowLast};
+use eggs_client::{FollowLast, PathContext as _};
 use eggs_proto::InodeKind;
+use eggs_sync::{SyncTarget, Synchronizer, TreeNode};
 
-use super::copying::{CopyJob, count_bytes};
+use super::copying::{CopyJob, TreeCopyArgs, count_bytes};
 use super::paths::{file_name, nonempty_path, resolve_target, tree_target};
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
@@ -20,6 +21,8 @@ pub(crate) struct CopyArgs {
     /// same size and modification time are skipped.
     #[arg(short, long)]
     recursive: bool,
+    #[command(flatten)]
+    pub(super) tree: TreeCopyArgs,
     /// The file or directory to copy.
     #[arg(value_parser = nonempty_path())]
     source: OsString,
@@ -34,6 +37,7 @@ pub(super) async fn run(context: &VerbContext, args: CopyArgs) -> VerbResult {
         .resolve_path(&args.source, FollowLast::Yes, "read")
         .await?;
     let (source, path, name) = (found.attributes, Path::new(&args.source), file_name(&found));
+    let client = &context.client;
     let job = CopyJob::new(context, &args.source);
     let total = count_bytes(context.client.clone(), source);
     if found.inode.is_directory() {
@@ -42,11 +46,18 @@ pub(super) async fn run(context: &VerbContext, args: CopyArgs) -> VerbResult {
             return Err(VerbFailure::usage(sentence));
         }
         let target = tree_target(&args.target, name);
-        let work = async |copier: &FileCopier| copier.copy_tree(source, path, &target).await;
-        return job.print_summary(job.run_copy(total, work).await?);
+        let top = TreeNode::open_cluster(client, source.inode)
+            .await
+            .with_path("read", path)?;
+        let copy = SyncTarget::open_cluster(client, &target).await?;
+        return job
+            .copy_tree(&args.tree, total, (top, path), (copy, &target))
+            .await;
     }
+    args.tree.refuse_for_file()?;
     let target = resolve_target(&context.client, &args.target, name, InodeKind::File).await?;
-    let work = async |copier: &FileCopier| copier.copy_file(&source, &target).await;
+    let work =
+        async |copier: Synchronizer<'_>| copier.copy_file(client, source, path, &target).await;
     job.run_copy(total, work).await?;
     Ok(ExitStatus::Fine)
 }

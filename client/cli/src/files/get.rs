@@ -4,11 +4,12 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use eggs_admin::format::time::{PointInTime, parse_when};
-use eggs_client::FileCopier;
+use eggs_client::PathContext as _;
+use eggs_sync::{SyncTarget, Synchronizer, TreeNode};
 use serde::Serialize;
 
 use super::cat::print_content;
-use super::copying::{CopyJob, count_bytes};
+use super::copying::{CopyJob, TreeCopyArgs, count_bytes};
 use super::paths::{file_name, nonempty_path, resolve_version};
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
@@ -22,9 +23,8 @@ pub(crate) struct GetArgs {
     /// download.
     #[arg(short, long, conflicts_with = "version")]
     pub(super) recursive: bool,
-    /// With -r: remove local entries that the directory in the cluster lacks.
-    #[arg(long, requires = "recursive")]
-    pub(super) delete: bool,
+    #[command(flatten)]
+    pub(super) tree: TreeCopyArgs,
     /// Read the version that existed at TIME. `cat --help` shows the formats.
     #[arg(long, value_name = "TIME", value_parser = parse_when)]
     pub(super) version: Option<PointInTime>,
@@ -44,8 +44,9 @@ struct DownloadReport {
 pub(super) async fn run(context: &VerbContext, args: GetArgs) -> VerbResult {
     let found = resolve_version(context, &args.path, args.version).await?;
     let (source, path, mut local) = (found.attributes, Path::new(&args.path), args.local);
-    let mut job = CopyJob::new(context, &args.path);
-    job.delete = args.delete;
+    let client = &context.client;
+    let job = CopyJob::new(context, &args.path);
+
     let total = count_bytes(context.client.clone(), source);
     if found.inode.is_directory() {
         if !args.recursive {
@@ -55,9 +56,19 @@ pub(super) async fn run(context: &VerbContext, args: GetArgs) -> VerbResult {
             );
             return Err(VerbFailure::new(ExitStatus::Failed, sentence));
         }
-        let work = async |copier: &FileCopier| copier.download_tree(source, path, &local).await;
-        return job.print_summary(job.run_copy(total, work).await?);
+        let top = TreeNode::open_cluster(client, source.inode)
+            .await
+            .with_path("read", path)?;
+        return job
+            .copy_tree(
+                &args.tree,
+                total,
+                (top, path),
+                (SyncTarget::open_local(&local)?, &local),
+            )
+            .await;
     }
+    args.tree.refuse_for_file()?;
     if local == *"-" {
         print_content(&context.client, found.inode, &args.path).await?;
         return Ok(ExitStatus::Fine);
@@ -65,9 +76,10 @@ pub(super) async fn run(context: &VerbContext, args: GetArgs) -> VerbResult {
     if local.is_dir() {
         local.extend(file_name(&found));
     }
-    let work = async |copier: &FileCopier| copier.download_file(source, path, &local).await;
+    let work =
+        async |copier: Synchronizer<'_>| copier.download_file(client, source, path, &local).await;
     let report = DownloadReport {
-        size: job.run_copy(total, work).await?,
+        size: job.run_copy(total, work).await?.size,
         local: local.display().to_string(),
     };
     context.format.print_if_json(&report)

@@ -79,6 +79,9 @@ impl FileVerb {
             Self::Retention(_) => SecretUse::Required,
             Self::Quota(QuotaVerb::Set(_) | QuotaVerb::Clear { .. }) => SecretUse::Required,
             Self::Policy(verb) if verb.changes_retention() => SecretUse::Optional,
+            Self::Snapshot(
+                snapshot::SnapshotVerb::Create(_) | snapshot::SnapshotVerb::Delete { .. },
+            ) => SecretUse::Optional,
             _ => SecretUse::Unused,
         }
     }

@@ -161,9 +161,16 @@ impl PolicyVerb {
     pub(super) const fn changes_retention(&self) -> bool {
         match self {
             Self::Set { policy, .. } => {
-                matches!(policy, PolicySetting::Policy(PolicyValue::Retention { .. }))
+                matches!(
+                    policy,
+                    PolicySetting::Policy(PolicyValue::Retention { .. })
+                        | PolicySetting::Snapshots { .. }
+                )
             }
-            Self::Clear { kind, .. } => matches!(kind, SettingKind::Policy(PolicyKind::Retention)),
+            Self::Clear { kind, .. } => matches!(
+                kind,
+                SettingKind::Policy(PolicyKind::Retention) | SettingKind::Schedule
+            ),
             Self::List | Self::Get { .. } => false,
         }
     }

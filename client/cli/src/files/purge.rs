@@ -5,7 +5,9 @@ use std::fmt;
 use std::os::unix::ffi::OsStrExt as _;
 use std::time::SystemTime;
 
+use eggs_admin::format::show_printable;
 use eggs_admin::format::time::{PointInTime, parse_when, show_log_ms};
+use eggs_admin::reports::copies::find_in_snapshots;
 use eggs_client::{Client, ClientError, PathContext as _};
 use eggs_proto::shard::{BeginCollect, OldVersion};
 use eggs_proto::{InodeId, Refusal, Time};
@@ -32,6 +34,8 @@ struct PurgedVersion {
     inode: String,
     removed_ms: Time,
     purged: bool,
+    /// The paths under which snapshots keep its content.
+    in_snapshots: Vec<String>,
 }
 
 impl fmt::Display for PurgedVersion {
@@ -42,7 +46,10 @@ impl fmt::Display for PurgedVersion {
             "--apply purges"
         };
         let removed = show_log_ms(self.removed_ms);
-        write!(f, "{verb} the version that ended at {removed}")
+        write!(f, "{verb} the version that ended at {removed}")?;
+        self.in_snapshots
+            .iter()
+            .try_for_each(|path| write!(f, "\n  a snapshot still has it: {}", show_printable(path)))
     }
 }
 
@@ -52,6 +59,13 @@ pub(super) async fn run(context: &VerbContext, args: PurgeArgs) -> VerbResult {
     // The oldest versions come first, so a lock stops only those that it protects.
     for (dir, version) in chosen.with_path("purge", &args.path)? {
         let (key, inode) = (version.key, version.inode);
+        let in_snapshots = match Box::pin(find_in_snapshots(&context.client, inode)).await {
+            Ok(paths) => paths,
+            Err(error) => {
+                outcome = Err(error);
+                break;
+            }
+        };
         let mark = BeginCollect { dir, key, inode };
         if args.apply
             && let Err(error) = context.client.shard_change(dir.shard(), mark).await
@@ -63,6 +77,7 @@ pub(super) async fn run(context: &VerbContext, args: PurgeArgs) -> VerbResult {
             inode: inode.to_string(),
             removed_ms: version.removed,
             purged: args.apply,
+            in_snapshots,
         });
     }
     // Printing comes last, because a closed pipe ends the program with success.

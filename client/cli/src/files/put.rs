@@ -5,11 +5,12 @@ use std::os::fd::AsFd as _;
 use std::path::PathBuf;
 
 use eggs_admin::format::size::parse_size;
-use eggs_client::{FileCopier, PathContext as _, UploadSource};
+use eggs_client::PathContext as _;
 use eggs_proto::InodeKind;
+use eggs_sync::{SyncTarget, Synchronizer, TreeNode};
 use serde::Serialize;
 
-use super::copying::CopyJob;
+use super::copying::{CopyJob, TreeCopyArgs};
 use super::paths::{nonempty_path, resolve_target, tree_target};
 use crate::context::{VerbContext, masked_attributes};
 use crate::failure::VerbFailure;
@@ -22,10 +23,8 @@ pub(crate) struct PutArgs {
     /// same size and modification time are skipped, so repeating the command resumes the upload.
     #[arg(short, long)]
     pub(super) recursive: bool,
-    /// With -r: remove entries that the local directory lacks. They remain as old versions for as
-    /// long as the retention policy specifies.
-    #[arg(long, requires = "recursive")]
-    pub(super) delete: bool,
+    #[command(flatten)]
+    pub(super) tree: TreeCopyArgs,
     /// Upload files of at least twice SIZE in hidden parts, so that repeating an interrupted
     /// command resumes within the file. 0 disables this [default: 1000M].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
@@ -60,7 +59,7 @@ impl From<CopyIntoArgs> for PutArgs {
 
 #[derive(Serialize)]
 struct UploadReport {
-    inode: String,
+    inode: Option<String>,
     size: u64,
     continued_bytes: u64,
 }
@@ -69,28 +68,58 @@ pub(super) async fn run(context: &VerbContext, args: PutArgs) -> VerbResult {
     let local = &args.local;
     let mut job = CopyJob::new(context, local.as_os_str());
     job.part_bytes = args.part_size.unwrap_or(job.part_bytes);
-    job.delete = args.delete;
-    let (source, name) = if args.recursive && local.is_dir() {
-        let target = tree_target(&args.path, local.file_name());
-        let work = async |copier: &FileCopier| copier.upload_tree(local, &target).await;
-        return job.print_summary(job.run_copy(count_local_bytes(local.clone()), work).await?);
-    } else if local == "-" {
+
+    let client = &context.client;
+    if local != "-" && local.is_dir() {
+        if !args.recursive {
+            return Err(VerbFailure::usage(format!(
+                "{} is a directory; `put -r` copies it",
+                local.display()
+            )));
+        }
+        let (top, target) = (
+            TreeNode::open_local(local).with_path("read", local)?,
+            tree_target(&args.path, local.file_name()),
+        );
+        let copy = SyncTarget::open_cluster(client, &target).await?;
+        return job
+            .copy_tree(
+                &args.tree,
+                count_local_bytes(local.clone()),
+                (top, local),
+                (copy, &target),
+            )
+            .await;
+    }
+    let (input, name, size) = if local == "-" {
         let input = std::io::stdin().as_fd().try_clone_to_owned();
-        let input = input.with_path("read", "standard input")?.into();
-        let attributes = masked_attributes(0o666);
-        (UploadSource::from_stream(input, local, attributes), None)
-    } else if local.is_dir() {
-        let sentence = format!("{} is a directory; `put -r` copies it", local.display());
-        return Err(VerbFailure::usage(sentence));
+        (Some(input.with_path("read", "standard input")?), None, None)
     } else {
-        (UploadSource::open(local).await?, local.file_name())
+        (
+            None,
+            local.file_name(),
+            Some(local.metadata().with_path("read", local)?.len()),
+        )
     };
-    let target = resolve_target(&context.client, &args.path, name, InodeKind::File).await?;
-    let total = std::future::ready(source.size());
-    let work = async |copier: &FileCopier| copier.upload_file(source, &target).await;
+    args.tree.refuse_for_file()?;
+    let target = resolve_target(client, &args.path, name, InodeKind::File).await?;
+    let total = std::future::ready(size);
+    let work = async |copier: Synchronizer<'_>| match input {
+        Some(input) => {
+            copier
+                .upload_stream(
+                    client,
+                    (input.into(), local),
+                    masked_attributes(0o666),
+                    &target,
+                )
+                .await
+        }
+        None => copier.upload_file(client, local, &target).await,
+    };
     let file = job.run_copy(total, work).await?;
     context.format.print_if_json(&UploadReport {
-        inode: file.inode.to_string(),
+        inode: file.inode.map(|it| it.to_string()),
         size: file.size,
         continued_bytes: file.resumed_bytes,
     })

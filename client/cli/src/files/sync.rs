@@ -3,6 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 
+use super::copying::TreeCopyArgs;
 use super::paths::nonempty_path;
 use super::{get, put};
 use crate::context::VerbContext;
@@ -13,9 +14,8 @@ use crate::output::VerbResult;
 /// modification time are skipped.
 #[derive(Debug, clap::Args)]
 pub(crate) struct SyncArgs {
-    /// Remove entries of the target that the source lacks.
-    #[arg(long)]
-    delete: bool,
+    #[command(flatten)]
+    pub(super) tree: TreeCopyArgs,
     /// A local directory, or `eggsfs:PATH`.
     #[arg(value_parser = nonempty_path())]
     source: OsString,
@@ -29,7 +29,7 @@ pub(super) async fn run(context: &VerbContext, args: SyncArgs) -> VerbResult {
         (None, Some(path)) => {
             let args = put::PutArgs {
                 recursive: true,
-                delete: args.delete,
+                tree: args.tree,
                 part_size: None,
                 local: args.source.into(),
                 path,
@@ -39,7 +39,7 @@ pub(super) async fn run(context: &VerbContext, args: SyncArgs) -> VerbResult {
         (Some(path), None) => {
             let args = get::GetArgs {
                 recursive: true,
-                delete: args.delete,
+                tree: args.tree,
                 version: None,
                 path,
                 local: args.target.into(),

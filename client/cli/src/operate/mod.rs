@@ -66,8 +66,9 @@ pub(crate) enum OperatorVerb {
 }
 
 impl OperatorVerb {
-    pub(crate) const fn secret_use(&self) -> SecretUse {
+    pub(crate) fn secret_use(&self) -> SecretUse {
         match self {
+            Self::Mirror(args) if args.prunes_own_cluster() => SecretUse::Optional,
             Self::Status
             | Self::Secret(_)
             | Self::Mirror(_)

@@ -7,8 +7,9 @@ use eggs_proto::{Name, Refusal};
 use super::client::BlockingClient;
 use super::error::BlockingError;
 use crate::namespace::RenameEntry;
+use crate::own_attributes;
 use crate::path::{FollowLast, Resolved};
-use crate::tree::{EntryPath, own_attributes};
+use crate::tree::EntryPath;
 
 impl BlockingClient {
     /// Removes a directory with everything below it. See [`crate::Client::remove_tree`].

@@ -10,8 +10,8 @@ use super::error::BlockingError;
 use super::process_bound::ProcessBound;
 use crate::client::Client;
 use crate::error::{ClientError, ClosedReason};
+use crate::own_attributes;
 use crate::path::FollowLast;
-use crate::tree::own_attributes;
 use crate::write::{FileWriter, Publication};
 
 /// A writer appends when it has this many bytes.

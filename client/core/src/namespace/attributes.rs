@@ -1,7 +1,8 @@
 //! Changing attributes.
 
 use eggs_proto::shard::SetAttributes;
-use eggs_proto::{AttributeChange, Attributes, InodeId};
+use eggs_proto::{AttributeChange, Attributes, InodeId, NewAttributes};
+use rustix::process::{getegid, geteuid};
 
 use crate::client::Client;
 use crate::error::ClientError;
@@ -19,5 +20,16 @@ impl Client {
     ) -> Result<Attributes, ClientError> {
         let change = SetAttributes { inode, change };
         self.shard_change(inode.shard(), change).await
+    }
+}
+
+/// Returns the attributes for a new inode that belongs to the user of this process.
+pub fn own_attributes(mode: u32) -> NewAttributes {
+    NewAttributes {
+        mode,
+        uid: geteuid().as_raw(),
+        gid: getegid().as_raw(),
+        mtime: None,
+        atime: None,
     }
 }

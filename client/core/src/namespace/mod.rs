@@ -23,6 +23,7 @@ mod versioning;
 mod versions;
 mod xattr;
 
+pub use attributes::own_attributes;
 pub(crate) use extents::{ExtentPage, ExtentSource};
 pub use history::was_shown;
 pub(crate) use history::{held_at, is_kept};

@@ -1,7 +1,7 @@
 //! Symlinks.
 
 use eggs_proto::shard::{CreateSymlink, ShardQuery, ShardReply};
-use eggs_proto::{InodeId, Name, NewAttributes};
+use eggs_proto::{Attributes, InodeId, Name, NewAttributes, SpecialKind};
 
 use crate::client::Client;
 use crate::error::ClientError;
@@ -28,6 +28,17 @@ impl Client {
             attributes,
         };
         Ok(self.shard_change(dir.shard(), change).await?.inode)
+    }
+
+    /// Returns what [`Client::symlink`] takes to make a copy of a symlink or special file.
+    ///
+    /// # Errors
+    /// As [`Client::read_link`]. A retry is safe.
+    pub async fn read_target(&self, of: &Attributes) -> Result<Vec<u8>, ClientError> {
+        match SpecialKind::of_mode(of.mode) {
+            Some(_) => Ok(of.size.to_string().into_bytes()), // the number of the device
+            None => self.read_link(of.inode).await,
+        }
     }
 
     /// Returns the target of a symlink.

@@ -8,12 +8,14 @@ pub(super) fn subject_of(query: &ShardQuery) -> Option<InodeId> {
     match query {
         ShardQuery::Lookup { dir, .. }
         | ShardQuery::List { dir, .. }
+        | ShardQuery::ListImages { dir, .. }
         | ShardQuery::Directory { dir }
         | ShardQuery::Versions { dir, .. }
         | ShardQuery::Walk { dir, .. }
         | ShardQuery::Catalog { tree: dir }
         | ShardQuery::ListFrozen { dir, .. }
         | ShardQuery::Tree { dir } => Some(*dir),
+        ShardQuery::DescribeFrozen { inodes } => inodes.first().copied(),
         ShardQuery::ListSorted(listing) => Some(listing.dir),
         ShardQuery::Stat { inode }
         | ShardQuery::ReadLink { inode }
@@ -30,8 +32,8 @@ pub(super) fn subject_of(query: &ShardQuery) -> Option<InodeId> {
         | ShardQuery::FilesOnService { .. }
         | ShardQuery::VisitCatalogs { .. }
         | ShardQuery::VisitSnapshots { .. }
-        | ShardQuery::DescribeFrozen { .. }
         | ShardQuery::HeldSpace { .. }
+        | ShardQuery::HoldingFiles { .. }
         | ShardQuery::Subdirectories { .. }
         | ShardQuery::Usage
         | ShardQuery::Fsck { .. }

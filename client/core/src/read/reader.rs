@@ -226,7 +226,10 @@ impl FileReader {
     }
 
     /// Returns the extent that contains byte `offset`, which must lie within the file.
-    pub(crate) async fn extent_at(&self, offset: u64) -> Result<Arc<Extent>, ClientError> {
+    ///
+    /// # Errors
+    /// As [`FileReader::seek`]. A retry is safe.
+    pub async fn extent_at(&self, offset: u64) -> Result<Arc<Extent>, ClientError> {
         let source = &self.source;
         let deadline = source.client.deadline();
         let layout = &source.layout;

@@ -43,13 +43,18 @@ impl Client {
     /// its open files become unreadable.
     ///
     /// # Errors
-    /// `NoSnapshot`, and `Denied` for a restricted identity. Also the
+    /// `NoSnapshot`, `SnapshotBusy` while a mirror holds it, `RetentionLocked`, `Forbidden` if only
+    /// an operator may delete it, and `Denied` for a restricted identity. Also the
     /// [common errors](crate#errors). A retry is safe.
     pub async fn delete_snapshot(&self, id: SnapshotId) -> Result<(), ClientError> {
         self.update_snapshot(id, SnapshotUpdate::Delete).await
     }
 
-    pub(super) async fn update_snapshot(
+    /// Changes a snapshot in its catalog, for example to hold it.
+    ///
+    /// # Errors
+    /// As [`Client::delete_snapshot`]. A retry is safe.
+    pub async fn update_snapshot(
         &self,
         snapshot: SnapshotId,
         update: SnapshotUpdate,

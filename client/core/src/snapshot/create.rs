@@ -141,7 +141,7 @@ impl Client {
             let is_busy = begun == Err(Refusal::SnapshotBusy.into());
             progress.is_waiting.store(is_busy, Relaxed);
             if !is_busy {
-                break begun?;
+                break *begun?;
             }
             sleep(RETRY_PAUSE).await;
         };

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use eggs_proto::shard::FrozenInode;
-use eggs_proto::{InodeId, Name};
+use eggs_proto::{Attributes, InodeId, Name};
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
@@ -101,7 +101,8 @@ impl Client {
         }
         ancestors.push(dir);
         let mut children = Vec::new();
-        for (name, [old, new]) in self.pair_entries(&diff).await? {
+        let before = diff.old.as_ref().map(|it| it.attributes);
+        for (name, [old, new]) in self.pair_frozen(before, diff.new.attributes).await? {
             let (was_dir, is_dir) = (as_directory(&old), as_directory(&new));
             let stays = was_dir.is_some() && is_dir.is_some();
             if let Some(new) = is_dir {
@@ -117,19 +118,22 @@ impl Client {
     }
 
     /// The old and new inode of each name that the two directories do not share.
-    async fn pair_entries(
+    ///
+    /// # Errors
+    /// As [`Client::list_frozen`]. A retry is safe.
+    pub async fn pair_frozen(
         &self,
-        DirectoryDiff { old, new, .. }: &DirectoryDiff,
+        old: Option<Attributes>,
+        new: Attributes,
     ) -> Result<BTreeMap<Name, [Option<FrozenInode>; 2]>, ClientError> {
         let (before, after) = match old {
-            None => (Vec::new(), self.list_whole(new).await?),
+            None => (Vec::new(), self.list_frozen(&new).await?),
             // A directory shares all of its entries with itself, also those of subdirectories.
-            Some(old) if old.attributes.inode == new.attributes.inode => {
-                let entries = self.list_whole(new).await?;
+            Some(old) if old.inode == new.inode => {
+                let entries = self.list_frozen(&new).await?;
                 (entries.clone(), entries)
             }
             Some(old) => {
-                let (old, new) = (old.attributes, new.attributes);
                 let (before, after) = futures::try_join!(
                     self.list_unless(old.inode, Some(new.inode)),
                     self.list_unless(new.inode, Some(old.inode)),

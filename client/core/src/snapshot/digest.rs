@@ -10,23 +10,29 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::shard::{EntryDetails, FrozenEntry, FrozenInode, FrozenSelection, StoreDigests};
 use eggs_proto::snapshot::{FROZEN_BATCH_MAX, MerkleDigest};
-use eggs_proto::{InodeId, InodeKind, Name, ShardId, SpecialKind};
+use eggs_proto::{FileTime, InodeId, InodeKind, Name, ShardId, Xattr};
 use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::listing::check_complete;
 use super::merkle::kind_mode;
 use super::pacer::RowPacer;
 use super::record::{group_by_shard, run_all};
-use super::{DirectoryHasher, REQUESTS_IN_FLIGHT, SnapshotProgress, full_mode, hash_bytes};
+use super::{
+    CHUNK_BYTES, ContentHasher, DigestDetail, FingerprintHasher, HashedEntry, REQUESTS_IN_FLIGHT,
+    SnapshotProgress, full_mode, hash_bytes,
+};
+use crate::SeekTarget;
 use crate::client::Client;
 use crate::error::ClientError;
 
-/// The bytes of a file that are read at once.
-const CHUNK_BYTES: usize = 2 << 20;
 /// An interrupted computation loses the digests of at most this time.
 const STORE_PERIOD: Duration = Duration::from_secs(5);
+
+/// The prefixes that the caller has given to files, by the inodes of these before they were frozen.
+pub type KnownPrefixes = BTreeMap<InodeId, DigestDetail>;
+
+type InodeHashes = (MerkleDigest, DigestDetail);
 
 /// An entry of an open directory: its inode, and the position in it.
 type EntrySlot = (InodeId, usize);
@@ -38,14 +44,25 @@ struct DigestJob {
 }
 
 enum JobResult {
-    Hashed(MerkleDigest),
+    Hashed(InodeHashes),
+    /// The content of the file is lost.
+    Unreadable(ClientError),
     Listed(Vec<FrozenEntry>),
+}
+
+/// See [`HashedEntry`].
+struct OpenEntry {
+    name: Name,
+    ownership: [u32; 3],
+    mtime: FileTime,
+    xattrs: Vec<Xattr>,
+    link: Option<u64>,
+    hashes: Option<InodeHashes>,
 }
 
 /// A directory that waits for the digests of some entries.
 struct OpenDirectory {
-    /// The name, the mode and the digest of each entry.
-    entries: Vec<(Name, u32, Option<MerkleDigest>)>,
+    entries: Vec<OpenEntry>,
     missing: usize,
     slot: Option<EntrySlot>,
 }
@@ -55,8 +72,8 @@ struct OpenDirectory {
 struct DigestWalk {
     jobs: Vec<DigestJob>,
     open: BTreeMap<InodeId, OpenDirectory>,
-    unstored: Vec<(InodeId, MerkleDigest)>,
-    top: Option<MerkleDigest>,
+    unstored: Vec<(InodeId, MerkleDigest, DigestDetail)>,
+    top: Option<InodeHashes>,
 }
 
 impl Client {
@@ -67,10 +84,25 @@ impl Client {
     ///
     /// # Errors
     /// Those of [`Client::list_frozen`] and [`FileReader::read_at`](crate::FileReader::read_at). A
-    /// retry goes on with the files that are left.
+    /// retry goes on with the files that are left. If a file is lost, only it and the directories
+    /// above it get no digest.
     pub async fn digest_snapshot(
         &self,
         root: InodeId,
+        progress: &SnapshotProgress,
+    ) -> Result<MerkleDigest, ClientError> {
+        self.resume_digest(root, &KnownPrefixes::new(), progress)
+            .await
+    }
+
+    /// Like [`Client::digest_snapshot`], but does not read the prefixes that the caller knows.
+    ///
+    /// # Errors
+    /// As [`Client::digest_snapshot`]. A retry is safe.
+    pub async fn resume_digest(
+        &self,
+        root: InodeId,
+        prefixes: &KnownPrefixes,
         progress: &SnapshotProgress,
     ) -> Result<MerkleDigest, ClientError> {
         let inode = self.describe_one(root).await?;
@@ -79,24 +111,29 @@ impl Client {
         }
         let mut walk = DigestWalk::default();
         walk.jobs.push(DigestJob { inode, slot: None });
-        let walked = self.run_jobs(&mut walk, progress).await;
+        let walked = self.run_jobs(&mut walk, prefixes, progress).await;
         let stored = self.store_digests(walk.unstored).await;
         walked.and(stored)?;
-        let digest = walk.top.ok_or(ClientError::SnapshotDamaged { dir: root })?;
-        self.store_digests(vec![(root, digest)]).await?;
+        let (digest, detail) = walk.top.ok_or(ClientError::SnapshotDamaged { dir: root })?;
+        self.store_digests(vec![(root, digest, detail)]).await?;
         Ok(digest)
     }
 
     async fn run_jobs(
         &self,
         walk: &mut DigestWalk,
+        prefixes: &KnownPrefixes,
         progress: &SnapshotProgress,
     ) -> Result<(), ClientError> {
+        let mut outcome = Ok(());
         let (mut running, mut stored) = (FuturesUnordered::new(), Instant::now());
         loop {
             while running.len() < REQUESTS_IN_FLIGHT
-                && let Some(job) = walk.jobs.pop()
+                && let Some(mut job) = walk.jobs.pop()
             {
+                if let Some(known) = prefixes.get(&job.inode.source) {
+                    job.inode.detail = *known;
+                }
                 running.push(self.run_job(job, progress));
             }
             match running.try_next().await? {
@@ -104,7 +141,8 @@ impl Client {
                 Some((job, JobResult::Hashed(digest))) => {
                     walk.finish_inode(job.inode.attributes.inode, digest, job.slot);
                 }
-                None => return Ok(()),
+                Some((_, JobResult::Unreadable(error))) => outcome = Err(error),
+                None => return outcome,
             }
             if stored.elapsed() >= STORE_PERIOD {
                 let digests = std::mem::take(&mut walk.unstored);
@@ -123,14 +161,19 @@ impl Client {
         let digest = match attributes.inode.kind() {
             InodeKind::Directory => {
                 let listed = self.list_selection(attributes.inode, FrozenSelection::Digests);
-                let entries = check_complete(&job.inode, listed.await?)?;
+                let entries = check_complete(&attributes, listed.await?)?;
                 return Ok((job, JobResult::Listed(entries)));
             }
-            InodeKind::File => Box::pin(self.hash_content(&job.inode, progress)).await?,
-            InodeKind::Symlink if SpecialKind::of_mode(attributes.mode).is_some() => {
-                hash_bytes(attributes.size.to_string().as_bytes()) // the number of the device
-            }
-            InodeKind::Symlink => hash_bytes(&self.read_link(attributes.inode).await?),
+            InodeKind::File => match Box::pin(self.hash_content(&job.inode, progress)).await {
+                Err(error) if error.is_unreadable() => {
+                    return Ok((job, JobResult::Unreadable(error)));
+                }
+                hashed => hashed?,
+            },
+            InodeKind::Symlink => (
+                hash_bytes(&self.read_target(&attributes).await?),
+                DigestDetail::None,
+            ),
         };
         progress.hashed_files.fetch_add(1, Relaxed);
         Ok((job, JobResult::Hashed(digest)))
@@ -140,29 +183,31 @@ impl Client {
         &self,
         file: &FrozenInode,
         progress: &SnapshotProgress,
-    ) -> Result<MerkleDigest, ClientError> {
+    ) -> Result<InodeHashes, ClientError> {
         let reader = self.reader_for(file.attributes.inode, None, file.attributes.content());
-        let mut hasher = Box::new(blake3::Hasher::new());
-        while hasher.count() < reader.size() {
-            let bytes = reader.read_at(hasher.count(), CHUNK_BYTES).await?;
+        let mut hasher = ContentHasher::new(reader.size(), file.detail);
+        let mut at = hasher.start();
+        while let Some(data) = reader.seek(at, SeekTarget::Data).await? {
+            let offset = data - data % CHUNK_BYTES;
+            at = offset + CHUNK_BYTES;
+            let bytes = reader.read_at(offset, CHUNK_BYTES as usize).await?;
             progress.hashed_bytes.fetch_add(bytes.len() as u64, Relaxed);
-            if bytes.len() < CHUNK_BYTES {
-                hasher.update(&bytes);
-                continue;
-            }
+            let hash = move || ContentHasher::hash_chunk(&bytes);
             // Large files are hashed on all cores.
-            let hashing = AbortOnDropHandle::new(tokio::task::spawn_blocking(move || {
-                hasher.update(&bytes);
-                hasher
-            }));
-            hasher = hashing.await.map_err(|_| ClientError::shutting_down())?;
+            let hash = match at > reader.size() {
+                true => hash(),
+                false => tokio::task::spawn_blocking(hash)
+                    .await
+                    .map_err(|_| ClientError::shutting_down())?,
+            };
+            hasher.add_chunk(offset, hash);
         }
-        Ok(MerkleDigest(hasher.finalize().into()))
+        Ok(hasher.finish())
     }
 
     async fn store_digests(
         &self,
-        digests: Vec<(InodeId, MerkleDigest)>,
+        digests: Vec<(InodeId, MerkleDigest, DigestDetail)>,
     ) -> Result<(), ClientError> {
         let groups = group_by_shard(digests, |it| it.0);
         let pacer = &RowPacer::default();
@@ -176,7 +221,7 @@ impl Client {
         &self,
         pacer: &RowPacer,
         shard: ShardId,
-        digests: Vec<(InodeId, MerkleDigest)>,
+        digests: Vec<(InodeId, MerkleDigest, DigestDetail)>,
     ) -> Result<(), ClientError> {
         for batch in digests.chunks(FROZEN_BATCH_MAX) {
             let digests = batch.to_vec();
@@ -205,9 +250,21 @@ impl DigestWalk {
         for (at, entry) in listed.into_iter().enumerate() {
             let inode = match entry.details {
                 EntryDetails::Whole(inode) => *inode,
-                EntryDetails::Hashed { mode, digest } => {
-                    let mode = kind_mode(entry.inode.kind(), mode);
-                    open.entries.push((entry.name, mode, Some(digest)));
+                EntryDetails::Hashed {
+                    uid,
+                    gid,
+                    mtime,
+                    mode,
+                    digest,
+                } => {
+                    open.entries.push(OpenEntry {
+                        name: entry.name,
+                        ownership: [kind_mode(entry.inode.kind(), mode), uid, gid],
+                        mtime,
+                        xattrs: Vec::new(),
+                        link: None,
+                        hashes: Some((digest, DigestDetail::None)),
+                    });
                     continue;
                 }
                 EntryDetails::Elsewhere => return Err(ClientError::SnapshotDamaged { dir }),
@@ -215,7 +272,15 @@ impl DigestWalk {
             // An interrupted call may have stored the digest of a directory before those below it.
             let is_file = !inode.attributes.inode.is_directory();
             let digest = inode.digest.filter(|_| is_file);
-            (open.entries).push((entry.name, full_mode(&inode.attributes), digest));
+            let own = inode.attributes;
+            open.entries.push(OpenEntry {
+                name: entry.name,
+                ownership: [full_mode(&own), own.uid, own.gid],
+                mtime: own.mtime,
+                xattrs: inode.xattrs.clone(),
+                link: (is_file && own.links > 1).then(|| inode.source.get()),
+                hashes: digest.map(|digest| (digest, DigestDetail::None)),
+            });
             if digest.is_none() {
                 open.missing += 1;
                 let slot = Some((dir, at));
@@ -232,13 +297,13 @@ impl DigestWalk {
     fn finish_inode(
         &mut self,
         mut inode: InodeId,
-        mut digest: MerkleDigest,
+        mut digest: InodeHashes,
         mut slot: Option<EntrySlot>,
     ) {
         while let Some((dir, at)) = slot {
-            self.unstored.push((inode, digest));
+            self.unstored.push((inode, digest.0, digest.1));
             if let Some(open) = self.open.get_mut(&dir) {
-                open.entries[at].2 = Some(digest);
+                open.entries[at].hashes = Some(digest);
                 open.missing -= 1;
             }
             let Some(closed) = self.close_if_complete(dir) else {
@@ -250,11 +315,20 @@ impl DigestWalk {
     }
 
     /// Returns the digest of a directory and the entry that waits for it, if it lacks no digest.
-    fn close_if_complete(&mut self, dir: InodeId) -> Option<(MerkleDigest, Option<EntrySlot>)> {
+    fn close_if_complete(&mut self, dir: InodeId) -> Option<(InodeHashes, Option<EntrySlot>)> {
         self.open.get(&dir).filter(|open| open.missing == 0)?;
-        let (closed, mut hasher) = (self.open.remove(&dir)?, DirectoryHasher::new());
-        for (name, mode, digest) in closed.entries {
-            hasher.add_entry(name.as_bytes(), mode, digest?);
+        let (closed, mut hasher) = (self.open.remove(&dir)?, FingerprintHasher::default());
+        for entry in closed.entries {
+            let (digest, detail) = entry.hashes?;
+            hasher.add_entry(HashedEntry {
+                name: entry.name.as_bytes(),
+                ownership: entry.ownership,
+                mtime: entry.mtime,
+                xattrs: &entry.xattrs,
+                link: entry.link,
+                digest,
+                detail,
+            });
         }
         Some((hasher.finish(), closed.slot))
     }

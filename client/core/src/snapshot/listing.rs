@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    EntryDetails, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection, ShardQuery,
+    EntryDetails, FilePlace, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection, ShardQuery,
 };
 use eggs_proto::snapshot::FROZEN_BATCH_MAX;
-use eggs_proto::{InodeId, Name, ShardId};
+use eggs_proto::{Attributes, InodeId, Name, ShardId};
 
 use super::record::{group_by_shard, run_all};
 use crate::client::Client;
@@ -17,20 +18,28 @@ impl Client {
     /// Describes frozen inodes of any shards, in the order given.
     ///
     /// # Errors
-    /// `NotFound` if one is not frozen or its snapshot is gone, and `Denied` for a restricted
-    /// identity. Also the [common errors](crate#errors). A retry is safe.
+    /// `NotFound` if one is not frozen or its snapshot is gone, and `Denied` for an identity with
+    /// users. Also the [common errors](crate#errors). A retry is safe.
     pub async fn describe_frozen(
         &self,
         inodes: &[InodeId],
     ) -> Result<Vec<FrozenInode>, ClientError> {
-        let groups = group_by_shard(inodes.iter().copied().enumerate(), |it| it.1);
+        let numbered = inodes.iter().copied().enumerate();
+        // A shard checks the rights to one inode in each request.
+        let groups = match self.identity() {
+            Some(_) => Vec::from_iter(numbered.map(|it| (it.1.shard(), vec![it]))),
+            None => Vec::from_iter(group_by_shard(numbered, |it| it.1)),
+        };
         let described = run_all(groups, |(shard, list)| self.describe_on_shard(shard, list));
         let by_position = BTreeMap::from_iter(described.await?.into_iter().flatten());
         Ok(by_position.into_values().collect())
     }
 
     /// Describes one frozen inode.
-    pub(super) async fn describe_one(&self, inode: InodeId) -> Result<FrozenInode, ClientError> {
+    ///
+    /// # Errors
+    /// As [`Client::describe_frozen`]. A retry is safe.
+    pub async fn describe_one(&self, inode: InodeId) -> Result<FrozenInode, ClientError> {
         let found = self.describe_frozen(&[inode]).await?.pop();
         found.ok_or_else(|| unexpected_reply(inode.shard()))
     }
@@ -59,16 +68,11 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::SnapshotDamaged`], and those of [`Client::describe_frozen`].
-    pub async fn list_frozen(&self, dir: InodeId) -> Result<Vec<(Name, FrozenInode)>, ClientError> {
-        self.list_whole(&self.describe_one(dir).await?).await
-    }
-
-    /// Lists a frozen directory, and checks that no entry is missing.
-    pub(super) async fn list_whole(
+    pub async fn list_frozen(
         &self,
-        dir: &FrozenInode,
+        dir: &Attributes,
     ) -> Result<Vec<(Name, FrozenInode)>, ClientError> {
-        let entries = self.list_unless(dir.attributes.inode, None).await?;
+        let entries = self.list_unless(dir.inode, None).await?;
         check_complete(dir, entries)
     }
 
@@ -109,6 +113,10 @@ impl Client {
         }
         let is_elsewhere = |entry: &&mut FrozenEntry| entry.details == EntryDetails::Elsewhere;
         let elsewhere: Vec<_> = entries.iter_mut().filter(is_elsewhere).collect();
+        for entry in elsewhere.iter().filter(|it| !it.inode.is_directory()) {
+            let name = entry.name.clone();
+            self.note_file_place(entry.inode, FilePlace::Name(EntryName { dir, name }));
+        }
         let inodes: Vec<_> = elsewhere.iter().map(|entry| entry.inode).collect();
         let described = self.describe_frozen(&inodes).await?;
         for (entry, details) in elsewhere.into_iter().zip(described) {
@@ -119,8 +127,8 @@ impl Client {
 }
 
 /// Refuses a listing that has more or fewer entries than its directory had.
-pub(super) fn check_complete<T>(dir: &FrozenInode, entries: Vec<T>) -> Result<Vec<T>, ClientError> {
-    let (dir, count) = (dir.attributes.inode, dir.attributes.size);
+pub(super) fn check_complete<T>(dir: &Attributes, entries: Vec<T>) -> Result<Vec<T>, ClientError> {
+    let (dir, count) = (dir.inode, dir.size);
     match entries.len() as u64 == count {
         true => Ok(entries),
         false => Err(ClientError::SnapshotDamaged { dir }),

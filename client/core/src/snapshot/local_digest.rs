@@ -5,8 +5,10 @@
 //! **Invariant:** memory holds only the listings of the directories on the current path.
 
 use std::fs::{self, File, Metadata};
-use std::io::{self, Read as _};
+use std::io;
+use std::ops::Range;
 use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::FileExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,15 +18,12 @@ use eggs_proto::snapshot::MerkleDigest;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use rustix::fs::{Mode, OFlags};
 
+use super::{CHUNK_BYTES, ContentHasher, DigestDetail};
 use super::{DirectoryHasher, SnapshotProgress, hash_bytes};
 use crate::tree::{PathContext as _, PathError};
 
 /// Most files that are read concurrently.
 const IN_FLIGHT: usize = 32;
-/// Bytes per read.
-const READ_BYTES: u64 = 256 << 10;
-/// Files of `/proc` have no size.
-const READ_BYTES_MIN: u64 = 4 << 10;
 
 struct LocalEntry {
     path: PathBuf,
@@ -155,24 +154,35 @@ impl LocalEntry {
         }
         // A symlink or a pipe may have taken the name since the listing.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let mut file = File::from(rustix::fs::open(&self.path, flags, Mode::empty())?);
+        let file = File::from(rustix::fs::open(&self.path, flags, Mode::empty())?);
         if !file.metadata()?.is_file() {
             return Err(io::Error::other(
                 "another program has replaced it; try again",
             ));
         }
-        let mut buffer = vec![0; self.metadata.len().clamp(READ_BYTES_MIN, READ_BYTES) as usize];
-        let mut hasher = blake3::Hasher::new();
-        loop {
-            let count = match file.read(&mut buffer) {
-                Ok(0) => return Ok(MerkleDigest(hasher.finalize().into())),
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                read => read?,
-            };
-            hasher.update(&buffer[..count]);
-            (progress.hashed_bytes).fetch_add(count as u64, Ordering::Relaxed);
+        let size = file.metadata()?.len();
+        let mut buffer = vec![0; size.min(CHUNK_BYTES) as usize];
+        let (mut hasher, mut at) = (ContentHasher::new(size, DigestDetail::None), 0);
+        while let Some(data) = find_local_data(&file, at..size) {
+            let offset = data - data % CHUNK_BYTES;
+            at = size.min(offset + CHUNK_BYTES);
+            let chunk = &mut buffer[..(at - offset) as usize];
+            file.read_exact_at(chunk, offset)?;
+            hasher.add_chunk(offset, ContentHasher::hash_chunk(chunk));
+            (progress.hashed_bytes).fetch_add(at - offset, Ordering::Relaxed);
         }
+        Ok(hasher.finish().0)
     }
+}
+
+/// Returns the first position in a range of a local file that may not be in a hole.
+pub fn find_local_data(file: &File, range: Range<u64>) -> Option<u64> {
+    let found = match rustix::fs::seek(file, rustix::fs::SeekFrom::Data(range.start)) {
+        Ok(found) => found.max(range.start),
+        Err(rustix::io::Errno::NXIO) => range.end,
+        Err(_) => range.start, // the file system cannot tell
+    };
+    (found < range.end).then_some(found)
 }
 
 #[cfg(test)]

@@ -12,20 +12,23 @@ mod local_digest;
 mod merkle;
 mod pacer;
 mod record;
-mod restore;
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 pub use create::RecordedSnapshot;
 pub use diff::{DirectoryDiff, EntryDiff};
-pub use eggs_proto::shard::{BeginSnapshot, FrozenInode};
+pub use digest::KnownPrefixes;
+pub use eggs_proto::shard::{BeginSnapshot, FrozenInode, SnapshotUpdate};
 pub use eggs_proto::snapshot::{
-    MerkleDigest, SnapshotCatalog, SnapshotId, SnapshotInfo, SnapshotOrigin, SnapshotSchedule,
+    DigestDetail, HashedPrefix, MerkleDigest, SnapshotCatalog, SnapshotId, SnapshotIdentity,
+    SnapshotInfo, SnapshotLineage, SnapshotOrigin, SnapshotSchedule, TreeFingerprint,
 };
-pub use local_digest::digest_local;
-pub use merkle::{DirectoryHasher, full_mode, hash_bytes};
+pub use local_digest::{digest_local, find_local_data};
+pub use merkle::{
+    CHUNK_BYTES, ContentHasher, DirectoryHasher, FingerprintHasher, HashedEntry, full_mode,
+    hash_bytes, is_zero,
+};
 pub use record::{CaptureTarget, record_tree};
-pub use restore::{RestoreAction, RestoreCounts, RestoreRequest, SnapshotRestorer};
 
 /// Most requests, or files, that one operation on a snapshot works on at once.
 const REQUESTS_IN_FLIGHT: usize = 64;

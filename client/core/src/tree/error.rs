@@ -26,9 +26,6 @@ pub enum PathCause {
     /// A local system call failed.
     #[error(transparent)]
     Local(#[from] io::Error),
-    /// Only files, directories and symlinks can be copied.
-    #[error("it is a pipe, a socket or a device")]
-    SpecialFile,
 }
 
 impl PathCause {
@@ -38,16 +35,6 @@ impl PathCause {
             action,
             path: path.as_ref().to_owned(),
             cause: self,
-        }
-    }
-}
-
-impl PathError {
-    pub(super) fn is_not_found(&self) -> bool {
-        match &self.cause {
-            PathCause::Cluster(error) => error.is_not_found(),
-            PathCause::Local(error) => error.kind() == io::ErrorKind::NotFound,
-            PathCause::SpecialFile => false,
         }
     }
 }

@@ -1,9 +1,8 @@
-//! Operations on whole directory trees: walk, copy, remove and undelete.
+//! Operations on whole directory trees: walk, remove and undelete.
 //!
 //! None of them is atomic. Each makes many requests, and the time-out applies to each request.
 //! After an interruption, the same call finishes the remaining work.
 
-mod copy;
 mod error;
 mod remove;
 mod streams;
@@ -11,10 +10,6 @@ mod undelete;
 mod undelete_path;
 mod walk;
 
-pub use copy::{
-    CopyCounts, ExtraEntries, FileCopier, UPLOAD_PART_BYTES, UploadSource, UploadedFile,
-    own_attributes,
-};
 pub use error::{OptionalResult, PathCause, PathContext, PathError};
 pub use remove::{EntryPath, RemovalCounts};
 pub use undelete::{RunMode, TreeOptions, Undeleted, push_if_newest};

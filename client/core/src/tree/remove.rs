@@ -78,7 +78,10 @@ impl Client {
     }
 
     /// Refuses a directory that could not be removed even if it were empty.
-    pub(crate) async fn check_removable(&self, dir: InodeId) -> Result<(), ClientError> {
+    ///
+    /// # Errors
+    /// `ReadOnly`, `HasSnapshots`. Also the [common errors](crate#errors). A retry is safe.
+    pub async fn check_removable(&self, dir: InodeId) -> Result<(), ClientError> {
         if dir.is_read_only() {
             return Err(Refusal::ReadOnly.into());
         }

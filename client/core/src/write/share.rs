@@ -62,18 +62,31 @@ impl FileWriter {
         self.append_range(from, range, SharedKinds::Any).await
     }
 
-    /// Appends a whole file of the same shard, and shares all its extents, whatever their size and
-    /// scheme. Returns how many bytes of blocks it had to copy, because the shard has refused.
-    pub(crate) async fn share_all(&mut self, from: &FileReader) -> Result<u64, ClientError> {
+    /// Appends the first `bytes` of a file, and shares their extents, whatever their size and
+    /// scheme. Returns how many bytes of blocks it had to copy, because the file is on another
+    /// shard or too many files share them.
+    ///
+    /// # Errors
+    /// As [`FileWriter::append_from`]. To retry, start a new writer.
+    pub async fn share_prefix(
+        &mut self,
+        from: &FileReader,
+        bytes: u64,
+    ) -> Result<u64, ClientError> {
         let (mut at, mut copied) = (0, 0);
-        while at < from.size() {
-            let shared = self.share_extents(from, at..from.size()).await?;
+        while at < bytes {
+            let end = if from.inode().shard() == self.shard {
+                bytes
+            } else {
+                at
+            };
+            let shared = self.share_extents(from, at..end).await?;
             if shared > at {
                 at = shared;
                 continue;
             }
             let extent = from.extent_at(at).await?;
-            let end = extent.end().min(from.size());
+            let end = extent.end().min(bytes);
             if matches!(extent.body, ExtentBody::Blocks { .. }) {
                 copied += end - at;
             }

@@ -133,6 +133,8 @@ const QUERIES: &[(&str, Sender)] = &[
         "Subdirectories",
         Library("../../fuse/src/loans/borrowing.rs"),
     ),
+    ("ListImages", Library("../../sync/src/source/cluster.rs")),
+    ("HoldingFiles", Library("../../admin/src/reports/copies.rs")),
     ("TestLock", Library("namespace/locks.rs")),
     ("Owners", Library("damage/search.rs")),
     ("ListSorted", Library("namespace/sorted_listing.rs")),

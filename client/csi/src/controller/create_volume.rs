@@ -1,7 +1,8 @@
 //! Creates, clones and expands volumes. Each step can be repeated.
 
-use eggs_client::snapshot::{RestoreRequest, SnapshotInfo, SnapshotRestorer};
-use eggs_client::{InodeId, NewAttributes, PathCause, Policy, QuotaLimits, RunMode};
+use eggs_client::snapshot::SnapshotInfo;
+use eggs_client::{InodeId, NewAttributes, Policy, QuotaLimits};
+use eggs_sync::{SyncCause, Synchronizer};
 use tonic::{Code, Status};
 
 use super::requests::{
@@ -147,24 +148,20 @@ impl VolumeStore {
             let text = format!("the source has {bytes} bytes in {files} files; ask for more room");
             return Err(Status::out_of_range(text));
         }
-        let restorer = SnapshotRestorer {
-            client: &self.client,
-            on_entry: &|_, _| {},
-        };
-        let request = RestoreRequest {
-            source: snapshot.id.root,
-            target: dir,
-            path: &self.volume_path(id),
-            only: &[],
-            mode: RunMode::Do,
-        };
-        let Err(error) = Box::pin(restorer.restore_tree(request)).await else {
+        let (restorer, path) = (Synchronizer::default(), self.volume_path(id));
+        let Err(error) =
+            Box::pin(restorer.restore_tree(&self.client, snapshot.id.root, (dir, &path))).await
+        else {
             return Ok(());
         };
-        let PathCause::Cluster(cause) = error.cause else {
+        let SyncCause::Cluster(cause) = error.cause else {
             return Err(Status::internal(error.to_string()));
         };
-        Err(cause).or_status(format_args!("{} {}", error.action, error.path.display()))
+        Err(cause).or_status(format_args!(
+            "{} {}",
+            error.side.verb(),
+            error.path.display()
+        ))
     }
 
     /// Raises the quota, and returns the capacity. It keeps the other limits of the quota, and a

@@ -84,6 +84,7 @@ impl VolumeStore {
             tree: self.find_ready(&of.volume).await?.1,
             name: of.name.clone(),
             origin: SnapshotOrigin::Request,
+            copy_of: None,
         };
         let progress = SnapshotProgress::default();
         let made = Box::pin(self.client.create_snapshot(request, &progress)).await;

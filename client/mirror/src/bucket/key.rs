@@ -16,15 +16,14 @@ use bytes::Bytes;
 use crate::error::MirrorError;
 
 const FILE_BYTES_MAX: u64 = 64 << 10;
-const HASH_CONTEXT: &str = "EggsFS mirror format 1 hash key";
+const HASH_CONTEXT: &str = "EggsFS mirror format 2 hash key";
 
 /// What a hash stands for. No hash is valid for two purposes.
 #[derive(Clone, Copy)]
 pub(super) enum HashPurpose {
     Blob = 0,
     Record = 1,
-    SnapshotName = 2,
-    KeyCheck = 3,
+    KeyCheck = 2,
 }
 
 /// Encrypts and authenticates the objects of a bucket.

@@ -3,16 +3,19 @@
 //! **Invariant:** no byte leaves this module before it has matched its keyed hash, except the
 //! marker's. No read takes more memory than its limit, whatever the store sends.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use eggs_proto::Name;
 use eggs_proto::hex::{from_hex, to_hex};
-use eggs_proto::snapshot::MerkleDigest;
-use futures::stream::{self, LocalBoxStream};
-use futures::{StreamExt as _, TryStreamExt as _};
+use eggs_sync::{
+    DirectoryListing, FileLinks, NodePlace, NodeRef, StoredContent, SyncCause, TreeNode,
+};
+use futures::future::LocalBoxFuture;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, PutMode, PutPayload};
 use serde::Serialize;
@@ -20,14 +23,13 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 
 use super::format::{
-    BlobAddress, PACKS, PackId, RECORD_BYTES_MAX, StoredNode, StoredSegment, decode_manifest,
-    decode_value, encode_value,
+    BlobAddress, DirectoryManifest, ObjectId, PACKS, RECORD_BYTES_MAX, StoredBody, StoredNode,
+    StoredSegment, decode_manifest, decode_value, encode_value,
 };
 use super::key::{BucketKey, HashPurpose};
 use crate::error::{MirrorError, MirrorResult};
-use crate::node::{ContentChunk, NodePlace, TreeNode};
 
-/// Blobs of one file that are fetched at once.
+/// Blobs of one manifest that are fetched at once.
 const BLOBS_IN_FLIGHT: usize = 4;
 /// The most objects in one folder: 256 TiB in full packs.
 const LISTED_OBJECTS_MAX: usize = 16 << 20;
@@ -43,12 +45,7 @@ pub(crate) struct BucketObjects {
 }
 
 pub(super) fn object_path(folder: &str, name: impl AsRef<[u8]>) -> Path {
-    Path::from_iter([folder, &to_hex(name)])
-}
-
-/// The pack that an object in `packs` or `pending` is named for.
-pub(super) fn parse_pack(object: &ObjectMeta) -> Option<PackId> {
-    from_hex(object.location.filename()?)
+    format!("{folder}/{}", to_hex(name)).into()
 }
 
 /// Runs work that takes milliseconds on another thread.
@@ -81,11 +78,11 @@ impl BucketObjects {
         }
     }
 
-    pub(super) fn damaged_pack(&self, pack: PackId, problem: &str) -> MirrorError {
-        MirrorError::DamagedData {
-            object: self.show_object(&object_path(PACKS, pack)),
-            problem: problem.to_owned(),
-        }
+    pub(super) fn damaged_pack(&self, pack: ObjectId, problem: &str) -> SyncCause {
+        SyncCause::Damaged(format!(
+            "{} is damaged: {problem}",
+            self.show_object(&object_path(PACKS, pack))
+        ))
     }
 
     pub(super) async fn is_empty(&self) -> MirrorResult<bool> {
@@ -95,7 +92,11 @@ impl BucketObjects {
             .is_none())
     }
 
-    pub(super) async fn list_folder(&self, folder: &str) -> MirrorResult<Vec<ObjectMeta>> {
+    /// Lists the objects that a mirror can have named.
+    pub(super) async fn list_folder(
+        &self,
+        folder: &str,
+    ) -> MirrorResult<BTreeMap<ObjectId, ObjectMeta>> {
         let path = Path::from(folder);
         let objects = self
             .store
@@ -110,7 +111,10 @@ impl BucketObjects {
                 limit: "it has more than 16 million objects; mirror parts of the tree to several prefixes",
             });
         }
-        Ok(objects)
+        Ok(objects
+            .into_iter()
+            .filter_map(|it| Some((from_hex(it.location.filename()?)?, it)))
+            .collect())
     }
 
     /// Returns `None` for a missing object. It stops reading soon after `bytes_max`.
@@ -163,7 +167,24 @@ impl BucketObjects {
         }
     }
 
-    pub(super) async fn delete_objects(&self, paths: Vec<Path>) -> MirrorResult<()> {
+    /// Writes an object with a random name. It exists already only if a request was repeated.
+    pub(super) async fn create_object(
+        &self,
+        folder: &str,
+        id: ObjectId,
+        payload: PutPayload,
+    ) -> MirrorResult<()> {
+        self.write_object(&object_path(folder, id), payload, PutMode::Create)
+            .await
+            .map(drop)
+    }
+
+    pub(super) async fn delete_objects(
+        &self,
+        folder: &str,
+        ids: impl IntoIterator<Item = ObjectId>,
+    ) -> MirrorResult<()> {
+        let paths = Vec::from_iter(ids.into_iter().map(|id| object_path(folder, id)));
         let mut results = self
             .store
             .delete_stream(stream::iter(paths).map(Ok).boxed());
@@ -185,11 +206,11 @@ impl BucketObjects {
             .into()
     }
 
-    /// Returns `None` for a missing record, and `Some(None)` for a damaged one.
+    /// Returns `None` for a missing or damaged record.
     pub(super) async fn read_record<T: DeserializeOwned>(
         &self,
         path: &Path,
-    ) -> MirrorResult<Option<Option<T>>> {
+    ) -> MirrorResult<Option<T>> {
         let unseal = |sealed| {
             let plain = self.key.unseal_bytes(sealed)?;
             let (hash, bytes) = plain.split_first_chunk::<32>()?;
@@ -199,10 +220,10 @@ impl BucketObjects {
         Ok(self
             .read_object(path, None, RECORD_BYTES_MAX)
             .await?
-            .map(unseal))
+            .and_then(unseal))
     }
 
-    async fn read_blob(self: Arc<Self>, blob: BlobAddress) -> MirrorResult<Bytes> {
+    async fn fetch_blob(self: Arc<Self>, blob: BlobAddress) -> Result<Bytes, SyncCause> {
         let (path, range) = (object_path(PACKS, blob.pack), blob.start.into()..blob.end());
         let sealed = match self
             .read_object(&path, Some(range), blob.stored_bytes.into())
@@ -220,7 +241,7 @@ impl BucketObjects {
                 return Err(if is_short {
                     self.damaged_pack(blob.pack, "it is too short")
                 } else {
-                    error
+                    error.into()
                 });
             }
         };
@@ -235,59 +256,106 @@ impl BucketObjects {
         .await
     }
 
-    pub(crate) fn stream_segments<'a>(
-        self: &'a Arc<Self>,
-        segments: &'a [StoredSegment],
-        range: Range<u64>,
-    ) -> LocalBoxStream<'a, MirrorResult<ContentChunk>> {
-        let Range { start, end } = range;
-        let needed = segments
-            .iter()
-            .filter(move |it| it.end() > start && it.offset < end);
-        // Tasks of their own finish the requests while the caller waits for its throttle.
-        let fetch = move |segment: &'a StoredSegment| async move {
-            let read = tokio::spawn(self.clone().read_blob(segment.blob)).await;
-            let bytes = read.expect("the read does not panic")?;
-            let offset = segment.offset.max(start);
-            let within = |at: u64| (at - segment.offset) as usize;
-            let bytes = bytes.slice(within(offset)..within(segment.end().min(end)));
-            Ok(ContentChunk { offset, bytes })
-        };
-        stream::iter(needed)
-            .map(fetch)
-            .buffered(BLOBS_IN_FLIGHT)
-            .boxed_local()
+    /// A task of its own finishes the request while the caller waits for its throttle.
+    pub(super) async fn read_blob(self: &Arc<Self>, blob: BlobAddress) -> Result<Bytes, SyncCause> {
+        tokio::spawn(self.clone().fetch_blob(blob))
+            .await
+            .expect("the read does not panic")
     }
 
-    pub(crate) async fn read_manifest(
+    /// Reads the manifest of a directory, or else its spare.
+    pub(super) async fn read_manifest(
         self: &Arc<Self>,
-        segments: &[StoredSegment],
-        digest: MerkleDigest,
-    ) -> MirrorResult<BTreeMap<Name, TreeNode>> {
-        let weight = segments.len().min(MANIFEST_CHUNKS_MAX) as u32;
+        dir: &StoredBody,
+    ) -> Result<DirectoryManifest, SyncCause> {
+        let weight = dir.segments.len().min(MANIFEST_CHUNKS_MAX) as u32;
         let _permit = self.manifest_chunks.acquire_many(weight).await;
-        let (mut chunks, mut bytes) = (self.stream_segments(segments, 0..u64::MAX), Vec::new());
-        while let Some(chunk) = chunks.try_next().await? {
-            bytes.extend_from_slice(&chunk.bytes);
+        let read = async |segments: &[StoredSegment]| {
+            let blobs = stream::iter(segments)
+                .map(|it| self.read_blob(it.blob))
+                .buffered(BLOBS_IN_FLIGHT);
+            let manifest = decode_manifest(&blobs.try_collect::<Vec<_>>().await?.concat(), dir);
+            manifest
+                .ok_or_else(|| SyncCause::Damaged("the bucket lists this directory wrongly".into()))
+        };
+        match read(&dir.segments).await {
+            Err(SyncCause::Damaged(_)) => read(&dir.spare).await,
+            first => first,
         }
-        let manifest = decode_manifest(&bytes, digest).ok_or_else(|| {
-            let pack = segments
-                .first()
-                .map(|first| first.blob.pack)
-                .unwrap_or_default();
-            self.damaged_pack(pack, "it lists a directory wrongly")
-        })?;
-        Ok(manifest
-            .into_iter()
-            .map(|(name, node)| (name, self.to_node(node)))
-            .collect())
     }
 
-    pub(super) fn to_node(self: &Arc<Self>, stored: StoredNode) -> TreeNode {
-        TreeNode {
-            facts: stored.facts,
-            link_group: stored.link_group,
-            place: NodePlace::Stored(self.clone(), stored.segments),
-        }
+    pub(super) fn to_node(
+        self: &Arc<Self>,
+        StoredNode {
+            facts,
+            link_group,
+            body,
+        }: StoredNode,
+    ) -> NodeRef {
+        let objects = self.clone();
+        Rc::new(TreeNode {
+            facts,
+            digest: Some(body.digest),
+            detail: body.detail,
+            links: link_group.map(|group| FileLinks {
+                file: (0, group),
+                count: u64::MAX,
+            }),
+            place: NodePlace::Stored(Rc::new(BucketContent { objects, body })),
+        })
+    }
+}
+
+struct BucketContent {
+    objects: Arc<BucketObjects>,
+    body: StoredBody,
+}
+
+/// The content of a node, if it is in a bucket.
+pub(super) fn stored_body(node: &TreeNode) -> Option<&StoredBody> {
+    let NodePlace::Stored(content) = &node.place else {
+        return None;
+    };
+    Some(
+        &(&**content as &dyn Any)
+            .downcast_ref::<BucketContent>()?
+            .body,
+    )
+}
+
+impl BucketContent {
+    fn find_segment(&self, offset: u64) -> Option<&StoredSegment> {
+        let segments = &self.body.segments;
+        segments.get(segments.partition_point(|it| it.end() <= offset))
+    }
+}
+
+impl StoredContent for BucketContent {
+    fn list_entries(&self) -> LocalBoxFuture<'_, Result<DirectoryListing, SyncCause>> {
+        Box::pin(async {
+            let entries = self.objects.read_manifest(&self.body).await?.into_iter();
+            Ok(entries
+                .map(|(name, node)| (name, self.objects.to_node(node)))
+                .collect())
+        })
+    }
+
+    fn find_run(&self, offset: u64) -> Option<Range<u64>> {
+        self.find_segment(offset).map(|it| it.offset..it.end())
+    }
+
+    fn read_run(&self, range: Range<u64>) -> LocalBoxFuture<'_, Result<Bytes, SyncCause>> {
+        Box::pin(async move {
+            let Some(segment) = self.find_segment(range.start) else {
+                return Ok(Bytes::new());
+            };
+            let within =
+                |at: u64| (at.clamp(segment.offset, segment.end()) - segment.offset) as usize;
+            Ok(self
+                .objects
+                .read_blob(segment.blob)
+                .await?
+                .slice(within(range.start)..within(range.end)))
+        })
     }
 }

@@ -1,140 +1,165 @@
 //! Gathers blobs into packs, so that small files do not cost a request each.
 //!
-//! **Invariant:** a list of the blobs of a pack is in `pending` before the pack exists, and stays
-//! until a snapshot is complete. So the next attempt finds the blobs, and no deletion takes them.
+//! **Invariant:** a list of the chunks of a pack is in `pending` before the pack exists. So the
+//! next attempt of the same round finds them.
 
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use object_store::{PutMode, PutPayload};
-use parking_lot::Mutex;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use object_store::PutPayload;
+use tokio::sync::{Mutex, Semaphore};
 
-use super::format::{BlobAddress, PACKS, PENDING, PackId};
+use super::format::{
+    BlobAddress, ObjectId, PACKS, PENDING, PendingChunk, StoredSegment, new_object_id,
+};
 use super::key::HashPurpose;
-use super::objects::{BucketObjects, compute_aside, object_path};
+use super::objects::{BucketObjects, compute_aside};
+use super::view::PackSizes;
+use crate::TransferState;
 use crate::error::MirrorResult;
-use crate::transfer::TransferState;
 
 /// A pack is complete at this size.
 const PACK_BYTES: u32 = 16 << 20;
-/// A pack is also complete with so many blobs, which keeps their list below the limit of a record.
-const PACK_BLOBS_MAX: usize = 16_384;
+/// A pack is also complete with so many segments, which limits the size of its list.
+const PACK_SEGMENTS_MAX: usize = 16_384;
 const UPLOADS_IN_FLIGHT: usize = 4;
 
+/// The blobs that the bucket has, or is about to have, by their hashes.
+pub(super) type KnownBlobs = RefCell<HashMap<[u8; 32], BlobAddress>>;
+
+#[derive(Default)]
 struct OpenPack {
-    id: PackId,
-    blobs: Vec<BlobAddress>,
+    id: Option<ObjectId>,
+    chunks: Vec<PendingChunk>,
     pieces: Vec<Bytes>,
     bytes: u32,
+    segments: usize,
 }
 
-impl OpenPack {
-    fn new() -> Self {
-        let mut id = PackId::default();
-        getrandom::fill(&mut id).expect("the kernel has random bytes");
-        Self {
-            id,
-            blobs: Vec::new(),
-            pieces: Vec::new(),
-            bytes: 0,
-        }
-    }
-}
-
-/// Stores the blobs of one snapshot. After an error, none of its addresses may be used.
+/// Stores blobs for one round. After an error, none of its addresses may be used.
 pub(super) struct PackWriter<'a> {
     objects: &'a Arc<BucketObjects>,
     transfer: &'a TransferState,
-    /// The blobs that the bucket has, or is about to have, by their hashes.
-    known: Mutex<HashMap<[u8; 32], BlobAddress>>,
-    open: tokio::sync::Mutex<OpenPack>,
+    known: &'a KnownBlobs,
+    round: u32,
+    open: Mutex<OpenPack>,
     uploads: Semaphore,
+    written: RefCell<PackSizes>,
+}
+
+/// The folder with the lists of a round.
+pub(super) fn pending_folder(round: u32) -> String {
+    format!("{PENDING}/{round:08x}")
 }
 
 impl<'a> PackWriter<'a> {
-    pub(super) fn new(objects: &'a Arc<BucketObjects>, transfer: &'a TransferState) -> Self {
+    pub(super) fn new(
+        objects: &'a Arc<BucketObjects>,
+        transfer: &'a TransferState,
+        known: &'a KnownBlobs,
+        round: u32,
+    ) -> Self {
         Self {
             objects,
             transfer,
-            known: Mutex::default(),
-            open: OpenPack::new().into(),
+            known,
+            round,
+            open: Mutex::default(),
             uploads: Semaphore::new(UPLOADS_IN_FLIGHT),
+            written: RefCell::default(),
         }
     }
 
-    /// Notes a blob that the bucket has.
-    pub(super) fn learn_blob(&self, blob: BlobAddress) {
-        self.known.lock().entry(blob.hash).or_insert(blob);
-    }
-
-    /// Stores a chunk, unless the bucket has it.
-    pub(super) async fn store_blob(&self, plain: Bytes) -> MirrorResult<BlobAddress> {
-        let hash = *self
-            .objects
-            .key
-            .hash_bytes(HashPurpose::Blob, &plain)
-            .as_bytes();
-        if let Some(blob) = self.known.lock().get(&hash) {
-            return Ok(*blob);
+    /// Stores runs of bytes, each after its offset, unless the bucket has them. If they are a chunk
+    /// of a file, `chunk` describes it.
+    pub(super) async fn store_runs(
+        &self,
+        runs: Vec<(u64, Bytes)>,
+        chunk: Option<PendingChunk>,
+    ) -> MirrorResult<Vec<StoredSegment>> {
+        let mut blobs = Vec::new();
+        for (offset, plain) in runs {
+            let hash = *self
+                .objects
+                .key
+                .hash_bytes(HashPurpose::Blob, &plain)
+                .as_bytes();
+            let (objects, plain_bytes, is_known) = (
+                self.objects.clone(),
+                plain.len() as u32,
+                self.known.borrow().contains_key(&hash),
+            );
+            // A small run may be a slice of a much larger buffer.
+            let seal = move || objects.key.seal_bytes(plain.to_vec().into());
+            blobs.push((
+                offset,
+                hash,
+                plain_bytes,
+                if is_known {
+                    Bytes::new()
+                } else {
+                    compute_aside(seal).await
+                },
+            ));
         }
-        let (objects, plain_bytes) = (self.objects.clone(), plain.len() as u32);
-        // A small chunk may be a slice of a much larger buffer.
-        let sealed = compute_aside(move || objects.key.seal_bytes(plain.to_vec().into())).await;
-        let mut open = self.open.lock().await;
-        let blob = BlobAddress {
-            hash,
-            plain_bytes,
-            pack: open.id,
-            start: open.bytes,
-            stored_bytes: sealed.len() as u32,
-        };
-        let first = *self.known.lock().entry(hash).or_insert(blob);
-        if first != blob {
-            return Ok(first);
+        let (mut open, mut segments) = (self.open.lock().await, Vec::new());
+        let pack = *open.id.get_or_insert_with(|| new_object_id(self.round));
+        for (offset, hash, plain_bytes, sealed) in blobs {
+            let blob = *self.known.borrow_mut().entry(hash).or_insert_with(|| {
+                let (start, stored_bytes) = (open.bytes, sealed.len() as u32);
+                open.bytes += stored_bytes;
+                open.pieces.push(sealed);
+                BlobAddress {
+                    hash,
+                    plain_bytes,
+                    pack,
+                    start,
+                    stored_bytes,
+                }
+            });
+            segments.push(StoredSegment { offset, blob });
         }
-        open.bytes += blob.stored_bytes;
-        open.blobs.push(blob);
-        open.pieces.push(sealed);
-        if open.bytes >= PACK_BYTES || open.blobs.len() >= PACK_BLOBS_MAX {
+        open.segments += segments.len();
+        open.chunks.extend(chunk.map(|chunk| PendingChunk {
+            segments: segments.clone(),
+            ..chunk
+        }));
+        if open.bytes >= PACK_BYTES || open.segments >= PACK_SEGMENTS_MAX {
             // Other callers wait for the lock meanwhile, which bounds the packs in memory.
-            let permit = self.admit_upload().await;
-            let full = std::mem::replace(&mut *open, OpenPack::new());
+            let _permit = self.uploads.acquire().await;
+            let full = std::mem::take(&mut *open);
             drop(open);
-            self.upload_pack(full, permit).await?;
+            self.upload_pack(full).await?;
         }
-        Ok(blob)
+        Ok(segments)
     }
 
-    /// Uploads the last pack.
-    pub(super) async fn finish(&self) -> MirrorResult<()> {
-        let last = std::mem::replace(&mut *self.open.lock().await, OpenPack::new());
-        if last.blobs.is_empty() {
+    /// Uploads the last pack, and returns all that it has written.
+    pub(super) async fn finish(&self) -> MirrorResult<PackSizes> {
+        let last = std::mem::take(&mut *self.open.lock().await);
+        self.upload_pack(last).await.map(|()| self.written.take())
+    }
+
+    async fn upload_pack(&self, pack: OpenPack) -> MirrorResult<()> {
+        let Some(id) = pack.id.filter(|_| pack.bytes > 0) else {
             return Ok(());
-        }
-        self.upload_pack(last, self.admit_upload().await).await
-    }
-
-    async fn admit_upload(&self) -> SemaphorePermit<'_> {
-        self.uploads
-            .acquire()
-            .await
-            .expect("the semaphore is never closed")
-    }
-
-    async fn upload_pack(&self, pack: OpenPack, _permit: SemaphorePermit<'_>) -> MirrorResult<()> {
+        };
         self.transfer.pace_bytes(pack.bytes as usize).await;
-        let list = self.objects.seal_record(&pack.blobs);
-        for (folder, payload) in [
-            (PENDING, list),
-            (PACKS, PutPayload::from(pack.pieces.concat())),
-        ] {
-            let path = object_path(folder, pack.id);
+        if !pack.chunks.is_empty() {
             self.objects
-                .write_object(&path, payload, PutMode::Overwrite)
+                .create_object(
+                    &pending_folder(self.round),
+                    id,
+                    self.objects.seal_record(&pack.chunks),
+                )
                 .await?;
         }
+        self.objects
+            .create_object(PACKS, id, PutPayload::from(pack.pieces.concat()))
+            .await?;
+        self.written.borrow_mut().insert(id, pack.bytes.into());
         self.transfer.count_checkpoint();
         Ok(())
     }

@@ -1,22 +1,26 @@
 //! The format of a bucket, and what damage and forgery lead to. The stores are in memory.
 
+use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
 
 use age::x25519::Identity;
 use bytes::Bytes;
 use eggs_client::snapshot::hash_bytes;
 use eggs_proto::hex::to_hex;
-use eggs_proto::snapshot::MerkleDigest;
-use eggs_proto::{FileTime, Time, Xattr, XattrName};
+use eggs_proto::snapshot::{DigestDetail, MerkleDigest};
+use eggs_proto::{FileTime, Name, Xattr, XattrName};
+use eggs_sync::{NodeFacts, TreeNode};
+use futures::TryStreamExt as _;
 use object_store::ObjectStoreExt as _;
 use object_store::memory::InMemory;
 
 use super::format::{
-    BlobAddress, DirectoryManifest, PACKS, PENDING, StoredNode, decode_manifest, digest_manifest,
-    encode_value,
+    BlobAddress, DirectoryManifest, RECORDS, StoredBody, StoredNode, StoredSegment,
+    decode_manifest, digest_manifest, encode_value,
 };
-use super::packs::PackWriter;
 use super::*;
+use crate::MissingEntries;
+use crate::keep::tests::made_at;
 use crate::transfer::TransferState;
 
 const SECRET: &str = "the plans for next year";
@@ -51,65 +55,51 @@ fn stored_node(mode: u32, size: u64, digest: MerkleDigest, blob: BlobAddress) ->
             mtime,
             size,
             xattrs,
-            digest,
         },
         link_group: None,
-        segments: vec![StoredSegment { offset: 0, blob }],
+        body: StoredBody {
+            digest,
+            detail: DigestDetail::None,
+            segments: vec![StoredSegment { offset: 0, blob }],
+            spare: Vec::new(),
+        },
     }
 }
 
-/// A directory with these files, in a bucket of its own.
-async fn make_tree(files: &[(&str, &str)]) -> TreeNode {
-    let (scratch, transfer) = (
-        open(&Arc::default(), None).await.unwrap(),
-        TransferState::new(None),
-    );
-    let packs = PackWriter::new(&scratch.objects, &transfer);
-    let mut manifest = DirectoryManifest::new();
-    for (file, text) in files {
-        let blob = packs.store_blob(text.to_string().into()).await.unwrap();
-        let node = stored_node(
-            0o100_644,
-            text.len() as u64,
-            hash_bytes(text.as_bytes()),
-            blob,
-        );
-        manifest.push((name(file), node));
-    }
-    let blob = packs
-        .store_blob(encode_value(&manifest).into())
-        .await
-        .unwrap();
-    packs.finish().await.unwrap();
-    scratch
-        .objects
-        .to_node(stored_node(0o040_755, 0, digest_manifest(&manifest), blob))
-}
-
-/// Returns the bytes that were sent.
+/// Sends a directory with these files as the next snapshot. Returns the bytes that were sent.
 async fn send(bucket: &MirrorBucket, snapshot: &str, files: &[(&str, &str)]) -> MirrorResult<u64> {
-    let summary = SnapshotSummary {
-        name: name(snapshot),
-        digest: None,
-        created: Time(0),
-        files: files.len() as u64,
-        bytes: 0,
-    };
-    let (root, transfer) = (make_tree(files).await, TransferState::new(None));
-    bucket
-        .receive_snapshot("origin", &summary, &root, &transfer)
+    let (dir, transfer) = (tempfile::tempdir().unwrap(), TransferState::new(None));
+    for (file, text) in files {
+        std::fs::write(dir.path().join(file), text).unwrap();
+    }
+    let mut round = bucket.open_round(&transfer).await?;
+    let summary = made_at(snapshot, round.list_snapshots().present.len() as u64);
+    round
+        .receive_snapshot(
+            &summary,
+            TreeNode::open_local(dir.path()).unwrap(),
+            &mut MissingEntries::default(),
+        )
         .await?;
+    round.finish_round(&|_| {}).await?;
     Ok(transfer.sent_bytes())
 }
 
+/// The missing paths of each snapshot that is not intact.
 async fn find_damage(store: &Arc<InMemory>, key: Option<&Identity>) -> MirrorResult<Vec<String>> {
-    let checks = open(store, key)
+    let (checks, _) = open(store, key)
         .await?
         .verify_snapshots(&TransferState::new(None))
         .await?;
-    Ok(checks
-        .into_iter()
-        .filter_map(|check| check.damage)
+    let damaged = checks.into_iter().filter(|it| !it.is_intact());
+    Ok(damaged
+        .map(|it| {
+            it.missing
+                .listed
+                .into_iter()
+                .map(|(path, _)| path)
+                .collect()
+        })
         .collect())
 }
 
@@ -141,69 +131,66 @@ async fn encrypted_bucket_shows_no_name_content_or_plain_hash() {
 }
 
 #[tokio::test]
-async fn each_damaged_byte_and_each_missing_object_is_noticed() {
-    let store = Arc::default();
-    send(
-        &open(&store, None).await.unwrap(),
-        "monday",
-        &[("a", "one"), ("b", "two")],
-    )
-    .await
-    .unwrap();
-    for (path, bytes) in read_all(&store)
+async fn each_damaged_byte_is_noticed_costs_one_file_at_most_and_is_healed() {
+    let (intact, files) = (Arc::<InMemory>::default(), [("a", "one"), ("b", "two")]);
+    send(&open(&intact, None).await.unwrap(), "monday", &files)
         .await
-        .into_iter()
-        .filter(|it| it.0.as_ref() != MARKER)
-    {
+        .unwrap();
+    for (path, bytes) in read_all(&intact).await {
         for at in 0..bytes.len() {
             let mut flipped = bytes.to_vec();
             flipped[at] ^= 1;
-            for damaged in [flipped, bytes[..at].to_vec()] {
+            for (damaged, lost_max) in [(flipped, "./a"), (bytes[..at].to_vec(), "./a./b")] {
+                let store = Arc::new(intact.fork());
                 store.put(&path, damaged.into()).await.unwrap();
-                match find_damage(&store, None).await {
-                    Ok(damage) => assert!(damage[0].contains(path.as_ref()), "{damage:?}"),
-                    Err(error) => assert!(
-                        matches!(error, MirrorError::DamagedRecord { .. }),
-                        "{error}"
-                    ),
-                }
+                let damage = find_damage(&store, None).await.unwrap();
+                assert_eq!(damage.is_empty(), path.as_ref() == MARKER, "{path} {at}");
+                assert!(
+                    damage
+                        .iter()
+                        .all(|it| it != "." && it.len() <= lost_max.len()),
+                    "{damage:?}"
+                );
+                // The source no longer has the first snapshot, but it has its files.
+                send(&open(&store, None).await.unwrap(), "tuesday", &files)
+                    .await
+                    .unwrap();
+                assert_eq!(
+                    find_damage(&store, None).await.unwrap(),
+                    [""; 0],
+                    "{path} {at}"
+                );
             }
         }
-        if path.as_ref().starts_with(PACKS) {
-            store.delete(&path).await.unwrap();
-            assert!(find_damage(&store, None).await.unwrap()[0].contains("it is missing"));
-            let before = read_all(&store).await;
-            let sent = send(
-                &open(&store, None).await.unwrap(),
-                "tuesday",
-                &[("a", "one")],
-            )
-            .await;
-            assert!(matches!(sent, Err(MirrorError::DamagedData { .. })));
-            assert_eq!(read_all(&store).await, before);
-        }
-        store.put(&path, bytes.into()).await.unwrap();
     }
 }
 
 #[tokio::test]
-async fn record_of_a_forger_with_the_public_key_is_refused() {
+async fn forged_or_deleted_records_count_as_a_lost_snapshot() {
     let (store, key) = (Arc::default(), Identity::generate());
-    let bucket = open(&store, Some(&key)).await.unwrap();
-    send(&bucket, "monday", &[("a", "one")]).await.unwrap();
-    let path = bucket.record_path(&name("monday"));
-    let mut plain = age::decrypt(&key, &read_all(&store).await[&path]).unwrap();
-    // The last byte of the snapshot's date.
-    plain[32 + 1 + "monday".len()] ^= 1;
-    store
-        .put(
-            &path,
-            age::encrypt(&key.to_public(), &plain).unwrap().into(),
-        )
-        .await
-        .unwrap();
-    let listed = bucket.list_snapshots().await;
-    assert!(matches!(listed, Err(MirrorError::DamagedRecord { .. })));
+    send(
+        &open(&store, Some(&key)).await.unwrap(),
+        "monday",
+        &[("a", "one")],
+    )
+    .await
+    .unwrap();
+    let mut records = read_all(&store).await;
+    records.retain(|path, _| RECORDS.iter().any(|it| path.as_ref().starts_with(it)));
+    for (path, sealed) in &records {
+        // A forger with the public key changes the date.
+        let mut plain = age::decrypt(&key, sealed).unwrap();
+        plain[32 + 1 + "monday".len()] ^= 1;
+        store
+            .put(path, age::encrypt(&key.to_public(), &plain).unwrap().into())
+            .await
+            .unwrap();
+    }
+    assert_eq!(find_damage(&store, Some(&key)).await.unwrap(), ["."]);
+    for path in records.keys() {
+        store.delete(path).await.unwrap();
+    }
+    assert_eq!(find_damage(&store, Some(&key)).await.unwrap(), ["."]);
 }
 
 #[tokio::test]
@@ -224,39 +211,18 @@ async fn open_refuses_wrong_keys_and_foreign_content() {
     );
     assert!(refusal(&sealed, None).await.contains("give its key"));
     assert!(refusal(&sealed, Some(&other)).await.contains("another key"));
-    for (text, expected) in [("{", "is damaged"), ("{\"format\":2}", "upgrade eggscli")] {
-        plain.put(&MARKER.into(), text.into()).await.unwrap();
-        assert!(refusal(&plain, None).await.contains(expected));
+    let foreign = Arc::<InMemory>::default();
+    for (path, text, expected) in [
+        ("mine", "", "is no mirror"),
+        (MARKER, "{", "is damaged"),
+        (MARKER, r#"{"format":1}"#, "has format 1"),
+    ] {
+        foreign.put(&path.into(), text.into()).await.unwrap();
+        assert!(refusal(&foreign, None).await.contains(expected));
     }
-    plain.delete(&MARKER.into()).await.unwrap();
-    assert!(refusal(&plain, None).await.contains("is no mirror"));
-    // The repair that the operator's page describes.
-    let repaired = r#"{"format":1,"origin":"","key_check":""}"#;
-    sealed.put(&MARKER.into(), repaired.into()).await.unwrap();
+    sealed.delete(&MARKER.into()).await.unwrap();
     assert_eq!(find_damage(&sealed, Some(&key)).await.unwrap(), [""; 0]);
     assert!(find_damage(&sealed, Some(&other)).await.is_err());
-}
-
-#[tokio::test]
-async fn send_skips_the_content_of_snapshots_and_of_interrupted_attempts() {
-    let (store, transfer) = (Arc::default(), TransferState::new(None));
-    let bucket = open(&store, None).await.unwrap();
-    let [old, begun, new] = ["a", "b", "c"].map(|letter| letter.repeat(10_000));
-    send(&bucket, "1", &[("old", &old)]).await.unwrap();
-    let packs = PackWriter::new(&bucket.objects, &transfer);
-    packs.store_blob(begun.clone().into()).await.unwrap();
-    packs.finish().await.unwrap();
-    assert_eq!(bucket.delete_snapshots(&[]).await.unwrap(), 0);
-    let files = [
-        ("begun", &*begun),
-        ("copy", &new),
-        ("new", &new),
-        ("renamed", &old),
-    ];
-    let sent = send(&bucket, "2", &files).await.unwrap();
-    assert!((10_000..11_000).contains(&sent), "{sent}");
-    assert_eq!(bucket.objects.list_folder(PENDING).await.unwrap(), []);
-    assert_eq!(find_damage(&store, None).await.unwrap(), [""; 0]);
 }
 
 #[tokio::test]
@@ -270,8 +236,8 @@ async fn delete_frees_only_the_packs_that_no_snapshot_needs() {
     send(&bucket, "3", &[("kept", "kept"), ("new", "new")])
         .await
         .unwrap();
-    let taken = send(&bucket, "3", &[("kept", "kept")]).await;
-    assert!(matches!(taken, Err(MirrorError::NameTaken(_))));
+    let packs = bucket.list_packs().await.unwrap();
+    let first_spare = packs.values().take(2).min().unwrap();
     let missing = bucket.delete_snapshots(&[name("1"), name("4")]).await;
     assert!(matches!(missing, Err(MirrorError::NoSnapshot { .. })));
     assert_eq!(
@@ -279,7 +245,7 @@ async fn delete_frees_only_the_packs_that_no_snapshot_needs() {
             .delete_snapshots(&[name("1"), name("2")])
             .await
             .unwrap(),
-        second
+        second + first_spare
     );
     assert_eq!(bucket.list_snapshots().await.unwrap().len(), 1);
     assert_eq!(find_damage(&store, None).await.unwrap(), [""; 0]);
@@ -293,13 +259,23 @@ const BLOB: BlobAddress = BlobAddress {
     stored_bytes: 5,
 };
 
+fn body_of(manifest: &DirectoryManifest) -> StoredBody {
+    let (digest, detail) = digest_manifest(manifest);
+    StoredBody {
+        digest,
+        detail,
+        segments: Vec::new(),
+        spare: Vec::new(),
+    }
+}
+
 #[test]
 fn hostile_manifests_are_refused() {
     let file = stored_node(0o100_644, 5, MerkleDigest([0xaa; 32]), BLOB);
     let is_accepted = |change: fn(&mut DirectoryManifest)| {
         let mut manifest = vec![(name("aa"), file.clone()), (name("b"), file.clone())];
         change(&mut manifest);
-        decode_manifest(&encode_value(&manifest), digest_manifest(&manifest)).is_some()
+        decode_manifest(&encode_value(&manifest), &body_of(&manifest)).is_some()
     };
     assert!(is_accepted(|_| {}));
     let changes: [fn(&mut DirectoryManifest); 9] = [
@@ -309,10 +285,10 @@ fn hostile_manifests_are_refused() {
         |all| all[0].1.facts.mode = 0o120_777,
         |all| all[0].1.facts.size = 4,
         |all| all[0].1.facts.size = u64::MAX,
-        |all| all[0].1.segments[0].offset = u64::MAX,
-        |all| all[0].1.segments[0].blob.stored_bytes = u32::MAX,
+        |all| all[0].1.body.segments[0].offset = u64::MAX,
+        |all| all[0].1.body.segments[0].blob.stored_bytes = u32::MAX,
         |all| {
-            all[0].1.segments.push(StoredSegment {
+            all[0].1.body.segments.push(StoredSegment {
                 offset: 0,
                 blob: BLOB,
             })
@@ -322,8 +298,8 @@ fn hostile_manifests_are_refused() {
         assert!(!is_accepted(change), "change {number}");
     }
     let manifest = vec![(name("aa"), file)];
-    let (mut bytes, digest) = (encode_value(&manifest), digest_manifest(&manifest));
-    assert!(decode_manifest(&bytes, MerkleDigest([0; 32])).is_none());
+    let (mut bytes, digest) = (encode_value(&manifest), &body_of(&manifest));
+    assert!(decode_manifest(&bytes, &body_of(&Vec::new())).is_none());
     for bad_name in [b"..", b"a/"] {
         bytes[2..4].copy_from_slice(bad_name);
         assert!(format::decode_value::<DirectoryManifest>(&bytes).is_none());
@@ -343,16 +319,20 @@ fn record_and_hashes_keep_their_bytes() {
     root.link_group = Some(8);
     let record = SnapshotRecord {
         name: name("n"),
-        created: Time(4),
+        lineage: made_at("n", 4).lineage,
+        missing: MissingEntries::default(),
         files: 5,
         bytes: 6,
         root,
     };
     let [aa, bb, cc] = [("aa", 32), ("bb", 32), ("cc", 16)].map(|(byte, count)| byte.repeat(count));
-    let expected = format!("016e040506ed8301010206000101780109{aa}01080100{bb}05{cc}0705");
+    let top = to_hex(encode_value(&eggs_proto::InodeId::ROOT));
+    let expected = format!(
+        "016e04{top}{top}00040506ed83010102060001017801090108{aa}000100{bb}05{cc}0705000000"
+    );
     assert_eq!(to_hex(encode_value(&record)), expected);
-    let hash = BucketKey::unencrypted().hash_bytes(HashPurpose::SnapshotName, b"n");
-    let key = blake3::derive_key("EggsFS mirror format 1 hash key", b"");
+    let hash = BucketKey::unencrypted().hash_bytes(HashPurpose::KeyCheck, b"n");
+    let key = blake3::derive_key("EggsFS mirror format 2 hash key", b"");
     assert_eq!(hash, blake3::keyed_hash(&key, b"n\x02"));
 }
 

@@ -155,6 +155,7 @@ async fn with_snapshots(client: &Client, server: &ServerProcess) {
             tree: client.resolve(path, FollowLast::Yes).await.unwrap().inode,
             name: Name::new("monday").unwrap(),
             origin: SnapshotOrigin::Request,
+            copy_of: None,
         };
         let progress = SnapshotProgress::default();
         client.create_snapshot(request, &progress).await.unwrap();

@@ -115,7 +115,10 @@ impl<'a> AccessCheck<'a> {
                 AccessNeed::Displace(entry) => modes.check_displace(entry),
                 AccessNeed::Restore(dir, inode) => modes.check_restore(*dir, *inode),
                 AccessNeed::Marker(entry, inode) => check_marker(&modes, entry, *inode),
-                AccessNeed::Unrestricted => Err(modes.denied(AccessProblem::Request, None)),
+                AccessNeed::IgnoresModes if !self.identity.obeys_modes() => Ok(()),
+                AccessNeed::IgnoresModes | AccessNeed::Unrestricted => {
+                    Err(modes.denied(AccessProblem::Request, None))
+                }
                 AccessNeed::Inode(inode, used, _) => match held {
                     Some(held) => self.use_inode(view, *inode, *used, held),
                     None => Err(modes.denied(AccessProblem::Outside, Some(*inode))),

@@ -4,13 +4,13 @@
 
 use eggs_proto::block::BlockRequest;
 use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
-use eggs_proto::shard::GrantExtents;
 use eggs_proto::shard::{
     CommitContent, CreateSymlink, CreateTransient, CreateWithExtent, DiscardVersion, DraftTerms,
     HardLink, LeaseRequest, LockKind, LockRange, LockSpace, MarkDeleted, Publish, PublishTarget,
     QueryRoute, RemoveXattr, RenewDraft, ReserveFiles, ReserveName, SaveDraft, SetAttributes,
     SetLocks, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest, UnlinkFile,
 };
+use eggs_proto::shard::{GrantExtents, SnapshotUpdate, UpdateSnapshot};
 use eggs_proto::{
     AccessRight, Cookie, InodeId, Name, NewAttributes, Ownership, SpecialKind, server_change,
 };
@@ -47,6 +47,8 @@ pub enum AccessNeed {
     Restore(InodeId, InodeId),
     /// This number is a delete marker of the name, and the sticky bit protects no old version.
     Marker(EntryName, InodeId),
+    /// Servers check no modes for the identity.
+    IgnoresModes,
     /// Restricted clients have no right to this.
     Unrestricted,
 }
@@ -155,7 +157,20 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         Q::ListSorted(listing) => to_use_dir(listing.dir, List),
         Q::Catalog { tree } => to_use_dir(*tree, List),
         // They tell extended attributes and digests, whatever the modes of the files are.
-        Q::DescribeFrozen { .. } | Q::ListFrozen { .. } => vec![Unrestricted],
+        Q::ListFrozen { dir, .. }
+        | Q::ListImages {
+            dir, unless: None, ..
+        } => vec![AccessNeed::IgnoresModes, Directory(*dir, Read)],
+        Q::ListImages {
+            unless: Some(_), ..
+        } => vec![Unrestricted],
+        Q::DescribeFrozen { inodes } => match inodes[..] {
+            [inode] => vec![
+                AccessNeed::IgnoresModes,
+                Inode(inode, InodeUse::Content, None),
+            ],
+            _ => vec![Unrestricted],
+        },
         Q::Directory { dir } => vec![Directory(*dir, Read)],
         // The shard leaves out values of extended attributes that the client may not read.
         Q::Stat { inode } | Q::ReadLink { inode } | Q::ListXattrs { inode } => {
@@ -175,6 +190,7 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         | Q::VisitCatalogs { .. }
         | Q::VisitSnapshots { .. }
         | Q::HeldSpace { .. }
+        | Q::HoldingFiles { .. }
         | Q::Subdirectories { .. }
         | Q::Usage
         | Q::Fsck { .. }
@@ -275,7 +291,12 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         | C::Abort(_) => Vec::new(),
         // Old versions must survive a stolen credential.
         C::SetPolicy(_) | C::ClearPolicy(_) => vec![Unrestricted],
-        // Snapshots must survive that, too. And making one delays all writers of the cluster.
+        // A mirror holds what it sends.
+        C::UpdateSnapshot(UpdateSnapshot {
+            snapshot,
+            update: SnapshotUpdate::Hold(_) | SnapshotUpdate::Release(_),
+        }) => vec![AccessNeed::IgnoresModes, Directory(snapshot.tree, Read)],
+        // Snapshots must survive a theft, too. And making one delays all writers of the cluster.
         eggs_proto::snapshot_change!() => vec![Unrestricted],
         // One denied change would lose all later ones, which programs take for done.
         C::Borrow(_) | C::Loan(_) => vec![Unrestricted],

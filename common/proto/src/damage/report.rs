@@ -39,6 +39,15 @@ pub enum DataNews {
     DegradedWrite,
     /// A collector scrubs everything once in so many milliseconds; `None` if it does not scrub.
     ScrubPeriod(Option<u64>),
+    /// A shard has deleted a published snapshot.
+    SnapshotDeleted {
+        /// Its directory.
+        tree: InodeId,
+        /// Its name. Only operators see it.
+        name: crate::Name,
+        /// Who has asked for it.
+        by: crate::hello::PeerRole,
+    },
 }
 
 /// The damaged files of one shard.

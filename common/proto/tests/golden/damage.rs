@@ -31,7 +31,7 @@ fn data_news_is_pinned() {
         ..ShardDamage::default()
     };
     pin!(
-        DataNews[Counted, Scrubbed, Refused, RootPolicies, OtherPolicy, BlockAbsent, Unreachable, DatesFixed, DegradedWrite, ScrubPeriod],
+        DataNews[Counted, Scrubbed, Refused, RootPolicies, OtherPolicy, BlockAbsent, Unreachable, DatesFixed, DegradedWrite, ScrubPeriod, SnapshotDeleted],
         [
             DataNews::Counted(vec![(ShardId(7), damage)]),
             DataNews::Scrubbed(vec![ShardId(7)]),
@@ -43,6 +43,7 @@ fn data_news_is_pinned() {
             DataNews::DatesFixed,
             DataNews::DegradedWrite,
             DataNews::ScrubPeriod(Some(7)),
+            DataNews::SnapshotDeleted { tree: crate::values::DIR, name: crate::values::name(), by: eggs_proto::hello::PeerRole::Client },
         ],
         expect![[r#"
             Counted 0001070102030101818680808080800800
@@ -55,6 +56,7 @@ fn data_news_is_pinned() {
             DatesFixed 07
             DegradedWrite 08
             ScrubPeriod 090107
+            SnapshotDeleted 0a8184808080808004016e00
         "#]]
     );
     let scheme = Scheme { data: 1, parity: 2 };

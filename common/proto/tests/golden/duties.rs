@@ -20,6 +20,7 @@ pub fn report() -> ReportSnapshotDuty {
             path: "/a".into(),
             allowed_lag_ms: 2,
             lag_ms: Some(3),
+            verified: None,
         }),
     }
 }
@@ -31,6 +32,7 @@ pub fn status() -> DutyStatus {
         allowed_lag_ms: 2,
         lag_ms: 3,
         silent_ms: 4,
+        verified: None,
     }
 }
 

@@ -609,7 +609,7 @@ fn registry_messages_are_pinned() {
             Heard 190101030205
             MapChanges 1a0101020000000000010001
             Nodes 1b018180808030
-            Duties 1c018080808080808004010178022f61020304
+            Duties 1c018080808080808004010178022f6102030400
         "#]]
     );
     pin!(

@@ -14,7 +14,7 @@ use eggs_proto::tree::TreeTotals;
 use eggs_proto::*;
 use expect_test::expect;
 
-use crate::snapshots::{DIGEST, SCHEDULE, SNAPSHOT, snapshot_info};
+use crate::snapshots::{DIGEST, LINEAGE, SCHEDULE, SNAPSHOT, snapshot_info};
 use crate::values::{
     ATTRIBUTES, COOKIE, DENTRY, DIR, FACTS, FILE, ID, LOCK, TAG, extent, name, version_key,
     xattr_name,
@@ -94,7 +94,7 @@ fn shard_replies_are_pinned() {
             Committed, LockConflict, Recall, Watched,
             Owners, Sorted, Lent,
             Snapshot, Frozen, Catalog, Snapshots, FrozenInodes, FrozenEntries, HeldSpace, Quotas,
-            Removed, Renamed, Ancestors, Granted, ManyLeased, Quiet,
+            Removed, Renamed, Ancestors, Granted, ManyLeased, Quiet, Images, HoldingFiles,
         ],
         [
             ShardReply::Done,
@@ -149,13 +149,12 @@ fn shard_replies_are_pinned() {
                 more,
             }),
             ShardReply::Lent(vec![shard::BorrowedDirectory { dir: DIR, has_reservations: true, is_removable: false }]),
-            ShardReply::Snapshot(snapshot_info()),
+            ShardReply::Snapshot(snapshot_info().into()),
             ShardReply::Frozen(vec![FILE]),
-            ShardReply::Catalog(snapshot::SnapshotCatalog { snapshots: vec![snapshot_info()], schedule: Some(SCHEDULE) }),
+            ShardReply::Catalog(snapshot::SnapshotCatalog { snapshots: vec![snapshot_info()], schedule: Some(SCHEDULE), history: vec![LINEAGE.identity], newest: Some(LINEAGE) }),
             ShardReply::Snapshots(vec![SNAPSHOT]),
             ShardReply::FrozenInodes(vec![shard::FrozenInode {
-                attributes: ATTRIBUTES, source: FILE, xattrs: Vec::new(), digest: Some(DIGEST),
-            }]),
+                attributes: ATTRIBUTES, source: FILE, xattrs: Vec::new(), digest: Some(DIGEST), detail: Default::default() }]),
             ShardReply::FrozenEntries(shard::FrozenPage {
                 entries: vec![shard::FrozenEntry { name: crate::values::name(), inode: DIR, details: shard::EntryDetails::Elsewhere }],
                 next: Some(vec![1]),
@@ -168,6 +167,8 @@ fn shard_replies_are_pinned() {
             ShardReply::Granted(vec![shard::StartedFile { file: FILE, cookie: COOKIE, blocks: Vec::new() }]),
             ShardReply::ManyLeased(vec![None]),
             ShardReply::Quiet(vec![shard::QuietShard { shard: eggs_proto::ShardId(3), applied: 4 }]),
+            ShardReply::Images(Default::default()),
+            ShardReply::HoldingFiles(vec![shard::HoldingFile { tree: DIR, frozen: FILE }]),
         ],
         expect![[r#"
             Done 00
@@ -205,11 +206,11 @@ fn shard_replies_are_pinned() {
             Owners 200201818680808080800801008186808080808008018184808080808004
             Sorted 2181868080808080081112021314152c2e303281868080808080080001010101016e0181868080808080081a0001010201
             Lent 220181848080808080040100
-            Snapshot 2381848080808080048184808080808006016e020001020301001112010909090909090909090909090909090909090909090909090909090909090909
+            Snapshot 2381848080808080048184808080808006016e020001020301001112010909090909090909090909090909090909090909090909090909090909090909048184808080808004818480808080800601048184808080808004818480808080800605010607
             Frozen 24018186808080808008
-            Catalog 250181848080808080048184808080808006016e020001020301001112010909090909090909090909090909090909090909090909090909090909090909010102
+            Catalog 250181848080808080048184808080808006016e02000102030100111201090909090909090909090909090909090909090909090909090909090909090904818480808080800481848080808080060104818480808080800481848080808080060501060701010201048184808080808004818480808080800601048184808080808004818480808080800601048184808080808004818480808080800605
             Snapshots 260181848080808080048184808080808006
-            FrozenInodes 270181868080808080081112021314152c2e3032818680808080800800818680808080800800010909090909090909090909090909090909090909090909090909090909090909
+            FrozenInodes 270181868080808080081112021314152c2e303281868080808080080081868080808080080001090909090909090909090909090909090909090909090909090909090909090900
             FrozenEntries 2801016e818480808080800400010101
             HeldSpace 29018184808080808004000000000181848080808080048186808080808008
             Quotas 2a0181848080808080040105000100000000
@@ -219,6 +220,8 @@ fn shard_replies_are_pinned() {
             Granted 2e0181868080808080080400
             ManyLeased 2f0100
             Quiet 30010304
+            Images 31000000000000
+            HoldingFiles 320181848080808080048186808080808008
         "#]]
     );
 }

@@ -44,7 +44,7 @@ fn shard_queries_are_pinned() {
             Fsck, Tree, FsckTrees, TestLock,
             Owners, ListSorted, VisitVersionDirectories,
             Catalog, VisitCatalogs, VisitSnapshots, DescribeFrozen, ListFrozen, HeldSpace,
-            Subdirectories,
+            Subdirectories, ListImages, HoldingFiles,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
@@ -84,6 +84,8 @@ fn shard_queries_are_pinned() {
             ShardQuery::ListFrozen { dir: DIR, from: vec![1], selection: eggs_proto::shard::FrozenSelection::UnlessIn(DIR) },
             ShardQuery::HeldSpace { after: Some((DIR, FILE)) },
             ShardQuery::Subdirectories { dir: DIR, limit: 1 },
+            ShardQuery::ListImages { dir: DIR, unless: Some(DIR), after: None },
+            ShardQuery::HoldingFiles { file: FILE },
         ],
         golden_file("ShardQuery")
     );
@@ -321,14 +323,14 @@ fn shard_changes_are_pinned() {
                 }],
             }),
             ShardChange::AllowLongLeases(eggs_proto::shard::AllowLongLeases { dir }),
-            shard::BeginSnapshot { tree: dir, name: name(), origin: snapshot::SnapshotOrigin::Schedule }.into(),
+            shard::BeginSnapshot { tree: dir, name: name(), origin: snapshot::SnapshotOrigin::Schedule, copy_of: None }.into(),
             shard::UpdateSnapshot { snapshot: SNAPSHOT, update: shard::SnapshotUpdate::Delete }.into(),
             shard::ScheduleSnapshots { tree: dir, schedule: Some(SCHEDULE) }.into(),
             shard::FreezeInodes { snapshot: SNAPSHOT, inodes: vec![(dir, image())] }.into(),
             shard::RecordEntries {
                 entries: vec![shard::RecordedEntry { dir, name: name(), target: shard::EntryTarget::Gone }],
             }.into(),
-            shard::StoreDigests { digests: vec![(file, DIGEST)] }.into(),
+            shard::StoreDigests { digests: vec![(file, DIGEST, Default::default())] }.into(),
             shard::ReleaseSnapshot { snapshot: SNAPSHOT }.into(),
             shard::MakeSubdirectory { entry: place(), attributes: NEW, reserved: None }.into(),
             shard::RemoveSubdirectory { entry: place(), dir, condition: None }.into(),

@@ -4,7 +4,9 @@ use eggs_proto::shard::{
     CaptureQuery, CaptureReply, DirectoryDifferences, EntryTarget, InodeImage, SnapshotUpdate,
 };
 use eggs_proto::snapshot::{
-    MerkleDigest, SnapshotId, SnapshotInfo, SnapshotOrigin, SnapshotSchedule, SnapshotStage,
+    DigestDetail, HashedPrefix, MerkleDigest, SnapshotHold, SnapshotId, SnapshotIdentity,
+    SnapshotInfo, SnapshotLineage, SnapshotOrigin, SnapshotSchedule, SnapshotStage,
+    TreeFingerprint,
 };
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{Time, Xattr};
@@ -21,6 +23,17 @@ pub const SNAPSHOT: SnapshotId = SnapshotId {
 pub const SCHEDULE: SnapshotSchedule = SnapshotSchedule {
     every_ms: 1,
     keep: 2,
+};
+
+const IDENTITY: SnapshotIdentity = SnapshotIdentity {
+    date: Time(4),
+    tree: SNAPSHOT.tree,
+    root: SNAPSHOT.root,
+};
+pub const LINEAGE: SnapshotLineage = SnapshotLineage {
+    identity: IDENTITY,
+    parent: Some(IDENTITY),
+    order: Time(5),
 };
 
 pub fn image() -> InodeImage {
@@ -41,29 +54,40 @@ pub fn snapshot_info() -> SnapshotInfo {
         created_steady: Time(3),
         sums: TreeSums::of_inode(&ATTRIBUTES),
         digest: Some(DIGEST),
+        lineage: LINEAGE,
+        holds: vec![SnapshotHold {
+            holder: 6,
+            until: Time(7),
+        }],
     }
 }
 
 #[test]
 fn snapshot_parts_are_pinned() {
-    use SnapshotUpdate::{Delete, Expire, Publish, Renew};
+    use SnapshotUpdate::{Delete, DeleteHeld, Expire, Hold, Publish, Release, Renew};
     pin!(
-        SnapshotUpdate[Renew, Publish, Delete, Expire],
-        [Renew, Publish(TreeSums::default()), Delete, Expire],
+        SnapshotUpdate[Renew, Publish, Delete, Expire, Hold, Release, DeleteHeld],
+        [Renew, Publish(TreeSums::default()), Delete, Expire, Hold(1), Release(1), DeleteHeld],
         expect![[r#"
             Renew 00
             Publish 0100000000
             Delete 02
             Expire 03
+            Hold 0401
+            Release 0501
+            DeleteHeld 06
         "#]]
     );
     pin!(
-        SnapshotOrigin[Request, Schedule, Mirror],
-        [SnapshotOrigin::Request, SnapshotOrigin::Schedule, SnapshotOrigin::Mirror],
+        SnapshotOrigin[Request, Schedule, Mirror, Operator, Copy, PartialCopy],
+        [SnapshotOrigin::Request, SnapshotOrigin::Schedule, SnapshotOrigin::Mirror, SnapshotOrigin::Operator, SnapshotOrigin::Copy, SnapshotOrigin::PartialCopy],
         expect![[r#"
             Request 00
             Schedule 01
             Mirror 02
+            Operator 03
+            Copy 04
+            PartialCopy 05
         "#]]
     );
     pin!(
@@ -81,6 +105,24 @@ fn snapshot_parts_are_pinned() {
         expect![[r#"
             Images 00018184808080808004
             Differences 01818480808080800400
+        "#]]
+    );
+    let prefix = HashedPrefix {
+        bytes: 1,
+        chain: DIGEST,
+        head: 2,
+    };
+    let tree = TreeFingerprint {
+        entries: DIGEST.0,
+        links: 3,
+    };
+    pin!(
+        DigestDetail[None, Prefix, Tree],
+        [DigestDetail::None, DigestDetail::Prefix(prefix), DigestDetail::Tree(tree)],
+        expect![[r#"
+            None 00
+            Prefix 0101090909090909090909090909090909090909090909090909090909090909090902
+            Tree 02090909090909090909090909090909090909090909090909090909090909090903
         "#]]
     );
     let differences = DirectoryDifferences {

@@ -75,9 +75,10 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
     match query {
         Q::Extents { file, .. } => Some(("read", *file)),
         Q::ReadLink { inode } => Some(("readlink", *inode)),
-        Q::List { dir, .. } | Q::Versions { dir, .. } | Q::ListFrozen { dir, .. } => {
-            Some(("list", *dir))
-        }
+        Q::List { dir, .. }
+        | Q::ListImages { dir, .. }
+        | Q::Versions { dir, .. }
+        | Q::ListFrozen { dir, .. } => Some(("list", *dir)),
         Q::ListSorted(listing) => Some(("list", listing.dir)),
         Q::Lookup { .. }
         | Q::Stat { .. }
@@ -93,6 +94,7 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
         | Q::VisitSnapshots { .. }
         | Q::DescribeFrozen { .. }
         | Q::HeldSpace { .. }
+        | Q::HoldingFiles { .. }
         | Q::Subdirectories { .. }
         | Q::Usage
         | Q::Walk { .. }

@@ -18,7 +18,7 @@ use eggs_proto::{
 use eggs_rpc::clock;
 use eggs_shard::leader::{Admission, admit_change};
 use eggs_shard::trees::{GATHER, GATHER_QUOTA};
-use eggs_shard::{PrepareContext, ShardCommand, lock_demand, quota_charges};
+use eggs_shard::{PrepareContext, ShardCommand, deleted_snapshot, lock_demand, quota_charges};
 
 use super::context::RequestContext;
 use super::data_news::WatchedChange;
@@ -40,6 +40,12 @@ impl ShardService {
     ) -> CallResult<ShardReply> {
         let (group, shard) = (&call.group, call.shard);
         clock::wait_for_date().await;
+        let mut deleted = None;
+        if let ShardChange::UpdateSnapshot(_) = change {
+            call.ready_to_read().await?; // a new leader may not have applied the publication yet
+            let found = call.read_state(|store| deleted_snapshot(shard, store, &change))?;
+            deleted = found.map(|info| (info.id.tree, info.name));
+        }
         let retention = self.check_retention(call, &change).await?;
         let now = clock::date();
         let (used, sets_root_policy) = (stored_by(&change), sets_root_policy(&change));
@@ -79,6 +85,11 @@ impl ShardService {
             self.news.queue_news(news);
         }
         let mut reply = reply?;
+        if let Some((tree, name)) = deleted {
+            let by = call.origin;
+            self.news
+                .queue_news(DataNews::SnapshotDeleted { tree, name, by });
+        }
         self.changed.record_change(shard, gather);
         eggs_shard::sign_reply(&mut reply, &keys);
         if sets_root_policy {

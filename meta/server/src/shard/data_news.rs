@@ -16,6 +16,8 @@ use tokio::sync::Notify;
 
 /// Pause after each round of reports. A full cluster refuses thousands of writes per second.
 const PAUSE: Duration = Duration::from_secs(1);
+/// Most news that wait for the registry.
+const UNTOLD_MAX: usize = 4096;
 /// Timeout of a report.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -94,7 +96,7 @@ impl WatchedChange {
     }
 }
 
-/// News that the registry has not accepted yet: the latest of each kind.
+/// News that the registry has not accepted yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DataReporter(Arc<(Mutex<Vec<DataNews>>, Notify)>);
 
@@ -102,7 +104,10 @@ impl DataReporter {
     pub fn queue_news(&self, news: DataNews) {
         let (untold, noted) = &*self.0;
         let mut untold = untold.lock();
-        untold.retain(|known| discriminant(known) != discriminant(&news));
+        untold.retain(|known| !replaces(&news, known));
+        if untold.len() >= UNTOLD_MAX {
+            untold.remove(0);
+        }
         untold.push(news);
         noted.notify_one();
     }
@@ -126,10 +131,15 @@ impl DataReporter {
     fn put_back(&self, news: DataNews) {
         let (untold, noted) = &*self.0;
         let mut untold = untold.lock();
-        let mut kinds = untold.iter().map(discriminant);
-        if !kinds.any(|kind| kind == discriminant(&news)) {
+        if untold.len() < UNTOLD_MAX && !untold.iter().any(|later| replaces(later, &news)) {
             untold.insert(0, news);
         }
         noted.notify_one();
     }
+}
+
+/// Each deletion is an event. Of other news, only the latest of each kind matters.
+fn replaces(later: &DataNews, earlier: &DataNews) -> bool {
+    let is_event = matches!(later, DataNews::SnapshotDeleted { .. });
+    !is_event && discriminant(later) == discriminant(earlier)
 }

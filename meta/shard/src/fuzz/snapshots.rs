@@ -52,12 +52,26 @@ pub(super) fn draw(dice: &mut ChangeGenerator, bench: &Bench) -> ShardChange {
     match dice.below(12) {
         0..=1 => {
             let origin = SnapshotOrigin::Request;
-            BeginSnapshot { tree, name, origin }.into()
+            BeginSnapshot {
+                tree,
+                name,
+                origin,
+                copy_of: None,
+            }
+            .into()
         }
         2 => {
-            use SnapshotUpdate::{Delete, Expire, Publish, Renew};
-            let updates = [Renew, Publish(TreeSums::default()), Delete, Expire];
-            let update = updates[dice.below(4) as usize];
+            use SnapshotUpdate::{Delete, DeleteHeld, Expire, Hold, Publish, Release, Renew};
+            let updates = [
+                Renew,
+                Publish(TreeSums::default()),
+                Delete,
+                Expire,
+                Hold(1),
+                Release(1),
+                DeleteHeld,
+            ];
+            let update = updates[dice.below(7) as usize];
             UpdateSnapshot { snapshot, update }.into()
         }
         3 => {
@@ -82,7 +96,11 @@ pub(super) fn draw(dice: &mut ChangeGenerator, bench: &Bench) -> ShardChange {
             RecordEntries { entries }.into()
         }
         10 => {
-            let digests = vec![(frozen, MerkleDigest([dice.below(2) as u8; 32]))];
+            let digests = vec![(
+                frozen,
+                MerkleDigest([dice.below(2) as u8; 32]),
+                Default::default(),
+            )];
             StoreDigests { digests }.into()
         }
         _ => ReleaseSnapshot { snapshot }.into(),
@@ -108,6 +126,17 @@ pub(super) fn ask_about_snapshots(dice: &mut ChangeGenerator, bench: &Bench) {
             from: vec![dice.number() as u8; dice.below(2) as usize],
             selection: eggs_proto::shard::FrozenSelection::UnlessIn(other),
         },
+        ShardQuery::ListImages {
+            dir,
+            unless: Some(other),
+            after: None,
+        },
+        ShardQuery::ListImages {
+            dir,
+            unless: None,
+            after: None,
+        },
+        ShardQuery::HoldingFiles { file: other },
         ShardQuery::HeldSpace {
             after: Some((dir, other)),
         },

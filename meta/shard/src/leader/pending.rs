@@ -322,7 +322,9 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
     match query {
         Q::Lookup { dir, name } => name_subject(*dir, name),
         Q::Walk { dir, names } => walked_to(*dir, names, reply),
-        Q::List { dir, .. } | Q::Versions { dir, .. } => Some(DraftSubject::Directory(*dir)),
+        Q::List { dir, .. } | Q::ListImages { dir, .. } | Q::Versions { dir, .. } => {
+            Some(DraftSubject::Directory(*dir))
+        }
         Q::ListSorted(listing) => Some(DraftSubject::Directory(listing.dir)),
         Q::Stat { inode }
         | Q::GetXattr { inode, .. }
@@ -353,6 +355,7 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
         | Q::DescribeFrozen { .. }
         | Q::ListFrozen { .. }
         | Q::HeldSpace { .. }
+        | Q::HoldingFiles { .. }
         | Q::Subdirectories { .. }
         | Q::Fsck { .. }
         | Q::FsckTrees { .. } => None,

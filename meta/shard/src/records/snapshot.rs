@@ -2,7 +2,7 @@
 
 use eggs_machine::Stored;
 use eggs_proto::shard::{ContentPart, FrozenInode, InodeImage};
-use eggs_proto::snapshot::{MerkleDigest, SnapshotCatalog, SnapshotId};
+use eggs_proto::snapshot::{DigestDetail, MerkleDigest, SnapshotCatalog, SnapshotId};
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{Attributes, InodeId};
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,7 @@ pub(crate) struct FrozenRecord {
     /// Its source at the moment of the snapshot.
     pub(crate) image: InodeImage,
     pub(crate) digest: Option<MerkleDigest>,
+    pub(crate) detail: DigestDetail,
     pub(crate) body: FrozenBody,
 }
 
@@ -119,6 +120,7 @@ impl FrozenRecord {
             source: self.image.attributes.inode,
             xattrs: self.image.xattrs,
             digest: self.digest,
+            detail: self.detail,
         }
     }
 }

@@ -38,6 +38,7 @@ use eggs_machine::{
     ApplyContext, Fault, IdSpace, Store, StoreRead, Stored, StoredNumber, dated_id, from_bytes,
     to_bytes,
 };
+use eggs_proto::hello::PeerRole;
 use eggs_proto::{BlockId, InodeId, InodeKind, Name, ShardId, Time};
 
 use crate::keys;
@@ -110,6 +111,8 @@ impl<'a> StateReader<'a> {
 /// Read and write access for one change.
 pub(crate) struct ShardState<'a> {
     pub(crate) shard: ShardId,
+    /// Who has asked for the change.
+    pub(crate) caller: PeerRole,
     /// The clocks, as in [`ApplyContext`].
     pub(crate) now: Time,
     pub(crate) date: Time,
@@ -143,6 +146,7 @@ impl<'a> ShardState<'a> {
             log_time: clocks.log_time,
             name_time: clocks.now,
             followed_names: Vec::new(),
+            caller: PeerRole::Client,
             store,
             counters,
             recount_before: recount.clone(),

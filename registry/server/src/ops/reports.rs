@@ -148,6 +148,13 @@ impl Operation for DataNews {
 impl Operation for ReportSnapshotDuty {
     const CALLER: Caller<Self> = Caller::ClientSecretOr(eggs_proto::ProcessRole::Gc);
 
+    fn caller(&self) -> Caller<Self> {
+        match self.duty.kind {
+            DutyKind::Schedule => Self::CALLER,
+            DutyKind::Mirror { .. } => Caller::ReaderOf(self.duty.tree),
+        }
+    }
+
     async fn serve(mut self, cx: &RequestContext<'_>) -> CallResult<()> {
         // The log gets no long texts.
         if let Some(progress) = &mut self.progress {

@@ -212,7 +212,7 @@ fn headline(health: &HealthReport) -> String {
     let what = first.map_or("", |finding| &finding.what);
     let effect = first.and_then(|finding| finding.affects.split(';').next());
     match (health.severity, number) {
-        (Severity::Ok, _) => "Everything works, and nothing is missing".into(),
+        (Severity::Ok, _) => "Everything works".into(),
         (Severity::Degraded, 1) => format!("Everything works, but {what}"),
         (Severity::Degraded, _) => format!("Everything works, but {number} things need attention"),
         (Severity::Down, _) => format!("Something does not work: {}", effect.unwrap_or(what)),

@@ -3,11 +3,14 @@
 use std::collections::BTreeSet;
 
 use eggs_proto::damage::{DataNews, EXAMPLES_MAX, RefusedWrite, SHARD_EXAMPLES_MAX, ShardDamage};
+use eggs_proto::hello::PeerRole;
 use eggs_proto::registry::SchemeInUse;
+use eggs_proto::registry::Severity;
 use eggs_proto::{GroupId, InvalidArgument, PolicyKind, Refusal, SHARD_COUNT, ShardId};
 
 use super::review_disk::{ReviewCause, begin_review};
 use crate::data::{DamageRecord, DataRecord, is_news};
+use crate::events::{ClusterEvent, EventKind, append_event};
 use crate::record::SchemeRecord;
 use crate::tables::{self, DAMAGE, DATA, SCHEMES};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
@@ -24,6 +27,20 @@ impl ApplyRequest for DataNews {
             DataNews::Counted(shards) => {
                 note_counts(tx, shards);
                 return Ok(());
+            }
+            DataNews::SnapshotDeleted { tree, name, by } => {
+                let by = match by {
+                    PeerRole::Client => "a client",
+                    PeerRole::Server => "an operator or a schedule",
+                };
+                let event = ClusterEvent {
+                    kind: EventKind::Command,
+                    severity: Severity::Ok,
+                    node: None,
+                    text: "snapshot deleted".to_owned(),
+                    detail: format!("{name:?} of directory {tree}, by {by}"),
+                };
+                return Ok(append_event(tx, event)?);
             }
             DataNews::OtherPolicy => return forget_unfit_schemes(tx, &record),
             DataNews::BlockAbsent(service) => {
@@ -72,6 +89,7 @@ fn is_valid(news: &DataNews) -> bool {
         | DataNews::BlockAbsent(_)
         | DataNews::DegradedWrite
         | DataNews::ScrubPeriod(_)
+        | DataNews::SnapshotDeleted { .. }
         | DataNews::DatesFixed => true,
         DataNews::RootPolicies(policies) => {
             policies.len() <= 2

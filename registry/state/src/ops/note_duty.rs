@@ -5,7 +5,7 @@ use eggs_proto::activity::to_label;
 use eggs_proto::registry::{
     DutyKind, DutyStatus, MIRROR_DUTIES_MAX, ReportSnapshotDuty, SCHEDULE_DUTIES_MAX, SnapshotDuty,
 };
-use eggs_proto::{Checksum, InvalidArgument, Refusal, encode};
+use eggs_proto::{Checksum, InvalidArgument, Refusal, Time, encode};
 use serde::{Deserialize, Serialize};
 
 use crate::observed_time;
@@ -22,6 +22,7 @@ struct DutyRecord {
     lag_ms: u64,
     /// The observed time of the report.
     reported_ms: u64,
+    verified: Option<Time>,
 }
 
 impl Stored for DutyRecord {
@@ -34,6 +35,7 @@ impl DutyRecord {
         DutyStatus {
             duty: self.duty,
             path: self.path,
+            verified: self.verified,
             allowed_lag_ms: self.allowed_lag_ms,
             lag_ms: self.lag_ms.saturating_add(silent_ms),
             silent_ms,
@@ -58,6 +60,7 @@ impl ApplyRequest for ReportSnapshotDuty {
         let record = DutyRecord {
             duty,
             path: to_label(&progress.path),
+            verified: progress.verified,
             allowed_lag_ms: progress.allowed_lag_ms,
             lag_ms: progress.lag_ms.or(known_lag_ms).unwrap_or(0),
             reported_ms,

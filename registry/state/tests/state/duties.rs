@@ -28,6 +28,7 @@ fn lagging(kind: DutyKind, lag_ms: Option<u64>) -> RegistryCommand {
         path: "/da\nta".into(),
         allowed_lag_ms: 10_000,
         lag_ms,
+        verified: None,
     };
     report(kind, Some(progress))
 }

@@ -64,9 +64,10 @@ impl Run {
             tree,
             name: name.clone(),
             origin: SnapshotOrigin::Request,
+            copy_of: None,
         });
         let real = real.map(|reply| {
-            let SnapshotInfo { id, name, .. } = reply.try_into().unwrap();
+            let SnapshotInfo { id, name, .. } = *Box::<SnapshotInfo>::try_from(reply).unwrap();
             self.model.begun_snapshot(id, name);
             let facts = self.model.snapshots[&id].inodes.keys().map(|inode| {
                 let attributes = stat(&self.cluster, *inode).unwrap();
@@ -211,7 +212,7 @@ impl Run {
             Ok(ShardReply::FrozenInodes(all)) => all[0].digest,
             other => panic!("{other:?}"),
         };
-        let digests = vec![(frozen, known.unwrap_or(facts.digest()))];
+        let digests = vec![(frozen, known.unwrap_or(facts.digest()), Default::default())];
         (self.change(StoreDigests { digests }), Ok(()))
     }
 

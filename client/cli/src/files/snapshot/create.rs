@@ -63,6 +63,7 @@ pub(super) async fn create_snapshot(context: &VerbContext, args: CreateArgs) -> 
         tree: resolve_tree(context, dir, action).await?,
         name: args.name.clone(),
         origin: SnapshotOrigin::Request,
+        copy_of: None,
     };
     let progress = SnapshotProgress::default();
     let recording = context.client.create_snapshot(request, &progress);

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use eggs_admin::format::show_name;
 use eggs_admin::reports::snapshot::{CatalogReport, SnapshotReport};
+use eggs_client::snapshot::SnapshotUpdate;
 use eggs_client::{ClientError, PathContext as _};
 use eggs_proto::snapshot::{CATALOG_NAME, SnapshotInfo};
 use eggs_proto::{InodeId, Name, Refusal};
@@ -32,8 +33,12 @@ pub(crate) enum SnapshotVerb {
         #[arg(value_parser = nonempty_path())]
         dir: OsString,
     },
-    /// Delete snapshots. The collector then frees the space that only they hold.
+    /// Delete snapshots. The collector then frees the space that only they hold. Those of
+    /// operators, schedules and mirrors need the cluster secret.
     Delete {
+        /// Also delete snapshots that a mirror is sending. Needs the cluster secret.
+        #[arg(long)]
+        force: bool,
         /// The directory.
         #[arg(value_parser = nonempty_path())]
         dir: OsString,
@@ -57,7 +62,14 @@ pub(super) async fn run(context: &VerbContext, verb: SnapshotVerb) -> VerbResult
             let report = CatalogReport::from(catalog.with_path(action, dir)?);
             context.format.print(&report)
         }
-        SnapshotVerb::Delete { dir, names } => delete_snapshots(context, &dir, &names).await,
+        SnapshotVerb::Delete { force, dir, names } => {
+            let update = if force {
+                SnapshotUpdate::DeleteHeld
+            } else {
+                SnapshotUpdate::Delete
+            };
+            delete_snapshots(context, &dir, &names, update).await
+        }
         SnapshotVerb::Diff(args) => diff::print_differences(context, args).await,
         SnapshotVerb::Digest(args) => create::print_digest(context, args).await,
         SnapshotVerb::Restore(args) => restore::restore_snapshot(context, args).await,
@@ -65,7 +77,12 @@ pub(super) async fn run(context: &VerbContext, verb: SnapshotVerb) -> VerbResult
     }
 }
 
-async fn delete_snapshots(context: &VerbContext, dir: &OsStr, names: &[Name]) -> VerbResult {
+async fn delete_snapshots(
+    context: &VerbContext,
+    dir: &OsStr,
+    names: &[Name],
+    update: SnapshotUpdate,
+) -> VerbResult {
     let mut found = BTreeMap::new();
     for name in names {
         let info = find_snapshot(context, dir, name, "delete").await?;
@@ -75,11 +92,20 @@ async fn delete_snapshots(context: &VerbContext, dir: &OsStr, names: &[Name]) ->
         found.insert(info.id, info);
     }
     for (done, info) in found.values().enumerate() {
-        match context.client.delete_snapshot(info.id).await {
+        match context.client.update_snapshot(info.id, update).await {
             Ok(()) | Err(ClientError::Refused(Refusal::NoSnapshot)) => {}
             Err(error) => {
                 let path = snapshot_path(dir, &info.name);
-                let failure = VerbFailure::remote("delete", path.display(), &error);
+                let failure = match error {
+                    ClientError::Refused(Refusal::SnapshotBusy) => VerbFailure::new(
+                        ExitStatus::Failed,
+                        format!(
+                            "a mirror has begun to send {}; let it finish, or give --force",
+                            path.display()
+                        ),
+                    ),
+                    error => VerbFailure::remote("delete", path.display(), &error),
+                };
                 if done == 0 {
                     return Err(failure);
                 }

@@ -1,25 +1,24 @@
 //! The verbs `eggscli snapshot restore` and `eggscli snapshot clone`.
 
+use std::cell::Cell;
 use std::ffi::OsString;
 use std::fmt::{self, Display};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use eggs_admin::format::size::show_size;
-use eggs_admin::reports::snapshot::{DifferenceKind, PathDifference};
-use eggs_client::snapshot::{RestoreAction, RestoreCounts, RestoreRequest, SnapshotRestorer};
-use eggs_client::{EntryPath, PathContext as _, RunMode};
+use eggs_client::{EntryPath, PathContext as _};
 use eggs_proto::Name;
-use parking_lot::Mutex;
+use eggs_sync::{EntryAction, SyncCounts, SyncEvent, Synchronizer};
 use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::{find_snapshot, resolve_frozen, snapshot_name};
-use crate::context::{VerbContext, show_path};
+use crate::context::{VerbContext, advise_identities, parse_relative, show_path};
 use crate::failure::{ExitStatus, VerbFailure};
+use crate::files::copying::{check_failures, print_plan};
 use crate::files::paths::nonempty_path;
-use crate::output::{ListingPrinter, VerbOutput, VerbResult};
+use crate::output::VerbResult;
 use crate::progress::search_bar;
 
 /// Make a directory equal to one of its snapshots, without copying content. Only the entries that
@@ -53,7 +52,7 @@ pub(crate) struct CloneArgs {
 
 #[derive(Serialize)]
 #[serde(transparent)]
-struct RestoreSummary(RestoreCounts);
+struct RestoreSummary(SyncCounts);
 
 impl Display for RestoreSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -74,78 +73,50 @@ impl Display for RestoreSummary {
 }
 
 pub(super) async fn restore_snapshot(context: &VerbContext, args: RestoreArgs) -> VerbResult {
-    let only = args.path.as_ref().map(parse_relative).transpose()?;
+    let only = args.path.as_deref().map(parse_relative).transpose()?;
     let info = find_snapshot(context, &args.dir, &args.name, "restore").await?;
-    let request = RestoreRequest {
-        source: info.id.root,
-        target: info.id.tree,
-        path: Path::new(&args.dir),
-        only: only.as_deref().unwrap_or_default(),
-        mode: RunMode::Do,
+    let work = async |restorer: Synchronizer<'_>| {
+        let restorer = Synchronizer {
+            only: &only.unwrap_or_default(),
+            ..restorer
+        };
+        Box::pin(restorer.restore_tree(
+            &context.client,
+            info.id.root,
+            (info.id.tree, Path::new(&args.dir)),
+        ))
+        .await
     };
     if args.dry_run {
-        return Box::pin(print_plan(context, request)).await;
+        return print_plan(context.format, work).await;
     }
-    let (bar, has_changed) = (search_bar(), AtomicBool::new(false));
-    let restorer = SnapshotRestorer {
-        client: &context.client,
-        on_entry: &|action, _| {
-            bar.inc(1);
-            has_changed.fetch_or(action != RestoreAction::Keep, Ordering::Relaxed);
+    let (bar, has_changed) = (search_bar(), Cell::new(false));
+    let restorer = Synchronizer {
+        on_event: &|event| {
+            if let SyncEvent::Entry(action, _) = event {
+                bar.inc(1);
+                has_changed.set(has_changed.get() || action != EntryAction::Keep);
+            }
         },
+        on_failure: &|error| {
+            bar.suspend(|| VerbFailure::from(error).print());
+            Ok(())
+        },
+        ..Synchronizer::default()
     };
-    let restored = Box::pin(restorer.restore_tree(request)).await;
+    let restored = work(restorer).await;
     bar.finish_and_clear();
     match restored.map_err(VerbFailure::from) {
-        Err(failure) if has_changed.into_inner() => {
+        Err(failure) if has_changed.get() => {
             failure.print();
             let sentence = "the restore is incomplete; correct the error, then repeat the command";
             Err(VerbFailure::new(ExitStatus::Partly, sentence))
         }
-        restored => context.format.print(&RestoreSummary(restored?)),
-    }
-}
-
-async fn print_plan(context: &VerbContext, request: RestoreRequest<'_>) -> VerbResult {
-    let (output, bar) = VerbOutput::for_search();
-    let printer = Mutex::new(Ok(ListingPrinter::new(context.format, output)));
-    let on_entry = |action, path: &Path| {
-        bar.inc(1);
-        let change = match action {
-            RestoreAction::Keep => return,
-            RestoreAction::Create => DifferenceKind::Added,
-            RestoreAction::Change => DifferenceKind::Changed,
-            RestoreAction::Remove => DifferenceKind::Removed,
-        };
-        let line = PathDifference::new(change, path.as_os_str().as_bytes());
-        let mut printer = printer.lock();
-        if let Ok(Err(failure)) = printer.as_mut().map(|it| it.print_item(&line)) {
-            *printer = Err(failure);
+        restored => {
+            let counts = restored?;
+            check_failures(counts).and(context.format.print(&RestoreSummary(counts)))
         }
-    };
-    let restorer = SnapshotRestorer {
-        client: &context.client,
-        on_entry: &on_entry,
-    };
-    let mode = RunMode::Plan;
-    let planning = restorer.restore_tree(RestoreRequest { mode, ..request });
-    planning.await?;
-    bar.finish_and_clear();
-    printer.into_inner()?.finish()
-}
-
-/// Splits a path that must stay below the directory.
-fn parse_relative(path: &OsString) -> Result<Vec<Name>, VerbFailure> {
-    let parts = path.as_bytes().split(|byte| *byte == b'/');
-    let parts = parts.filter(|part| !matches!(*part, b"" | b"."));
-    let names = parts.map(Name::new).collect::<Result<_, _>>().ok();
-    let names = names.filter(|_| Path::new(path).is_relative());
-    names.ok_or_else(|| {
-        let path = show_path(path);
-        VerbFailure::usage(format!(
-            "{path} is not a path within DIR; give one such as train/a.bin"
-        ))
-    })
+    }
 }
 
 pub(super) async fn clone_snapshot(context: &VerbContext, args: CloneArgs) -> VerbResult {
@@ -163,12 +134,12 @@ pub(super) async fn clone_snapshot(context: &VerbContext, args: CloneArgs) -> Ve
         path: path.into(),
     };
     let bar = search_bar();
-    let restorer = SnapshotRestorer {
-        client: &context.client,
-        on_entry: &|_, _| bar.inc(1),
+    let restorer = Synchronizer {
+        on_event: &|event| bar.inc(matches!(event, SyncEvent::Entry(..)).into()),
+        ..Synchronizer::default()
     };
     let (mut first, mut second) = (watch_signals()?, watch_signals()?);
-    let cloning = restorer.clone_tree(source, &target, async {
+    let cloning = restorer.clone_tree(&context.client, source, &target, async {
         first().await;
         bar.suspend(|| eprintln!("eggscli: removing the unfinished clone; Ctrl-C leaves it"));
     });
@@ -179,6 +150,7 @@ pub(super) async fn clone_snapshot(context: &VerbContext, args: CloneArgs) -> Ve
     bar.finish_and_clear();
     let sentence = format!("interrupted; {} was not made", show_path(path));
     let counts = cloned.ok_or_else(|| VerbFailure::new(ExitStatus::Failed, sentence))?;
+    advise_identities(&show_path(path));
     context.format.print(&RestoreSummary(counts))
 }
 

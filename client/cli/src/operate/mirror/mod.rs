@@ -15,14 +15,15 @@ use eggs_admin::format::size::{parse_size, show_size};
 use eggs_admin::format::time::parse_span;
 use eggs_admin::format::{show_name, show_printable};
 use eggs_mirror::{
-    FollowOptions, ForeignTarget, Mirror, MirrorError, MirrorEvent, MirrorOptions, TransferState,
+    FollowOptions, ForeignTarget, KeepPolicy, Mirror, MirrorError, MirrorEvent, MirrorOptions,
+    MissingEntries, TransferState,
 };
 use eggs_proto::Name;
 use eggs_proto::snapshot::{SCHEDULE_MS_MIN, SNAPSHOTS_MAX};
 use serde::Serialize;
 
 use super::values::{RateArgument, parse_bandwidth};
-use crate::context::CommandSession;
+use crate::context::{CommandSession, advise_identities, parse_relative};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{OutputFormat, VerbOutput, VerbResult};
 use place::{BucketOptions, MirrorPlace};
@@ -47,7 +48,7 @@ pub(crate) struct MirrorArgs {
     #[arg(required = true, value_parser = place::place_parser())]
     target: Option<MirrorPlace>,
     /// Send only the snapshot with this name or digest. May be repeated.
-    #[arg(long, value_name = "NAME", value_parser = name_parser(), conflicts_with_all = ["follow", "every", "keep", "latest"])]
+    #[arg(long, value_name = "NAME", value_parser = name_parser(), conflicts_with_all = ["follow", "every", "rules", "latest"])]
     snapshot: Vec<Name>,
     /// Send only the newest snapshot.
     #[arg(long)]
@@ -62,20 +63,24 @@ pub(crate) struct MirrorArgs {
     /// Report MIRROR_BEHIND if the target is further behind [default: 1h and twice --every].
     #[arg(long, value_name = "TIME", value_parser = parse_period, requires = "continuous")]
     max_lag: Option<Duration>,
-    /// Delete the oldest snapshots at the target beyond this number [default: delete none].
-    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..SNAPSHOTS_MAX as i64))]
-    keep: Option<u16>,
+    /// Restore only this file or directory, to the same relative path in TARGET. It comes from the
+    /// newest snapshot, or from --snapshot. Nothing is removed, and no snapshot is made.
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["continuous", "rules", "adopt"])]
+    path: Option<std::ffi::OsString>,
+    #[command(flatten)]
+    keep: KeepArgs,
     /// Send at most so many bytes per second, such as 50M.
     #[arg(long, value_name = "RATE", default_value = "unlimited", value_parser = |text: &str| parse_bandwidth(text, "unlimited"))]
     bandwidth: RateArgument,
     /// Give up after failing for so long without progress. A continuous mirror never gives up.
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = parse_span, conflicts_with = "continuous")]
     retry_for: u64,
-    /// Accept a target that is the mirror of another directory, as after a restore.
+    /// Go on although the target has snapshots or changes that the source does not know. These
+    /// snapshots stay, and a new one saves the changes.
     #[arg(long)]
     adopt: bool,
-    /// File with the client secret of the other cluster [default: eggsfs/<host>_<port>.secret in
-    /// ~/.config].
+    /// File with the client secret of the other cluster, or with its cluster secret for --keep
+    /// [default: eggsfs/<host>_<port>.secret in ~/.config].
     #[arg(long, value_name = "FILE")]
     target_secret_file: Option<PathBuf>,
     /// A cluster receives large files in parts of this size, at which a transfer can resume. 0
@@ -84,6 +89,51 @@ pub(crate) struct MirrorArgs {
     part_size: u64,
     #[command(flatten)]
     bucket: BucketOptions,
+}
+
+/// Without any rule, all snapshots stay.
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("rules").multiple(true))]
+struct KeepArgs {
+    /// Keep the newest COUNT snapshots at the target. Those that no --keep option keeps are
+    /// deleted.
+    #[arg(long, value_name = "COUNT", group = "rules", value_parser = count_parser())]
+    keep: Option<u16>,
+    /// Keep the first snapshot of each of the last COUNT hours that have one.
+    #[arg(long, value_name = "COUNT", group = "rules", value_parser = count_parser())]
+    keep_hourly: Option<u16>,
+    /// Keep the first snapshot of each of the last COUNT days that have one.
+    #[arg(long, value_name = "COUNT", group = "rules", value_parser = count_parser())]
+    keep_daily: Option<u16>,
+    /// Keep the first snapshot of each of the last COUNT weeks that have one.
+    #[arg(long, value_name = "COUNT", group = "rules", value_parser = count_parser())]
+    keep_weekly: Option<u16>,
+    /// Snapshots that have arrived within this time stay, and displace no older one.
+    #[arg(long, value_name = "TIME", default_value = "3d", value_parser = parse_span, requires = "rules")]
+    min_age: u64,
+}
+
+impl KeepArgs {
+    fn to_policy(&self) -> Option<KeepPolicy> {
+        let counts = [
+            self.keep,
+            self.keep_hourly,
+            self.keep_daily,
+            self.keep_weekly,
+        ];
+        let [last, hourly, daily, weekly] = counts.map(|it| it.map_or(0, usize::from));
+        (counts != [None; 4]).then_some(KeepPolicy {
+            last,
+            hourly,
+            daily,
+            weekly,
+            min_age_ms: self.min_age,
+        })
+    }
+}
+
+fn count_parser() -> impl TypedValueParser<Value = u16> {
+    clap::value_parser!(u16).range(1..SNAPSHOTS_MAX as i64)
 }
 
 fn name_parser() -> impl TypedValueParser<Value = Name> {
@@ -130,6 +180,24 @@ enum TargetChange {
     Deleted {
         name: String,
     },
+    Repaired {
+        name: String,
+    },
+    Saved {
+        name: String,
+    },
+    Missing(MissingReport),
+    NotDeleted {
+        error: String,
+    },
+    Restored {
+        path: String,
+        files: u64,
+        bytes: u64,
+    },
+    Returned {
+        name: String,
+    },
 }
 
 impl Display for TargetChange {
@@ -147,12 +215,73 @@ impl Display for TargetChange {
                     show_size(*bytes)
                 )
             }
+            Self::Repaired { name } => write!(f, "repaired {name} at the target"),
+            Self::Saved { name } => {
+                write!(f, "saved the changes at the target in the snapshot {name}")
+            }
+            Self::Returned { name } => write!(
+                f,
+                "the directory is at its newest snapshot, {name}; `eggscli snapshot restore` chooses another"
+            ),
+            Self::Missing(report) => report.fmt(f),
+            Self::NotDeleted { error } => write!(f, "kept old snapshots: {error}"),
+            Self::Restored { path, files, bytes } => {
+                write!(f, "restored {path}: {files} files, {}", show_size(*bytes))
+            }
             Self::Deleted { name } => write!(f, "deleted {name} at the target"),
         }
     }
 }
 
+/// What one snapshot lacks.
+#[derive(Serialize)]
+struct MissingReport {
+    name: String,
+    count: u64,
+    missing: Vec<MissingPath>,
+}
+
+#[derive(Serialize)]
+struct MissingPath {
+    path: String,
+    reason: String,
+}
+
+impl MissingReport {
+    fn new(snapshot: &Name, all: &MissingEntries) -> Self {
+        let mut listed = all.listed.clone();
+        listed.sort();
+        Self {
+            name: show_name(snapshot),
+            count: all.count,
+            missing: listed
+                .into_iter()
+                .map(|(path, reason)| MissingPath { path, reason })
+                .collect(),
+        }
+    }
+}
+
+impl Display for MissingReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "entries missing from {}: {}", self.name, self.count)?;
+        self.missing.iter().try_for_each(|it| {
+            write!(
+                f,
+                "\n  {}: {}",
+                show_printable(&it.path),
+                show_printable(&it.reason)
+            )
+        })
+    }
+}
+
 impl MirrorArgs {
+    /// Only an operator deletes the copies in a cluster.
+    pub(super) fn prunes_own_cluster(&self) -> bool {
+        self.keep.to_policy().is_some() && matches!(self.target, Some(MirrorPlace::Directory(_)))
+    }
+
     pub(super) async fn run(mut self, session: &CommandSession) -> VerbResult {
         let (source, target) = match (self.verb.take(), self.source.take(), self.target.take()) {
             (Some(verb), None, None) => return Box::pin(verb.run(session, &self.bucket)).await,
@@ -198,12 +327,42 @@ impl MirrorArgs {
                 .show_during(Box::pin(mirror.run_continuously(options)))
                 .await? {}
         }
-        progress.show_during(Box::pin(mirror.run_once())).await?;
+        if let Some(path) = self.path.as_deref().map(parse_relative).transpose()? {
+            progress
+                .show_during(Box::pin(mirror.restore_path(&path)))
+                .await?;
+            let restored = TargetChange::Restored {
+                path: show_printable(path.as_os_str().as_bytes()),
+                files: transfer.sent_files(),
+                bytes: transfer.sent_bytes(),
+            };
+            format.print_step(&restored);
+            changes.borrow_mut().push(restored);
+        } else {
+            progress.show_during(Box::pin(mirror.run_once())).await?;
+            if source.is_bucket() {
+                advise_identities(&target.to_string());
+            }
+        }
         let changes = changes.take();
         if changes.is_empty() {
             format.print_step(&"the target is up to date");
         }
-        format.print_if_json(&changes)
+        let printed = format.print_if_json(&changes);
+        let sentence = if changes
+            .iter()
+            .any(|it| matches!(it, TargetChange::Missing(_)))
+        {
+            "the target lacks the listed entries; see \"When files are missing\" in docs/operate/mirror.md"
+        } else if changes
+            .iter()
+            .any(|it| matches!(it, TargetChange::NotDeleted { .. }))
+        {
+            "old snapshots stay; --keep needs the cluster secret of the target, or a key that can delete"
+        } else {
+            return printed;
+        };
+        Err(VerbFailure::new(ExitStatus::Partly, sentence))
     }
 
     /// Refuses options that would have no effect. A key must never be ignored.
@@ -224,8 +383,8 @@ impl MirrorArgs {
     fn mirror_options(&self) -> MirrorOptions {
         MirrorOptions {
             chosen: self.snapshot.clone(),
-            newest: self.latest.then_some(1),
-            keep: self.keep.map(usize::from),
+            is_latest_only: self.latest,
+            keep: self.keep.to_policy(),
             foreign: if self.adopt {
                 ForeignTarget::Adopt
             } else {
@@ -255,6 +414,21 @@ fn describe_event(event: MirrorEvent<'_>) -> Option<TargetChange> {
         }),
         MirrorEvent::Deleted(name) => Some(TargetChange::Deleted {
             name: show_name(name),
+        }),
+        MirrorEvent::Repaired(name) => Some(TargetChange::Repaired {
+            name: show_name(name),
+        }),
+        MirrorEvent::Returned(name) => Some(TargetChange::Returned {
+            name: show_name(name),
+        }),
+        MirrorEvent::Saved(name) => Some(TargetChange::Saved {
+            name: show_name(name),
+        }),
+        MirrorEvent::Missing(name, missing) => {
+            Some(TargetChange::Missing(MissingReport::new(name, missing)))
+        }
+        MirrorEvent::NotDeleted(error) => Some(TargetChange::NotDeleted {
+            error: show_printable(error.to_string()),
         }),
         MirrorEvent::Retrying(error) => {
             eprintln!(

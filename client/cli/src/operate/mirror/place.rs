@@ -6,6 +6,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
+use eggs_client::{Credentials, PeerRole};
 use eggs_mirror::{
     BucketKey, ClusterSource, ClusterTarget, MirrorBucket, MirrorSource, MirrorTarget, connect_s3,
 };
@@ -128,7 +129,7 @@ impl MirrorPlace {
             Self::Directory(path) => {
                 let context = session.connect().await?;
                 let tree = context.resolve_directory(path, "mirror").await?.inode;
-                let source = ClusterSource::open(context.client, tree, self.to_string()).await?;
+                let source = ClusterSource::new(context.client, path.into(), tree);
                 Ok(MirrorSource::Cluster(source))
             }
             Self::Remote { .. } => Err(VerbFailure::usage(
@@ -152,7 +153,9 @@ impl MirrorPlace {
                 let other = GlobalOptions {
                     registry: registry.clone(),
                     secret_file: secret_file.map(Path::to_owned),
-                    cluster_secret_file: None,
+                    cluster_secret_file: secret_file
+                        .filter(|it| Credentials::from_file(it, PeerRole::Server).is_ok())
+                        .map(Path::to_owned),
                     cache: None,
                     ..session.options
                 };
@@ -162,12 +165,7 @@ impl MirrorPlace {
                 return Ok(MirrorTarget::Bucket(self.open_bucket(options).await?));
             }
         };
-        let target = ClusterTarget::new(
-            client,
-            path.as_bytes().to_vec(),
-            self.to_string(),
-            part_bytes,
-        );
+        let target = ClusterTarget::new(client, path.into(), self.to_string(), part_bytes);
         Ok(MirrorTarget::Cluster(target))
     }
 }

@@ -41,13 +41,14 @@ pub(super) enum MirrorVerb {
         #[arg(value_parser = place_parser())]
         place: MirrorPlace,
     },
-    /// Read all snapshots in a bucket, and check their digests. Needs no cluster.
+    /// Read all snapshots in a bucket, and check their digests. The next run of the mirror repairs
+    /// what it finds. Needs no cluster.
     Verify {
         /// s3://BUCKET/PREFIX.
         #[arg(value_parser = place_parser())]
         place: MirrorPlace,
     },
-    /// Delete snapshots in a bucket, and free their space. Stop its mirror first.
+    /// Delete snapshots in a bucket, and free their space.
     Delete {
         /// s3://BUCKET/PREFIX.
         #[arg(value_parser = place_parser())]
@@ -55,6 +56,17 @@ pub(super) enum MirrorVerb {
         /// The names of the snapshots.
         #[arg(required = true, value_parser = super::name_parser())]
         names: Vec<Name>,
+    },
+    /// Delete the snapshots in a bucket that no --keep option keeps. Needs no cluster.
+    Prune {
+        /// s3://BUCKET/PREFIX.
+        #[arg(value_parser = place_parser(), requires = "rules")]
+        place: MirrorPlace,
+        #[command(flatten)]
+        keep: super::KeepArgs,
+        /// Delete them. Without this option, the command only lists them.
+        #[arg(long)]
+        yes: bool,
     },
     /// Write a new key for --key-file. Keep a copy of it outside of the cluster.
     Keygen {
@@ -98,18 +110,22 @@ impl MirrorVerb {
                 )
             }
             Self::Delete { place, names } => {
-                let freed = place
-                    .open_bucket(options)
-                    .await?
-                    .delete_snapshots(&names)
-                    .await?;
-                let names: Vec<_> = names.iter().map(show_name).collect();
-                let text = format!(
-                    "deleted {}, and freed {}",
-                    names.join(", "),
-                    show_size(freed)
-                );
-                (json!({ "deleted": names, "freed_bytes": freed }), text)
+                delete_snapshots(&place.open_bucket(options).await?, &names).await?
+            }
+            Self::Prune { place, keep, yes } => {
+                let bucket = place.open_bucket(options).await?;
+                let names =
+                    Box::pin(bucket.list_expired(keep.to_policy().expect("clap demands a rule")))
+                        .await?;
+                if yes {
+                    delete_snapshots(&bucket, &names).await?
+                } else {
+                    let (names, shown) = show_names(&names);
+                    (
+                        json!({ "expired": names }),
+                        format!("--yes deletes {shown}"),
+                    )
+                }
             }
             Self::Keygen { file } => {
                 BucketKey::create_file(&file)?;
@@ -121,6 +137,30 @@ impl MirrorVerb {
         };
         format.print(&MirrorReport { facts, text })
     }
+}
+
+fn show_names(names: &[Name]) -> (Vec<String>, String) {
+    let names = Vec::from_iter(names.iter().map(show_name));
+    let shown = if names.is_empty() {
+        "no snapshot".to_owned()
+    } else {
+        names.join(", ")
+    };
+    (names, shown)
+}
+
+async fn delete_snapshots(
+    bucket: &MirrorBucket,
+    names: &[Name],
+) -> Result<(serde_json::Value, String), VerbFailure> {
+    let (freed, (names, shown)) = (
+        Box::pin(bucket.delete_snapshots(names)).await?,
+        show_names(names),
+    );
+    Ok((
+        json!({ "deleted": names, "freed_bytes": freed }),
+        format!("deleted {shown}, and freed {}", show_size(freed)),
+    ))
 }
 
 /// Each continuous mirror, after its target.
@@ -139,7 +179,7 @@ async fn list_mirrors(client: &Client) -> Result<Vec<(String, DutyStatus)>, Verb
 async fn show_mirrors(context: &VerbContext) -> VerbResult {
     let mirrors = list_mirrors(&context.client).await?;
     let (mut table, mut facts) = (
-        TextTable::new("DIRECTORY|TARGET|>LAG|>ALLOWED|>LAST REPORT|STATE"),
+        TextTable::new("DIRECTORY|TARGET|>LAG|>ALLOWED|>LAST REPORT|VERIFIED|STATE"),
         Vec::new(),
     );
     for (target, status) in &mirrors {
@@ -152,11 +192,13 @@ async fn show_mirrors(context: &VerbContext) -> VerbResult {
             &lag,
             &allowed,
             &format!("{silent} ago"),
+            &status.verified.map_or("never".to_owned(), show_log),
             &state,
         ]);
         facts.push(json!({
             "path": status.path, "target": target, "lag_ms": status.lag_ms, "is_behind": status.is_late(),
             "allowed_lag_ms": status.allowed_lag_ms, "silent_ms": status.silent_ms,
+            "verified_ms": status.verified,
         }));
     }
     let (mut text, mut exit) = (table.to_string(), ExitStatus::Fine);
@@ -213,9 +255,8 @@ async fn forget_mirror(
 }
 
 async fn list_bucket(bucket: &MirrorBucket, format: OutputFormat) -> VerbResult {
-    bucket.origin_id()?;
     let (mut table, mut facts) = (
-        TextTable::new("NAME|CREATED|>FILES|>SIZE|DIGEST"),
+        TextTable::new("NAME|CREATED|>FILES|>SIZE|STATE|DIGEST"),
         Vec::new(),
     );
     for snapshot in bucket.list_snapshots().await? {
@@ -223,17 +264,22 @@ async fn list_bucket(bucket: &MirrorBucket, format: OutputFormat) -> VerbResult 
             show_name(&snapshot.name),
             snapshot.digest.map(|it| it.to_string()),
         );
-        let (created, size) = (show_log(snapshot.created), show_size(snapshot.bytes));
+        let (created, size) = (
+            show_log(snapshot.lineage.identity.date),
+            show_size(snapshot.bytes),
+        );
         table.add_row(&[
             &name,
             &created,
             &snapshot.files,
             &size,
+            &json!(snapshot.condition).as_str().unwrap_or_default(),
             &digest.as_deref().unwrap_or("-"),
         ]);
         facts.push(json!({
-            "name": name, "created": show_log_ms(snapshot.created), "files": snapshot.files,
+            "name": name, "created": show_log_ms(snapshot.lineage.identity.date), "files": snapshot.files,
             "bytes": snapshot.bytes, "digest": digest,
+            "state": snapshot.condition,
         }));
     }
     format.print(&MirrorReport {
@@ -245,20 +291,36 @@ async fn list_bucket(bucket: &MirrorBucket, format: OutputFormat) -> VerbResult 
 async fn verify_bucket(bucket: &MirrorBucket, format: OutputFormat) -> VerbResult {
     let transfer = TransferState::new(None);
     let work = Box::pin(bucket.verify_snapshots(&transfer));
-    let checks = MirrorProgress::new(&transfer).show_during(work).await?;
+    let (checks, unnoted) = MirrorProgress::new(&transfer).show_during(work).await?;
     let (mut table, mut facts) = (TextTable::new("NAME|RESULT"), Vec::new());
+    let mut details = String::new();
     for check in &checks {
-        let (name, damage) = (
-            show_name(&check.name),
-            check.damage.as_ref().map(show_printable),
-        );
-        table.add_row(&[&name, &damage.as_deref().unwrap_or("intact")]);
-        facts.push(json!({ "name": name, "damage": damage }));
+        let report = super::MissingReport::new(&check.name, &check.missing);
+        let result = match (report.count, check.is_degraded) {
+            (0, false) => "intact",
+            (0, true) => "degraded",
+            _ => "damaged",
+        };
+        table.add_row(&[&report.name, &result]);
+        if report.count > 0 {
+            details += &format!("\n{report}");
+        }
+        facts.push(json!({ "name": report.name, "result": result, "count": report.count, "missing": report.missing }));
     }
-    let (mut text, mut exit) = (table.to_string(), ExitStatus::Fine);
-    if checks.iter().any(|check| check.damage.is_some()) {
-        exit = ExitStatus::Failed;
-        text += "\nRemove the damaged snapshots with `eggscli mirror delete`, and send them again.";
+    let (mut text, mut exit) = (table.to_string() + &details, ExitStatus::Fine);
+    if checks.iter().any(|check| !check.is_intact()) {
+        exit = if details.is_empty() {
+            ExitStatus::Degraded
+        } else {
+            ExitStatus::Failed
+        };
+        text += "\nRun the mirror again: it repairs what the source or the bucket still has.";
+    }
+    if let Some(error) = unnoted {
+        eprintln!(
+            "eggscli: the mirror will not learn of this result: {}",
+            show_printable(error.to_string())
+        );
     }
     format.print_with_status(
         &MirrorReport {

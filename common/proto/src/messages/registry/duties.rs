@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::InodeId;
+use crate::{InodeId, Time};
 
 /// Most mirrors that the registry watches.
 pub const MIRROR_DUTIES_MAX: usize = 256;
@@ -43,6 +43,8 @@ pub struct DutyProgress {
     /// The age of the newest snapshot that the duty has delivered. With `None`, the lag goes on
     /// counting from the last report. For a new duty, it then starts at zero.
     pub lag_ms: Option<u64>,
+    /// The date at which the target of a mirror last passed a verification.
+    pub verified: Option<Time>,
 }
 
 /// Sets, refreshes or retires a duty. A repeat succeeds. The registry cuts the path with
@@ -74,6 +76,8 @@ pub struct DutyStatus {
     pub lag_ms: u64,
     /// The time since the last report.
     pub silent_ms: u64,
+    /// The date at which the target of a mirror last passed a verification.
+    pub verified: Option<Time>,
 }
 
 impl DutyStatus {

@@ -106,7 +106,7 @@ macro_rules! shard_changes {
             DiscardVersion(DiscardVersion) -> (),
             Loan(LoanBatch) -> (),
             AllowLongLeases(AllowLongLeases) -> (),
-            BeginSnapshot(BeginSnapshot) -> SnapshotInfo,
+            BeginSnapshot(BeginSnapshot) -> Box<SnapshotInfo>,
             UpdateSnapshot(UpdateSnapshot) -> (),
             ScheduleSnapshots(ScheduleSnapshots) -> (),
             FreezeInodes(FreezeInodes) -> Vec<InodeId>,

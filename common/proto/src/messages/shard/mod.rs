@@ -67,9 +67,9 @@ pub use reply::{
 };
 pub use snapshot::{
     BeginSnapshot, CaptureQuery, CaptureReply, DirectoryDifferences, EntryDetails, EntryTarget,
-    FreezeInodes, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection, HeldSpacePage, InodeImage,
-    RecordEntries, RecordedEntry, ReleaseSnapshot, ScheduleSnapshots, SnapshotUpdate, StoreDigests,
-    UpdateSnapshot,
+    FreezeInodes, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection, HeldSpacePage,
+    HoldingFile, InodeImage, RecordEntries, RecordedEntry, ReleaseSnapshot, ScheduleSnapshots,
+    SnapshotUpdate, StoreDigests, UpdateSnapshot,
 };
 pub use sorted::{NameScope, SortedEntry, SortedListing, SortedPage};
 pub use totals::{

@@ -223,4 +223,18 @@ pub enum ShardQuery {
         /// Maximum number to return, at most `LOAN_DIRECTORIES_MAX`.
         limit: u32,
     },
+    /// A part of a directory, with all that a copy of its files needs. → `Images`
+    ListImages {
+        /// The directory. It is in no snapshot.
+        dir: InodeId,
+        /// A frozen copy of it. The page then has only what differs from that.
+        unless: Option<InodeId>,
+        /// The `next` of the previous page.
+        after: Option<DirectoryCursor>,
+    },
+    /// The frozen files that have content of this file or old version. → `HoldingFiles`
+    HoldingFiles {
+        /// The file.
+        file: InodeId,
+    },
 }

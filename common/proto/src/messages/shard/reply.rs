@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Ancestors, BorrowedDirectory, CommittedFile, FileOwners, FrozenInode, FrozenPage,
-    HeldSpacePage, Lease, LockRange, Recall, SortedPage, VersionKey, VersionKind,
+    Ancestors, BorrowedDirectory, CommittedFile, DirectoryDifferences, FileOwners, FrozenInode,
+    FrozenPage, HeldSpacePage, HoldingFile, Lease, LockRange, Recall, SortedPage, VersionKey,
+    VersionKind,
 };
 use crate::fsck::{FsckPage, TreeFsckPage};
 use crate::snapshot::{SnapshotCatalog, SnapshotId, SnapshotInfo};
@@ -131,7 +132,7 @@ pub enum ShardReply {
     /// Directories were lent.
     Lent(Vec<BorrowedDirectory>),
     /// A snapshot has begun.
-    Snapshot(SnapshotInfo),
+    Snapshot(Box<SnapshotInfo>),
     /// Inodes were frozen.
     Frozen(Vec<InodeId>),
     /// The snapshots of a directory.
@@ -158,6 +159,10 @@ pub enum ShardReply {
     ManyLeased(Vec<Option<Lease>>),
     /// The quiesced shards that a process leads.
     Quiet(Vec<super::QuietShard>),
+    /// A part of a directory.
+    Images(DirectoryDifferences),
+    /// The frozen files with some content.
+    HoldingFiles(Vec<HoldingFile>),
 }
 
 variants! {
@@ -169,8 +174,10 @@ variants! {
     FrozenEntries(FrozenPage)
     FrozenInodes(Vec<FrozenInode>)
     HeldSpace(HeldSpacePage)
+    Images(DirectoryDifferences)
+    HoldingFiles(Vec<HoldingFile>)
     Quotas(Vec<QuotaUse>)
-    Snapshot(SnapshotInfo)
+    Snapshot(Box<SnapshotInfo>)
     Snapshots(Vec<SnapshotId>)
     Fsck(FsckPage)
     Committed(CommittedFile)

@@ -5,9 +5,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::DirectoryCursor;
-use crate::snapshot::{MerkleDigest, SnapshotId, SnapshotOrigin, SnapshotSchedule};
+use crate::snapshot::{
+    DigestDetail, MerkleDigest, SnapshotId, SnapshotLineage, SnapshotOrigin, SnapshotSchedule,
+};
 use crate::tree::TreeSums;
-use crate::{Attributes, InodeId, Name, Xattr};
+use crate::{Attributes, FileTime, InodeId, Name, Xattr};
 
 /// Adds an unfinished snapshot to the catalog of a directory. An expired one gives way.
 ///
@@ -22,6 +24,8 @@ pub struct BeginSnapshot {
     pub name: Name,
     /// What makes it.
     pub origin: SnapshotOrigin,
+    /// The original, if a mirror has received the snapshot.
+    pub copy_of: Option<SnapshotLineage>,
 }
 
 /// Changes a snapshot in its catalog. Refused with `NoSnapshot` if it is gone.
@@ -40,14 +44,22 @@ pub enum SnapshotUpdate {
     Renew,
     /// Shows the snapshot, which has these sums.
     Publish(TreeSums),
-    /// Removes the snapshot. The collector then releases what it holds.
+    /// Removes the snapshot. The collector then releases what it holds. Refused with `SnapshotBusy`
+    /// while a mirror holds it, and with `Forbidden` if its origin protects it from this caller.
     Delete,
     /// Removes the snapshot if it is unfinished and its deadline has passed. Otherwise the change
     /// is refused with `Changed`.
     Expire,
+    /// Sets or renews the hold of this holder.
+    Hold(u64),
+    /// Ends the holds of this holder on all snapshots of the directory.
+    Release(u64),
+    /// Like `Delete`, whatever holds the snapshot has. Only for operators.
+    DeleteHeld,
 }
 
-/// Sets or clears the schedule of a directory.
+/// Sets or clears the schedule of a directory. While the directory has a scheduled snapshot, a
+/// client is refused with `Forbidden`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduleSnapshots {
     /// The directory.
@@ -112,7 +124,7 @@ pub enum EntryTarget {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreDigests {
     /// The inodes and their digests.
-    pub digests: Vec<(InodeId, MerkleDigest)>,
+    pub digests: Vec<(InodeId, MerkleDigest, DigestDetail)>,
 }
 
 /// Servers only: releases a part of what this shard keeps for a snapshot that is no longer in its
@@ -168,6 +180,8 @@ pub struct FrozenInode {
     pub xattrs: Vec<Xattr>,
     /// Its digest, once a client has computed it.
     pub digest: Option<MerkleDigest>,
+    /// What was computed with its digest, or with that of an earlier state.
+    pub detail: DigestDetail,
 }
 
 /// An entry of a frozen directory.
@@ -198,8 +212,14 @@ pub enum FrozenSelection {
 pub enum EntryDetails {
     /// Nothing: it is a directory, or a file of another shard.
     Elsewhere,
-    /// All that the digest of its directory needs.
+    /// All that the digest of its directory needs. It has one name, and no extended attributes.
     Hashed {
+        /// Its owner.
+        uid: u32,
+        /// Its group.
+        gid: u32,
+        /// Its modification time.
+        mtime: FileTime,
         /// The `mode` of its attributes.
         mode: u32,
         /// Its digest.
@@ -227,4 +247,13 @@ pub struct HeldSpacePage {
     pub trees: Vec<(InodeId, TreeSums)>,
     /// The `after` of the next page, if there may be one.
     pub next: Option<(InodeId, InodeId)>,
+}
+
+/// A frozen file that keeps the content of another inode from being erased.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HoldingFile {
+    /// The directory with the snapshots.
+    pub tree: InodeId,
+    /// The frozen file.
+    pub frozen: InodeId,
 }

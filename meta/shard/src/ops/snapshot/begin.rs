@@ -2,8 +2,8 @@
 
 use eggs_proto::shard::BeginSnapshot;
 use eggs_proto::snapshot::{
-    CATALOG_NAME, MerkleDigest, RECORDING_MS, SNAPSHOTS_MAX, SnapshotId, SnapshotInfo,
-    SnapshotStage,
+    CATALOG_NAME, MerkleDigest, RECORDING_MS, SNAPSHOTS_MAX, SnapshotId, SnapshotIdentity,
+    SnapshotInfo, SnapshotLineage, SnapshotOrigin, SnapshotStage,
 };
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{InodeKind, Name, Refusal};
@@ -17,8 +17,20 @@ impl Operation for BeginSnapshot {
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Grows;
 
-    fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<SnapshotInfo> {
-        let Self { tree, name, origin } = self;
+    fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<Box<SnapshotInfo>> {
+        let Self {
+            tree,
+            name,
+            origin,
+            copy_of,
+        } = self;
+        let origin = match (origin, state.caller) {
+            (SnapshotOrigin::Request, PeerRole::Server) => SnapshotOrigin::Operator,
+            (SnapshotOrigin::Operator | SnapshotOrigin::Schedule, PeerRole::Client) => {
+                return Err(Refusal::Forbidden.into());
+            }
+            (origin, PeerRole::Client | PeerRole::Server) => origin,
+        };
         let read = state.read();
         read.directory(tree)?.check_attached()?;
         if MerkleDigest::from_name(&name).is_some() {
@@ -44,6 +56,12 @@ impl Operation for BeginSnapshot {
         }
         let root = state.fresh_frozen(InodeKind::Directory);
         let deadline = state.steady.plus_ms(RECORDING_MS);
+        let (date, parent) = (state.now, catalog.newest);
+        let lineage = copy_of.unwrap_or(SnapshotLineage {
+            identity: SnapshotIdentity { date, tree, root },
+            parent: parent.map(|it| it.identity),
+            order: parent.map_or(date, |it| date.max(it.order.plus_ms(1))),
+        });
         let info = SnapshotInfo {
             id: SnapshotId { tree, root },
             name,
@@ -53,9 +71,11 @@ impl Operation for BeginSnapshot {
             created_steady: state.steady,
             sums: TreeSums::default(),
             digest: None,
+            lineage,
+            holds: Vec::new(),
         };
         catalog.snapshots.push(info.clone());
         state.put_catalog(tree, catalog)?;
-        Ok(info)
+        Ok(info.into())
     }
 }

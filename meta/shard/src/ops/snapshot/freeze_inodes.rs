@@ -5,7 +5,7 @@
 //! what differs.
 
 use eggs_proto::shard::{FreezeInodes, InodeImage};
-use eggs_proto::snapshot::{FROZEN_BATCH_MAX, SnapshotId};
+use eggs_proto::snapshot::{DigestDetail, FROZEN_BATCH_MAX, SnapshotId};
 use eggs_proto::{
     InodeId, InodeKind, InvalidArgument, MODE_MASK, Refusal, SPECIAL_MASK, xattrs_fit,
 };
@@ -92,6 +92,7 @@ fn freeze_directory(
     let record = FrozenRecord {
         image,
         digest: None,
+        detail: DigestDetail::None,
         body: FrozenBody::Directory { snapshot, parent },
     };
     let dir = FrozenDirectory::from_record(&record)?;

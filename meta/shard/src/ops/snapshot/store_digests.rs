@@ -18,9 +18,12 @@ impl Operation for StoreDigests {
         if self.digests.len() > FROZEN_BATCH_MAX {
             return Err(InvalidArgument::List.into());
         }
-        for (id, digest) in self.digests {
+        for (id, digest, detail) in self.digests {
             state.read().check_shard(id)?;
             let mut record = state.read().find_frozen(id)?.ok_or(Refusal::NoSnapshot)?;
+            if record.digest.is_none() {
+                record.detail = detail;
+            }
             if *record.digest.get_or_insert(digest) != digest {
                 return Err(Refusal::Changed.into());
             }

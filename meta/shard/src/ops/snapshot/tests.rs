@@ -24,8 +24,13 @@ use crate::{CaptureStates, answer_capture, has_expired_since};
 impl Bench {
     fn begin_in(&mut self, tree: InodeId, text: &str) -> Result<SnapshotId, Refusal> {
         let (name, origin) = (name(text), SnapshotOrigin::Request);
-        let begun = self.change(BeginSnapshot { tree, name, origin })?;
-        Ok(SnapshotInfo::try_from(begun).unwrap().id)
+        let begun = self.change(BeginSnapshot {
+            tree,
+            name,
+            origin,
+            copy_of: None,
+        })?;
+        Ok(Box::<SnapshotInfo>::try_from(begun).unwrap().id)
     }
 
     fn capture(&self, pinned: &MemoryStore, query: &CaptureQuery) -> Result<CaptureReply, Refusal> {
@@ -146,7 +151,11 @@ fn an_append_that_rewrites_held_bytes_changes_no_snapshot() {
         }
         bench.release(kept.remove(kept.len() / 2).0);
     }
-    assert_eq!((bench.usage().files, bench.snapshot_keys().len()), (0, 0));
+    assert_eq!(bench.usage().files, 0);
+    assert_eq!(
+        bench.snapshot_keys(),
+        [SnapshotSection::Catalogs.key(&[ROOT])]
+    );
 }
 
 #[test]
@@ -199,7 +208,10 @@ fn held_file_is_destroyed_only_after_its_last_snapshot() {
     }
     bench.destroy(file).unwrap();
     assert!(!bench.garbage().is_empty());
-    assert_eq!(bench.snapshot_keys(), Vec::<Vec<u8>>::new());
+    assert_eq!(
+        bench.snapshot_keys(),
+        [SnapshotSection::Catalogs.key(&[ROOT])]
+    );
 }
 
 #[test]
@@ -244,11 +256,15 @@ fn digest_is_kept_for_the_same_content_and_finds_its_snapshot() {
     let inode = bench.create_file("f");
     let (first, digest) = (bench.snapshot("one").0, MerkleDigest([7; 32]));
     let digests = vec![
-        (bench.lookup(first.root, "f").unwrap(), digest),
-        (first.root, digest),
+        (
+            bench.lookup(first.root, "f").unwrap(),
+            digest,
+            Default::default(),
+        ),
+        (first.root, digest, Default::default()),
     ];
     bench.change(StoreDigests { digests }).unwrap();
-    let digests = vec![(first.root, MerkleDigest([8; 32]))];
+    let digests = vec![(first.root, MerkleDigest([8; 32]), Default::default())];
     assert_eq!(
         bench.change(StoreDigests { digests }),
         Err(Refusal::Changed)

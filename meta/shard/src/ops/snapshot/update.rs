@@ -1,11 +1,14 @@
-//! Renews, publishes or removes a snapshot in its catalog.
+//! Renews, publishes, holds or removes a snapshot in its catalog.
 //!
 //! A client may still finish a snapshot whose deadline has passed. The collector releases only what
 //! the catalog no longer lists.
 
 use eggs_proto::Refusal;
 use eggs_proto::shard::{SnapshotUpdate, UpdateSnapshot};
-use eggs_proto::snapshot::{RECORDING_MS, SnapshotStage};
+use eggs_proto::snapshot::{
+    HISTORY_MAX, HOLD_MS, RECORDING_MS, SNAPSHOT_HOLDS_MAX, SnapshotCatalog, SnapshotHold,
+    SnapshotLineage, SnapshotStage,
+};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
@@ -22,6 +25,8 @@ impl Operation for UpdateSnapshot {
         let mut catalog = state.read().catalog(id.tree)?;
         let info = catalog.snapshots.iter_mut().find(|info| info.id == id);
         let info = info.ok_or(Refusal::NoSnapshot)?;
+        info.holds.retain(|hold| state.steady < hold.until);
+        let is_client = state.caller == PeerRole::Client;
         match (self.update, info.stage) {
             (SnapshotUpdate::Renew | SnapshotUpdate::Publish(_), SnapshotStage::Published) => {
                 return Ok(());
@@ -33,6 +38,31 @@ impl Operation for UpdateSnapshot {
             (SnapshotUpdate::Publish(sums), SnapshotStage::Recording { .. }) => {
                 state.read().frozen(id.root)?;
                 (info.stage, info.sums) = (SnapshotStage::Published, sums);
+                let lineage = info.lineage;
+                remember_snapshot(&mut catalog, lineage);
+            }
+            (SnapshotUpdate::Hold(holder), _) => {
+                info.holds.retain(|hold| hold.holder != holder);
+                if info.holds.len() >= SNAPSHOT_HOLDS_MAX {
+                    return Err(Refusal::SnapshotBusy.into());
+                }
+                let until = state.steady.plus_ms(HOLD_MS);
+                info.holds.push(SnapshotHold { holder, until });
+            }
+            (SnapshotUpdate::Release(holder), _) => {
+                for info in &mut catalog.snapshots {
+                    info.holds.retain(|hold| hold.holder != holder);
+                }
+            }
+            (SnapshotUpdate::DeleteHeld, _) if is_client => return Err(Refusal::Forbidden.into()),
+            // A mirror gives up its own unfinished copies.
+            (SnapshotUpdate::Delete, SnapshotStage::Published)
+                if is_client && info.origin.is_protected() =>
+            {
+                return Err(Refusal::Forbidden.into());
+            }
+            (SnapshotUpdate::Delete, SnapshotStage::Published) if !info.holds.is_empty() => {
+                return Err(Refusal::SnapshotBusy.into());
             }
             (SnapshotUpdate::Expire, SnapshotStage::Published) => {
                 return Err(Refusal::Changed.into());
@@ -42,10 +72,20 @@ impl Operation for UpdateSnapshot {
             {
                 return Err(Refusal::Changed.into());
             }
-            (SnapshotUpdate::Expire | SnapshotUpdate::Delete, _) => {
+            (SnapshotUpdate::Expire | SnapshotUpdate::Delete | SnapshotUpdate::DeleteHeld, _) => {
                 catalog.snapshots.retain(|info| info.id != id);
             }
         }
         Ok(state.put_catalog(id.tree, catalog)?)
+    }
+}
+
+fn remember_snapshot(catalog: &mut SnapshotCatalog, lineage: SnapshotLineage) {
+    if catalog.history.len() >= HISTORY_MAX {
+        catalog.history.remove(0);
+    }
+    catalog.history.push(lineage.identity);
+    if catalog.newest.is_none_or(|it| it.order <= lineage.order) {
+        catalog.newest = Some(lineage);
     }
 }

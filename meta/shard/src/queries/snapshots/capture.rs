@@ -45,9 +45,16 @@ pub fn answer_capture(
     let current = StateReader::new(shard, states.current);
     split_refusal(match query {
         CaptureQuery::Images(inodes) => read_images(pinned, inodes).map(CaptureReply::Images),
-        CaptureQuery::Differences { dir, after } => {
-            compare_directory(pinned, current, *dir, after.as_ref()).map(CaptureReply::Differences)
-        }
+        CaptureQuery::Differences { dir, after } => find_copy(current, *dir)
+            .and_then(|copy| {
+                compare_directory(
+                    pinned,
+                    copy.series.source,
+                    Some((current, copy)),
+                    after.as_ref(),
+                )
+            })
+            .map(CaptureReply::Differences),
     })
 }
 
@@ -115,22 +122,46 @@ struct NameWindow {
     end: Option<Vec<u8>>,
 }
 
-fn compare_directory(
-    pinned: StateReader<'_>,
-    current: StateReader<'_>,
-    id: InodeId,
+fn find_copy(read: StateReader<'_>, id: InodeId) -> OpResult<FrozenDirectory> {
+    read.check_shard(id)?;
+    let record = read.find_frozen(id)?.ok_or(Refusal::NoSnapshot)?;
+    Ok(FrozenDirectory::from_record(&record)?)
+}
+
+/// Answers `ListImages`.
+pub(crate) fn list_images(
+    read: StateReader<'_>,
+    dir: InodeId,
+    unless: Option<InodeId>,
     after: Option<&DirectoryCursor>,
 ) -> OpResult<DirectoryDifferences> {
-    current.check_shard(id)?;
-    let record = current.find_frozen(id)?.ok_or(Refusal::NoSnapshot)?;
-    let dir = FrozenDirectory::from_record(&record)?;
-    let NameWindow { names, mut end } = read_window(pinned, current, dir, &position_after(after))?;
+    read.directory(dir)?;
+    let copy = unless.map(|id| find_copy(read, id)).transpose()?;
+    if copy.is_some_and(|copy| copy.series.source != dir) {
+        return Err(InvalidArgument::Kind.into());
+    }
+    compare_directory(read, dir, copy.map(|copy| (read, copy)), after)
+}
+
+/// `copy` is the frozen directory, after the state that has it.
+fn compare_directory(
+    pinned: StateReader<'_>,
+    dir: InodeId,
+    copy: Option<(StateReader<'_>, FrozenDirectory)>,
+    after: Option<&DirectoryCursor>,
+) -> OpResult<DirectoryDifferences> {
+    let NameWindow { names, mut end } = read_window(pinned, dir, copy, &position_after(after))?;
     let (mut page, mut sums) = (ReplyPage::new(FROZEN_BATCH_MAX as u32), TreeSums::default());
     // One seek usually shows that no file needs one for its extended attributes.
     let may_have_xattrs =
         pinned.may_have_xattrs(names.iter().filter_map(NamePair::source_inode))?;
     let mut last: Option<&Vec<u8>> = None;
     for pair @ NamePair { position, .. } in &names {
+        // As in a listing, the page ends before half of a rename.
+        if last.is_some() && pair.dentry.is_some_and(|it| it.visible_inode().is_err()) {
+            end = last.cloned();
+            break;
+        }
         let (mut target, added) = compare_name(pinned, pair)?;
         if let Some(EntryTarget::File(image)) = &mut target
             && may_have_xattrs
@@ -166,12 +197,12 @@ fn compare_directory(
 
 fn read_window(
     pinned: StateReader<'_>,
-    current: StateReader<'_>,
-    dir: FrozenDirectory,
+    dir: InodeId,
+    copy: Option<(StateReader<'_>, FrozenDirectory)>,
     from: &[u8],
 ) -> Result<NameWindow, Fault> {
     let (mut dentries, mut end) = (Vec::<(Vec<u8>, DentryRecord)>::new(), None);
-    let prefix = keys::inode(dir.series.source);
+    let prefix = keys::inode(dir);
     let range = KeyRange::with_prefix(keys::DENTRIES, &prefix, [&prefix, from].concat());
     visit_range::<Fault>(pinned.store, &range, |key, value| {
         let position = key.get(prefix.len()..).unwrap_or_default();
@@ -181,6 +212,10 @@ fn read_window(
     })?;
     let (mut names, mut count) = (Vec::with_capacity(dentries.len()), 0);
     let mut dentries = dentries.into_iter().map(NamePair::only_dentry).peekable();
+    let Some((current, dir)) = copy else {
+        let names = dentries.collect();
+        return Ok(NameWindow { names, end });
+    };
     current.visit_entries(dir, SnapshotSection::Entries, from, |position, entry| {
         if end.as_deref().is_some_and(|end| position > end) {
             return Ok(ControlFlow::Break(()));

@@ -8,7 +8,7 @@ use eggs_proto::shard::{
     SortedEntry, SortedListing,
 };
 use eggs_proto::snapshot::FROZEN_BATCH_MAX;
-use eggs_proto::{InodeId, InvalidArgument, Name, Refusal, SORT_BOUND_BYTES_MAX};
+use eggs_proto::{Attributes, InodeId, InvalidArgument, Name, Refusal, SORT_BOUND_BYTES_MAX};
 
 use super::catalog::{root_dentry, shown_catalog};
 use super::frozen::{describe_entry, take_xattr};
@@ -161,9 +161,25 @@ pub(crate) fn list_frozen(
                 digest: Some(digest),
                 ref image,
                 ..
-            }) if selection == FrozenSelection::Digests => {
-                let mode = image.attributes.mode;
-                (EntryDetails::Hashed { mode, digest }, ENTRY_BYTES)
+            }) if selection == FrozenSelection::Digests
+                && image.xattrs.is_empty()
+                && image.attributes.links <= 1 =>
+            {
+                let Attributes {
+                    mode,
+                    uid,
+                    gid,
+                    mtime,
+                    ..
+                } = image.attributes;
+                let details = EntryDetails::Hashed {
+                    uid,
+                    gid,
+                    mtime,
+                    mode,
+                    digest,
+                };
+                (details, ENTRY_BYTES)
             }
             Some(record) => {
                 let bytes = image_bytes(&record.image);

@@ -37,6 +37,8 @@ pub(crate) fn read_only_subject(query: &Q) -> Option<InodeId> {
         | Q::VisitCatalogs { .. }
         | Q::VisitSnapshots { .. }
         | Q::HeldSpace { .. }
+        | Q::HoldingFiles { .. }
+        | Q::ListImages { .. }
         | Q::Subdirectories { .. }
         | Q::FilesOnService { .. }
         | Q::Usage

@@ -2,7 +2,7 @@
 
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::InodeId;
-use eggs_proto::shard::{HeldSpacePage, ShardReply};
+use eggs_proto::shard::{HeldSpacePage, HoldingFile, ShardReply};
 use eggs_proto::snapshot::{FROZEN_BATCH_MAX, SnapshotId};
 use eggs_proto::tree::TreeSums;
 
@@ -63,4 +63,13 @@ pub(crate) fn sum_held(read: StateReader<'_>, after: Option<(InodeId, InodeId)>)
         Ok(continue_if(next.is_none()))
     })?;
     Ok(ShardReply::HeldSpace(HeldSpacePage { trees, next }))
+}
+
+pub(crate) fn list_holding(read: StateReader<'_>, file: InodeId) -> OpReply {
+    read.check_shard(file)?;
+    let holds = read.holds(file)?.into_iter().map(|hold| HoldingFile {
+        tree: hold.tree,
+        frozen: hold.frozen,
+    });
+    Ok(ShardReply::HoldingFiles(holds.collect()))
 }

@@ -10,7 +10,7 @@ use std::ops::Range;
 use eggs_machine::Fault;
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::{ContentPart, InodeImage};
-use eggs_proto::snapshot::SNAPSHOTS_MAX;
+use eggs_proto::snapshot::{DigestDetail, SNAPSHOTS_MAX};
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{InodeId, InodeKind, Refusal, Time};
 
@@ -125,6 +125,7 @@ impl ShardState<'_> {
         // Between two names of a file, an expired recorder may have frozen another state of it.
         let own = own.take(if image.attributes.links > 1 { 8 } else { 1 });
         let (mut digest, bytes) = (None, image.attributes.size);
+        let mut detail = DigestDetail::None;
         for hold in own.chain(holds.last()) {
             let Some(mut earlier) = self.read().find_frozen(hold.frozen)? else {
                 continue; // fsck reports it
@@ -141,6 +142,14 @@ impl ShardState<'_> {
             }
             let is_same_content = earlier.image.attributes.size == bytes && hold.bytes == bytes;
             digest = digest.or(earlier.digest.filter(|_| is_same_content));
+            // A version only grows, so the digest can resume.
+            let before = earlier.image.attributes;
+            if detail == DigestDetail::None
+                && before.version == image.attributes.version
+                && before.size <= bytes
+            {
+                detail = earlier.detail;
+            }
         }
         if holds.len() >= HOLDS_MAX {
             return Err(Refusal::TooManySnapshots.into());
@@ -154,6 +163,7 @@ impl ShardState<'_> {
         let record = FrozenRecord {
             image,
             digest,
+            detail,
             body,
         };
         self.set_frozen(frozen, Some(&record));

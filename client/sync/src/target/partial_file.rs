@@ -5,19 +5,21 @@
 //! **Invariant:** its checkpoint, an extended attribute, names the source and a number of bytes
 //! that are durable. A download continues only from there.
 
-use std::fs::{self, File, FileTimes, Permissions};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _};
-use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
 
-use eggs_proto::{Attributes, Checksum};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+
+use eggs_proto::Name;
 use rustix::fs::{
     FlockOperation, Mode, OFlags, XattrFlags, fgetxattr, flock, fremovexattr, fsetxattr,
 };
 
-const PREFIX: &str = ".eggscli-";
+use super::{is_temporary, partial_name, strip_part_number};
+use crate::source::descriptor_path;
+use crate::{SyncCause, join_name};
+
 const CHECKPOINT: &str = "user.eggsfs.checkpoint";
 /// Bytes between two checkpoints.
 const CHECKPOINT_BYTES: u64 = if cfg!(test) { 4 } else { 256 << 20 };
@@ -25,31 +27,21 @@ const CHECKPOINT_BYTES: u64 = if cfg!(test) { 4 } else { 256 << 20 };
 /// The file. Dropping it removes it, unless it has a checkpoint.
 pub(super) struct PartialFile {
     file: File,
+    /// Both paths lead through this descriptor.
+    _dir: File,
     path: PathBuf,
-    source: Attributes,
+    target: PathBuf,
+    /// The version of the source, and a space.
+    source_id: String,
     written: u64,
     /// False if a later run would not find the file.
     can_continue: bool,
     is_kept: bool,
 }
 
-/// The hidden name for a target. It is a hash, because the target's may have the maximum length.
-pub(super) fn partial_name(name: &[u8]) -> String {
-    format!("{PREFIX}{:016x}", Checksum::of_block(name).0)
-}
-
-/// Returns true for what [`partial_name`] returns.
-pub(super) fn is_partial_name(name: &[u8]) -> bool {
-    name.strip_prefix(PREFIX.as_bytes())
-        .is_some_and(|hash| hash.len() == 16)
-}
-
 /// Refuses a target that would take the place of another download.
-fn check_target(target: &Path) -> io::Result<()> {
-    if target
-        .file_name()
-        .is_some_and(|name| is_partial_name(name.as_bytes()))
-    {
+fn check_target(name: &Name) -> io::Result<()> {
+    if is_temporary(name) && strip_part_number(name).as_bytes() == name.as_bytes() {
         return Err(io::Error::other(
             "this name is reserved for unfinished downloads; remove or rename the source",
         ));
@@ -58,12 +50,11 @@ fn check_target(target: &Path) -> io::Result<()> {
 }
 
 impl PartialFile {
-    /// Continues the download of this source beside `target`, or begins it.
-    pub(super) fn open(target: &Path, source: &Attributes) -> io::Result<Self> {
-        check_target(target)?;
-        let mut path = target.with_file_name(partial_name(
-            target.file_name().unwrap_or_default().as_bytes(),
-        ));
+    /// Continues the download of this version of `size` bytes to a name in `dir`, or begins it.
+    pub(super) fn open(dir: File, name: &Name, version: &str, size: u64) -> io::Result<Self> {
+        check_target(name)?;
+        let target = join_name(&descriptor_path(&dir), name);
+        let mut path = target.with_file_name(partial_name(name.as_bytes()));
         let own = match open_private(&path, OFlags::EXCL) {
             // It is ours, even if the file system shows another owner or mode, as NFS and FAT may.
             Ok(new) => Some(new),
@@ -81,8 +72,10 @@ impl PartialFile {
         };
         let mut new = Self {
             file,
+            _dir: dir,
             path,
-            source: *source,
+            target,
+            source_id: format!("{version} "),
             written: 0,
             can_continue,
             is_kept: false,
@@ -90,7 +83,7 @@ impl PartialFile {
         let found = new.file.metadata()?.len();
         new.written = new
             .read_checkpoint()
-            .filter(|bytes| *bytes <= found.min(source.size))
+            .filter(|bytes| *bytes <= found.min(size))
             .unwrap_or(0);
         new.is_kept = new.written > 0;
         if !new.is_kept && fremovexattr(&new.file, CHECKPOINT).is_ok() {
@@ -105,31 +98,27 @@ impl PartialFile {
         self.written
     }
 
-    /// A version only grows, so its size does not matter. The time tells clusters apart.
-    fn source_id(&self) -> String {
-        format!("{} {} ", self.source.version, self.source.created.0)
-    }
-
     fn read_checkpoint(&self) -> Option<u64> {
         let mut text = [0; 128];
         let len = fgetxattr(&self.file, CHECKPOINT, &mut text).ok()?;
         std::str::from_utf8(&text[..len])
             .ok()?
-            .strip_prefix(&self.source_id())?
+            .strip_prefix(&self.source_id)?
             .parse()
             .ok()
     }
 
-    pub(super) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+    /// What lies between its end and `offset` becomes a hole.
+    pub(super) fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         // A full disk needs the space more than the next run needs the bytes.
         let was_kept = std::mem::take(&mut self.is_kept);
-        self.file.write_all_at(bytes, self.written)?;
+        self.file.write_all_at(bytes, offset)?;
         self.is_kept = was_kept;
         let checkpoints = self.written / CHECKPOINT_BYTES;
-        self.written += bytes.len() as u64;
+        self.written = offset + bytes.len() as u64;
         if self.can_continue && self.written / CHECKPOINT_BYTES > checkpoints {
             self.file.sync_data()?;
-            let text = format!("{}{}", self.source_id(), self.written);
+            let text = format!("{}{}", self.source_id, self.written);
             // Some file systems have no extended attributes.
             self.is_kept =
                 fsetxattr(&self.file, CHECKPOINT, text.as_bytes(), XattrFlags::empty()).is_ok();
@@ -137,32 +126,25 @@ impl PartialFile {
         Ok(())
     }
 
-    /// Gives it the mode and time of the source, and its final name.
-    pub(super) fn finish(mut self, target: &Path) -> io::Result<()> {
-        let nanos = self.source.mtime.0;
-        let span = Duration::from_nanos(nanos.unsigned_abs());
-        let modified = if nanos < 0 {
-            SystemTime::UNIX_EPOCH - span
-        } else {
-            SystemTime::UNIX_EPOCH + span
-        };
+    /// Gives it its size, its attributes and its name. It gets the name even if `set_facts` fails.
+    pub(super) fn finish(
+        mut self,
+        size: u64,
+        set_facts: impl FnOnce(&File) -> Result<(), SyncCause>,
+    ) -> Result<(), SyncCause> {
         self.is_kept = false;
         let _perhaps_none = fremovexattr(&self.file, CHECKPOINT);
-        self.file
-            .set_times(FileTimes::new().set_modified(modified))?;
+        self.file.set_len(size)?;
         self.file.sync_all()?;
         // Last, because a later run takes over only a private file.
-        self.file
-            .set_permissions(Permissions::from_mode(self.source.mode & 0o1777))?;
+        let kept = set_facts(&self.file);
         if !has_name(&self.file, &self.path) {
             self.is_kept = true;
-            return Err(io::Error::other(
-                "another program removed or replaced the temporary file of the download",
-            ));
+            return Err(SyncCause::Changed);
         }
-        fs::rename(&self.path, target)?;
+        fs::rename(&self.path, &self.target)?;
         self.is_kept = true; // the hidden name may belong to another process by now
-        Ok(())
+        kept
     }
 }
 
@@ -196,61 +178,35 @@ fn has_name(file: &File, path: &Path) -> bool {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
-    use eggs_proto::{FileTime, InodeId, InodeKind, ShardId};
+mod tests {
+    use std::os::unix::ffi::OsStrExt as _;
 
     use super::*;
 
-    pub(crate) const SOURCE: Attributes = Attributes {
-        inode: InodeId::ROOT,
-        size: 7,
-        physical_bytes: 0,
-        links: 1,
-        mode: 0o640,
-        uid: 0,
-        gid: 0,
-        mtime: FileTime(-5_000_000_000),
-        ctime: FileTime(0),
-        atime: FileTime(0),
-        created: FileTime(0),
-        version: InodeId::ROOT,
-        generation: 0,
-    };
+    fn open(target: &Path, version: &str) -> io::Result<PartialFile> {
+        let name = Name::new(target.file_name().unwrap().as_bytes()).unwrap();
+        PartialFile::open(File::open(target.parent().unwrap())?, &name, version, 7)
+    }
 
     #[test]
     fn only_the_same_source_continues_and_only_from_the_checkpoint() {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("file");
-        let other = Attributes {
-            created: FileTime(1),
-            ..SOURCE
-        };
-        let grown = Attributes { size: 9, ..SOURCE };
-        let replaced = Attributes {
-            version: InodeId::new(InodeKind::File, ShardId(0), 9),
-            ..SOURCE
-        };
-        let cases = [
-            (SOURCE, "abcde!"),
-            (grown, "abcde!"),
-            (other, "!"),
-            (replaced, "!"),
-        ];
-        for (source, expected) in cases {
-            let mut first = PartialFile::open(&target, &SOURCE).unwrap();
-            first.append(b"abcde").unwrap();
-            first.append(b"fg").unwrap();
+        for (source, expected) in [("one", "abcde!"), ("other", "!")] {
+            let mut first = open(&target, "one").unwrap();
+            first.write_at(first.written(), b"abcde").unwrap();
+            first.write_at(first.written(), b"fg").unwrap();
             assert_eq!(first.file.metadata().unwrap().mode() & 0o777, 0o600);
             assert_ne!(
-                PartialFile::open(&target, &SOURCE).unwrap().path,
-                first.path
+                open(&target, "one").unwrap().path.file_name(),
+                first.path.file_name()
             );
             drop(first);
-            let mut second = PartialFile::open(&target, &source).unwrap();
-            second.append(b"!").unwrap();
-            second.finish(&target).unwrap();
+            let mut second = open(&target, source).unwrap();
+            second.write_at(second.written(), b"!").unwrap();
+            second.finish(expected.len() as u64, |_| Ok(())).unwrap();
             assert_eq!(fs::read_to_string(&target).unwrap(), expected);
-            assert_eq!(target.metadata().unwrap().mtime(), -5);
+
             assert_eq!(dir.path().read_dir().unwrap().count(), 1);
         }
     }
@@ -265,11 +221,11 @@ pub(super) mod tests {
             let [victim, target, hidden] =
                 ["victim", "file", &partial_name(b"file")].map(|name| dir.path().join(name));
             open_private(&victim, OFlags::EXCL).unwrap();
-            assert!(PartialFile::open(&hidden, &SOURCE).is_err());
+            assert!(open(&hidden, "one").is_err());
             link(victim.clone(), hidden).unwrap();
-            let mut copy = PartialFile::open(&target, &SOURCE).unwrap();
-            copy.append(b"new").unwrap();
-            copy.finish(&target).unwrap();
+            let mut copy = open(&target, "one").unwrap();
+            copy.write_at(copy.written(), b"new").unwrap();
+            copy.finish(3, |_| Ok(())).unwrap();
             assert_eq!(
                 [victim, target].map(|path| fs::read(path).unwrap().len()),
                 [0, 3]

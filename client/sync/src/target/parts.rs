@@ -8,24 +8,16 @@
 //! **Invariant:** an upload uses a part only if the same user made it from the same, unchanged
 //! source.
 
-use std::ffi::OsStr;
-use std::fs::Metadata;
-use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
-use eggs_proto::shard::Replace;
+use eggs_client::{Client, ClientError, FileReader, FileWriter, Replace};
 use eggs_proto::{
-    AttributeChange, ContentStamp, InodeId, Name, PAGE_BYTES, QuotaCharge, Xattr, XattrName,
+    AttributeChange, ContentStamp, InodeId, Name, NewAttributes, PAGE_BYTES, QuotaCharge, Xattr,
+    XattrName,
 };
-use rustix::process::geteuid;
 
-use super::partial_file::{is_partial_name, partial_name};
-use super::side::own_attributes;
-use crate::client::Client;
-use crate::error::ClientError;
-use crate::read::FileReader;
-use crate::tree::remove::EntryPath;
-use crate::write::FileWriter;
+use super::partial_name;
+use crate::ContentReader;
 
 /// Larger files have larger parts.
 const PARTS_MAX: u64 = 100;
@@ -35,9 +27,11 @@ const SOURCE: &str = "user.eggsfs.source";
 pub(super) struct UploadParts<'a> {
     client: &'a Client,
     dir: InodeId,
+    /// The attributes of the parts.
+    owner: NewAttributes,
     /// The beginning of their names.
     prefix: String,
-    /// Changes whenever the local file changes.
+    /// Changes whenever the source changes.
     source: Xattr,
     /// The size of each part.
     pub(super) bytes: u64,
@@ -45,24 +39,17 @@ pub(super) struct UploadParts<'a> {
     pub(super) count: u64,
 }
 
-/// Returns true for the name of a part.
-pub(super) fn is_part(name: &OsStr) -> bool {
-    let split = name.to_str().and_then(|name| name.rsplit_once('.'));
-    split.is_some_and(|(prefix, number)| {
-        is_partial_name(prefix.as_bytes()) && number.parse::<u8>().is_ok()
-    })
-}
-
 impl<'a> UploadParts<'a> {
     /// Plans parts of at least `part_bytes`. Returns `None` for less than two parts, and if a quota
     /// has no room for both the parts and the file.
     pub(super) async fn plan(
         client: &'a Client,
-        target: &EntryPath,
-        source: &Metadata,
+        (dir, name): (InodeId, &Name),
+        source: &ContentReader,
+        owner: NewAttributes,
         part_bytes: u64,
     ) -> Option<Self> {
-        let (dir, name, size) = (target.dir, &target.name, source.len());
+        let size = source.size;
         if size.checked_div(part_bytes)? < 2 {
             return None;
         }
@@ -75,16 +62,12 @@ impl<'a> UploadParts<'a> {
             files: count + 1,
             old_bytes: 0,
         };
-        let (device, inode) = (source.dev(), source.ino());
-        let changed = (source.ctime(), source.ctime_nsec());
-        let value = format!(
-            "{device} {inode} {size} {changed:?} {:?}",
-            source.modified().ok()
-        );
+        let value = source.version.clone();
         let parts = Self {
             client,
             dir,
-            prefix: partial_name(&[name.as_bytes(), &geteuid().as_raw().to_le_bytes()].concat()),
+            owner,
+            prefix: partial_name(name.as_bytes()),
             source: Xattr {
                 name: XattrName::new(SOURCE).expect("the name is valid"),
                 value: value.into_bytes(),
@@ -110,7 +93,7 @@ impl<'a> UploadParts<'a> {
             .inode;
         let found = self.client.stat(part).await.ok()?;
         let source = self.client.xattr(part, &self.source.name).await.ok()?;
-        let is_own = found.uid == geteuid().as_raw() && found.mode & 0o077 == 0;
+        let is_own = found.uid == self.owner.uid && found.mode & 0o077 == 0;
         let is_unchanged = found.version == part && found.size == self.bytes;
         (is_own && is_unchanged && source == self.source.value).then_some(part)
     }
@@ -127,7 +110,7 @@ impl<'a> UploadParts<'a> {
     /// Begins a part.
     pub(super) fn create_part(&self, number: u64) -> FileWriter {
         let note = self.part_name(number).to_string();
-        self.client.create(self.dir, own_attributes(0o600), &note)
+        self.client.create(self.dir, self.owner, &note)
     }
 
     /// Gives a complete part its name.

@@ -1,0 +1,41 @@
+//! Makes one tree equal to another: for `put`, `get`, `cp`, restores, clones and mirrors (ADR 111).
+//!
+//! A source is a [`TreeNode`] on a local disk, in a cluster or in a bucket. A target is one of the
+//! first two. Read `directories.rs` first: it has the walk, and `files.rs` has the decisions.
+//!
+//! **Invariant:** a copy keeps what `rsync -aHXS` keeps, or reports what it could not keep.
+//!
+//! **Invariant:** a file appears whole or not at all, and no content is changed in place.
+//!
+//! **Invariant:** an entry is removed only after its source directory was listed without an error.
+
+mod changes;
+mod directories;
+mod error;
+mod files;
+mod filter;
+mod node;
+mod options;
+mod owners;
+mod restore;
+mod single_file;
+mod source;
+mod target;
+mod top;
+mod walk;
+
+pub use changes::{EntryPair, FormerContent, FormerEntry, list_changes};
+pub use error::{SyncCause, SyncError, SyncSide};
+pub use filter::ExcludePattern;
+pub use node::{
+    DirectoryListing, FileLinks, NodeFacts, NodePlace, NodeRef, StoredContent, TreeNode, join_name,
+};
+pub use options::{
+    BaseTree, ContentCheck, ContentReuse, EntryAction, ExtraEntries, OwnerRule, PART_BYTES,
+    SyncCounts, SyncEvent, Synchronizer,
+};
+pub use single_file::CopiedFile;
+pub use source::{ContentChunk, ContentReader, has_same_content};
+pub use target::is_temporary;
+pub use top::{SyncTarget, check_nesting};
+pub use walk::walk_tree;

@@ -1,0 +1,254 @@
+//! Nodes in a cluster.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use eggs_client::snapshot::{DigestDetail, FrozenInode, full_mode};
+use eggs_client::{Client, ClientError, EntryName, OptionalResult as _};
+use eggs_proto::shard::{
+    Dentry, DirectoryDifferences, EntryTarget, FilePlace, InodeImage, ShardQuery,
+};
+use eggs_proto::{Attributes, InodeId, Name, Xattr};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+
+use crate::{DirectoryListing, FileLinks, NodeFacts, NodePlace, NodeRef, TreeNode};
+
+/// For the inodes of one directory that its listing does not describe.
+const INODES_IN_FLIGHT: usize = 32;
+
+/// An inode of a cluster.
+pub struct ClusterPlace {
+    client: Client,
+    pub(crate) attributes: Attributes,
+    /// The inode that a frozen one is a copy of, if the listing has told.
+    pub(crate) original: Option<InodeId>,
+    entry: Option<EntryName>,
+}
+
+impl TreeNode {
+    /// Describes an inode of a cluster, live or frozen.
+    pub async fn open_cluster(client: &Client, inode: InodeId) -> Result<NodeRef, ClientError> {
+        Box::pin(describe_inode(client, inode, None, None)).await
+    }
+
+    /// Describes an inode without its extended attributes.
+    pub(crate) fn of_attributes(client: &Client, attributes: Attributes) -> NodeRef {
+        ClusterPlace::new(client, attributes, None)
+            .into_node(Vec::new())
+            .into()
+    }
+}
+
+/// The listings with extended attributes ignore modes, so not each identity may use them.
+fn sees_images(client: &Client) -> bool {
+    client.identity().is_none_or(|it| !it.obeys_modes())
+}
+
+fn note_entry(client: &Client, inode: InodeId, entry: Option<&EntryName>) {
+    if let Some(entry) = entry.filter(|_| !inode.is_directory()) {
+        client.note_file_place(inode, FilePlace::Name(entry.clone()));
+    }
+}
+
+async fn describe_inode(
+    client: &Client,
+    inode: InodeId,
+    known: Option<Attributes>,
+    entry: Option<EntryName>,
+) -> Result<NodeRef, ClientError> {
+    note_entry(client, inode, entry.as_ref());
+    if inode.is_frozen() && sees_images(client) {
+        return Ok(frozen_node(
+            client,
+            client.describe_one(inode).await?,
+            entry,
+        ));
+    }
+    let stat = async {
+        match known {
+            Some(known) => Ok(known),
+            None => {
+                client
+                    .shard_query(inode.shard(), ShardQuery::Stat { inode })
+                    .await
+            }
+        }
+    };
+    let (attributes, xattrs) = futures::try_join!(stat, client.xattrs(inode))?;
+    Ok(ClusterPlace::new(client, attributes, entry)
+        .into_node(xattrs)
+        .into())
+}
+
+fn frozen_node(client: &Client, frozen: FrozenInode, entry: Option<EntryName>) -> NodeRef {
+    let mut place = ClusterPlace::new(client, frozen.attributes, entry);
+    place.original = Some(frozen.source);
+    Rc::new(TreeNode {
+        digest: frozen.digest,
+        detail: frozen.detail,
+        ..place.into_node(frozen.xattrs)
+    })
+}
+
+impl ClusterPlace {
+    fn new(client: &Client, attributes: Attributes, entry: Option<EntryName>) -> Self {
+        Self {
+            client: client.clone(),
+            attributes,
+            original: None,
+            entry,
+        }
+    }
+
+    fn into_node(self, xattrs: Vec<Xattr>) -> TreeNode {
+        let Attributes {
+            inode,
+            uid,
+            gid,
+            mtime,
+            size,
+            links,
+            ..
+        } = self.attributes;
+        let mode = full_mode(&self.attributes);
+        let (file, count) = ((0, inode.get()), links.into());
+        TreeNode {
+            facts: NodeFacts {
+                mode,
+                uid,
+                gid,
+                mtime,
+                size,
+                xattrs,
+            }
+            .normalized(),
+            digest: None,
+            detail: DigestDetail::None,
+            links: (count > 1 && !inode.is_directory()).then_some(FileLinks { file, count }),
+            place: NodePlace::Cluster(self),
+        }
+    }
+
+    /// A client for this inode. A restricted one may have forgotten its name since the listing.
+    pub(crate) fn client(&self) -> &Client {
+        note_entry(&self.client, self.attributes.inode, self.entry.as_ref());
+        &self.client
+    }
+
+    pub(crate) fn entry_name(&self, name: &Name) -> EntryName {
+        EntryName {
+            dir: self.attributes.inode,
+            name: name.clone(),
+        }
+    }
+
+    fn entry_if_restricted(&self, name: &Name) -> Option<EntryName> {
+        self.client.identity().map(|_| self.entry_name(name))
+    }
+
+    pub(crate) fn frozen_child(&self, name: &Name, frozen: FrozenInode) -> NodeRef {
+        frozen_node(&self.client, frozen, self.entry_if_restricted(name))
+    }
+
+    async fn describe_child(
+        &self,
+        name: &Name,
+        inode: InodeId,
+        known: Option<Attributes>,
+    ) -> Result<Option<NodeRef>, ClientError> {
+        let node = Box::pin(describe_inode(
+            &self.client,
+            inode,
+            known,
+            self.entry_if_restricted(name),
+        ))
+        .await;
+        // No entry of a snapshot vanishes by itself.
+        if inode.is_frozen() {
+            node.map(Some)
+        } else {
+            node.if_found()
+        }
+    }
+
+    /// Asks for no lease, which the next change would have to recall.
+    pub(crate) async fn find_entry(&self, name: &Name) -> Result<Option<NodeRef>, ClientError> {
+        let dir = self.attributes.inode;
+        let query = ShardQuery::Lookup {
+            dir,
+            name: name.clone(),
+        };
+        match self
+            .client
+            .shard_query::<Dentry>(dir.shard(), query)
+            .await
+            .if_found()?
+        {
+            Some(found) => {
+                self.describe_child(name, found.inode, found.attributes)
+                    .await
+            }
+            None => Ok(None),
+        }
+    }
+
+    pub(crate) async fn list_entries(&self) -> Result<DirectoryListing, ClientError> {
+        let (client, dir) = (&self.client, self.attributes.inode);
+        let entries = if !sees_images(client) || dir.catalog_owner().is_some() {
+            let described = client.stream_entries(dir).map_ok(|entry| async move {
+                let node = self
+                    .describe_child(&entry.name, entry.dentry.inode, entry.dentry.attributes)
+                    .await?;
+                Ok((entry.name, node))
+            });
+            described
+                .try_buffer_unordered(INODES_IN_FLIGHT)
+                .try_collect()
+                .await?
+        } else if dir.is_frozen() {
+            let entries = client.list_frozen(&self.attributes).await?.into_iter();
+            return Ok(entries
+                .map(|(name, it)| (name.clone(), self.frozen_child(&name, it)))
+                .collect());
+        } else {
+            self.list_images(None).await?
+        };
+        Ok(entries
+            .into_iter()
+            .filter_map(|(name, node)| Some((name, node?)))
+            .collect())
+    }
+
+    /// Lists a live directory, or what may differ from its frozen copy. A removed name has `None`.
+    pub(crate) async fn list_images(
+        &self,
+        unless: Option<InodeId>,
+    ) -> Result<BTreeMap<Name, Option<NodeRef>>, ClientError> {
+        let (dir, mut after, mut all) = (self.attributes.inode, None, BTreeMap::new());
+        let describe = async |(name, target): (Name, EntryTarget)| {
+            let node = match target {
+                EntryTarget::Gone => None,
+                EntryTarget::Inode(inode) => self.describe_child(&name, inode, None).await?,
+                EntryTarget::File(image) => {
+                    let InodeImage { attributes, xattrs } = *image;
+                    let place =
+                        Self::new(&self.client, attributes, self.entry_if_restricted(&name));
+                    Some(place.into_node(xattrs).into())
+                }
+            };
+            Ok::<_, ClientError>((name, node))
+        };
+        loop {
+            let query = ShardQuery::ListImages { dir, unless, after };
+            let page: DirectoryDifferences = self.client.shard_query(dir.shard(), query).await?;
+            let nodes = stream::iter(page.entries)
+                .map(&describe)
+                .buffer_unordered(INODES_IN_FLIGHT);
+            all.extend(nodes.try_collect::<Vec<_>>().await?);
+            after = page.next;
+            if after.is_none() {
+                return Ok(all);
+            }
+        }
+    }
+}
