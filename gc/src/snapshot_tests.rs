@@ -8,7 +8,7 @@ use eggs_proto::shard::{
     ShardReply, SnapshotUpdate, UpdateSnapshot,
 };
 use eggs_proto::snapshot::{
-    RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotOrigin, SnapshotSchedule,
+    RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotOrigin, SnapshotRange, SnapshotSchedule,
 };
 use eggs_proto::{InodeId, Refusal, ShardId};
 use futures::FutureExt as _;
@@ -89,7 +89,7 @@ fn collect(cluster: &TestCluster, memory: &mut PassMemory) -> PassStats {
 }
 
 /// The snapshots of which a shard keeps a part.
-fn parts_on(cluster: &TestCluster, shard: ShardId) -> Vec<SnapshotId> {
+fn parts_on(cluster: &TestCluster, shard: ShardId) -> Vec<SnapshotRange> {
     let page = cluster.read(shard, &ShardQuery::VisitSnapshots { after: None });
     page.unwrap().try_into().unwrap()
 }
@@ -113,7 +113,7 @@ fn content_stays_until_its_last_snapshot_is_deleted() {
     assert_eq!((did.releases, did.blocks, did.failures), (0, 0, 0));
     update(&cluster, first, SnapshotUpdate::Delete);
     assert_eq!(collect(&cluster, &mut memory).blocks, 0);
-    assert_eq!(parts_on(&cluster, dir.shard()), [second]);
+    assert_eq!(parts_on(&cluster, dir.shard()), [first.rest_of_chain()]);
     update(&cluster, second, SnapshotUpdate::Delete);
     assert_eq!(collect(&cluster, &mut memory).blocks, 3);
     assert!(ShardId::all().all(|shard| parts_on(&cluster, shard).is_empty()));
@@ -163,6 +163,7 @@ fn snapshot_that_begins_during_a_pass_is_not_released() {
         let (tree, dir, _) = make_tree(&cluster);
         take(&cluster, tree, "first");
         let deed = move |cluster: &TestCluster| {
+            cluster.write(dir, "new");
             take(cluster, tree, "second");
         };
         (cluster.meanwhile.borrow_mut()).push((request, Box::new(deed)));

@@ -2,7 +2,7 @@
 //! (ADR 93).
 //!
 //! **Invariant:** a part is released only if a catalog that was read *after* the shard's list lacks
-//! its snapshot. An earlier catalog may lack a snapshot that has begun since.
+//! all its snapshots. An earlier catalog may lack a snapshot that has begun since.
 //!
 //! **Invariant:** a catalog that cannot be read releases nothing, and delays no other collection.
 
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_client::ClientError;
 use eggs_proto::shard::{ReleaseSnapshot, ShardQuery, SnapshotUpdate, UpdateSnapshot, Usage};
-use eggs_proto::snapshot::SnapshotId;
+use eggs_proto::snapshot::{SnapshotId, SnapshotRange};
 use eggs_proto::{Refusal, ShardId};
 
 use crate::cluster::Cluster;
@@ -45,15 +45,18 @@ impl CatalogCache {
         }
     }
 
-    /// Returns those snapshots of one directory that no longer exist.
+    /// Returns those ranges of one directory in which no snapshot exists.
     async fn select_gone(
         &self,
         cluster: &impl Cluster,
-        listed: &[SnapshotId],
-    ) -> Result<Vec<SnapshotId>, ClientError> {
+        listed: &[SnapshotRange],
+    ) -> Result<Vec<SnapshotRange>, ClientError> {
         let mut unknown = listed.to_vec();
-        unknown.retain(|id| !self.existing.borrow().contains(id));
-        let Some(tree) = unknown.first().map(|id| id.tree) else {
+        unknown.retain(|range| {
+            let next = self.existing.borrow().range(range.first..).next().copied();
+            !next.is_some_and(|id| range.contains(id))
+        });
+        let Some(tree) = unknown.first().map(|range| range.first.tree) else {
             return Ok(unknown);
         };
         if let Some(error) = self.failed.borrow().get(&tree.shard()) {
@@ -66,7 +69,7 @@ impl CatalogCache {
         if existing.len() < CACHED_MAX {
             existing.extend(catalog.snapshots.iter().map(|info| info.id));
         }
-        unknown.retain(|id| !catalog.contains(*id));
+        unknown.retain(|range| !catalog.intersects(*range));
         Ok(unknown)
     }
 }
@@ -152,13 +155,13 @@ async fn release_parts(
     let mut after = None;
     while stats.releases < RELEASES_MAX {
         let reply = cluster.query(shard, ShardQuery::VisitSnapshots { after });
-        let page: Vec<SnapshotId> =
+        let page: Vec<SnapshotRange> =
             (reply.await?.try_into()).map_err(|_| unexpected_reply(shard))?;
-        for of_tree in page.chunk_by(|a, b| a.tree == b.tree) {
+        for of_tree in page.chunk_by(|a, b| a.first.tree == b.first.tree) {
             let gone = catalogs.select_gone(cluster, of_tree).await;
             let gone = gone.map_err(|error| stats.record_failure(error));
-            for snapshot in gone.unwrap_or_default() {
-                release_part(cluster, shard, snapshot, stats).await?;
+            for range in gone.unwrap_or_default() {
+                release_part(cluster, shard, range, stats).await?;
             }
         }
         after = page.last().copied();
@@ -172,12 +175,12 @@ async fn release_parts(
 async fn release_part(
     cluster: &impl Cluster,
     shard: ShardId,
-    snapshot: SnapshotId,
+    range: SnapshotRange,
     stats: &mut PassStats,
 ) -> Result<(), ClientError> {
     let mut is_finished = false;
     while !is_finished && stats.releases < RELEASES_MAX {
-        let progress = cluster.change(shard, ReleaseSnapshot { snapshot }).await?;
+        let progress = cluster.change(shard, ReleaseSnapshot { range }).await?;
         is_finished = progress.finished;
         stats.releases += 1;
     }

@@ -3,7 +3,7 @@
 //! The cut is a model: it happens in one moment without transactions. Real servers create such a
 //! moment by delaying changes. A pin is in the memory of a leader, and dies with its process.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use eggs_proto::shard::{CaptureQuery, CaptureReply};
 use eggs_proto::snapshot::SnapshotId;
@@ -23,7 +23,7 @@ impl World {
             return None;
         }
         let inodes = self.oracle.names.tree(snapshot.tree);
-        let shards: BTreeSet<ShardId> = inodes.iter().map(|inode| inode.shard()).collect();
+        let shards: Vec<ShardId> = self.shards().map(|(shard, _)| shard).collect();
         let find_leader = |shard: ShardId| {
             let group = GroupId::of_shard(shard);
             let leader = self.groups.get(&group)?.leader?;

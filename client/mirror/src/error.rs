@@ -67,6 +67,9 @@ pub enum MirrorError {
     /// Another process has deleted packs that the new snapshot may need.
     #[error("{0} has lost packs during the transfer; run the command again")]
     PacksDeleted(String),
+    /// Other processes have changed the state of the bucket during each attempt.
+    #[error("other programs keep writing to {0}; run the command again")]
+    StateContended(String),
     /// The store ignores or refuses ranges.
     #[error(
         "{0} does not answer a ranged read with that range, so no restore would work; use another S3 service"
@@ -209,6 +212,7 @@ impl MirrorError {
             return matches!(
                 self,
                 Self::PacksDeleted(_)
+                    | Self::StateContended(_)
                     | Self::Entry(SyncError {
                         cause: SyncCause::Changed,
                         ..

@@ -237,7 +237,8 @@ impl Mirror<'_> {
                     .into(),
             ),
             MirrorTarget::Bucket(bucket) => {
-                OpenTarget::Bucket(Box::pin(bucket.open_round(self.transfer)).await?.into())
+                let view = Box::pin(bucket.read_view()).await?;
+                OpenTarget::Bucket(Box::pin(view.open_round(self.transfer)).await?.into())
             }
         })
     }

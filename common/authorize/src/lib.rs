@@ -13,9 +13,11 @@ pub mod access;
 mod audit_log;
 mod parents;
 mod quota;
+mod recording;
 mod retention;
 mod shard_query;
 
 pub use audit_log::AuditLog;
 pub use quota::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView, QuotaWatch};
+pub use recording::check_recording;
 pub use retention::RetentionWatch;

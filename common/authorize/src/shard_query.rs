@@ -36,6 +36,7 @@ const fn subject_of(query: &ShardQuery) -> Option<InodeId> {
         | ShardQuery::Tree { dir: inode }
         | ShardQuery::Lookup { dir: inode, .. }
         | ShardQuery::Versions { dir: inode, .. }
+        | ShardQuery::Catalog { tree: inode }
         | ShardQuery::Stat { inode } => Some(*inode),
         _other => None,
     }

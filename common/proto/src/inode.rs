@@ -13,6 +13,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::ShardId;
+use crate::snapshot::CHAIN_LENGTH;
 
 const KIND_SHIFT: u32 = 51;
 const READ_ONLY: u64 = 1 << 50;
@@ -102,6 +103,21 @@ impl InodeId {
     #[must_use]
     pub const fn to_frozen(self) -> Self {
         Self(self.0 | READ_ONLY)
+    }
+
+    /// For a frozen directory, the position of its snapshot in its chain.
+    pub const fn chain_position(self) -> u64 {
+        self.counter() % CHAIN_LENGTH
+    }
+
+    /// The number of a frozen inode in another snapshot of its chain, which is given by its position
+    /// or its number. Only a directory has one for each snapshot.
+    #[must_use]
+    pub fn at_position(self, position: u64) -> Self {
+        if !self.is_frozen() || !self.is_directory() {
+            return self;
+        }
+        Self(self.0 - (self.chain_position() << 8) + ((position % CHAIN_LENGTH) << 8))
     }
 
     /// Returns true if the inode belongs to a snapshot. It never changes, and its number is never

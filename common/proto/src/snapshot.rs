@@ -15,8 +15,11 @@ use crate::{InodeId, Name, Time};
 
 /// The name under which a directory with snapshots shows them. Listings leave it out.
 pub const CATALOG_NAME: &str = ".snapshots";
-/// Most snapshots of one directory.
+/// Most snapshots that clients make of one directory. Operators and schedules have as many more.
 pub const SNAPSHOTS_MAX: usize = 1024;
+/// Most snapshots in a *chain*: consecutive ones that share their unchanged directories (ADR 113).
+/// A frozen directory reserves an inode number for each position of its chain.
+pub const CHAIN_LENGTH: u64 = 256;
 /// An unfinished snapshot that its client does not renew may be removed after this time.
 pub const RECORDING_MS: u64 = 15_000;
 /// Most inodes or entries in one request or reply about snapshots.
@@ -146,6 +149,39 @@ pub struct SnapshotId {
     pub root: InodeId,
 }
 
+impl SnapshotId {
+    /// The counter of its root. The snapshots of a chain have consecutive numbers.
+    pub const fn number(self) -> u64 {
+        self.root.counter()
+    }
+
+    /// This snapshot, and all that may follow it in its chain.
+    pub const fn rest_of_chain(self) -> SnapshotRange {
+        self.until(self.number() - self.root.chain_position() + CHAIN_LENGTH)
+    }
+
+    /// The snapshots from this one up to the number `end`, without that one.
+    pub const fn until(self, end: u64) -> SnapshotRange {
+        SnapshotRange { first: self, end }
+    }
+}
+
+/// Consecutive snapshots of one chain. Some may be deleted, and some not taken yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SnapshotRange {
+    /// The first one.
+    pub first: SnapshotId,
+    /// The number after that of the last one.
+    pub end: u64,
+}
+
+impl SnapshotRange {
+    /// Returns true if the snapshot is one of these.
+    pub fn contains(self, id: SnapshotId) -> bool {
+        id.tree == self.first.tree && (self.first.number()..self.end).contains(&id.number())
+    }
+}
+
 /// What has made a snapshot. Schedules and mirrors delete only their own snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotOrigin {
@@ -164,6 +200,14 @@ pub enum SnapshotOrigin {
 }
 
 impl SnapshotOrigin {
+    /// Returns true if only operators and servers may record such a snapshot.
+    pub const fn is_privileged(self) -> bool {
+        match self {
+            Self::Schedule | Self::Operator => true,
+            Self::Request | Self::Mirror | Self::Copy | Self::PartialCopy => false,
+        }
+    }
+
     /// Returns true if only operators and servers may delete such a snapshot.
     pub const fn is_protected(self) -> bool {
         match self {
@@ -240,6 +284,8 @@ pub struct SnapshotCatalog {
     pub history: Vec<SnapshotIdentity>,
     /// The published snapshot with the highest order, deleted or not: the parent of the next one.
     pub newest: Option<SnapshotLineage>,
+    /// The root of the snapshot that has begun last, deleted or not.
+    pub last_root: Option<InodeId>,
 }
 
 impl SnapshotCatalog {
@@ -254,6 +300,19 @@ impl SnapshotCatalog {
             Some(digest) => self.published().find(|info| info.digest == Some(digest)),
             None => self.published().find(|info| info.name == *name),
         }
+    }
+
+    /// Returns true if a snapshot of a range that has begun exists, complete or not. Otherwise none
+    /// ever will: a chain goes on only from a snapshot that exists.
+    pub fn intersects(&self, range: SnapshotRange) -> bool {
+        self.snapshots.iter().any(|info| range.contains(info.id))
+    }
+
+    /// Returns true if a client may write to this snapshot: it is unfinished, and a client began it.
+    pub fn is_open_to_clients(&self, id: SnapshotId) -> bool {
+        self.snapshots
+            .last()
+            .is_some_and(|it| it.id == id && !it.is_published() && !it.origin.is_privileged())
     }
 
     /// Returns true if the snapshot exists, complete or not. Otherwise it never will again.

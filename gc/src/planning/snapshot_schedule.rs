@@ -128,6 +128,7 @@ mod tests {
                 every_ms: 5_000,
                 keep: 2,
             }),
+            last_root: None,
         }
     }
 

@@ -23,7 +23,7 @@
 #define EGGS_LOCK_RANGES_MAX 256U
 #define EGGS_DEPTH_MAX 4096U
 #define EGGS_QUOTAS_MAX 10000U
-#define EGGS_PROTOCOL_VERSION 12U
+#define EGGS_PROTOCOL_VERSION 13U
 
 struct wire_option_u64 {
 	bool is_some;

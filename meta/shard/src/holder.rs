@@ -61,14 +61,18 @@ pub fn file_name(
         .map_or(Ok(None), |owner| read.owning_name(owner, inode))
 }
 
-/// A frozen file with a single entry is held by the oldest frozen directory with that entry.
+/// A frozen file with a single entry is held by the oldest copy with that entry. Of the
+/// snapshots that share the copy, the last one counts, because pruning usually deletes it last.
 fn read_only_holder(read: StateReader<'_>, inode: InodeId) -> Result<HeldInode, Fault> {
     let image = split_refusal(read_image(read, inode))?.ok();
     let dir = match read.find_frozen(inode)?.map(|record| record.body) {
         Some(FrozenBody::File {
             home: Some((series, first)),
             ..
-        }) => read.copies_from(series, first, 1)?.pop().map(|it| it.1),
+        }) => read
+            .copies_from(series, first, 1)?
+            .pop()
+            .map(|it| it.frozen.at_position(it.range.end - 1)),
         Some(FrozenBody::File { home: None, .. }) => None,
         Some(FrozenBody::Directory { .. }) | None => image.as_ref().map(|_| inode),
     };

@@ -22,6 +22,9 @@ pub(crate) fn skip_ids(shard: ShardId, store: &mut dyn Store, date: Time) -> Res
     let mut counters = StateReader::new(shard, &*store).counters()?;
     counters.next_inode = skipped_id(counters.next_inode, IdSpace::Narrow, date);
     counters.next_block = skipped_id(counters.next_block, IdSpace::Wide, date);
+    counters.next_frozen_directory =
+        skipped_id(counters.next_frozen_directory, IdSpace::Narrow, date);
+    counters.restored_frozen_directory = counters.next_frozen_directory;
     store.put(keys::COUNTERS, keys::USAGE, &to_bytes(&counters));
     Ok(())
 }

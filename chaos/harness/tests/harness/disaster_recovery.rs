@@ -1,39 +1,53 @@
 //! Promise T6, and the commands of `docs/operate/disaster-recovery.md`.
 
 use anyhow::{Context as _, Result, ensure};
-use eggs_harness::{get, until};
+use eggs_harness::{get, lose_all_metadata, until};
 
 use crate::mirror_fixture::{BOUND, run_bash, start_cluster};
 
 const PAGE: &str = include_str!("../../../../docs/operate/disaster-recovery.md");
 
 /// What happens before each block of commands on the page, and what has to hold after it.
-const STORY: [(&str, &str); 5] = [
+const STORY: [(&str, &str); 6] = [
     (
         "mkdir -p $M/data/books; echo 1 >$M/data/books/ledger",
-        "exits 0 monday eggscli snapshot list /far",
+        "exits 0 monday on_far snapshot list /far",
     ),
     (
-        "rm $M/data/books/ledger",
+        "eggscli rm /data/books/ledger",
         "exits 0 1 eggscli cat /data/books/ledger",
     ),
     (
         "echo junk | tee $M/data/books/{ledger,note}",
-        "soon same $M/data/.snapshots/monday $M/data",
+        "soon same $M/data/.snapshots/monday $M/data
+         echo 2 >$M/data/later; eggscli snapshot create /data tuesday; to_far /data",
     ),
+    ("", "exits 0 2 eggscli cat /data/later"),
     (
-        "rm $M/data/books/ledger",
+        "eggscli rm /data/books/ledger",
         "exits 0 1 eggscli cat /data/books/ledger",
     ),
     (
-        "mv $M/data $M/gone",
+        "eggscli mv /data /gone",
         "exits 0 1 eggscli --secret-file team.secret cat /books/ledger",
     ),
 ];
 
+/// A second cluster stands for the bucket. `mirror_to_bucket` has a real one.
+const FAR_SITE: &str = r#"
+on_far() { eggscli --registry $FAR --secret-file $FAR_SECRET "$@"; }
+to_far() { operator mirror $1 eggsfs://$FAR/far --target-secret-file $FAR_SECRET; }
+from_far() { on_far mirror /far eggsfs://$EGGS_REGISTRY"$@" --target-secret-file $CLUSTER/secret/client; }
+"#;
+
 #[test]
 fn each_loss_on_the_page_is_recovered() -> Result<()> {
-    let cluster = start_cluster()?;
+    let (cluster, far) = (start_cluster()?, start_cluster()?);
+    let functions = format!(
+        "FAR={} FAR_SECRET={}/secret/client {FAR_SITE}",
+        far.registry(),
+        far.dir().display()
+    );
     let blocks = Vec::from_iter(
         PAGE.split("```sh\n")
             .skip(1)
@@ -41,12 +55,19 @@ fn each_loss_on_the_page_is_recovered() -> Result<()> {
     );
     ensure!(blocks.len() == STORY.len(), "the page has other steps");
     for (block, (before, after)) in blocks.into_iter().zip(STORY) {
-        // `mirror_to_bucket` has a real bucket.
+        if block.contains("meta restore") {
+            lose_all_metadata(&cluster)?;
+            cluster.start_with(&["--found-anew"])?;
+            let has_all_disks =
+                "soon eval 'test $(eggscli disk list | grep -ciE hdd\\|flash) = 10'";
+            run_bash(&cluster, has_all_disks)?;
+        }
         let commands = block
-            .replace("s3://backup/data", "/far")
+            .replace("eggscli mirror /data s3://backup/data", "to_far /data")
+            .replace("eggscli mirror s3://backup/data", "from_far")
             .replace("/backups/eggsfs", "backups")
             .replace("eggscli", "operator");
-        run_bash(&cluster, &format!("{before}\n{commands}{after}")).context(block)?;
+        run_bash(&cluster, &format!("{functions}{before}\n{commands}{after}")).context(block)?;
     }
     Ok(())
 }

@@ -55,6 +55,7 @@ mod reset_host;
 mod rolling_restart;
 mod run_commands;
 mod small_edits;
+mod snapshot_chain;
 mod snapshot_commands;
 mod snapshot_is_one_moment;
 mod snapshot_reads;

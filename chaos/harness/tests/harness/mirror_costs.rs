@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use eggs_client::Client;
 use eggs_harness::{TestCluster, get};
 use eggs_mirror::{MirrorError, MirrorOptions};
+use eggs_proto::shard::ShardChange;
 use futures::TryStreamExt as _;
 use object_store::{ObjectStore as _, ObjectStoreExt as _};
 use serde_json::Value;
@@ -54,8 +55,12 @@ impl CostBench {
         Ok(())
     }
 
-    /// How much the samples with this beginning grow on all servers during `work`.
-    fn count_during(&self, metric: &str, work: impl FnOnce() -> Result<()>) -> Result<u64> {
+    /// How much the samples with these beginnings grow on all servers during `work`.
+    fn count_during(
+        &self,
+        metrics: &[impl AsRef<str>],
+        work: impl FnOnce() -> Result<()>,
+    ) -> Result<u64> {
         let targets: Vec<Value> =
             serde_json::from_str(&get(self.cluster.http(), "/api/v1/targets")?.1)?;
         let read = || {
@@ -68,7 +73,10 @@ impl CostBench {
                         .parse()?,
                     "/metrics",
                 )?;
-                for line in page.lines().filter(|it| it.starts_with(metric)) {
+                for line in page
+                    .lines()
+                    .filter(|it| metrics.iter().any(|name| it.starts_with(name.as_ref())))
+                {
                     sum += line.rsplit(' ').next().context("a value")?.parse::<u64>()?;
                 }
             }
@@ -79,8 +87,13 @@ impl CostBench {
         Ok(read()? - before)
     }
 
+    fn count_requests(&self, kinds: &[&str], work: impl FnOnce() -> Result<()>) -> Result<u64> {
+        let name = |kind| format!("eggs_shard_client_requests_total{{kind=\"{kind}\"");
+        self.count_during(&Vec::from_iter(kinds.iter().map(name)), work)
+    }
+
     fn count_fetched(&self, work: impl FnOnce() -> Result<()>) -> Result<u64> {
-        self.count_during("eggs_blocks_read_bytes_total", work)
+        self.count_during(&["eggs_blocks_read_bytes_total"], work)
     }
 }
 
@@ -98,10 +111,7 @@ fn requests_of_a_mirror_to_a_bucket_follow_the_change() -> Result<()> {
                 "mkdir -p $M{top}; cd $M{top}; {change}; eggscli snapshot create {top} {round}"
             ))?;
             bench.store.requests.store(0, SeqCst);
-            let listings = bench
-                .count_during("eggs_shard_client_requests_total{kind=\"ListFrozen", || {
-                    bench.send([&top, BUCKET])
-                })?;
+            let listings = bench.count_requests(&["ListFrozen"], || bench.send([&top, BUCKET]))?;
             // Two for each directory on the path. A client repeats some while leaders move.
             assert!(
                 [1..=u64::MAX, 0..=0, 8..=12][round].contains(&listings),
@@ -115,6 +125,39 @@ fn requests_of_a_mirror_to_a_bucket_follow_the_change() -> Result<()> {
     // The bucket then has one more record, too.
     let expected = [20, 20 + 8 + 3 + 1];
     assert_eq!(costs, [expected; 2]);
+    Ok(())
+}
+
+#[test]
+fn commits_of_a_snapshot_and_of_its_copy_follow_the_change() -> Result<()> {
+    let bench = CostBench::start()?;
+    for width in [1, 6] {
+        let (top, copy) = (format!("/{width}"), format!("/copy{width}"));
+        let take = || {
+            bench
+                .bash(&format!("eggscli snapshot create {top} $EPOCHREALTIME"))
+                .map(drop)
+        };
+        bench.bash(&format!("for dir in $M{top}/{{1..{width}}}/{{1..{width}}}/{{1..{width}}}; do mkdir -p $dir; echo $dir >$dir/f; done"))?;
+        take().and_then(|()| bench.send([&top, &copy]))?;
+        // To begin and to publish; a copy and a digest for each directory on the path; the entry.
+        // A mirror also holds and releases. It writes the file, and sets the time of its directory.
+        for (change, budgets) in [(":", [4, 6]), ("eggscli put -", [11, 15])] {
+            // A client repeats requests while leaders move, so the cheapest round counts.
+            let mut least = [u64::MAX; 2];
+            for _ in 0..4 {
+                bench.bash(&format!("{change} {top}/1/1/1/f <<<$EPOCHREALTIME"))?;
+                least[0] = least[0].min(bench.count_requests(ShardChange::KINDS, take)?);
+                least[1] = least[1]
+                    .min(bench.count_requests(ShardChange::KINDS, || bench.send([&top, &copy]))?);
+            }
+            println!("{width} {change}: {least:?}");
+            assert!(
+                (0..2).all(|at| (4..=budgets[at]).contains(&least[at])),
+                "{width} {change}: {least:?}"
+            );
+        }
+    }
     Ok(())
 }
 

@@ -1,10 +1,12 @@
 //! Promise T7, under drawn sequences of snapshots, deletions, rollbacks of the source, damage to
-//! the bucket, interruptions and pruning. Each snapshot that was reported as sent, and is within
+//! the target, interruptions and pruning. Each snapshot that was reported as sent, and is within
 //! its retention, can be restored, or the next verification says so.
 
 use std::collections::BTreeSet;
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
+use std::task::Poll;
 
 use anyhow::{Context as _, Result, ensure};
 use eggs_client::{Client, Name};
@@ -29,6 +31,8 @@ struct MirrorModel<'a> {
     store: Arc<TestStore>,
     random: StdRng,
     top: String,
+    /// [`BUCKET`], or a directory.
+    target: String,
     digests: Vec<String>,
     at_source: BTreeSet<usize>,
     /// Those that a rollback has taken from the source. No mirror may prune them.
@@ -41,14 +45,19 @@ struct MirrorModel<'a> {
 #[test]
 fn each_sent_snapshot_is_restored_or_reported_as_damaged() -> Result<()> {
     let (cluster, runtime) = (start_cluster()?, tokio::runtime::Runtime::new()?);
-    let client = runtime.block_on(cluster.client())?;
-    for seed in SeededTest::MirrorModel.list_seeds(0..3) {
+    let client = runtime.block_on(cluster.server_client())?;
+    for seed in SeededTest::MirrorModel.list_seeds(0..4) {
         let model = MirrorModel {
             cluster: &cluster,
             client: &client,
             store: Arc::default(),
             random: StdRng::seed_from_u64(seed),
             top: format!("/{seed}"),
+            target: if seed % 4 == 3 {
+                format!("/{seed}/copy")
+            } else {
+                BUCKET.into()
+            },
             digests: Vec::new(),
             at_source: BTreeSet::new(),
             undone: BTreeSet::new(),
@@ -83,10 +92,15 @@ impl MirrorModel<'_> {
                     self.at_source.remove(&some);
                 }
                 6 => self.roll_back(some).await?,
+                7..=9 if self.target != BUCKET => {
+                    let changes = draw_changes(&mut self.random, 5);
+                    self.bash(&format!("cd $M{}\n{changes}", self.target))?;
+                }
+                11 if self.target != BUCKET => self.interrupt_mirror().await,
                 7..=9 => self.damage_bucket().await?,
                 10 => self.check_promise().await?,
                 _ => {
-                    if self.random.random() {
+                    if self.random.random() && self.target == BUCKET {
                         self.store.fail_after(self.random.random_range(0..14));
                     }
                     self.store.cannot_delete.store(step == 11, SeqCst);
@@ -127,7 +141,7 @@ impl MirrorModel<'_> {
             let outcome = mirror_once(
                 self.client,
                 &self.store,
-                [&format!("{}/data", self.top), BUCKET],
+                [&format!("{}/data", self.top), &self.target],
                 USUAL,
             )
             .await;
@@ -150,7 +164,7 @@ impl MirrorModel<'_> {
         let outcome = mirror_once(
             self.client,
             &self.store,
-            [&format!("{}/data", self.top), BUCKET],
+            [&format!("{}/data", self.top), &self.target],
             options,
         )
         .await;
@@ -176,6 +190,29 @@ impl MirrorModel<'_> {
                 .retain(|it| newest.contains(it) || self.undone.contains(it));
         }
         Ok(outcome)
+    }
+
+    async fn interrupt_mirror(&mut self) {
+        let (source, options) = (
+            format!("{}/data", self.top),
+            MirrorOptions {
+                foreign: ForeignTarget::Adopt,
+                ..USUAL
+            },
+        );
+        let mut run = Box::pin(mirror_once(
+            self.client,
+            &self.store,
+            [&source, &self.target],
+            options,
+        ));
+        let mut polls = 0..self.random.random_range(0..150);
+        poll_fn(|task| {
+            polls
+                .next()
+                .map_or(Poll::Ready(()), |_| run.as_mut().poll(task).map(drop))
+        })
+        .await;
     }
 
     /// It spares the second records: without them and the state, nothing would tell of a snapshot.
@@ -212,6 +249,9 @@ impl MirrorModel<'_> {
 
     /// The snapshots that lack entries.
     async fn verify_bucket(&self) -> Result<BTreeSet<usize>> {
+        if self.target != BUCKET {
+            return Ok(BTreeSet::new()); // no change of the directory may reach them
+        }
         let (checks, _) = self
             .store
             .open_bucket()
@@ -244,7 +284,7 @@ impl MirrorModel<'_> {
             let outcome = mirror_once(
                 self.client,
                 &self.store,
-                [BUCKET, &format!("{}/{}", self.top, self.restores)],
+                [&self.target, &format!("{}/{}", self.top, self.restores)],
                 options,
             )
             .await;

@@ -12,7 +12,7 @@ use eggs_harness::{
     ClusterOptions, ImpatientCollector, SeededContent, TestCluster, eventually, until,
 };
 use eggs_proto::shard::{BeginSnapshot, ShardQuery};
-use eggs_proto::snapshot::{MerkleDigest, SnapshotId, SnapshotInfo, SnapshotOrigin};
+use eggs_proto::snapshot::{MerkleDigest, SnapshotInfo, SnapshotOrigin, SnapshotRange};
 use eggs_proto::{ExtentBlock, ExtentBody, InodeId, Name, ShardId};
 use tokio::runtime::Runtime;
 
@@ -118,17 +118,17 @@ impl SnapshotBench {
             anyhow::Ok(())
         })?;
         drop(doomed);
-        ensure!(self.parts()?.iter().any(|part| part.tree == tree));
+        ensure!(self.parts()?.iter().any(|part| part.first.tree == tree));
         Ok(())
     }
 
     /// The parts of snapshots on all shards.
-    fn parts(&self) -> Result<Vec<SnapshotId>> {
+    fn parts(&self) -> Result<Vec<SnapshotRange>> {
         let mut all = Vec::new();
         for shard in ShardId::all() {
             let query = ShardQuery::VisitSnapshots { after: None };
             let page = self.client.shard_query(shard, query);
-            all.extend::<Vec<SnapshotId>>(self.runtime.block_on(page)?);
+            all.extend::<Vec<SnapshotRange>>(self.runtime.block_on(page)?);
         }
         Ok(all)
     }
@@ -262,7 +262,10 @@ fn snapshot_stays_whole_until_it_is_deleted() -> Result<()> {
     bench.check_snapshot()?;
     eventually(BOUND, || {
         let parts = bench.parts()?;
-        ensure!(parts.iter().all(|part| *part == snapshot.id), "{parts:?}");
+        ensure!(
+            parts.iter().all(|part| part.first == snapshot.id),
+            "{parts:?}"
+        );
         Ok(())
     })?;
     ensure!(runtime.block_on(client.snapshot_catalog(twin))?.snapshots == []);

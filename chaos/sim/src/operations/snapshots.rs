@@ -192,7 +192,7 @@ impl CaptureTarget for Recorder<'_> {
     async fn read_pinned(&self, shard: ShardId, query: CaptureQuery) -> Outcome<CaptureReply> {
         self.prepare_request().await?;
         let Some(node) = self.pins.get(&shard) else {
-            let wrong = format!("{query:?} goes to shard {shard}, which has no part of the tree");
+            let wrong = format!("{query:?} goes to shard {shard}, which does not exist");
             self.client.sim.with(|world| world.violate(|| wrong));
             return Err(Failure::TooLate);
         };

@@ -125,7 +125,9 @@ impl World {
                 Ok(())
             }
             (C::UpdateSnapshot(update), _) => self.see_update(update),
-            (C::ReleaseSnapshot(release), _) if all.contains_key(&release.snapshot) => {
+            (C::ReleaseSnapshot(release), _)
+                if all.keys().any(|id| release.range.contains(*id)) =>
+            {
                 Err("a snapshot is released while it is in its catalog".into())
             }
             (_, _) => Ok(()),
@@ -213,7 +215,7 @@ impl World {
         for shard in shards {
             let query = ShardQuery::VisitSnapshots { after: None };
             if let Ok(ShardReply::Snapshots(page)) = self.peek(shard, &query) {
-                found.extend(page);
+                found.extend(page.iter().map(|range| range.first));
             }
         }
         found

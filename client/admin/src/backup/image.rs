@@ -7,7 +7,7 @@ use eggs_proto::{FeatureLevel, GroupId, InodeId, ServiceState};
 use serde::{Deserialize, Serialize};
 
 /// Version of images and pieces. Other versions are refused.
-pub(super) const FORMAT: u32 = 7;
+pub(super) const FORMAT: u32 = 8;
 
 /// The metadata at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

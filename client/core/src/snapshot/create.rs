@@ -177,7 +177,7 @@ impl Client {
         };
         let sums = tokio::select! {
             sums = record_tree(&pinned, snapshot, progress) => sums,
-            never = pinned.keep_pins() => match never {},
+            never = pinned.keep_pins(snapshot) => match never {},
         };
         self.release_cut(&pinned.cut).await;
         sums
@@ -202,7 +202,7 @@ struct PinnedCluster<'a> {
 
 impl PinnedCluster<'_> {
     /// Reads from each server now and then, also while the walk needs only others.
-    async fn keep_pins(&self) -> Infallible {
+    async fn keep_pins(&self, snapshot: SnapshotId) -> Infallible {
         let mut shards: Vec<ShardId> = ShardId::all().collect();
         let server = |shard: &ShardId| self.cut.groups[&GroupId::of_shard(*shard)].0;
         shards.sort_by_key(server);
@@ -211,7 +211,8 @@ impl PinnedCluster<'_> {
             sleep(RENEW_PAUSE).await;
             let mut reads = Vec::new();
             for shard in &shards {
-                reads.push(self.read_pinned(*shard, CaptureQuery::Images(Vec::new())));
+                let inodes = Vec::new();
+                reads.push(self.read_pinned(*shard, CaptureQuery::Images { snapshot, inodes }));
             }
             join_all(reads).await; // the walk finds out if it needs a lost pin
         }

@@ -1,7 +1,7 @@
 //! Computes the digests that a frozen tree lacks, and stores them.
 //!
-//! **Invariant:** the digest of the top directory is stored after all others. So a tree whose top
-//! has a digest has all of them.
+//! **Invariant:** the digest of a directory is stored after those of its entries. So a tree whose
+//! top has a digest has all of them.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -33,6 +33,8 @@ const STORE_PERIOD: Duration = Duration::from_secs(5);
 pub type KnownPrefixes = BTreeMap<InodeId, DigestDetail>;
 
 type InodeHashes = (MerkleDigest, DigestDetail);
+/// Digests by the round in which they are stored. Within a round, each shard keeps their order.
+type DigestRounds = BTreeMap<usize, Vec<(InodeId, MerkleDigest, DigestDetail)>>;
 
 /// An entry of an open directory: its inode, and the position in it.
 type EntrySlot = (InodeId, usize);
@@ -64,6 +66,8 @@ struct OpenEntry {
 struct OpenDirectory {
     entries: Vec<OpenEntry>,
     missing: usize,
+    /// The first round in which its digest may be stored.
+    round: usize,
     slot: Option<EntrySlot>,
 }
 
@@ -72,8 +76,8 @@ struct OpenDirectory {
 struct DigestWalk {
     jobs: Vec<DigestJob>,
     open: BTreeMap<InodeId, OpenDirectory>,
-    unstored: Vec<(InodeId, MerkleDigest, DigestDetail)>,
-    top: Option<InodeHashes>,
+    unstored: DigestRounds,
+    top: Option<MerkleDigest>,
 }
 
 impl Client {
@@ -114,9 +118,7 @@ impl Client {
         let walked = self.run_jobs(&mut walk, prefixes, progress).await;
         let stored = self.store_digests(walk.unstored).await;
         walked.and(stored)?;
-        let (digest, detail) = walk.top.ok_or(ClientError::SnapshotDamaged { dir: root })?;
-        self.store_digests(vec![(root, digest, detail)]).await?;
-        Ok(digest)
+        walk.top.ok_or(ClientError::SnapshotDamaged { dir: root })
     }
 
     async fn run_jobs(
@@ -205,16 +207,16 @@ impl Client {
         Ok(hasher.finish())
     }
 
-    async fn store_digests(
-        &self,
-        digests: Vec<(InodeId, MerkleDigest, DigestDetail)>,
-    ) -> Result<(), ClientError> {
-        let groups = group_by_shard(digests, |it| it.0);
+    async fn store_digests(&self, rounds: DigestRounds) -> Result<(), ClientError> {
         let pacer = &RowPacer::default();
-        let stored = run_all(groups, |(shard, list)| {
-            self.store_on_shard(pacer, shard, list)
-        });
-        stored.await.map(drop)
+        for digests in rounds.into_values() {
+            let groups = group_by_shard(digests, |it| it.0);
+            run_all(groups, |(shard, list)| {
+                self.store_on_shard(pacer, shard, list)
+            })
+            .await?;
+        }
+        Ok(())
     }
 
     async fn store_on_shard(
@@ -245,6 +247,7 @@ impl DigestWalk {
         let open = place.insert(OpenDirectory {
             entries: Vec::with_capacity(listed.len()),
             missing: 0,
+            round: 0,
             slot: job.slot,
         });
         for (at, entry) in listed.into_iter().enumerate() {
@@ -269,9 +272,9 @@ impl DigestWalk {
                 }
                 EntryDetails::Elsewhere => return Err(ClientError::SnapshotDamaged { dir }),
             };
-            // An interrupted call may have stored the digest of a directory before those below it.
+
             let is_file = !inode.attributes.inode.is_directory();
-            let digest = inode.digest.filter(|_| is_file);
+            let digest = inode.digest;
             let own = inode.attributes;
             open.entries.push(OpenEntry {
                 name: entry.name,
@@ -279,7 +282,7 @@ impl DigestWalk {
                 mtime: own.mtime,
                 xattrs: inode.xattrs.clone(),
                 link: (is_file && own.links > 1).then(|| inode.source.get()),
-                hashes: digest.map(|digest| (digest, DigestDetail::None)),
+                hashes: digest.map(|digest| (digest, inode.detail)),
             });
             if digest.is_none() {
                 open.missing += 1;
@@ -287,7 +290,7 @@ impl DigestWalk {
                 self.jobs.push(DigestJob { inode, slot });
             }
         }
-        if let Some((digest, slot)) = self.close_if_complete(dir) {
+        if let Some((digest, slot, _)) = self.close_if_complete(dir) {
             self.finish_inode(dir, digest, slot);
         }
         Ok(())
@@ -300,22 +303,33 @@ impl DigestWalk {
         mut digest: InodeHashes,
         mut slot: Option<EntrySlot>,
     ) {
-        while let Some((dir, at)) = slot {
-            self.unstored.push((inode, digest.0, digest.1));
+        let mut round = 0;
+        loop {
+            self.unstored
+                .entry(round)
+                .or_default()
+                .push((inode, digest.0, digest.1));
+            let Some((dir, at)) = slot else { break };
             if let Some(open) = self.open.get_mut(&dir) {
                 open.entries[at].hashes = Some(digest);
                 open.missing -= 1;
+                open.round = open
+                    .round
+                    .max(round + usize::from(inode.shard() != dir.shard()));
             }
             let Some(closed) = self.close_if_complete(dir) else {
                 return;
             };
-            (inode, (digest, slot)) = (dir, closed);
+            (inode, (digest, slot, round)) = (dir, closed);
         }
-        self.top = Some(digest);
+        self.top = Some(digest.0);
     }
 
-    /// Returns the digest of a directory and the entry that waits for it, if it lacks no digest.
-    fn close_if_complete(&mut self, dir: InodeId) -> Option<(InodeHashes, Option<EntrySlot>)> {
+    /// Returns the digest of a complete directory, the entry that waits for it, and its round.
+    fn close_if_complete(
+        &mut self,
+        dir: InodeId,
+    ) -> Option<(InodeHashes, Option<EntrySlot>, usize)> {
         self.open.get(&dir).filter(|open| open.missing == 0)?;
         let (closed, mut hasher) = (self.open.remove(&dir)?, FingerprintHasher::default());
         for entry in closed.entries {
@@ -330,6 +344,6 @@ impl DigestWalk {
                 detail,
             });
         }
-        Some((hasher.finish(), closed.slot))
+        Some((hasher.finish(), closed.slot, closed.round))
     }
 }

@@ -238,5 +238,15 @@ mod tests {
         top.add_entry(b"link", 0o120_755, hash_bytes(b"a.txt"));
         let digest = top.finish().to_string();
         assert!(page.contains(&digest), "{digest}");
+
+        let (mut large, mut first) = (
+            ContentHasher::new((8 << 20) + 6, DigestDetail::None),
+            b"hello\n".to_vec(),
+        );
+        first.resize(4 << 20, 0);
+        large.add_chunk(0, ContentHasher::hash_chunk(&first));
+        large.add_chunk(8 << 20, ContentHasher::hash_chunk(b"world\n"));
+        let digest = large.finish().0.to_string();
+        assert!(page.contains(&digest), "{digest}");
     }
 }

@@ -30,7 +30,7 @@ impl RowPacer {
         change: ShardChange,
     ) -> Result<ShardReply, ClientError> {
         let rows = match &change {
-            ShardChange::FreezeInodes(change) => change.inodes.len(),
+            ShardChange::FreezeInodes(change) => change.inodes.len() + change.departed.len(),
             ShardChange::RecordEntries(change) => change.entries.len(),
             ShardChange::StoreDigests(change) => change.digests.len(),
             _other => 1,

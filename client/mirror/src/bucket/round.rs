@@ -13,12 +13,12 @@ use eggs_proto::snapshot::SnapshotIdentity;
 use eggs_sync::{FormerContent, NodeRef};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
+use super::RECORDS_IN_FLIGHT;
 use super::format::{ObjectId, PendingChunk, RECORDS, SnapshotRecord, StoredNode, new_object_id};
 use super::packs::{PackWriter, pending_folder};
 use super::send::{KnownContent, TreeSender};
 use super::survey::{BucketSurvey, TreeDamage};
 use super::view::{BucketView, FoundRecord, sum_packs};
-use super::{MirrorBucket, RECORDS_IN_FLIGHT};
 use crate::error::{MirrorError, MirrorResult};
 use crate::mirror::NewCopy;
 use crate::plan::SideSnapshots;
@@ -38,13 +38,13 @@ pub(crate) struct BucketRound<'a> {
     damage: BTreeMap<SnapshotIdentity, TreeDamage>,
 }
 
-impl MirrorBucket {
-    pub(crate) async fn open_round<'a>(
-        &'a self,
+impl<'a> BucketView<'a> {
+    pub(crate) async fn open_round(
+        self,
         transfer: &'a TransferState,
     ) -> MirrorResult<BucketRound<'a>> {
         let mut round = BucketRound {
-            view: self.read_view().await?,
+            view: self,
             transfer,
             known: KnownContent::default(),
             damage: BTreeMap::new(),

@@ -72,7 +72,7 @@ async fn send(bucket: &MirrorBucket, snapshot: &str, files: &[(&str, &str)]) -> 
     for (file, text) in files {
         std::fs::write(dir.path().join(file), text).unwrap();
     }
-    let mut round = bucket.open_round(&transfer).await?;
+    let mut round = bucket.read_view().await?.open_round(&transfer).await?;
     let summary = made_at(snapshot, round.list_snapshots().present.len() as u64);
     round
         .receive_snapshot(

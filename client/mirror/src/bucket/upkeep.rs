@@ -38,8 +38,8 @@ impl BucketCheck {
 impl MirrorBucket {
     /// The snapshots, the oldest one first. It reads manifests only if packs may be damaged.
     pub async fn list_snapshots(&self) -> Result<Vec<SnapshotSummary>, MirrorError> {
-        self.read_mirror().await?;
-        let mut all = self
+        let view = self.read_mirror().await?;
+        let mut all = view
             .open_round(&TransferState::new(None))
             .await?
             .list_snapshots()

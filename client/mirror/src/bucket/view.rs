@@ -18,7 +18,7 @@ use crate::error::{MirrorError, MirrorResult};
 use crate::plan::SideSnapshots;
 use crate::{MissingEntries, SnapshotCondition, SnapshotSummary};
 
-/// How often a writer of the state yields to others. After that, the next round finds it outdated.
+/// How often a writer of the state yields to others.
 const STATE_ATTEMPTS_MAX: usize = 8;
 const LOST_RECORD: &str = "both records of the snapshot are lost or damaged";
 
@@ -105,10 +105,10 @@ impl MirrorBucket {
                 .await?
             {
                 let _the_key_may_be_unable = self.objects.delete_objects(STATES, last).await;
-                break;
+                return Ok(());
             }
         }
-        Ok(())
+        Err(MirrorError::StateContended(self.show_address()))
     }
 
     pub(super) async fn read_snapshot(
@@ -121,7 +121,7 @@ impl MirrorBucket {
             .map(Rc::new))
     }
 
-    pub(super) async fn read_view(&self) -> MirrorResult<BucketView<'_>> {
+    pub(crate) async fn read_view(&self) -> MirrorResult<BucketView<'_>> {
         // A writer adds objects in the opposite order, so all that one of them names is listed.
         let (_, state) = self.read_state().await?;
         let mut listed = BTreeMap::<ObjectId, Vec<ObjectMeta>>::new();

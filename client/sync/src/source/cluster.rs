@@ -6,7 +6,7 @@ use std::rc::Rc;
 use eggs_client::snapshot::{DigestDetail, FrozenInode, full_mode};
 use eggs_client::{Client, ClientError, EntryName, OptionalResult as _};
 use eggs_proto::shard::{
-    Dentry, DirectoryDifferences, EntryTarget, FilePlace, InodeImage, ShardQuery,
+    Dentry, DirectoryDifferences, EntryTarget, FilePlace, InodeImage, NameDifference, ShardQuery,
 };
 use eggs_proto::{Attributes, InodeId, Name, Xattr};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -225,7 +225,7 @@ impl ClusterPlace {
         unless: Option<InodeId>,
     ) -> Result<BTreeMap<Name, Option<NodeRef>>, ClientError> {
         let (dir, mut after, mut all) = (self.attributes.inode, None, BTreeMap::new());
-        let describe = async |(name, target): (Name, EntryTarget)| {
+        let describe = async |NameDifference { name, target, .. }| {
             let node = match target {
                 EntryTarget::Gone => None,
                 EntryTarget::Inode(inode) => self.describe_child(&name, inode, None).await?,

@@ -138,7 +138,7 @@ fn replica_messages_are_pinned() {
             MetaRequest::DigestOf { group, id: 3 },
             MetaRequest::Space,
             MetaRequest::Recovery(eggs_proto::recovery::RecoveryStep::Survey),
-            MetaRequest::Capture { pin: 1, shard: ShardId(2), query: shard::CaptureQuery::Images(vec![DIR]) },
+            MetaRequest::Capture { pin: 1, shard: ShardId(2), query: shard::CaptureQuery::Differences { dir: DIR, after: None } },
             MetaRequest::Refresh,
         ],
         expect![[r#"
@@ -155,7 +155,7 @@ fn replica_messages_are_pinned() {
             DigestOf 0a0103
             Space 0b
             Recovery 0c01
-            Capture 0d010200018184808080808004
+            Capture 0d010201818480808080800400
             Refresh 0e
         "#]]
     );

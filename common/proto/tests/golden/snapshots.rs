@@ -1,7 +1,8 @@
 //! The parts of the messages about snapshots.
 
 use eggs_proto::shard::{
-    CaptureQuery, CaptureReply, DirectoryDifferences, EntryTarget, InodeImage, SnapshotUpdate,
+    CaptureQuery, CaptureReply, CapturedInode, DirectoryDifferences, EntryTarget, InodeImage,
+    NameDifference, SnapshotUpdate,
 };
 use eggs_proto::snapshot::{
     DigestDetail, HashedPrefix, MerkleDigest, SnapshotHold, SnapshotId, SnapshotIdentity,
@@ -101,9 +102,10 @@ fn snapshot_parts_are_pinned() {
     );
     pin!(
         CaptureQuery[Images, Differences],
-        [CaptureQuery::Images(vec![DIR]), CaptureQuery::Differences { dir: DIR, after: None }],
+        [CaptureQuery::Images { snapshot: SNAPSHOT, inodes: vec![(DIR, DIR)] },
+         CaptureQuery::Differences { dir: DIR, after: None }],
         expect![[r#"
-            Images 00018184808080808004
+            Images 00818480808080800481848080808080060181848080808080048184808080808004
             Differences 01818480808080800400
         "#]]
     );
@@ -125,16 +127,25 @@ fn snapshot_parts_are_pinned() {
             Tree 02090909090909090909090909090909090909090909090909090909090909090903
         "#]]
     );
+    let captured = CapturedInode {
+        image: image(),
+        inherited: Some(DIR),
+        is_unchanged: true,
+    };
     let differences = DirectoryDifferences {
-        entries: vec![(name(), EntryTarget::Gone)],
+        entries: vec![NameDifference {
+            name: name(),
+            target: EntryTarget::Gone,
+            recorded: Some(DIR),
+        }],
         ..DirectoryDifferences::default()
     };
     pin!(
         CaptureReply[Images, Differences],
-        [CaptureReply::Images(vec![image()]), CaptureReply::Differences(differences)],
+        [CaptureReply::Images(vec![captured]), CaptureReply::Differences(differences)],
         expect![[r#"
-            Images 000181868080808080081112021314152c2e30328186808080808008000103752e780101
-            Differences 0101016e000000000000
+            Images 000181868080808080081112021314152c2e30328186808080808008000103752e78010101818480808080800401
+            Differences 0101016e000181848080808080040000000000
         "#]]
     );
 }

@@ -3,15 +3,15 @@
 
 use std::time::Duration;
 
-use eggs_authorize::{QuotaDemand, QuotaVerdict};
+use eggs_authorize::{QuotaDemand, QuotaVerdict, check_recording};
 use eggs_cluster::Deadline;
 use eggs_host::propose_error;
 use eggs_machine::{Command, StoreRead};
 use eggs_proto::damage::DataNews;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::retention::RetentionDemand;
-use eggs_proto::shard::Urgency;
-use eggs_proto::shard::{ReportTrees, ShardChange, ShardQuery, ShardReply, Touched};
+use eggs_proto::shard::{ReportTrees, ShardChange, ShardReply, Touched};
+use eggs_proto::shard::{ShardQuery, Urgency};
 use eggs_proto::{
     CallError, CallResult, InodeId, PolicyKind, Refusal, RequestId, Time, decode, encode,
 };
@@ -47,6 +47,13 @@ impl ShardService {
             deleted = found.map(|info| (info.id.tree, info.name));
         }
         let retention = self.check_retention(call, &change).await?;
+        let recording = check_recording(
+            &self.cluster,
+            call.origin,
+            &change,
+            Deadline::at(call.deadline),
+        );
+        let refusal = retention.or(recording.await?);
         let now = clock::date();
         let (used, sets_root_policy) = (stored_by(&change), sets_root_policy(&change));
         let watched = WatchedChange::from_change(&change);
@@ -54,7 +61,7 @@ impl ShardService {
         let gather = self.gather_time(&change, charged);
         let quota = (quota == QuotaVerdict::Exceeds).then_some(Refusal::QuotaExceeded);
         let growth = eggs_shard::growth(&change);
-        let command = match admit_change(growth, call.origin, group.space(), retention.or(quota)) {
+        let command = match admit_change(growth, call.origin, group.space(), refusal.or(quota)) {
             Admission::RefuseInLog(refusal) => ShardCommand::refused(refusal),
             Admission::RefuseAtOnce(refusal) => return Err(refusal.into()),
             Admission::Propose => self.build_command(call, now, cut_epoch, change).await?,

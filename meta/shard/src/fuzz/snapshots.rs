@@ -23,6 +23,7 @@ pub(super) fn read_only_inode(dice: &mut ChangeGenerator, bench: &Bench) -> Inod
     match (dice.below(8), dice.of(&frozen.unwrap_or_default())) {
         (0, _) => dice.dir().to_catalog(),
         (1, _) | (_, None) => dice.inode().to_frozen(),
+        (2, Some(frozen)) => frozen.at_position(dice.below(4)),
         (_, Some(frozen)) => frozen,
     }
 }
@@ -31,7 +32,7 @@ fn any_snapshot(dice: &mut ChangeGenerator, bench: &Bench) -> SnapshotId {
     let read = StateReader::new(ShardId(0), &bench.store);
     let listed = read.catalog(ROOT).unwrap_or_default().snapshots;
     let mut known: Vec<_> = listed.iter().map(|info| info.id).collect();
-    known.extend(read.next_snapshot(None).unwrap_or_default());
+    known.extend(read.next_range(None).unwrap_or_default().map(|it| it.first));
     let (tree, root) = (dice.dir(), read_only_inode(dice, bench));
     let known = dice.of(&known).filter(|_| dice.below(8) > 0);
     known.unwrap_or(SnapshotId { tree, root })
@@ -83,7 +84,13 @@ pub(super) fn draw(dice: &mut ChangeGenerator, bench: &Bench) -> ShardChange {
             let sources = [tree, inode].into_iter().take(1 + dice.below(2) as usize);
             let images = sources.filter_map(|source| any_image(dice, bench, source));
             let inodes = images.map(|image| (frozen, image)).collect();
-            FreezeInodes { snapshot, inodes }.into()
+            let departed = vec![frozen; dice.below(2) as usize];
+            FreezeInodes {
+                snapshot,
+                inodes,
+                departed,
+            }
+            .into()
         }
         6..=9 => {
             let target = match (dice.below(6), any_image(dice, bench, inode)) {
@@ -93,7 +100,7 @@ pub(super) fn draw(dice: &mut ChangeGenerator, bench: &Bench) -> ShardChange {
             };
             let dir = snapshot.root;
             let entries = vec![RecordedEntry { dir, name, target }; 1 + dice.below(2) as usize];
-            RecordEntries { entries }.into()
+            RecordEntries { snapshot, entries }.into()
         }
         10 => {
             let digests = vec![(
@@ -103,7 +110,13 @@ pub(super) fn draw(dice: &mut ChangeGenerator, bench: &Bench) -> ShardChange {
             )];
             StoreDigests { digests }.into()
         }
-        _ => ReleaseSnapshot { snapshot }.into(),
+        _ => {
+            let range = [
+                snapshot.rest_of_chain(),
+                snapshot.until(snapshot.number() + 1),
+            ][dice.below(2) as usize];
+            ReleaseSnapshot { range }.into()
+        }
     }
 }
 
@@ -116,7 +129,7 @@ pub(super) fn ask_about_snapshots(dice: &mut ChangeGenerator, bench: &Bench) {
             limit: 1,
         },
         ShardQuery::VisitSnapshots {
-            after: Some(any_snapshot(dice, bench)),
+            after: Some(any_snapshot(dice, bench).rest_of_chain()),
         },
         ShardQuery::DescribeFrozen {
             inodes: vec![dir, other],

@@ -4,7 +4,6 @@
 
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::fsck::{Finding, FindingCode};
-use eggs_proto::snapshot::SnapshotId;
 use eggs_proto::{InodeId, Time};
 
 use super::cursor::FsckStage;
@@ -16,7 +15,7 @@ use crate::records::snapshot::{
     CatalogRecord, CopyRecord, EntryRecord, FrozenBody, FrozenRecord, HeldSums, HoldList,
     MemberRecord,
 };
-use crate::state::{FoundEntry, FrozenDirectory, KeyRange, entry_keys, held_sums, part_ranges};
+use crate::state::{FoundEntry, KeyRange, entry_keys, held_sums, part_ranges};
 
 impl FsckWalk<'_> {
     /// Finds a held file that no snapshot holds, or whose space is not listed.
@@ -67,16 +66,29 @@ impl FsckWalk<'_> {
                 let member: MemberRecord = from_bytes(value)?;
                 if member.unswept.is_none() {
                     self.demand_frozen(member.frozen)?;
+                    let ((range, source), frozen) = (key::parse_member(row)?, member.frozen);
+                    let is_copy = self.read.own_copy(range.first, source)?
+                        == Some(CopyRecord { frozen, range });
+                    self.demand(is_copy, frozen, "its source does not list this member");
                 }
                 return Ok(-i64::from(!member.frozen.is_directory()));
             }
             SnapshotSection::Copies => {
-                let ((series, number), CopyRecord(id)) =
-                    (key::parse_copy(row)?, from_bytes(value)?);
-                let found = self.read.find_frozen(id)?;
-                let found = found.and_then(|record| FrozenDirectory::from_record(&record).ok());
-                let is_copy = found == Some(FrozenDirectory { series, number });
-                self.demand(is_copy, id, "it is listed as the copy of another directory");
+                let ([_, source], _) = key::parse_inodes(row)?;
+                let CopyRecord { frozen, range } = from_bytes(value)?;
+                let is_member = self
+                    .read
+                    .member(range, source)?
+                    .is_some_and(|it| it.frozen == frozen);
+                let is_copy = self
+                    .read
+                    .find_frozen(frozen)?
+                    .is_some_and(|it| it.image.attributes.inode == source);
+                self.demand(
+                    is_member && is_copy,
+                    frozen,
+                    "it is listed as the copy of another inode",
+                );
             }
             section @ (SnapshotSection::Entries | SnapshotSection::Sorted) => {
                 return self.check_entry(section, row, from_bytes(value)?);
@@ -110,7 +122,12 @@ impl FsckWalk<'_> {
         let source = record.image.attributes;
         match &record.body {
             FrozenBody::Directory { snapshot, .. } => {
-                self.check_frozen_directory(id, *snapshot, source.inode)?;
+                let copy = self.read.own_copy(*snapshot, source.inode)?;
+                self.demand(
+                    copy.is_some_and(|it| it.frozen == id),
+                    id,
+                    "its snapshot does not list it",
+                );
                 Ok(0)
             }
             FrozenBody::File {
@@ -138,21 +155,6 @@ impl FsckWalk<'_> {
         let holds = self.read.holds(content)?;
         let is_listed = (holds.iter()).any(|hold| (hold.frozen, hold.bytes) == (id, bytes));
         self.demand(is_listed, id, "its content does not list it");
-        Ok(())
-    }
-
-    fn check_frozen_directory(
-        &mut self,
-        id: InodeId,
-        snapshot: SnapshotId,
-        source: InodeId,
-    ) -> Result<(), Fault> {
-        let member = self.read.member(snapshot, source)?;
-        let is_member = member.is_some_and(|member| member.frozen == id);
-        let (tree, number) = (snapshot.tree, snapshot.root.counter());
-        let series = key::DirectorySeries { tree, source };
-        let is_copy = self.read.copies_from(series, number, 1)? == [(number, id)];
-        self.demand(is_member && is_copy, id, "its snapshot does not list it");
         Ok(())
     }
 

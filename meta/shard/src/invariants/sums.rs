@@ -15,12 +15,7 @@ impl FsckWalk<'_> {
             self.page.moved = true;
             return Ok(());
         }
-        let counted = ShardCounters {
-            next_inode: kept.next_inode,
-            next_block: kept.next_block,
-            now: kept.now,
-            ..self.sums
-        };
+        let counted = kept.with_sums(self.sums);
         if kept != counted {
             let shard = self.read.shard;
             let detail = format!(

@@ -3,9 +3,9 @@
 //! | section | rest of the key | value |
 //! |---|---|---|
 //! | catalogs | tree | `CatalogRecord` |
-//! | frozen | frozen inode | `FrozenRecord` |
-//! | members | tree, root, source inode | `MemberRecord` |
-//! | copies | tree, source directory, number | the frozen directory |
+//! | frozen | frozen inode; of a directory, that in its first snapshot | `FrozenRecord` |
+//! | members | tree, first root, end of the range, source inode | `MemberRecord` |
+//! | copies | tree, source inode, number | `CopyRecord` |
 //! | entries | tree, source directory, hash, name, 0, !first | `EntryRecord` |
 //! | sorted | tree, source directory, sort key, 0, !first | `EntryRecord` without attributes |
 //! | holds | inode with content | `HoldList` |
@@ -15,7 +15,7 @@
 //! snapshot with the entry. Its bits are inverted, so the newest entry of a name comes first.
 
 use eggs_machine::Fault;
-use eggs_proto::snapshot::SnapshotId;
+use eggs_proto::snapshot::{SnapshotId, SnapshotRange};
 use eggs_proto::{InodeId, Name, NameHash};
 
 use super::{damaged_key, inode_of, split_u64};
@@ -72,25 +72,43 @@ pub(crate) fn parse_inodes<const N: usize>(key: &[u8]) -> Result<([InodeId; N], 
     Ok((inodes, rest))
 }
 
-/// Key of an inode that a snapshot has frozen by [`FreezeInodes`](eggs_proto::shard::FreezeInodes).
-pub(crate) fn member(snapshot: SnapshotId, source: InodeId) -> Vec<u8> {
-    SnapshotSection::Members.key(&[snapshot.tree, snapshot.root, source])
+/// The prefix of the *members* of a range: the inodes that
+/// [`FreezeInodes`](eggs_proto::shard::FreezeInodes) has made for exactly these snapshots.
+pub(crate) fn members(SnapshotRange { first, end }: SnapshotRange) -> Vec<u8> {
+    [
+        &SnapshotSection::Members.key(&[first.tree, first.root])[..],
+        &end.to_be_bytes(),
+    ]
+    .concat()
 }
 
-/// All copies of one directory in the snapshots of one tree. They share their entries.
+/// Key of one of the [`members`].
+pub(crate) fn member(range: SnapshotRange, source: InodeId) -> Vec<u8> {
+    [&members(range)[..], &super::inode(source)].concat()
+}
+
+/// Reads [`member`].
+pub(crate) fn parse_member(key: &[u8]) -> Result<(SnapshotRange, InodeId), Fault> {
+    let ([tree, root], rest) = parse_inodes(key)?;
+    let (end, rest) = split_u64(rest, "snapshots")?;
+    let source = inode_of(super::parse_u64(rest, "snapshots")?, "snapshots")?;
+    Ok((SnapshotId { tree, root }.until(end), source))
+}
+
+/// All copies of one inode in the snapshots of one tree. Those of a directory share their entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(crate) struct DirectorySeries {
+pub(crate) struct CopySeries {
     pub(crate) tree: InodeId,
     pub(crate) source: InodeId,
 }
 
-impl DirectorySeries {
+impl CopySeries {
     /// The prefix of its rows in a section.
     pub(crate) fn prefix(self, section: SnapshotSection) -> Vec<u8> {
         section.key(&[self.tree, self.source])
     }
 
-    /// Key of its copy in the snapshot with this number.
+    /// Key of the copy that the snapshot with this number has made.
     pub(crate) fn copy(self, number: u64) -> Vec<u8> {
         let mut key = self.prefix(SnapshotSection::Copies);
         key.extend_from_slice(&number.to_be_bytes());
@@ -134,21 +152,14 @@ pub(crate) fn after_position(position: &[u8]) -> Vec<u8> {
     [position, &[1]].concat()
 }
 
-/// Reads [`DirectorySeries::copy`].
-pub(crate) fn parse_copy(key: &[u8]) -> Result<(DirectorySeries, u64), Fault> {
-    let ([tree, source], rest) = parse_inodes(key)?;
-    let number = super::parse_u64(rest, "snapshots")?;
-    Ok((DirectorySeries { tree, source }, number))
-}
-
-/// Reads [`DirectorySeries::entry`]: the series, the position and `first`.
-pub(crate) fn parse_entry(key: &[u8]) -> Result<(DirectorySeries, &[u8], u64), Fault> {
+/// Reads [`CopySeries::entry`]: the series, the position and `first`.
+pub(crate) fn parse_entry(key: &[u8]) -> Result<(CopySeries, &[u8], u64), Fault> {
     let ([tree, source], rest) = parse_inodes(key)?;
     let Some(([position @ .., 0], first)) = rest.split_last_chunk::<8>() else {
         return Err(damaged_key("snapshots"));
     };
     let first = !u64::from_be_bytes(*first);
-    Ok((DirectorySeries { tree, source }, position, first))
+    Ok((CopySeries { tree, source }, position, first))
 }
 
 /// Reads [`hashed_position`].
@@ -175,7 +186,7 @@ mod tests {
     fn entry_is_pinned_and_parses() {
         let source = InodeId::new(InodeKind::Directory, ShardId(7), 0x12);
         let (tree, name) = (InodeId::ROOT, Name::new(*b"ab").unwrap());
-        let series = DirectorySeries { tree, source };
+        let series = CopySeries { tree, source };
         let position = sort_key(&name, source);
         let key = series.entry(SnapshotSection::Sorted, &position, 9);
         let pinned = "050008000000000000000800000000120761622f00fffffffffffffff6";

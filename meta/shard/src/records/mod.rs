@@ -309,6 +309,10 @@ pub struct GarbageRecord {
 pub struct ShardCounters {
     pub(crate) next_inode: u64,
     pub(crate) next_block: u64,
+    /// The numbers of frozen directories from here on are free.
+    pub(crate) next_frozen_directory: u64,
+    /// That counter after the last restore. A lost state may have used the reserved numbers below.
+    pub(crate) restored_frozen_directory: u64,
     pub(crate) files: u64,
     pub(crate) directories: u64,
     pub(crate) transients: u64,
@@ -317,6 +321,20 @@ pub struct ShardCounters {
     pub(crate) garbage_blocks: u64,
     /// Log time of the last accepted change.
     pub(crate) now: Time,
+}
+
+impl ShardCounters {
+    /// Replaces all that a walk over the shard can count.
+    pub(crate) const fn with_sums(self, sums: Self) -> Self {
+        Self {
+            next_inode: self.next_inode,
+            next_block: self.next_block,
+            next_frozen_directory: self.next_frozen_directory,
+            restored_frozen_directory: self.restored_frozen_directory,
+            now: self.now,
+            ..sums
+        }
+    }
 }
 
 /// The number of blocks that a file has on one block service.

@@ -2,12 +2,14 @@
 
 use eggs_machine::Stored;
 use eggs_proto::shard::{ContentPart, FrozenInode, InodeImage};
-use eggs_proto::snapshot::{DigestDetail, MerkleDigest, SnapshotCatalog, SnapshotId};
+use eggs_proto::snapshot::{
+    DigestDetail, MerkleDigest, SnapshotCatalog, SnapshotId, SnapshotRange,
+};
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{Attributes, InodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::keys::snapshot::DirectorySeries;
+use crate::keys::snapshot::CopySeries;
 
 /// The snapshots and the schedule of a directory. An empty catalog has no row.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -26,7 +28,7 @@ pub(crate) struct FrozenRecord {
 /// What only a frozen directory or only a frozen file has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum FrozenBody {
-    /// A directory belongs to one snapshot.
+    /// A directory names the snapshot that has made it, and its parent in that one.
     Directory {
         snapshot: SnapshotId,
         parent: InodeId,
@@ -39,11 +41,11 @@ pub(crate) enum FrozenBody {
         /// The number of entries of this shard and of members that refer to the file.
         references: u32,
         /// The series and the first snapshot of its entry, as long as it has had only that one.
-        home: Option<(DirectorySeries, u64)>,
+        home: Option<(CopySeries, u64)>,
     },
 }
 
-/// An inode that one snapshot keeps until it is released.
+/// An inode that a range of snapshots keeps until it is released.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct MemberRecord {
     pub(crate) frozen: InodeId,
@@ -52,16 +54,19 @@ pub(crate) struct MemberRecord {
     pub(crate) unswept: Option<Vec<u8>>,
 }
 
-/// The frozen copy of a directory in one snapshot.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct CopyRecord(pub(crate) InodeId);
+/// Finds a member by its source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CopyRecord {
+    pub(crate) frozen: InodeId,
+    pub(crate) range: SnapshotRange,
+}
 
 /// A name in a range of snapshots. The key has the beginning of the range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EntryRecord {
     /// The number of the first snapshot that no longer has the entry, if there has been one.
     pub(crate) end: Option<u64>,
-    /// The frozen inode.
+    /// The frozen inode. A directory has its number at position 0.
     pub(crate) inode: InodeId,
     /// The attributes of its source, if that is a file of this shard.
     pub(crate) source: Option<Attributes>,
@@ -96,7 +101,7 @@ impl Stored for MemberRecord {
     const WHAT: &'static str = "members of snapshots";
 }
 impl Stored for CopyRecord {
-    const WHAT: &'static str = "copies of directories";
+    const WHAT: &'static str = "copies of inodes";
 }
 impl Stored for EntryRecord {
     const WHAT: &'static str = "entries of snapshots";

@@ -266,6 +266,8 @@ fn counter_records_are_pinned() {
     let counters = ShardCounters {
         next_inode: 1,
         next_block: 2,
+        next_frozen_directory: 11,
+        restored_frozen_directory: 10,
         files: 3,
         directories: 4,
         transients: 5,
@@ -274,14 +276,14 @@ fn counter_records_are_pinned() {
         garbage_blocks: 8,
         now: Time(9),
     };
-    check(&counters, expect!["01010203040506070809"]);
+    check(&counters, expect!["0101020b0a03040506070809"]);
     let recount = crate::state::ShardRecount {
         place: crate::state::RecountPosition::Garbage(Some(BlockId(10))),
         sums: counters,
     };
     check(
         &crate::state::RunningRecount::Shard(recount),
-        expect!["010001010a010203040506070809"],
+        expect!["010001010a01020b0a03040506070809"],
     );
 }
 

@@ -6,7 +6,7 @@ use eggs_proto::shard::{
     ShareExtents, SharedExtents, SnapshotUpdate, StoreDigests, UpdateSnapshot,
 };
 use eggs_proto::snapshot::{
-    FROZEN_BATCH_MAX, RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotOrigin,
+    FROZEN_BATCH_MAX, RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotOrigin, SnapshotRange,
 };
 use eggs_proto::{InodeId, InodeKind, Name, Refusal};
 
@@ -136,8 +136,8 @@ impl Run {
     }
 
     /// The snapshots of which the shard keeps a part although no catalog has them.
-    pub fn deleted_snapshots(&self) -> Vec<SnapshotId> {
-        let mut kept: Vec<SnapshotId> = Vec::new();
+    pub fn deleted_snapshots(&self) -> Vec<SnapshotRange> {
+        let mut kept: Vec<SnapshotRange> = Vec::new();
         loop {
             let after = kept.last().copied();
             match self.cluster.query(&ShardQuery::VisitSnapshots { after }) {
@@ -146,19 +146,19 @@ impl Run {
                 other => panic!("{other:?}"),
             }
         }
-        kept.retain(|id| !self.model.snapshots.contains_key(id));
+        kept.retain(|range| !self.model.snapshots.keys().any(|id| range.contains(*id)));
         kept
     }
 
     /// Sends one request of the collector, which may not be the last one for its snapshot.
     fn release_part(&mut self, which: usize) -> (Outcome, Outcome) {
-        let Some(snapshot) = pick(self.deleted_snapshots().into_iter(), which) else {
+        let Some(range) = pick(self.deleted_snapshots().into_iter(), which) else {
             return NOTHING;
         };
-        let real = self.cluster.change(ReleaseSnapshot { snapshot });
+        let real = self.cluster.change(ReleaseSnapshot { range });
         let real = real.map(|reply| {
             let JobProgress { finished } = reply.try_into().unwrap();
-            assert!(!finished || !self.deleted_snapshots().contains(&snapshot));
+            assert!(!finished || !self.deleted_snapshots().contains(&range));
         });
         (real, Ok(()))
     }

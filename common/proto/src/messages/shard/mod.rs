@@ -66,10 +66,10 @@ pub use reply::{
     TransientInfo, Usage,
 };
 pub use snapshot::{
-    BeginSnapshot, CaptureQuery, CaptureReply, DirectoryDifferences, EntryDetails, EntryTarget,
-    FreezeInodes, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection, HeldSpacePage,
-    HoldingFile, InodeImage, RecordEntries, RecordedEntry, ReleaseSnapshot, ScheduleSnapshots,
-    SnapshotUpdate, StoreDigests, UpdateSnapshot,
+    BeginSnapshot, CaptureQuery, CaptureReply, CapturedInode, DirectoryDifferences, EntryDetails,
+    EntryTarget, FreezeInodes, FrozenEntry, FrozenInode, FrozenPage, FrozenSelection,
+    HeldSpacePage, HoldingFile, InodeImage, NameDifference, RecordEntries, RecordedEntry,
+    ReleaseSnapshot, ScheduleSnapshots, SnapshotUpdate, StoreDigests, UpdateSnapshot,
 };
 pub use sorted::{NameScope, SortedEntry, SortedListing, SortedPage};
 pub use totals::{

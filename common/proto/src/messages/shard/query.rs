@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::VersionKey;
 use crate::fsck::{FsckCursor, TreeCursor};
-use crate::snapshot::SnapshotId;
+use crate::snapshot::SnapshotRange;
 use crate::{BlockId, BlockServiceId, Cookie, InodeId, Name, NameHash, Time, XattrName};
 
 /// Position in a directory listing: the next entry is the first one after it.
@@ -190,11 +190,11 @@ pub enum ShardQuery {
         /// The maximum number of entries.
         limit: u32,
     },
-    /// The snapshots of which this shard keeps a part, deleted or not. The listing has ended if the
-    /// page is empty. → `Snapshots`
+    /// The ranges of snapshots for which this shard keeps inodes, deleted or not. The listing has
+    /// ended if the page is empty. → `Snapshots`
     VisitSnapshots {
         /// The last entry of the previous page.
-        after: Option<SnapshotId>,
+        after: Option<SnapshotRange>,
     },
     /// The first of these frozen inodes, as many as fit into a reply. → `FrozenInodes`
     DescribeFrozen {

@@ -8,7 +8,7 @@ use super::{
     VersionKind,
 };
 use crate::fsck::{FsckPage, TreeFsckPage};
-use crate::snapshot::{SnapshotCatalog, SnapshotId, SnapshotInfo};
+use crate::snapshot::{SnapshotCatalog, SnapshotInfo, SnapshotRange};
 use crate::tree::{TreeReport, TreeTotals};
 use crate::{
     Attributes, BlockFacts, ContentStamp, Cookie, Extent, FileTime, InodeId, MacTag, Name,
@@ -138,7 +138,7 @@ pub enum ShardReply {
     /// The snapshots of a directory.
     Catalog(SnapshotCatalog),
     /// Snapshots of which the shard keeps a part.
-    Snapshots(Vec<SnapshotId>),
+    Snapshots(Vec<SnapshotRange>),
     /// Frozen inodes.
     FrozenInodes(Vec<FrozenInode>),
     /// A page of a frozen directory.
@@ -178,7 +178,7 @@ variants! {
     HoldingFiles(Vec<HoldingFile>)
     Quotas(Vec<QuotaUse>)
     Snapshot(Box<SnapshotInfo>)
-    Snapshots(Vec<SnapshotId>)
+    Snapshots(Vec<SnapshotRange>)
     Fsck(FsckPage)
     Committed(CommittedFile)
     Dentry(Dentry)

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::DirectoryCursor;
 use crate::snapshot::{
-    DigestDetail, MerkleDigest, SnapshotId, SnapshotLineage, SnapshotOrigin, SnapshotSchedule,
+    DigestDetail, MerkleDigest, SnapshotId, SnapshotLineage, SnapshotOrigin, SnapshotRange,
+    SnapshotSchedule,
 };
 use crate::tree::TreeSums;
 use crate::{Attributes, FileTime, InodeId, Name, Xattr};
@@ -78,21 +79,25 @@ pub struct InodeImage {
 }
 
 /// Freezes directories of this shard, and files whose names are on other shards. The reply has the
-/// frozen inodes in the same order. Each stays until the snapshot is released.
+/// frozen inodes in the same order. The rest of the chain inherits them.
 ///
-/// Refused with `NoVersion` if the content of a file is gone, and with `NoSnapshot` if a later
-/// snapshot of the tree has begun.
+/// Refused with `NoVersion` if the content of a file is gone, and with `NoSnapshot` if the snapshot
+/// is no longer being recorded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FreezeInodes {
     /// The snapshot.
     pub snapshot: SnapshotId,
     /// Each inode, after the frozen directory that names it. For the root, that is the catalog.
     pub inodes: Vec<(InodeId, InodeImage)>,
+    /// Frozen inodes that the snapshot would inherit, but that have left the tree.
+    pub departed: Vec<InodeId>,
 }
 
 /// Records how frozen directories differ from their last snapshots. Refused like [`FreezeInodes`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordEntries {
+    /// The snapshot, which has frozen the directories.
+    pub snapshot: SnapshotId,
     /// The entries.
     pub entries: Vec<RecordedEntry>,
 }
@@ -127,19 +132,24 @@ pub struct StoreDigests {
     pub digests: Vec<(InodeId, MerkleDigest, DigestDetail)>,
 }
 
-/// Servers only: releases a part of what this shard keeps for a snapshot that is no longer in its
-/// catalog. A repeat succeeds.
+/// Servers only: releases a part of what this shard keeps for snapshots of which none is in
+/// their catalog. A repeat succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleaseSnapshot {
-    /// The snapshot.
-    pub snapshot: SnapshotId,
+    /// The snapshots, as `VisitSnapshots` lists them.
+    pub range: SnapshotRange,
 }
 
 /// Reads of the pinned state from which a client records a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CaptureQuery {
     /// The first of these inodes, as many as fit into a reply. → `Images`
-    Images(Vec<InodeId>),
+    Images {
+        /// The snapshot that is being recorded.
+        snapshot: SnapshotId,
+        /// Each inode, after the frozen directory that names it.
+        inodes: Vec<(InodeId, InodeId)>,
+    },
     /// How a part of a directory differs from its frozen copy. → `Differences`
     Differences {
         /// The frozen directory.
@@ -153,7 +163,7 @@ pub enum CaptureQuery {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CaptureReply {
     /// The inodes, in the order of the query.
-    Images(Vec<InodeImage>),
+    Images(Vec<CapturedInode>),
     /// A page of differences.
     Differences(DirectoryDifferences),
 }
@@ -162,7 +172,7 @@ pub enum CaptureReply {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DirectoryDifferences {
     /// The names that differ, and all names of directories and of files of other shards.
-    pub entries: Vec<(Name, EntryTarget)>,
+    pub entries: Vec<NameDifference>,
     /// The sums of the files of this shard in that part, changed or not.
     pub sums: TreeSums,
     /// Where the next page begins, if there may be one.
@@ -256,4 +266,26 @@ pub struct HoldingFile {
     pub tree: InodeId,
     /// The frozen file.
     pub frozen: InodeId,
+}
+
+/// A pinned inode, and what its snapshot has of it so far.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CapturedInode {
+    /// The inode.
+    pub image: InodeImage,
+    /// The frozen copy that the snapshot inherits from its chain, or has made already.
+    pub inherited: Option<InodeId>,
+    /// Whether that copy has these attributes and, if it is a directory, this parent.
+    pub is_unchanged: bool,
+}
+
+/// A name that may differ between a directory and its frozen copy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NameDifference {
+    /// The name.
+    pub name: Name,
+    /// What it refers to in the directory.
+    pub target: EntryTarget,
+    /// What it refers to in the copy, if that is a result of [`FreezeInodes`].
+    pub recorded: Option<InodeId>,
 }

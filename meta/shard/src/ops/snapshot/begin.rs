@@ -2,11 +2,11 @@
 
 use eggs_proto::shard::BeginSnapshot;
 use eggs_proto::snapshot::{
-    CATALOG_NAME, MerkleDigest, RECORDING_MS, SNAPSHOTS_MAX, SnapshotId, SnapshotIdentity,
-    SnapshotInfo, SnapshotLineage, SnapshotOrigin, SnapshotStage,
+    CATALOG_NAME, CHAIN_LENGTH, MerkleDigest, RECORDING_MS, SNAPSHOTS_MAX, SnapshotCatalog,
+    SnapshotId, SnapshotIdentity, SnapshotInfo, SnapshotLineage, SnapshotOrigin, SnapshotStage,
 };
 use eggs_proto::tree::TreeSums;
-use eggs_proto::{InodeKind, Name, Refusal};
+use eggs_proto::{InodeId, Name, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
@@ -51,10 +51,13 @@ impl Operation for BeginSnapshot {
             }
             catalog.snapshots.pop();
         }
-        if catalog.snapshots.len() >= SNAPSHOTS_MAX {
+        // Junk of clients must not stop a schedule.
+        let is_peer = |info: &&SnapshotInfo| info.origin.is_privileged() == origin.is_privileged();
+        if catalog.published().filter(is_peer).count() >= SNAPSHOTS_MAX {
             return Err(Refusal::TooManySnapshots.into());
         }
-        let root = state.fresh_frozen(InodeKind::Directory);
+        let root = next_root(state, &catalog)?;
+        catalog.last_root = Some(root);
         let deadline = state.steady.plus_ms(RECORDING_MS);
         let (date, parent) = (state.now, catalog.newest);
         let lineage = copy_of.unwrap_or(SnapshotLineage {
@@ -77,5 +80,20 @@ impl Operation for BeginSnapshot {
         catalog.snapshots.push(info.clone());
         state.put_catalog(tree, catalog)?;
         Ok(info.into())
+    }
+}
+
+/// Continues the chain of the snapshot that began last, if that is complete and still there.
+/// Otherwise its recorder may still write, or the collector may be releasing its members.
+fn next_root(state: &mut ShardState<'_>, catalog: &SnapshotCatalog) -> Result<InodeId, Refusal> {
+    match catalog.published().next_back().map(|info| info.id.root) {
+        Some(last)
+            if catalog.last_root == Some(last)
+                && last.chain_position() + 1 < CHAIN_LENGTH
+                && !state.precedes_restore(last) =>
+        {
+            Ok(last.at_position(last.chain_position() + 1))
+        }
+        Some(_) | None => state.reserve_chain(),
     }
 }

@@ -1,19 +1,17 @@
-//! Makes directories, and files with names on other shards, members of a snapshot. A repeat returns
-//! the same frozen inodes.
+//! Makes directories, and files with names on other shards, members of a snapshot and of the rest
+//! of its chain. A repeat returns the same frozen inodes.
 //!
 //! A new frozen directory begins with the entries of the previous copy. `RecordEntries` then says
 //! what differs.
 
 use eggs_proto::shard::{FreezeInodes, InodeImage};
 use eggs_proto::snapshot::{DigestDetail, FROZEN_BATCH_MAX, SnapshotId};
-use eggs_proto::{
-    InodeId, InodeKind, InvalidArgument, MODE_MASK, Refusal, SPECIAL_MASK, xattrs_fit,
-};
+use eggs_proto::{InodeId, InvalidArgument, MODE_MASK, Refusal, SPECIAL_MASK, xattrs_fit};
 
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::records::snapshot::{FrozenBody, FrozenRecord, MemberRecord};
+use crate::records::snapshot::{CopyRecord, FrozenBody, FrozenRecord};
 use crate::result::OpResult;
-use crate::state::{FrozenDirectory, ShardState, StateReader};
+use crate::state::{ShardState, StateReader};
 
 impl Operation for FreezeInodes {
     type Decision = ();
@@ -26,10 +24,13 @@ impl Operation for FreezeInodes {
         if !is_tree || !root.is_directory() || !root.is_frozen() || root.shard() != tree.shard() {
             return Err(InvalidArgument::Kind.into());
         }
-        if self.inodes.len() > FROZEN_BATCH_MAX {
+        if self.inodes.len() + self.departed.len() > FROZEN_BATCH_MAX {
             return Err(InvalidArgument::List.into());
         }
         state.note_snapshot_change()?;
+        for frozen in self.departed {
+            drop_member(state, snapshot, frozen)?;
+        }
         let inodes = self.inodes.into_iter();
         inodes
             .map(|(parent, image)| add_member(state, snapshot, parent, image))
@@ -62,15 +63,45 @@ fn add_member(
 ) -> OpResult<InodeId> {
     check_image(state.read(), &image)?;
     let source = image.attributes.inode;
-    let frozen = match state.read().member(snapshot, source)? {
-        Some(known) if known.unswept.is_some() => return Err(Refusal::NoSnapshot.into()),
-        Some(known) => return Ok(known.frozen),
-        None if source.is_directory() => freeze_directory(state, snapshot, parent, image)?,
-        None => state.freeze_file(snapshot.tree, image, None)?,
+
+    let (newest, range) = (
+        state.read().newest_copy(snapshot.tree, source)?,
+        snapshot.rest_of_chain(),
+    );
+    match newest {
+        Some(own) if own.range.first == snapshot => return Ok(own.frozen),
+        Some(later) if later.range.first > snapshot => return Err(Refusal::NoSnapshot.into()),
+        // A member without a copy is being released.
+        _ if state.read().member(range, source)?.is_some() => {
+            return Err(Refusal::NoSnapshot.into());
+        }
+        Some(_) | None => {}
+    }
+    let inherited = newest.filter(|copy| copy.range.contains(snapshot));
+    if let Some(copy) = inherited {
+        state.end_member(source, copy, snapshot);
+    }
+    let frozen = match source.is_directory() {
+        true => freeze_directory(state, snapshot, parent, image, inherited)?,
+        false => state.freeze_file(snapshot.tree, image, None)?,
     };
-    let unswept = None;
-    state.set_member(snapshot, source, Some(&MemberRecord { frozen, unswept }));
+    state.add_member(source, CopyRecord { frozen, range });
     Ok(frozen)
+}
+
+fn drop_member(state: &mut ShardState<'_>, snapshot: SnapshotId, frozen: InodeId) -> OpResult<()> {
+    let source = state
+        .read()
+        .find_frozen(frozen)?
+        .map(|it| it.image.attributes.inode);
+    if let Some(source) = source
+        && let Some(copy) = state.read().newest_copy(snapshot.tree, source)?
+        && copy.range.contains(snapshot)
+        && copy.range.first != snapshot
+    {
+        state.end_member(source, copy, snapshot);
+    }
+    Ok(())
 }
 
 fn freeze_directory(
@@ -78,6 +109,7 @@ fn freeze_directory(
     snapshot: SnapshotId,
     parent: InodeId,
     image: InodeImage,
+    inherited: Option<CopyRecord>,
 ) -> OpResult<InodeId> {
     let (id, parent) = if image.attributes.inode == snapshot.tree {
         if !state.read().catalog(snapshot.tree)?.contains(snapshot) {
@@ -85,7 +117,9 @@ fn freeze_directory(
         }
         (snapshot.root, snapshot.tree.to_catalog())
     } else if parent.is_frozen() && parent.is_directory() {
-        (state.fresh_frozen(InodeKind::Directory), parent)
+        // With the same numbers, its entry and its subdirectories stay valid.
+        let reserved = inherited.map_or_else(|| state.reserve_chain(), |it| Ok(it.frozen))?;
+        (reserved.at_position(snapshot.number()), parent)
     } else {
         return Err(InvalidArgument::Kind.into());
     };
@@ -95,11 +129,6 @@ fn freeze_directory(
         detail: DigestDetail::None,
         body: FrozenBody::Directory { snapshot, parent },
     };
-    let dir = FrozenDirectory::from_record(&record)?;
-    if !(state.read().copies_from(dir.series, dir.number, 1)?).is_empty() {
-        return Err(Refusal::NoSnapshot.into());
-    }
-    state.set_copy(dir, Some(id));
     state.set_frozen(id, Some(&record));
     Ok(id)
 }

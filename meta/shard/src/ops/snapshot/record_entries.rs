@@ -3,7 +3,7 @@
 //! Only the newest copy of a directory accepts entries, and only until it has a digest.
 
 use eggs_proto::shard::{EntryTarget, RecordEntries, RecordedEntry};
-use eggs_proto::snapshot::FROZEN_BATCH_MAX;
+use eggs_proto::snapshot::{FROZEN_BATCH_MAX, SnapshotId};
 use eggs_proto::{InodeId, InvalidArgument, Name, Refusal};
 
 use super::freeze_inodes::check_image;
@@ -22,7 +22,7 @@ impl Operation for RecordEntries {
             return Err(InvalidArgument::List.into());
         }
         for entries in self.entries.chunk_by(|a, b| a.dir == b.dir) {
-            record_directory(state, entries)?;
+            record_directory(state, self.snapshot, entries)?;
         }
         Ok(())
     }
@@ -37,11 +37,15 @@ struct OpenCopy {
 }
 
 /// Records entries of one directory.
-fn record_directory(state: &mut ShardState<'_>, entries: &[RecordedEntry]) -> OpResult<()> {
+fn record_directory(
+    state: &mut ShardState<'_>,
+    snapshot: SnapshotId,
+    entries: &[RecordedEntry],
+) -> OpResult<()> {
     let Some(first) = entries.first() else {
         return Ok(());
     };
-    let copy = open_copy(state, first.dir)?;
+    let copy = open_copy(state, snapshot, first.dir)?;
     let series = copy.dir.series;
     // In the first snapshot of a directory, one seek replaces a seek for each name.
     let position = |entry: &RecordedEntry| series.hashed_position(&entry.name);
@@ -62,16 +66,18 @@ fn record_directory(state: &mut ShardState<'_>, entries: &[RecordedEntry]) -> Op
     Ok(())
 }
 
-fn open_copy(state: &ShardState<'_>, id: InodeId) -> OpResult<OpenCopy> {
+fn open_copy(state: &ShardState<'_>, snapshot: SnapshotId, id: InodeId) -> OpResult<OpenCopy> {
     let read = state.read();
     read.check_shard(id)?;
     let record = read.find_frozen(id)?.ok_or(Refusal::NoSnapshot)?;
-    let dir = FrozenDirectory::from_record(&record)?;
-    let numbers = read.last_copies(dir.series)?;
-    if numbers.first() != Some(&dir.number) || record.digest.is_some() {
+    let dir = FrozenDirectory::from_record(id, &record)?;
+    let copies = read.last_copies(dir.series, 2)?;
+    if copies.first().map(|it| (it.range.first, it.frozen)) != Some((snapshot, id))
+        || record.digest.is_some()
+    {
         return Err(Refusal::NoSnapshot.into());
     }
-    let previous = numbers.get(1).copied();
+    let previous = copies.get(1).map(|it| it.range.first.number());
     Ok(OpenCopy { dir, previous })
 }
 
@@ -82,7 +88,7 @@ fn record_name(
     known: Option<FoundEntry>,
     target: &EntryTarget,
 ) -> OpResult<()> {
-    let FrozenDirectory { series, number } = dir;
+    let FrozenDirectory { series, number, .. } = dir;
     // A later snapshot has been here. It is being released, or this copy would not be the newest.
     if known.is_some_and(|known| known.record.end.unwrap_or(known.first) > number) {
         return Err(Refusal::NoSnapshot.into());
@@ -100,10 +106,12 @@ fn record_name(
         EntryTarget::Inode(inode) if !inode.is_frozen() || is_local_file(state, *inode) => {
             return Err(InvalidArgument::Kind.into());
         }
-        EntryTarget::Inode(inode) if known.is_some_and(|it| it.record.inode == *inode) => {
+        EntryTarget::Inode(inode)
+            if known.is_some_and(|it| it.record.inode == inode.at_position(0)) =>
+        {
             return Ok(());
         }
-        EntryTarget::Inode(inode) => Some((*inode, None)),
+        EntryTarget::Inode(inode) => Some((inode.at_position(0), None)),
     };
     match known {
         Some(mut known) if previous.is_some_and(|previous| known.first <= previous) => {

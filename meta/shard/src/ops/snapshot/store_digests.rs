@@ -27,9 +27,13 @@ impl Operation for StoreDigests {
             if *record.digest.get_or_insert(digest) != digest {
                 return Err(Refusal::Changed.into());
             }
-            state.set_frozen(id, Some(&record));
+            let stored_as = match record.body {
+                FrozenBody::Directory { snapshot, .. } => id.at_position(snapshot.number()),
+                FrozenBody::File { .. } => id,
+            };
+            state.set_frozen(stored_as, Some(&record));
             if let FrozenBody::Directory { snapshot, .. } = record.body
-                && snapshot.root == id
+                && snapshot.root == stored_as
             {
                 let mut catalog = state.read().catalog(snapshot.tree)?;
                 let mut all = catalog.snapshots.iter_mut();

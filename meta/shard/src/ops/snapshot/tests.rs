@@ -5,11 +5,12 @@ use eggs_proto::fsck::FindingCode;
 use eggs_proto::shard::{
     AddInline, BeginSnapshot, CaptureQuery, CaptureReply, CollectVersion, ContentChange,
     DetachDirectory, EntryTarget, FreezeInodes, FrozenInode, JobProgress, KeepOld, LastContent,
-    RecordEntries, RecordedEntry, ReleaseSnapshot, Replace, SetAttributes, ShardQuery, ShardReply,
-    SnapshotUpdate, StoreDigests, UnlinkFile, UpdateSnapshot,
+    NameDifference, RecordEntries, RecordedEntry, ReleaseSnapshot, Replace, SetAttributes,
+    ShardQuery, ShardReply, SnapshotUpdate, StoreDigests, UnlinkFile, UpdateSnapshot,
 };
 use eggs_proto::snapshot::{
-    CATALOG_NAME, MerkleDigest, RECORDING_MS, SnapshotId, SnapshotInfo, SnapshotOrigin,
+    CATALOG_NAME, CHAIN_LENGTH, MerkleDigest, RECORDING_MS, SNAPSHOTS_MAX, SnapshotId,
+    SnapshotInfo, SnapshotOrigin,
 };
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{AttributeChange, InodeId, PAGE_BYTES, Refusal, ShardId, Time};
@@ -17,7 +18,8 @@ use eggs_proto::{AttributeChange, InodeId, PAGE_BYTES, Refusal, ShardId, Time};
 use crate::invariants::check;
 use crate::keys::SNAPSHOTS;
 use crate::keys::snapshot::SnapshotSection;
-use crate::state::KeyRange;
+use crate::records::snapshot::CatalogRecord;
+use crate::state::{KeyRange, StateReader};
 use crate::testing::{Answer, Bench, ROOT, T1, name, place, replace};
 use crate::{CaptureStates, answer_capture, has_expired_since};
 
@@ -40,12 +42,19 @@ impl Bench {
 
     /// Records a directory without subdirectories. Returns the number of changed entries.
     fn record(&mut self, snapshot: SnapshotId, pinned: &MemoryStore) -> Result<usize, Refusal> {
-        let top = CaptureQuery::Images(vec![snapshot.tree]);
+        let top = CaptureQuery::Images {
+            snapshot,
+            inodes: vec![(ROOT, snapshot.tree)],
+        };
         let CaptureReply::Images(images) = self.capture(pinned, &top)? else {
             panic!("no images");
         };
-        let inodes = images.into_iter().map(|image| (ROOT, image)).collect();
-        self.change(FreezeInodes { snapshot, inodes })?;
+        let inodes = images.into_iter().map(|it| (ROOT, it.image)).collect();
+        self.change(FreezeInodes {
+            snapshot,
+            inodes,
+            departed: Vec::new(),
+        })?;
         let (dir, mut after, mut count) = (snapshot.root, None, 0);
         loop {
             let query = CaptureQuery::Differences { dir, after };
@@ -53,9 +62,9 @@ impl Bench {
                 panic!("no differences");
             };
             count += page.entries.len();
-            let entry = |(name, target)| RecordedEntry { dir, name, target };
+            let entry = |NameDifference { name, target, .. }| RecordedEntry { dir, name, target };
             let entries = page.entries.into_iter().map(entry).collect();
-            self.change(RecordEntries { entries })?;
+            self.change(RecordEntries { snapshot, entries })?;
             after = page.next;
             if after.is_none() {
                 return Ok(count);
@@ -79,7 +88,11 @@ impl Bench {
     fn release(&mut self, snapshot: SnapshotId) {
         let _may_have_expired = self.update(snapshot, SnapshotUpdate::Delete);
         let finished = ShardReply::Progress(JobProgress { finished: true });
-        while self.serve(ReleaseSnapshot { snapshot }).unwrap() != finished {}
+        let copy = StateReader::new(ShardId(0), &self.store)
+            .own_copy(snapshot, snapshot.tree)
+            .unwrap();
+        let range = copy.map_or(snapshot.rest_of_chain(), |it| it.range);
+        while self.serve(ReleaseSnapshot { range }).unwrap() != finished {}
     }
 
     /// Removes a name and its old versions.
@@ -244,7 +257,10 @@ fn expired_recorder_cannot_change_a_later_snapshot() {
     let (later, changed) = bench.snapshot("s");
     let (dir, name, target) = (zombie.root, name("f"), EntryTarget::Gone);
     let entries = vec![RecordedEntry { dir, name, target }];
-    let refused = bench.change(RecordEntries { entries });
+    let refused = bench.change(RecordEntries {
+        snapshot: zombie,
+        entries,
+    });
     assert_eq!((changed, refused), (0, Err(Refusal::NoSnapshot)));
     bench.release(zombie);
     assert_eq!(bench.names(later.root).unwrap(), ["f"]);
@@ -345,4 +361,58 @@ fn fsck_notices_the_loss_of_any_row_but_a_catalog() {
             "{section:?}"
         );
     }
+}
+
+#[test]
+fn chain_ends_when_full_and_after_a_deletion_a_failure_or_a_restore() {
+    let (mut bench, mut last) = (Bench::new(), None);
+    let mut take = |bench: &mut Bench| {
+        let id = bench.snapshot(&format!("{last:?}")).0;
+        assert!(last.replace(id.number()) < Some(id.number()));
+        id
+    };
+    let mut previous = take(&mut bench);
+    for count in 1..=CHAIN_LENGTH + 1 {
+        let next = take(&mut bench);
+        assert_eq!(next.root.chain_position(), count % CHAIN_LENGTH);
+        bench.release(std::mem::replace(&mut previous, next));
+    }
+    let newest = take(&mut bench);
+    bench.release(newest);
+    assert_eq!(bench.names(newest.root), Err(Refusal::NotFound));
+    assert_eq!(take(&mut bench).root.chain_position(), 0);
+    let unrecorded = bench.begin_in(ROOT, "failed").unwrap();
+    assert_eq!(
+        bench.update(unrecorded, SnapshotUpdate::Publish(TreeSums::default())),
+        Err(Refusal::NotFound)
+    );
+    bench.wait_ms(RECORDING_MS);
+    assert_eq!(take(&mut bench).root.chain_position(), 0);
+    crate::restore::skip_ids(ShardId(0), &mut bench.store, Time(1)).unwrap();
+    assert_eq!(
+        [(); 2].map(|()| take(&mut bench).root.chain_position()),
+        [0, 1]
+    );
+}
+
+#[test]
+fn snapshots_of_clients_leave_room_for_those_of_operators() {
+    let mut bench = Bench::new();
+    bench.snapshot("junk");
+    let mut catalog = StateReader::new(ShardId(0), &bench.store)
+        .catalog(ROOT)
+        .unwrap();
+    catalog.snapshots = vec![catalog.snapshots[0].clone(); SNAPSHOTS_MAX];
+    let full = eggs_machine::to_bytes(&CatalogRecord(catalog));
+    bench
+        .store
+        .put(SNAPSHOTS, &SnapshotSection::Catalogs.key(&[ROOT]), &full);
+    let begin = BeginSnapshot {
+        tree: ROOT,
+        name: name("good"),
+        origin: SnapshotOrigin::Request,
+        copy_of: None,
+    };
+    assert_eq!(bench.change(begin.clone()), Err(Refusal::TooManySnapshots));
+    bench.serve(begin).unwrap();
 }

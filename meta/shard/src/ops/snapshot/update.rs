@@ -28,6 +28,11 @@ impl Operation for UpdateSnapshot {
         info.holds.retain(|hold| state.steady < hold.until);
         let is_client = state.caller == PeerRole::Client;
         match (self.update, info.stage) {
+            (SnapshotUpdate::Renew | SnapshotUpdate::Publish(_) | SnapshotUpdate::Delete, _)
+                if is_client && info.origin.is_privileged() =>
+            {
+                return Err(Refusal::Forbidden.into());
+            }
             (SnapshotUpdate::Renew | SnapshotUpdate::Publish(_), SnapshotStage::Published) => {
                 return Ok(());
             }
@@ -36,7 +41,10 @@ impl Operation for UpdateSnapshot {
                 info.stage = SnapshotStage::Recording { deadline };
             }
             (SnapshotUpdate::Publish(sums), SnapshotStage::Recording { .. }) => {
-                state.read().frozen(id.root)?;
+                state
+                    .read()
+                    .own_copy(id, id.tree)?
+                    .ok_or(Refusal::NotFound)?;
                 (info.stage, info.sums) = (SnapshotStage::Published, sums);
                 let lineage = info.lineage;
                 remember_snapshot(&mut catalog, lineage);

@@ -7,9 +7,10 @@ use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, StoreRead, from_bytes};
 use eggs_proto::shard::{
-    CaptureQuery, CaptureReply, DirectoryCursor, DirectoryDifferences, EntryTarget, InodeImage,
+    CaptureQuery, CaptureReply, CapturedInode, DirectoryCursor, DirectoryDifferences, EntryTarget,
+    InodeImage, NameDifference,
 };
-use eggs_proto::snapshot::FROZEN_BATCH_MAX;
+use eggs_proto::snapshot::{FROZEN_BATCH_MAX, SnapshotId};
 use eggs_proto::tree::TreeSums;
 use eggs_proto::{Attributes, InodeId, InvalidArgument, Refusal, ShardId, Time};
 
@@ -18,7 +19,7 @@ use super::listing::{continue_if, position_after};
 use crate::keys;
 use crate::keys::snapshot::{self as key, SnapshotSection};
 use crate::queries::page::ReplyPage;
-use crate::records::snapshot::{EntryRecord, is_unchanged};
+use crate::records::snapshot::{EntryRecord, FrozenBody, FrozenRecord, is_unchanged};
 use crate::records::{DentryRecord, InodeRecord};
 use crate::result::{OpResult, split_refusal};
 use crate::state::{FrozenDirectory, KeyRange, StateReader, visit_range};
@@ -44,7 +45,9 @@ pub fn answer_capture(
     let pinned = StateReader::new(shard, states.pinned);
     let current = StateReader::new(shard, states.current);
     split_refusal(match query {
-        CaptureQuery::Images(inodes) => read_images(pinned, inodes).map(CaptureReply::Images),
+        CaptureQuery::Images { snapshot, inodes } => {
+            read_images([pinned, current], *snapshot, inodes).map(CaptureReply::Images)
+        }
         CaptureQuery::Differences { dir, after } => find_copy(current, *dir)
             .and_then(|copy| {
                 compare_directory(
@@ -73,20 +76,51 @@ pub fn has_expired_since(
     Ok(has_no_owner && file.deadline().is_some_and(|deadline| deadline >= since))
 }
 
-fn read_images(pinned: StateReader<'_>, inodes: &[InodeId]) -> OpResult<Vec<InodeImage>> {
+fn read_images(
+    [pinned, current]: [StateReader<'_>; 2],
+    snapshot: SnapshotId,
+    inodes: &[(InodeId, InodeId)],
+) -> OpResult<Vec<CapturedInode>> {
     if inodes.len() > FROZEN_BATCH_MAX {
         return Err(InvalidArgument::List.into());
     }
     let mut page = ReplyPage::new(u32::MAX);
-    for id in inodes {
+    for (parent, id) in inodes {
         let (attributes, xattrs) = (read_attributes(pinned, *id)?, pinned.xattrs(*id)?);
         let image = InodeImage { attributes, xattrs };
         let bytes = image_bytes(&image);
-        if page.add_entry(image, bytes).is_break() {
+        let captured = compare_inode(current, snapshot, *parent, image)?;
+        if page.add_entry(captured, bytes).is_break() {
             break;
         }
     }
     Ok(page.entries)
+}
+
+fn compare_inode(
+    current: StateReader<'_>,
+    snapshot: SnapshotId,
+    dir: InodeId,
+    image: InodeImage,
+) -> OpResult<CapturedInode> {
+    let copy = current.newest_copy(snapshot.tree, image.attributes.inode)?;
+    let frozen = copy
+        .filter(|it| it.range.contains(snapshot))
+        .map(|it| it.frozen);
+    let is_same = |record: FrozenRecord| {
+        let has_moved = matches!(record.body, FrozenBody::Directory { parent, .. } if parent.at_position(snapshot.number()) != dir);
+        !has_moved
+            && is_unchanged(&record.image.attributes, &image.attributes)
+            && record.image.xattrs == image.xattrs
+    };
+    Ok(CapturedInode {
+        inherited: frozen.map(|it| it.at_position(snapshot.number())),
+        is_unchanged: frozen
+            .map(|it| current.frozen(it))
+            .transpose()?
+            .is_some_and(is_same),
+        image,
+    })
 }
 
 fn read_attributes(pinned: StateReader<'_>, id: InodeId) -> OpResult<Attributes> {
@@ -125,7 +159,7 @@ struct NameWindow {
 fn find_copy(read: StateReader<'_>, id: InodeId) -> OpResult<FrozenDirectory> {
     read.check_shard(id)?;
     let record = read.find_frozen(id)?.ok_or(Refusal::NoSnapshot)?;
-    Ok(FrozenDirectory::from_record(&record)?)
+    Ok(FrozenDirectory::from_record(id, &record)?)
 }
 
 /// Answers `ListImages`.
@@ -174,8 +208,17 @@ fn compare_directory(
                 EntryTarget::File(image) => image_bytes(image),
                 EntryTarget::Gone | EntryTarget::Inode(_) => size_of::<InodeId>(),
             };
+            let recorded = pair
+                .entry
+                .filter(|it| it.source.is_none())
+                .map(|it| it.inode);
+            let difference = NameDifference {
+                name,
+                target,
+                recorded,
+            };
             if page
-                .add_entry((name, target), position.len() + bytes)
+                .add_entry(difference, position.len() + bytes)
                 .is_break()
             {
                 end = last.cloned();

@@ -91,7 +91,7 @@ pub(crate) fn find_dentry(read: StateReader<'_>, id: InodeId, name: &Name) -> Op
     }
     let dir = read.frozen_directory(id)?;
     let found = read.last_entry(dir.series, name, dir.number)?;
-    let found = found.filter(|entry| entry.record.is_in(entry.first, dir.number));
+    let found = found.and_then(|entry| dir.select_entry(entry));
     describe_entry(read, found.ok_or(Refusal::NotFound)?.record)
 }
 
@@ -137,7 +137,7 @@ fn find_parent(read: StateReader<'_>, id: InodeId) -> OpResult<InodeId> {
         return Ok(tree);
     }
     match read.frozen(id)?.body {
-        FrozenBody::Directory { parent, .. } => Ok(parent),
+        FrozenBody::Directory { parent, .. } => Ok(parent.at_position(id.chain_position())),
         FrozenBody::File { .. } => Err(Refusal::NotDirectory.into()),
     }
 }

@@ -140,7 +140,7 @@ pub(crate) fn list_frozen(
     };
     let other = other.filter(|other| other.series == dir.series);
     let is_shared = |FoundEntry { first, record }: FoundEntry| {
-        other.is_some_and(|other| record.is_in(first, other.number))
+        !record.inode.is_directory() && other.is_some_and(|other| record.is_in(first, other.number))
     };
     let (mut rows, mut skipped, mut next) = (Vec::new(), 0, None);
     read.visit_entries(dir, SnapshotSection::Sorted, from, |position, entry| {

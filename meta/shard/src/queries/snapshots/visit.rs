@@ -3,7 +3,7 @@
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::InodeId;
 use eggs_proto::shard::{HeldSpacePage, HoldingFile, ShardReply};
-use eggs_proto::snapshot::{FROZEN_BATCH_MAX, SnapshotId};
+use eggs_proto::snapshot::{FROZEN_BATCH_MAX, SnapshotRange};
 use eggs_proto::tree::TreeSums;
 
 use super::listing::continue_if;
@@ -38,10 +38,10 @@ pub(crate) fn list_catalogs(read: StateReader<'_>, after: Option<InodeId>, limit
     Ok(ShardReply::Inodes { inodes, more })
 }
 
-pub(crate) fn list_snapshots(read: StateReader<'_>, after: Option<SnapshotId>) -> OpReply {
+pub(crate) fn list_snapshots(read: StateReader<'_>, after: Option<SnapshotRange>) -> OpReply {
     let mut found = Vec::new();
     while found.len() < FROZEN_BATCH_MAX
-        && let Some(next) = read.next_snapshot(found.last().copied().or(after))?
+        && let Some(next) = read.next_range(found.last().copied().or(after))?
     {
         found.push(next);
     }

@@ -91,12 +91,7 @@ impl ShardState<'_> {
             RecountPosition::Garbage(last) => self.count_garbage(recount, last, records)?,
         };
         if finished {
-            self.counters = ShardCounters {
-                next_inode: self.counters.next_inode,
-                next_block: self.counters.next_block,
-                now: self.counters.now,
-                ..recount.sums
-            };
+            self.counters = self.counters.with_sums(recount.sums);
         }
         Ok(finished)
     }

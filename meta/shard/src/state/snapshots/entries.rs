@@ -9,12 +9,12 @@
 use std::ops::ControlFlow;
 
 use eggs_machine::bugs::{Bug, planted};
-use eggs_machine::{Fault, ScanDirection, from_bytes};
+use eggs_machine::{Fault, from_bytes};
 use eggs_proto::{InodeId, Name, Refusal};
 
 use crate::keys::SNAPSHOTS;
-use crate::keys::snapshot::{self as key, DirectorySeries, SnapshotSection};
-use crate::records::snapshot::{CopyRecord, EntryRecord, FrozenBody, FrozenRecord};
+use crate::keys::snapshot::{self as key, CopySeries, SnapshotSection};
+use crate::records::snapshot::{EntryRecord, FrozenBody, FrozenRecord};
 use crate::result::OpResult;
 use crate::state::{KeyRange, ShardState, StateReader, visit_range};
 
@@ -24,9 +24,11 @@ const STEPS_MAX: usize = if cfg!(test) { 1 } else { 16 };
 /// A frozen directory, as far as its entries are concerned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FrozenDirectory {
-    pub(crate) series: DirectorySeries,
-    /// The number of its snapshot.
+    pub(crate) series: CopySeries,
+    /// The number of the snapshot that has made the copy.
     pub(crate) number: u64,
+    /// The position in the chain at which it is read. Its subdirectories have the same one.
+    pub(crate) chain_position: u64,
 }
 
 /// An entry with the number of its first snapshot.
@@ -38,51 +40,38 @@ pub(crate) struct FoundEntry {
 
 impl FrozenDirectory {
     /// Refuses a frozen file.
-    pub(crate) const fn from_record(record: &FrozenRecord) -> Result<Self, Refusal> {
+    pub(crate) const fn from_record(id: InodeId, record: &FrozenRecord) -> Result<Self, Refusal> {
         let FrozenBody::Directory { snapshot, .. } = record.body else {
             return Err(Refusal::NotDirectory);
         };
         let (tree, source) = (snapshot.tree, record.image.attributes.inode);
         Ok(Self {
-            series: DirectorySeries { tree, source },
-            number: snapshot.root.counter(),
+            series: CopySeries { tree, source },
+            number: snapshot.number(),
+            chain_position: id.chain_position(),
         })
+    }
+
+    /// An entry as the readers of this directory see it, if they do.
+    pub(crate) fn select_entry(self, mut entry: FoundEntry) -> Option<FoundEntry> {
+        entry.record.inode = entry.record.inode.at_position(self.chain_position);
+        entry
+            .record
+            .is_in(entry.first, self.number)
+            .then_some(entry)
     }
 }
 
 impl StateReader<'_> {
     /// A frozen directory of this shard.
     pub(crate) fn frozen_directory(self, id: InodeId) -> OpResult<FrozenDirectory> {
-        Ok(FrozenDirectory::from_record(&self.frozen(id)?)?)
-    }
-
-    /// The numbers of the last two copies of a directory, the newest one first.
-    pub(crate) fn last_copies(self, series: DirectorySeries) -> Result<Vec<u64>, Fault> {
-        let range = KeyRange {
-            direction: ScanDirection::Backward,
-            ..KeyRange::under(SNAPSHOTS, &series.prefix(SnapshotSection::Copies))
-        };
-        range.read_rows(self.store, 2, |key, _| Ok(key::parse_copy(key)?.1))
-    }
-
-    /// Up to `count` copies of a directory from a number on, with their numbers.
-    pub(crate) fn copies_from(
-        self,
-        series: DirectorySeries,
-        number: u64,
-        count: usize,
-    ) -> Result<Vec<(u64, InodeId)>, Fault> {
-        let prefix = series.prefix(SnapshotSection::Copies);
-        let range = KeyRange::with_prefix(SNAPSHOTS, &prefix, series.copy(number));
-        range.read_rows(self.store, count, |key, value| {
-            Ok((key::parse_copy(key)?.1, from_bytes::<CopyRecord>(value)?.0))
-        })
+        Ok(FrozenDirectory::from_record(id, &self.frozen(id)?)?)
     }
 
     /// The newest entry of a name that began in the snapshot `number` or before. It may have ended.
     pub(crate) fn last_entry(
         self,
-        series: DirectorySeries,
+        series: CopySeries,
         name: &Name,
         number: u64,
     ) -> Result<Option<FoundEntry>, Fault> {
@@ -101,7 +90,7 @@ impl StateReader<'_> {
     /// Returns true if a series has no entry from one position to another, both included.
     pub(crate) fn lacks_entries(
         self,
-        series: DirectorySeries,
+        series: CopySeries,
         [from, to]: [&[u8]; 2],
     ) -> Result<bool, Fault> {
         let section = SnapshotSection::Entries;
@@ -116,7 +105,7 @@ impl StateReader<'_> {
     /// section and from a position on.
     pub(crate) fn visit_entries(
         self,
-        FrozenDirectory { series, number }: FrozenDirectory,
+        dir @ FrozenDirectory { series, number, .. }: FrozenDirectory,
         section: SnapshotSection,
         from: &[u8],
         mut visit: impl FnMut(&[u8], FoundEntry) -> Result<ControlFlow<()>, Fault>,
@@ -129,8 +118,8 @@ impl StateReader<'_> {
                 let (_, position, first) = key::parse_entry(key)?;
                 if first <= number {
                     let record: EntryRecord = from_bytes(value)?;
-                    if record.is_in(first, number) {
-                        return visit(position, FoundEntry { first, record });
+                    if let Some(entry) = dir.select_entry(FoundEntry { first, record }) {
+                        return visit(position, entry);
                     }
                 }
                 if position != stepped_over {
@@ -152,14 +141,8 @@ impl StateReader<'_> {
 }
 
 impl ShardState<'_> {
-    /// Notes or forgets the copy of a directory in one snapshot.
-    pub(crate) fn set_copy(&mut self, dir: FrozenDirectory, frozen: Option<InodeId>) {
-        let record = frozen.map(CopyRecord);
-        self.set_snapshot_row(&dir.series.copy(dir.number), record.as_ref());
-    }
-
     /// Writes an entry in both orders. It has the reference to a file of this shard.
-    pub(crate) fn put_entry(&mut self, series: DirectorySeries, name: &Name, entry: FoundEntry) {
+    pub(crate) fn put_entry(&mut self, series: CopySeries, name: &Name, entry: FoundEntry) {
         let [hashed, sorted] = entry_keys(series, name, entry);
         self.put(SNAPSHOTS, &hashed, &entry.record);
         let source = None;
@@ -173,7 +156,7 @@ impl ShardState<'_> {
     /// Removes an entry, and drops its reference.
     pub(crate) fn remove_entry(
         &mut self,
-        series: DirectorySeries,
+        series: CopySeries,
         name: &Name,
         entry: FoundEntry,
     ) -> Result<(), Fault> {
@@ -190,7 +173,7 @@ impl ShardState<'_> {
     /// `budget`. Returns the key to continue from, if the budget has run out.
     pub(crate) fn sweep_entries(
         &mut self,
-        series: DirectorySeries,
+        series: CopySeries,
         from: Vec<u8>,
         budget: &mut usize,
     ) -> Result<Option<Vec<u8>>, Fault> {
@@ -209,8 +192,8 @@ impl ShardState<'_> {
             *budget -= 1;
             let (_, position, first) = key::parse_entry(key)?;
             let record: EntryRecord = from_bytes(value)?;
-            let next = copies.get(copies.partition_point(|(number, _)| *number < first));
-            if !next.is_some_and(|(number, _)| record.is_in(first, *number)) {
+            let next = copies.get(copies.partition_point(|it| it.range.first.number() < first));
+            if !next.is_some_and(|it| record.is_in(first, it.range.first.number())) {
                 unused.push((key::parse_hashed(position)?.1, FoundEntry { first, record }));
             }
             Ok(ControlFlow::Continue(()))
@@ -223,7 +206,7 @@ impl ShardState<'_> {
 }
 
 /// The keys of an entry in the order of hashes and in that of sort keys.
-pub(crate) fn entry_keys(series: DirectorySeries, name: &Name, entry: FoundEntry) -> [Vec<u8>; 2] {
+pub(crate) fn entry_keys(series: CopySeries, name: &Name, entry: FoundEntry) -> [Vec<u8>; 2] {
     let hashed = series.hashed_position(name);
     let sorted = key::sort_key(name, entry.record.inode);
     [

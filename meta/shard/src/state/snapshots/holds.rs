@@ -15,7 +15,7 @@ use eggs_proto::tree::TreeSums;
 use eggs_proto::{InodeId, InodeKind, Refusal, Time};
 
 use crate::keys::SNAPSHOTS;
-use crate::keys::snapshot::{DirectorySeries, SnapshotSection};
+use crate::keys::snapshot::{CopySeries, SnapshotSection};
 use crate::records::snapshot::{
     ContentHold, FrozenBody, FrozenRecord, HeldSums, HoldList, is_unchanged,
 };
@@ -117,7 +117,7 @@ impl ShardState<'_> {
         &mut self,
         tree: InodeId,
         image: InodeImage,
-        home: Option<(DirectorySeries, u64)>,
+        home: Option<(CopySeries, u64)>,
     ) -> OpResult<InodeId> {
         let (content, mut file) = self.read().find_content(&image)?;
         let mut holds = self.read().holds(content)?;
@@ -154,7 +154,7 @@ impl ShardState<'_> {
         if holds.len() >= HOLDS_MAX {
             return Err(Refusal::TooManySnapshots.into());
         }
-        let frozen = self.fresh_frozen(content.kind());
+        let frozen = self.fresh_inode(content.kind()).to_frozen();
         let body = FrozenBody::File {
             parts: vec![ContentPart::whole(content)],
             references: 1,
