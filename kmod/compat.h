@@ -7,6 +7,7 @@
 #define EGGSFS_COMPAT_H
 
 #include <linux/fs.h>
+#include <linux/posix_acl.h>
 
 #ifdef EGGS_HAVE_IDMAP
 #define eggs_idmap struct mnt_idmap

@@ -37,6 +37,13 @@ differs IDMAP <<-C
 	#include <linux/fs.h>
 	void f(struct user_namespace *ns, struct inode *inode) { inode_owner_or_capable(ns, inode); }
 C
+differs INODE_ACL <<-C
+	#include <linux/fs.h>
+	void *f(const struct inode_operations *o, struct inode *inode) { return o->get_inode_acl(inode, 0, false); }
+	// before
+	#include <linux/fs.h>
+	void *f(const struct inode_operations *o, struct inode *inode) { return o->get_acl(inode, 0, false); }
+C
 differs FILLATTR_MASK <<-C
 	#include <linux/fs.h>
 	void f(struct inode *inode, struct kstat *stat) { generic_fillattr(NULL, 0, inode, stat); }

@@ -56,6 +56,8 @@ struct eggsfs_inode {
 	spinlock_t lock; /* guards the stamp, the draft, and the extents that are known */
 	unsigned long asked; /* when the attributes were, in jiffies */
 	s64 changed; /* how many changes there had been after the last one of this inode */
+	unsigned long rights_asked; /* like @asked, whatever this mount has changed since */
+	u32 acls; /* which ones it has: the bits of its mode above the type */
 	s64 created; /* in nanoseconds */
 
 	/* Of a file. */

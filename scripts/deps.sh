@@ -70,6 +70,7 @@ for part in "$@"; do
     test)
         need rsync rsync
         need setfattr attr
+        need setfacl acl
         need git git
         need tar tar
         need dash dash

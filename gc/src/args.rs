@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use eggs_proto::{NodeId, ProcessRole};
+use eggs_rpc::HostAddress;
 
 /// Runs the background work of EggsFS: garbage collection, repair, scrubbing and rebalancing.
 #[derive(Clone, Debug, clap::Parser)]
@@ -15,9 +16,9 @@ pub struct Args {
     /// Directory in which this process saves the progress of its work
     #[arg(long)]
     pub dir: PathBuf,
-    /// Addresses of the registry, separated by commas
+    /// The registry, as one or more HOST:PORT separated by commas
     #[arg(long, value_delimiter = ',', required = true)]
-    pub registry: Vec<SocketAddr>,
+    pub registry: Vec<HostAddress>,
     /// File with the credential of this process. The process rewrites it at each renewal
     #[arg(long)]
     pub secret_file: PathBuf,
@@ -52,7 +53,7 @@ pub struct Args {
     #[arg(long, default_value_t = 168.0, value_parser = parse_hours)]
     pub scrub_every_h: f64,
     /// Address for /metrics and /health. The registry lists the process under this address
-    #[arg(long, default_value = "127.0.0.1:0")]
+    #[arg(long, default_value = "127.0.0.1:0", value_parser = HostAddress::parse_own)]
     pub http: SocketAddr,
     /// Options of the log
     #[command(flatten)]

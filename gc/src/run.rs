@@ -12,7 +12,7 @@ use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
 use eggs_proto::founding::{Founding, FoundingRule};
 use eggs_proto::work::WorkKind;
-use eggs_rpc::{ClientLimits, Credentials, FoundingGate};
+use eggs_rpc::{ClientLimits, Credentials, FoundingGate, HostAddress};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -43,6 +43,7 @@ pub fn main() -> ExitCode {
 }
 
 async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
+    HostAddress::resolve_any(&args.registry).context("--registry")?;
     let credentials = Credentials::of_process(&args.secret_file, args.node())?;
     std::fs::create_dir_all(&args.dir)
         .with_context(|| format!("create directory {}", args.dir.display()))?;

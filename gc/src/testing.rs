@@ -42,6 +42,7 @@ pub const NEW: NewAttributes = NewAttributes {
     gid: 0,
     mtime: None,
     atime: None,
+    umask: None,
 };
 
 pub struct TestCluster {
@@ -491,6 +492,7 @@ impl TestCluster {
             parent,
             attributes: NEW,
             transaction,
+            default_acl: Default::default(),
         };
         self.must(dir.shard(), create);
         let attach = AttachDirectory {

@@ -15,7 +15,8 @@ static struct wire_new_attributes new_attributes(const struct eggs_new_attribute
 					     .uid = a->uid,
 					     .gid = a->gid,
 					     .mtime = { a->has_mtime, a->mtime },
-					     .atime = { a->has_atime, a->atime } };
+					     .atime = { a->has_atime, a->atime },
+					     .umask = { a->inherits, a->umask } };
 }
 
 static struct wire_option_new_time new_time(enum eggs_time set, s64 time)
@@ -36,6 +37,7 @@ void eggs_put_make_directory(struct eggs_writer *w, const struct eggs_name *name
 			     const struct eggs_new_attributes *attributes)
 {
 	EGGS_PUT(w, cdc_operation, make_directory, .entry = { NAME(name) },
+		 .default_acl = { attributes->default_acl, attributes->default_acl_len },
 		 .attributes = new_attributes(attributes));
 }
 

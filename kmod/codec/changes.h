@@ -39,6 +39,10 @@ struct eggs_new_attributes {
 	u32 gid;
 	bool has_mtime; /* else it is that of the change */
 	bool has_atime;
+	bool inherits; /* the default ACL of the directory, or else the umask; if not, all is exact */
+	u32 umask;
+	const u8 *default_acl; /* that ACL, for a new directory */
+	u32 default_acl_len;
 	s64 mtime;
 	s64 atime;
 };

@@ -14,6 +14,7 @@
 #define PRIME_5 0x27d4eb2f165667c5ULL
 
 #define FLAG_ANSWER 1
+#define FLAG_ORIGIN 2
 
 static inline u64 rotate(u64 value, unsigned int by)
 {
@@ -115,7 +116,7 @@ void eggs_header_encode(const struct eggs_header *header, u8 *out)
 {
 	memcpy(out, "EGG1", 4);
 	out[4] = EGGS_PROTOCOL_VERSION;
-	out[5] = header->answer ? FLAG_ANSWER : 0;
+	out[5] = header->answer ? FLAG_ANSWER : header->has_origin ? FLAG_ORIGIN : 0;
 	put_unaligned_le16(header->kind, out + 6);
 	put_unaligned_le64(header->request, out + 8);
 	put_unaligned_le32(header->deadline_ms, out + 16);

@@ -25,6 +25,7 @@ enum eggs_kind {
 
 struct eggs_header {
 	bool answer;
+	bool has_origin; /* the body of a request begins with a struct eggs_origin */
 	u16 kind;
 	u64 request;
 	u32 deadline_ms;

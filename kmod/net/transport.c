@@ -259,6 +259,7 @@ static u32 answer_bytes_max(const struct eggs_call *call)
 static int exchange(struct eggs_call *call, struct eggs_connection *connection)
 {
 	struct eggs_header header = {
+		.has_origin = true,
 		.kind = call->target.kind,
 		.request = ++connection->requests,
 		.deadline_ms = jiffies_to_msecs(max_t(long, call->deadline - jiffies, 1)),
@@ -443,11 +444,31 @@ static struct eggs_target target_of(const struct sockaddr_storage *address,
 	return target;
 }
 
+/* For whom a request is, for the audit log and `eggscli top`: see docs/design/protocol.md. */
+struct eggs_origin {
+	__le64 trace;
+	__le32 uid;
+	char program[16];
+	__le64 directory;
+} __packed;
+
+/* Returns where the message begins. */
+static u8 *put_origin(u8 *zeros)
+{
+	struct eggs_origin *origin = (void *)zeros;
+
+	origin->uid = cpu_to_le32(from_kuid(&init_user_ns, current_fsuid()));
+	strscpy(origin->program, current->flags & PF_KTHREAD ? "eggsfs.ko" : current->comm,
+		sizeof(origin->program));
+	return zeros + sizeof(*origin);
+}
+
 struct eggs_call *eggs_call_start(struct eggs_transport *transport,
 				  const struct sockaddr_storage *address,
 				  const struct eggs_message *message, unsigned int timeout_ms)
 {
-	u32 len = message->head_len + message->body_len;
+	u32 len = sizeof(struct eggs_origin) + message->head_len + message->body_len;
+	u8 *text;
 	struct eggs_call *call;
 	int err;
 
@@ -466,9 +487,10 @@ struct eggs_call *eggs_call_start(struct eggs_transport *transport,
 	call->deadline = jiffies + msecs_to_jiffies(timeout_ms);
 	call->began = ktime_get();
 	call->question_len = len;
+	text = put_origin(call->question);
 	if (message->head_len)
-		memcpy(call->question, message->head, message->head_len);
-	memcpy(call->question + message->head_len, message->body, message->body_len);
+		memcpy(text, message->head, message->head_len);
+	memcpy(text + message->head_len, message->body, message->body_len);
 	call->payload = message->payload;
 	if (call->payload)
 		kref_get(&call->payload->ref);

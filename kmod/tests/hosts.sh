@@ -4,9 +4,9 @@
 
 mount_identity() {
 	guest "mkdir -p hosts/off" && identity issue second --root /hosts --days 1 "$WORK/second.secret" &&
-		guest "$mounter /mnt/second/hosts secret_file=/mnt/work/second.secret && test \$(ls /mnt/second/hosts) = off"
+		guest "REGISTRY=localhost:10001 $mounter /mnt/second/hosts secret_file=/mnt/work/second.secret && test \$(ls /mnt/second/hosts) = off"
 }
-check "mount as a second host, with an identity" mount_identity
+check "mount as a second host, with an identity and a host name" mount_identity
 # That mount has no connection to the coordinator yet.
 check "a killed helper starts again" guest 'kill -9 "$(grep -lz second.secret $(printf "/proc/%s/cmdline " $(pidof eggscli)) | cut -d/ -f3)" &&
 	mkdir /mnt/second/hosts/{here,there}'

@@ -287,7 +287,35 @@ static int create(eggs_idmap *idmap, struct inode *dir, struct dentry *dentry, u
 	return eggsfs_create(dir, dentry, mode);
 }
 
+#ifdef EGGS_HAVE_INODE_ACL
+static int set_acl(eggs_idmap *idmap, struct dentry *dentry, struct posix_acl *acl, int type)
+{
+	return eggsfs_set_acl(idmap, d_inode(dentry), acl, type);
+}
+#define ACL_OPERATIONS .get_inode_acl = eggsfs_get_acl, .set_acl = set_acl
+#else
+#define ACL_OPERATIONS .get_acl = eggsfs_get_acl, .set_acl = eggsfs_set_acl
+#endif
+
+/* A lookup does not tell the rights of an inode on another shard, nor of the working directory. */
+static int check_permission(eggs_idmap *idmap, struct inode *inode, int mask)
+{
+	struct eggsfs_inode *known = eggsfs_inode_of(inode);
+	int err;
+
+	if (inode->i_nlink && !eggsfs_is_fresh(READ_ONCE(known->rights_asked)) &&
+	    !eggs_is_frozen(inode->i_ino) && !READ_ONCE(known->is_renumbered)) {
+		if (mask & MAY_NOT_BLOCK)
+			return -ECHILD;
+		err = eggsfs_draft_stat(inode, NULL) ? 0 : eggsfs_refresh(inode);
+		if (err)
+			return err;
+	}
+	return generic_permission(idmap, inode, mask);
+}
+
 const struct inode_operations eggsfs_dir_inode_operations = {
+	.permission = check_permission,
 	.lookup = eggsfs_lookup,
 	.atomic_open = eggsfs_atomic_open,
 	.mkdir = make_directory,
@@ -301,12 +329,15 @@ const struct inode_operations eggsfs_dir_inode_operations = {
 	.setattr = eggsfs_setattr,
 	.getattr = eggsfs_getattr,
 	.listxattr = eggsfs_listxattr,
+	ACL_OPERATIONS,
 };
 
 static const struct inode_operations file_inode_operations = {
+	.permission = check_permission,
 	.setattr = eggsfs_setattr,
 	.getattr = eggsfs_getattr,
 	.listxattr = eggsfs_listxattr,
+	ACL_OPERATIONS,
 };
 
 static const struct inode_operations symlink_inode_operations = {
@@ -319,7 +350,7 @@ static const struct inode_operations symlink_inode_operations = {
 /* The kernel asks this before it opens a file for writing, or changes a name in a directory. */
 static int refuse_writes(eggs_idmap *idmap, struct inode *inode, int mask)
 {
-	return mask & MAY_WRITE ? -EROFS : generic_permission(idmap, inode, mask);
+	return mask & MAY_WRITE ? -EROFS : check_permission(idmap, inode, mask);
 }
 
 static const struct inode_operations read_only_dir_inode_operations = {
@@ -328,6 +359,7 @@ static const struct inode_operations read_only_dir_inode_operations = {
 	.setattr = eggsfs_setattr,
 	.getattr = eggsfs_getattr,
 	.listxattr = eggsfs_listxattr,
+	ACL_OPERATIONS,
 };
 
 static const struct inode_operations read_only_file_inode_operations = {
@@ -335,6 +367,7 @@ static const struct inode_operations read_only_file_inode_operations = {
 	.setattr = eggsfs_setattr,
 	.getattr = eggsfs_getattr,
 	.listxattr = eggsfs_listxattr,
+	ACL_OPERATIONS,
 };
 
 const struct dentry_operations eggsfs_dentry_operations = {

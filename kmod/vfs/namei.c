@@ -5,6 +5,7 @@
  */
 #include <linux/fs.h>
 #include <linux/kdev_t.h>
+#include <linux/slab.h>
 
 #include "vfs/vfs.h"
 #include "write/draft.h"
@@ -18,7 +19,9 @@ struct eggs_name eggsfs_name(const struct inode *dir, const struct qstr *name)
 static int enter(struct inode *dir, struct dentry *dentry, u64 number, u64 size,
 		 const struct eggs_new_attributes *new)
 {
-	struct inode *inode = eggsfs_new_inode(dir->i_sb, number, size, new);
+	struct inode *inode = new->inherits ?
+				      eggsfs_iget(dir->i_sb, number, NULL, eggsfs_changes(dir->i_sb)) :
+				      eggsfs_new_inode(dir->i_sb, number, size, new);
 
 	eggsfs_expire(dir);
 	if (IS_ERR(inode)) {
@@ -41,13 +44,19 @@ int eggsfs_mkdir(struct inode *dir, struct dentry *dentry, umode_t mode)
 {
 	struct eggs_new_attributes new = eggsfs_new_attributes(dir, S_IFDIR | mode);
 	struct eggs_name name = eggsfs_name(dir, &dentry->d_name);
-	struct eggs_change *change = eggs_change_new(0);
+	u8 *acl;
+	ssize_t len = eggsfs_ask_acl(dir, ACL_TYPE_DEFAULT, &acl);
+	struct eggs_change *change = len < 0 ? NULL : eggs_change_new(len);
 	u64 number;
 	int err;
 
+	new.default_acl = acl;
+	new.default_acl_len = len;
+	if (change)
+		eggs_put_make_directory(&change->w, &name, &new);
+	kfree(acl);
 	if (!change)
-		return -ENOMEM;
-	eggs_put_make_directory(&change->w, &name, &new);
+		return len < 0 ? len : -ENOMEM;
 	err = eggs_change_shards(&eggsfs_of(dir->i_sb)->cluster, change);
 	if (!err)
 		err = eggs_get_made_reply(&change->r, &number);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-only
-/* chmod, chown, utimensat, truncate. */
+/* chmod, chown, utimensat, truncate, setfacl. */
 #include <linux/fs.h>
 
 #include "vfs/vfs.h"
@@ -29,11 +29,39 @@ static struct eggs_attribute_change change_of(const struct inode *inode, const s
 	};
 }
 
+static int change_attributes(eggs_idmap *idmap, struct inode *inode, struct iattr *attr)
+{
+	struct eggs_attribute_change change = change_of(inode, attr);
+	int err = eggsfs_draft_setattr(idmap, inode, attr, &change);
+	struct wire_attributes attributes;
+
+	forget_cached_acl(inode, ACL_TYPE_ACCESS);
+	if (err)
+		return min(err, 0);
+	err = eggsfs_send_attributes(eggsfs_of(inode->i_sb), inode->i_ino, &change, &attributes);
+	if (!err)
+		eggsfs_apply_own(inode, &attributes);
+	return err;
+}
+
+int eggsfs_set_acl(eggs_idmap *idmap, struct inode *inode, struct posix_acl *acl, int type)
+{
+	struct iattr attr = { .ia_valid = ATTR_MODE, .ia_mode = inode->i_mode };
+	int err = eggs_is_read_only(inode->i_ino) ? -EROFS : 0;
+
+	if (!err && acl && type == ACL_TYPE_ACCESS)
+		err = posix_acl_update_mode(idmap, inode, &attr.ia_mode, &acl);
+	/* In this order, the group never has the rights of a mask. */
+	if (!err && acl)
+		err = eggsfs_send_acl(inode, type, acl);
+	if (!err && attr.ia_mode != inode->i_mode)
+		err = change_attributes(idmap, inode, &attr);
+	return err || acl ? err : eggsfs_send_acl(inode, type, NULL);
+}
+
 int eggsfs_setattr(eggs_idmap *idmap, struct dentry *dentry, struct iattr *attr)
 {
 	struct inode *inode = d_inode(dentry);
-	struct eggs_attribute_change change;
-	struct wire_attributes attributes;
 	int err;
 
 	if (eggs_is_read_only(inode->i_ino))
@@ -45,13 +73,5 @@ int eggsfs_setattr(eggs_idmap *idmap, struct dentry *dentry, struct iattr *attr)
 		if (!(attr->ia_valid & ATTR_MODE)) /* which clears the setuid bit */
 			return err;
 	}
-	change = change_of(inode, attr);
-	if (!err)
-		err = eggsfs_draft_setattr(idmap, inode, attr, &change);
-	if (err)
-		return min(err, 0);
-	err = eggsfs_send_attributes(eggsfs_of(inode->i_sb), inode->i_ino, &change, &attributes);
-	if (!err)
-		eggsfs_apply_own(inode, &attributes);
-	return err;
+	return err ? err : change_attributes(idmap, inode, attr);
 }

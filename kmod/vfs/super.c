@@ -38,6 +38,8 @@ static struct inode *eggsfs_alloc_inode(struct super_block *sb)
 	inode->created = 0;
 	inode->asked = jiffies;
 	inode->changed = 0;
+	inode->rights_asked = jiffies;
+	inode->acls = 0;
 	inode->wanted = jiffies;
 	return &inode->vfs;
 }
@@ -186,7 +188,7 @@ static int eggsfs_fill_super(struct super_block *sb, struct fs_context *fc)
 	sb->s_time_gran = 1;
 	sb->s_blocksize = PAGE_SIZE;
 	sb->s_blocksize_bits = PAGE_SHIFT;
-	sb->s_flags |= SB_NOATIME;
+	sb->s_flags |= SB_NOATIME | SB_POSIXACL;
 	err = super_setup_bdi(sb);
 	if (err)
 		return err;

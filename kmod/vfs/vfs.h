@@ -32,6 +32,7 @@ int eggsfs_create(struct inode *dir, struct dentry *dentry, umode_t mode);
 int eggsfs_link(struct dentry *from, struct inode *dir, struct dentry *dentry);
 
 /* setattr.c */
+int eggsfs_set_acl(eggs_idmap *idmap, struct inode *inode, struct posix_acl *acl, int type);
 int eggsfs_setattr(eggs_idmap *idmap, struct dentry *dentry, struct iattr *attr);
 
 /* dir.c */

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-only
-/* Extended attributes user.* and trusted.*; there never are others. */
+/* Extended attributes user.* and trusted.*, and ACLs; there never are others. */
 #include <linux/capability.h>
+#include <linux/fs.h>
+#include <linux/posix_acl_xattr.h>
 #include <linux/slab.h>
 #include <linux/xattr.h>
 
@@ -9,28 +11,7 @@
 static int get_value(const struct xattr_handler *handler, struct dentry *dentry,
 		     struct inode *inode, const char *name, void *buffer, size_t size)
 {
-	const char *full = xattr_full_name(handler, name);
-	struct eggs_question question;
-	struct eggs_call *call;
-	struct eggs_reader r;
-	const u8 *value;
-	u32 len;
-	int err;
-
-	eggs_question_init(&question);
-	eggs_put_getxattr(&question.w, inode->i_ino, full, strlen(full));
-	err = eggs_ask(&eggsfs_of(inode->i_sb)->cluster, inode->i_ino, &question, &call, &r);
-	if (err)
-		return err;
-	err = eggs_get_xattr_reply(&r, &value, &len);
-	if (!err && buffer) {
-		if (len > size)
-			err = -ERANGE;
-		else
-			memcpy(buffer, value, len);
-	}
-	eggs_call_end(call);
-	return err ? err : len;
+	return eggsfs_ask_xattr(inode, xattr_full_name(handler, name), buffer, size);
 }
 
 static int set_value(const struct xattr_handler *handler, eggs_idmap *idmap, struct dentry *dentry,
@@ -67,10 +48,23 @@ static const struct xattr_handler trusted_handler = {
 	.set = set_value,
 };
 
-const struct xattr_handler *eggsfs_xattr_handlers[] = { &user_handler, &trusted_handler, NULL };
+const struct xattr_handler *eggsfs_xattr_handlers[] = {
+#ifndef EGGS_HAVE_INODE_ACL
+	&posix_acl_access_xattr_handler, &posix_acl_default_xattr_handler,
+#endif
+	&user_handler, &trusted_handler, NULL
+};
+
+static bool is_named(const u8 *name, u32 len, const char *wanted)
+{
+	return len == strlen(wanted) && !memcmp(name, wanted, len);
+}
 
 static bool is_listed(const u8 *name, u32 len)
 {
+	if (is_named(name, len, XATTR_NAME_POSIX_ACL_ACCESS) ||
+	    is_named(name, len, XATTR_NAME_POSIX_ACL_DEFAULT))
+		return true;
 	if (len > XATTR_USER_PREFIX_LEN && !memcmp(name, XATTR_USER_PREFIX, XATTR_USER_PREFIX_LEN))
 		return true;
 	return len > XATTR_TRUSTED_PREFIX_LEN &&

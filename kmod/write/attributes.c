@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /* The attributes of an inode: those that its shard reports, unless a draft has newer ones. */
 #include <linux/fs.h>
+#include <linux/fs_struct.h>
+#include <linux/posix_acl.h>
 
 #include "write/draft.h"
 
@@ -57,11 +59,15 @@ void eggsfs_apply(struct inode *inode, const struct wire_attributes *a, s64 sinc
 	struct eggsfs_inode *known = eggsfs_inode_of(inode);
 	bool is_special = special_file(inode->i_mode);
 	u64 size = is_special ? 0 : a->size;
+	u32 acls = a->mode & (EGGSFS_ACCESS_ACL | EGGSFS_DEFAULT_ACL);
 	bool is_old = since < READ_ONCE(known->changed);
 
 	if (eggsfs_draft_is_unknown(inode))
 		return;
 	inode->i_mode = (inode->i_mode & S_IFMT) | (a->mode & 07777);
+	if (xchg(&known->acls, acls) | acls)
+		forget_all_cached_acls(inode);
+	WRITE_ONCE(known->rights_asked, is_old ? eggsfs_long_ago() : jiffies);
 	i_uid_write(inode, a->uid);
 	i_gid_write(inode, a->gid);
 	eggsfs_set_links(inode, a->links);
@@ -116,15 +122,19 @@ int eggsfs_refresh(struct inode *inode)
 }
 
 /* What is made in a directory with the setgid bit belongs to its group. */
-struct eggs_new_attributes eggsfs_new_attributes(const struct inode *dir, umode_t mode)
+struct eggs_new_attributes eggsfs_new_attributes(struct inode *dir, umode_t mode)
 {
 	struct user_namespace *ns = dir->i_sb->s_user_ns;
 	struct eggs_new_attributes new = {
 		.mode = mode & 07777,
 		.uid = from_kuid(ns, current_fsuid()),
 		.gid = from_kgid(ns, current_fsgid()),
+		.inherits = eggsfs_inode_of(dir)->acls & EGGSFS_DEFAULT_ACL,
+		.umask = S_ISLNK(mode) ? 0 : current_umask(),
 	};
 
+	if (!new.inherits)
+		new.mode &= ~new.umask;
 	if (dir->i_mode & S_ISGID) {
 		new.gid = i_gid_read(dir);
 		if (S_ISDIR(mode))

@@ -285,6 +285,7 @@ static struct inode *new_file(struct eggsfs_draft *draft, struct file *file, umo
 {
 	struct eggs_new_attributes new = eggsfs_new_attributes(draft->dir, mode);
 	int err = eggsfs_draft_admit(draft, 0);
+	struct inode *inode;
 
 	draft->content.is_new_file = true;
 	if (!err)
@@ -293,7 +294,12 @@ static struct inode *new_file(struct eggsfs_draft *draft, struct file *file, umo
 		err = reserve_name(draft);
 	if (err)
 		return ERR_PTR(err);
-	return make_inode(draft->dir->i_sb, draft->content.transient.file, 0, &new);
+	inode = make_inode(draft->dir->i_sb, draft->content.transient.file, 0, &new);
+	err = !IS_ERR(inode) && new.inherits ? eggsfs_inherit_acl(draft->dir, inode) : 0;
+	if (!err)
+		return inode;
+	iput(inode);
+	return ERR_PTR(err);
 }
 
 int eggsfs_draft_create(struct inode *dir, struct dentry *dentry, struct file *file, umode_t mode,

@@ -38,7 +38,15 @@ void eggsfs_apply(struct inode *inode, const struct wire_attributes *attributes,
 void eggsfs_apply_own(struct inode *inode, const struct wire_attributes *attributes);
 int eggsfs_ask_attributes(struct super_block *sb, u64 number, struct wire_attributes *attributes);
 int eggsfs_refresh(struct inode *inode);
-struct eggs_new_attributes eggsfs_new_attributes(const struct inode *dir, umode_t mode);
+#define EGGSFS_ACCESS_ACL (1U << 16)
+#define EGGSFS_DEFAULT_ACL (1U << 17)
+#define EGGSFS_ACL_BYTES_MAX 4096
+ssize_t eggsfs_ask_xattr(struct inode *inode, const char *name, void *buffer, size_t size);
+ssize_t eggsfs_ask_acl(struct inode *inode, int type, u8 **value);
+struct posix_acl *eggsfs_get_acl(struct inode *inode, int type, bool rcu);
+int eggsfs_send_acl(struct inode *inode, int type, const struct posix_acl *acl);
+int eggsfs_inherit_acl(struct inode *dir, struct inode *inode);
+struct eggs_new_attributes eggsfs_new_attributes(struct inode *dir, umode_t mode);
 void eggsfs_current_attributes(struct inode *inode, struct eggs_new_attributes *now, s64 *ctime);
 int eggsfs_send_attributes(struct eggsfs *fs, u64 inode, const struct eggs_attribute_change *wanted,
 			   struct wire_attributes *attributes);

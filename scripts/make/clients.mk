@@ -31,7 +31,7 @@ s3-tools: deps-test
 
 s3-test: build s3-tools ## runs real clients and a public suite against eggss3; needs root and micromamba; ARGS=... for pytest
 	$(call require,$(CAN_TEST_S3),root and micromamba)
-	@scripts/deps.sh cluster-test s3
+	@scripts/deps.sh test cluster-test s3
 	PATH="$(BIN):$$PATH" scripts/with-cluster.sh client/s3/tests/other_clients.sh run $(S3_TOOLS) $(ARGS)
 
 TABLES := cargo test --manifest-path client/object-store/tables/Cargo.toml --target-dir $(CARGO_TARGET_DIR)/tables

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use eggs_proto::StorageClass;
+use eggs_rpc::HostAddress;
 
 /// Serves the disks of one failure domain.
 #[derive(Clone, Debug, clap::Parser)]
@@ -21,14 +22,14 @@ pub struct Args {
     #[arg(long)]
     pub dir: PathBuf,
     /// Address to listen on
-    #[arg(long)]
+    #[arg(long, value_parser = HostAddress::parse_own)]
     pub listen: SocketAddr,
     /// Address at which clients reach this server [default: that of --listen]
-    #[arg(long)]
+    #[arg(long, value_parser = HostAddress::parse_own)]
     pub advertise: Option<SocketAddr>,
-    /// Addresses of the registry, separated by commas
+    /// The registry, as one or more HOST:PORT separated by commas
     #[arg(long, value_delimiter = ',', required = true)]
-    pub registry: Vec<SocketAddr>,
+    pub registry: Vec<HostAddress>,
     /// File with the credential of this server. The server rewrites it at each renewal
     #[arg(long)]
     pub secret_file: PathBuf,
@@ -58,7 +59,7 @@ pub struct Args {
     #[arg(long, value_name = "N")]
     pub threads: Option<std::num::NonZeroUsize>,
     /// Address for metrics and health over HTTP
-    #[arg(long)]
+    #[arg(long, value_parser = HostAddress::parse_own)]
     pub http: Option<SocketAddr>,
     /// Options of the log
     #[command(flatten)]

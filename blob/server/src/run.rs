@@ -17,7 +17,8 @@ use eggs_proto::founding::FoundingRule;
 use eggs_proto::hello::WireProtection;
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_rpc::{
-    ActivityMeter, Client, ClientLimits, Credentials, FoundingGate, Server, ServerLimits, next_tick,
+    ActivityMeter, Client, ClientLimits, Credentials, FoundingGate, HostAddress, Server,
+    ServerLimits, next_tick,
 };
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -43,6 +44,12 @@ pub fn main() -> ExitCode {
 }
 
 async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
+    HostAddress::check_servers(
+        args.advertise.unwrap_or(args.listen),
+        &args.registry,
+        &args.dir,
+    )
+    .context("--registry")?;
     let node = NodeId::new(ProcessRole::Blocks, args.id);
     let credentials = Credentials::of_process(&args.secret_file, node)?;
     std::fs::create_dir_all(&args.dir)

@@ -33,6 +33,7 @@ pub async fn measure(
         gid: 0,
         mtime: None,
         atime: None,
+        umask: None,
     };
     let mut writer = client.create(InodeId::ROOT, attributes, "bench");
     for piece in 0..bytes / PIECE {

@@ -14,6 +14,7 @@ pub const ATTRIBUTES: NewAttributes = NewAttributes {
     gid: 0,
     mtime: None,
     atime: None,
+    umask: None,
 };
 
 pub fn name(text: impl Into<String>) -> Result<Name> {

@@ -33,6 +33,7 @@ const NEW: NewAttributes = NewAttributes {
     gid: 2,
     mtime: None,
     atime: None,
+    umask: None,
 };
 const ROOT: InodeId = InodeId::ROOT;
 
@@ -376,6 +377,7 @@ pub(crate) fn with_coordinator() -> Vec<Vec<u8>> {
             entry: entry("d"),
             attributes: NEW,
             shard: None,
+            default_acl: Default::default(),
         },
         CdcOperation::RemoveDirectory {
             entry: entry("d"),

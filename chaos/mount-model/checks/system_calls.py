@@ -173,7 +173,7 @@ def an_acl_without_names_sets_the_mode():
     owner, group, others = (1, 6, -1), (4, 4, -1), (32, 0, -1)
     set_acl(owner, group, others)
     same(os.stat('f').st_mode, 0o100640)
-    fails('ENOTSUP', set_acl, owner, (2, 7, 5), group, (16, 7, -1), others)
+    fails('EINVAL', set_acl, owner, (2, 7, 5), group, others)
 
 
 @check_in_both_modes

@@ -98,7 +98,7 @@ impl SimHost {
         tracing::info!("host {id} is {kind:?}");
         let link = Arc::new(HostLink::new(id, cluster.clone()));
         let (registry, secret) = (
-            ([127, 0, 0, 1], 1).into(),
+            std::net::SocketAddr::from(([127, 0, 0, 1], 1)),
             eggs_rpc::test_cluster::named("client"),
         );
         let mut config = ClientConfig::new(vec![registry], secret, "eggsfuse");
@@ -138,6 +138,7 @@ impl SimHost {
             process as u32
         };
         Caller {
+            umask: 0,
             pid,
             uid: 0,
             gid: 0,

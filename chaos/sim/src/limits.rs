@@ -29,7 +29,7 @@ impl World {
         let held = held.map_err(|fault| CallError::Unavailable(fault.to_string()))?;
         let mut view = AccessView::default();
         loop {
-            match check.evaluate(&mut view, held) {
+            match check.evaluate(&mut view, held.clone()) {
                 Ok(()) => {
                     self.watch_permitted(&identity, request);
                     return Ok(());

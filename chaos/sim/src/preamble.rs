@@ -114,6 +114,7 @@ impl World {
             entry: EntryName { dir, name },
             attributes: ATTRIBUTES,
             shard: None,
+            default_acl: Default::default(),
         };
         self.transaction_command(CdcCommand::Begin { id, operation });
         let Some(transaction) = self.oracle.begun.get(&id).copied() else {

@@ -73,7 +73,7 @@ pub async fn list_watched(client: &Client) -> AdminResult<TableReport<WatchedDir
 }
 
 /// Returns the current path, or `inode:NUMBER` for a removed directory.
-fn show_directory(dir: InodeId, paths: &BTreeMap<InodeId, PathBuf>) -> String {
+pub(crate) fn show_directory(dir: InodeId, paths: &BTreeMap<InodeId, PathBuf>) -> String {
     let path = paths.get(&dir).map(|path| path.display().to_string());
     path.unwrap_or_else(|| format!("inode:{}", dir.get()))
 }

@@ -1,13 +1,13 @@
 //! Finds the cluster and its secret.
 
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
+use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use eggs_admin::ErrorContext as _;
 use eggs_client::{Client, ClientConfig, ReadCache, credentials};
 use eggs_cluster::ClusterClient;
-use eggs_rpc::{ClientLimits, Credentials, PeerRole};
+use eggs_rpc::{AddressError, ClientLimits, Credentials, HostAddress, PeerRole};
 
 use crate::args::GlobalOptions;
 use crate::failure::{ExitStatus, VerbFailure};
@@ -17,29 +17,26 @@ use crate::known_registry::KnownRegistry;
 const PROBE: Duration = Duration::from_secs(2);
 
 /// The addresses of the registry, and the credentials.
-fn resolve_access(args: &GlobalOptions) -> Result<(Vec<SocketAddr>, Credentials), VerbFailure> {
-    let mut registry = parse_addresses(&args.registry)?;
-    let credentials = load_credentials(args, &registry)?;
-    let known = KnownRegistry::for_address(registry[0]);
-    for address in known.read_addresses() {
-        if !registry.contains(&address) {
-            registry.push(address);
-        }
-    }
-    Ok((registry, credentials))
+fn resolve_access(
+    args: &GlobalOptions,
+) -> Result<(Vec<HostAddress>, Credentials, KnownRegistry), VerbFailure> {
+    let mut registry = HostAddress::parse_list(&args.registry)?;
+    let addresses = HostAddress::resolve_any(&registry)?;
+    let known = KnownRegistry::for_address(addresses[0]);
+    registry.extend(known.read_addresses().into_iter().map(HostAddress::from));
+    Ok((registry, load_credentials(args, &addresses)?, known))
 }
 
 /// Prepares requests to single processes, which need no leader of the registry.
 pub(crate) fn connect_without_leader(args: &GlobalOptions) -> Result<ClusterClient, VerbFailure> {
-    let (registry, credentials) = resolve_access(args)?;
+    let (registry, credentials, _) = resolve_access(args)?;
     let rpc = eggs_rpc::Client::new(credentials, "eggscli", ClientLimits::default());
     Ok(ClusterClient::new(rpc, registry))
 }
 
 /// Connects with the options of the command line.
 pub(crate) async fn connect(args: &GlobalOptions) -> Result<Client, VerbFailure> {
-    let (registry, credentials) = resolve_access(args)?;
-    let known = KnownRegistry::for_address(registry[0]);
+    let (registry, credentials, known) = resolve_access(args)?;
     let mut config = ClientConfig::new(registry, credentials, "eggscli");
     config.read_from = args.read_from;
     config.timeout = Duration::from_secs(args.timeout);
@@ -61,29 +58,23 @@ fn open_cache(args: &GlobalOptions) -> Result<Option<ReadCache>, VerbFailure> {
             format!("--cache cannot be used: {error}"),
         )
     };
-    ReadCache::open_unless_in_use(dir, args.cache_size).map_err(failed)
+    ReadCache::open(dir, args.cache_size)
+        .map(Some)
+        .map_err(failed)
 }
 
 pub(crate) fn parse_addresses(text: &str) -> Result<Vec<SocketAddr>, VerbFailure> {
-    let mut all = Vec::new();
-    for part in text
-        .split(',')
-        .map(str::trim)
-        .filter(|part| !part.is_empty())
-    {
-        let found = part.to_socket_addrs().map_err(|error| {
-            VerbFailure::usage(format!(
-                "'{part}' is not an address such as 127.0.0.1:10001: {error}"
-            ))
-        })?;
-        all.extend(found);
+    Ok(HostAddress::resolve_any(&HostAddress::parse_list(text)?)?)
+}
+
+impl From<AddressError> for VerbFailure {
+    fn from(error: AddressError) -> Self {
+        let exit = match error {
+            AddressError::Unknown { .. } => ExitStatus::Unreachable,
+            AddressError::Malformed(_) | AddressError::Loopback(_) => ExitStatus::Usage,
+        };
+        Self::new(exit, format!("--registry: {error}"))
     }
-    if all.is_empty() {
-        return Err(VerbFailure::usage(
-            "no registry address is given; use --registry HOST:PORT",
-        ));
-    }
-    Ok(all)
 }
 
 fn load_credentials(
@@ -100,11 +91,8 @@ fn load_credentials(
 
 /// The secret that `eggsrun` published. Without one, the error says whether a cluster runs at all.
 fn default_secret(args: &GlobalOptions, registry: &[SocketAddr]) -> Result<PathBuf, VerbFailure> {
-    let paths: Vec<PathBuf> = registry
-        .iter()
-        .filter_map(|address| credentials::default_secret_path(*address))
-        .collect();
-    if let Some(found) = paths.iter().find(|path| path.exists()) {
+    let path = credentials::find_default_secret(registry);
+    if let Some(found) = path.as_ref().filter(|path| path.exists()) {
         return Ok(found.clone());
     }
     let listening = |address: &SocketAddr| TcpStream::connect_timeout(address, PROBE).is_ok();
@@ -120,9 +108,7 @@ fn default_secret(args: &GlobalOptions, registry: &[SocketAddr]) -> Result<PathB
         );
         return Err(VerbFailure::new(ExitStatus::Unreachable, sentence));
     }
-    let place = paths
-        .first()
-        .map_or("~/.config/eggsfs".into(), |path| path.display().to_string());
+    let place = path.map_or("~/.config/eggsfs".into(), |path| path.display().to_string());
     let sentence = format!(
         "no secret for the cluster at {}: {place} does not exist; give the client secret with --secret-file",
         args.registry

@@ -46,13 +46,12 @@ pub(crate) struct GlobalOptions {
     /// that was acknowledged before it began.
     #[arg(long, value_name = "REPLICAS", default_value_t = ReadFrom::Leader, global = true)]
     pub(crate) read_from: ReadFrom,
-    /// Cache file content in this local directory. If another process is using the directory, the
-    /// command runs without a cache.
+    /// Cache file content in this local directory. Processes of one user can share it.
     #[arg(long, env = "EGGS_CACHE", value_name = "DIR", global = true)]
     pub(crate) cache: Option<PathBuf>,
-    /// Maximum size of the cache, from 16M to 16T. Changing the size empties the cache.
-    #[arg(long, value_name = "SIZE", default_value = "10G", value_parser = parse_size, global = true)]
-    pub(crate) cache_size: u64,
+    /// Maximum size of the cache, from 16M to 16T [default: what it had before, or 10G].
+    #[arg(long, value_name = "SIZE", value_parser = parse_size, global = true)]
+    pub(crate) cache_size: Option<u64>,
     /// Print JSON instead of text.
     #[arg(long, global = true)]
     pub(crate) json: bool,

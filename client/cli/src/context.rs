@@ -109,7 +109,10 @@ pub(crate) fn masked_attributes(mode: u32) -> NewAttributes {
     // Reading the umask means setting it.
     let mask = rustix::process::umask(Mode::from_raw_mode(0o077));
     rustix::process::umask(mask);
-    eggs_client::own_attributes(mode & !mask.as_raw_mode())
+    NewAttributes {
+        umask: Some(mask.as_raw_mode()),
+        ..eggs_client::own_attributes(mode)
+    }
 }
 
 /// Formats a path or name.

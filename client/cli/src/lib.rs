@@ -5,6 +5,7 @@
 
 mod access;
 mod args;
+mod cache;
 mod context;
 mod failure;
 mod files;
@@ -53,6 +54,9 @@ enum CliVerb {
     Digest(files::digest::LocalDigestArgs),
     #[command(flatten)]
     Operate(OperatorVerb),
+    /// Fill and inspect the disk cache of a mount on this host.
+    #[command(subcommand)]
+    Cache(cache::CacheVerb),
     /// Authenticate and open connections for the kernel client. `mount.eggsfs` runs this.
     #[command(subcommand)]
     Kernel(KernelVerb),
@@ -63,7 +67,7 @@ impl CliVerb {
         match self {
             Self::Files(verb) => verb.secret_use(),
             Self::Operate(verb) => verb.secret_use(),
-            Self::Digest(_) | Self::Kernel(_) => SecretUse::Unused,
+            Self::Digest(_) | Self::Kernel(_) | Self::Cache(_) => SecretUse::Unused,
         }
     }
 }
@@ -101,6 +105,7 @@ async fn run_verb(command: CommandLine) -> Result<ExitStatus, VerbFailure> {
             let work = async { verb.run(&session.connect().await?).await };
             run_traced(&session, Box::pin(work)).await
         }
+        CliVerb::Cache(verb) => verb.run(session.options.format()).await,
         CliVerb::Digest(args) => files::digest::run(session.options.format(), args).await,
         CliVerb::Operate(verb) => run_traced(&session, Box::pin(verb.run(&session))).await,
         // Not traced: it runs as long as its mount.

@@ -5,7 +5,6 @@
 
 use std::error::Error;
 use std::io::{BufRead as _, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
-use std::net::SocketAddr;
 
 use eggs_client::blocking::{BlockingClient, OpenMode, RangeRead};
 use eggs_client::{ClientConfig, FollowLast, Replace};
@@ -67,7 +66,7 @@ pub fn visit(client: &BlockingClient) -> Result<(), Box<dyn Error>> {
     reason = "the tests of the library use the rest of this file"
 )]
 fn main() -> Result<(), Box<dyn Error>> {
-    let registry: SocketAddr = std::env::args()
+    let registry: eggs_client::HostAddress = std::env::args()
         .nth(1)
         .ok_or("usage: blocking REGISTRY_ADDRESS")?
         .parse()?;

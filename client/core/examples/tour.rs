@@ -3,7 +3,6 @@
 //! The tests of the library run the same function.
 
 use std::error::Error;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use eggs_client::{
@@ -20,6 +19,7 @@ const fn attributes(mode: u32) -> NewAttributes {
         gid: 1000,
         mtime: None,
         atime: None,
+        umask: Some(0o022),
     }
 }
 
@@ -95,7 +95,7 @@ pub async fn tour(client: &Client) -> Result<(), Box<dyn Error>> {
     reason = "the tests of the library use the rest of this file"
 )]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let registry: SocketAddr = std::env::args()
+    let registry: eggs_client::HostAddress = std::env::args()
         .nth(1)
         .ok_or("usage: tour REGISTRY_ADDRESS")?
         .parse()?;

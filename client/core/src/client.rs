@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, Deadline};
 use eggs_proto::{ClusterMap, QuotaRule, RequestId};
-use eggs_rpc::ClientLimits;
+use eggs_rpc::{ClientLimits, HostAddress};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
@@ -80,6 +80,20 @@ impl Client {
     /// `NotFound` if the identity has no root named [`ClientConfig::root`]. Also the
     /// [common errors](crate#errors). A retry is safe.
     pub async fn connect(config: ClientConfig) -> Result<Self, ClientError> {
+        if config
+            .registry
+            .iter()
+            .all(|it| it.choose_address().is_none())
+        {
+            let names = config.registry.clone();
+            let found = tokio::task::spawn_blocking(move || HostAddress::resolve_any(&names))
+                .await
+                .map_err(|_| ClientError::shutting_down())?;
+            found.map_err(|error| ClientError::Unreachable {
+                what: "the registry".into(),
+                cause: error.to_string(),
+            })?;
+        }
         let client = Self::unconnected(config)?;
         let inner = &client.inner;
         let timeout = inner.config.connect_timeout;

@@ -1,19 +1,18 @@
 //! Configuration of a client.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use eggs_rpc::{Credentials, CredentialsError, PeerRole};
+use eggs_rpc::{Credentials, CredentialsError, HostAddress, PeerRole};
 
-use crate::credentials::default_secret_path;
+use crate::credentials::find_default_secret;
 use crate::{ReadCache, ReadFrom};
 
 /// How to reach a cluster, and how much time and memory the client may use.
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
     /// Registry addresses to try first. The client learns the others from the cluster map.
-    pub registry: Vec<SocketAddr>,
+    pub registry: Vec<HostAddress>,
     /// The role of this process and the secret that proves it.
     pub credentials: Credentials,
     /// Name of this program. It appears in the servers' logs.
@@ -45,9 +44,13 @@ pub struct ClientConfig {
 
 impl ClientConfig {
     /// Returns a configuration with default time-outs and memory limits.
-    pub fn new(registry: Vec<SocketAddr>, credentials: Credentials, program: &str) -> Self {
+    pub fn new(
+        registry: Vec<impl Into<HostAddress>>,
+        credentials: Credentials,
+        program: &str,
+    ) -> Self {
         Self {
-            registry,
+            registry: registry.into_iter().map(Into::into).collect(),
             credentials,
             program: program.to_owned(),
             timeout: Duration::from_secs(30),
@@ -63,21 +66,27 @@ impl ClientConfig {
     }
 
     /// Like [`ClientConfig::new`], with the client secret or the credential of an identity from a
-    /// file. With `None`, reads the file that `eggsrun` has written for the first registry address.
+    /// file. With `None`, reads the file that `eggsrun` has written for this registry.
     ///
     /// # Errors
     /// Fails if the file is missing, malformed, or readable by other users. A retry is safe.
     pub fn from_secret_file(
-        registry: Vec<SocketAddr>,
+        registry: Vec<impl Into<HostAddress>>,
         file: Option<&Path>,
         program: &str,
     ) -> Result<Self, CredentialsError> {
-        let default = || default_secret_path(*registry.first()?);
-        let file = file.map(Path::to_owned).or_else(default);
-        let file = file.ok_or_else(|| CredentialsError::Read {
-            path: "~/.config/eggsfs".into(),
-            source: std::io::Error::other("there is no home directory: name the secret file"),
-        })?;
+        let registry = Vec::from_iter(registry.into_iter().map(Into::into));
+        let find_default = || {
+            let addresses = HostAddress::resolve_any(&registry).map_err(|it| it.to_string())?;
+            find_default_secret(&addresses)
+                .ok_or("there is no home directory: name the secret file".to_owned())
+        };
+        let file = file
+            .map_or_else(find_default, |it| Ok(it.to_owned()))
+            .map_err(|cause| CredentialsError::Read {
+                path: "~/.config/eggsfs".into(),
+                source: std::io::Error::other(cause),
+            })?;
         let credentials = Credentials::from_file(&file, PeerRole::Client)?;
         Ok(Self::new(registry, credentials, program))
     }

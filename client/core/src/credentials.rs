@@ -16,6 +16,15 @@ pub fn default_secret_path(registry: SocketAddr) -> Option<PathBuf> {
     Some(secret_path_below(&base, registry))
 }
 
+/// Returns the first [`default_secret_path`] of these addresses that exists, or else the first one.
+pub fn find_default_secret(registry: &[SocketAddr]) -> Option<PathBuf> {
+    registry
+        .iter()
+        .copied()
+        .filter_map(default_secret_path)
+        .min_by_key(|path| !path.exists())
+}
+
 fn secret_path_below(base: &Path, registry: SocketAddr) -> PathBuf {
     let file = format!("{}_{}.secret", registry.ip(), registry.port());
     base.join("eggsfs").join(file)

@@ -29,7 +29,8 @@
 //!
 //! ```no_run
 //! # async fn write(client: eggs_client::Client) -> Result<(), Box<dyn std::error::Error>> {
-//! use eggs_client::{AttributeChange, InodeId, Name, NewAttributes, Replace};
+//! use eggs_client::{AclKind, EncodedAcl, ExpectedFile, PosixAcl, AttributeChange, InodeId, Name,
+//! NewAttributes, Replace};
 //!
 //! let attributes = NewAttributes { mode: 0o644, uid: 1000, gid: 1000, mtime: None, atime: None };
 //! let mut writer = client.create(InodeId::ROOT, attributes, "greeting");
@@ -136,7 +137,9 @@ mod write;
 /// True if tests can inject deliberate bugs into this build. Release programs refuse to build so.
 pub const BUGS: bool = cfg!(feature = "bugs");
 
-pub use cache::{CacheError, CacheStatistics, ReadCache};
+pub use cache::{
+    CacheAction, CacheCoverage, CacheError, CacheReply, CacheRequest, CacheStatistics, ReadCache,
+};
 pub use client::Client;
 pub use config::ClientConfig;
 pub use convert::{ClassDomains, ConversionBatch, ConversionWalk, OutdatedExtent, OutdatedFile};
@@ -175,15 +178,16 @@ pub use eggs_proto::cdc::{EntryName, RemovalCondition};
 pub use eggs_proto::shard::{
     Dentry, DirectoryCursor, DirectoryInfo, DiscardVersion, ListEntry, MarkDeleted, MarkerKind,
     NameScope, NewDentry, OldVersion, PublishTarget, Replace, SortedEntry, SortedListing,
-    SortedPage, VersionKey, VersionKind,
+    SortedPage, UnlinkFile, VersionKey, VersionKind,
 };
 pub use eggs_proto::tree::TreeTotals;
 pub use eggs_proto::{
-    AttributeChange, Attributes, BadName, ContentStamp, FileTime, InodeId, InodeKind, Name,
-    NewAttributes, NewTime, Policy, PolicyKind, PolicySet, QuotaCharge, QuotaLimits, QuotaUse,
-    Refusal, RetentionPolicy, ShardId, StorageClass, Time, Xattr, XattrMode, XattrName,
+    AclKind, AttributeChange, Attributes, BadName, ContentStamp, EncodedAcl, ExpectedFile,
+    FileTime, InodeId, InodeKind, Name, NewAttributes, NewTime, Policy, PolicyKind, PolicySet,
+    PosixAcl, QuotaCharge, QuotaLimits, QuotaUse, Refusal, RetentionPolicy, ShardId, StorageClass,
+    Time, Xattr, XattrMode, XattrName,
 };
-pub use eggs_rpc::{Credentials, CredentialsError, PeerRole};
+pub use eggs_rpc::{AddressError, Credentials, CredentialsError, HostAddress, PeerRole};
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

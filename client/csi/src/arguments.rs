@@ -1,5 +1,6 @@
 //! The command line.
 
+use eggs_client::HostAddress;
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -39,7 +40,7 @@ pub(crate) struct CommonOptions {
     #[arg(long, value_name = "NAME", default_value = "eggsfs.csi", value_parser = parse_driver)]
     pub(crate) driver_name: String,
     /// Address for /metrics and /health
-    #[arg(long)]
+    #[arg(long, value_parser = HostAddress::parse_own)]
     pub(crate) http: Option<SocketAddr>,
     #[command(flatten)]
     pub(crate) log: eggs_obs::LogFormatOption,
@@ -47,9 +48,9 @@ pub(crate) struct CommonOptions {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ClusterOptions {
-    /// Addresses or DNS names of the registry, with ports, separated by commas
+    /// The registry, as one or more HOST:PORT separated by commas
     #[arg(long, env = "EGGS_REGISTRY", value_delimiter = ',', required = true)]
-    pub(crate) registry: Vec<String>,
+    pub(crate) registry: Vec<HostAddress>,
     /// The directory in the cluster for volumes and their credentials
     #[arg(long, value_name = "PATH", default_value = "/kubernetes")]
     pub(crate) directory: PathBuf,

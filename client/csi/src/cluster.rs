@@ -1,11 +1,10 @@
 //! The connection to the cluster: its addresses, small files, and errors as codes of gRPC.
 
 use std::fmt::Display;
-use std::net::SocketAddr;
 
 use eggs_client::{
-    AttributeChange, Bytes, Client, ClientConfig, ClientError, Credentials, InodeId, Name,
-    NewAttributes, OptionalResult as _, Refusal, Replace,
+    AttributeChange, Bytes, Client, ClientConfig, ClientError, Credentials, HostAddress, InodeId,
+    Name, NewAttributes, OptionalResult as _, Refusal, Replace,
 };
 use eggs_proto::InvalidArgument;
 use tonic::{Code, Status};
@@ -17,24 +16,11 @@ pub(crate) const CREDENTIALS_NAME: &str = "credentials";
 /// A credential with the longest list of revocations fits.
 const FILE_BYTES_MAX: usize = 4 << 20;
 
-/// Resolves the names of the registry. One is enough, because a pod that is down may have none.
-pub(crate) async fn resolve_registry(names: &[String]) -> CallResult<Vec<SocketAddr>> {
-    let (mut addresses, mut cause) = (Vec::new(), String::new());
-    for name in names {
-        match tokio::net::lookup_host(name).await {
-            Ok(found) => addresses.extend(found),
-            Err(error) => cause = format!("{name}: {error}"),
-        }
-    }
-    if addresses.is_empty() {
-        let text = format!("cannot find the registry at {cause}; check --registry");
-        return Err(Status::unavailable(text));
-    }
-    Ok(addresses)
-}
-
-pub(crate) async fn connect_cluster(registry: &[String], key: Credentials) -> CallResult<Client> {
-    let config = ClientConfig::new(resolve_registry(registry).await?, key, "eggscsi");
+pub(crate) async fn connect_cluster(
+    registry: &[HostAddress],
+    key: Credentials,
+) -> CallResult<Client> {
+    let config = ClientConfig::new(registry.to_vec(), key, "eggscsi");
     let connected = Box::pin(Client::connect(config)).await;
     connected.or_status("connect to the cluster")
 }
@@ -47,6 +33,7 @@ pub(crate) const fn root_attributes(mode: u32) -> NewAttributes {
         gid: 0,
         mtime: None,
         atime: None,
+        umask: None,
     }
 }
 

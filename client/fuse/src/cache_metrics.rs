@@ -17,8 +17,8 @@ metric_table! {
         filled_bytes: Counter = "eggs_cache_filled_bytes_total", "Bytes put into the cache on disk";
         dropped_bytes: Counter = "eggs_cache_dropped_bytes_total",
             "Bytes not put into the cache because too much was waiting or its disk had failed";
-        evicted: Counter = "eggs_cache_evicted_slots_total", "Pieces of 64 KiB given up for others";
-        damaged: Counter = "eggs_cache_damaged_slots_total", "Pieces of 64 KiB that failed their checksums";
+        evicted: Counter = "eggs_cache_evicted_pieces_total", "Pieces of up to 1 MiB given up for others";
+        damaged: Counter = "eggs_cache_damaged_pieces_total", "Pieces of up to 1 MiB that failed their checksums";
         failures: Counter = "eggs_cache_failures_total", "Reads and writes of the cache that failed or took too long";
         used: Gauge = "eggs_cache_used_bytes", "Bytes of pieces in use";
     }

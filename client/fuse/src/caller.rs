@@ -3,7 +3,7 @@
 //! The kernel checks the modes of all files that it opens. But for a new name it checks only the
 //! directory, and another host may take that name first. The program then writes that host's file.
 
-use eggs_proto::Attributes;
+use eggs_proto::Ownership;
 use serde::{Deserialize, Serialize};
 
 use crate::process;
@@ -24,9 +24,24 @@ pub struct Caller {
     pub uid: u32,
     /// Its group.
     pub gid: u32,
+    /// Its umask, if it creates an inode.
+    #[serde(skip)]
+    pub umask: u32,
 }
 
 impl Caller {
+    pub(crate) const fn with_umask(self, umask: u32) -> Self {
+        Self { umask, ..self }
+    }
+
+    /// Returns true if an inode of this group keeps its setgid bit when the caller sets its ACL.
+    pub(crate) fn may_keep_setgid(self, gid: u32) -> bool {
+        self.uid == 0
+            || self.gid == gid
+            || process::supplementary_groups(self.pid, self.uid)
+                .is_some_and(|all| all.contains(&gid))
+    }
+
     /// The caller with its ids. If the mount can be id-mapped, the kernel sends them only with
     /// requests that create an inode.
     pub(crate) fn identified(self) -> Self {
@@ -39,25 +54,29 @@ impl Caller {
 
     /// Returns true if a file that the caller has created may become this one. As in NFS, its owner
     /// needs no permission: two hosts may both copy a read-only file.
-    pub(crate) fn may_join(self, file: &Attributes) -> bool {
+    pub(crate) fn may_join(self, file: &Ownership) -> bool {
         let mode = file.mode | READ_WRITE << 6;
-        self.may_open(&Attributes { mode, ..*file })
+        self.may_open(&Ownership {
+            mode,
+            ..file.clone()
+        })
     }
 
     /// Returns true if the caller may certainly read and write a file. Only root may have a file
     /// with set-id bits, which a write has to clear.
-    pub(crate) fn may_open(self, file: &Attributes) -> bool {
+    pub(crate) fn may_open(self, file: &Ownership) -> bool {
         if self.uid == 0 || file.mode & SET_IDS != 0 {
             return self.uid == 0;
         }
-        let permits = |shift: u32| file.mode >> shift & READ_WRITE == READ_WRITE;
-        if self.uid == file.uid || self.gid == file.gid {
-            return permits(if self.uid == file.uid { 6 } else { 3 });
+        if self.uid == file.uid {
+            return file.mode >> 6 & READ_WRITE == READ_WRITE;
         }
+        let permits = |further: &[u32]| {
+            file.grants_to(self.uid, &[&[self.gid], further].concat(), READ_WRITE)
+        };
         match process::supplementary_groups(self.pid, self.uid) {
-            Some(groups) if groups.contains(&file.gid) => permits(3),
-            Some(_) => permits(0),
-            None => permits(3) && permits(0),
+            Some(groups) => permits(&groups),
+            None => permits(&[]) && permits(&[file.gid]),
         }
     }
 }

@@ -22,6 +22,8 @@ pub(crate) struct FileHandle {
     pub(crate) writes: bool,
     /// The user who opened it, for the audit log.
     pub(crate) opener: Option<u32>,
+    /// The program that has opened it.
+    pub(crate) program: eggs_proto::ProgramName,
     pub(crate) reader: HandleReader,
     pub(crate) standing: HandleStanding,
 }
@@ -33,6 +35,7 @@ impl FileHandle {
             node,
             writes: false,
             opener,
+            program: eggs_trace::current_program().0,
             reader: HandleReader::default(),
             standing: HandleStanding::Usable,
         }

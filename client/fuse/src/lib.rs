@@ -11,7 +11,6 @@
 //! **Invariant:** requests are marked in the order in which the kernel queued them: one thread
 //! reads them, notes what later ones have to wait for, and hands everything else to tasks.
 
-mod acl;
 mod adapter;
 mod attr;
 pub mod bugs;

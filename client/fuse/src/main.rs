@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::{CommandFactory as _, Parser};
-use eggs_client::{Client, ClientConfig, FollowLast, InodeId, ReadCache, ReadFrom, parse_size};
+use eggs_client::{
+    Client, ClientConfig, FollowLast, HostAddress, InodeId, ReadCache, ReadFrom, parse_size,
+};
 use eggs_fuse::cache_metrics::{CacheMetrics, export_cache_metrics};
 use eggs_fuse::mount::{Mount, MountPlan, mount};
 use eggs_fuse::{FileSystem, Inheritance, Ledger, MountSettings, mount_metrics};
@@ -34,14 +36,14 @@ const CRASHED: i32 = 101;
 #[derive(Parser)]
 #[command(name = "eggsfuse", version)]
 struct Arguments {
-    /// Addresses of the registry, separated by commas
+    /// The registry, as one or more HOST:PORT separated by commas
     #[arg(
         long,
         env = "EGGS_REGISTRY",
         value_delimiter = ',',
         default_value = "127.0.0.1:10001"
     )]
-    registry: Vec<SocketAddr>,
+    registry: Vec<HostAddress>,
     /// File with the client secret, or with the credential of an identity [default: where eggsrun
     /// puts it]
     #[arg(long, env = "EGGS_SECRET_FILE")]
@@ -72,18 +74,17 @@ struct Arguments {
     /// Allow other users to access the mount. This is the default when root mounts
     #[arg(long)]
     allow_other: bool,
-    /// Cache file content in DIR on a local disk. If another process uses DIR, the mount runs
-    /// without this cache
+    /// Cache file content in DIR on a local disk. Processes of one user can share DIR
     #[arg(long, value_name = "DIR")]
     cache: Option<PathBuf>,
-    /// Maximum size of the cache, 16M to 16T. Changing the size empties the cache
-    #[arg(long, value_name = "SIZE", default_value = "10G", value_parser = parse_size)]
-    cache_size: u64,
+    /// Maximum size of the cache, 16M to 16T [default: what DIR had before, or 10G]
+    #[arg(long, value_name = "SIZE",  value_parser = parse_size)]
+    cache_size: Option<u64>,
     /// Local directory that buffers random writes to large files until they are uploaded
     #[arg(long, default_value = "/var/tmp")]
     spool_dir: PathBuf,
     /// Address for /metrics and /health
-    #[arg(long)]
+    #[arg(long, value_parser = HostAddress::parse_own)]
     http: Option<SocketAddr>,
     /// Write the process id to this file when the mount is ready
     #[arg(long)]
@@ -124,7 +125,7 @@ async fn serve_mount(arguments: Arguments, stop: CancellationToken) -> anyhow::R
     let unusable = || format!("--spool-dir {} cannot be written to", spool.display());
     tempfile::tempfile_in(spool).with_context(unusable)?;
     let cache = match &arguments.cache {
-        Some(dir) => ReadCache::open_unless_in_use(dir, arguments.cache_size).context("--cache")?,
+        Some(dir) => Some(ReadCache::open(dir, arguments.cache_size).context("--cache")?),
         None => None,
     };
     if let Some(cache) = &cache {

@@ -8,9 +8,13 @@
 //! reads the links, and it reads `stat` only of a process without memory, which is past any
 //! `execve`. See proc_pid_status(5), proc_pid_stat(5) and proc_pid_fdinfo(5).
 
+use std::cell::RefCell;
+use std::io::Read as _;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use eggs_open_file::ProcessFacts;
+use eggs_proto::ProgramName;
 
 /// SIGKILL in a mask of signals, where signal 1 is the lowest bit.
 const SIGKILL_BIT: u64 = 1 << (libc::SIGKILL - 1);
@@ -55,6 +59,29 @@ pub(crate) fn file_system_ids(thread: u32) -> Option<(u32, u32)> {
         let status = read_proc_file(thread, "status");
         let last = |key| status_numbers(&status, key)?.pop();
         last("Uid:").zip(last("Gid:"))
+    })
+}
+
+/// The user and the program of a thread, for `eggscli top`. Both may be a moment old.
+pub(crate) fn describe_thread(thread: u32) -> Option<(u32, ProgramName)> {
+    const KEPT: Duration = Duration::from_millis(100);
+    const SLOTS: usize = 256;
+    type SeenThread = (u32, Instant, Option<(u32, ProgramName)>);
+    thread_local!(static SEEN: RefCell<Vec<Option<SeenThread>>> = vec![None; SLOTS].into());
+    let describe = || {
+        let mut program = ProgramName::default();
+        let length = std::fs::File::open(format!("/proc/{thread}/comm"))
+            .ok()?
+            .read(&mut program)
+            .ok()?;
+        program[length.checked_sub(1)?] = 0; // the line break
+        Some((file_system_ids(thread)?.0, program))
+    };
+    SEEN.with_borrow_mut(|seen| {
+        let slot = &mut seen[thread as usize % SLOTS];
+        slot.take_if(|(other, at, _)| *other != thread || at.elapsed() > KEPT);
+        slot.get_or_insert_with(|| (thread, Instant::now(), describe()))
+            .2
     })
 }
 

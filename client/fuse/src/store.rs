@@ -7,8 +7,8 @@ use eggs_client::{ClientError, CommitTarget, CommitTurn, ReplacedContent};
 use eggs_open_file::{FileStep, OpenFile, StepOutcome};
 use eggs_proto::shard::{DraftAccess, DraftFate, DraftTerms, KeepOld};
 use eggs_proto::{
-    Attributes, ContentStamp, Cookie, InodeId, NewAttributes, NewTime, QuotaCharge, REPLY_MS,
-    Refusal,
+    AclKind, Attributes, ContentStamp, Cookie, InodeId, NewAttributes, NewTime, Ownership,
+    QuotaCharge, REPLY_MS, Refusal,
 };
 
 use crate::attr::mtime_change;
@@ -443,7 +443,13 @@ impl FileSystem {
             return Err(Errno::EXIST.into());
         }
         // The kernel has only checked the right to create the name.
-        if !file.creators.iter().all(|creator| creator.may_join(&found)) {
+        let acl = self.client.fetch_acl(&found, AclKind::Access).await?;
+        let ownership = Ownership::from(&found).with_acl(&acl.0);
+        if !file
+            .creators
+            .iter()
+            .all(|creator| creator.may_join(&ownership))
+        {
             return Err(Errno::ACCES.into());
         }
         self.become_inode(node, file, found.inode);
@@ -512,5 +518,6 @@ pub(crate) const fn new_attributes(of: &Attributes) -> NewAttributes {
         gid: of.gid,
         mtime: Some(of.mtime),
         atime: Some(of.atime),
+        umask: None,
     }
 }

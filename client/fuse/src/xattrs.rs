@@ -1,15 +1,14 @@
 //! Extended attributes as Linux sees them.
 //!
-//! `user.*` and `trusted.*` are kept. `security.*` and `system.*` are answered here without a
-//! request, because the kernel asks for `security.capability` before writes and `ls` for
-//! `system.posix_acl_access`.
+//! `user.*`, `trusted.*` and ACLs are kept. All others are answered here without a request, because
+//! the kernel asks for `security.capability` before writes.
 //!
 //! Those of a new file are held here until it is first saved.
 
 use std::collections::BTreeMap;
 
 use eggs_client::{ClientError, FileWriter};
-use eggs_proto::{XATTR_VALUE_BYTES_MAX, Xattr, XattrMode, XattrName, xattrs_fit};
+use eggs_proto::{AclKind, XATTR_VALUE_BYTES_MAX, Xattr, XattrMode, XattrName, xattrs_fit};
 
 use crate::errno::{Errno, FsResult};
 
@@ -49,7 +48,9 @@ pub fn parse_mode(flags: i32) -> FsResult<XattrMode> {
 /// What `listxattr` returns: names that end with NUL. The kernel does not hide `trusted.*` here.
 pub fn encode_list<'a>(names: impl Iterator<Item = &'a XattrName>, uid: u32) -> Vec<u8> {
     let shown = names.map(XattrName::as_bytes).filter(|name| {
-        is_in_namespace(name, b"user.") || (uid == 0 && is_in_namespace(name, b"trusted."))
+        is_in_namespace(name, b"user.")
+            || AclKind::of_name(name).is_some()
+            || (uid == 0 && is_in_namespace(name, b"trusted."))
     });
     shown.flat_map(|name| [name, b"\0"].concat()).collect()
 }

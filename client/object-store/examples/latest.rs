@@ -6,7 +6,6 @@
 //! the tests of this crate.
 
 use std::error::Error;
-use std::net::SocketAddr;
 
 use eggs_client::{Client, ClientConfig};
 use eggs_object_store::{EggsStore, ObjectTree};
@@ -59,7 +58,7 @@ pub async fn publish_latest(store: &dyn ObjectStore) -> Result<(), Box<dyn Error
 async fn main() -> Result<(), Box<dyn Error>> {
     let mut args = std::env::args().skip(1);
     let usage = "usage: latest REGISTRY_ADDRESS DIRECTORY";
-    let registry: SocketAddr = args.next().ok_or(usage)?.parse()?;
+    let registry: eggs_client::HostAddress = args.next().ok_or(usage)?.parse()?;
     let directory = args.next().ok_or(usage)?;
     let config = ClientConfig::from_secret_file(vec![registry], None, "latest")?;
     let client = Client::connect(config).await?;

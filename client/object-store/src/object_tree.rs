@@ -16,10 +16,8 @@ pub struct ObjectOwner {
     pub uid: u32,
     /// Group.
     pub gid: u32,
-    /// Permission bits of files.
-    pub file_mode: u32,
-    /// Permission bits of directories.
-    pub directory_mode: u32,
+    /// The permission bits that new inodes lack, unless their directory has a default ACL.
+    pub umask: u32,
 }
 
 impl Default for ObjectOwner {
@@ -28,19 +26,18 @@ impl Default for ObjectOwner {
         Self {
             uid: rustix::process::geteuid().as_raw(),
             gid: rustix::process::getegid().as_raw(),
-            file_mode: 0o644,
-            directory_mode: 0o755,
+            umask: 0o022,
         }
     }
 }
 
 impl ObjectOwner {
     pub(crate) const fn of_file(&self) -> NewAttributes {
-        self.with_mode(self.file_mode)
+        self.with_mode(0o666)
     }
 
     pub(crate) const fn of_directory(&self) -> NewAttributes {
-        self.with_mode(self.directory_mode)
+        self.with_mode(0o777)
     }
 
     const fn with_mode(&self, mode: u32) -> NewAttributes {
@@ -50,6 +47,7 @@ impl ObjectOwner {
             gid: self.gid,
             mtime: None,
             atime: None,
+            umask: Some(self.umask),
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Deleting objects and versions.
 
 use eggs_client::{
-    AttributeChange, ClientError, DiscardVersion, InodeId, MarkDeleted, MarkerKind, NewTime,
-    Refusal, Replace, Time,
+    AttributeChange, ClientError, ContentStamp, DiscardVersion, ExpectedFile, InodeId, MarkDeleted,
+    MarkerKind, NewTime, Refusal, Replace, Time, UnlinkFile,
 };
 
 use crate::directories::{IMPLICIT, RACES_MAX};
@@ -19,7 +19,10 @@ impl ObjectTree {
     /// time-out may delete a newer object of this key.
     pub async fn remove(&self, key: &ObjectKey) -> Result<(), ObjectError> {
         for _ in 0..RACES_MAX {
-            match self.unlink_object(key, &self.find_object(key).await?).await {
+            match self
+                .unlink_object(key, self.find_object(key).await?.inode.into())
+                .await
+            {
                 Err(ObjectError::Changed { .. }) => {}
                 removed => return removed,
             }
@@ -31,7 +34,7 @@ impl ObjectTree {
     /// a delete marker, whose id is returned.
     ///
     /// # Errors
-    /// `Changed` unless the key still has the file of `expected`. Also the
+    /// `Changed` unless the key still has the bytes of `expected`. Also the
     /// [common errors](crate#errors). Without `expected`, a retry after a time-out may delete a
     /// newer object or add a second marker.
     pub async fn delete(
@@ -45,7 +48,7 @@ impl ObjectTree {
             Versioning::Suspended { .. } => MarkerKind::Null,
             Versioning::Off => {
                 let removed = match expected {
-                    Some(object) => self.unlink_object(key, object).await,
+                    Some(object) => self.unlink_object(key, expect_content(object)).await,
                     None => self.remove(key).await,
                 };
                 return ignore_not_found(removed).map(|()| None);
@@ -58,7 +61,7 @@ impl ObjectTree {
                 dir => dir?,
             },
             name: key.name().clone(),
-            expected: expected.map(|object| object.inode),
+            expected: expected.map(expect_content),
             kind,
         };
         let marker = self.client.mark_deleted(change).await;
@@ -83,7 +86,7 @@ impl ObjectTree {
     ) -> Result<(), ObjectError> {
         let inode = match (version, self.versioning) {
             (KeyVersion::Object(object), Versioning::Off) => {
-                return ignore_not_found(self.unlink_object(key, object).await);
+                return ignore_not_found(self.unlink_object(key, expect_content(object)).await);
             }
             (KeyVersion::Object(_), _) if key.is_directory() => {
                 return self.unmark_directory(key).await;
@@ -143,7 +146,7 @@ impl ObjectTree {
     async fn unlink_object(
         &self,
         key: &ObjectKey,
-        object: &FoundObject,
+        expected: ExpectedFile,
     ) -> Result<(), ObjectError> {
         if key.is_directory() {
             return self.unmark_directory(key).await;
@@ -152,10 +155,16 @@ impl ObjectTree {
         let dir = dir
             .map_err(key_error(key))?
             .ok_or_else(|| key.not_found())?;
+        let change = UnlinkFile {
+            dir,
+            name: key.name().clone(),
+            expected: Some(expected),
+        };
         match self
             .client
-            .unlink(dir, key.name(), Some(object.inode))
+            .shard_change(dir.shard(), change)
             .await
+            .map(drop)
         {
             Err(error) if is_missing_path(&error) => return Err(key.not_found()),
             removed => removed.map_err(|error| changed_error(key, error))?,
@@ -203,6 +212,16 @@ impl ObjectTree {
             Err(ClientError::Refused(Refusal::Exists | Refusal::NoVersion)) => Ok(()),
             restored => restored.map_err(key_error(key)),
         }
+    }
+}
+
+const fn expect_content(object: &FoundObject) -> ExpectedFile {
+    ExpectedFile {
+        inode: object.inode,
+        content: Some(ContentStamp {
+            version: object.version.id,
+            size: object.version.size,
+        }),
     }
 }
 

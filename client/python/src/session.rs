@@ -1,11 +1,12 @@
 //! A connection to a cluster, and everything that takes a path.
 
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::{SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use pyo3::exceptions::socket::gaierror;
 use eggs_client::blocking::{BlockingClient, BlockingError, Listing, OpenMode, RangeRead};
-use eggs_client::{
+use eggs_client::{CacheError, ReadCache, HostAddress, 
     ClientConfig, ContentStamp, Credentials, CredentialsError, FollowLast, InodeId, PeerRole,
     Replace, credentials,
 };
@@ -31,15 +32,17 @@ impl Session {
         py: Python<'_>,
         registry: &str,
         secret_file: Option<PathBuf>,
-        timeout: f64,
-    ) -> PyResult<Self> {
+        timeout: f64, cache: Option<PathBuf>, cache_size: Option<u64>) -> PyResult<Self> {
         let timeout = Duration::try_from_secs_f64(timeout)
             .map_err(|error| PyValueError::new_err(format!("timeout: {error}")))?;
         let connected = py.detach(|| {
-            let registry = addresses(registry)?;
-            let credentials = read_credentials(&registry, secret_file)?;
+            let registry = HostAddress::parse_list(registry).map_err(|it| PyValueError::new_err(it.to_string()))?;
+let addresses = HostAddress::resolve_any(&registry).map_err(|it| gaierror::new_err(it.to_string()))?;
+let credentials = read_credentials(&addresses, secret_file)?;
             let mut config = ClientConfig::new(registry, credentials, "python");
-            config.timeout = timeout;
+            config.timeout = timeout; config.cache = cache.map(|dir| ReadCache::open(&dir, cache_size)).transpose().map_err(|error| match &error {
+CacheError::Size(_) => PyValueError::new_err(error.to_string()),
+CacheError::Io(_, cause) => std::io::Error::new(cause.kind(), error.to_string()).into(), })?;
             config.connect_timeout = config.connect_timeout.min(timeout);
             Ok::<_, PyErr>(BlockingClient::connect_interruptible(
                 config,
@@ -73,7 +76,7 @@ impl Session {
     }
 
     /// Makes an empty directory.
-    fn make_directory(&self, py: Python<'_>, path: Vec<u8>, mode: u32) -> PyResult<()> {
+    fn make_directory(&self, py: Python<'_>, path: Vec<u8>, mode: Option<u32>) -> PyResult<()> {
         self.on(py, &[&path], |client| client.make_directory(&path, mode))
     }
 
@@ -180,7 +183,7 @@ impl Session {
     }
 
     /// Begins a file: `w` replaces one, `x` does not, `a` continues one.
-    fn create(&self, py: Python<'_>, path: Vec<u8>, open: char, mode: u32) -> PyResult<Writer> {
+    fn create(&self, py: Python<'_>, path: Vec<u8>, open: char, mode: Option<u32>) -> PyResult<Writer> {
         let open = match open {
             'w' => OpenMode::Replace,
             'x' => OpenMode::New,
@@ -256,37 +259,17 @@ fn inode_id(number: u64) -> PyResult<InodeId> {
     InodeId::try_from(number).map_err(|error| PyValueError::new_err(error.to_string()))
 }
 
-fn addresses(text: &str) -> PyResult<Vec<SocketAddr>> {
-    let mut all = Vec::new();
-    for part in text
-        .split(',')
-        .map(str::trim)
-        .filter(|part| !part.is_empty())
-    {
-        let found = part.to_socket_addrs().map_err(|error| {
-            PyValueError::new_err(format!(
-                "'{part}' is not an address such as 127.0.0.1:10001: {error}"
-            ))
-        })?;
-        all.extend(found);
-    }
-    if all.is_empty() {
-        return Err(PyValueError::new_err("there is no registry address"));
-    }
-    Ok(all)
-}
+
 
 /// From a file, by default the one that `eggsrun` writes.
 fn read_credentials(
     registry: &[SocketAddr],
     secret_file: Option<PathBuf>,
 ) -> PyResult<Credentials> {
-    let mut known = registry
-        .iter()
-        .filter_map(|address| credentials::default_secret_path(*address));
+    
     let path = match secret_file {
         Some(path) => path,
-        None => known.find(|path| path.exists()).ok_or_else(|| {
+        None => credentials::find_default_secret(registry).filter(|path| path.exists()).ok_or_else(|| {
             PyFileNotFoundError::new_err(
                 "no secret for this cluster in ~/.config/eggsfs: give secret_file, or set EGGS_SECRET_FILE",
             )

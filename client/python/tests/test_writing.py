@@ -154,9 +154,12 @@ def test_append_mode_counts_the_old_bytes(fs: eggsfs.FileSystem, home: str) -> N
     assert fs.open(f"{home}/file", "rb").read()[6:] == b"bc"
 
 
-def test_an_append_to_a_replaced_file_raises(spec: Any, home: str) -> None:
+@pytest.mark.parametrize("is_from_another_shard", [False, True])
+def test_an_append_to_a_replaced_file_raises(spec: Any, home: str, is_from_another_shard: bool) -> None:
     path = f"{home}/log"
-    spec.pipe(path, b"old")
+    first = f"{home}.log" if is_from_another_shard else f"{path}.first"
+    spec.pipe(first, b"old")
+    spec.mv(first, path)
     file = spec.open(path, "ab")
     file.write(b"more")
     spec.pipe(path, b"new")

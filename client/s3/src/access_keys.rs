@@ -12,7 +12,7 @@ use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Result, s3_error};
 
-use crate::access_file::{self, AccessEntry, AccessFile};
+use crate::access_file::{self, AccessEntry, AccessFile, AccessFileError};
 use crate::request_rules::{
     AccessLevel, access_level, refuse_outdated, refuse_unknown, refuse_unsigned,
 };
@@ -173,7 +173,15 @@ impl AccessGate {
     }
 
     fn reload_keys(&self, path: &Path) -> anyhow::Result<()> {
-        let keys = read_keys(path)?;
+        let file = match access_file::read(path) {
+            Err(AccessFileError::Read { source, .. })
+                if source.kind() == std::io::ErrorKind::NotFound =>
+            {
+                AccessFile::default()
+            }
+            read => read?,
+        };
+        let keys = Arc::new(AccessKeys::new(file)?);
         if keys.is_empty() && !self.keys().is_empty() {
             tracing::warn!("no access key is left, so the server refuses all requests");
         }
@@ -263,6 +271,11 @@ mod tests {
         gate.reload_keys(file.path()).unwrap();
         assert_eq!(known(), [false, false], "the last key can be removed");
         assert!(AccessGate::open(file.path()).is_err());
+        store("'new'");
+        gate.reload_keys(file.path()).unwrap();
+        std::fs::remove_file(&file).unwrap();
+        gate.reload_keys(file.path()).unwrap();
+        assert_eq!(known(), [false, false]);
     }
 
     #[test]

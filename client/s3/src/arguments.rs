@@ -5,20 +5,20 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Parser;
-use eggs_client::{Client, ClientConfig, ReadFrom};
+use eggs_client::{Client, ClientConfig, HostAddress, ReadFrom};
 
 /// Serve a directory of EggsFS through the S3 API.
 #[derive(Parser)]
 #[command(name = "eggss3", version)]
 pub struct Arguments {
-    /// Addresses of the registry, separated by commas
+    /// The registry, as one or more HOST:PORT separated by commas
     #[arg(
         long,
         env = "EGGS_REGISTRY",
         value_delimiter = ',',
         default_value = "127.0.0.1:10001"
     )]
-    pub registry: Vec<SocketAddr>,
+    pub registry: Vec<HostAddress>,
     /// File with the client secret [default: where eggsrun puts it]
     #[arg(long, env = "EGGS_SECRET_FILE")]
     pub secret_file: Option<PathBuf>,
@@ -30,7 +30,7 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE")]
     pub keys: PathBuf,
     /// Address on which to accept S3 requests
-    #[arg(long, default_value = "127.0.0.1:9000")]
+    #[arg(long, default_value = "127.0.0.1:9000", value_parser = HostAddress::parse_own)]
     pub listen: SocketAddr,
     /// Serve HTTPS with this PEM certificate chain. The server reloads it within a minute
     #[arg(long, value_name = "FILE", requires = "tls_key")]
@@ -55,7 +55,7 @@ pub struct Arguments {
     #[arg(long, default_value_t = ReadFrom::Leader)]
     pub read_from: ReadFrom,
     /// Address for /metrics and /health
-    #[arg(long)]
+    #[arg(long, value_parser = HostAddress::parse_own)]
     pub http: Option<SocketAddr>,
     /// Options of the log
     #[command(flatten)]

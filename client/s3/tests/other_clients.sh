@@ -45,6 +45,9 @@ s5cmd mb s3://s5cmd
 s5cmd cp tree/ s3://s5cmd/
 s5cmd sync 's3://s5cmd/*' from-s5cmd/
 diff -r tree from-s5cmd
+echo other | s5cmd pipe 's3://s5cmd/a+b+c'
+s5cmd mv 's3://s5cmd/a b+c' s3://s5cmd/moved # it sends the space as a plus
+[ "$(s5cmd cat s3://s5cmd/moved)" = small ]
 s5cmd rm 's3://s5cmd/*'
 s5cmd rb s3://s5cmd
 echo "ok: s5cmd"

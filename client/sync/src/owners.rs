@@ -1,7 +1,7 @@
 //! The attributes that a copy gets, with the rights that its maker has.
 
 use eggs_client::{Client, own_attributes};
-use eggs_proto::{InodeKind, MODE_MASK, NewAttributes, SpecialKind, Xattr};
+use eggs_proto::{AclKind, InodeKind, MODE_MASK, NewAttributes, SpecialKind, Xattr};
 
 use crate::{NodeFacts, OwnerRule};
 
@@ -26,11 +26,17 @@ pub(crate) struct WantedFacts {
     /// The owner, if the copy keeps that of its source. Otherwise a local file system chooses it.
     pub(crate) kept_uid: Option<u32>,
     pub(crate) kept_gid: Option<u32>,
+    /// Whether a new file takes the default ACL of its directory, as with `cp` without `-a`.
+    pub(crate) inherits: bool,
 }
 
-/// A file system interprets these attributes itself, as ACLs for example.
+/// A local file system interprets these attributes itself, and a cluster does not.
 pub(crate) fn is_system_xattr(xattr: &Xattr) -> bool {
-    xattr.name.as_bytes().starts_with(b"system.")
+    xattr.name.as_bytes().starts_with(b"system.") && !is_acl(xattr)
+}
+
+pub(crate) fn is_acl(xattr: &Xattr) -> bool {
+    AclKind::of_name(xattr.name.as_bytes()).is_some()
 }
 
 impl OwnerRights {
@@ -105,11 +111,21 @@ impl OwnerRights {
             facts,
             kept_uid,
             kept_gid,
+            inherits: false,
         }
     }
 }
 
 impl WantedFacts {
+    /// For an inode that is visible before it has its ACL. Only its owner has rights until then.
+    pub(crate) fn to_first_attributes(&self) -> NewAttributes {
+        let mut new = self.to_attributes();
+        if self.facts.xattrs.iter().any(is_acl) {
+            new.mode &= !0o077;
+        }
+        new
+    }
+
     pub(crate) fn to_attributes(&self) -> NewAttributes {
         let NodeFacts {
             mode,
@@ -125,6 +141,7 @@ impl WantedFacts {
             gid,
             mtime: Some(mtime),
             atime: None,
+            umask: self.inherits.then_some(0),
         }
     }
 }

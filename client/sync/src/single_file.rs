@@ -1,4 +1,5 @@
-//! Copies one file. The copy has its mode and its time, and belongs to the user of this process.
+//! Copies one file. The copy has its mode, its ACL and its time, and belongs to the user of this
+//! process.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -7,11 +8,14 @@ use std::path::Path;
 
 use eggs_client::snapshot::CHUNK_BYTES;
 use eggs_client::{Client, EntryPath, Replace};
-use eggs_proto::{AttributeChange, Attributes, InodeId, InodeKind, MODE_MASK, Name, NewAttributes};
+use eggs_proto::{
+    AclKind, AttributeChange, Attributes, InodeId, InodeKind, MODE_MASK, Name, NewAttributes,
+    PosixAcl,
+};
 
 use crate::SyncSide::{Source, Target};
 use crate::node::to_name;
-use crate::owners::{OwnerRights, SET_ID_BITS};
+use crate::owners::{OwnerRights, SET_ID_BITS, is_acl};
 use crate::source::run_blocking;
 use crate::target::{NewFile, ScratchDirectories};
 use crate::top::SyncRun;
@@ -45,13 +49,15 @@ impl Synchronizer<'_> {
         let is_virtual = local
             .metadata()
             .is_ok_and(|it| it.blocks() == 0 && it.len() <= 1 << 16);
-        if source.facts.kind() == InodeKind::File && !is_virtual {
+        if source.facts.kind() == InodeKind::File
+            && (!is_virtual || source.facts.xattrs.iter().any(is_acl))
+        {
             return self.copy_to_cluster(client, &source, local, target).await;
         }
         let mut attributes = OwnerRights::only_own()
             .choose_facts(&source.facts, None)
             .to_attributes();
-        attributes.mode &= MODE_MASK;
+        (attributes.mode, attributes.umask) = (attributes.mode & MODE_MASK, Some(0));
         attributes
             .mtime
             .take_if(|_| source.facts.kind() != InodeKind::File);
@@ -191,7 +197,20 @@ impl Synchronizer<'_> {
         }
         let run = SyncRun::new(self, OwnerRights::only_own(), paths);
         let mut wanted = run.choose_facts(source, None);
-        (wanted.facts.xattrs, wanted.kept_uid, wanted.kept_gid) = Default::default();
+        // Without the ACL, the group would get the rights of the mask.
+        wanted.facts.xattrs.retain(is_acl);
+        if let Some(place) = source.in_cluster() {
+            let acl = place
+                .client()
+                .fetch_acl(&place.attributes, AclKind::Access)
+                .await
+                .map_err(Source.failed_at(paths[0]))?;
+            wanted
+                .facts
+                .xattrs
+                .extend(PosixAcl::decode(&acl.0).and_then(|it| it.to_xattr(AclKind::Access)));
+        }
+        (wanted.kept_uid, wanted.kept_gid, wanted.inherits) = (None, None, true);
         let new = NewFile {
             dir,
             name,

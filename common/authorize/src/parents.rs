@@ -21,7 +21,7 @@ pub(crate) struct TimedValue<T> {
 #[derive(Debug, Default)]
 pub(crate) struct ParentView(BTreeMap<InodeId, TimedValue<Option<KnownDirectory>>>);
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct KnownDirectory {
     /// `None` for the root.
     parent: Option<InodeId>,
@@ -43,17 +43,17 @@ impl ParentView {
         &self,
         dir: InodeId,
         since: Duration,
-    ) -> Result<Option<Ownership>, ShardQuery> {
-        Ok(self.known_since(dir, since)?.map(|known| known.ownership))
+    ) -> Result<Option<&Ownership>, ShardQuery> {
+        Ok(self.known_since(dir, since)?.map(|known| &known.ownership))
     }
 
     fn known_since(
         &self,
         dir: InodeId,
         since: Duration,
-    ) -> Result<Option<KnownDirectory>, ShardQuery> {
+    ) -> Result<Option<&KnownDirectory>, ShardQuery> {
         let known = self.0.get(&dir).filter(|known| known.at >= since);
-        Ok(known.ok_or(ShardQuery::Directory { dir })?.value)
+        Ok(known.ok_or(ShardQuery::Directory { dir })?.value.as_ref())
     }
 
     /// Notes the answer to a query for a directory. Ignores all others.
@@ -69,7 +69,7 @@ impl ParentView {
         let known = match answer {
             Ok(ShardReply::Directory(info)) => Some(KnownDirectory {
                 parent: (info.parent != *dir).then_some(info.parent),
-                ownership: Ownership::from(&info.attributes),
+                ownership: Ownership::from(&info.attributes).with_acl(&info.acl.0),
             }),
             Ok(_) | Err(_) => None,
         };

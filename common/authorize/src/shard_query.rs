@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, Deadline, GroupCall, GroupError};
+use eggs_proto::Refusal;
 use eggs_proto::shard::{QueryRoute, ShardCall, ShardQuery, ShardReply, ShardRequest};
-use eggs_proto::{InodeId, Refusal};
 
 /// Time-out of one attempt.
 const ATTEMPT: Duration = Duration::from_millis(500);
@@ -15,7 +15,7 @@ pub(crate) async fn ask_shard(
     query: &ShardQuery,
     deadline: Deadline,
 ) -> Result<Result<ShardReply, Refusal>, GroupError> {
-    let Some(inode) = subject_of(query) else {
+    let Some(inode) = query.subject() else {
         return Ok(Err(Refusal::Unsupported)); // no server asks anything else
     };
     let call = ShardCall {
@@ -27,17 +27,5 @@ pub(crate) async fn ask_shard(
         Ok(reply) => Ok(Ok(reply)),
         Err(GroupError::Refused(refusal)) => Ok(Err(refusal)),
         Err(error) => Err(error),
-    }
-}
-
-const fn subject_of(query: &ShardQuery) -> Option<InodeId> {
-    match query {
-        ShardQuery::Directory { dir: inode }
-        | ShardQuery::Tree { dir: inode }
-        | ShardQuery::Lookup { dir: inode, .. }
-        | ShardQuery::Versions { dir: inode, .. }
-        | ShardQuery::Catalog { tree: inode }
-        | ShardQuery::Stat { inode } => Some(*inode),
-        _other => None,
     }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use eggs_proto::settings::ClusterSettings;
 use eggs_proto::{GroupId, NodeId, RequestId};
-use eggs_rpc::Client;
+use eggs_rpc::{Client, HostAddress};
 use tokio::runtime::Handle;
 
 use crate::confirmation::{Confirmation, SteadyPeriod};
@@ -28,7 +28,7 @@ pub struct ClusterClient {
 pub(crate) struct ClientState {
     pub(crate) rpc: Client,
     /// Registry addresses from the configuration, in order of node numbers.
-    pub(crate) registry: Vec<SocketAddr>,
+    pub(crate) registry: Vec<HostAddress>,
     pub(crate) map: MapCache,
     /// Whether the registry has the same date as this process.
     pub(crate) date: Confirmation,
@@ -50,21 +50,21 @@ pub(crate) struct ClientState {
 impl ClusterClient {
     /// Creates a client that learns the cluster from the registry at these addresses. Give them in
     /// order of node numbers, so that the client can follow hints before it has a cluster map.
-    pub fn new(rpc: Client, registry: Vec<SocketAddr>) -> Self {
+    pub fn new(rpc: Client, registry: Vec<impl Into<HostAddress>>) -> Self {
         Self::from_parts(rpc, registry, KeyFetching::Disabled)
     }
 
     /// Creates a client that also fetches the keys of all block services. It needs a server's
     /// credentials.
-    pub fn with_keys(rpc: Client, registry: Vec<SocketAddr>) -> Self {
+    pub fn with_keys(rpc: Client, registry: Vec<impl Into<HostAddress>>) -> Self {
         Self::from_parts(rpc, registry, KeyFetching::Enabled)
     }
 
-    fn from_parts(rpc: Client, registry: Vec<SocketAddr>, keys: KeyFetching) -> Self {
+    fn from_parts(rpc: Client, registry: Vec<impl Into<HostAddress>>, keys: KeyFetching) -> Self {
         Self {
             state: Arc::new(ClientState {
                 rpc,
-                registry,
+                registry: registry.into_iter().map(Into::into).collect(),
                 map: MapCache::new(keys),
                 date: Confirmation::default(),
                 steady: Default::default(),
@@ -93,8 +93,16 @@ impl ClusterClient {
 
     /// The addresses of all processes of the registry, from the map and from the configuration.
     pub fn registry_addresses(&self) -> Vec<SocketAddr> {
-        let targets = routing::targets(&self.map(), GroupId::REGISTRY, &self.state.registry);
+        let targets = self.targets_of(GroupId::REGISTRY);
         targets.iter().map(|target| target.address).collect()
+    }
+
+    /// Looks the names of the registry up again in the background, because it has not answered.
+    pub(crate) fn resolve_registry_soon(&self) {
+        self.state
+            .registry
+            .iter()
+            .for_each(HostAddress::note_failure);
     }
 
     /// Returns a new unique request id.

@@ -217,9 +217,11 @@ impl ClusterClient {
         }
     }
 
-    /// Refreshes the map, unless the registry is the one that did not answer.
+    /// Refreshes the source of a group's addresses: the map, or for the registry its names.
     fn refresh_suspect_map(&self, call: &GroupCall) {
-        if call.group != GroupId::REGISTRY {
+        if call.group == GroupId::REGISTRY {
+            self.resolve_registry_soon();
+        } else {
             self.refresh_soon();
         }
     }

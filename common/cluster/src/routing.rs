@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use eggs_proto::{CallError, ClusterMap, GroupId, NodeId, ProcessRole, Refusal};
-use eggs_rpc::RpcError;
+use eggs_rpc::{HostAddress, RpcError};
 
 /// A replica and its address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub(crate) struct ReplicaAddress {
 pub(crate) fn targets(
     map: &ClusterMap,
     group: GroupId,
-    seeds: &[SocketAddr],
+    seeds: &[HostAddress],
 ) -> Vec<ReplicaAddress> {
     if group == GroupId::REGISTRY {
         return registry_targets(map, seeds);
@@ -39,19 +39,16 @@ pub(crate) fn target(map: &ClusterMap, node: NodeId) -> Option<ReplicaAddress> {
     })
 }
 
-fn registry_targets(map: &ClusterMap, seeds: &[SocketAddr]) -> Vec<ReplicaAddress> {
+fn registry_targets(map: &ClusterMap, seeds: &[HostAddress]) -> Vec<ReplicaAddress> {
     let known = map.nodes.iter().map(|info| info.node);
     let registries = known.filter(|node| node.role() == ProcessRole::Registry);
     let mut all: Vec<ReplicaAddress> = registries.filter_map(|node| target(map, node)).collect();
     let is_map_empty = all.is_empty();
-    for (index, address) in (0..).zip(seeds) {
-        if all.iter().all(|known| known.address != *address) {
+    for (index, address) in (0..).zip(seeds.iter().flat_map(HostAddress::known_addresses)) {
+        if all.iter().all(|known| known.address != address) {
             // Without a map, the order of the addresses tells which processes they are.
             let node = is_map_empty.then(|| NodeId::new(ProcessRole::Registry, index));
-            all.push(ReplicaAddress {
-                node,
-                address: *address,
-            });
+            all.push(ReplicaAddress { node, address });
         }
     }
     all
@@ -299,7 +296,7 @@ mod tests {
         let all = targets(&map, GroupId::REGISTRY, &seeds);
         assert_eq!(all.len(), 1);
         assert!(all[0].node.is_some());
-        let two = [seeds[0], "127.0.0.1:10002".parse().unwrap()];
+        let two = [seeds[0].clone(), "127.0.0.1:10002".parse().unwrap()];
         let node = |map, at: usize| targets(map, GroupId::REGISTRY, &two)[at].node;
         assert_eq!(node(&map, 1), None, "the map tells who is who");
         let second = NodeId::new(ProcessRole::Registry, 1);

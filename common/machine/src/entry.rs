@@ -92,10 +92,10 @@ struct EntryInProgress<'a> {
 
 impl EntryInProgress<'_> {
     fn apply_command(&mut self, command: &Command) -> Result<Vec<u8>, Fault> {
-        if let Some(id) = command.header.request {
-            if let Some(reply) = self.replies.find_reply(&self.view, id)? {
-                return Ok(reply);
-            }
+        if let Some(id) = command.header.request
+            && let Some(reply) = self.replies.find_reply(&self.view, id)?
+        {
+            return Ok(reply);
         }
         let context = self.clock.advance(command.header.clock);
         self.view.set_savepoint();

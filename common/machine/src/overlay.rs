@@ -62,11 +62,11 @@ impl StoreRead for Over<'_> {
         self.base.scan(scan, &mut |key, value| {
             while let Some((changed_key, changed_value)) = next.filter(|(k, _)| !before(key, k)) {
                 next = changed.next();
-                if let Some(shown) = changed_value {
-                    if visit(changed_key, shown).is_break() {
-                        stopped = true;
-                        return ControlFlow::Break(());
-                    }
+                if let Some(shown) = changed_value
+                    && visit(changed_key, shown).is_break()
+                {
+                    stopped = true;
+                    return ControlFlow::Break(());
                 }
                 if changed_key == key {
                     return ControlFlow::Continue(()); // replaced or deleted by the overlay

@@ -11,6 +11,8 @@ use crate::registry::Latency;
 pub const LABEL_BYTES_MAX: usize = 256;
 /// Most clients in one report. A process reports its busiest ones.
 pub const REPORTED_CLIENTS_MAX: usize = 200;
+/// Most directories in one report, and in the sum of all.
+pub const REPORTED_DIRECTORIES_MAX: usize = 20;
 /// Buckets of a latency histogram: four for each power of two from 1 µs on. The last one takes all
 /// longer times, from about half a minute.
 pub const LATENCY_BUCKETS: usize = 4 * 25;
@@ -100,21 +102,46 @@ impl Traffic {
     }
 }
 
+/// Adds up the traffic of equal keys. Returns the `count` busiest ones, in that order.
+pub fn rank_traffic<K: Ord>(
+    all: impl IntoIterator<Item = (K, Traffic)>,
+    count: usize,
+) -> Vec<(K, Traffic)> {
+    let mut sums = std::collections::BTreeMap::<K, Traffic>::new();
+    all.into_iter()
+        .for_each(|(key, traffic)| sums.entry(key).or_default().add(traffic));
+    let mut ranked = Vec::from_iter(sums);
+    ranked.sort_by_key(|(_, traffic)| std::cmp::Reverse(traffic.weight()));
+    ranked.truncate(count);
+    ranked
+}
+
+/// The busiest clients and directories of the cluster. All counts are per minute.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoadSources {
+    /// The busiest one first.
+    pub clients: Vec<(ClientName, Traffic)>,
+    /// Likewise.
+    pub directories: Vec<(crate::InodeId, Traffic)>,
+}
+
 /// Scales a count of `elapsed_ms` to that of a minute.
 pub fn per_minute(count: u64, elapsed_ms: u64) -> u64 {
     let scaled = u128::from(count) * 60_000 / u128::from(elapsed_ms.max(1));
     u64::try_from(scaled).unwrap_or(u64::MAX)
 }
 
-/// A client as a server sees it. All processes of one program on one host count as one client.
+/// A client as a server sees it. All processes of one user and program on one host count as one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ClientName {
     /// Its IP address.
     pub address: String,
-    /// The name that its program claims.
+    /// The name that its program claims. A mount names the program that it works for.
     pub program: String,
     /// Its identity, if it is a restricted client.
     pub identity: Option<String>,
+    /// The user that it claims to work for. `None` if it is idle, and for the sum of minor users.
+    pub uid: Option<u32>,
 }
 
 /// What a process has served since its last report.
@@ -132,6 +159,8 @@ pub struct ActivityReport {
     pub clients: Vec<(ClientName, Traffic)>,
     /// The number of all clients.
     pub clients_total: u64,
+    /// The busiest directories, at most [`REPORTED_DIRECTORIES_MAX`].
+    pub directories: Vec<(crate::InodeId, Traffic)>,
 }
 
 impl ActivityReport {
@@ -143,6 +172,7 @@ impl ActivityReport {
         };
         self.queries.len().max(self.changes.len()) <= LATENCY_BUCKETS
             && self.clients.len() <= REPORTED_CLIENTS_MAX
+            && self.directories.len() <= REPORTED_DIRECTORIES_MAX
             && self.clients.iter().all(fits)
     }
 }

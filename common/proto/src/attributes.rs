@@ -49,7 +49,8 @@ pub struct Attributes {
     pub physical_bytes: u64,
     /// Names of a file in its directory; 1 for a directory.
     pub links: u32,
-    /// Permission bits ([`MODE_MASK`]) and kind of a special file ([`SPECIAL_MASK`]).
+    /// Permission bits ([`MODE_MASK`]), kind of a special file ([`SPECIAL_MASK`]), and which ACLs
+    /// the inode has ([`ACL_MASK`](crate::ACL_MASK)).
     pub mode: u32,
     /// Owner.
     pub uid: u32,
@@ -80,11 +81,39 @@ pub struct ContentStamp {
 }
 
 impl Attributes {
+    /// The mode for a copy without the ACL. Its group must not get the rights of the mask.
+    pub const fn mode_without_acl(&self) -> u32 {
+        let mask = if crate::AclKind::Access.is_in(self.mode) {
+            0o070
+        } else {
+            0
+        };
+        self.mode & !(crate::ACL_MASK | mask)
+    }
+
     /// Identifies the bytes of the file.
     pub const fn content(&self) -> ContentStamp {
         ContentStamp {
             version: self.version,
             size: self.size,
+        }
+    }
+}
+
+/// The file that a conditional change is meant for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpectedFile {
+    /// Its inode.
+    pub inode: InodeId,
+    /// Its bytes, if they matter. The shard of a name can check them only if it has the inode.
+    pub content: Option<ContentStamp>,
+}
+
+impl From<InodeId> for ExpectedFile {
+    fn from(inode: InodeId) -> Self {
+        Self {
+            inode,
+            content: None,
         }
     }
 }
@@ -102,6 +131,9 @@ pub struct NewAttributes {
     pub mtime: Option<FileTime>,
     /// Time of the last access. `None` means the time of the change.
     pub atime: Option<FileTime>,
+    /// With this, the inode inherits from its directory as in open(2): the default ACL, or else the
+    /// umask, limits the mode, and a setgid directory gives its group. With `None`, all is exact.
+    pub umask: Option<u32>,
 }
 
 /// Attributes to change. `None` keeps the old value.
@@ -157,7 +189,9 @@ impl Attributes {
             None => old,
         };
         Self {
-            mode: change.mode.unwrap_or(self.mode),
+            mode: change
+                .mode
+                .map_or(self.mode, |it| it & MODE_MASK | self.mode & !MODE_MASK),
             uid: change.uid.unwrap_or(self.uid),
             gid: change.gid.unwrap_or(self.gid),
             mtime: known(change.mtime, self.mtime),

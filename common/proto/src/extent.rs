@@ -106,7 +106,7 @@ impl ExtentLayout {
         self.scheme.is_valid()
             && (1..=STRIPES_MAX).contains(&self.stripes)
             && self.cell_bytes > 0
-            && (self.cell_bytes as usize) % PAGE_BYTES == 0
+            && (self.cell_bytes as usize).is_multiple_of(PAGE_BYTES)
             && self.block_bytes() <= BLOCK_BYTES_MAX
             && (1..=EXTENT_BYTES_MAX).contains(&size)
             && size <= self.capacity()

@@ -110,8 +110,8 @@ impl InodeId {
         self.counter() % CHAIN_LENGTH
     }
 
-    /// The number of a frozen inode in another snapshot of its chain, which is given by its position
-    /// or its number. Only a directory has one for each snapshot.
+    /// The number of a frozen inode in another snapshot of its chain, which is given by its
+    /// position or its number. Only a directory has one for each snapshot.
     #[must_use]
     pub fn at_position(self, position: u64) -> Self {
         if !self.is_frozen() || !self.is_directory() {

@@ -8,6 +8,7 @@ mod kinds;
 #[macro_use]
 mod variants;
 
+mod acl;
 pub mod activity;
 mod attributes;
 mod certificate;
@@ -52,9 +53,10 @@ pub mod upgrade;
 pub mod work;
 mod xattr;
 
+pub use acl::{ACL_ENTRIES_MAX, ACL_MASK, AclKind, EncodedAcl, PosixAcl};
 pub use attributes::{
-    AttributeChange, Attributes, ContentStamp, MODE_MASK, NewAttributes, NewTime, SPECIAL_MASK,
-    SpecialKind,
+    AttributeChange, Attributes, ContentStamp, ExpectedFile, MODE_MASK, NewAttributes, NewTime,
+    SPECIAL_MASK, SpecialKind,
 };
 pub use certificate::{
     BlockFacts, MacTag, ServiceKey, Statement, WritePermission, is_certificate_valid,
@@ -102,5 +104,5 @@ pub use refusal::{CallError, CallResult, ExtentProblem, InvalidArgument, Refusal
 pub use scheme::Scheme;
 pub use time::{FileTime, Time};
 pub use tombstones::{ErasedBlocks, Tombstone};
-pub use trace::{RequestOrigin, TraceId, TraceStep, encode_steps, take_steps};
+pub use trace::{ProgramName, RequestOrigin, TraceId, TraceStep, encode_steps, take_steps};
 pub use xattr::{BadXattrName, Xattr, XattrMode, XattrName, xattrs_fit};

@@ -3,7 +3,7 @@
 //! Requests name no user, because a client may lie. So an identity may do what any of its users may
 //! do as a member of all its groups.
 
-use crate::{Attributes, ClientIdentity, NewAttributes};
+use crate::{ACL_MASK, AclKind, Attributes, ClientIdentity, NewAttributes, PosixAcl};
 
 const READ: u32 = 0o4;
 const WRITE: u32 = 0o2;
@@ -24,7 +24,7 @@ pub enum DirectoryUse {
 }
 
 /// Owner, group and mode of an inode.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ownership {
     /// The owner.
     pub uid: u32,
@@ -32,6 +32,8 @@ pub struct Ownership {
     pub gid: u32,
     /// The permission bits.
     pub mode: u32,
+    /// Its ACL. If the mode says that it has one, only the owner has rights until this is known.
+    pub acl: Option<PosixAcl>,
 }
 
 impl From<&Attributes> for Ownership {
@@ -40,6 +42,7 @@ impl From<&Attributes> for Ownership {
             uid: attributes.uid,
             gid: attributes.gid,
             mode: attributes.mode,
+            acl: None,
         }
     }
 }
@@ -49,7 +52,8 @@ impl From<&NewAttributes> for Ownership {
         Self {
             uid: attributes.uid,
             gid: attributes.gid,
-            mode: attributes.mode,
+            mode: attributes.mode & !(attributes.umask.unwrap_or(0) & 0o777),
+            acl: None,
         }
     }
 }
@@ -62,44 +66,64 @@ impl Ownership {
 
     /// Returns true if the identity may give this file new content with the ownership `new`.
     /// Another user's file keeps its ownership, and loses its set-id bits.
-    pub fn is_rewritable_by(self, identity: &ClientIdentity, new: Self) -> bool {
+    pub fn is_rewritable_by(&self, identity: &ClientIdentity, new: &Self) -> bool {
         if identity.may_own(self.uid) {
             return identity.may_own(new.uid);
         }
-        let mode = self.mode & !(SET_UID | SET_GID);
+        let mode = self.mode & !(SET_UID | SET_GID | ACL_MASK);
         identity.obeys_modes()
-            && self.bits_of(identity) & WRITE != 0
-            && new == Self { mode, ..self }
+            && self.grants(identity, WRITE)
+            && (new.uid, new.gid, new.mode & !ACL_MASK) == (self.uid, self.gid, mode)
     }
 
     /// Returns true if the identity may use this directory.
-    pub fn permits(self, identity: &ClientIdentity, used: DirectoryUse) -> bool {
+    pub fn permits(&self, identity: &ClientIdentity, used: DirectoryUse) -> bool {
         let needed = match used {
             DirectoryUse::Search => EXECUTE,
             DirectoryUse::List => READ | EXECUTE,
             DirectoryUse::Change => WRITE | EXECUTE,
         };
-        self.bits_of(identity) & needed == needed
+        self.grants(identity, needed)
     }
 
     /// Returns true if the identity may read this file. A host has to read a program to run it.
-    pub fn is_readable_by(self, identity: &ClientIdentity) -> bool {
-        self.bits_of(identity) & (READ | EXECUTE) != 0
+    pub fn is_readable_by(&self, identity: &ClientIdentity) -> bool {
+        self.grants(identity, READ) || self.grants(identity, EXECUTE)
     }
 
     /// Returns true if the identity may remove only its own files from this directory.
-    pub fn is_sticky_for(self, identity: &ClientIdentity) -> bool {
+    pub fn is_sticky_for(&self, identity: &ClientIdentity) -> bool {
         self.mode & STICKY != 0 && !identity.may_own(self.uid)
     }
 
     /// An owner has all rights: it can change the mode, and its open files outlast a `chmod`.
-    fn bits_of(self, identity: &ClientIdentity) -> u32 {
-        if identity.may_own(self.uid) {
-            0o7
-        } else if identity.gids.contains(&self.gid) {
-            self.mode >> 3 & 0o7
-        } else {
-            self.mode & 0o7
+    fn grants(&self, identity: &ClientIdentity, rights: u32) -> bool {
+        identity.may_own(self.uid)
+            || identity
+                .uids
+                .iter()
+                .any(|uid| self.grants_to(*uid, &identity.gids, rights))
+    }
+
+    /// Returns true if a user who is not the owner has all of these rights, as in `0o6` for `rw-`.
+    pub fn grants_to(&self, uid: u32, groups: &[u32], rights: u32) -> bool {
+        // Linux ignores an ACL whose mask is empty.
+        if AclKind::Access.is_in(self.mode) && self.mode & 0o070 != 0 {
+            return self
+                .acl
+                .as_ref()
+                .is_some_and(|acl| acl.grants(uid, groups, self.gid, rights));
+        }
+        let shift = if groups.contains(&self.gid) { 3 } else { 0 };
+        self.mode >> shift & rights == rights
+    }
+
+    /// Adds the ACL from the value of its extended attribute.
+    #[must_use]
+    pub fn with_acl(self, value: &[u8]) -> Self {
+        Self {
+            acl: PosixAcl::decode(value),
+            ..self
         }
     }
 }

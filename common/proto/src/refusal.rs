@@ -209,6 +209,11 @@ pub enum InvalidArgument {
     /// A number outside of its range.
     #[error("a number is out of range")]
     Range,
+    /// An ACL is not valid, or the inode cannot have one.
+    #[error(
+        "an ACL needs the owner, the group, others and, with names, a mask, in at most 511 entries; only a directory takes a default one, and a symlink none"
+    )]
+    Acl,
 }
 
 impl Refusal {

@@ -308,7 +308,8 @@ impl SnapshotCatalog {
         self.snapshots.iter().any(|info| range.contains(info.id))
     }
 
-    /// Returns true if a client may write to this snapshot: it is unfinished, and a client began it.
+    /// Returns true if a client may write to this snapshot: it is unfinished, and a client began
+    /// it.
     pub fn is_open_to_clients(&self, id: SnapshotId) -> bool {
         self.snapshots
             .last()

@@ -21,27 +21,40 @@ pub struct RequestOrigin {
     pub trace: Option<TraceId>,
     /// The user for whom the client sends the request.
     pub uid: u32,
+    /// The program for which a mount sends it.
+    pub program: ProgramName,
+    /// The directory of the file that it is for, if a mount knows that. 0 stands for none.
+    pub directory: Option<crate::InodeId>,
 }
+
+/// The name of a thread as in `/proc/PID/comm`, padded with zeros. All zeros stand for none.
+pub type ProgramName = [u8; 16];
 
 impl RequestOrigin {
     /// Length on the wire, in bytes.
-    pub const BYTES: usize = 12;
+    pub const BYTES: usize = 36;
 
     /// The bytes on the wire.
     pub fn to_bytes(self) -> [u8; Self::BYTES] {
         let mut bytes = [0; Self::BYTES];
         bytes[..8].copy_from_slice(&self.trace.map_or(0, |id| id.0).to_le_bytes());
-        bytes[8..].copy_from_slice(&self.uid.to_le_bytes());
+        bytes[8..12].copy_from_slice(&self.uid.to_le_bytes());
+        bytes[12..28].copy_from_slice(&self.program);
+        bytes[28..].copy_from_slice(&self.directory.map_or(0, u64::from).to_le_bytes());
         bytes
     }
 
     /// Reads the first bytes of a request; `None` if there are too few.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (trace, rest) = bytes.split_first_chunk()?;
+        let (uid, rest) = rest.split_first_chunk()?;
+        let (program, rest) = rest.split_first_chunk()?;
         let trace = u64::from_le_bytes(*trace);
         Some(Self {
             trace: (trace != 0).then_some(TraceId(trace)),
-            uid: u32::from_le_bytes(*rest.first_chunk()?),
+            uid: u32::from_le_bytes(*uid),
+            program: *program,
+            directory: u64::from_le_bytes(*rest.first_chunk()?).try_into().ok(),
         })
     }
 }

@@ -80,10 +80,10 @@ impl UpgradeStatus {
     pub fn next_step(&self) -> UpgradeStep {
         let newest = |process: &ProcessVersion| process.program.levels.newest;
         let common = self.processes.iter().map(newest).min();
-        if let Some(common) = common {
-            if common > self.level {
-                return UpgradeStep::Finish(common);
-            }
+        if let Some(common) = common
+            && common > self.level
+        {
+            return UpgradeStep::Finish(common);
         }
         if self.processes.iter().all(|one| newest(one) <= self.level) {
             return UpgradeStep::Finished;

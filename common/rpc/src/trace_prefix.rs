@@ -23,7 +23,10 @@ impl TracePrefix {
     /// The prefix of the request that `call` waits for.
     pub(crate) fn of_request(call: &OpenStep) -> Self {
         let own_uid = || rustix::process::geteuid().as_raw();
+        let (program, directory) = eggs_trace::current_program();
         let origin = RequestOrigin {
+            program,
+            directory,
             trace: eggs_trace::current_id(),
             uid: eggs_trace::current_uid().unwrap_or_else(own_uid),
         };
@@ -106,7 +109,9 @@ impl RequestTrace {
             }
             (id, _) => (id.map(TraceContext::new).unwrap_or_default(), None),
         };
-        let context = context.for_user(origin.uid);
+        let context = context
+            .for_user(origin.uid)
+            .for_program(origin.program, origin.directory);
         Self { context, recorder }
     }
 }

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::num::NonZeroU64;
 
-use eggs_proto::TraceId;
+use eggs_proto::{InodeId, ProgramName, TraceId};
 use tracing::{Instrument as _, Span};
 
 use crate::recorder::StepRecorder;
@@ -19,6 +19,9 @@ pub struct TraceContext {
     id: Option<TraceId>,
     /// The user of another process that caused the request, for the audit log.
     uid: Option<u32>,
+    /// The program of that user, and the directory that it works in, for `eggscli top`.
+    program: ProgramName,
+    directory: Cell<Option<InodeId>>,
     /// Kind of the request, for the log.
     pub(crate) request: Cell<&'static str>,
     /// Whether the request waits on purpose, so that it is never slow.
@@ -68,6 +71,13 @@ impl TraceContext {
         self
     }
 
+    /// Names the program that caused the request, and the directory of its file.
+    #[must_use]
+    pub const fn for_program(mut self, program: ProgramName, directory: Option<InodeId>) -> Self {
+        (self.program, self.directory) = (program, Cell::new(directory));
+        self
+    }
+
     /// Returns the context of the current task.
     pub fn current() -> Self {
         let mut context: Self = CURRENT.try_with(Clone::clone).unwrap_or_default();
@@ -107,6 +117,18 @@ pub fn current_id() -> Option<TraceId> {
 /// Returns the user that [`TraceContext::for_user`] named for the current request.
 pub fn current_uid() -> Option<u32> {
     CURRENT.try_with(|context| context.uid).ok().flatten()
+}
+
+/// Returns what [`TraceContext::for_program`] and [`name_directory`] named for the current request.
+pub fn current_program() -> (ProgramName, Option<InodeId>) {
+    CURRENT
+        .try_with(|it| (it.program, it.directory.get()))
+        .unwrap_or_default()
+}
+
+/// Names the directory whose load the current request adds to.
+pub fn name_directory(dir: InodeId) {
+    let _ = CURRENT.try_with(|context| context.directory.set(Some(dir)));
 }
 
 /// Names the kind of the current request, for the log and for its span.

@@ -29,7 +29,10 @@ mod step;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::{Layer, Registry};
 
-pub use context::{TraceContext, current_id, current_uid, expect_waiting, inherit, name_request};
+pub use context::{
+    TraceContext, current_id, current_program, current_uid, expect_waiting, inherit,
+    name_directory, name_request,
+};
 pub use export::finish_export;
 pub use id_source::{id_of_file, new_id};
 pub use log_limiter::LogLimiter;

@@ -556,6 +556,13 @@ void wire_put_option_s64(struct eggs_writer *w, const struct wire_option_s64 *v)
 		eggs_put_signed(w, v->value);
 }
 
+void wire_put_option_u32(struct eggs_writer *w, const struct wire_option_u32 *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		eggs_put_int(w, v->value);
+}
+
 void wire_put_new_attributes(struct eggs_writer *w, const struct wire_new_attributes *v)
 {
 	eggs_put_int(w, v->mode);
@@ -563,6 +570,7 @@ void wire_put_new_attributes(struct eggs_writer *w, const struct wire_new_attrib
 	eggs_put_int(w, v->gid);
 	wire_put_option_s64(w, &v->mtime);
 	wire_put_option_s64(w, &v->atime);
+	wire_put_option_u32(w, &v->umask);
 }
 
 void wire_put_quota_rule(struct eggs_writer *w, const struct wire_quota_rule *v)
@@ -618,11 +626,24 @@ void wire_put_abort_transient(struct eggs_writer *w, const struct wire_abort_tra
 	eggs_put_int(w, v->cookie);
 }
 
+void wire_put_expected_file(struct eggs_writer *w, const struct wire_expected_file *v)
+{
+	eggs_put_int(w, v->inode);
+	wire_put_option_content_stamp(w, &v->content);
+}
+
+void wire_put_option_expected_file(struct eggs_writer *w, const struct wire_option_expected_file *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		wire_put_expected_file(w, &v->value);
+}
+
 void wire_put_unlink_file(struct eggs_writer *w, const struct wire_unlink_file *v)
 {
 	eggs_put_int(w, v->dir);
 	eggs_put_bytes(w, v->name);
-	wire_put_option_u64(w, &v->expected);
+	wire_put_option_expected_file(w, &v->expected);
 }
 
 void wire_put_hard_link(struct eggs_writer *w, const struct wire_hard_link *v)
@@ -640,13 +661,6 @@ void wire_put_rename_dentry(struct eggs_writer *w, const struct wire_rename_dent
 	eggs_put_bytes(w, v->source);
 	eggs_put_bytes(w, v->target);
 	wire_put_replace(w, &v->replace);
-}
-
-void wire_put_option_u32(struct eggs_writer *w, const struct wire_option_u32 *v)
-{
-	eggs_put_u8(w, v->is_some);
-	if (v->is_some)
-		eggs_put_int(w, v->value);
 }
 
 void wire_put_new_time(struct eggs_writer *w, const struct wire_new_time *v)
@@ -980,6 +994,7 @@ void wire_put_cdc_operation_make_directory(struct eggs_writer *w, const struct w
 	wire_put_entry_name(w, &v->entry);
 	wire_put_new_attributes(w, &v->attributes);
 	wire_put_option_u8(w, &v->shard);
+	eggs_put_bytes(w, v->default_acl);
 }
 
 void wire_put_removal_condition(struct eggs_writer *w, const struct wire_removal_condition *v)
@@ -1538,6 +1553,7 @@ void wire_get_directory_info(struct eggs_reader *r, struct wire_directory_info *
 	v->removed = eggs_get_bool(r);
 	v->versions = eggs_get_int(r, 64);
 	v->has_retention_lock = eggs_get_bool(r);
+	v->acl = eggs_get_bytes(r);
 }
 
 void wire_get_block_facts(struct eggs_reader *r, struct wire_block_facts *v)

@@ -95,6 +95,7 @@ enum {
 	wire_registry_request_is_list_metrics_tokens = 53,
 	wire_registry_request_is_report_snapshot_duty = 54,
 	wire_registry_request_is_list_snapshot_duties = 55,
+	wire_registry_request_is_get_load_sources = 56,
 };
 
 struct wire_registry_request {
@@ -622,12 +623,19 @@ struct wire_option_s64 {
 };
 void wire_put_option_s64(struct eggs_writer *w, const struct wire_option_s64 *v);
 
+struct wire_option_u32 {
+	bool is_some;
+	u32 value;
+};
+void wire_put_option_u32(struct eggs_writer *w, const struct wire_option_u32 *v);
+
 struct wire_new_attributes {
 	u32 mode;
 	u32 uid;
 	u32 gid;
 	struct wire_option_s64 mtime;
 	struct wire_option_s64 atime;
+	struct wire_option_u32 umask;
 };
 void wire_put_new_attributes(struct eggs_writer *w, const struct wire_new_attributes *v);
 
@@ -681,10 +689,22 @@ struct wire_abort_transient {
 };
 void wire_put_abort_transient(struct eggs_writer *w, const struct wire_abort_transient *v);
 
+struct wire_expected_file {
+	u64 inode;
+	struct wire_option_content_stamp content;
+};
+void wire_put_expected_file(struct eggs_writer *w, const struct wire_expected_file *v);
+
+struct wire_option_expected_file {
+	bool is_some;
+	struct wire_expected_file value;
+};
+void wire_put_option_expected_file(struct eggs_writer *w, const struct wire_option_expected_file *v);
+
 struct wire_unlink_file {
 	u64 dir;
 	struct eggs_bytes name;
-	struct wire_option_u64 expected;
+	struct wire_option_expected_file expected;
 };
 void wire_put_unlink_file(struct eggs_writer *w, const struct wire_unlink_file *v);
 
@@ -704,12 +724,6 @@ struct wire_rename_dentry {
 	struct wire_replace replace;
 };
 void wire_put_rename_dentry(struct eggs_writer *w, const struct wire_rename_dentry *v);
-
-struct wire_option_u32 {
-	bool is_some;
-	u32 value;
-};
-void wire_put_option_u32(struct eggs_writer *w, const struct wire_option_u32 *v);
 
 enum {
 	wire_new_time_is_now = 0,
@@ -1062,6 +1076,7 @@ struct wire_cdc_operation_make_directory {
 	struct wire_entry_name entry;
 	struct wire_new_attributes attributes;
 	struct wire_option_u8 shard;
+	struct eggs_bytes default_acl;
 };
 void wire_put_cdc_operation_make_directory(struct eggs_writer *w, const struct wire_cdc_operation_make_directory *v);
 
@@ -1227,6 +1242,7 @@ enum {
 	wire_registry_reply_is_map_changes = 26,
 	wire_registry_reply_is_nodes = 27,
 	wire_registry_reply_is_duties = 28,
+	wire_registry_reply_is_load = 29,
 };
 
 struct wire_registry_reply {
@@ -1483,6 +1499,7 @@ struct wire_directory_info {
 	bool removed;
 	u64 versions;
 	bool has_retention_lock;
+	struct eggs_bytes acl;
 };
 void wire_get_directory_info(struct eggs_reader *r, struct wire_directory_info *v);
 void wire_get_block_facts(struct eggs_reader *r, struct wire_block_facts *v);

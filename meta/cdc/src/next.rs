@@ -146,7 +146,10 @@ fn step_change(transaction: TransactionId, record: &Transaction) -> Option<(Shar
     Some(match record.step {
         TransactionStep::Create { dir } => {
             let CdcOperation::MakeDirectory {
-                entry, attributes, ..
+                entry,
+                attributes,
+                default_acl,
+                ..
             } = &record.operation
             else {
                 return None;
@@ -155,6 +158,7 @@ fn step_change(transaction: TransactionId, record: &Transaction) -> Option<(Shar
                 dir,
                 parent: entry.dir,
                 attributes: *attributes,
+                default_acl: default_acl.clone(),
                 transaction,
             });
             (dir.shard(), change)

@@ -300,17 +300,19 @@ mod tests {
             gid: 7,
             mtime: None,
             atime: None,
+            umask: None,
         };
         let make = CdcOperation::MakeDirectory {
             entry: entry(),
             attributes,
             shard: None,
+            default_acl: Default::default(),
         };
         check(
             make,
             TransactionStep::Create { dir },
             expect![
-                "01010203008184808080808004016e0506070000000400818480808080800401808080808080800401000001000000"
+                "01010203008184808080808004016e05060700000000000400818480808080800401808080808080800401000001000000"
             ],
         );
         let rename = CdcOperation::Rename {

@@ -205,14 +205,14 @@ fn a_file_may_have_several_names_in_its_directory() {
         let inode = file(1, 1);
         world.claims.push(named(dir(1, 1), "again", inode));
         for present in &mut world.inodes {
-            if let PresentInode::Published { inode: id, .. } = *present {
-                if id == inode {
-                    *present = PresentInode::Published {
-                        inode,
-                        owners: links,
-                        links,
-                    };
-                }
+            if let PresentInode::Published { inode: id, .. } = *present
+                && id == inode
+            {
+                *present = PresentInode::Published {
+                    inode,
+                    owners: links,
+                    links,
+                };
             }
         }
         world

@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use clap::Parser;
 use clap::builder::RangedU64ValueParser;
 use eggs_proto::{NodeId, PLACES, ProcessRole};
 use eggs_raft::{Limits, Timing};
-use eggs_rpc::Credentials;
+use eggs_rpc::{Credentials, HostAddress};
 
 use crate::{InitialMembership, RunningServer, ServerConfig};
 
@@ -32,11 +32,11 @@ pub struct ServerArgs {
     #[arg(long)]
     pub dir: PathBuf,
     /// Address to listen on
-    #[arg(long)]
+    #[arg(long, value_parser = HostAddress::parse_own)]
     pub listen: SocketAddr,
     /// All servers that run this program, including this one: 0=ADDR,1=ADDR,...
-    #[arg(long, value_delimiter = ',', required = true, value_parser = parse_peer)]
-    pub peers: Vec<(u32, SocketAddr)>,
+    #[arg(long, value_delimiter = ',', required = true, value_parser = HostAddress::parse_peer)]
+    pub peers: Vec<(u32, HostAddress)>,
     /// Join an existing cluster without replicas; `eggscli meta` then moves replicas here. Without
     /// this option, the servers in --peers are the initial members of each Raft group
     #[arg(long)]
@@ -46,14 +46,14 @@ pub struct ServerArgs {
     /// disk may just not be mounted. A damaged directory is always rebuilt
     #[arg(long, value_name = "SECONDS")]
     pub rebuild_empty_after: Option<u32>,
-    /// Addresses of the registry servers in the order of their ids, separated by commas
+    /// The registry, as one or more HOST:PORT separated by commas
     #[arg(long, value_delimiter = ',', required = true)]
-    pub registry: Vec<SocketAddr>,
+    pub registry: Vec<HostAddress>,
     /// File with the credential of this process. The process rewrites it at each renewal
     #[arg(long)]
     pub secret_file: PathBuf,
     /// Address for /metrics and /health
-    #[arg(long)]
+    #[arg(long, value_parser = HostAddress::parse_own)]
     pub http: Option<SocketAddr>,
     /// Number of threads that serve requests
     #[arg(long, default_value = "1")]
@@ -81,7 +81,7 @@ impl ServerArgs {
     /// Checks the arguments and reads the secret.
     pub fn into_config(self, role: ProcessRole) -> anyhow::Result<ServerConfig> {
         let count = self.peers.len();
-        let peers: BTreeMap<_, _> = self.peers.into_iter().collect();
+        let mut peers: BTreeMap<_, _> = self.peers.into_iter().collect();
         if peers.len() != count {
             bail!("--peers names a process twice");
         }
@@ -94,6 +94,11 @@ impl ServerArgs {
         if !(10..=10_000).contains(&self.heartbeat_ms) {
             bail!("--heartbeat-ms has to be between 10 and 10000");
         }
+        let own = peers[&self.id].resolve_own().context("--peers")?;
+        peers.insert(self.id, own.into());
+        HostAddress::check_servers(own, &Vec::from_iter(peers.values().cloned()), &self.dir)
+            .context("--peers")?;
+        HostAddress::check_servers(own, &self.registry, &self.dir).context("--registry")?;
         Ok(ServerConfig {
             id: self.id,
             dir: self.dir,
@@ -127,19 +132,6 @@ fn default_cache_mb() -> usize {
     const MEMORY_DIVISOR: usize = 96;
     let least = Limits::default().block_cache_bytes >> 20;
     ((eggs_rpc::machine_memory_bytes() >> 20) / MEMORY_DIVISOR).clamp(least, CACHE_MB_MAX)
-}
-
-fn parse_peer(text: &str) -> Result<(u32, SocketAddr), String> {
-    let (id, address) = text
-        .split_once('=')
-        .ok_or_else(|| format!("{text:?} is not NUMBER=ADDRESS"))?;
-    let id = id
-        .parse()
-        .map_err(|_| format!("{id:?} is not the number of a process"))?;
-    let address = address
-        .parse()
-        .map_err(|_| format!("{address:?} is not HOST:PORT with a numerical host"))?;
-    Ok((id, address))
 }
 
 /// Runs `eggsshard`. The function is not generic, so the Raft code is compiled only once, into this
@@ -194,7 +186,7 @@ mod tests {
     #[test]
     fn peers_are_numbered() {
         let args = parse(&["--peers=0=127.0.0.1:7000,1=127.0.0.1:7001"]).unwrap();
-        assert_eq!(args.peers[1], (1, "127.0.0.1:7001".parse().unwrap()));
+        assert_eq!(args.peers[1].1.to_string(), "127.0.0.1:7001");
         assert_eq!((args.registry.len(), args.threads.get()), (2, 1));
         for bad in [
             "--peers=127.0.0.1:7000",

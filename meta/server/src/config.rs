@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use eggs_raft::Timing;
-use eggs_rpc::Credentials;
+use eggs_rpc::{Credentials, HostAddress};
 
 /// The membership of a server with a new directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,14 +29,14 @@ pub struct ServerConfig {
     /// The address for requests.
     pub listen: SocketAddr,
     /// The servers of its role with their addresses, itself included.
-    pub peers: BTreeMap<u32, SocketAddr>,
+    pub peers: BTreeMap<u32, HostAddress>,
     /// Its membership if the directory is new.
     pub beginning: InitialMembership,
     /// The time after which an empty directory counts as a lost disk, if another directory has used
     /// the server's name. With `None`, the server refuses to start instead.
     pub rebuild_empty_after: Option<Duration>,
     /// The addresses of the registry, by number.
-    pub registry: Vec<SocketAddr>,
+    pub registry: Vec<HostAddress>,
     /// The credentials of a server.
     pub credentials: Credentials,
     /// The address for metrics and health, if any.
@@ -48,4 +48,11 @@ pub struct ServerConfig {
     pub check_ms: u64,
     /// Heartbeat and election timeouts. All servers of the role need the same.
     pub timing: Timing,
+}
+
+impl ServerConfig {
+    /// The address at which others reach this process, if `peers` has one.
+    pub(crate) fn advertised(&self) -> Option<SocketAddr> {
+        self.peers.get(&self.id)?.choose_address()
+    }
 }

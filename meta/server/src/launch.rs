@@ -13,7 +13,7 @@ use eggs_obs::{Health, Metrics, http};
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_raft::lost_store::STORE;
 use eggs_raft::{AddressLookup, GroupSpec, Node, NodeConfig, RpcTransport};
-use eggs_rpc::{ActivityMeter, Client, ClientLimits, Server, ServerLimits};
+use eggs_rpc::{ActivityMeter, Client, ClientLimits, HostAddress, Server, ServerLimits};
 use futures::FutureExt as _;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -115,7 +115,7 @@ impl ProcessParts {
                 rebuild_empty_after: config.rebuild_empty_after,
                 is_alone: false,
                 listen: config.listen,
-                advertised: *config.peers.get(&config.id).unwrap_or(&config.listen),
+                advertised: config.advertised().unwrap_or(config.listen),
             },
             members,
             metrics: Metrics::new(program),
@@ -179,7 +179,7 @@ impl ProcessParts {
             let _ = stopping.run_until_cancelled(look.run()).await;
         });
         // Peers may reach the server by another address than it listens on.
-        let reached = self.config.peers.get(&self.config.id).unwrap_or(&address);
+        let reached = self.config.advertised().unwrap_or(address);
         let (tasks, serving) = (&background.tasks, &background.serving);
         let host = &self.host;
         host.spawn_reports(
@@ -258,7 +258,8 @@ fn node_plan<S>(
     raft.limits.block_cache_bytes = config.block_cache_bytes;
     raft.limits.check_ms = config.check_ms;
     raft.timing = config.timing;
-    let named = |(id, address): (&u32, &SocketAddr)| (NodeId::new(node.role(), *id), *address);
+    let named =
+        |(id, address): (&u32, &HostAddress)| (NodeId::new(node.role(), *id), address.clone());
     let peers: BTreeMap<_, _> = config.peers.iter().map(named).collect();
     let known = cluster.clone();
     let lookup: AddressLookup = Box::new(move |node| known.address_of(node));

@@ -50,6 +50,7 @@ fn create(store: &MemoryStore, at: u64) -> Command {
             gid: 20,
             mtime: None,
             atime: None,
+            umask: None,
         },
         content: vec![7; 100],
     };

@@ -7,9 +7,9 @@
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::shard::{HeldInode, InodeHolder};
-use eggs_proto::{Cookie, InodeId, Name, Ownership, ShardId};
+use eggs_proto::{AclKind, Cookie, InodeId, Name, Ownership, ShardId};
 
-use crate::queries::snapshots::frozen::read_image;
+use crate::queries::snapshots::frozen::{access_acl, read_image};
 use crate::records::snapshot::FrozenBody;
 use crate::records::{FileLifecycle, FileRecord, InodeRecord};
 use crate::result::split_refusal;
@@ -39,11 +39,9 @@ pub fn inode_holder(
         Some(InodeRecord::File(file)) => (holder_of(file, cookie), Some(&file.attributes)),
         None => (InodeHolder::Nameless, None),
     };
-    let ownership = attributes.map(|attributes| Ownership {
-        uid: attributes.uid,
-        gid: attributes.gid,
-        mode: attributes.mode,
-    });
+    let ownership = attributes
+        .map(|own| read.ownership(inode, own, AclKind::Access))
+        .transpose()?;
     Ok(HeldInode { holder, ownership })
 }
 
@@ -83,7 +81,8 @@ fn read_only_holder(read: StateReader<'_>, inode: InodeId) -> Result<HeldInode, 
     };
     Ok(HeldInode {
         holder,
-        ownership: image.map(|image| Ownership::from(&image.attributes)),
+        ownership: image
+            .map(|image| Ownership::from(&image.attributes).with_acl(&access_acl(image).0)),
     })
 }
 

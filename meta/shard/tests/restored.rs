@@ -44,6 +44,7 @@ fn next_file(store: &mut MemoryStore) -> InodeId {
             gid: 0,
             mtime: None,
             atime: None,
+            umask: None,
         },
         content: Vec::new(),
     };

@@ -16,6 +16,7 @@ mod disks;
 mod files;
 mod inspect;
 mod jobs;
+mod load;
 mod paths;
 mod policies;
 mod quota;
@@ -95,6 +96,7 @@ impl DashboardApi {
             .route("/files", get(files::list_files))
             .route("/deleted", get(files::list_deleted))
             .route("/file", get(inspect::inspect_path))
+            .route("/load", get(load::show_load))
             .route("/copies", get(copies::list_copies))
             .route("/damaged", get(damaged::list_damaged))
             .route("/restore", post(restore::restore_version))

@@ -9,7 +9,7 @@ use anyhow::{Context, bail};
 use clap::Parser;
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_registry_server::{Beginning, Config, DashboardMode};
-use eggs_rpc::{Credentials, HttpsAcceptor};
+use eggs_rpc::{Credentials, HostAddress, HttpsAcceptor};
 
 /// One replica of the EggsFS registry, with its dashboard.
 #[derive(Debug, Parser)]
@@ -22,10 +22,10 @@ pub struct Args {
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
     /// Address to listen on for clients and other servers.
-    #[arg(long, value_name = "ADDR")]
+    #[arg(long, value_name = "ADDR", value_parser = HostAddress::parse_own)]
     listen: SocketAddr,
     /// HTTPS address for the dashboard, the JSON API, metrics and health checks.
-    #[arg(long, value_name = "ADDR")]
+    #[arg(long, value_name = "ADDR", value_parser = HostAddress::parse_own)]
     http: SocketAddr,
     /// Serve plain HTTP, and show status and metrics without a sign-in. --http must be a loopback
     /// address.
@@ -49,8 +49,8 @@ pub struct Args {
     )]
     tls_key: Option<PathBuf>,
     /// All registry processes, this one included: 0=ADDR,1=ADDR,…
-    #[arg(long, value_name = "N=ADDR,…", value_delimiter = ',', value_parser = parse_peer)]
-    peers: Vec<(u32, SocketAddr)>,
+    #[arg(long, value_name = "N=ADDR,…", value_delimiter = ',', value_parser = HostAddress::parse_peer)]
+    peers: Vec<(u32, HostAddress)>,
     /// Join an existing registry: start with an empty replica, and wait for `eggscli meta replace`.
     /// Without this option, the --peers create a new registry if all their directories are empty.
     /// Always set it once the registry exists.
@@ -87,9 +87,15 @@ pub struct Args {
 impl Args {
     /// Checks what clap cannot.
     pub fn into_config(self) -> anyhow::Result<Config> {
-        let peers: BTreeMap<u32, SocketAddr> = self.peers.iter().copied().collect();
+        let mut peers: BTreeMap<u32, HostAddress> = self.peers.iter().cloned().collect();
         if peers.len() != self.peers.len() {
             bail!("--peers names a process twice");
+        }
+        if let Some(own) = peers.get(&self.id) {
+            let own = own.resolve_own().context("--peers")?;
+            peers.insert(self.id, own.into());
+            HostAddress::check_servers(own, &Vec::from_iter(peers.values().cloned()), &self.dir)
+                .context("--peers")?;
         }
         let credentials = Credentials::of_process(
             &self.secret_file,
@@ -125,15 +131,6 @@ impl Args {
     }
 }
 
-fn parse_peer(text: &str) -> Result<(u32, SocketAddr), String> {
-    let malformed = || format!("`{text}` is not N=ADDRESS:PORT");
-    let (number, address) = text.split_once('=').ok_or_else(malformed)?;
-    Ok((
-        number.parse().map_err(|_| malformed())?,
-        address.parse().map_err(|_| malformed())?,
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -146,20 +143,18 @@ mod tests {
 
     #[test]
     fn peers_parse_and_malformed_ones_are_refused() {
-        assert_eq!(
-            parse_peer("2=127.0.0.1:80"),
-            Ok((2, ([127, 0, 0, 1], 80).into()))
-        );
+        let (number, host) = HostAddress::parse_peer("2=storage-1:80").unwrap();
+        assert_eq!((number, host.to_string().as_str()), (2, "storage-1:80"));
         for bad in [
             "",
             "2",
             "2=",
             "=127.0.0.1:80",
             "x=127.0.0.1:80",
-            "2=localhost:80",
+            "2=fd00::1:80",
             "2=127.0.0.1",
         ] {
-            assert!(parse_peer(bad).is_err(), "{bad}");
+            assert!(HostAddress::parse_peer(bad).is_err(), "{bad}");
         }
     }
 }

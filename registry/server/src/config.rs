@@ -9,7 +9,7 @@ use std::time::Duration;
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_raft::Timing;
 use eggs_registry_state::{STALE_MS, SlowRules};
-use eggs_rpc::{Credentials, HttpsAcceptor};
+use eggs_rpc::{Credentials, HostAddress, HttpsAcceptor};
 
 /// A single small group can afford short timeouts: a new leader takes about two seconds.
 const TIMING: Timing = Timing {
@@ -65,7 +65,7 @@ pub struct Config {
     /// How that address is protected.
     pub dashboard: DashboardMode,
     /// Addresses of all replicas, including this one.
-    pub peers: BTreeMap<u32, SocketAddr>,
+    pub peers: BTreeMap<u32, HostAddress>,
     /// How the process starts with a new directory.
     pub beginning: Beginning,
     /// Time after which an empty directory counts as lost, if another one has acted as this
@@ -93,11 +93,15 @@ impl Config {
     pub fn new(
         id: u32,
         dir: impl Into<PathBuf>,
-        peers: BTreeMap<u32, SocketAddr>,
+        peers: BTreeMap<u32, impl Into<HostAddress>>,
         credentials: Credentials,
     ) -> Self {
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
-        let listen = peers.get(&id).copied().unwrap_or(any);
+        let peers = BTreeMap::from_iter(peers.into_iter().map(|(id, it)| (id, it.into())));
+        let listen = peers
+            .get(&id)
+            .and_then(HostAddress::choose_address)
+            .unwrap_or(any);
         Self {
             id,
             dir: dir.into(),
@@ -131,21 +135,26 @@ impl Config {
         }
     }
 
+    /// The address at which others reach this process, if `peers` has one.
+    pub(crate) fn advertised(&self) -> Option<SocketAddr> {
+        self.peers.get(&self.id)?.choose_address()
+    }
+
     /// Addresses of the other replicas.
-    pub(crate) fn peer_addresses(&self) -> Vec<SocketAddr> {
+    pub(crate) fn peer_addresses(&self) -> Vec<HostAddress> {
         let others = self.peers.iter().filter(|(id, _)| **id != self.id);
-        others.map(|(_, address)| *address).collect()
+        others.map(|(_, address)| address.clone()).collect()
     }
 
     /// The address of a process under any of its names. A successor keeps the address.
     pub(crate) fn address_of(&self, node: NodeId) -> Option<SocketAddr> {
-        self.peers.get(&node.place().index()).copied()
+        self.peers.get(&node.place().index())?.choose_address()
     }
 
     /// Addresses of all replicas by their original names.
-    pub(crate) fn members(&self) -> BTreeMap<NodeId, SocketAddr> {
-        let named = |(id, address): (&u32, &SocketAddr)| {
-            (NodeId::new(ProcessRole::Registry, *id), *address)
+    pub(crate) fn members(&self) -> BTreeMap<NodeId, HostAddress> {
+        let named = |(id, address): (&u32, &HostAddress)| {
+            (NodeId::new(ProcessRole::Registry, *id), address.clone())
         };
         self.peers.iter().map(named).collect()
     }

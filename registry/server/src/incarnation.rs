@@ -21,7 +21,7 @@ use eggs_host::{HostError, ReplicaHost};
 use eggs_proto::meta::{MetaReply, MetaRequest, Standing};
 use eggs_proto::registry::ClaimName;
 use eggs_proto::{CallResult, MessageKind, Refusal, decode, encode};
-use eggs_rpc::Client;
+use eggs_rpc::{Client, HostAddress};
 use futures::future::join_all;
 
 use crate::Config;
@@ -79,7 +79,7 @@ pub(crate) async fn confirm_name(config: &Config, host: &mut ReplicaHost) -> Res
     loop {
         let asking = others
             .iter()
-            .map(|address| ask_standing(host.cluster.rpc(), *address));
+            .map(|address| ask_standing(host.cluster.rpc(), address));
         let founding_step = founding_step(host.incarnation.id, &join_all(asking).await);
         let claimed = match (founding_step, config.beginning) {
             (FoundingStep::Found(founders), Beginning::Founder | Beginning::Anew)
@@ -123,7 +123,17 @@ async fn claim_name(host: &ReplicaHost) -> ClaimResult {
     }
 }
 
-async fn ask_standing(rpc: &Client, address: SocketAddr) -> Option<Standing> {
+async fn ask_standing(rpc: &Client, peer: &HostAddress) -> Option<Standing> {
+    for address in peer.known_addresses() {
+        if let Some(standing) = ask_standing_at(rpc, address).await {
+            return Some(standing);
+        }
+    }
+    peer.note_failure();
+    None
+}
+
+async fn ask_standing_at(rpc: &Client, address: SocketAddr) -> Option<Standing> {
     let body = Bytes::from(encode(&MetaRequest::Standing));
     let asked = rpc.call(
         address,

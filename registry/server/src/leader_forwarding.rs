@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use eggs_proto::{CallError, MessageKind, NodeId, ProcessRole};
-use eggs_rpc::{Client, Peer, Reply, Request};
+use eggs_rpc::{Client, HostAddress, Peer, Reply, Request};
 
 /// Name under which replicas open connections for forwarding.
 const PROGRAM: &str = "eggsshuckle-forward";
@@ -21,14 +21,14 @@ pub(crate) fn is_forwarded(peer: &Peer) -> bool {
 /// Forwards requests to the leader.
 pub(crate) struct LeaderForwarder {
     rpc: Client,
-    members: BTreeMap<NodeId, SocketAddr>,
+    members: BTreeMap<NodeId, HostAddress>,
 }
 
 impl LeaderForwarder {
     /// `connect` opens connections under the given name.
     pub(crate) fn new(
         connect: impl FnOnce(&str) -> Client,
-        members: BTreeMap<NodeId, SocketAddr>,
+        members: BTreeMap<NodeId, HostAddress>,
     ) -> Self {
         let rpc = connect(PROGRAM);
         Self { rpc, members }
@@ -52,7 +52,7 @@ impl LeaderForwarder {
         if is_forwarded(peer) {
             return None;
         }
-        let given = |node| self.members.get(&node).copied();
+        let given = |node| self.members.get(&node)?.choose_address();
         // A successor serves at the address of its predecessor.
         let address = given(*leader)
             .or_else(|| known(*leader))
@@ -67,6 +67,9 @@ impl LeaderForwarder {
         match asked.await {
             Ok(reply) => Some(reply),
             Err(error) => {
+                self.members
+                    .get(&leader.place())
+                    .inspect(|it| it.note_failure());
                 tracing::debug!(%leader, %error, "the leader did not answer");
                 None
             }

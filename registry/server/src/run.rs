@@ -97,11 +97,11 @@ pub async fn start(mut config: Config) -> Result<Registry, RunError> {
         directory,
         incarnation,
         recovery,
-        cluster: ClusterClient::new(rpc, config.peers.values().copied().collect()),
+        cluster: ClusterClient::new(rpc, config.peers.values().cloned().collect()),
         rebuild_empty_after: config.rebuild_empty_after,
         is_alone: config.peer_addresses().is_empty(),
         listen: config.listen,
-        advertised: *config.peers.get(&config.id).unwrap_or(&config.listen),
+        advertised: config.advertised().unwrap_or(config.listen),
     };
     host.cluster.keep_credentials();
     Ok(Registry {
@@ -223,7 +223,7 @@ async fn serve_replica(
     let samples = SampleHistory::open(&config.dir);
     let web = HttpContext::new(replica.clone(), metrics, health.clone(), samples.clone());
     tasks.spawn(samples.run(replica.clone(), working.clone()));
-    let own = config.peers.get(&config.id).unwrap_or(&config.listen);
+    let own = config.advertised().unwrap_or(config.listen);
     let metrics_address = Some(http.local_addr());
     host.spawn_reports(
         &node,
@@ -277,7 +277,7 @@ async fn run_until_stopped(stop: CancellationToken, task: impl Future<Output = (
 
 /// The part of the dashboard behind the sign-in. It is a client of this cluster.
 fn build_dashboard(config: &Config, replica: &Arc<Replica>) -> Arc<DashboardApi> {
-    let registry = config.peers.values().copied().collect();
+    let registry = config.peers.values().cloned().collect();
     let client = ClientConfig::new(registry, config.credentials.clone(), "dashboard");
     // A running job keeps the dashboard, but must not keep the store open.
     let replica = Arc::downgrade(replica);

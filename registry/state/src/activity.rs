@@ -1,12 +1,14 @@
 //! How busy the cluster is: the sum of the reports of all processes.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::{Fault, StoreRead, Stored};
-use eggs_proto::activity::{ActivityReport, ClientName, LATENCY_BUCKETS, Traffic, per_minute};
+use eggs_proto::activity::{
+    ActivityReport, ClientName, LATENCY_BUCKETS, REPORTED_DIRECTORIES_MAX, Traffic, per_minute,
+    rank_traffic,
+};
 use eggs_proto::registry::Latency;
-use eggs_proto::{NodeId, Time};
+use eggs_proto::{InodeId, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::record::ClusterRecord;
@@ -30,8 +32,10 @@ pub struct ClusterActivity {
     pub processes: Vec<(NodeId, Traffic)>,
     /// The clients, the busiest first; at most [`LISTED_CLIENTS_MAX`].
     pub clients: Vec<(ClientName, Traffic)>,
-    /// The number of clients. It is a lower bound if a process had more than it could report.
+    /// The number of clients. It is a lower bound, unless one process sees all of them.
     pub clients_total: u64,
+    /// The busiest directories, in that order.
+    pub directories: Vec<(InodeId, Traffic)>,
 }
 
 /// The last sum that the leader has proposed.
@@ -66,13 +70,21 @@ impl ClusterActivity {
                 clients.entry(name).or_default().add(traffic);
             }
             sum.clients_total = sum.clients_total.max(report.clients_total);
+            sum.directories.extend(
+                report
+                    .directories
+                    .iter()
+                    .map(|(dir, it)| (*dir, it.per_minute(report.elapsed_ms))),
+            );
         }
         sum.queries = Latency::of_histogram(&queries);
         sum.changes = Latency::of_histogram(&changes);
-        sum.clients_total = sum.clients_total.max(clients.len() as u64);
-        let mut clients = Vec::from_iter(clients);
-        clients.sort_by_key(|(_, traffic)| Reverse(traffic.weight()));
-        let listed = clients.into_iter().take(LISTED_CLIENTS_MAX);
+        // A mount has a row for each of its users and programs, so the rows do not count the
+        // clients.
+        let hosts = BTreeSet::from_iter(clients.keys().map(|it| (&it.address, &it.identity)));
+        sum.clients_total = sum.clients_total.max(hosts.len() as u64);
+        sum.directories = rank_traffic(sum.directories, REPORTED_DIRECTORIES_MAX);
+        let listed = rank_traffic(clients, LISTED_CLIENTS_MAX).into_iter();
         sum.clients = listed.map(|(name, sum)| (name.clone(), sum)).collect();
         sum
     }

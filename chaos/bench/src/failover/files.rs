@@ -23,6 +23,7 @@ const ATTRIBUTES: NewAttributes = NewAttributes {
     gid: 0,
     mtime: None,
     atime: None,
+    umask: None,
 };
 
 pub struct ProbeFiles {

@@ -60,6 +60,7 @@ async fn probe(context: &NemesisContext, seed: u64) -> Result<(), eggs_client::C
         gid: 0,
         mtime: None,
         atime: None,
+        umask: None,
     };
     let bytes = PROBE_BYTES;
     let name = "probe-of-space";

@@ -25,6 +25,7 @@ pub(super) async fn run(context: &NemesisContext, random: &mut Random) -> Result
         gid: 0,
         mtime: None,
         atime: None,
+        umask: None,
     };
     let content = SeededContent {
         seed,

@@ -39,6 +39,7 @@ const fn attributes(mode: u32) -> NewAttributes {
         gid: 0,
         mtime: None,
         atime: None,
+        umask: None,
     }
 }
 

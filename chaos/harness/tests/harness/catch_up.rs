@@ -25,7 +25,9 @@ fn signal_others(cluster: &mut HandCluster, signal: Signal) -> Result<()> {
 
 fn outrun(cluster: &HandCluster) -> Result<()> {
     let registry = cluster.run("echo -n $REGISTRY")?.ok()?;
-    let registry = registry.split(',').map(str::parse);
+    let registry = registry
+        .split(',')
+        .map(str::parse::<eggs_client::HostAddress>);
     let secret = cluster.path("/etc/eggsfs/client", 0);
     let credentials = Credentials::from_file(&secret, PeerRole::Client)?;
     let config = ClientConfig::new(registry.collect::<Result<_, _>>()?, credentials, "test");

@@ -59,7 +59,11 @@ fn dashboard_follows_cluster_changes_in_a_browser() -> Result<()> {
             .all(|values| values.is_some_and(|all| all.iter().any(|v| v.as_f64() > Some(0.0))))
     })?;
     browser.evaluate("location.hash = '#/clients'")?;
-    shows(&mut browser, "the list of clients", &["eggscli"])?;
+    shows(
+        &mut browser,
+        "the list of clients",
+        &["eggscli", "Busiest programs"],
+    )?;
     assert!(!browser.text()?.contains("gc0"), "a collector is no client");
 
     let victim = browser.evaluate(

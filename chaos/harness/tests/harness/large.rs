@@ -70,6 +70,7 @@ async fn create_entries(cluster: &TestCluster) -> Result<()> {
         gid: 0,
         mtime: None,
         atime: None,
+        umask: None,
     };
     let dir = client
         .make_directory(InodeId::ROOT, &Name::new("many")?, attributes)

@@ -15,6 +15,7 @@ const ATTRIBUTES: NewAttributes = NewAttributes {
     gid: 0,
     mtime: None,
     atime: None,
+    umask: None,
 };
 
 fn name(text: &str) -> Result<Name> {

@@ -21,6 +21,7 @@ const ODD_ENTRIES: &str = r#"
     truncate -s 9M sparse && echo middle >>sparse && truncate -s 20M sparse
     setfattr -n user.file -v 1 plain && setfattr -n user.dir -v 2 deep && setfattr -n user.top -v 3 ..
     [ "$(id -u)" != 0 ] || { chown -h 12:34 nothing dangling deep && mknod null c 1 3; }
+    setfacl -m u:5:rw one pipe && setfacl -m d:g:6:rx deep
     touch -d 2001-02-03 plain deep/er && chmod 1750 deep
 "#;
 
@@ -62,7 +63,7 @@ pub fn run_script(cluster: &TestCluster, dir: &str, script: &str) -> Result<Stri
 
 /// `exits CODE TEXT COMMAND...` demands an exit code and a part of the output. `same A B` asks
 /// rsync.
-const SHELL_FUNCTIONS: &str = r#"
+pub const SHELL_FUNCTIONS: &str = r#"
     umask 022; trap 'echo "failed: $BASH_COMMAND" >&2' ERR
     operator() { eggscli --cluster-secret-file "$CLUSTER/secret/cluster" "$@"; }
     exits() {
@@ -70,7 +71,7 @@ const SHELL_FUNCTIONS: &str = r#"
         [[ $code = "$1" && $said = *"$2"* ]] || { echo "$*: $code $said" >&2; return 1; }
     }
     soon() { for _ in {1..900}; do "$@" 2>/dev/null && return; sleep 0.2; done; "$@"; }
-    same() { rsync -aHXSnci --numeric-ids --delete -@-1 "$1/" "$2/" | diff /dev/null - >&2; }
+    same() { rsync -aAHXSnci --numeric-ids --delete -@-1 "$1/" "$2/" | diff /dev/null - >&2; }
 "#;
 
 /// Runs a script in the scratch directory. `$M` is the mount.
@@ -115,7 +116,7 @@ pub fn draw_changes(random: &mut StdRng, count: usize) -> String {
             format!("yes {number} | head -c {size}"),
             format!("[ -f {a} -a ! -L {a} ] &&"),
         );
-        let command = match random.random_range(0..17) {
+        let command = match random.random_range(0..20) {
             0..=3 => format!("rm -f {a} && {bytes} >{a}"),
             4 | 5 => format!("mkdir -p d/e e {a}"),
             6 => format!("{plain} {bytes} >>{a}"),
@@ -130,6 +131,11 @@ pub fn draw_changes(random: &mut StdRng, count: usize) -> String {
                 "setfattr -n user.{} -v {number} {a}; setfattr -x user.0 {b}",
                 number % 2
             ),
+            16 | 17 => format!(
+                "setfacl -P -m u:{number}:{} {a}; setfacl -P -m d:g:{number}:5 {b}",
+                number % 8
+            ),
+            18 => format!("setfacl -Pb {a}"),
             _ => format!("{plain} cp -a {a} twin && mv twin {a}"),
         };
         script += &format!("{{ {command}; }} 2>/dev/null || :\n");
@@ -170,7 +176,7 @@ pub fn check_copy(source: &TestCluster, target: &TestCluster, dir: &str, name: &
         find . -printf '%p %y %m %U:%G %T@ %l\n' | sort
         find . -type f -exec cksum {} + | sort
         find . -type c -exec stat -c %t:%T {} +
-        find . -type f,d -print0 | sort -z | xargs -0 getfattr -d -m '^user\.[^e]'
+        find . -type f,d -print0 | sort -z | xargs -0 getfattr -d -m '^user\.[^e]|posix_acl'
     ";
     let original = run_script(source, &format!("data/.snapshots/{name}"), DESCRIBE)?;
     let copy = run_script(target, &format!("{dir}/.snapshots/{name}"), DESCRIBE)?;

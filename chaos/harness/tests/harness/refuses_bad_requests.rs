@@ -26,6 +26,7 @@ const ATTRIBUTES: NewAttributes = NewAttributes {
     gid: 0,
     mtime: None,
     atime: None,
+    umask: None,
 };
 const ANSWER: Duration = Duration::from_secs(20);
 

@@ -33,6 +33,7 @@ async fn repeat_pattern(cluster: &TestCluster, name: &str, size: u64) -> Result<
         gid: own.gid,
         mtime: None,
         atime: None,
+        umask: None,
     };
     let mut writer = client.create(dir, attributes, name);
     while writer.len() < size {

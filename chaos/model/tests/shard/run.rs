@@ -33,6 +33,7 @@ pub const NEW: NewAttributes = NewAttributes {
     gid: 0,
     mtime: None,
     atime: None,
+    umask: None,
 };
 const SCHEME: Scheme = Scheme { data: 2, parity: 2 };
 /// The scheme of converted extents.

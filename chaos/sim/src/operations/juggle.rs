@@ -52,6 +52,7 @@ impl Act {
                 },
                 attributes: ATTRIBUTES,
                 shard: None,
+                default_acl: Default::default(),
             },
         };
         self.client.transact(operation, self.deadline_us).await?;

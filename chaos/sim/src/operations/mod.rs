@@ -39,6 +39,7 @@ pub(crate) const ATTRIBUTES: NewAttributes = NewAttributes {
     gid: 2,
     mtime: None,
     atime: None,
+    umask: None,
 };
 
 /// Runs an operation of the plan.

@@ -182,7 +182,7 @@ impl Act {
         let change = UnlinkFile {
             dir: entry.dir,
             name: entry.name,
-            expected: known.filter(|_| random.permille(300)),
+            expected: known.filter(|_| random.permille(300)).map(Into::into),
         };
         self.change(entry.dir, change).await
     }
@@ -251,6 +251,7 @@ impl Act {
             entry: self.any_entry(random),
             attributes: ATTRIBUTES,
             shard: None,
+            default_acl: Default::default(),
         };
         self.transact_nearby(operation, random).await
     }

@@ -200,7 +200,7 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
             expected,
         }) => OnNames::Leaves {
             entry: at(*dir, name),
-            expected: *expected,
+            expected: expected.map(|it| it.inode),
         },
         C::Rename(RenameDentry {
             dir,

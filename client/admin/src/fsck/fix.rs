@@ -124,6 +124,7 @@ async fn open_lost_and_found(client: &Client) -> Result<InodeId, ClientError> {
         gid: 0,
         mtime: None,
         atime: None,
+        umask: None,
     };
     client.make_directory(root, &name, attributes).await
 }

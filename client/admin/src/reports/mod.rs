@@ -5,6 +5,7 @@ pub mod damage;
 pub mod file;
 pub mod history;
 pub mod listing;
+pub mod load;
 pub mod policy;
 pub mod quota;
 pub mod rows;

@@ -1,12 +1,16 @@
-//! `kernel options`: derives mount options from the credential, which the module cannot read.
+//! `kernel options`: derives mount options from host names and from the credential. The module
+//! can read neither.
 
 use eggs_proto::AccessRight;
 use serde::Serialize;
 
-use crate::access::connect;
+use crate::access::{connect, parse_addresses};
 use crate::args::GlobalOptions;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{VerbOutput, VerbResult};
+
+/// `EGGS_REGISTRIES_MAX` of the module.
+const REGISTRIES_MAX: usize = 5;
 
 #[derive(Serialize)]
 struct MountOptions {
@@ -15,7 +19,10 @@ struct MountOptions {
 
 pub(super) async fn run(args: &GlobalOptions, root: Option<&str>) -> VerbResult {
     let credentials = connect(args).await?.cluster().rpc().credentials().clone();
-    let mut options = Vec::new();
+    let addresses = parse_addresses(&args.registry)?
+        .into_iter()
+        .take(REGISTRIES_MAX);
+    let mut options = Vec::from_iter(addresses.map(|it| format!("registry={it}")));
     if let Some(credential) = credentials.identity() {
         let root = &credential.identity.roots[choose_root(&credential.root_names, root)?];
         options.push(format!("identity_root={}", u64::from(root.dir)));

@@ -9,9 +9,11 @@ use std::time::{Duration, Instant};
 
 use eggs_client::Client;
 use eggs_proto::AdmissionVerdict;
+use eggs_proto::MessageKind;
 use eggs_rpc::RpcError;
 use futures::{TryStreamExt as _, stream};
 use parking_lot::Mutex;
+use rand::seq::IndexedRandom as _;
 use rustix::io::{Errno, retry_on_intr};
 use tokio::sync::OnceCell;
 
@@ -94,13 +96,25 @@ impl MountHelper<'_> {
                 "the cluster map has an unknown kind of process".into(),
             )
         };
-        let target = order.target().ok_or_else(unknown)?;
+        let mut target = order.target().ok_or_else(unknown)?;
         let client = self.client.get_or_try_init(|| connect(self.args)).await?;
-        let connection = client
-            .cluster()
+        let (cluster, is_registry) = (client.cluster(), order.kind() == MessageKind::Registry);
+        // The module knows the addresses that the names had at the mount. Any replica will do.
+        if is_registry
+            && let current = cluster.registry_addresses()
+            && !current.contains(&target.address)
+        {
+            target.address = *current.choose(&mut rand::rng()).unwrap_or(&target.address);
+        }
+        let connection = cluster
             .rpc()
             .connect_detached(target, order.kind())
-            .await?;
+            .await
+            .inspect_err(|_| {
+                if is_registry {
+                    cluster.refresh_soon();
+                }
+            })?;
         if let Some(secrets) = &connection.secrets {
             install_keys(&connection.socket, secrets).map_err(|error| {
                 let sentence = format!("the kernel cannot encrypt: {error}; it needs CONFIG_TLS");

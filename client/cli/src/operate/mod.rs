@@ -18,6 +18,7 @@ mod values;
 use crate::args::SecretUse;
 use crate::context::CommandSession;
 use crate::output::VerbResult;
+use eggs_admin::reports::load::LoadReport;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum OperatorVerb {
@@ -35,6 +36,14 @@ pub(crate) enum OperatorVerb {
     Audit(audit::AuditVerb),
     /// Show the cluster's health, processes and disks. Exits with 4 unless it is healthy.
     Status,
+    /// Show who causes the load: the busiest hosts, users, programs and directories.
+    ///
+    /// The servers report every ten seconds. `watch eggscli top` follows them.
+    Top {
+        /// The number of rows in each list.
+        #[arg(short = 'n', long, default_value = "5")]
+        count: std::num::NonZeroUsize,
+    },
     /// Detect clock skew, and reset timestamps that lie in the future.
     #[command(subcommand)]
     Clock(clock::ClockVerb),
@@ -84,6 +93,7 @@ impl OperatorVerb {
             | Self::Gc(_)
             | Self::Audit(_)
             | Self::Clock(_)
+            | Self::Top { .. }
             | Self::Upgrade(_)
             | Self::MetricsToken(_)
             | Self::Authority(_)
@@ -103,6 +113,9 @@ impl OperatorVerb {
             Self::Disk(verb) => verb.run(&admin.await?, format).await,
             Self::Gc(verb) => verb.run(&admin.await?, format).await,
             Self::Audit(verb) => verb.run(&admin.await?.client, format).await,
+            Self::Top { count } => {
+                format.print(&LoadReport::fetch(&admin.await?.client, count.get()).await?)
+            }
             Self::Clock(verb) => verb.run(&admin.await?, format).await,
             Self::Upgrade(verb) => verb.run(&admin.await?.client, format).await,
             Self::SignIn(args) => args.run(&admin.await?.client, format).await,

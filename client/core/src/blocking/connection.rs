@@ -30,9 +30,14 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn open(
-        config: ClientConfig,
+        mut config: ClientConfig,
         stop: Option<StopCheck>,
     ) -> Result<Self, BlockingError> {
+        config.cache = config
+            .cache
+            .map(crate::ReadCache::for_this_process)
+            .transpose()
+            .map_err(BlockingError::Runtime)?;
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let runtime = Builder::new_multi_thread()
             .worker_threads(cores.min(WORKERS_MAX))

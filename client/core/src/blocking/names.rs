@@ -6,8 +6,8 @@ use eggs_proto::{Name, Refusal};
 
 use super::client::BlockingClient;
 use super::error::BlockingError;
+use super::writer::usual_attributes;
 use crate::namespace::RenameEntry;
-use crate::own_attributes;
 use crate::path::{FollowLast, Resolved};
 use crate::tree::EntryPath;
 
@@ -61,11 +61,15 @@ impl BlockingClient {
     /// # Errors
     /// `Exists`, `QuotaExceeded`. Also the [common errors](crate::blocking#errors). A retry is
     /// safe, but fails with `Exists` if the first attempt succeeded.
-    pub fn make_directory(&self, path: impl AsRef<[u8]>, mode: u32) -> Result<(), BlockingError> {
+    pub fn make_directory(
+        &self,
+        path: impl AsRef<[u8]>,
+        mode: impl Into<Option<u32>>,
+    ) -> Result<(), BlockingError> {
         self.wait(async |client| {
             let new = client.parent_of(path).await?;
             client
-                .make_directory(new.dir, &new.name, own_attributes(mode))
+                .make_directory(new.dir, &new.name, usual_attributes(mode.into(), 0o777))
                 .await?;
             Ok(())
         })

@@ -3,16 +3,18 @@
 use std::io::{self, Write};
 
 use eggs_proto::shard::{PublishTarget, Replace};
-use eggs_proto::{AttributeChange, Attributes, InodeId, InodeKind, Name, NewAttributes, Refusal};
+use eggs_proto::{
+    AclKind, AttributeChange, Attributes, InodeId, InodeKind, Name, NewAttributes, Refusal, Xattr,
+};
 
 use super::client::BlockingClient;
 use super::error::BlockingError;
 use super::process_bound::ProcessBound;
 use crate::client::Client;
 use crate::error::{ClientError, ClosedReason};
-use crate::own_attributes;
 use crate::path::FollowLast;
 use crate::write::{FileWriter, Publication};
+use crate::{own_attributes, tree::OptionalResult as _};
 
 /// A writer appends when it has this many bytes.
 const APPEND_BYTES: usize = 16 << 20;
@@ -60,10 +62,11 @@ impl GrowingFile {
         let (client, Place { dir, name, old }) = (&self.client, &mut self.place);
         let file = match old {
             // The shard would append to the old version, where no reader looks for the bytes.
-            Some(old) if client.stat(old.inode).await?.links == 0 => {
-                return Err(Refusal::Changed.into());
+            Some(old) => {
+                check_named(client, *dir, name, client.stat(old.inode).await?)
+                    .await?
+                    .inode
             }
-            Some(old) => old.inode,
             None => {
                 let mut empty = client.create(*dir, self.attributes, "");
                 match empty
@@ -78,13 +81,28 @@ impl GrowingFile {
             }
         };
         if !self.unsent.is_empty() {
-            *old = Some(
-                client
-                    .append(*dir, file, &std::mem::take(&mut self.unsent))
-                    .await?,
-            );
+            let grown = client
+                .append(*dir, file, &std::mem::take(&mut self.unsent))
+                .await?;
+            *old = Some(check_named(client, *dir, name, grown).await?);
         }
         Ok(file)
+    }
+}
+
+/// Fails with `Changed` if a file was replaced or removed. Another shard than that of its name
+/// learns of that only later.
+async fn check_named(
+    client: &Client,
+    dir: InodeId,
+    name: &Name,
+    file: Attributes,
+) -> Result<Attributes, ClientError> {
+    let is_local = file.inode.shard() == dir.shard();
+    match Box::pin(client.lookup(dir, name)).await.if_found()? {
+        Some(found) if found.inode == file.inode => Ok(file),
+        None if is_local && file.links > 0 => Ok(file), // it was renamed
+        Some(_) | None => Err(Refusal::Changed.into()),
     }
 }
 
@@ -121,6 +139,7 @@ impl WrittenFile {
 
 impl BlockingClient {
     /// Starts a file. A new name gets the owner of this process and the permissions `mode`.
+    /// With `None`, it gets those of the default ACL, or else 644.
     ///
     /// # Errors
     /// `IsDirectory`, `Exists` with [`OpenMode::New`], `ReadOnly` in a snapshot. Also the
@@ -129,12 +148,12 @@ impl BlockingClient {
         &self,
         path: impl AsRef<[u8]>,
         open: OpenMode,
-        mode: u32,
+        mode: impl Into<Option<u32>>,
     ) -> Result<BlockingWriter, BlockingError> {
         let path = path.as_ref();
         let writer = self.wait(async |client| {
             let place = place_of(client, path).await?;
-            let attributes = place.attributes(mode);
+            let attributes = place.attributes(usual_attributes(mode.into(), 0o666));
             let replace = match (open, place.old) {
                 (OpenMode::New, Some(_)) => return Err(Refusal::Exists.into()),
                 (OpenMode::New, None) => Replace::Never,
@@ -148,7 +167,9 @@ impl BlockingClient {
                     }));
                 }
             };
-            let writer = client.create(place.dir, attributes, &String::from_utf8_lossy(path));
+            let writer = place
+                .begin_file(client, attributes, &String::from_utf8_lossy(path))
+                .await?;
             Ok(WrittenFile::New(
                 Box::new(writer),
                 place.publication(replace, attributes),
@@ -173,8 +194,10 @@ impl BlockingClient {
         self.wait(async |client| {
             let from = client.resolve(source, FollowLast::Yes).await?;
             let place = place_of(client, target.as_ref()).await?;
-            let attributes = place.attributes(from.attributes.mode);
-            let mut writer = client.create(place.dir, attributes, &place.name.to_string());
+            let attributes = place.attributes(own_attributes(from.attributes.mode_without_acl()));
+            let mut writer = place
+                .begin_file(client, attributes, &place.name.to_string())
+                .await?;
             let from = client.open(from.inode).await?;
             writer.append_from(&from, 0..from.size()).await?;
             writer
@@ -194,12 +217,29 @@ struct Place {
 
 impl Place {
     /// The new file keeps the owner and the permissions of the old one, if there is one.
-    fn attributes(&self, mode: u32) -> NewAttributes {
-        let mut new = own_attributes(mode);
+    const fn attributes(&self, mut new: NewAttributes) -> NewAttributes {
         if let Some(old) = self.old {
-            (new.mode, new.uid, new.gid) = (old.mode, old.uid, old.gid);
+            (new.mode, new.uid, new.gid, new.umask) = (old.mode, old.uid, old.gid, None);
         }
         new
+    }
+
+    /// Begins the new file, with the ACL of the old one.
+    async fn begin_file(
+        &self,
+        client: &Client,
+        attributes: NewAttributes,
+        note: &str,
+    ) -> Result<FileWriter, ClientError> {
+        let mut writer = client.create(self.dir, attributes, note);
+        if let Some(old) = &self.old
+            && let value = client.fetch_acl(old, AclKind::Access).await?.0
+            && !value.is_empty()
+        {
+            let name = AclKind::Access.to_name();
+            Box::pin(writer.set_xattr(Xattr { name, value })).await?;
+        }
+        Ok(writer)
     }
 
     fn publication(self, replace: Replace, attributes: NewAttributes) -> Publication {
@@ -323,4 +363,15 @@ impl Write for BlockingWriter {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Without a given mode, a new inode gets `widest` with the usual umask.
+pub(super) fn usual_attributes(given: Option<u32>, widest: u32) -> NewAttributes {
+    given.map_or(
+        NewAttributes {
+            umask: Some(0o022),
+            ..own_attributes(widest)
+        },
+        own_attributes,
+    )
 }

@@ -9,7 +9,11 @@ use xxhash_rust::xxh64::xxh64;
 
 /// The key of an extent's content. It does not depend on where the blocks are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct ContentKey(pub(super) u128);
+pub(crate) struct ContentKey {
+    pub(super) hash: u128,
+    /// The bytes of the content.
+    pub(super) size: u64,
+}
 
 impl ContentKey {
     /// Returns the key of an extent; `None` if its content is not in blocks.
@@ -32,14 +36,16 @@ impl ContentKey {
             .chain(sums)
             .flat_map(u64::to_le_bytes)
             .collect();
-        let high = xxh64(&words, 0x6567_6773_6361_6368);
-        let low = xxh64(&words, 0x6865_7265_616e_6420);
-        Some(Self(u128::from(high) << 64 | u128::from(low)))
+        // Volumes of different tenants share a cache, so none may be able to choose a key.
+        Some(Self {
+            hash: u128::from_le_bytes(*blake3::hash(&words).as_bytes().first_chunk()?),
+            size: extent.stored_bytes(),
+        })
     }
 
     /// Returns the checksum of a page, seeded with its key and position.
     pub(super) fn page_sum(self, page: u64, bytes: &[u8]) -> u64 {
-        let seed = (self.0 as u64) ^ ((self.0 >> 64) as u64).rotate_left(17) ^ page;
+        let seed = (self.hash as u64) ^ ((self.hash >> 64) as u64).rotate_left(17) ^ page;
         xxh64(bytes, seed)
     }
 }
@@ -109,7 +115,10 @@ mod tests {
 
     #[test]
     fn a_page_fits_only_its_own_place() {
-        let (a, b) = (ContentKey(1 << 70 | 5), ContentKey(1 << 70 | 6));
+        let [a, b] = [5, 6].map(|low| ContentKey {
+            hash: 1 << 70 | low,
+            size: 0,
+        });
         let sums = [
             a.page_sum(0, b"bytes"),
             a.page_sum(1, b"bytes"),

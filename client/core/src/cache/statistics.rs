@@ -13,12 +13,12 @@ pub struct CacheStatistics {
     pub filled_bytes: u64,
     /// Bytes not written, because too many were waiting or the cache was paused after a failure.
     pub dropped_bytes: u64,
-    /// Number of slots of 64 KiB that were evicted.
+    /// Number of pieces of up to 1 MiB that were evicted.
     pub evicted: u64,
-    /// Number of slots with a wrong checksum.
+    /// Number of pieces with a wrong checksum.
     pub damaged: u64,
     /// Number of reads and writes that failed or timed out.
     pub failures: u64,
-    /// Size of the slots in use, in bytes.
+    /// The space of all pieces when this process last looked, in bytes.
     pub used_bytes: u64,
 }

@@ -1,233 +1,332 @@
-//! Blocking reads and writes of slots. [`read_cache`](super::read_cache) calls them on other
-//! threads.
+//! Adds, pins and evicts pieces. All of it blocks, and holds the lock of the ledger.
 
-use std::fs::File;
+use std::collections::BTreeSet;
+use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io;
-use std::os::unix::fs::FileExt as _;
-
-use eggs_proto::PAGE_BYTES;
-
-use super::format::{
-    ChunkName, HEAD_BYTES, LABEL_BYTES, LABELS_AT, SLOT_BYTES, SLOT_PAGES, SlotLabel,
-    encode_header, file_bytes, slots_at,
+use std::ops::RangeInclusive;
+use std::os::unix::fs::{
+    DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _,
 };
-use super::key::ContentKey;
+use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Number of labels to read at once.
-const LABELS_PER_READ: usize = 4096;
+use eggs_proto::Time;
+use rustix::fs::{FlockOperation, flock};
 
-/// The cache file.
-#[derive(Debug)]
-pub(super) struct SlotStore {
-    file: File,
-    slots: u32,
+use super::history::{CacheMiss, HISTORY_SHARE};
+use super::ledger::{CacheLedger, PIN_BIT, UsedSpace};
+use super::piece::{PieceRange, PieceState, bucket_path, if_present};
+
+/// The sizes of a cache, and that of a new one without a given size, in bytes.
+pub(super) const SIZES: RangeInclusive<u64> = 16 << 20..=16 << 40;
+const DEFAULT_BYTES: u64 = 10 << 30;
+/// Has the size in decimal digits. Its modification time is that of the last hit.
+pub(super) const SIZE_FILE: &str = "size";
+/// The cache leaves 1 % of its file system free, but at most this many bytes.
+const RESERVE_BYTES_MAX: u64 = 1 << 30;
+/// Most pieces that a process remembers for eviction. They take about 3 MB.
+const CANDIDATES_MAX: usize = 16_384;
+/// The pieces that a process looks at when it first needs room, and each further time.
+const FIRST_SCAN_PIECES: i64 = 4096;
+const SCAN_PIECES: i64 = 4;
+pub(super) const PRIVATE: u32 = 0o600;
+
+/// Why pages are stored.
+#[derive(Clone, Copy)]
+pub(super) enum StoreReason {
+    /// A reader has missed them at this time.
+    Missed(Time),
+    /// A user wants them in place of whatever was not used since that time.
+    Warmed(Time),
 }
 
-/// Consecutive pages of a chunk.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct ChunkPages {
-    pub first: usize,
-    pub count: usize,
+/// The directory of a cache, as one process knows it.
+pub(super) struct PieceStore {
+    dir: PathBuf,
+    /// The last size that the directory had, in bytes.
+    size: u64,
+    /// The coldest unpinned pieces that the scans have met, with their last uses and buckets.
+    candidates: BTreeSet<(Time, u8, PathBuf)>,
+    next_bucket: u8,
+    scan_credit: i64,
+    /// The last search, and the evictions before it. Without one since, a repeat would be in vain.
+    searched_since: Option<(Time, u64)>,
+    pub(super) ledger: CacheLedger,
+    pub(super) evicted: u64,
 }
 
-impl ChunkPages {
-    /// Returns the bit mask of these pages.
-    pub const fn bit_mask(self) -> u16 {
-        let all = (1u32 << self.count) - 1;
-        (all << self.first) as u16
+pub(super) fn to_time(time: SystemTime) -> Time {
+    Time(
+        time.duration_since(UNIX_EPOCH)
+            .map_or(0, |it| it.as_millis() as u64),
+    )
+}
+
+/// A time in the future would keep a piece for ever, so it counts as long ago.
+fn last_use(file: &Metadata) -> Time {
+    file.modified()
+        .ok()
+        .filter(|it| *it <= SystemTime::now())
+        .map_or(Time(0), to_time)
+}
+
+/// Only its owner may enter a cache, because it has the content of files regardless of their modes.
+pub(super) fn provide_directory(dir: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    if dir.symlink_metadata()?.uid() != rustix::process::geteuid().as_raw() {
+        return Err(io::ErrorKind::PermissionDenied.into());
     }
+    Ok(())
 }
 
-impl SlotStore {
-    /// Opens the file. Resets it if its header does not match this number of slots.
-    pub fn open(file: File, slots: u32) -> io::Result<Self> {
-        let (expected, mut found) = (encode_header(slots), [0; HEAD_BYTES]);
-        let bytes = file_bytes(slots);
-        let is_ours = file.metadata()?.len() == bytes
-            && file.read_exact_at(&mut found, 0).is_ok()
-            && found == expected;
-        if !is_ours {
-            file.set_len(0)?;
-            file.set_len(bytes)?; // creates a sparse file
-            file.write_all_at(&expected, 0)?;
+fn provide_file(path: &Path) -> io::Result<File> {
+    let open = || {
+        File::options()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(PRIVATE)
+            .open(path)
+    };
+    if_present(open())?.map_or_else(
+        || provide_directory(&path.with_file_name("")).and_then(|()| open()),
+        Ok,
+    )
+}
+
+impl PieceStore {
+    pub(super) fn new(dir: PathBuf, size: Option<u64>) -> Self {
+        Self {
+            dir,
+            size: size.unwrap_or(DEFAULT_BYTES),
+            candidates: BTreeSet::new(),
+            next_bucket: rand::random(),
+            scan_credit: FIRST_SCAN_PIECES,
+            ledger: CacheLedger::empty(),
+            evicted: 0,
+            searched_since: None,
         }
-        Ok(Self { file, slots })
     }
 
-    /// Calls `found` with the label of each slot in use.
-    pub fn scan_labels(&self, mut found: impl FnMut(u32, &SlotLabel)) -> io::Result<()> {
-        let mut buffer = vec![0; LABELS_PER_READ * LABEL_BYTES];
-        for first in (0..self.slots).step_by(LABELS_PER_READ) {
-            let count = (self.slots - first).min(LABELS_PER_READ as u32);
-            let bytes = &mut buffer[..count as usize * LABEL_BYTES];
-            self.file.read_exact_at(bytes, label_at(first))?;
-            let labels = bytes.chunks(LABEL_BYTES).filter_map(<[u8]>::first_chunk);
-            for (slot, label) in (first..).zip(labels) {
-                if let Some(label) = SlotLabel::decode(label) {
-                    found(slot, &label);
+    /// The space for pieces, in bytes.
+    pub(super) const fn capacity(&self) -> u64 {
+        self.size - self.size / HISTORY_SHARE
+    }
+
+    /// The space for further pieces, in bytes. It is negative if the cache has to shrink.
+    pub(super) fn find_room(&self) -> io::Result<i128> {
+        let disk = rustix::fs::statvfs(&self.dir)?;
+        let [all, free] = [disk.f_blocks, disk.f_bavail].map(|it| it.saturating_mul(disk.f_frsize));
+        let room = i128::from(self.capacity()) - i128::from(self.ledger.total().all);
+        // Some file systems tell no size.
+        Ok(if all == 0 {
+            room
+        } else {
+            room.min(free.saturating_sub(RESERVE_BYTES_MAX.min(all / 100)).into())
+        })
+    }
+
+    /// Runs `change` with the current ledger, while other processes wait.
+    pub(super) fn with_lock<T>(
+        &mut self,
+        change: impl FnOnce(&mut Self) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let file = provide_file(&self.dir.join("ledger"))?;
+        rustix::io::retry_on_intr(|| flock(&file, FlockOperation::LockExclusive))?;
+        let result = self.load_ledger(&file).and_then(|()| {
+            let changed = change(self);
+            self.ledger.write_to(&file).and(changed)
+        });
+        flock(&file, FlockOperation::Unlock)?; // a forked child may have the descriptor, too
+        result
+    }
+
+    fn load_ledger(&mut self, file: &File) -> io::Result<()> {
+        let stored = fs::read_to_string(self.dir.join(SIZE_FILE))
+            .ok()
+            .and_then(|it| it.trim().parse().ok());
+        self.size = stored.filter(|it| SIZES.contains(it)).unwrap_or(self.size);
+        match CacheLedger::read_from(file) {
+            Some(ledger) => self.ledger = ledger,
+            None => (0..=u8::MAX).try_for_each(|_| self.scan_bucket().map(drop))?,
+        }
+        Ok(())
+    }
+
+    /// Returns false if the cache has better content than these pages.
+    pub(super) fn store_pages(
+        &mut self,
+        piece: &PieceRange,
+        bytes: &[u8],
+        reason: StoreReason,
+    ) -> io::Result<bool> {
+        let (path, now) = (piece.path_in(&self.dir), SystemTime::now());
+        if let Some(file) = if_present(File::open(&path))? {
+            file.set_modified(now)?;
+            if piece.read_sums(&file)?.is_some() {
+                if piece.read_pages(&file, &mut vec![0; bytes.len()]).ok()
+                    != Some(PieceState::Intact)
+                {
+                    piece.write_pages(&provide_file(&path)?, bytes)?;
                 }
+                return Ok(true);
+            }
+        }
+        if self.find_room()? < piece.space_bytes().into() {
+            let unused_since = match reason {
+                StoreReason::Warmed(began) => began,
+
+                StoreReason::Missed(at) => self.record_miss(piece, at)?,
+            };
+            if !self.make_room(piece.space_bytes(), unused_since)? {
+                return Ok(false);
+            }
+        }
+        let file = provide_file(&path)?;
+        self.change_piece(piece.bucket(), &file, || {
+            piece
+                .write_pages(&file, bytes)
+                .and_then(|()| file.set_modified(now))
+        })
+        .map(|()| true)
+    }
+
+    /// Pins or unpins a piece, if the cache has it.
+    pub(super) fn set_mode(&mut self, bucket: u8, path: &Path, mode: u32) -> io::Result<()> {
+        let Some(file) = if_present(File::open(path))? else {
+            return Ok(());
+        };
+        self.change_piece(bucket, &file, || {
+            file.set_permissions(Permissions::from_mode(mode))
+        })
+    }
+
+    pub(super) fn unpin_bucket(&mut self, bucket: u8) -> io::Result<()> {
+        self.visit_bucket(bucket, |store, path, found| match found.mode() & PIN_BIT {
+            0 => Ok(()),
+            _ => store.set_mode(bucket, &path, PRIVATE),
+        })
+    }
+
+    fn change_piece(
+        &mut self,
+        bucket: u8,
+        file: &File,
+        change: impl FnOnce() -> io::Result<()>,
+    ) -> io::Result<()> {
+        let (before, changed, after) = (file.metadata()?, change(), file.metadata()?);
+        self.ledger.update_bucket(bucket, |it| {
+            it.minus(UsedSpace::of_piece(&before))
+                .plus(UsedSpace::of_piece(&after))
+        });
+        changed
+    }
+
+    fn record_miss(&mut self, piece: &PieceRange, now: Time) -> io::Result<Time> {
+        self.ledger.missed_bytes = self.ledger.missed_bytes.wrapping_add(piece.len() as u64);
+        let last_hit = last_use(&provide_file(&self.dir.join(SIZE_FILE))?.metadata()?);
+        let miss = CacheMiss {
+            now,
+            last_hit,
+            missed_bytes: self.ledger.missed_bytes,
+            capacity_bytes: self.size,
+        };
+        miss.record_in(&provide_file(&self.dir.join("history"))?, piece)
+    }
+
+    /// Evicts the coldest pieces, but none that was used since that time, unless the cache is too
+    /// large.
+    pub(super) fn make_room(&mut self, bytes: u64, unused_since: Time) -> io::Result<bool> {
+        self.scan_credit += SCAN_PIECES;
+        let mut unscanned = 0..=u8::MAX;
+        while let room = self.find_room()?
+            && room < bytes.into()
+        {
+            let total = self.ledger.total();
+            if total.all > total.pinned
+                && (self.scan_credit > 0 || self.candidates.is_empty())
+                && unscanned.next().is_some()
+            {
+                self.scan_credit = self.scan_credit.max(0) - self.scan_bucket()?;
+            } else if self
+                .candidates
+                .first()
+                .is_some_and(|it| it.0 < unused_since || room < 0)
+            {
+                self.evict_coldest()?;
+            } else {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn evict_coldest(&mut self) -> io::Result<()> {
+        self.scan_credit += 1;
+        if let Some((used, bucket, path)) = self.candidates.pop_first()
+            && let Some(found) = if_present(path.symlink_metadata())?
+            && last_use(&found) == used
+            && found.mode() & PIN_BIT == 0
+        {
+            if_present(fs::remove_file(path))?;
+            self.ledger
+                .update_bucket(bucket, |it| it.minus(UsedSpace::of_piece(&found)));
+            self.evicted += 1;
+        }
+        Ok(())
+    }
+
+    /// Forgets what earlier scans have found, and looks at pieces until enough are that cold.
+    pub(super) fn search_unused(&mut self, since: Time) -> io::Result<()> {
+        if self.searched_since == Some((since, self.evicted)) {
+            return Ok(());
+        }
+        self.searched_since = Some((since, self.evicted));
+        self.candidates.clear();
+        for _ in 0..=u8::MAX {
+            if self.candidates.len() < CANDIDATES_MAX
+                || self.candidates.last().is_some_and(|it| it.0 >= since)
+            {
+                self.scan_bucket()?;
             }
         }
         Ok(())
     }
 
-    /// Reads pages of a chunk into `out`. Returns false if the slot does not have them or a
-    /// checksum is wrong.
-    pub fn read_pages(
-        &self,
-        slot: u32,
-        name: &ChunkName,
-        pages: ChunkPages,
-        out: &mut [u8],
-    ) -> io::Result<bool> {
-        let mut label = [0; LABEL_BYTES];
-        self.file.read_exact_at(&mut label, label_at(slot))?;
-        let wanted = pages.bit_mask();
-        let Some(label) = SlotLabel::decode(&label)
-            .filter(|label| label.name == *name && label.present & wanted == wanted)
-        else {
-            return Ok(false);
-        };
-        let at = self.slot_at(slot) + (pages.first * PAGE_BYTES) as u64;
-        self.file.read_exact_at(out, at)?;
-        let sums = label.sums.iter().skip(pages.first);
-        let mut parts = out.chunks_exact(PAGE_BYTES).zip(sums).zip(pages.first..);
-        Ok(parts.all(|((bytes, sum), page)| sum_of(name, page, bytes) == *sum))
+    /// Counts the next bucket, and finds candidates in it. Returns the number of its files, plus
+    /// one.
+    fn scan_bucket(&mut self) -> io::Result<i64> {
+        let (bucket, mut used, mut cost) = (self.next_bucket, UsedSpace::default(), 1);
+        self.next_bucket = bucket.wrapping_add(1);
+        self.visit_bucket(bucket, |store, path, found| {
+            (used, cost) = (used.plus(UsedSpace::of_piece(&found)), cost + 1);
+            if found.mode() & PIN_BIT == 0
+                && store.candidates.insert((last_use(&found), bucket, path))
+                && store.candidates.len() > CANDIDATES_MAX
+            {
+                store.candidates.pop_last();
+            }
+            Ok(())
+        })?;
+        self.ledger.update_bucket(bucket, |_| used);
+        Ok(cost)
     }
 
-    /// Writes pages of a chunk and returns the new bit mask. `present` is the old one.
-    pub fn write_pages(
-        &self,
-        slot: u32,
-        name: &ChunkName,
-        present: u16,
-        first: usize,
-        bytes: &[u8],
-    ) -> io::Result<u16> {
-        let mut label = SlotLabel {
-            name: *name,
-            present: 0,
-            sums: [0; SLOT_PAGES],
-        };
-        if present != 0 {
-            let mut known = [0; LABEL_BYTES];
-            self.file.read_exact_at(&mut known, label_at(slot))?;
-            let known = SlotLabel::decode(&known).filter(|known| known.name == *name);
-            label = known.unwrap_or(label);
-        }
-        self.file
-            .write_all_at(bytes, self.slot_at(slot) + (first * PAGE_BYTES) as u64)?;
-        for (page, bytes) in (first..).zip(bytes.chunks_exact(PAGE_BYTES)) {
-            if let Some(sum) = label.sums.get_mut(page) {
-                *sum = sum_of(name, page, bytes);
-                label.present |= 1 << page;
+    fn visit_bucket(
+        &mut self,
+        bucket: u8,
+        mut visit: impl FnMut(&mut Self, PathBuf, Metadata) -> io::Result<()>,
+    ) -> io::Result<()> {
+        for entry in if_present(fs::read_dir(bucket_path(&self.dir, bucket)))?
+            .into_iter()
+            .flatten()
+        {
+            let entry = entry?;
+            if let Some(found) = if_present(entry.metadata())?.filter(Metadata::is_file) {
+                visit(self, entry.path(), found)?;
             }
         }
-        self.file.write_all_at(&label.encode(), label_at(slot))?;
-        Ok(label.present)
-    }
-
-    fn slot_at(&self, slot: u32) -> u64 {
-        slots_at(self.slots) + u64::from(slot) * SLOT_BYTES as u64
-    }
-}
-
-fn label_at(slot: u32) -> u64 {
-    LABELS_AT + u64::from(slot) * LABEL_BYTES as u64
-}
-
-fn sum_of(name: &ChunkName, page: usize, bytes: &[u8]) -> u64 {
-    let page = u64::from(name.chunk) * SLOT_PAGES as u64 + page as u64;
-    ContentKey(name.key).page_sum(page, bytes)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const NAME: ChunkName = ChunkName { key: 77, chunk: 3 };
-
-    fn store() -> SlotStore {
-        SlotStore::open(tempfile::tempfile().unwrap(), 8).unwrap()
-    }
-
-    fn read(store: &SlotStore, name: &ChunkName, pages: ChunkPages) -> Option<Vec<u8>> {
-        let mut out = vec![0; pages.count * PAGE_BYTES];
-        store
-            .read_pages(2, name, pages, &mut out)
-            .unwrap()
-            .then_some(out)
-    }
-
-    #[test]
-    fn pages_round_trip_and_accumulate_in_a_slot() {
-        let store = store();
-        let (one, two) = (vec![1; PAGE_BYTES], vec![2; 2 * PAGE_BYTES]);
-        let present = store.write_pages(2, &NAME, 0, 4, &one).unwrap();
-        assert_eq!(present, 1 << 4);
-        let present = store.write_pages(2, &NAME, present, 5, &two).unwrap();
-        assert_eq!(present, 0b111 << 4);
-        let all = ChunkPages { first: 4, count: 3 };
-        assert_eq!(read(&store, &NAME, all), Some([one, two].concat()));
-        assert_eq!(read(&store, &NAME, ChunkPages { first: 3, count: 2 }), None);
-        let other = ChunkName { chunk: 4, ..NAME };
-        assert_eq!(read(&store, &other, all), None);
-    }
-
-    #[test]
-    fn any_damage_to_a_slot_is_a_miss() {
-        let store = store();
-        let bytes = vec![9; SLOT_BYTES];
-        let pages = ChunkPages {
-            first: 0,
-            count: SLOT_PAGES,
-        };
-        for at in [
-            label_at(2) + 30 + 5,
-            label_at(2),
-            store.slot_at(2),
-            store.slot_at(2) + SLOT_BYTES as u64 - 1,
-        ] {
-            store.write_pages(2, &NAME, 0, 0, &bytes).unwrap();
-            assert!(read(&store, &NAME, pages).is_some());
-            store.file.write_all_at(b"x", at).unwrap();
-            assert_eq!(read(&store, &NAME, pages), None, "byte {at}");
-        }
-        // After a crash, a label may belong to the bytes of another chunk.
-        let other = ChunkName { chunk: 4, ..NAME };
-        store.write_pages(2, &other, 0, 0, &bytes).unwrap();
-        let label = SlotLabel {
-            name: NAME,
-            present: u16::MAX,
-            sums: std::array::from_fn(|page| sum_of(&other, page, &bytes[..PAGE_BYTES])),
-        };
-        store
-            .file
-            .write_all_at(&label.encode(), label_at(2))
-            .unwrap();
-        assert_eq!(read(&store, &NAME, pages), None);
-    }
-
-    #[test]
-    fn file_of_another_size_or_format_is_reset() {
-        let file = tempfile::tempfile().unwrap();
-        let store = |slots| SlotStore::open(file.try_clone().unwrap(), slots).unwrap();
-        let labels = |store: &SlotStore| {
-            let mut found = Vec::new();
-            store.scan_labels(|slot, _| found.push(slot)).unwrap();
-            found
-        };
-        let first = store(8);
-        first.write_pages(2, &NAME, 0, 0, &[1; PAGE_BYTES]).unwrap();
-        assert_eq!(labels(&store(8)), [2]);
-        assert_eq!(labels(&store(9)), [0; 0]);
-        store(9)
-            .write_pages(7, &NAME, 0, 0, &[1; PAGE_BYTES])
-            .unwrap();
-        file.set_len(file_bytes(9) - 1).unwrap();
-        assert_eq!(labels(&store(9)), [0; 0]);
-        file.write_all_at(b"garbage", 3).unwrap();
-        assert_eq!(labels(&store(9)), [0; 0]);
-        assert_eq!(file.metadata().unwrap().len(), file_bytes(9));
+        Ok(())
     }
 }

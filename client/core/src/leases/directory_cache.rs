@@ -589,10 +589,11 @@ impl DirectoryCache {
         attributes: Attributes,
     ) {
         let directory = self.directories.get_mut(&attributes.inode);
-        if let Some(directory) = directory.filter(|dir| dir.has_answered(now, query_stamp)) {
-            if directory.changes == 0 && directory.changed < query_stamp.0 {
-                directory.attributes = Some(attributes);
-            }
+        if let Some(directory) = directory.filter(|dir| dir.has_answered(now, query_stamp))
+            && directory.changes == 0
+            && directory.changed < query_stamp.0
+        {
+            directory.attributes = Some(attributes);
         }
     }
 

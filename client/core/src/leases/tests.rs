@@ -113,7 +113,7 @@ impl World {
             epoch: 1,
             promised: Duration::ZERO,
             leaders_ms: 0,
-            others_rarely: if seed % 3 == 0 { 50 } else { 1500 },
+            others_rarely: if seed.is_multiple_of(3) { 50 } else { 1500 },
             told: 0,
         };
         for who in 0..CLIENTS {
@@ -124,7 +124,11 @@ impl World {
             });
             world.after(0, Event::Act(who));
         }
-        world.leaders_ms = if seed % 2 == 0 { 1_500 } else { 20_000 };
+        world.leaders_ms = if seed.is_multiple_of(2) {
+            1_500
+        } else {
+            20_000
+        };
         world.after(world.leaders_ms, Event::NewLeader);
         world
     }

@@ -23,7 +23,8 @@ impl Client {
     }
 }
 
-/// Returns the attributes for a new inode that belongs to the user of this process.
+/// Returns the attributes for a new inode that belongs to the user of this process. It inherits
+/// from its directory, and has no umask.
 pub fn own_attributes(mode: u32) -> NewAttributes {
     NewAttributes {
         mode,
@@ -31,5 +32,6 @@ pub fn own_attributes(mode: u32) -> NewAttributes {
         gid: getegid().as_raw(),
         mtime: None,
         atime: None,
+        umask: Some(0),
     }
 }

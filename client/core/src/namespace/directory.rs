@@ -1,10 +1,10 @@
 //! Creating, removing and describing directories.
 
 use eggs_cluster::Deadline;
-use eggs_proto::Refusal;
 use eggs_proto::cdc::{CdcOperation, EntryName, RemovalCondition};
 use eggs_proto::shard::{DirectoryInfo, ShardQuery};
 use eggs_proto::shard::{MakeSubdirectory, NewTransient, RemoveSubdirectory};
+use eggs_proto::{AclKind, EncodedAcl, InodeKind, Ownership, Refusal};
 use eggs_proto::{InodeId, Name, NewAttributes, ShardId};
 
 use crate::client::{Client, Inner};
@@ -55,11 +55,22 @@ impl Client {
                 .map(|new| new.inode);
         }
         if let Err(ClientError::Refused(Refusal::NeedsCoordinator)) = made {
+            let (mut attributes, mut default_acl) = (attributes, EncodedAcl::default());
+            if let umask @ Some(_) = attributes.umask {
+                let above = Box::pin(self.directory_info(parent)).await?.attributes;
+                default_acl = self.fetch_acl(&above, AclKind::Default).await?;
+                let above = Ownership::from(&above).with_acl(&default_acl.0);
+                attributes = NewAttributes {
+                    umask,
+                    ..attributes.inherit_from(&above, InodeKind::Directory).0
+                };
+            }
             made = self
                 .run_transaction(CdcOperation::MakeDirectory {
                     entry,
                     attributes,
                     shard,
+                    default_acl,
                 })
                 .await;
         }

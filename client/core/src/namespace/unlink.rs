@@ -22,7 +22,7 @@ impl Client {
         let change = UnlinkFile {
             dir,
             name: name.clone(),
-            expected,
+            expected: expected.map(Into::into),
         };
         self.shard_change(dir.shard(), change).await.map(drop)
     }

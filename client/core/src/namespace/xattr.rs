@@ -1,7 +1,7 @@
 //! Extended attributes.
 
 use eggs_proto::shard::{RemoveXattr, SetXattr, ShardQuery, ShardReply};
-use eggs_proto::{InodeId, Xattr, XattrMode, XattrName};
+use eggs_proto::{AclKind, Attributes, EncodedAcl, InodeId, Refusal, Xattr, XattrMode, XattrName};
 
 use crate::client::Client;
 use crate::error::ClientError;
@@ -22,6 +22,24 @@ impl Client {
         }
     }
 
+    /// Returns an ACL of an inode with these attributes. That takes a request only if it has one.
+    ///
+    /// # Errors
+    /// `NotFound`. Also the [common errors](crate#errors). A retry is safe.
+    pub async fn fetch_acl(
+        &self,
+        of: &Attributes,
+        kind: AclKind,
+    ) -> Result<EncodedAcl, ClientError> {
+        if !kind.is_in(of.mode) {
+            return Ok(EncodedAcl::default());
+        }
+        match Box::pin(self.xattr(of.inode, &kind.to_name())).await {
+            Err(ClientError::Refused(Refusal::NoAttribute)) => Ok(EncodedAcl::default()),
+            value => value.map(EncodedAcl),
+        }
+    }
+
     /// Returns all extended attributes of an inode, ordered by name.
     ///
     /// # Errors
@@ -34,7 +52,7 @@ impl Client {
 
     /// Sets an extended attribute of a file, directory or symlink. The file may still be transient.
     ///
-    /// A value has at most 64 KiB.
+    /// A value has at most 64 KiB. The names of [`AclKind`] set ACLs, and with them the mode.
     ///
     /// # Errors
     /// `NotFound`, `Exists` or `NoAttribute` as `mode` demands, `Invalid` for a larger value,

@@ -6,7 +6,6 @@ mod lock_wait;
 mod meta;
 mod registry;
 pub(crate) mod shard;
-mod subject;
 
 use std::time::Duration;
 

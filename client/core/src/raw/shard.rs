@@ -12,7 +12,6 @@ use eggs_proto::{GroupId, InodeId, Refusal, ShardId};
 use tokio_util::sync::CancellationToken;
 
 use super::lock_wait::LockWait;
-use super::subject::subject_of;
 use super::{CHANGE_ATTEMPT, FSCK_ATTEMPT, QUERY_ATTEMPT};
 use crate::ReadFrom;
 use crate::client::{Client, Inner};
@@ -118,20 +117,17 @@ impl Inner {
         );
         let attempt = if is_fsck { FSCK_ATTEMPT } else { QUERY_ATTEMPT };
         let holder = self.loan_holder(shard);
-        if let Some(dir) = holder
-            .and(subject_of(&query))
-            .filter(|it| it.is_directory())
-        {
+        if let Some(dir) = holder.and(query.subject()).filter(|it| it.is_directory()) {
             self.await_queue_for_query(dir, &query).await;
         }
-        let place = subject_of(&query).and_then(|file| self.place_of(file));
+        let place = query.subject().and_then(|file| self.place_of(file));
         let (replica, route) = match (holder, self.config.read_from) {
             // Only the leader checks the place of a restricted client's file.
             _ if place.is_some() => (ReplicaChoice::Leader, QueryRoute::Leader),
             (Some(holder), _) => (ReplicaChoice::Leader, QueryRoute::LoanHolder(holder)),
             (None, ReadFrom::Leader) => (ReplicaChoice::Leader, QueryRoute::Leader),
             (None, ReadFrom::Any) => {
-                let subject_id = subject_of(&query).map_or(0, InodeId::get);
+                let subject_id = query.subject().map_or(0, InodeId::get);
                 let replica = ReplicaChoice::AnyReplica(self.preferred_replica(subject_id));
                 (replica, QueryRoute::AnyReplica)
             }

@@ -127,10 +127,10 @@ impl Drop for PooledBytes {
             memory.unsplit(std::mem::take(&mut self.lease.rest));
         }
         let fits = (POOLED_MIN..POOLED_MAX + PAGE_BYTES).contains(&memory.capacity());
-        if let Some(pool) = &self.lease.pool {
-            if fits {
-                pool.recycle_buffer(memory);
-            }
+        if let Some(pool) = &self.lease.pool
+            && fits
+        {
+            pool.recycle_buffer(memory);
         }
     }
 }

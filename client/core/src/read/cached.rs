@@ -1,9 +1,10 @@
 //! Reads through the cache on a local disk.
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use eggs_cluster::Deadline;
 use eggs_proto::Extent;
 
+use super::buffers::allocate_buffer;
 use super::fetch::{ExtentPart, ReadFailure, ReadPages, read_part};
 use crate::cache::ContentKey;
 use crate::client::Inner;
@@ -17,28 +18,24 @@ pub(super) async fn read_cached(
     mut memory: BytesMut,
     deadline: Deadline,
 ) -> Result<ReadPages, ReadFailure> {
-    let key = ContentKey::for_extent(part.place.file, extent);
-    let (Some(cache), Some(key)) = (&inner.config.cache, key) else {
+    let cache = inner.config.cache.as_ref();
+    let Some((cache, key)) =
+        cache.and_then(|it| Some((it, ContentKey::for_extent(part.place.file, extent)?)))
+    else {
         return read_part(inner, part, memory, deadline).await;
     };
     let (from, to) = (part.from, part.to);
-    // The cache stores the last page without its padding.
-    let end = to.min(extent.stored_bytes()).max(from);
-    if let Some(bytes) = cache.get(key, from..end).await {
-        memory.extend_from_slice(&bytes);
-        memory.resize((to - from) as usize, 0);
+    Box::pin(cache.get(key, from..to, &mut memory)).await;
+    if !memory.is_empty() {
         return Ok(ReadPages {
             pages: memory,
             may_have_moved: false,
         });
     }
+    if memory.capacity() == 0 {
+        memory = allocate_buffer((to - from) as usize);
+    }
     let found = read_part(inner, part, memory, deadline).await?;
-    let kept = found.pages.get(..(end - from) as usize).unwrap_or_default();
-    cache.put(
-        key,
-        extent.stored_bytes(),
-        from,
-        &Bytes::copy_from_slice(kept),
-    );
+    cache.put(key, from, &found.pages);
     Ok(found)
 }

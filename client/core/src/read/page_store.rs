@@ -128,7 +128,7 @@ impl PageStore {
     ) -> PageVerdict {
         let count = range.len() as usize;
         // The checksum loop would skip a partial page at the end of a buffer.
-        let whole = |part: &BytesMut| part.len() % PAGE_BYTES == 0;
+        let whole = |part: &BytesMut| part.len().is_multiple_of(PAGE_BYTES);
         if pages.len() != count * PAGE_BYTES || checksums.len() != count || !pages.iter().all(whole)
         {
             return PageVerdict::Corrupt;

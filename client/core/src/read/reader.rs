@@ -29,7 +29,7 @@ const PIECES_IN_FLIGHT: usize = 3;
 /// Maximum size of one such read, in bytes.
 const PIECE_BYTES: u64 = 10 << 20;
 const PAGE: u64 = PAGE_BYTES as u64;
-const _: () = assert!(PIECE_BYTES % PAGE == 0);
+const _: () = assert!(PIECE_BYTES.is_multiple_of(PAGE));
 /// Pause before retrying because too few services were reachable.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How often to fetch the layout again before reporting damage. Blocks may have moved.
@@ -260,6 +260,44 @@ impl FileReader {
         Ok(())
     }
 
+    /// Reads stored bytes of exactly this extent, from the start of a page on, and reads nothing
+    /// ahead.
+    pub(crate) async fn read_stored(
+        &self,
+        extent: &Extent,
+        range: Range<u64>,
+    ) -> Result<Bytes, ClientError> {
+        let (FileSource { client, file, .. }, offset) = (&*self.source, extent.offset);
+        let (from, to) = (range.start, page_up(range.end));
+        let part = match &extent.body {
+            ExtentBody::Blocks { layout, blocks, .. }
+                if from % PAGE == 0 && layout.can_hold(extent.stored_bytes()) =>
+            {
+                ExtentPart {
+                    place: ExtentPosition {
+                        file: *file,
+                        offset,
+                    },
+                    layout: *layout,
+                    blocks,
+                    from,
+                    to,
+                }
+            }
+            ExtentBody::Blocks { .. } | ExtentBody::Inline(_) | ExtentBody::Hole => {
+                return Err(self.source.damage_error(offset));
+            }
+        };
+        client.inner.cluster.pace_bytes(to - from).await;
+        let (layout, room) = (part.layout, allocate_buffer((to - from) as usize));
+        let found = read_cached(&client.inner, extent, part, room, client.deadline()).await;
+        Ok(found
+            .map_err(|lost| lost.into_error(*file, offset, &layout))?
+            .pages
+            .freeze()
+            .slice(..(range.end - from) as usize))
+    }
+
     /// Reads `len` bytes at `offset`. Returns fewer only at the end of the file.
     ///
     /// # Errors
@@ -372,7 +410,7 @@ impl FileSource {
         loop {
             let from = (pages.start - extent.offset).saturating_add(extent.skipped_bytes());
             let to = from.saturating_add(len as u64);
-            if from % PAGE != 0 {
+            if !from.is_multiple_of(PAGE) {
                 return Err(self.damage_error(pages.start));
             }
             let mut room = memory.take().unwrap_or_else(|| allocate_buffer(len));

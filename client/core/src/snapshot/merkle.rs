@@ -57,7 +57,7 @@ pub(super) const fn kind_mode(kind: InodeKind, mode: u32) -> u32 {
         InodeKind::Symlink if mode & SPECIAL_MASK == 0 => SYMLINK,
         InodeKind::Symlink => 0, // a special file
     };
-    kind | mode
+    kind | mode & (SPECIAL_MASK | MODE_MASK)
 }
 
 /// The digest of a file of one chunk with this content, or of a symlink with this target.

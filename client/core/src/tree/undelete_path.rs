@@ -126,5 +126,6 @@ const fn copy_attributes(old: &Attributes) -> NewAttributes {
         gid: old.gid,
         mtime: Some(old.mtime),
         atime: Some(old.atime),
+        umask: None,
     }
 }

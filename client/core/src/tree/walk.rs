@@ -115,12 +115,12 @@ impl TreeWalk {
 
     /// Skips the content of the directory that [`TreeWalk::next`] returned last.
     pub fn skip_directory(&mut self) {
-        if self.levels.len() > 1 {
-            if let Some(level) = self.levels.last() {
-                if level.page.is_empty() && level.next == Some(None) {
-                    self.levels.pop();
-                }
-            }
+        if self.levels.len() > 1
+            && let Some(level) = self.levels.last()
+            && level.page.is_empty()
+            && level.next == Some(None)
+        {
+            self.levels.pop();
         }
     }
 }

@@ -26,6 +26,7 @@ pub(super) const NO_ATTRIBUTES: NewAttributes = NewAttributes {
     gid: 0,
     mtime: None,
     atime: None,
+    umask: None,
 };
 
 /// The file that a commit changes.
@@ -167,7 +168,7 @@ impl Client {
             let (pages, rest) = part.split_at(whole_pages.min(part.len()));
             writer.write(pages).await?;
             whole_pages -= pages.len();
-            if whole_pages == 0 && writer.len() % PAGE == 0 {
+            if whole_pages == 0 && writer.len().is_multiple_of(PAGE) {
                 writer.push_tail().await?;
             }
             writer.write(rest).await?;

@@ -147,5 +147,6 @@ fn with_change(old: NewAttributes, change: AttributeChange) -> NewAttributes {
         gid: change.gid.unwrap_or(old.gid),
         mtime: time(old.mtime, change.mtime),
         atime: time(old.atime, change.atime),
+        umask: old.umask,
     }
 }

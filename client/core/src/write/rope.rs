@@ -18,7 +18,7 @@ pub(super) struct ChunkRope {
 impl ChunkRope {
     /// Appends a chunk. All chunks before it must be full.
     pub(super) fn push(&mut self, chunk: Bytes) {
-        debug_assert!(self.len % CHUNK_BYTES == 0 && chunk.len() <= CHUNK_BYTES);
+        debug_assert!(self.len.is_multiple_of(CHUNK_BYTES) && chunk.len() <= CHUNK_BYTES);
         self.len += chunk.len();
         self.chunks.push(chunk);
     }

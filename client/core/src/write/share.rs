@@ -148,7 +148,7 @@ impl FileWriter {
         kinds: SharedKinds,
     ) -> Result<Range<u64>, ClientError> {
         let mut end = range.start;
-        let aligned = self.len() % PAGE == 0;
+        let aligned = self.len().is_multiple_of(PAGE);
         if !aligned || from.inode().shard() != self.shard {
             return Ok(range.start..end);
         }

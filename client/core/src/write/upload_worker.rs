@@ -59,10 +59,10 @@ impl UploadWorker {
         loop {
             match timeout(IDLE, jobs.recv()).await {
                 Ok(Some(UploadJob::Store(piece, request))) => {
-                    if self.failed.check().is_ok() {
-                        if let Err(error) = request.scope(self.store_piece(piece)).await {
-                            self.failed.set(error);
-                        }
+                    if self.failed.check().is_ok()
+                        && let Err(error) = request.scope(self.store_piece(piece)).await
+                    {
+                        self.failed.set(error);
                     }
                 }
                 // Sending fails if the writer was dropped. Then the reply does not matter.
@@ -72,10 +72,10 @@ impl UploadWorker {
                 }
                 Ok(Some(UploadJob::Certify(told))) => {
                     self.wait_for_stores(0).await;
-                    if self.failed.check().is_ok() {
-                        if let Err(error) = self.certify_extents().await {
-                            self.failed.set(error);
-                        }
+                    if self.failed.check().is_ok()
+                        && let Err(error) = self.certify_extents().await
+                    {
+                        self.failed.set(error);
                     }
                     let _ = told.send(());
                 }
@@ -86,10 +86,10 @@ impl UploadWorker {
     }
 
     async fn keep_alive(&self) {
-        if let Some(transient) = self.transient.get() {
-            if let Err(error) = transient.keep_alive().await {
-                tracing::debug!(file = %transient.file, %error, "cannot extend the deadline of a transient file");
-            }
+        if let Some(transient) = self.transient.get()
+            && let Err(error) = transient.keep_alive().await
+        {
+            tracing::debug!(file = %transient.file, %error, "cannot extend the deadline of a transient file");
         }
     }
 

@@ -1,10 +1,9 @@
 //! Reading through a cache on a local disk.
 
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use eggs_client::{CacheError, Client, ReadCache};
+use eggs_client::{Client, ReadCache};
 use eggs_crashfs::{CrashPolicy, CrashTree, MountedCrashFs, PowerBudget, SurvivalRate};
 use eggs_proto::{InodeId, ProcessRole};
 
@@ -15,26 +14,13 @@ const SIZE: u64 = 64 << 20;
 
 /// Returns a client with a cache in `dir`.
 async fn client(cluster: &Cluster, dir: &Path) -> Client {
-    with_cache(cluster, open(dir, SIZE).await.unwrap()).await
+    with_cache(cluster, ReadCache::open(dir, Some(SIZE)).unwrap()).await
 }
 
 async fn with_cache(cluster: &Cluster, cache: ReadCache) -> Client {
     cluster
         .client_with(|config| config.cache = Some(cache))
         .await
-}
-
-/// Opens a cache as soon as its previous user has released the lock.
-async fn open(dir: &Path, size: u64) -> Result<ReadCache, CacheError> {
-    let began = Instant::now();
-    loop {
-        match ReadCache::open(dir, size) {
-            Err(CacheError::InUse { .. }) if began.elapsed() < Duration::from_secs(20) => {
-                tokio::time::sleep(Duration::from_millis(2)).await;
-            }
-            opened => return opened,
-        }
-    }
 }
 
 async fn settle(client: &Client) {
@@ -100,27 +86,6 @@ async fn small_reads_keep_their_pages_and_a_write_keeps_none() {
     assert_eq!(client.cache().unwrap().statistics().filled_bytes, 3 * 4096);
 }
 
-#[tokio::test]
-async fn corrupt_cache_is_never_served() {
-    let cluster = Cluster::start();
-    let dir = tempfile::tempdir().unwrap();
-    let client = client(&cluster, dir.path()).await;
-    let bytes = noise(5 * MIB, 4);
-    let file = put(&client, InodeId::ROOT, "f", &bytes).await.inode;
-    within(20, get(&client, file)).await;
-    settle(&client).await;
-    let path = dir.path().join("cache-1");
-    let cache = std::fs::File::options().write(true).open(path).unwrap();
-    // Damage one byte of each page while the cache is in use.
-    for page in 0..SIZE / 4096 {
-        cache.write_all_at(b"!", page * 4096 + page % 4096).unwrap();
-    }
-    assert!(within(20, get(&client, file)).await == bytes);
-    assert!(client.cache().unwrap().statistics().damaged > 0);
-    cache.set_len(0).unwrap();
-    assert!(within(20, get(&client, file)).await == bytes);
-}
-
 /// Reads all files twice. The second pass may use what the first one cached.
 async fn read_all(client: &Client, files: &[(InodeId, Vec<u8>)]) {
     for _ in 0..2 {
@@ -143,8 +108,7 @@ async fn unmount(machine: MountedCrashFs) -> CrashTree {
     }
 }
 
-/// The cache never syncs and reuses its slots. So a power cut leaves labels and pages of old
-/// content everywhere.
+/// The cache never syncs. So a power cut leaves checksums without their pages.
 #[tokio::test]
 async fn a_cache_returns_no_wrong_byte_after_a_power_cut() {
     const SMALLEST: u64 = 16 << 20;
@@ -164,7 +128,7 @@ async fn a_cache_returns_no_wrong_byte_after_a_power_cut() {
         let Some(machine) = MountedCrashFs::new(tree, power, dir.path()).unwrap() else {
             return;
         };
-        match open(dir.path(), SMALLEST).await {
+        match ReadCache::open(dir.path(), Some(SMALLEST)) {
             Ok(cache) => {
                 let client = with_cache(&cluster, cache).await;
                 read_all(&client, &files).await;
@@ -194,14 +158,4 @@ async fn another_cluster_with_the_same_numbers_gets_its_own_bytes() {
         settle(&client).await;
         assert!(within(20, get(&client, file)).await == bytes);
     }
-}
-
-#[tokio::test]
-async fn second_user_of_a_cache_directory_runs_uncached() {
-    let dir = tempfile::tempdir().unwrap();
-    let _first = ReadCache::open(dir.path(), SIZE).unwrap();
-    let second = ReadCache::open_unless_in_use(dir.path(), SIZE).unwrap();
-    assert!(second.is_none());
-    let nowhere = ReadCache::open_unless_in_use(Path::new("/proc/nowhere"), SIZE);
-    assert!(matches!(nowhere, Err(CacheError::Io { .. })));
 }

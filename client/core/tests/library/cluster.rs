@@ -28,6 +28,7 @@ pub const NEW: NewAttributes = NewAttributes {
     gid: 2,
     mtime: None,
     atime: None,
+    umask: None,
 };
 
 pub struct Cluster {
@@ -218,9 +219,7 @@ pub async fn get(client: &Client, file: InodeId) -> Vec<u8> {
 }
 
 /// Fails the test if the future takes longer.
-pub async fn within<T>(seconds: u64, future: impl Future<Output = T>) -> T {
-    let limit = Duration::from_secs(seconds);
-    tokio::time::timeout(limit, future)
-        .await
-        .expect("took too long")
+pub fn within<T>(seconds: u64, future: impl Future<Output = T>) -> impl Future<Output = T> {
+    let timed = tokio::time::timeout(Duration::from_secs(seconds), Box::pin(future));
+    async { timed.await.expect("took too long") }
 }

@@ -63,7 +63,7 @@ async fn open_readers_and_their_cache_survive_a_conversion() {
     let bytes = noise(4 * MIB + 70_001, 1);
     let file = put(&server, ROOT, "f", &bytes).await.inode;
     let before = server.stat(file).await.unwrap();
-    let cache = ReadCache::open(dir.path(), 64 << 20).unwrap();
+    let cache = ReadCache::open(dir.path(), Some(64 << 20)).unwrap();
     let cached = cluster
         .client_with(|config| config.cache = Some(cache))
         .await;

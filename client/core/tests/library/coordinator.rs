@@ -76,6 +76,7 @@ impl Run<'_> {
                         parent,
                         attributes,
                         transaction,
+                        default_acl: Default::default(),
                     },
                 )?;
                 let name = entry.name;

@@ -212,13 +212,13 @@ async fn foreign_server_at_a_registry_address_is_skipped() {
     );
     for _ in 0..5 {
         let client = cluster
-            .client_with(|config| config.registry.push(stranger.address))
+            .client_with(|config| config.registry.push(stranger.address.into()))
             .await;
         assert_eq!(
             client.stat(InodeId::ROOT).await.unwrap().inode,
             InodeId::ROOT
         );
-        let alone = |config: &mut ClientConfig| config.registry = vec![stranger.address];
+        let alone = |config: &mut ClientConfig| config.registry = vec![stranger.address.into()];
         let error = cluster.try_client_with(alone).await.err().unwrap();
         assert!(matches!(error, ClientError::Unauthorized { .. }), "{error}");
     }

@@ -111,7 +111,7 @@ impl Node {
     fn maybe_lose(&self) -> Result<(), CallError> {
         let count = self.world.changes.fetch_add(1, Ordering::Relaxed);
         let one_in = self.world.lose_one_in.load(Ordering::Relaxed);
-        if one_in > 0 && count % one_in == 0 {
+        if one_in > 0 && count.is_multiple_of(one_in) {
             return Err(CallError::Unavailable("the answer was lost".into()));
         }
         Ok(())

@@ -217,7 +217,7 @@ async fn marker_hides_a_file_until_discarded() {
     let mark = MarkDeleted {
         dir,
         name: f.clone(),
-        expected: Some(file),
+        expected: Some(file.into()),
         kind: MarkerKind::Numbered,
     };
     let marker = client.mark_deleted(mark).await.unwrap().inode;

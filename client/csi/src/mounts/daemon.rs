@@ -293,8 +293,14 @@ impl DaemonSupervisor {
     async fn command_line(&self) -> Vec<OsString> {
         let (context, volume) = (&self.context, &self.volume);
         let mut line: Vec<OsString> = vec![find_program().into()];
-        for address in context.registry_addresses().await {
-            line.push(format!("--registry={address}").into());
+        for host in &context.options.cluster.registry {
+            line.push(format!("--registry={host}").into());
+            // A takeover must not depend on DNS.
+            line.extend(
+                host.known_addresses()
+                    .iter()
+                    .map(|it| format!("--registry={it}").into()),
+            );
         }
         line.extend([
             "--secret-file".into(),

@@ -8,13 +8,11 @@ mod daemon;
 mod launch;
 mod staging;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, anyhow};
-use eggs_client::{Credentials, PeerRole};
-use parking_lot::Mutex;
+use anyhow::Result;
+use eggs_client::{Credentials, HostAddress, PeerRole};
 use tonic::Request;
 
 use self::daemon::DaemonOrder;
@@ -22,7 +20,6 @@ use self::staging::StagingArea;
 use crate::RoleContext;
 use crate::arguments::MountsOptions;
 use crate::calls::{CallReply, CallRunner};
-use crate::cluster::resolve_registry;
 use crate::descriptors::{DescriptorStore, HolderRole};
 use crate::endpoint::{identity_routes, listen_at, serve_until};
 use crate::host::{HostDirectory, await_lock};
@@ -33,7 +30,6 @@ use crate::spec::{
     NodeUnstageVolumeResponse,
 };
 
-const DNS_WAIT_MAX: Duration = Duration::from_secs(1);
 const ALL_ROLES: [HolderRole; 2] = [HolderRole::Node, HolderRole::Mounts];
 
 /// What all volumes of the process share.
@@ -42,18 +38,6 @@ struct MountsContext {
     host: HostDirectory,
     store: Arc<DescriptorStore>,
     metrics: DriverMetrics,
-    registry: Mutex<Vec<SocketAddr>>,
-}
-
-impl MountsContext {
-    /// Falls back to the last addresses, because a takeover must not depend on DNS.
-    async fn registry_addresses(&self) -> Vec<SocketAddr> {
-        let resolving = resolve_registry(&self.options.cluster.registry);
-        if let Ok(Ok(current)) = tokio::time::timeout(DNS_WAIT_MAX, resolving).await {
-            *self.registry.lock() = current;
-        }
-        self.registry.lock().clone()
-    }
 }
 
 pub(crate) async fn run_mounts(options: MountsOptions, role: RoleContext) -> Result<()> {
@@ -62,8 +46,7 @@ pub(crate) async fn run_mounts(options: MountsOptions, role: RoleContext) -> Res
         Credentials::from_file(file, PeerRole::Client)?;
     }
     launch::check_options(&options.fuse_options).await?;
-    let registry = resolve_registry(&options.cluster.registry).await;
-    let registry = registry.map_err(|error| anyhow!("{}", error.message()))?;
+    HostAddress::resolve_any(&options.cluster.registry)?;
     let host = HostDirectory::create_below(&options.host.kubelet_dir, &role.driver_name)?;
     let (held, linger) = (role.metrics.held_volumes.clone(), options.host.linger);
     let (store, _holder) = DescriptorStore::join_holders(&host, HolderRole::Mounts, held).await?;
@@ -78,7 +61,6 @@ pub(crate) async fn run_mounts(options: MountsOptions, role: RoleContext) -> Res
             host,
             store: store.clone(),
             metrics: role.metrics.clone(),
-            registry: Mutex::new(registry),
         };
         serve_volumes(Arc::new(context), &role).await?;
     }

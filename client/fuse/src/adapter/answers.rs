@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::time::{Duration, SystemTime};
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::{InodeId, InodeKind, Name};
+use eggs_proto::{AclKind, Attributes, InodeId, InodeKind, Name};
 use fuser::ReplyDirectoryPlus;
 use fuser::{
     FileAttr, FileHandle, FileType, Generation, INodeNo, ReplyAttr, ReplyCreate, ReplyEmpty,
@@ -115,7 +115,7 @@ pub(crate) fn answer_lookup(
             if fs.settings.inode32 {
                 kept = Duration::ZERO; // an entry cannot have the short number
             }
-            let entry = file_attr(seen.node, &seen.attributes);
+            let entry = show_attributes(fs, seen.node, &seen.attributes);
             reply.entry_with_ttls(&kept, &name, &entry, GENERATION);
         }
         Err(Errno::NOENT) => match name_time_out(None) {
@@ -126,17 +126,26 @@ pub(crate) fn answer_lookup(
     }
 }
 
+/// An NFS server checks only modes, and must not give a group the rights of an ACL's mask.
+fn show_attributes(fs: &FileSystem, ino: INodeNo, attributes: &Attributes) -> FileAttr {
+    let mut shown = file_attr(ino, attributes);
+    if fs.settings.gateway && AclKind::Access.is_in(attributes.mode) {
+        shown.perm &= !0o077;
+    }
+    shown
+}
+
 /// Answers with attributes. The kernel keeps them for as long as a lease covers them.
 pub(crate) fn answer_attributes(fs: &FileSystem, reply: ReplyAttr, seen: FsResult<SeenAttributes>) {
     let seen = take!(seen, reply);
-    let shown = file_attr(fs.shown_number(seen.attributes.inode), &seen.attributes);
+    let shown = show_attributes(fs, fs.shown_number(seen.attributes.inode), &seen.attributes);
     reply.attr(&attributes_ttl(fs, &seen), &shown);
 }
 
 /// Answers with an entry that the kernel must not cache.
 pub(crate) fn answer_made(fs: &FileSystem, reply: ReplyEntry, made: FsResult<SeenAttributes>) {
     let made = take!(made, reply);
-    let entry = file_attr(fs.kernel_node(made.node), &made.attributes);
+    let entry = show_attributes(fs, fs.kernel_node(made.node), &made.attributes);
     reply.entry(&Duration::ZERO, &entry, GENERATION);
 }
 
@@ -183,7 +192,7 @@ pub(crate) fn add_entry(
         (Some(seen), Some(place)) => {
             let name = cache_ttl(fs.client.name_ttl(dir, &place.name, Some(inode)));
             (
-                file_attr(ino, &seen.attributes),
+                show_attributes(fs, ino, &seen.attributes),
                 name.min(attributes_ttl(fs, seen)),
             )
         }

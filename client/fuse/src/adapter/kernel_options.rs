@@ -44,6 +44,8 @@ pub(super) fn negotiate_capabilities(config: &mut KernelConfig, fs: &FileSystem)
         InitFlags::FUSE_EXPORT_SUPPORT,
         InitFlags::FUSE_FLOCK_LOCKS,
         InitFlags::FUSE_POSIX_LOCKS,
+        InitFlags::FUSE_POSIX_ACL,
+        InitFlags::FUSE_DONT_MASK,
         // Linux 6.6; without it, a shared mapping of a file being written fails with ENODEV.
         InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP,
     ];

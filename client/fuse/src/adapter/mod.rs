@@ -13,10 +13,10 @@ use answers::{
     answer_made, answer_xattr, hidden_file_ttl,
 };
 use bytes::Bytes;
-use eggs_client::{RenameEntry, SeekTarget};
+use eggs_client::{CacheRequest, RenameEntry, SeekTarget};
 use eggs_open_file::TableOwner;
 use eggs_proto::shard::{LockSpace, Replace};
-use eggs_proto::{AttributeChange, SpecialKind, Xattr};
+use eggs_proto::{AclKind, AttributeChange, PosixAcl, SpecialKind, Xattr};
 use fuser::ReplyDirectoryPlus;
 use fuser::{
     BsdFileFlags, CopyFileRangeFlags, FileHandle, Filesystem, FopenFlags, INodeNo, IoctlFlags,
@@ -35,7 +35,7 @@ use crate::interrupts::RequestInterrupts;
 use crate::kernel_link::QUEUE_MARKER;
 use crate::mount_metrics::MountOperation as Op;
 use crate::ops::{CopyRequest, SetattrRequest, WriteRequest};
-use crate::{acl, xattrs};
+use crate::xattrs;
 use locks::lock_of;
 use tasks::RequestSubject::{File, Nodes};
 use tasks::RequestTimer;
@@ -177,7 +177,7 @@ impl Filesystem for FuseAdapter {
         dir: INodeNo,
         name: &OsStr,
         mode: u32,
-        _umask: u32,
+        umask: u32,
         rdev: u32,
         _owner: Owner,
         reply: ReplyEntry,
@@ -187,8 +187,11 @@ impl Filesystem for FuseAdapter {
             let number = rdev.to_string();
             let device = (number.as_bytes(), rdev.into());
             let made = match SpecialKind::of_mode(mode) {
-                Some(_) => fs.make_symlink(who, place, mode, device).await,
-                None => fs.make_file(who, place, mode).await,
+                Some(_) => {
+                    fs.make_symlink(who.with_umask(umask), place, mode, device)
+                        .await
+                }
+                None => fs.make_file(who.with_umask(umask), place, mode).await,
             };
             answer_made(&fs, reply, made);
         });
@@ -200,13 +203,17 @@ impl Filesystem for FuseAdapter {
         dir: INodeNo,
         name: &OsStr,
         mode: u32,
-        _umask: u32,
+        umask: u32,
         _owner: Owner,
         reply: ReplyEntry,
     ) {
         let place = take!(self.fs.entry_name(dir, name), reply);
         self.serve(Op::Mkdir, req, Nodes(&[dir]), |fs, who| async move {
-            let made = take!(fs.make_directory(who, place.clone(), mode).await, reply);
+            let made = take!(
+                fs.make_directory(who.with_umask(umask), place.clone(), mode)
+                    .await,
+                reply
+            );
             answer_lookup(&fs, reply, &place, Ok(made));
         });
     }
@@ -301,7 +308,7 @@ impl Filesystem for FuseAdapter {
         dir: INodeNo,
         name: &OsStr,
         mode: u32,
-        _umask: u32,
+        umask: u32,
         flags: i32,
         _kill_suid_gid: bool,
         _owner: Owner,
@@ -309,7 +316,9 @@ impl Filesystem for FuseAdapter {
     ) {
         let place = take!(self.fs.entry_name(dir, name), reply);
         self.serve(Op::Create, req, Nodes(&[]), |fs, who| async move {
-            let created = fs.create(who, place.clone(), mode, flags).await;
+            let created = fs
+                .create(who.with_umask(umask), place.clone(), mode, flags)
+                .await;
             answer_created(reply, created, hidden_file_ttl(&fs, &place));
         });
     }
@@ -319,7 +328,7 @@ impl Filesystem for FuseAdapter {
         req: &Request,
         dir: INodeNo,
         mode: u32,
-        _umask: u32,
+        umask: u32,
         flags: i32,
         _kill_suid_gid: bool,
         _owner: Owner,
@@ -329,7 +338,8 @@ impl Filesystem for FuseAdapter {
         self.serve(Op::Create, req, Nodes(&[]), |fs, who| async move {
             answer_created(
                 reply,
-                fs.create_unnamed(who, dir, mode, flags).await,
+                fs.create_unnamed(who.with_umask(umask), dir, mode, flags)
+                    .await,
                 Duration::ZERO,
             );
         });
@@ -569,11 +579,10 @@ impl Filesystem for FuseAdapter {
         reply: ReplyEmpty,
     ) {
         let ino = self.fs.own_node(ino);
-        if name == "system.posix_acl_access"
-            && let Some(permissions) = acl::permission_bits(value)
-        {
+        if let Some(kind) = AclKind::of_name(name.as_bytes()) {
+            let acl = take!(PosixAcl::decode(value).ok_or(Errno::INVAL), reply);
             return self.serve(Op::Setxattr, req, Nodes(&[ino]), |fs, who| async move {
-                answer_empty(reply, fs.set_permissions(who, ino, permissions).await);
+                answer_empty(reply, fs.set_acl(who, ino, kind, Some(acl)).await);
             });
         }
         let name = take!(xattrs::writable_name(name.as_bytes()), reply);
@@ -592,9 +601,13 @@ impl Filesystem for FuseAdapter {
             return self.fs.pause.pass_marker();
         }
         let count = |_: &Errno| drop(RequestTimer::start(Op::Getxattr, req));
-        let name = xattrs::readable_name(name.as_bytes()).inspect_err(count);
-        let name = take!(name, reply);
         let ino = self.fs.own_node(ino);
+        let name = match AclKind::of_name(name.as_bytes()) {
+            Some(kind) if self.fs.lacks_acl(ino, kind) => Err(Errno::NODATA),
+            Some(kind) => Ok(kind.to_name()),
+            None => xattrs::readable_name(name.as_bytes()),
+        };
+        let name = take!(name.inspect_err(count), reply);
         self.serve(Op::Getxattr, req, Nodes(&[ino]), |fs, _| async move {
             answer_xattr(reply, size, fs.get_xattr(ino, &name).await);
         });
@@ -608,11 +621,13 @@ impl Filesystem for FuseAdapter {
     }
 
     fn removexattr(&self, req: &Request, ino: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        if name.as_bytes().starts_with(b"system.posix_acl_") {
-            return reply.ok(); // there is none
+        let ino = self.fs.own_node(ino);
+        if let Some(kind) = AclKind::of_name(name.as_bytes()) {
+            return self.serve(Op::Removexattr, req, Nodes(&[ino]), |fs, who| async move {
+                answer_empty(reply, fs.set_acl(who, ino, kind, None).await);
+            });
         }
         let name = take!(xattrs::writable_name(name.as_bytes()), reply);
-        let ino = self.fs.own_node(ino);
         self.serve(Op::Removexattr, req, Nodes(&[ino]), |fs, _| async move {
             answer_empty(reply, fs.remove_xattr(ino, &name).await);
         });
@@ -687,15 +702,29 @@ impl Filesystem for FuseAdapter {
     fn ioctl(
         &self,
         req: &Request,
-        _ino: INodeNo,
-        _fh: FileHandle,
+        ino: INodeNo,
+        fh: FileHandle,
         _flags: IoctlFlags,
-        _cmd: u32,
-        _in_data: &[u8],
+        cmd: u32,
+        in_data: &[u8],
         _out_size: u32,
         reply: ReplyIoctl,
     ) {
-        let _timer = RequestTimer::start(Op::Ioctl, req);
-        reply.error(fuser::Errno::ENOTTY);
+        let (CacheRequest::IOCTL, Ok(request)) = (cmd, postcard::from_bytes(in_data)) else {
+            let _timer = RequestTimer::start(Op::Ioctl, req);
+            return reply.error(fuser::Errno::ENOTTY);
+        };
+        let (interrupts, inode) = (
+            &self.interrupts,
+            take!(to_inode(self.fs.own_node(ino)), reply),
+        );
+        self.serve(Op::Ioctl, req, Nodes(&[ino]), |fs, who| {
+            interrupts.until_killed(req, async move {
+                let answer = fs
+                    .control_cache(who, (!inode.is_directory()).then_some(fh.0), request)
+                    .await;
+                reply.ioctl(0, &eggs_proto::encode(&answer));
+            })
+        });
     }
 }

@@ -69,11 +69,14 @@ impl FuseAdapter {
         }
         let who = Caller {
             pid: request.pid(),
+            umask: 0,
             uid: request.uid().unwrap_or(UNNAMED_ID),
             gid: request.gid().unwrap_or(UNNAMED_ID),
         };
         // The audit log has no line for these, and they are too frequent to ask for their user.
         let is_audited = !matches!(op, Op::Lookup | Op::Getattr | Op::Getxattr | Op::Statfs);
+        let (mut directory, thread) = (None, crate::process::describe_thread(who.pid));
+        let mut program = thread.map(|it| it.1);
         let (id, uid, touched) = match subject {
             RequestSubject::Nodes(nodes) => {
                 let inodes = nodes.iter().flat_map(|it| to_inode(fs.own_node(*it)));
@@ -81,12 +84,22 @@ impl FuseAdapter {
                 (eggs_trace::new_id(), uid, inodes.collect())
             }
             RequestSubject::File(FileHandle(file)) => {
-                let opener = fs.handles.any_file(file).ok().and_then(|open| open.opener);
+                let open = fs.handles.any_file(file).ok();
+                directory = open
+                    .as_ref()
+                    .and_then(|it| Some(fs.names.lock().place_near(it.node.id, fs.root)?.dir));
+                program = program.or(open.as_ref().map(|it| it.program));
+                let opener = open.and_then(|open| open.opener);
                 (eggs_trace::id_of_file(file), opener, Vec::new())
             }
         };
-        let uid = uid.or(request.uid()).unwrap_or(OVERFLOW_ID);
-        let context = TraceContext::sampled(id, Op::LABELS[op as usize]).for_user(uid);
+        let uid = uid
+            .or(request.uid())
+            .or(thread.map(|it| it.0))
+            .unwrap_or(OVERFLOW_ID);
+        let context = TraceContext::sampled(id, Op::LABELS[op as usize])
+            .for_user(uid)
+            .for_program(program.unwrap_or_default(), directory);
         let changes_directory = matches!(
             op,
             Op::Setattr | Op::Mkdir | Op::Rmdir | Op::Mknod | Op::Symlink

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use eggs_proto::{AttributeChange, InodeId, InodeKind, NewAttributes, NewTime};
+use eggs_proto::{
+    AclKind, AttributeChange, InodeId, InodeKind, NewAttributes, NewTime, Ownership, Xattr,
+};
 use fuser::INodeNo;
 
 use super::write::NewSize;
@@ -23,33 +25,55 @@ pub struct SetattrRequest {
     pub attributes: AttributeChange,
 }
 
+/// An inode that the caller is about to create.
+pub(super) struct PlannedInode {
+    /// What the mount asks for. It is exact unless the directory has a default ACL.
+    pub(super) requested: NewAttributes,
+    /// What comes of that.
+    pub(super) exact: NewAttributes,
+    pub(super) acls: Vec<Xattr>,
+}
+
 impl FileSystem {
-    /// The attributes of an inode that the caller creates in a directory.
-    pub(super) async fn new_file_attributes(
+    /// The kernel has just checked the directory, so its last attributes are current.
+    pub(super) async fn plan_inode(
         &self,
         who: Caller,
         dir: InodeId,
+        kind: InodeKind,
         mode: u32,
-    ) -> FsResult<NewAttributes> {
+    ) -> FsResult<PlannedInode> {
         self.check_changeable(dir)?;
-        let group = self.inherited_group(dir).await?;
-        Ok(NewAttributes {
-            mode: mode & eggs_proto::MODE_MASK,
-            uid: who.uid,
-            gid: group.unwrap_or(who.gid),
-            mtime: None,
-            atime: None,
-        })
-    }
-
-    /// The group that a directory passes on to new inodes, if it has the setgid bit.
-    pub(super) async fn inherited_group(&self, dir: InodeId) -> FsResult<Option<u32>> {
         let known = self.names.lock().last_attributes(to_node(dir));
         let dir = match known {
             Some(known) => known,
             None => self.stat_inode(dir).await?,
         };
-        Ok((dir.mode & libc::S_ISGID != 0).then_some(dir.gid))
+        let dir =
+            Ownership::from(&dir).with_acl(&self.client.fetch_acl(&dir, AclKind::Default).await?.0);
+        let requested = NewAttributes {
+            mode: if kind == InodeKind::Symlink {
+                mode
+            } else {
+                mode & eggs_proto::MODE_MASK
+            },
+            uid: who.uid,
+            // The kernel has cleared a setgid bit that the caller may not have.
+            gid: if Ownership::sets_group(dir.mode) {
+                dir.gid
+            } else {
+                who.gid
+            },
+            mtime: None,
+            atime: None,
+            umask: Some(who.umask),
+        };
+        let (exact, acls) = requested.inherit_from(&dir, kind);
+        Ok(PlannedInode {
+            requested: if acls.is_empty() { exact } else { requested },
+            exact,
+            acls,
+        })
     }
 
     /// Changes attributes, of a file also its size.
@@ -82,7 +106,9 @@ impl FileSystem {
             return self.getattr(id).await;
         }
         let inode = to_inode(id)?;
-        if self.setattr_lent(inode, change.attributes).await.is_some() {
+        // The kernel next asks the shard for the ACL, whose mask follows the mode.
+        let may_wait = change.attributes.mode.is_none() || self.lacks_acl(id, AclKind::Access);
+        if may_wait && self.setattr_lent(inode, change.attributes).await.is_some() {
             return self.getattr(id).await;
         }
         let changed = self.client.set_attributes(inode, change.attributes).await?;

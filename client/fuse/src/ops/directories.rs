@@ -1,7 +1,7 @@
 //! Making, removing and syncing directories.
 
-use eggs_proto::InodeId;
 use eggs_proto::cdc::EntryName;
+use eggs_proto::{InodeId, InodeKind};
 use std::sync::Arc;
 
 use crate::attr::{SeenAttributes, created_attributes};
@@ -19,23 +19,22 @@ impl FileSystem {
         mode: u32,
     ) -> FsResult<SeenAttributes> {
         self.check_name_free(&place)?;
-        let mut new = self.new_file_attributes(who, place.dir, mode).await?;
-        if self.inherited_group(place.dir).await?.is_some() {
-            new.mode |= libc::S_ISGID;
-        }
-        let lent = match self.may_borrow(place.dir).await? {
-            true => self.mkdir_lent(&place, new).await,
+        let new = self
+            .plan_inode(who, place.dir, InodeKind::Directory, mode)
+            .await?;
+        let lent = match new.acls.is_empty() && self.may_borrow(place.dir).await? {
+            true => self.mkdir_lent(&place, new.exact).await,
             false => None,
         };
         let made = match lent {
             Some(made) => made,
             None => {
                 self.client
-                    .make_directory(place.dir, &place.name, new)
+                    .make_directory(place.dir, &place.name, new.requested)
                     .await?
             }
         };
-        Ok(self.record_created(&place, created_attributes(made, 0, new)))
+        Ok(self.record_created(&place, created_attributes(made, 0, new.exact)))
     }
 
     /// Removes an empty directory.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use eggs_client::RenameEntry;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
-use eggs_proto::{InodeId, QuotaCharge, SPECIAL_MASK};
+use eggs_proto::{InodeId, QuotaCharge};
 use fuser::INodeNo;
 
 use super::open::placeholder_name;
@@ -30,10 +30,13 @@ impl FileSystem {
         (target, size): (&[u8], u64),
     ) -> FsResult<SeenAttributes> {
         self.check_name_free(&place)?;
-        let mut new = self.new_file_attributes(who, place.dir, mode).await?;
-        new.mode |= mode & SPECIAL_MASK;
-        let inode = self.client.symlink(place.dir, &place.name, target, new);
-        Ok(self.record_created(&place, created_attributes(inode.await?, size, new)))
+        let new = self
+            .plan_inode(who, place.dir, eggs_proto::InodeKind::Symlink, mode)
+            .await?;
+        let inode = self
+            .client
+            .symlink(place.dir, &place.name, target, new.requested);
+        Ok(self.record_created(&place, created_attributes(inode.await?, size, new.exact)))
     }
 
     /// Gives a file one more name.

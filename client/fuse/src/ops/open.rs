@@ -251,7 +251,7 @@ impl FileSystem {
                     other => other,
                 })?;
                 let is_file = seen.attributes.inode.kind() == InodeKind::File;
-                match is_file && who.may_open(&seen.attributes) {
+                match is_file && who.may_open(&(&seen.attributes).into()) {
                     true => (seen, self.open(who, seen.node, flags).await),
                     false => (seen, Err(Errno::STALE)),
                 }
@@ -336,14 +336,18 @@ impl FileSystem {
         terms: CreationTerms,
     ) -> FsResult<(SeenAttributes, OpenedFile)> {
         let CreationTerms { who, access, .. } = terms;
-        let new = self.new_file_attributes(who, place.dir, mode).await?;
-        let mut writer = self.client.create(place.dir, new, &place.name.to_string());
+        let new = self
+            .plan_inode(who, place.dir, InodeKind::File, mode)
+            .await?;
+        let mut writer = self
+            .client
+            .create(place.dir, new.exact, &place.name.to_string());
         let may_defer = how != NewFile::Nameless
             && access.mode != WriteMode::Append
             && self.may_borrow(place.dir).await?;
         let borrowing = OptionFuture::from(may_defer.then(|| self.borrow_name(&place)));
         let (reserved, lent) = tokio::join!(writer.reserve_inode(), borrowing);
-        let (attributes, lent) = (created_attributes(reserved?, 0, new), lent.flatten());
+        let (attributes, lent) = (created_attributes(reserved?, 0, new.exact), lent.flatten());
         let is_exclusive = flags & libc::O_EXCL != 0;
         let owes_reservation = is_exclusive
             && lent
@@ -361,6 +365,9 @@ impl FileSystem {
         (state.began_by, state.is_exclusive) = (who.pid, is_exclusive);
         (state.creators, state.is_retention_locked) = (vec![who], terms.is_retention_locked);
         state.reservation = reservation;
+        state
+            .xattrs
+            .extend(new.acls.into_iter().map(|it| (it.name, it.value)));
         node.touch(&mut state, who.pid);
         node.note_time_seen(who.pid); // the kernel keeps the attributes of this answer
         if let Some(loan) = lent.as_ref().map(|used| used.loan.clone()) {
@@ -403,10 +410,12 @@ impl FileSystem {
     ) -> FsResult<SeenAttributes> {
         self.check_name_free(&place)?;
 
-        let new = self.new_file_attributes(who, place.dir, mode).await?;
-        let mut writer = self.client.create(place.dir, new, "");
+        let new = self
+            .plan_inode(who, place.dir, InodeKind::File, mode)
+            .await?;
+        let mut writer = self.client.create(place.dir, new.requested, "");
         let published = writer.publish_as(&place.name, Replace::Never, AttributeChange::default());
-        let attributes = created_attributes(published.await?.inode, 0, new);
+        let attributes = created_attributes(published.await?.inode, 0, new.exact);
         Ok(self.record_created(&place, attributes))
     }
 }

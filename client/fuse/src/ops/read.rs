@@ -4,8 +4,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use eggs_client::SeekTarget;
+use eggs_client::{CacheAction, CacheReply, CacheRequest, SeekTarget};
 
+use crate::caller::Caller;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::mount_metrics;
@@ -68,6 +69,46 @@ impl FileSystem {
         self.follow_edit(node, &mut file, range.start).await?;
         let bytes = read_within(&mut file, range).await?;
         Ok((file, bytes))
+    }
+
+    /// Answers `eggscli cache` for an open file, or for the whole cache. An error is a short
+    /// sentence.
+    pub(crate) async fn control_cache(
+        &self,
+        who: Caller,
+        handle: Option<u64>,
+        request: CacheRequest,
+    ) -> Result<CacheReply, String> {
+        let cache = self
+            .client
+            .cache()
+            .ok_or("its mount has no cache; mount it with --cache DIR")?;
+        if matches!(request.action, CacheAction::Pin | CacheAction::Unpin)
+            && ![0, rustix::process::geteuid().as_raw()].contains(&who.identified().uid)
+        {
+            return Err("only root and the user of its mount may change pins".into());
+        }
+        let stored = handle.map(|handle| {
+            self.handles
+                .file(handle)
+                .ok()?
+                .node
+                .view
+                .lock()
+                .stored
+                .clone()
+        });
+        let file = stored
+            .map(|it| it.ok_or("a program is writing it; close it first"))
+            .transpose()?;
+        let served = cache.serve_request(file.as_deref(), request).await;
+        served.map_err(|error| {
+            error
+                .to_string()
+                .escape_default()
+                .take(CacheRequest::ARGUMENT_BYTES - 8)
+                .collect()
+        })
     }
 
     /// Finds data or a hole in an open file.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use eggs_proto::{Xattr, XattrMode, XattrName};
+use eggs_proto::{AclKind, PosixAcl, Xattr, XattrMode, XattrName};
 use fuser::INodeNo;
 
 use super::SetattrRequest;
@@ -17,6 +17,15 @@ impl FileSystem {
     pub(crate) async fn get_xattr(&self, id: INodeNo, name: &XattrName) -> FsResult<Vec<u8>> {
         let client = &self.client;
         match self.keeper_of_xattrs(id).await {
+            // The shard adapts the ACL to a `chmod` when it gets both.
+            Some(file) if *name == AclKind::Access.to_name() => {
+                let acl = file.xattrs.get(name).and_then(|it| {
+                    PosixAcl::decode(it)?
+                        .with_mode(file.attributes.mode)
+                        .to_xattr(AclKind::Access)
+                });
+                acl.map(|it| it.value).ok_or(Errno::NODATA)
+            }
             Some(file) => file.xattrs.get(name).cloned().ok_or(Errno::NODATA),
             None => Ok(client.xattr(self.inode_of(id)?, name).await?),
         }
@@ -47,19 +56,60 @@ impl FileSystem {
         }
     }
 
-    /// Sets the permission bits alone.
-    pub(crate) async fn set_permissions(
+    /// Returns true if the attributes that the kernel has show no such ACL. It forgets the answer
+    /// with them.
+    pub(crate) fn lacks_acl(&self, id: INodeNo, kind: AclKind) -> bool {
+        let known = self.names.lock().last_attributes(id);
+        let known = known.or_else(|| self.files.get(id)?.view.lock().attributes);
+        known.is_some_and(|it| !kind.is_in(it.mode))
+    }
+
+    /// Sets or removes an ACL.
+    pub(crate) async fn set_acl(
         self: &Arc<Self>,
         who: Caller,
         id: INodeNo,
-        permissions: u32,
+        kind: AclKind,
+        acl: Option<PosixAcl>,
     ) -> FsResult<()> {
-        let mode = self.getattr(id).await?.attributes.mode & eggs_proto::MODE_MASK;
-        let mut change = SetattrRequest::default();
-        change.attributes.mode = Some(mode & !0o777 | permissions);
-        self.setattr(who, id, change).await?;
-        self.drop_attributes(id); // the kernel does not expect another mode after `setxattr`
-        Ok(())
+        self.check_node_changeable(id)?;
+        let (before, xattr) = (
+            self.getattr(id).await?.attributes,
+            acl.as_ref().and_then(|it| it.to_xattr(kind)),
+        );
+        let access = acl.filter(|_| kind == AclKind::Access);
+        if let Some(acl) = &access {
+            // `cp -a` and `tar` set each mode in this way.
+            let mut mode = if xattr.is_none() {
+                acl.apply_to(before.mode)
+            } else {
+                before.mode
+            };
+            if mode & libc::S_ISGID != 0 && !who.identified().may_keep_setgid(before.gid) {
+                mode &= !libc::S_ISGID;
+            }
+            if mode != before.mode {
+                let mut change = SetattrRequest::default();
+                change.attributes.mode = Some(mode & eggs_proto::MODE_MASK);
+                self.setattr(who, id, change).await?;
+            }
+        }
+        match xattr {
+            Some(xattr) => self.set_xattr(id, xattr, XattrMode::Set).await?,
+            None if kind.is_in(before.mode) => match self.remove_xattr(id, &kind.to_name()).await {
+                Err(Errno::NODATA) => {}
+                removed => removed?,
+            },
+            None => return Ok(()),
+        }
+        if let Some(node) = self.files.get(id)
+            && let Ok(mut file) = node.lock().await
+        {
+            let mode = file.attributes.mode & !kind.mode_bit();
+            file.attributes.mode = access.map_or(mode, |it| it.apply_to(mode));
+            node.update_view(&mut file);
+        }
+        self.getattr(id).await.map(drop)
     }
 
     /// Removes an extended attribute.

@@ -95,7 +95,12 @@ fn state_keeps_its_format() {
     let (pid, uid, gid) = (5, 6, 7);
     (state.mtime, state.opened) = (Some(FileTime(4)), Duration::from_secs(9));
     (state.counted_bytes, state.began_by, state.is_exclusive) = (8, pid, true);
-    state.creators.push(Caller { pid, uid, gid });
+    state.creators.push(Caller {
+        pid,
+        uid,
+        gid,
+        umask: 0,
+    });
     let file = HandedFile {
         node: 1,
         state,

@@ -88,10 +88,10 @@ impl PaginatedListStore for EggsStore {
 
 async fn next_object(mut walk: KeyWalk) -> Result<Option<(ObjectMeta, KeyWalk)>> {
     while let Some(entry) = walk.next_entry().await? {
-        if let KeyEntry::Object(object) = entry {
-            if let Some(meta) = meta_of(&object) {
-                return Ok(Some((meta, walk)));
-            }
+        if let KeyEntry::Object(object) = entry
+            && let Some(meta) = meta_of(&object)
+        {
+            return Ok(Some((meta, walk)));
         }
     }
     Ok(None)

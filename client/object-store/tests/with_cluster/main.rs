@@ -17,6 +17,7 @@ const NEW: NewAttributes = NewAttributes {
     gid: 0,
     mtime: None,
     atime: None,
+    umask: None,
 };
 
 /// A store in a new directory of the root.

@@ -26,6 +26,8 @@ def connect(
     secret_file: StrPath | None = None,
     *,
     timeout: float = 30,
+    cache: StrPath | None = None,
+    cache_size: int | None = None,
 ) -> FileSystem:
     """Connects to a cluster.
 
@@ -33,11 +35,15 @@ def connect(
     secret_file: the file with the client secret. By default that in EGGS_SECRET_FILE, or the one that `eggsrun` wrote to
         ~/.config/eggsfs.
     timeout: seconds after which one request that gets no answer raises TimeoutError.
+    cache: a local directory that keeps what was read. Processes of one user share it, also with mounts. By default
+        that in EGGS_CACHE, or none.
+    cache_size: its bytes, 16 MiB to 16 TiB. By default it keeps its size, and a new one gets 10 GiB.
 
+    Raises socket.gaierror for an unknown host.
     Raises TimeoutError if the registry does not answer, FileNotFoundError without a secret, PermissionError if the
     credential is refused or other users can read its file, and ValueError for a malformed address or secret.
     """
-    return FileSystem(registry, secret_file, timeout=timeout)
+    return FileSystem(registry, secret_file, timeout=timeout, cache=cache, cache_size=cache_size)
 
 
 class DirEntry:
@@ -92,15 +98,19 @@ class FileSystem:
         secret_file: StrPath | None = None,
         *,
         timeout: float = 30,
+        cache: StrPath | None = None,
+        cache_size: int | None = None,
     ) -> None:
         self.registry = registry or os.environ.get("EGGS_REGISTRY") or DEFAULT_REGISTRY
         secret = secret_file or os.environ.get("EGGS_SECRET_FILE")
         self.secret_file = None if secret is None else os.path.abspath(secret)
         self.timeout = timeout
-        self._native = _native.Session(self.registry, self.secret_file, timeout)
+        cache = cache or os.environ.get("EGGS_CACHE")
+        self.cache, self.cache_size = os.path.abspath(cache) if cache else None, cache_size
+        self._native = _native.Session(self.registry, self.secret_file, timeout, self.cache, cache_size)
 
     def __reduce__(self) -> Any:
-        return _reconnect, (self.registry, self.secret_file, self.timeout)
+        return _reconnect, (self.registry, self.secret_file, self.timeout, self.cache, self.cache_size)
 
     def __repr__(self) -> str:
         return f"<eggsfs.FileSystem at {self.registry}>"
@@ -110,7 +120,7 @@ class FileSystem:
 
     @overload
     def open(
-        self, path: StrPath, mode: Literal["wb", "xb", "ab", "w+b", "x+b"], buffering: int = -1, *, permissions: int = 0o644
+        self, path: StrPath, mode: Literal["wb", "xb", "ab", "w+b", "x+b"], buffering: int = -1, *, permissions: int | None = None
     ) -> FileWriter: ...
 
     @overload
@@ -123,7 +133,7 @@ class FileSystem:
         errors: str | None = None,
         newline: str | None = None,
         *,
-        permissions: int = 0o644,
+        permissions: int | None = None,
     ) -> Any: ...
 
     def open(
@@ -135,13 +145,14 @@ class FileSystem:
         errors: str | None = None,
         newline: str | None = None,
         *,
-        permissions: int = 0o644,
+        permissions: int | None = None,
     ) -> Any:
         """Opens a file like the built-in `open`. The modes are r, w, w+, x, x+ and a, with b or t.
 
         What is written becomes visible, whole, when the file is closed: see `FileWriter`.
         `a` appends in one piece then, also beside other writers, and earlier after each 16 MiB.
         buffering: size of the read buffer in bytes; 0 for none.
+        permissions: of a new file. By default those of the default ACL of its directory, or else 644.
 
         Raises IsADirectoryError, FileExistsError in mode x, and ValueError for an unknown mode. A retry is safe.
         """
@@ -233,14 +244,14 @@ class FileSystem:
         for name in directories:
             yield from self.walk(os.path.join(top, name))
 
-    def mkdir(self, path: StrPath, mode: int = 0o755) -> None:
+    def mkdir(self, path: StrPath, mode: int | None = None) -> None:
         """Makes a directory. Its parent must exist.
 
         Raises FileExistsError if the name is taken. A retry is safe, but raises it if the first attempt succeeded.
         """
         self._native.make_directory(os.fsencode(path), mode)
 
-    def makedirs(self, path: StrPath, mode: int = 0o755, exist_ok: bool = False) -> None:
+    def makedirs(self, path: StrPath, mode: int | None = None, exist_ok: bool = False) -> None:
         """Makes a directory and its missing parents. Raises FileExistsError like `os.makedirs`. A retry is safe."""
         try:
             self.mkdir(path, mode)
@@ -333,10 +344,12 @@ def parse_mode(mode: str) -> str:
 
 
 @functools.lru_cache(maxsize=16)
-def _reconnect(registry: str, secret_file: str | None, timeout: float) -> FileSystem:
+def _reconnect(
+    registry: str, secret_file: str | None, timeout: float, cache: str | None, cache_size: int | None
+) -> FileSystem:
     """All pickles in a process share a connection, because each connection has its own threads."""
     is_here = secret_file is not None and os.path.exists(secret_file)
-    return FileSystem(registry, secret_file if is_here else None, timeout=timeout)
+    return FileSystem(registry, secret_file if is_here else None, timeout=timeout, cache=cache, cache_size=cache_size)
 
 
 def _stat_result(status: _native.Status) -> os.stat_result:

@@ -96,7 +96,7 @@ class FileWriter(_WriterLayer, io.BufferedIOBase):
     To retry, open the file again and write all of it. In mode `a`, that may append some bytes twice.
     """
 
-    def __init__(self, fs: FileSystem, name: str, mode: str, permissions: int = 0o644) -> None:
+    def __init__(self, fs: FileSystem, name: str, mode: str, permissions: int | None = None) -> None:
         super().__init__()
         self._name = name
         self.mode = mode

@@ -24,7 +24,8 @@ pub(super) struct CopyOriginal {
 }
 
 impl S3Call {
-    pub async fn copy_object(&self, input: CopyObjectInput) -> S3Result<CopyObjectOutput> {
+    pub async fn copy_object(&self, mut input: CopyObjectInput) -> S3Result<CopyObjectOutput> {
+        input.copy_source = parse_source(&self.headers)?;
         let has_new_headers = is_replace(
             input
                 .metadata_directive
@@ -137,6 +138,16 @@ impl S3Call {
 }
 
 /// Reads a directive. With `COPY`, S3 ignores the metadata or tags of the request by definition.
+/// s3s takes a `+` in the header literally. Amazon reads it as a space, and s5cmd relies on that.
+pub(super) fn parse_source(headers: &hyper::HeaderMap) -> S3Result<CopySource> {
+    let text = headers
+        .get("x-amz-copy-source")
+        .and_then(|it| it.to_str().ok())
+        .unwrap_or_default();
+    CopySource::parse(&text.replace('+', "%20"))
+        .map_err(|error| answer!(InvalidArgument, "x-amz-copy-source: {error}"))
+}
+
 fn is_replace(directive: Option<&str>) -> S3Result<bool> {
     match directive {
         None | Some(MetadataDirective::COPY) => Ok(false),

@@ -83,7 +83,7 @@ impl S3Call {
         input: UploadPartCopyInput,
     ) -> S3Result<UploadPartCopyOutput> {
         let conditions = source_conditions!(input);
-        let from = self.find_original(input.copy_source, conditions);
+        let from = self.find_original(super::copy::parse_source(&self.headers)?, conditions);
         let from = from.await?;
         let range = copied_range(input.copy_source_range.as_deref(), &from.object)?;
         let tree = self.open_bucket(&input.bucket).await?;

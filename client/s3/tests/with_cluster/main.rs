@@ -116,6 +116,7 @@ async fn s3_clients_work_against_a_cluster() {
         gid: 0,
         mtime: None,
         atime: None,
+        umask: None,
     };
     let root = Name::new("s3").unwrap();
     client

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use eggs_client::snapshot::DigestDetail;
 use eggs_proto::{FileTime, Name, Xattr, XattrName};
 use rustix::fs::{FileType, Mode, OFlags};
@@ -51,6 +51,22 @@ fn pin_entry(dir: &File, name: impl rustix::path::Arg) -> io::Result<File> {
     Ok(rustix::fs::openat(dir, name, PINNED | OFlags::NOFOLLOW, Mode::empty())?.into())
 }
 
+/// NFSv4 shows an ACL for each file. Returns true if it names no one and passes nothing on. See
+/// `nfsace4` in RFC 7530.
+fn only_repeats_mode(mut acl: &[u8]) -> Option<bool> {
+    const INHERITED_BY_ENTRIES: u32 = 0x3;
+    for _ in 0..acl.try_get_u32().ok()? {
+        let [_kind, flags, _rights, length] = [(); 4].map(|()| acl.try_get_u32().ok());
+        let who = &acl.split_off(..(length? as usize).next_multiple_of(4))?[..length? as usize];
+        if flags? & INHERITED_BY_ENTRIES != 0
+            || !matches!(who, b"OWNER@" | b"GROUP@" | b"EVERYONE@")
+        {
+            return Some(false);
+        }
+    }
+    Some(true)
+}
+
 pub(crate) fn read_facts(file: &File) -> io::Result<(Metadata, NodeFacts)> {
     let (metadata, path, mut xattrs) = (file.metadata()?, descriptor_path(file), Vec::new());
     let names = match xattr::list_deref(&path) {
@@ -63,6 +79,8 @@ pub(crate) fn read_facts(file: &File) -> io::Result<(Metadata, NodeFacts)> {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => None,
             read => read?,
         };
+        let value =
+            value.filter(|it| name != "system.nfs4_acl" || only_repeats_mode(it) != Some(true));
         let name = XattrName::new(name.into_vec()).map_err(io::Error::other)?;
         xattrs.extend(value.map(|value| Xattr { name, value }));
     }
@@ -191,5 +209,26 @@ impl LocalPlace {
         Ok(rustix::fs::readlinkat(self.pin_inode()?, "", Vec::new())?
             .into_bytes()
             .into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::only_repeats_mode;
+
+    #[test]
+    fn nfs4_acl_counts_if_it_names_someone_or_is_inherited() {
+        for (flags, who, expected) in [
+            (0x40, "GROUP@\0\0", Some(true)),
+            (2, "GROUP@\0\0", Some(false)),
+            (0, "ann@ab\0\0", Some(false)),
+            (0, "GR", None),
+        ] {
+            let head = [1, 0, flags, 0x20, 6].map(u32::to_be_bytes);
+            assert_eq!(
+                only_repeats_mode(&[head.as_flattened(), who.as_bytes()].concat()),
+                expected
+            );
+        }
     }
 }

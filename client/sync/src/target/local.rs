@@ -13,7 +13,7 @@ use rustix::fs::{AtFlags, CWD, FileType, Mode, Timespec, Timestamps, UTIME_OMIT}
 use super::NewFile;
 use super::partial_file::PartialFile;
 use crate::error::{EntryResult, of_source};
-use crate::owners::{SET_ID_BITS, WantedFacts};
+use crate::owners::{SET_ID_BITS, WantedFacts, is_acl};
 use crate::source::{LocalPlace, descriptor_path, read_facts, run_blocking};
 use crate::top::SyncRun;
 use crate::{ContentReader, CopiedFile, NodePlace, SyncCause};
@@ -108,8 +108,10 @@ pub(super) fn set_facts(
         );
         now = read_facts(file)?.1;
     }
-    let is_extra =
-        |old: &&Xattr| listed.contains(old) && facts.xattrs.iter().all(|new| new.name != old.name);
+    let is_extra = |old: &&Xattr| {
+        (listed.contains(old) || (is_acl(old) && !wanted.inherits))
+            && facts.xattrs.iter().all(|new| new.name != old.name)
+    };
     let extra = now
         .xattrs
         .iter()

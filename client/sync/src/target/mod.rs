@@ -106,7 +106,7 @@ impl SyncRun<'_> {
         };
         let (client, mut attributes) = (
             parent.client(),
-            self.choose_facts(source, None).to_attributes(),
+            self.choose_facts(source, None).to_first_attributes(),
         );
         attributes.mode |= OWNER_BITS;
         // Only files of one shard share extents, and most are on the shard of their directory.
@@ -140,7 +140,7 @@ pub(crate) async fn create_special(
         Cluster(place, dir) => (place.client(), dir),
     };
     let inode = client
-        .symlink(dir, name, text, wanted.to_attributes())
+        .symlink(dir, name, text, wanted.to_first_attributes())
         .await?;
     for xattr in wanted.facts.xattrs {
         client.set_xattr(inode, xattr, XattrMode::Set).await?;
@@ -227,7 +227,11 @@ pub(crate) async fn set_facts(live: &TreeNode, wanted: &WantedFacts) -> Result<(
         Cluster(place, inode) => (place.client(), inode),
     };
     let (old, new) = (&live.facts, &wanted.facts);
-    for extra in old.xattrs.iter().filter(|it| !new.xattrs.contains(it)) {
+    for extra in old
+        .xattrs
+        .iter()
+        .filter(|it| new.xattrs.iter().all(|other| other.name != it.name))
+    {
         client.remove_xattr(inode, &extra.name).await?;
     }
     for missing in new.xattrs.iter().filter(|it| !old.xattrs.contains(it)) {

@@ -107,11 +107,11 @@ impl<'a> AccessCheck<'a> {
                 AccessNeed::Directory(dir, right) => modes.check_enter(*dir, *right),
                 AccessNeed::Mode(dir, used) => modes.check_directory(*dir, *used),
                 AccessNeed::Owner(uid) => modes.check_owner(*uid),
-                AccessNeed::NewMode(new) => modes.check_create(*new),
+                AccessNeed::NewMode(new) => modes.check_create(new),
                 AccessNeed::FileMode(mode) => modes.check_chmod(*mode),
                 AccessNeed::Group(inode, gid) => modes.check_chgrp(*inode, *gid),
-                AccessNeed::Place(entry, new) => modes.check_place(entry, *new),
-                AccessNeed::Draft(file, new) => modes.check_draft(*file, *new),
+                AccessNeed::Place(entry, new) => modes.check_place(entry, new),
+                AccessNeed::Draft(file, new) => modes.check_draft(*file, new),
                 AccessNeed::Displace(entry) => modes.check_displace(entry),
                 AccessNeed::Restore(dir, inode) => modes.check_restore(*dir, *inode),
                 AccessNeed::Marker(entry, inode) => check_marker(&modes, entry, *inode),
@@ -119,7 +119,7 @@ impl<'a> AccessCheck<'a> {
                 AccessNeed::IgnoresModes | AccessNeed::Unrestricted => {
                     Err(modes.denied(AccessProblem::Request, None))
                 }
-                AccessNeed::Inode(inode, used, _) => match held {
+                AccessNeed::Inode(inode, used, _) => match &held {
                     Some(held) => self.use_inode(view, *inode, *used, held),
                     None => Err(modes.denied(AccessProblem::Outside, Some(*inode))),
                 },
@@ -158,7 +158,7 @@ impl<'a> AccessCheck<'a> {
         view: &mut AccessView,
         inode: InodeId,
         used: InodeUse,
-        held: HeldInode,
+        held: &HeldInode,
     ) -> Result<(), AccessStop> {
         let modes = self.permission_check(view);
         let reach = |dir| {
@@ -189,7 +189,9 @@ impl<'a> AccessCheck<'a> {
             }
         }
         let modes = self.permission_check(view);
-        (held.ownership).map_or(Ok(()), |ownership| modes.check_inode(ownership, used))
+        held.ownership
+            .as_ref()
+            .map_or(Ok(()), |ownership| modes.check_inode(ownership, used))
     }
 
     /// A name stands for a file. To read a file, an old version of the name is enough: the file may

@@ -12,7 +12,8 @@ use eggs_proto::shard::{
 };
 use eggs_proto::shard::{GrantExtents, SnapshotUpdate, UpdateSnapshot};
 use eggs_proto::{
-    AccessRight, Cookie, InodeId, Name, NewAttributes, Ownership, SpecialKind, server_change,
+    AccessRight, AclKind, Cookie, InodeId, Name, NewAttributes, Ownership, SpecialKind,
+    server_change,
 };
 
 use AccessNeed::{Directory, Inode, Owner, Unrestricted};
@@ -100,7 +101,7 @@ fn writes_below(dir: InodeId) -> Vec<AccessNeed> {
 /// The needs of a request that shows new content under a name.
 fn to_publish(dir: InodeId, name: &Name, attributes: &NewAttributes) -> Vec<AccessNeed> {
     let (name, new) = (name.clone(), attributes.into());
-    let place = AccessNeed::Place(EntryName { dir, name }, new);
+    let place = AccessNeed::Place(EntryName { dir, name }, Ownership::clone(&new));
     [writes_below(dir), vec![AccessNeed::NewMode(new), place]].concat()
 }
 
@@ -176,6 +177,9 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         Q::Stat { inode } | Q::ReadLink { inode } | Q::ListXattrs { inode } => {
             vec![Inode(*inode, InodeUse::Attributes, None)]
         }
+        Q::GetXattr { inode, name } if AclKind::of_name(name.as_bytes()).is_some() => {
+            vec![Inode(*inode, InodeUse::Attributes, None)]
+        }
         Q::GetXattr { inode, .. } => vec![Inode(*inode, InodeUse::Content, None)],
         Q::Extents { file, cookie, .. } => vec![Inode(*file, InodeUse::Content, *cookie)],
         Q::TestLock { file, .. } => vec![Inode(*file, InodeUse::Lock, None)],
@@ -231,7 +235,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         }) => {
             let new = attributes.into();
             let owner = match terms.replaces {
-                Some(file) => AccessNeed::Draft(file, new),
+                Some(file) => AccessNeed::Draft(file, Ownership::clone(&new)),
                 None => Owner(attributes.uid),
             };
             [of_terms(terms), vec![AccessNeed::NewMode(new), owner]].concat()

@@ -8,8 +8,8 @@ use std::time::Duration;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{
-    AccessDenial, AccessProblem, AccessRight, ClientIdentity, DEPTH_MAX, DirectoryUse, InodeId,
-    InodeKind, Ownership, Refusal,
+    AccessDenial, AccessProblem, AccessRight, AclKind, ClientIdentity, DEPTH_MAX, DirectoryUse,
+    InodeId, InodeKind, Ownership, Refusal,
 };
 
 use super::check::{STALE, is_below};
@@ -36,7 +36,7 @@ fn closed_if(
     since: Duration,
     refuses: impl Fn(&Ownership) -> bool,
 ) -> ClosedDirectory {
-    let closed = view.ownership(dir, since)?.filter(refuses);
+    let closed = view.ownership(dir, since)?.filter(|it| refuses(it));
     Ok(closed.map(|closed| (dir, closed.uid)))
 }
 
@@ -83,7 +83,7 @@ impl PermissionCheck<'_> {
     }
 
     /// A new file may have this group and mode.
-    pub fn check_create(&self, new: Ownership) -> Result<(), AccessStop> {
+    pub fn check_create(&self, new: &Ownership) -> Result<(), AccessStop> {
         self.forbid_if(Ownership::sets_group(new.mode) && !self.identity.gids.contains(&new.gid))
     }
 
@@ -104,7 +104,7 @@ impl PermissionCheck<'_> {
 
     /// A new file may take a name. Or it is the next version of a file that the identity may write:
     /// that needs no permission to change the directory.
-    pub fn check_place(&self, entry: &EntryName, new: Ownership) -> Result<(), AccessStop> {
+    pub fn check_place(&self, entry: &EntryName, new: &Ownership) -> Result<(), AccessStop> {
         let as_new_file = || {
             self.check_owner(new.uid)?;
             self.check_directory(entry.dir, DirectoryUse::Change)?;
@@ -112,7 +112,13 @@ impl PermissionCheck<'_> {
         };
         match as_new_file() {
             Err(denial @ AccessStop::Refuse(Refusal::Denied(_))) => match self.lookup(entry)? {
-                Some(old) if old.kind() == InodeKind::File => self.check_rewrite(old, new),
+                // A new inode would not have the ACL.
+                Some(old)
+                    if old.kind() == InodeKind::File
+                        && self.ownership(old)?.is_none_or(|it| it.acl.is_none()) =>
+                {
+                    self.check_rewrite(old, new)
+                }
                 Some(_) | None => Err(denial),
             },
             answer => answer,
@@ -120,7 +126,7 @@ impl PermissionCheck<'_> {
     }
 
     /// A draft for a file may have this ownership: that of the identity, or that of the file.
-    pub fn check_draft(&self, file: InodeId, new: Ownership) -> Result<(), AccessStop> {
+    pub fn check_draft(&self, file: InodeId, new: &Ownership) -> Result<(), AccessStop> {
         self.check_owner(new.uid)
             .or_else(|_| self.check_rewrite(file, new))
     }
@@ -129,7 +135,7 @@ impl PermissionCheck<'_> {
     ///
     /// New content keeps the mode. So a program with set-id bits accepts it only from an identity
     /// that could have created the program.
-    pub fn check_inode(&self, inode: Ownership, used: InodeUse) -> Result<(), AccessStop> {
+    pub fn check_inode(&self, inode: &Ownership, used: InodeUse) -> Result<(), AccessStop> {
         let reads = !self.identity.obeys_modes() || inode.is_readable_by(self.identity);
         let writes = inode.is_rewritable_by(self.identity, inode);
         let is_open_to_others = match used {
@@ -149,7 +155,7 @@ impl PermissionCheck<'_> {
     }
 
     /// A file may get a next version with this ownership.
-    fn check_rewrite(&self, file: InodeId, new: Ownership) -> Result<(), AccessStop> {
+    fn check_rewrite(&self, file: InodeId, new: &Ownership) -> Result<(), AccessStop> {
         if self.identity.uids.is_empty() {
             return Ok(());
         }
@@ -217,10 +223,19 @@ impl PermissionCheck<'_> {
     }
 
     fn ownership(&self, inode: InodeId) -> Result<Option<Ownership>, AccessStop> {
-        Ok(match self.answer_to(ShardQuery::Stat { inode })? {
-            Some(ShardReply::Attributes(attributes)) => Some(Ownership::from(attributes)),
-            Some(_) | None => None,
-        })
+        let Some(ShardReply::Attributes(attributes)) =
+            self.answer_to(ShardQuery::Stat { inode })?
+        else {
+            return Ok(None);
+        };
+        let (own, name) = (Ownership::from(attributes), AclKind::Access.to_name());
+        if AclKind::Access.is_in(own.mode)
+            && let Some(ShardReply::Xattr(acl)) =
+                self.answer_to(ShardQuery::GetXattr { inode, name })?
+        {
+            return Ok(Some(own.with_acl(acl)));
+        }
+        Ok(Some(own))
     }
 
     /// Returns `None` if the name or inode does not exist.

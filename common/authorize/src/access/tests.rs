@@ -58,6 +58,7 @@ fn answer(tree: &TrueTree, inode: InodeId) -> ShardReply {
         removed: false,
         versions: 0,
         has_retention_lock: false,
+        acl: Default::default(),
     })
 }
 

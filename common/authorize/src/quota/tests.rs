@@ -61,6 +61,7 @@ impl SmallTree {
                     removed: false,
                     versions: 0,
                     has_retention_lock: false,
+                    acl: Default::default(),
                 }))
             }
             ShardQuery::Tree { dir } => {

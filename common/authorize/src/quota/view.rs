@@ -32,13 +32,13 @@ impl QuotaView {
         }
         let mut at = dir;
         for _ in 0..DEPTH_MAX {
-            if let Ok(index) = quotas.binary_search_by_key(&at, |quota| quota.dir) {
-                if let Some(quota) = quotas.get(index) {
-                    let known = self.used.get(&at);
-                    let known = known.filter(|known| known.at >= since);
-                    let used = known.ok_or(ShardQuery::Tree { dir: at })?.value;
-                    found.push(QuotaUse::new(*quota, used));
-                }
+            if let Ok(index) = quotas.binary_search_by_key(&at, |quota| quota.dir)
+                && let Some(quota) = quotas.get(index)
+            {
+                let known = self.used.get(&at);
+                let known = known.filter(|known| known.at >= since);
+                let used = known.ok_or(ShardQuery::Tree { dir: at })?.value;
+                found.push(QuotaUse::new(*quota, used));
             }
             if at == InodeId::ROOT {
                 break;

@@ -61,12 +61,11 @@ impl QuotaWatch {
             return QuotaVerdict::Fits;
         }
         let mut check = QuotaCheck::new(demand);
-        if let Some(dir) = check.dir() {
-            if let Some(verdict) =
+        if let Some(dir) = check.dir()
+            && let Some(verdict) =
                 self.read_cached(dir, |view, since| check.evaluate(view, &map.quotas, since))
-            {
-                return verdict;
-            }
+        {
+            return verdict;
         }
         let deadline = Deadline::after(TIMEOUT);
         let since = self.now().saturating_sub(FRESH);

@@ -49,10 +49,10 @@ impl Member {
     /// reached at the one that it registers.
     fn metrics_address(&self) -> Option<String> {
         let mut http = self.http?;
-        if http.ip().is_unspecified() {
-            if let Ok(address) = self.address.parse::<SocketAddr>() {
-                http.set_ip(address.ip());
-            }
+        if http.ip().is_unspecified()
+            && let Ok(address) = self.address.parse::<SocketAddr>()
+        {
+            http.set_ip(address.ip());
         }
         Some(http.to_string())
     }

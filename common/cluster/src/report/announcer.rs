@@ -107,7 +107,7 @@ impl Announcer {
 
     fn next_heartbeat(&mut self) -> AnnounceAction {
         self.heartbeats = self.heartbeats.wrapping_add(1);
-        let with_statistics = self.heartbeats % HEARTBEATS_PER_STATISTICS == 0;
+        let with_statistics = self.heartbeats.is_multiple_of(HEARTBEATS_PER_STATISTICS);
         AnnounceAction::Heartbeat(if with_statistics {
             HeartbeatExtra::Statistics
         } else {

@@ -71,6 +71,9 @@ pub enum CdcOperation {
         /// Its shard; `None` lets the coordinator choose. Files share extents only within a shard,
         /// so a clone puts each directory on the shard of its original.
         shard: Option<ShardId>,
+        /// The default ACL of the parent, which the new shard cannot know. For the same reason, the
+        /// caller applies the setgid bit of the parent.
+        default_acl: crate::EncodedAcl,
     },
     /// → `Done`
     RemoveDirectory {

@@ -159,8 +159,11 @@ fn trace_steps_are_pinned() {
     let origin = eggs_proto::RequestOrigin {
         trace: Some(TraceId(0x0102_0304_0506_0708)),
         uid: 9,
+        program: [10; 16],
+        directory: Some(eggs_proto::InodeId::ROOT),
     };
-    expect!["080706050403020109000000"].assert_eq(&hex(&origin.to_bytes()));
+    expect!["0807060504030201090000000a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0000000000000800"]
+        .assert_eq(&hex(&origin.to_bytes()));
 }
 
 #[test]

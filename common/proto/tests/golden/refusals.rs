@@ -124,7 +124,7 @@ fn refusals_are_pinned() {
         "#]]
     );
     pin!(
-        InvalidArgument[Encoding, Target, Kind, List, Mode, Range],
+        InvalidArgument[Encoding, Target, Kind, List, Mode, Range, Acl],
         [
             InvalidArgument::Encoding,
             InvalidArgument::Target,
@@ -132,6 +132,7 @@ fn refusals_are_pinned() {
             InvalidArgument::List,
             InvalidArgument::Mode,
             InvalidArgument::Range,
+            InvalidArgument::Acl,
         ],
         expect![[r#"
             Encoding 00
@@ -140,6 +141,7 @@ fn refusals_are_pinned() {
             List 03
             Mode 04
             Range 05
+            Acl 06
         "#]]
     );
     pin!(

@@ -44,7 +44,7 @@ fn cdc_messages_are_pinned() {
     pin!(
         CdcOperation[MakeDirectory, RemoveDirectory, Rename, UndeleteDirectory, Link, SetAside],
         [
-            CdcOperation::MakeDirectory { entry: entry(), attributes: NEW, shard: None },
+            CdcOperation::MakeDirectory { entry: entry(), attributes: NEW, shard: None, default_acl: Default::default() },
             CdcOperation::RemoveDirectory { entry: entry(), condition: None },
             CdcOperation::Rename { source: entry(), target: entry(), replace: Replace::Never },
             CdcOperation::UndeleteDirectory { entry: entry(), key: version_key(), inode: DIR },
@@ -346,6 +346,7 @@ fn activity() -> ActivityReport {
         address: "a".into(),
         program: "p".into(),
         identity: None,
+        uid: None,
     };
     ActivityReport {
         elapsed_ms: 10,
@@ -354,6 +355,7 @@ fn activity() -> ActivityReport {
         changes: Vec::new(),
         clients: vec![(client, traffic)],
         clients_total: 7,
+        directories: Vec::new(),
     }
 }
 
@@ -408,7 +410,7 @@ fn registry_messages_are_pinned() {
             ListIdentities, IssueIdentity, RenewIdentity, RevokeIdentity, GetRateAllowance,
             ListCertificates, ChangeCertificates, IssueSignInCode, SignIn, SignOut, VerifyToken,
             IssueMetricsToken, RevokeMetricsToken, ListMetricsTokens, ReportSnapshotDuty,
-            ListSnapshotDuties,
+            ListSnapshotDuties, GetLoadSources,
         ],
         [
             GetMap { known: Some(Epoch(1)), known_fills: None, is_poll: false }.into(),
@@ -474,6 +476,7 @@ fn registry_messages_are_pinned() {
             ListMetricsTokens.into(),
             crate::duties::report().into(),
             ListSnapshotDuties.into(),
+            GetLoadSources.into(),
         ],
         golden_file("RegistryRequest")
     );
@@ -544,7 +547,7 @@ fn registry_messages_are_pinned() {
             LastKnown, LostProcesses,
             Data,
             Clock,
-            Grant, Grants, Heard, MapChanges, Nodes, Duties,
+            Grant, Grants, Heard, MapChanges, Nodes, Duties, Load,
         ],
         [
             RegistryReply::Done,
@@ -579,6 +582,7 @@ fn registry_messages_are_pinned() {
             RegistryReply::MapChanges(eggs_proto::MapChanges { epoch: Epoch(1), fill_epoch: Some(Epoch(2)), quotas: Some(Vec::new()), ..Default::default() }),
             RegistryReply::Nodes(vec![node]),
             RegistryReply::Duties(vec![crate::duties::status()]),
+            RegistryReply::Load(Some(eggs_proto::activity::LoadSources { clients: activity().clients, directories: vec![(DIR, activity().traffic)] })),
         ],
         expect![[r#"
             Done 00
@@ -610,6 +614,7 @@ fn registry_messages_are_pinned() {
             MapChanges 1a0101020000000000010001
             Nodes 1b018180808030
             Duties 1c018080808080808004010178022f6102030400
+            Load 1d010101610170000001020304050181848080808080040102030405
         "#]]
     );
     pin!(

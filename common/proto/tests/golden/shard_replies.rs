@@ -31,6 +31,7 @@ fn shard_replies_are_pinned() {
         removed: true,
         versions: 1,
         has_retention_lock: true,
+        acl: Default::default(),
     };
     let version = OldVersion {
         key: version_key(),
@@ -177,7 +178,7 @@ fn shard_replies_are_pinned() {
             Listing 030101016e81868080808080081a0001
             Target 040101
             Extents 05011d1e02000101018020010a090b0101001f01818680808080800811
-            Directory 0681868080808080081112021314152c2e3032818680808080800800818480808080800400010101
+            Directory 0681868080808080081112021314152c2e303281868080808080080081848080808080040001010100
             Versions 07011b016e1c010181868080808080080100000101
             Transients 0801818680808080800801020178018184808080808004016e0101
             Inodes 0901818680808080800801

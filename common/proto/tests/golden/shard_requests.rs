@@ -223,7 +223,7 @@ fn shard_changes_are_pinned() {
             ShardChange::Symlink(CreateSymlink { dir, name: name(), target: vec![1], attributes: NEW }),
             ShardChange::KeepAlive(KeepAlive { file, cookie }),
             ShardChange::Abort(AbortTransient { file, cookie }),
-            ShardChange::Unlink(UnlinkFile { dir, name: name(), expected: Some(FILE) }),
+            ShardChange::Unlink(UnlinkFile { dir, name: name(), expected: Some(FILE.into()) }),
             ShardChange::HardLink(HardLink { dir, source: name(), name: name(), file, over: None }),
             ShardChange::Rename(RenameDentry { dir, source: name(), target: name(), replace }),
             ShardChange::SetAttributes(SetAttributes { inode: FILE, change: CHANGE }),
@@ -237,7 +237,7 @@ fn shard_changes_are_pinned() {
             ShardChange::AbortForeign(AbortForeign { inode: FILE }),
             ShardChange::RemoveDirectory(RemoveDirectory { dir }),
             ShardChange::GarbageErased(GarbageErased { erased, forwarded: Some(eggs_proto::BlockId(1)) }),
-            ShardChange::CreateDirectory(CreateDirectory { dir, parent: DIR, attributes: NEW, transaction }),
+            ShardChange::CreateDirectory(CreateDirectory { dir, parent: DIR, attributes: NEW, transaction, default_acl: Default::default() }),
             ShardChange::AbandonDirectory(AbandonDirectory { dir, transaction }),
             ShardChange::AttachDirectory(AttachDirectory { parent: DIR, name: name(), dir, transaction }),
             ShardChange::LockDentry(LockDentry { dir, name: name(), purpose, transaction }),
@@ -310,7 +310,7 @@ fn shard_changes_are_pinned() {
                 relinks: 1, blocks: vec![crate::values::FACTS],
             }),
             ShardChange::MarkDeleted(eggs_proto::shard::MarkDeleted {
-                dir, name: name(), expected: Some(FILE), kind: eggs_proto::shard::MarkerKind::Null,
+                dir, name: name(), expected: Some(FILE.into()), kind: eggs_proto::shard::MarkerKind::Null,
             }),
             ShardChange::DiscardVersion(eggs_proto::shard::DiscardVersion {
                 dir, name: name(), inode: FILE, since: Time(1),

@@ -31,6 +31,7 @@ pub const NEW: NewAttributes = NewAttributes {
     gid: 13,
     mtime: Some(FileTime(-14)),
     atime: None,
+    umask: None,
 };
 pub const CHANGE: AttributeChange = AttributeChange {
     mode: Some(0o600),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_proto::{MessageKind, NodeId};
-use eggs_rpc::{Client, RpcError};
+use eggs_rpc::{Client, Delivery, HostAddress, RpcError};
 use parking_lot::Mutex;
 
 use crate::net::is_misdirected;
@@ -20,7 +20,7 @@ pub type AddressLookup = Box<dyn Fn(NodeId) -> Option<SocketAddr> + Send + Sync>
 /// the other address.
 pub struct RpcTransport {
     client: Client,
-    peers: BTreeMap<NodeId, SocketAddr>,
+    peers: BTreeMap<NodeId, HostAddress>,
     lookup: AddressLookup,
     /// The address at which each peer last failed to answer.
     elsewhere: Mutex<BTreeMap<NodeId, SocketAddr>>,
@@ -29,6 +29,10 @@ pub struct RpcTransport {
 impl RpcTransport {
     /// Reaches each peer at its configured address.
     pub fn new(client: Client, peers: BTreeMap<NodeId, SocketAddr>) -> Arc<Self> {
+        let peers = peers
+            .into_iter()
+            .map(|(node, at)| (node, at.into()))
+            .collect();
         Self::with_lookup(client, peers, Box::new(|_| None))
     }
 
@@ -36,7 +40,7 @@ impl RpcTransport {
     /// that do not answer there.
     pub fn with_lookup(
         client: Client,
-        peers: BTreeMap<NodeId, SocketAddr>,
+        peers: BTreeMap<NodeId, HostAddress>,
         lookup: AddressLookup,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -48,7 +52,7 @@ impl RpcTransport {
     }
 
     fn address_of(&self, peer: NodeId) -> Option<SocketAddr> {
-        let given = self.peers.get(&peer).copied();
+        let given = self.peers.get(&peer).and_then(HostAddress::choose_address);
         let elsewhere = self.elsewhere.lock();
         match (elsewhere.get(&peer), given) {
             (None, Some(given)) => Some(given),
@@ -61,6 +65,13 @@ impl RpcTransport {
     fn note_failure(&self, peer: NodeId, address: SocketAddr) {
         let mut elsewhere = self.elsewhere.lock();
         elsewhere.insert(peer, address);
+        self.resolve_soon(peer);
+    }
+
+    fn resolve_soon(&self, peer: NodeId) {
+        if let Some(host) = self.peers.get(&peer) {
+            host.note_failure();
+        }
     }
 }
 
@@ -74,6 +85,7 @@ impl Transport for RpcTransport {
         deadline: Duration,
     ) -> Result<(Bytes, Bytes), TransportError> {
         let Some(address) = self.address_of(to) else {
+            self.resolve_soon(to);
             let cause = "its address is not known".into();
             return Err(TransportError::Unreachable(to, cause));
         };
@@ -87,6 +99,14 @@ impl Transport for RpcTransport {
                     self.note_failure(to, address);
                 }
                 Ok((reply.body, reply.payload))
+            }
+            // The former address of a host that has moved answers nothing at all.
+            Err(RpcError::Deadline {
+                delivery: Delivery::NotExecuted,
+                ..
+            }) => {
+                self.note_failure(to, address);
+                Err(TransportError::Timeout(to))
             }
             Err(RpcError::Deadline { .. }) => Err(TransportError::Timeout(to)),
             Err(other) => {

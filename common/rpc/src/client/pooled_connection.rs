@@ -100,12 +100,12 @@ impl PooledConnection {
     /// Replaces a silent connection for new requests. Earlier requests may still get their replies.
     pub(super) fn retire_silent(&self, silent: &Arc<ClientConnection>) {
         let mut state = self.state.lock();
-        if let ConnectionState::Open(connection) = &*state {
-            if Arc::ptr_eq(connection, silent) {
-                tracing::info!(address = %self.address, "connection is silent, replacing it");
-                silent.close_when_unused();
-                *state = ConnectionState::Empty;
-            }
+        if let ConnectionState::Open(connection) = &*state
+            && Arc::ptr_eq(connection, silent)
+        {
+            tracing::info!(address = %self.address, "connection is silent, replacing it");
+            silent.close_when_unused();
+            *state = ConnectionState::Empty;
         }
     }
 

@@ -44,10 +44,10 @@ impl CertifiedKey {
         let dir = path.parent().ok_or(io::ErrorKind::IsADirectory)?;
         let mut new = tempfile::NamedTempFile::new_in(dir)?;
         new.write_all(self.to_text().as_bytes())?;
-        if let Ok(old) = fs::metadata(&path) {
-            if old.uid() != new.as_file().metadata()?.uid() {
-                fchown(&new, Some(old.uid()), Some(old.gid()))?;
-            }
+        if let Ok(old) = fs::metadata(&path)
+            && old.uid() != new.as_file().metadata()?.uid()
+        {
+            fchown(&new, Some(old.uid()), Some(old.gid()))?;
         }
         new.as_file().sync_all()?;
         match existing {

@@ -1,23 +1,29 @@
 //! Counts what a server serves, and for which clients. The dashboard shows the sums.
 //!
-//! **Invariant:** counting a request takes no lock.
+//! **Invariant:** whatever clients claim, the memory is bounded, and the sum of each client is
+//! exact.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use eggs_proto::MessageKind;
 use eggs_proto::activity::{
-    ActivityReport, ClientName, LATENCY_BUCKETS, REPORTED_CLIENTS_MAX, Traffic, latency_bucket,
-    to_label,
+    ActivityReport, ClientName, LATENCY_BUCKETS, REPORTED_CLIENTS_MAX, REPORTED_DIRECTORIES_MAX,
+    Traffic, latency_bucket, rank_traffic, to_label,
 };
+use eggs_proto::{InodeId, MessageKind, ProgramName};
 use parking_lot::Mutex;
 
 use crate::Peer;
 
 /// Most clients that are counted one by one. Further ones count only in the sum.
 const CLIENTS_MAX: usize = 65_536;
+/// Most pairs of user and program that are counted for one client, and most directories.
+const USERS_MAX: usize = 32;
+const DIRECTORIES_MAX: usize = 256;
+
+type ClientCounters = Arc<Mutex<BusiestKeys<(Option<u32>, ProgramName), USERS_MAX>>>;
 
 /// The counters of one server. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -34,18 +40,19 @@ pub enum MetadataOperation {
 
 #[derive(Debug, Default)]
 struct ServerCounters {
-    traffic: TrafficCounters,
+    /// By directory. What has none is in the rest.
+    traffic: Mutex<BusiestKeys<InodeId, DIRECTORIES_MAX>>,
     queries: LatencyCounters,
     changes: LatencyCounters,
     /// Each connection holds a reference to the counters of its client.
-    clients: Mutex<BTreeMap<ClientName, Arc<TrafficCounters>>>,
+    clients: Mutex<BTreeMap<ClientName, ClientCounters>>,
 }
 
 /// Counts the requests of one connection.
 pub(super) struct ConnectionMeter {
     server: ActivityMeter,
     /// `None` if the peer is a server.
-    client: Option<Arc<TrafficCounters>>,
+    client: Option<ClientCounters>,
 }
 
 /// The payloads of a request and of its reply.
@@ -75,21 +82,41 @@ impl ActivityMeter {
     /// Returns what was counted in the `elapsed` time since the last call, and resets the counters.
     /// A client that has disconnected is in one more report.
     pub fn take_report(&self, elapsed: Duration) -> ActivityReport {
-        let mut clients = Vec::new();
+        let (mut clients, mut clients_total) = (Vec::new(), 0);
         self.0.clients.lock().retain(|name, counters| {
             let is_connected = Arc::strong_count(counters) > 1;
-            clients.push((name.clone(), counters.take_traffic()));
+            let BusiestKeys { counted, rest } = std::mem::take(&mut *counters.lock());
+            clients.extend(
+                (counted.is_empty() || rest != Traffic::default()).then(|| (name.clone(), rest)),
+            );
+            for ((uid, program), traffic) in counted {
+                let program =
+                    Some(to_label(&String::from_utf8_lossy(&program))).filter(|it| !it.is_empty());
+                let program = program.unwrap_or_else(|| name.program.clone());
+                clients.push((
+                    ClientName {
+                        uid,
+                        program,
+                        ..name.clone()
+                    },
+                    traffic,
+                ));
+            }
+            clients_total += 1;
             is_connected
         });
-        let clients_total = clients.len() as u64;
-        clients.sort_by_key(|(_, traffic)| std::cmp::Reverse(traffic.weight()));
-        clients.truncate(REPORTED_CLIENTS_MAX);
+        let BusiestKeys {
+            counted,
+            rest: mut traffic,
+        } = std::mem::take(&mut *self.0.traffic.lock());
+        counted.values().for_each(|it| traffic.add(*it));
         ActivityReport {
             elapsed_ms: u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
-            traffic: self.0.traffic.take_traffic(),
+            traffic,
+            directories: rank_traffic(counted, REPORTED_DIRECTORIES_MAX),
             queries: self.0.queries.take_counts(),
             changes: self.0.changes.take_counts(),
-            clients,
+            clients: rank_traffic(clients, REPORTED_CLIENTS_MAX),
             clients_total,
         }
     }
@@ -100,13 +127,14 @@ impl ActivityMeter {
                 address: peer.address.ip().to_canonical().to_string(),
                 program: to_label(&peer.program),
                 identity: peer.identity.as_ref().map(|known| to_label(&known.name)),
+                uid: None,
             })
         });
         let server = self.clone();
         ConnectionMeter { server, client }
     }
 
-    fn counters_of(&self, name: ClientName) -> Arc<TrafficCounters> {
+    fn counters_of(&self, name: ClientName) -> ClientCounters {
         let mut clients = self.0.clients.lock();
         if clients.len() >= CLIENTS_MAX && !clients.contains_key(&name) {
             return Arc::default();
@@ -116,53 +144,63 @@ impl ActivityMeter {
 }
 
 impl ConnectionMeter {
-    /// Counts an answered request. Of other servers, only reads and writes of blocks count.
+    /// Counts the current request. Of other servers, only reads and writes of blocks count.
     pub(super) fn count_request(&self, kind: MessageKind, payload: PayloadBytes) {
         let moves_block = kind == MessageKind::Block && payload.received + payload.sent > 0;
-        let payload = moves_block.then_some(payload);
-        if moves_block || self.client.is_some() {
-            self.server.0.traffic.count_request(payload);
+        let (mut traffic, (program, directory)) =
+            (Traffic::default(), eggs_trace::current_program());
+        match payload {
+            _ if !moves_block => traffic.others = 1,
+            PayloadBytes { received: 0, sent } => {
+                (traffic.reads, traffic.read_bytes) = (1, sent as u64)
+            }
+            PayloadBytes { received, .. } => {
+                (traffic.writes, traffic.written_bytes) = (1, received as u64)
+            }
         }
         if let Some(client) = &self.client {
-            client.count_request(payload);
+            client
+                .lock()
+                .count_traffic(Some((eggs_trace::current_uid(), program)), traffic);
+            self.server
+                .0
+                .traffic
+                .lock()
+                .count_traffic(directory.filter(|it| it.is_directory()), traffic);
+        } else if moves_block {
+            self.server.0.traffic.lock().count_traffic(None, traffic);
         }
     }
 }
 
-#[derive(Debug, Default)]
-struct TrafficCounters {
-    read_bytes: AtomicU64,
-    written_bytes: AtomicU64,
-    reads: AtomicU64,
-    writes: AtomicU64,
-    others: AtomicU64,
+/// Counts up to `MAX` keys. To make room, it adds the lighter half of them to the rest.
+#[derive(Debug)]
+struct BusiestKeys<K, const MAX: usize> {
+    counted: BTreeMap<K, Traffic>,
+    rest: Traffic,
 }
 
-impl TrafficCounters {
-    fn count_request(&self, block: Option<PayloadBytes>) {
-        let add = |counter: &AtomicU64, count: usize| {
-            counter.fetch_add(count as u64, Ordering::Relaxed);
+impl<K, const MAX: usize> Default for BusiestKeys<K, MAX> {
+    fn default() -> Self {
+        Self {
+            counted: BTreeMap::new(),
+            rest: Traffic::default(),
+        }
+    }
+}
+
+impl<K: Ord, const MAX: usize> BusiestKeys<K, MAX> {
+    fn count_traffic(&mut self, key: Option<K>, traffic: Traffic) {
+        let Some(key) = key else {
+            return self.rest.add(traffic);
         };
-        match block {
-            None => add(&self.others, 1),
-            Some(PayloadBytes { received: 0, sent }) => {
-                add(&self.reads, 1);
-                add(&self.read_bytes, sent);
-            }
-            Some(PayloadBytes { received, .. }) => {
-                add(&self.writes, 1);
-                add(&self.written_bytes, received);
-            }
-        }
-    }
-
-    fn take_traffic(&self) -> Traffic {
-        Traffic {
-            read_bytes: take_count(&self.read_bytes),
-            written_bytes: take_count(&self.written_bytes),
-            reads: take_count(&self.reads),
-            writes: take_count(&self.writes),
-            others: take_count(&self.others),
+        self.counted.entry(key).or_default().add(traffic);
+        if self.counted.len() > MAX {
+            let mut ranked = rank_traffic(std::mem::take(&mut self.counted), usize::MAX);
+            ranked
+                .drain(MAX / 2..)
+                .for_each(|(_, it)| self.rest.add(it));
+            self.counted.extend(ranked);
         }
     }
 }
@@ -240,5 +278,24 @@ mod tests {
         assert_eq!(report().clients[0].1, Traffic::default());
         drop(mount);
         assert_eq!([report().clients_total, report().clients_total], [1, 0]);
+    }
+
+    #[test]
+    fn many_light_keys_neither_hide_a_busy_one_nor_change_the_sum() {
+        let (mut keys, one) = (
+            BusiestKeys::<u32, 8>::default(),
+            Traffic {
+                others: 1,
+                ..Traffic::default()
+            },
+        );
+        (0..1000)
+            .flat_map(|light| [light, 5000])
+            .for_each(|key| keys.count_traffic(Some(key), one));
+        assert!(keys.counted.len() <= 8 && keys.counted[&5000].others == 1000);
+        assert_eq!(
+            keys.counted.values().map(|it| it.others).sum::<u64>() + keys.rest.others,
+            2000
+        );
     }
 }

@@ -267,13 +267,16 @@ impl<H: Handler> ServerConnection<H> {
         let received = request.payload.len();
         let unanswered = AbandonOnDrop(&self);
         let handling = self.shared.handler.handle(&self.peer, request);
-        let handling = handling.inspect(|_| self.log_request(kind, arrived));
+        let handling = handling.inspect(|reply| {
+            self.log_request(kind, arrived);
+            let sent = reply.payload.len();
+            self.meter
+                .count_request(kind, PayloadBytes { received, sent });
+        });
         let reply = context.scope(handling).await;
         std::mem::forget(unanswered);
         drop(memory);
-        let sent = reply.payload.len();
-        self.meter
-            .count_request(kind, PayloadBytes { received, sent });
+
         self.send_reply(
             reply,
             slot,

@@ -28,6 +28,7 @@ pub const ATTRIBUTES: NewAttributes = NewAttributes {
     gid: 2,
     mtime: None,
     atime: None,
+    umask: None,
 };
 
 #[derive(Default)]
@@ -460,6 +461,7 @@ pub fn mkdir(entry: EntryName) -> CdcOperation {
         entry,
         attributes: ATTRIBUTES,
         shard: None,
+        default_acl: Default::default(),
     }
 }
 

@@ -8,8 +8,8 @@ use eggs_machine::StoreRead;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::shard::{HeldInode, QueryRoute, ShardQuery, ShardReply, ShardRequest, SortedPage};
 use eggs_proto::{
-    AccessProblem, AccessRight, CallError, CallResult, ClientIdentity, Cookie, InodeId, Ownership,
-    Refusal,
+    AccessProblem, AccessRight, AclKind, CallError, CallResult, ClientIdentity, Cookie, InodeId,
+    Ownership, Refusal,
 };
 use eggs_rpc::Peer;
 
@@ -62,12 +62,14 @@ impl ShardService {
                 let held = listed.map(|inode| read_holder(call, inode, None));
                 let owner = held.transpose()?.and_then(|held| held.ownership);
                 if !owner.is_some_and(|owner| owner.is_readable_by(identity)) {
-                    all.iter_mut().for_each(|xattr| xattr.value.clear());
+                    all.iter_mut()
+                        .filter(|it| AclKind::of_name(it.name.as_bytes()).is_none())
+                        .for_each(|xattr| xattr.value.clear());
                 }
                 Ok(ShardReply::Xattrs(all))
             }
             ShardReply::Sorted(mut page) if identity.obeys_modes() => {
-                hide_unreadable_values(identity, &mut page);
+                hide_unreadable_values(call, identity, &mut page)?;
                 Ok(ShardReply::Sorted(page))
             }
             reply => Ok(reply),
@@ -162,11 +164,21 @@ pub(super) fn read_holder(
 
 /// Removes the extended attributes of files that the identity may not read. An identity that may
 /// list a directory may also read its extended attributes.
-fn hide_unreadable_values(identity: &ClientIdentity, page: &mut SortedPage) {
+fn hide_unreadable_values(
+    call: &RequestContext<'_>,
+    identity: &ClientIdentity,
+    page: &mut SortedPage,
+) -> CallResult<()> {
     for entry in &mut page.entries {
-        let attributes = entry.dentry.and_then(|dentry| dentry.attributes);
-        if !attributes.is_some_and(|found| Ownership::from(&found).is_readable_by(identity)) {
+        let ownership = match entry.dentry.and_then(|dentry| dentry.attributes) {
+            Some(found) if AclKind::Access.is_in(found.mode) => {
+                read_holder(call, found.inode, None)?.ownership
+            }
+            found => found.as_ref().map(Ownership::from),
+        };
+        if !ownership.is_some_and(|it| it.is_readable_by(identity)) {
             entry.xattr = None;
         }
     }
+    Ok(())
 }

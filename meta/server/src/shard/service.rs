@@ -122,6 +122,9 @@ impl ShardService {
         request: ShardRequest,
     ) -> CallResult<ShardReply> {
         name_request(request.kind());
+        if let Some(dir) = directory_of(&request).filter(|it| it.is_directory()) {
+            eggs_trace::name_directory(dir);
+        }
         let requests = match peer.is_client {
             true => &self.metrics.client_requests,
             false => &self.metrics.server_requests,
@@ -215,4 +218,17 @@ fn quiesced_shards(node: &Node) -> Vec<QuietShard> {
             })
         })
         .collect()
+}
+
+/// The inode under which `eggscli top` counts a request, if that is a directory.
+fn directory_of(request: &ShardRequest) -> Option<eggs_proto::InodeId> {
+    match request {
+        ShardRequest::Query { query, .. } => query.subject(),
+        ShardRequest::Change { change, .. } => change.footprint().touched.named().first().copied(),
+        ShardRequest::Lease(wanted) => Some(wanted.dir),
+        ShardRequest::Leases(_)
+        | ShardRequest::QuietShards
+        | ShardRequest::Quotas(_)
+        | ShardRequest::AwaitRecall(_) => None,
+    }
 }

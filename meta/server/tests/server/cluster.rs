@@ -35,6 +35,7 @@ pub const ATTRIBUTES: NewAttributes = NewAttributes {
     gid: 1,
     mtime: None,
     atime: None,
+    umask: None,
 };
 /// The client in the ids of all changes.
 pub const CLIENT: u64 = 4711;
@@ -201,10 +202,10 @@ impl Cluster {
             id,
             dir: self.dir.path().join(node.to_string()),
             listen: peers[&id],
-            peers: peers.clone(),
+            peers: peers.iter().map(|(id, at)| (*id, (*at).into())).collect(),
             beginning: InitialMembership::Founder,
             rebuild_empty_after: None,
-            registry: vec![self.registry],
+            registry: vec![self.registry.into()],
             credentials: test_cluster::named(node),
             http: None,
             block_cache_bytes: 8 << 20,
@@ -338,6 +339,7 @@ impl Cluster {
             entry,
             attributes,
             shard: None,
+            default_acl: Default::default(),
         };
         match self.run(operation).await? {
             CdcReply::Made(dir) => Ok(dir),

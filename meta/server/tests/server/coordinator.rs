@@ -97,6 +97,7 @@ async fn many_at_once(c: &mut Cluster) {
             entry,
             attributes,
             shard: None,
+            default_acl: Default::default(),
         };
         c.run_as(id, operation).await
     });

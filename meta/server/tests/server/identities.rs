@@ -314,6 +314,7 @@ fn transactions(own: InodeId, other: InodeId, file: InodeId) -> Vec<CdcOperation
             entry: at(other, "d"),
             attributes: ATTRIBUTES,
             shard: None,
+            default_acl: Default::default(),
         },
         CdcOperation::RemoveDirectory {
             entry: at(other, "d"),

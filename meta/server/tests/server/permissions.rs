@@ -54,6 +54,7 @@ async fn mkdir(
             entry,
             attributes,
             shard: None,
+            default_acl: Default::default(),
         })
         .await?
     {

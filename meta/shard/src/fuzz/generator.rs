@@ -551,6 +551,7 @@ impl ChangeGenerator {
                 parent: self.dir(),
                 attributes: self.attributes(),
                 transaction,
+                default_acl: Default::default(),
             }),
             1 => C::AbandonDirectory(AbandonDirectory { dir, transaction }),
             2 => C::AttachDirectory(AttachDirectory {

@@ -190,7 +190,7 @@ impl ChangeGenerator {
             return C::MarkDeleted(MarkDeleted {
                 dir,
                 name,
-                expected: Some(current).filter(|_| self.below(3) == 0),
+                expected: Some(current.into()).filter(|_| self.below(3) == 0),
                 kind: [MarkerKind::Numbered, MarkerKind::Null][self.below(2) as usize],
             });
         }

@@ -66,6 +66,7 @@ mod tests {
                 parent,
                 attributes: NEW,
                 transaction,
+                default_acl: Default::default(),
             };
             bench.serve(create).unwrap();
         }

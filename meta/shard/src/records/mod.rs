@@ -2,9 +2,9 @@
 
 use eggs_proto::shard::{DraftTerms, LockRange};
 use eggs_proto::{
-    AttributeChange, Attributes, BlockFacts, BlockId, Cookie, Extent, ExtentBody, FileTime,
-    InodeId, InvalidArgument, MODE_MASK, Name, NewAttributes, NewTime, Policy, ReferenceId,
-    Refusal, SPECIAL_MASK, SpecialKind, Time, TransactionId,
+    ACL_MASK, AttributeChange, Attributes, BlockFacts, BlockId, Cookie, Extent, ExtentBody,
+    FileTime, InodeId, InvalidArgument, MODE_MASK, Name, NewAttributes, NewTime, Policy,
+    ReferenceId, Refusal, SpecialKind, Time, TransactionId,
 };
 use serde::{Deserialize, Serialize};
 
@@ -409,7 +409,7 @@ impl CommonAttributes {
         check_mode(chosen.mode)?;
         let now = FileTime::from(now);
         Ok(Self {
-            mode: chosen.mode,
+            mode: chosen.mode & MODE_MASK & !(chosen.umask.unwrap_or(0) & 0o777),
             uid: chosen.uid,
             gid: chosen.gid,
             mtime: chosen.mtime.unwrap_or(now),
@@ -419,17 +419,12 @@ impl CommonAttributes {
         })
     }
 
-    /// Checks and completes the attributes that a client has chosen for a published file.
-    pub(crate) fn published(
-        chosen: &NewAttributes,
-        ctime: Option<FileTime>,
-        now: Time,
-    ) -> Result<Self, Refusal> {
-        let attributes = Self::new(chosen, now)?;
-        Ok(Self {
-            ctime: ctime.unwrap_or(attributes.ctime),
-            ..attributes
-        })
+    /// A writer may say when it has last changed its file.
+    pub(crate) fn with_ctime(self, ctime: Option<FileTime>) -> Self {
+        Self {
+            ctime: ctime.unwrap_or(self.ctime),
+            ..self
+        }
     }
 
     /// Changes the given attributes and sets ctime.
@@ -453,7 +448,7 @@ impl CommonAttributes {
             NewTime::Now => now,
             NewTime::At(time) => time,
         };
-        self.mode = mode.map_or(self.mode, |mode| mode | self.mode & SPECIAL_MASK);
+        self.mode = mode.map_or(self.mode, |mode| mode & MODE_MASK | self.mode & !MODE_MASK);
         self.uid = uid.unwrap_or(self.uid);
         self.gid = gid.unwrap_or(self.gid);
         self.mtime = mtime.map_or(self.mtime, at);
@@ -507,7 +502,7 @@ pub(crate) fn device_number(target: &[u8]) -> Option<u64> {
 }
 
 fn check_mode(mode: u32) -> Result<(), Refusal> {
-    if mode & !MODE_MASK == 0 {
+    if mode & !(MODE_MASK | ACL_MASK) == 0 {
         Ok(())
     } else {
         Err(Refusal::Invalid(InvalidArgument::Mode))

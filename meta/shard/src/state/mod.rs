@@ -1,6 +1,7 @@
 //! Typed access to the state of one shard. Each write also updates the counters and indexes, from
 //! the difference between the old and the new record. So no operation can forget them.
 
+mod acls;
 mod blocks;
 mod cached;
 mod content;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::CommittedFile;
-use eggs_proto::{InodeId, InodeKind, Refusal, TRANSIENT_MS, Time, VERSION_MS_MIN};
+use eggs_proto::{ExpectedFile, InodeId, InodeKind, Refusal, TRANSIENT_MS, Time, VERSION_MS_MIN};
 
 use super::{ArrivingContent, FileOffset, ShardState, StateReader, shorten_note};
 use crate::queries::extents::encoded_bytes;
@@ -48,6 +48,23 @@ pub(super) struct RetiredContent<'a> {
 }
 
 impl StateReader<'_> {
+    /// Refuses with `Changed` unless `current` is the expected file, if one is expected.
+    pub(crate) fn check_expected(
+        self,
+        expected: Option<ExpectedFile>,
+        current: Option<InodeId>,
+    ) -> OpResult<()> {
+        if let Some(ExpectedFile { inode, content }) = expected
+            && (current != Some(inode)
+                || (content.is_some()
+                    && inode.shard() == self.shard
+                    && content != Some(self.file(inode)?.stamp(inode))))
+        {
+            return Err(Refusal::Changed.into());
+        }
+        Ok(())
+    }
+
     /// The inode that has a version of a file now.
     pub(crate) fn find_version(
         self,

@@ -2,7 +2,7 @@
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, from_bytes};
-use eggs_proto::{FileTime, InodeId, Refusal, Xattr, XattrName};
+use eggs_proto::{FileTime, InodeId, Refusal, Xattr, XattrName, xattrs_fit};
 
 use super::{KeyRange, ShardState, StateReader};
 use crate::keys;
@@ -52,13 +52,20 @@ impl ShardState<'_> {
     ) -> OpResult<()> {
         let mut record = self.read().inode(id)?.ok_or(Refusal::NotFound)?;
         record.common_mut().ctime = FileTime::from(self.now);
-        self.put_inode(id, &record)?;
-        let key = keys::xattr(id, name);
-        match value {
-            Some(value) => self.put(keys::XATTRS, &key, &value),
-            None => self.store.delete(keys::XATTRS, &key),
+        self.store_xattr(id, record.common_mut(), name, value.map(|it| it.0))?;
+        Ok(self.put_inode(id, &record)?)
+    }
+
+    /// Refuses an extended attribute that does not fit beside the others of an inode.
+    pub(crate) fn check_room(&self, id: InodeId, name: &XattrName, value: &[u8]) -> OpResult<()> {
+        let all = self.read().xattrs(id)?;
+        let others = all.iter().filter(|other| other.name != *name);
+        let others = others.map(|other| (&other.name, other.value.as_slice()));
+        if xattrs_fit(others.chain([(name, value)])) {
+            Ok(())
+        } else {
+            Err(Refusal::AttributesFull.into())
         }
-        Ok(())
     }
 
     /// Gives an old version the extended attributes of its file.

@@ -40,6 +40,7 @@ pub(crate) const NEW: NewAttributes = NewAttributes {
     gid: 20,
     mtime: None,
     atime: None,
+    umask: None,
 };
 
 pub(crate) type Answer = Result<ShardReply, Refusal>;
@@ -358,6 +359,7 @@ impl Bench {
             parent: ROOT,
             attributes: NEW,
             transaction: TransactionId(counter),
+            default_acl: Default::default(),
         };
         let attach = AttachDirectory {
             parent: ROOT,

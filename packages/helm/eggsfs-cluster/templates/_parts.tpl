@@ -7,7 +7,7 @@ app.kubernetes.io/component: {{ .role }}
 {{- end }}
 
 {{/*
-The address of the metadata pod `number`. The servers take no host names, so kubelet fills in the
+The address of the metadata pod `number`. Storage must not wait for DNS, so kubelet fills in the
 address of the pod's Service from the variables that it gives each container.
 */}}
 {{- define "cluster.host" -}}

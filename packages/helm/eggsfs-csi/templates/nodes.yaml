@@ -55,6 +55,10 @@ spec:
             - --secret-file=/secret/credential
             - --directory={{ $.Values.directory }}
             - --
+            {{- with $.Values.nodes.cache.directory }}
+            - --cache=/cache
+            - --cache-size={{ $.Values.nodes.cache.size }}
+            {{- end }}
             {{- range $.Values.nodes.fuseOptions }}
             - {{ quote . }}
             {{- end }}
@@ -63,8 +67,15 @@ spec:
             - {name: kubelet, mountPath: {{ $kubelet }}, mountPropagation: Bidirectional}
             - {name: secret, mountPath: /secret, readOnly: true}
             - {name: spool, mountPath: /var/tmp}
+            {{- with $.Values.nodes.cache.directory }}
+            - {name: cache, mountPath: /cache}
+            {{- end }}
       volumes:
         - {name: spool, emptyDir: {}}
+        {{- with $.Values.nodes.cache.directory }}
+        - name: cache
+          hostPath: {path: {{ quote . }}, type: DirectoryOrCreate}
+        {{- end }}
         - name: secret
           secret: {secretName: {{ $.Release.Name }}-node, defaultMode: 0400}
           {{- end }}

@@ -30,7 +30,7 @@ fn keep_self_signed(config: &Config) -> io::Result<HttpsAcceptor> {
         }
         Err(_) => {}
     }
-    let address = match config.peers.get(&config.id) {
+    let address = match config.advertised() {
         Some(advertised) if config.http.ip().is_unspecified() => advertised.ip(),
         Some(_) | None => config.http.ip(),
     };

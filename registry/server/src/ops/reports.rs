@@ -4,19 +4,20 @@ use std::time::Instant;
 
 use eggs_machine::LogClock;
 use eggs_proto::ProcessRole::{Gc, Shard};
+use eggs_proto::activity::LoadSources;
 use eggs_proto::activity::{LABEL_BYTES_MAX, to_label};
 use eggs_proto::clock::ClockSample;
 use eggs_proto::damage::DataNews;
 use eggs_proto::registry::{
-    ClockReading, DutyKind, GetClock, GetStorePosition, ListSnapshotDuties, ListWork,
-    ReplaceSchemes, ReportClock, ReportMembers, ReportReplicas, ReportSchemes, ReportSnapshotDuty,
-    ReportSpace, ReportWork, SCHEMES_MAX, SpaceLevel,
+    ClockReading, DutyKind, GetClock, GetLoadSources, GetStorePosition, ListSnapshotDuties,
+    ListWork, ReplaceSchemes, ReportClock, ReportMembers, ReportReplicas, ReportSchemes,
+    ReportSnapshotDuty, ReportSpace, ReportWork, SCHEMES_MAX, SpaceLevel,
 };
 use eggs_proto::replicas::TROUBLES_MAX;
 use eggs_proto::{CallError, CallResult, InvalidArgument, Refusal};
 use eggs_registry_state::{
-    GROUPS_MAX, RegistryCommand, is_news, read_duties, read_members, replica_report,
-    schemes_need_note, space_of,
+    ClusterActivity, GROUPS_MAX, RegistryCommand, is_news, read_duties, read_members,
+    replica_report, schemes_need_note, space_of,
 };
 
 use crate::operation::{
@@ -211,4 +212,17 @@ fn sample_clock(replica: &Replica) -> CallResult<ClockSample> {
         wall: eggs_rpc::clock::wall(),
         voters: u32::try_from(voters.len()).unwrap_or(u32::MAX),
     })
+}
+
+impl Operation for GetLoadSources {
+    const CALLER: Caller<Self> = Caller::Authority;
+    const IS_FORWARDED: bool = false;
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        let sum = cx.read_state(ClusterActivity::read).await?;
+        Ok(sum.map(|it| LoadSources {
+            clients: it.clients,
+            directories: it.directories,
+        }))
+    }
 }

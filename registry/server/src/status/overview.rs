@@ -154,7 +154,8 @@ impl HostFleet<'_> {
     pub(crate) fn list_clients(&self, query: &ListQuery) -> ListPage<ClientJson> {
         let words = |name: &ClientName| {
             let identity = name.identity.as_deref().unwrap_or_default();
-            format!("{} {} {identity}", name.address, name.program)
+            let uid = name.uid.map(|it| it.to_string()).unwrap_or_default();
+            format!("{} {} {identity} {uid}", name.address, name.program)
         };
         let all = self.inventory.activity.iter().flat_map(|sum| &sum.clients);
         let found = all.filter(|(name, _)| query.matches_filter(|| words(name)));

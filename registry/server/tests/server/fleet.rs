@@ -94,6 +94,7 @@ async fn report_load(client: &ClusterClient, host: u32) {
         address: CLIENT.into(),
         program: "eggsfuse".into(),
         identity: Some("team-a".into()),
+        uid: None,
     };
     let report = ActivityReport {
         elapsed_ms: 10_000,

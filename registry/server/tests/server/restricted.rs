@@ -204,6 +204,7 @@ pub fn requests_about(node: NodeId) -> Vec<RegistryRequest> {
         }
         .into(),
         eggs_proto::registry::ListSnapshotDuties.into(),
+        eggs_proto::registry::GetLoadSources.into(),
         eggs_proto::recovery::RecoveryPlan {
             founding: Default::default(),
             time: eggs_proto::Time(0),

@@ -47,7 +47,7 @@ const RIGHTS: &[(&str, &str)] = &[
         "SetServiceState ChangeSetting SetQuota RaiseLevel NoteRecovery IssueIdentity \
          RenewIdentity RevokeIdentity GetRateAllowance ListCertificates ChangeCertificates SignIn \
          SignOut VerifyToken IssueMetricsToken RevokeMetricsToken ListMetricsTokens \
-         Heartbeat/clock",
+         GetLoadSources Heartbeat/clock",
     ),
 ];
 
@@ -83,7 +83,7 @@ fn all_requests(about: &str) -> BTreeMap<&'static str, RegistryRequest> {
     });
     all.insert("Heartbeat/leads", of_leader.clone().into());
     of_leader.clock_and_trust = Some((Time(1), eggs_proto::Checksum(1)));
-    all.insert("Heartbeat/clock", of_leader.into());
+    all.insert("GetLoadSources Heartbeat/clock", of_leader.into());
     let converted = SettingChange::Converted {
         scope: ConversionScope {
             dir: InodeId::ROOT,

@@ -150,6 +150,7 @@ fn the_load_is_summed_per_minute_and_a_client_of_two_servers_counts_once() {
         address: "10.0.0.9".into(),
         program: "eggsfuse".into(),
         identity: None,
+        uid: None,
     };
     let report = |elapsed_ms, queries, micros| {
         let traffic = Traffic {
@@ -165,6 +166,7 @@ fn the_load_is_summed_per_minute_and_a_client_of_two_servers_counts_once() {
             changes: Vec::new(),
             clients: vec![(client.clone(), traffic)],
             clients_total: 1,
+            directories: Vec::new(),
         }
     };
     let (fast, slow) = (report(10_000, 98, 100), report(20_000, 4, 50_000));

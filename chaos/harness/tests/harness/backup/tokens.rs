@@ -60,6 +60,7 @@ async fn one(
         gid: 0,
         mtime: None,
         atime: None,
+        umask: None,
     };
     let mut writer = client.create(dirs[number % dirs.len()], attributes, "tokens");
     let made = writer.publish_as(&token, Replace::Never, AttributeChange::default());

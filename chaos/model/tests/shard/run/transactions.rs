@@ -144,6 +144,7 @@ impl Run {
             parent: at.dir,
             attributes: NEW,
             transaction,
+            default_acl: Default::default(),
         };
         assert_eq!(self.change(create.clone()), Ok(()));
         assert_eq!(self.change(create), Ok(()));

@@ -1,45 +1,50 @@
-//! The cache as readers see it. Blocking threads read, one thread writes; neither blocks a reader
-//! for long.
+//! The cache as readers see it. Blocking threads read, and one thread writes.
 
-use std::fmt;
 use std::fs::File;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::time::{Duration, Instant};
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::time::{Duration, Instant, SystemTime};
 
-use bytes::Bytes;
-use eggs_proto::PAGE_BYTES;
+use bytes::BytesMut;
+use eggs_proto::Time;
 use parking_lot::Mutex;
+use rustix::io::Errno;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::directory::{CacheDirectory, CacheError, io_error};
-use super::format::{ChunkName, FILE_NAME, SLOT_BYTES, SLOT_PAGES, slots_in};
-use super::index::SlotIndex;
-use super::key::ContentKey;
-use super::statistics::CacheStatistics;
-use super::store::{ChunkPages, SlotStore};
+use super::piece::{PieceRange, PieceState, if_present};
+use super::store::{PieceStore, SIZE_FILE, SIZES, StoreReason, provide_directory, to_time};
+use super::{CacheStatistics, ContentKey};
 
-/// Minimum size of a cache, in bytes.
-const CACHE_BYTES_MIN: u64 = 16 << 20;
-/// Maximum size of a cache, in bytes. Its index takes about 40 GB of memory.
-const CACHE_BYTES_MAX: u64 = 16 << 40;
-/// Maximum number of bytes that wait to be written. The cache drops more than that.
-const WAITING_BYTES_MAX: usize = 16 << 20;
-/// Maximum number of ranges that wait to be written.
-const WAITING_MAX: usize = 1024;
-/// Maximum number of concurrent reads.
+/// The subdirectory of this format.
+const FORMAT_NAME: &str = "cache-2";
+/// Most bytes, and most pieces, that wait to be written. The cache drops further ones.
+const WAITING_BYTES_MAX: usize = 64 << 20;
+const WAITING_MAX: usize = 4096;
+/// Most concurrent reads.
 const READS_MAX: usize = 16;
 /// A local disk that does not answer within this time is slower than the cluster.
-const READ_TIMEOUT: Duration = Duration::from_millis(500);
-/// The client does not use the cache for this long after a failure.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// The cache neither reads for this long after a time-out, nor writes after a failure.
 const FAILURE_PAUSE: Duration = Duration::from_secs(10);
 
-/// A cache of file content in a local directory. Clones share it.
+/// Why a directory cannot serve as a cache.
+#[derive(Debug, thiserror::Error)]
+pub enum CacheError {
+    /// The size, in bytes, is out of range.
+    #[error("the cache size of {0} bytes is out of range: choose 16 MiB to 16 TiB")]
+    Size(u64),
+    /// A system call on this directory failed.
+    #[error("cannot use {0} as a cache: {1}; choose a local directory of this user")]
+    Io(PathBuf, io::Error),
+}
+
+/// A cache of file content in a local directory. Clones share it, and so do other processes of the
+/// same user.
 ///
 /// Set it as [`ClientConfig::cache`](crate::ClientConfig::cache):
 ///
@@ -48,114 +53,114 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(10);
 /// use eggs_client::ReadCache;
 ///
 /// let path = std::path::Path::new("/var/cache/eggsfs");
-/// config.cache = Some(ReadCache::open(path, 100 << 30)?);
+/// config.cache = Some(ReadCache::open(path, Some(100 << 30))?);
 /// # Ok(())
 /// # }
 /// ```
 #[derive(Clone)]
 pub struct ReadCache {
-    shared: Arc<CacheState>,
-    fills: SyncSender<CacheFill>,
-    reads: Arc<Semaphore>,
+    pub(super) shared: Arc<CacheState>,
+    fills: SyncSender<(PieceRange, Vec<u8>, Time)>,
+    process: u32,
 }
 
-impl fmt::Debug for ReadCache {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ReadCache").finish_non_exhaustive()
+impl std::fmt::Debug for ReadCache {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("ReadCache").field(&self.shared.dir).finish()
     }
 }
 
-struct CacheState {
-    index: Mutex<SlotIndex>,
-    store: SlotStore,
+pub(super) struct CacheState {
+    pub(super) dir: PathBuf,
+    store: Mutex<PieceStore>,
     counters: Mutex<CacheStatistics>,
+    reads: Arc<Semaphore>,
     /// Bytes that wait to be written.
     waiting: AtomicUsize,
-    paused_until: Mutex<Option<Instant>>,
-    _lock: File,
+    timed_out: LastFailure,
+    write_failed: LastFailure,
+    read_failed: LastFailure,
 }
 
-/// Pages to write to the cache. Only the last page of the content may be short.
-struct CacheFill {
-    key: ContentKey,
-    first_page: u64,
-    bytes: Bytes,
-}
+#[derive(Default)]
+struct LastFailure(Mutex<Option<Instant>>);
 
-/// Pages of a chunk and the slot that contains them.
-struct CachedChunk {
-    slot: u32,
-    name: ChunkName,
-    pages: ChunkPages,
+impl LastFailure {
+    fn is_recent(&self) -> bool {
+        self.0.lock().is_some_and(|at| at.elapsed() < FAILURE_PAUSE)
+    }
 }
 
 impl ReadCache {
-    /// Opens or creates a cache that uses at most `bytes` bytes on disk: 16 MiB to 16 TiB.
+    /// Opens or creates a cache. A size of 16 MiB to 16 TiB applies to all its processes. With
+    /// `None`, it keeps its size, and a new one gets 10 GiB.
     ///
-    /// A full cache needs 100 to 160 bytes of memory for each 64 KiB. Opening reads 3 MB of labels
-    /// per GB. A cache that had another size before starts empty.
+    /// At any size, a process needs about 3 MB of memory for it, and up to 64 MiB while it fills
+    /// it.
     ///
     /// # Errors
-    /// `InUse` while another process uses the directory, `Size` if `bytes` is out of range, `Io` if
-    /// the cache file cannot be created or read. A retry is safe.
-    pub fn open(dir: &Path, bytes: u64) -> Result<Self, CacheError> {
-        if !(CACHE_BYTES_MIN..=CACHE_BYTES_MAX).contains(&bytes) {
-            return Err(CacheError::Size { bytes });
+    /// `Size`, and `Io` for a wrong path. A full or failing disk is no error. A retry is safe.
+    pub fn open(dir: &Path, size: Option<u64>) -> Result<Self, CacheError> {
+        if let Some(bytes) = size.filter(|it| !SIZES.contains(it)) {
+            return Err(CacheError::Size(bytes));
         }
-        let slots = slots_in(bytes);
-        let CacheDirectory { file, lock } = CacheDirectory::lock(dir)?;
-        let path = dir.join(FILE_NAME);
-        let store = SlotStore::open(file, slots).map_err(io_error("prepare", &path))?;
-        let mut index = SlotIndex::new(slots);
-        store
-            .scan_labels(|slot, label| {
-                index.set_slot(slot, Some((label.name, label.present)));
-            })
-            .map_err(io_error("read", &path))?;
-        let shared = Arc::new(CacheState {
-            index: Mutex::new(index),
-            store,
-            counters: Mutex::default(),
-            waiting: AtomicUsize::new(0),
-            paused_until: Mutex::default(),
-            _lock: lock,
+        let failed = |error| CacheError::Io(dir.into(), error);
+        let own = std::path::absolute(dir).map_err(failed)?.join(FORMAT_NAME);
+        let prepared = provide_directory(&own).and_then(|()| {
+            let (path, text) = (own.join(SIZE_FILE), size.map(|it| it.to_string()));
+            text.filter(|it| std::fs::read_to_string(&path).ok().as_ref() != Some(it))
+                .map_or(Ok(()), |it| std::fs::write(&path, it))
         });
-        let (fills, filled) = sync_channel(WAITING_MAX);
-        let filler = shared.clone();
+        if let Err(error) = prepared {
+            match Errno::from_io_error(&error) {
+                Some(Errno::NOSPC | Errno::DQUOT | Errno::IO | Errno::ROFS | Errno::UCLEAN) => {
+                    tracing::warn!(%error, "the disk of the read cache is full or failing")
+                }
+                Some(_) | None => return Err(failed(error)),
+            }
+        }
+        Self::start(own, size).map_err(failed)
+    }
+
+    fn start(dir: PathBuf, size: Option<u64>) -> io::Result<Self> {
+        let shared = Arc::new(CacheState {
+            store: PieceStore::new(dir.clone(), size).into(),
+            dir,
+            counters: Mutex::default(),
+            reads: Semaphore::new(READS_MAX).into(),
+            waiting: AtomicUsize::new(0),
+            timed_out: LastFailure::default(),
+            write_failed: LastFailure::default(),
+            read_failed: LastFailure::default(),
+        });
+        let ((fills, queue), state) =
+            (sync_channel::<(_, Vec<u8>, _)>(WAITING_MAX), shared.clone());
         std::thread::Builder::new()
             .name("read-cache".to_owned())
-            .spawn(move || filler.run_filler(&filled))
-            .map_err(io_error("start a thread for", &path))?;
+            .spawn(move || {
+                let _logged = state.change_store(|store| store.make_room(0, Time(0)));
+                for (piece, bytes, at) in queue {
+                    state.write_piece(&piece, &bytes, at);
+                }
+            })?;
         Ok(Self {
             shared,
             fills,
-            reads: Arc::new(Semaphore::new(READS_MAX)),
+            process: std::process::id(),
         })
     }
 
-    /// Like [`ReadCache::open`], but returns `None` and logs a warning while another process uses
-    /// the directory.
-    ///
-    /// # Errors
-    /// As [`ReadCache::open`], except for `InUse`. A retry is safe.
-    pub fn open_unless_in_use(dir: &Path, bytes: u64) -> Result<Option<Self>, CacheError> {
-        match Self::open(dir, bytes) {
-            Ok(cache) => Ok(Some(cache)),
-            Err(error @ CacheError::InUse { .. }) => {
-                tracing::warn!(%error, "reading without a cache on disk");
-                Ok(None)
-            }
-            Err(error) => Err(error),
+    /// A forked child has neither the thread of its parent, nor may it touch its locks.
+    pub(crate) fn for_this_process(self) -> io::Result<Self> {
+        if self.process == std::process::id() {
+            return Ok(self);
         }
+        Self::start(std::mem::ManuallyDrop::new(self).shared.dir.clone(), None)
     }
 
-    /// Returns counters since the cache was opened.
+    /// Returns the counters of this process.
     pub fn statistics(&self) -> CacheStatistics {
-        let used = self.shared.index.lock().used_slots() as u64;
-        CacheStatistics {
-            used_bytes: used * SLOT_BYTES as u64,
-            ..*self.shared.counters.lock()
-        }
+        *self.shared.counters.lock()
     }
 
     /// Waits until the cache has written everything read so far, at most for `limit`.
@@ -170,200 +175,113 @@ impl ReadCache {
         let _in_time = timeout(limit, settled).await;
     }
 
-    /// Returns a range of the content, if the cache has all of it.
-    pub(crate) async fn get(&self, key: ContentKey, range: Range<u64>) -> Option<Bytes> {
-        let bytes = self.try_get(key, range).await;
-        let mut counters = self.shared.counters.lock();
-        match &bytes {
-            Some(bytes) => {
-                counters.hits += 1;
-                counters.hit_bytes += bytes.len() as u64;
+    /// Fills the empty `memory` with whole pages, if the cache has all of them. Otherwise it stays
+    /// empty, and may have lost its capacity.
+    pub(crate) async fn get(&self, key: ContentKey, pages: Range<u64>, memory: &mut BytesMut) {
+        let (state, shared) = (self.shared.clone(), &self.shared);
+        let read = async {
+            if shared.timed_out.is_recent() {
+                return;
             }
-            None => counters.misses += 1,
-        }
-        bytes
-    }
-
-    async fn try_get(&self, key: ContentKey, range: Range<u64>) -> Option<Bytes> {
-        if self.shared.is_paused() {
-            return None;
-        }
-        let first = range.start / PAGE_BYTES as u64;
-        let found = self
-            .shared
-            .find_chunks(key, first..range.end.div_ceil(PAGE_BYTES as u64))?;
-        let (shared, reads) = (self.shared.clone(), self.reads.clone());
-        let read = async move {
-            let permit = reads.acquire_owned().await.ok()?;
+            let (permit, mut room) = (
+                state.reads.clone().acquire_owned().await,
+                std::mem::take(memory),
+            );
             let read = tokio::task::spawn_blocking(move || {
-                let _until_read = permit;
-                shared.read_chunks(&found)
+                match (state.read_pieces(key, pages, &mut room), permit).0 {
+                    Ok(PieceState::Intact) => return room,
+                    Ok(PieceState::Missing) => {}
+                    Ok(PieceState::Damaged) => state.counters.lock().damaged += 1,
+                    Err(error) => state.note_failure(&state.read_failed, &error),
+                }
+                room.clear();
+                room
             });
-            read.await.ok()
+            *memory = read.await.unwrap_or_default();
         };
-        match timeout(READ_TIMEOUT, read).await {
-            Ok(Some(Ok(bytes))) => {
-                let skip = (range.start - first * PAGE_BYTES as u64) as usize;
-                let len = (range.end - range.start) as usize;
-                bytes.map(|bytes| bytes.slice(skip..skip + len))
-            }
-            Ok(Some(Err(error))) => {
-                self.shared.pause_after(&error);
-                None
-            }
-            Ok(None) => None, // the runtime is shutting down
-            Err(_) => {
-                self.shared.pause_after(&io::ErrorKind::TimedOut.into());
-                None
-            }
+        if timeout(READ_TIMEOUT, read).await.is_err() {
+            shared.note_failure(&shared.timed_out, &ErrorKind::TimedOut.into());
+        }
+        let mut counters = shared.counters.lock();
+        counters.hit_bytes += memory.len() as u64;
+        if memory.is_empty() {
+            counters.misses += 1;
+        } else {
+            counters.hits += 1;
         }
     }
 
-    /// Writes bytes of some content in the background. They start at byte `from` of its `size`
-    /// bytes.
-    ///
-    /// Leaves out partial pages. Never waits: drops the bytes if too many are waiting.
-    pub(crate) fn put(&self, key: ContentKey, size: u64, from: u64, bytes: &Bytes) {
-        let page = PAGE_BYTES as u64;
-        let to = from + bytes.len() as u64;
-        let first_page = from.div_ceil(page);
-        let end = if to == size { to } else { to / page * page };
-        let start = first_page * page;
-        if start >= end {
-            return;
-        }
-        let bytes = bytes.slice((start - from) as usize..(end - from) as usize);
-        let len = bytes.len();
-        let fill = CacheFill {
-            key,
-            first_page,
-            bytes,
-        };
-        let before = self.shared.waiting.fetch_add(len, Ordering::AcqRel);
-        let fits = before + len <= WAITING_BYTES_MAX && !self.shared.is_paused();
-        if !fits || self.fills.try_send(fill).is_err() {
-            self.shared.waiting.fetch_sub(len, Ordering::AcqRel);
-            self.shared.counters.lock().dropped_bytes += len as u64;
+    /// Offers whole pages that begin at the byte `from`. It never waits.
+    pub(crate) fn put(&self, key: ContentKey, from: u64, pages: &[u8]) {
+        let (shared, now) = (&self.shared, to_time(SystemTime::now()));
+        for piece in PieceRange::split(key, from..from + pages.len() as u64) {
+            let bytes = &pages[(piece.bytes.start - from) as usize..][..piece.len()];
+            let fits = shared.waiting.fetch_add(bytes.len(), Ordering::AcqRel) + bytes.len()
+                <= WAITING_BYTES_MAX;
+            if !fits || self.fills.try_send((piece, bytes.to_vec(), now)).is_err() {
+                shared.waiting.fetch_sub(bytes.len(), Ordering::AcqRel);
+                shared.counters.lock().dropped_bytes += bytes.len() as u64;
+            }
         }
     }
 }
 
 impl CacheState {
-    /// Returns the slots of these pages, if the cache has all of them.
-    fn find_chunks(&self, key: ContentKey, pages: Range<u64>) -> Option<Vec<CachedChunk>> {
-        let mut index = self.index.lock();
-        chunks_of(key, pages)
-            .map(|(name, pages)| {
-                let slot = index.find_slot(&name, pages.bit_mask())?;
-                Some(CachedChunk { slot, name, pages })
-            })
-            .collect()
-    }
-
-    /// Reads and verifies the pages. Returns `None` if any of them is damaged.
-    fn read_chunks(&self, found: &[CachedChunk]) -> io::Result<Option<Bytes>> {
-        let pages: usize = found.iter().map(|found| found.pages.count).sum();
-        let mut bytes = vec![0; pages * PAGE_BYTES];
-        let mut rest = &mut bytes[..];
-        for CachedChunk { slot, name, pages } in found {
-            let (out, others) = rest.split_at_mut(pages.count * PAGE_BYTES);
-            rest = others;
-            if !self.store.read_pages(*slot, name, *pages, out)? {
-                self.index.lock().clear_slot(*slot, name);
-                self.counters.lock().damaged += 1;
-                return Ok(None);
-            }
-        }
-        Ok(Some(bytes.into()))
-    }
-
-    /// Main loop of the writing thread.
-    fn run_filler(&self, fills: &Receiver<CacheFill>) {
-        while let Ok(fill) = fills.recv() {
-            let len = fill.bytes.len();
-            if self.is_paused() {
-                self.counters.lock().dropped_bytes += len as u64;
-            } else {
-                match self.write_fill(&fill) {
-                    Ok(()) => self.counters.lock().filled_bytes += len as u64,
-                    Err(error) => self.pause_after(&error),
-                }
-            }
-            self.waiting.fetch_sub(len, Ordering::AcqRel);
-        }
-    }
-
-    fn write_fill(&self, fill: &CacheFill) -> io::Result<()> {
-        let mut whole = fill.bytes.clone();
-        if whole.len() % PAGE_BYTES != 0 {
-            let mut padded = Vec::from(whole);
-            padded.resize(padded.len().next_multiple_of(PAGE_BYTES), 0);
-            whole = padded.into();
-        }
-        let end = fill.first_page + (whole.len() / PAGE_BYTES) as u64;
-        for (name, pages) in chunks_of(fill.key, fill.first_page..end) {
-            let bytes = whole.split_to(pages.count * PAGE_BYTES);
-            let Some(placed) = self.index.lock().assign_slot(&name) else {
-                return Ok(());
+    fn read_pieces(
+        &self,
+        key: ContentKey,
+        pages: Range<u64>,
+        room: &mut BytesMut,
+    ) -> io::Result<PieceState> {
+        let now = SystemTime::now();
+        for piece in PieceRange::split(key, pages.clone()) {
+            let Some(file) = if_present(File::open(piece.path_in(&self.dir)))? else {
+                return Ok(PieceState::Missing);
             };
-            self.counters.lock().evicted += u64::from(placed.evicted);
-            if placed.present & pages.bit_mask() == pages.bit_mask() {
-                continue;
+            let start = room.len();
+            room.resize(start + piece.len(), 0);
+            let found = piece.read_pages(&file, &mut room[start..])?;
+            if found != PieceState::Intact {
+                return Ok(found);
             }
-            let written =
-                self.store
-                    .write_pages(placed.slot, &name, placed.present, pages.first, &bytes);
-            match written {
-                Ok(present) => {
-                    self.index
-                        .lock()
-                        .set_slot(placed.slot, Some((name, present)));
-                }
-                Err(error) => {
-                    self.index.lock().clear_slot(placed.slot, &name);
-                    return Err(error);
-                }
-            }
+            let _a_read_only_disk_still_serves = file.set_modified(now);
         }
-        Ok(())
+        let _likewise = File::open(self.dir.join(SIZE_FILE)).and_then(|it| it.set_modified(now));
+        room.resize((pages.end - pages.start) as usize, 0);
+        Ok(PieceState::Intact)
     }
 
-    fn is_paused(&self) -> bool {
-        let until = self.paused_until.lock();
-        until.is_some_and(|until| Instant::now() < until)
+    fn write_piece(&self, piece: &PieceRange, bytes: &[u8], missed: Time) {
+        let store =
+            || self.change_store(|it| it.store_pages(piece, bytes, StoreReason::Missed(missed)));
+        match (!self.write_failed.is_recent()).then(store) {
+            Some(Ok(true)) => self.counters.lock().filled_bytes += bytes.len() as u64,
+            Some(Ok(false)) => {}
+            Some(Err(_)) | None => self.counters.lock().dropped_bytes += bytes.len() as u64,
+        }
+        self.waiting.fetch_sub(bytes.len(), Ordering::AcqRel);
     }
 
-    /// Stops using the cache for a while after a failure.
-    fn pause_after(&self, error: &io::Error) {
+    pub(super) fn change_store<T>(
+        &self,
+        change: impl FnOnce(&mut PieceStore) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let mut store = self.store.lock();
+        let changed = store
+            .with_lock(change)
+            .inspect_err(|error| self.note_failure(&self.write_failed, error));
+        let mut counters = self.counters.lock();
+        (counters.evicted, counters.used_bytes) = (store.evicted, store.ledger.total().all);
+        changed
+    }
+
+    fn note_failure(&self, kind: &LastFailure, error: &io::Error) {
         self.counters.lock().failures += 1;
-        let now = Instant::now();
-        let mut until = self.paused_until.lock();
-        if until.is_none_or(|until| until <= now) {
-            tracing::warn!(%error, "the read cache failed; not using it for 10 seconds");
+        if !kind.is_recent() {
+            tracing::warn!(%error, dir = %self.dir.display(), "the read cache failed; reading from the cluster");
+            *kind.0.lock() = Some(Instant::now());
         }
-        *until = Some(now + FAILURE_PAUSE);
     }
-}
-
-/// Returns the chunks that contain these pages, and which of their pages.
-fn chunks_of(key: ContentKey, pages: Range<u64>) -> impl Iterator<Item = (ChunkName, ChunkPages)> {
-    let per_chunk = SLOT_PAGES as u64;
-    let numbers = pages.start / per_chunk..pages.end.div_ceil(per_chunk);
-    numbers.map(move |number| {
-        let begin = number * per_chunk;
-        let first = pages.start.max(begin);
-        let end = pages.end.min(begin + per_chunk);
-        let name = ChunkName {
-            key: key.0,
-            // An extent has at most 2^14 chunks.
-            chunk: u32::try_from(number).unwrap_or(u32::MAX),
-        };
-        let pages = ChunkPages {
-            first: (first - begin) as usize,
-            count: (end - first) as usize,
-        };
-        (name, pages)
-    })
 }
 
 #[cfg(test)]

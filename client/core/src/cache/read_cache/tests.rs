@@ -1,153 +1,190 @@
-//! The whole cache, with real files.
+//! The whole cache, with real files. Two instances stand for two processes.
 
-use std::os::unix::fs::FileExt as _;
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt as _;
 
+use rand::seq::SliceRandom as _;
+use rand::{SeedableRng as _, rngs::StdRng};
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 
+use super::super::piece::PAGE;
 use super::*;
-use crate::cache::format::FILE_PREFIX;
 
 const MIB: u64 = 1 << 20;
-const KEY: ContentKey = ContentKey(0x1234_5678_9abc << 40);
-type Spoil = fn(&File);
+const SIZE: u64 = 32 * MIB;
+const LONG: Duration = Duration::from_secs(120);
 
-const LONG: Duration = Duration::from_secs(20);
-
-fn content(key: ContentKey, range: Range<u64>) -> Bytes {
-    let byte = |at: u64| ((at / 3) ^ key.0 as u64 ^ (at >> 13)) as u8;
-    range.map(byte).collect::<Vec<_>>().into()
+fn open(dir: &Path) -> ReadCache {
+    ReadCache::open(dir, Some(SIZE)).unwrap()
 }
 
-async fn put(cache: &ReadCache, key: ContentKey, size: u64, range: Range<u64>) {
-    cache.put(key, size, range.start, &content(key, range));
-    cache.wait_for_writes(LONG).await;
+fn data_set(name: u8, bytes: u64, size: u64) -> Vec<ContentKey> {
+    let hash = |number| xxhash_rust::xxh64::xxh64(&[name], number).into();
+    Vec::from_iter((0..bytes / size).map(|number| ContentKey {
+        hash: hash(number),
+        size,
+    }))
 }
 
-/// Opens the cache as soon as its previous user has released the lock.
-fn open(dir: &Path, bytes: u64) -> ReadCache {
-    let began = Instant::now();
-    loop {
-        match ReadCache::open(dir, bytes) {
-            Ok(cache) => return cache,
-            Err(CacheError::InUse { .. }) if began.elapsed() < LONG => {
-                std::thread::sleep(Duration::from_millis(1));
-            }
-            Err(error) => panic!("{error}"),
+/// Reads as a client does. Returns true for a hit.
+async fn read(cache: &ReadCache, key: ContentKey, pages: Range<u64>) -> bool {
+    let page = |number: u64| (key.hash + u128::from(number)).to_le_bytes().repeat(256);
+    let (mut expected, mut found) = (
+        Vec::from_iter(pages.clone().map(page)).concat(),
+        BytesMut::new(),
+    );
+    expected
+        .iter_mut()
+        .skip((key.size - pages.start * PAGE) as usize)
+        .for_each(|byte| *byte = 0);
+    cache
+        .get(key, pages.start * PAGE..pages.end * PAGE, &mut found)
+        .await;
+    if found.is_empty() {
+        cache.put(key, pages.start * PAGE, &expected);
+        cache.wait_for_writes(LONG).await;
+    }
+    assert!(found.is_empty() || found == expected);
+    !found.is_empty()
+}
+
+/// Returns the share of hits.
+async fn run_epoch(caches: &[ReadCache], files: &[ContentKey]) -> f64 {
+    let (mut hits, mut all) = (0, 0);
+    for (key, cache) in files.iter().zip(caches.iter().cycle()) {
+        let end = key.size.div_ceil(PAGE);
+        for pages in (0..end)
+            .step_by(100)
+            .map(|first| first..end.min(first + 100))
+        {
+            all += pages.end - pages.start;
+            hits += (pages.end - pages.start) * u64::from(read(cache, *key, pages).await);
         }
+    }
+    hits as f64 / all as f64
+}
+
+fn list_files(path: &Path) -> Vec<PathBuf> {
+    path.read_dir().map_or(vec![path.into()], |all| {
+        all.flat_map(|it| list_files(&it.unwrap().path())).collect()
+    })
+}
+
+fn space_of(dir: &Path) -> u64 {
+    list_files(dir)
+        .iter()
+        .map(|it| it.metadata().unwrap().blocks() * 512)
+        .sum()
+}
+
+#[tokio::test]
+async fn epochs_find_nine_tenths_of_what_fits_and_a_new_data_set_takes_over() {
+    for (halves, size, is_shuffled) in [
+        (3, 110_000, false),
+        (3, 110_000, true),
+        (8, 110_000, true),
+        (3, 4 * MIB, false),
+        (3, 4 * MIB, true),
+    ] {
+        let (dir, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(0));
+        let (caches, mut files) = (
+            [(); 2].map(|()| open(dir.path())),
+            data_set(0, SIZE * halves / 2, size),
+        );
+        for epoch in 0..4 {
+            if is_shuffled {
+                files.shuffle(&mut random);
+            }
+            let share = run_epoch(&caches, &files).await * halves as f64 / 2.0;
+            assert!(
+                epoch == 0 || share >= 0.9,
+                "{halves}, {size}, {is_shuffled}: {share} in epoch {epoch}"
+            );
+        }
+        // Content that others still read delays that by one epoch, and stays.
+        let (hot, new) = (data_set(1, SIZE / 4, size), data_set(2, SIZE / 2, size));
+        for (files, epochs) in [(hot.clone(), 2), ([hot, new].concat(), 3)] {
+            for _ in 0..epochs {
+                run_epoch(&caches, &files).await;
+            }
+            let share = run_epoch(&caches, &files).await;
+            assert!(
+                share >= 0.9,
+                "{halves}, {size}, {is_shuffled}: {share} after {epochs} epochs"
+            );
+        }
+        assert!(space_of(dir.path()) <= SIZE + 4 * PAGE);
     }
 }
 
-fn file(dir: &Path) -> PathBuf {
-    dir.join(FILE_NAME)
-}
-
 #[tokio::test]
-async fn cached_pages_survive_reopening() {
+async fn pages_survive_reopening_and_a_smaller_size_evicts() {
     let dir = tempfile::tempdir().unwrap();
-    let cache = open(dir.path(), 16 * MIB);
-    let size = 300_001;
-    put(&cache, KEY, size, 1000..200_000).await;
-    put(&cache, KEY, size, 250_000..size).await;
-    let expect = async |cache: &ReadCache| {
-        for (range, there) in [
-            (4096..196_608, true),
-            (5000..5001, true),
-            (65_000..140_000, true),
-            (1000..5000, false),
-            (190_000..199_000, false),
-            (190_000..260_000, false),
-            (253_952..size, true),
-            (size - 1..size, true),
-        ] {
-            let found = cache.get(KEY, range.clone()).await;
-            let expected = there.then(|| content(KEY, range.clone()));
-            assert!(found == expected, "{range:?}");
-        }
-        assert_eq!(cache.get(ContentKey(1), 4096..8192).await, None);
-    };
-    expect(&cache).await;
-    let counted = cache.statistics();
-    assert_eq!((counted.hits, counted.misses), (5, 4));
-    drop(cache);
-    expect(&open(dir.path(), 16 * MIB)).await;
-    // A cache of another size starts empty.
-    let larger = open(dir.path(), 17 * MIB);
-    assert_eq!(larger.statistics().used_bytes, 0);
-}
-
-#[tokio::test]
-async fn eviction_respects_the_size_limit_and_keeps_hot_pages() {
-    let dir = tempfile::tempdir().unwrap();
-    let cache = open(dir.path(), 16 * MIB);
-    let favourite = ContentKey(7);
-    put(&cache, favourite, MIB, 0..MIB).await;
-    for number in 100..140 {
-        assert!(cache.get(favourite, 0..MIB).await.is_some(), "{number}");
-        put(&cache, ContentKey(number), MIB, 0..MIB).await;
+    let files = data_set(0, SIZE, MIB + 1);
+    for (pages, is_hit) in [
+        (1..48, false),
+        (2..3, true),
+        (0..2, false),
+        (250..257, false),
+        (256..257, true),
+        (40..251, false),
+        (0..257, true),
+    ] {
+        assert_eq!(
+            read(&open(dir.path()), files[0], pages.clone()).await,
+            is_hit,
+            "{pages:?}"
+        );
     }
-    let counted = cache.statistics();
-    assert!(counted.evicted > 20 * 16, "{counted:?}");
-    assert!(counted.used_bytes <= 16 * MIB);
-    let on_disk = std::fs::metadata(file(dir.path())).unwrap();
-    assert!(on_disk.len() <= 16 * MIB);
-    assert_eq!(cache.get(ContentKey(100), 0..MIB).await, None);
-    assert!(cache.get(ContentKey(139), 0..MIB).await.is_some());
+    run_epoch(&[open(dir.path())], &files).await;
+    let caches = [Some(SIZE / 2), None].map(|size| ReadCache::open(dir.path(), size).unwrap());
+    assert!(run_epoch(&caches, &files).await > 0.4);
+    assert!(space_of(dir.path()) <= SIZE / 2 + 4 * PAGE);
+    for size in [0, MIB, 17 << 40] {
+        assert!(matches!(
+            ReadCache::open(dir.path(), Some(size)),
+            Err(CacheError::Size(_))
+        ));
+    }
+    assert!(matches!(
+        ReadCache::open("/proc/nowhere".as_ref(), None),
+        Err(CacheError::Io(..))
+    ));
 }
 
 #[tokio::test]
-async fn torn_garbled_and_cut_files_are_misses() {
+async fn damaged_files_are_misses_and_heal() {
     let dir = tempfile::tempdir().unwrap();
-    let spoil: [(&str, Spoil); 5] = [
-        ("empty", |file| file.set_len(0).unwrap()),
-        ("cut", |file| file.set_len(3 * MIB).unwrap()),
-        ("garbage all over", |file| {
-            let garbage = vec![0xa5; 64 << 10];
-            for at in 0..256 {
-                file.write_all_at(&garbage, at * garbage.len() as u64)
-                    .unwrap();
-            }
-        }),
-        ("labels are gone", |file| {
-            file.write_all_at(&vec![0; 64 << 10], 4096).unwrap();
-        }),
-        ("content is gone", |file| {
-            file.write_all_at(&vec![0; MIB as usize * 2], 64 << 10)
-                .unwrap();
-        }),
+    let (caches, files) = ([open(dir.path())], data_set(0, MIB, 110_000));
+    let spoilers: [fn(&mut Vec<u8>); 4] = [
+        |it| it[0] ^= 1,
+        |it| it.fill(0xa5),
+        |it| it.truncate(50_000),
+        Vec::clear,
     ];
-    for (what, spoil) in spoil {
-        let cache = open(dir.path(), 16 * MIB);
-        put(&cache, KEY, MIB, 0..MIB).await;
-        assert!(cache.get(KEY, 0..MIB).await.is_some(), "{what}");
-        drop(cache);
-        let lock = open(dir.path(), 16 * MIB); // stops the writing thread
-        spoil(&File::options().write(true).open(file(dir.path())).unwrap());
-        drop(lock);
-        let cache = open(dir.path(), 16 * MIB);
-        for at in 0..16 {
-            let part = at * (64 << 10)..(at + 1) * (64 << 10);
-            assert_eq!(cache.get(KEY, part).await, None, "{what}");
+    run_epoch(&caches, &files).await;
+    for spoil in spoilers {
+        for path in list_files(dir.path()) {
+            let mut bytes = std::fs::read(&path).unwrap();
+            spoil(&mut bytes);
+            std::fs::write(path, bytes).unwrap();
         }
-        // The cache still works.
-        put(&cache, KEY, MIB, 0..MIB).await;
-        assert!(cache.get(KEY, 0..MIB).await.is_some(), "{what}");
+        assert_eq!(
+            [
+                run_epoch(&caches, &files).await,
+                run_epoch(&caches, &files).await
+            ],
+            [0.0, 1.0]
+        );
     }
-}
-
-#[tokio::test]
-async fn external_changes_to_the_cache_file_are_detected() {
-    let dir = tempfile::tempdir().unwrap();
-    let cache = open(dir.path(), 16 * MIB);
-    put(&cache, KEY, MIB, 0..MIB).await;
-    let writer = File::options().write(true).open(file(dir.path())).unwrap();
-    let slots = crate::cache::format::slots_at(slots_in(16 * MIB));
-    writer
-        .write_all_at(b"x", slots + 3 * (64 << 10) + 70)
-        .unwrap();
-    assert_eq!(cache.get(KEY, 0..MIB).await, None);
-    assert_eq!(cache.statistics().damaged, 1);
-    assert!(cache.get(KEY, 0..3 * (64 << 10)).await.is_some());
+    std::fs::remove_dir_all(&dir).unwrap();
+    assert_eq!(
+        [
+            run_epoch(&caches, &files).await,
+            run_epoch(&caches, &files).await
+        ],
+        [0.0, 1.0]
+    );
+    assert_eq!(caches[0].statistics().damaged, 2 * files.len() as u64);
 }
 
 /// Unmounts on drop, also when the test fails.
@@ -160,53 +197,44 @@ impl Drop for Mounted<'_> {
 }
 
 #[tokio::test]
-async fn full_disk_pauses_the_cache_and_keeps_its_content() {
+async fn full_disk_serves_what_it_has() {
     let dir = tempfile::tempdir().unwrap();
-    let options = Some(c"size=4m");
-    if mount("none", dir.path(), "tmpfs", MountFlags::empty(), options).is_err() {
-        eprintln!("skipped: mounting needs root");
-        return;
+    if mount(
+        "none",
+        dir.path(),
+        "tmpfs",
+        MountFlags::empty(),
+        Some(c"size=8m"),
+    )
+    .is_err()
+    {
+        return eprintln!("skipped: mounting needs root");
     }
-    let _mounted = Mounted(dir.path());
-    let cache = open(dir.path(), 16 * MIB);
-    put(&cache, KEY, MIB, 0..MIB).await;
-    for number in 0..6 {
-        put(&cache, ContentKey(number), MIB, 0..MIB).await;
-    }
-    let counted = cache.statistics();
-    assert!(
-        counted.failures >= 1 && counted.dropped_bytes > 0,
-        "{counted:?}"
+    let (_mounted, files) = (Mounted(dir.path()), data_set(0, 16 * MIB, 110_000));
+    run_epoch(&[open(dir.path())], &files).await;
+    std::fs::write(dir.path().join("other"), vec![1; MIB as usize]).unwrap_err();
+    assert!(run_epoch(&[open(dir.path())], &files).await > 0.45);
+    assert_eq!(
+        run_epoch(&[open(&dir.path().join("new"))], &files[..2]).await,
+        0.0
     );
-    assert_eq!(cache.get(KEY, 0..MIB).await, None, "left alone");
-    *cache.shared.paused_until.lock() = None;
-    assert!(cache.get(KEY, 0..MIB).await.is_some());
-    for number in 0..6 {
-        let found = cache.get(ContentKey(number), 0..MIB).await;
-        assert!(found.is_none_or(|bytes| bytes == content(ContentKey(number), 0..MIB)));
-    }
 }
 
 #[tokio::test]
-async fn write_queue_is_bounded() {
+async fn stopped_writer_delays_no_read_and_bounds_the_queue() {
     let dir = tempfile::tempdir().unwrap();
-    let cache = open(dir.path(), 64 * MIB);
-    let bytes = content(KEY, 0..8 * MIB);
-    for number in 0..100 {
-        cache.put(ContentKey(number), 8 * MIB, 0, &bytes);
-        assert!(cache.shared.waiting.load(Ordering::Acquire) <= WAITING_BYTES_MAX);
-    }
-    assert!(cache.statistics().dropped_bytes > 0);
+    let (cache, files) = (open(dir.path()), data_set(0, 100 * MIB, MIB));
+    read(&cache, files[0], 0..1).await;
+    let other = File::open(cache.shared.dir.join("ledger")).unwrap();
+    other.lock().unwrap();
+    files[1..]
+        .iter()
+        .for_each(|key| cache.put(*key, 0, &vec![1; MIB as usize]));
+    assert_eq!(
+        cache.statistics().dropped_bytes,
+        99 * MIB - WAITING_BYTES_MAX as u64
+    );
+    assert!(read(&cache, files[0], 0..1).await);
+    drop(other);
     cache.wait_for_writes(LONG).await;
-    assert_eq!(cache.shared.waiting.load(Ordering::Acquire), 0);
-}
-
-#[test]
-fn sizes_out_of_bounds_are_refused() {
-    let dir = tempfile::tempdir().unwrap();
-    for bytes in [0, MIB, 17 << 40, u64::MAX] {
-        let refused = ReadCache::open(dir.path(), bytes);
-        assert!(matches!(refused, Err(CacheError::Size { .. })), "{bytes}");
-    }
-    assert!(file(dir.path()).to_string_lossy().contains(FILE_PREFIX));
 }

@@ -162,10 +162,10 @@ impl ServiceHealth {
             } else if record.suspicion.is_some() || record.banned_for(now).is_some() {
                 avoided.slow.push(*service);
             }
-            if let Some(suspicion) = &mut record.suspicion {
-                if suspicion.is_probe_due(now) {
-                    avoided.probes_due.push(*service);
-                }
+            if let Some(suspicion) = &mut record.suspicion
+                && suspicion.is_probe_due(now)
+            {
+                avoided.probes_due.push(*service);
             }
         }
         avoided.failed.sort_unstable();

@@ -93,3 +93,7 @@ pub struct RevokeMetricsToken(pub String);
 /// Returns all metrics tokens, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListMetricsTokens;
+
+/// Asks who causes the load. The answer is `None` until the leader has heard from the servers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GetLoadSources;

@@ -11,6 +11,7 @@ mod status;
 
 use serde::{Deserialize, Serialize};
 
+use crate::activity::LoadSources;
 use crate::authority::{CertificateChange, CertificateList};
 use crate::damage::{DataNews, DataStatus};
 use crate::location::{ClaimVerdicts, DiskReview, LocationClaim, ReviewProgress};
@@ -117,6 +118,7 @@ macro_rules! registry_requests {
             ListMetricsTokens(ListMetricsTokens) -> Vec<DashboardGrant>,
             ReportSnapshotDuty(ReportSnapshotDuty) -> (),
             ListSnapshotDuties(ListSnapshotDuties) -> Vec<DutyStatus>,
+            GetLoadSources(GetLoadSources) -> Option<LoadSources>,
         }
     };
 }
@@ -181,4 +183,5 @@ define_replies! {
     MapChanges(MapChanges),
     Nodes(Vec<NodeId>),
     Duties(Vec<DutyStatus>),
+    Load(Option<LoadSources>),
 }

@@ -51,6 +51,7 @@ impl ShardChange {
                 entry: make.entry.clone(),
                 attributes: make.attributes,
                 shard: Some(make.entry.dir.shard()),
+                default_acl: Default::default(),
             },
             Self::RemoveSubdirectory(remove) => CdcOperation::RemoveDirectory {
                 entry: remove.entry.clone(),

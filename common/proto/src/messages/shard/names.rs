@@ -48,8 +48,8 @@ pub struct UnlinkFile {
     pub dir: InodeId,
     /// The name.
     pub name: Name,
-    /// Refuse with `Changed` unless the name refers to this inode.
-    pub expected: Option<InodeId>,
+    /// Refuse with `Changed` unless the name refers to this file.
+    pub expected: Option<crate::ExpectedFile>,
 }
 
 /// Gives a file or symlink another name in the directory that has its first one (a hard link).

@@ -30,7 +30,7 @@ pub enum InodeHolder {
 }
 
 /// The holder and owner of an inode.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeldInode {
     /// What holds it.
     pub holder: InodeHolder,

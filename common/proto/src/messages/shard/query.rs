@@ -238,3 +238,43 @@ pub enum ShardQuery {
         file: InodeId,
     },
 }
+
+impl ShardQuery {
+    /// The inode that it is about; `None` if it is about the whole shard.
+    pub fn subject(&self) -> Option<InodeId> {
+        match self {
+            Self::Lookup { dir, .. }
+            | Self::List { dir, .. }
+            | Self::ListImages { dir, .. }
+            | Self::Directory { dir }
+            | Self::Versions { dir, .. }
+            | Self::Walk { dir, .. }
+            | Self::Catalog { tree: dir }
+            | Self::ListFrozen { dir, .. }
+            | Self::Tree { dir } => Some(*dir),
+            Self::DescribeFrozen { inodes } => inodes.first().copied(),
+            Self::ListSorted(listing) => Some(listing.dir),
+            Self::Stat { inode }
+            | Self::ReadLink { inode }
+            | Self::GetXattr { inode, .. }
+            | Self::ListXattrs { inode } => Some(*inode),
+            Self::Extents { file, .. } | Self::TestLock { file, .. } | Self::Owners { file } => {
+                Some(*file)
+            }
+            Self::VisitTransients { .. }
+            | Self::VisitDirectories { .. }
+            | Self::VisitVersionDirectories { .. }
+            | Self::VisitFiles { .. }
+            | Self::VisitGarbage { .. }
+            | Self::FilesOnService { .. }
+            | Self::VisitCatalogs { .. }
+            | Self::VisitSnapshots { .. }
+            | Self::HeldSpace { .. }
+            | Self::HoldingFiles { .. }
+            | Self::Subdirectories { .. }
+            | Self::Usage
+            | Self::Fsck { .. }
+            | Self::FsckTrees { .. } => None,
+        }
+    }
+}

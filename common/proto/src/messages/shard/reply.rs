@@ -294,6 +294,8 @@ pub struct DirectoryInfo {
     pub versions: u64,
     /// Whether the directory itself has a retention lock, as far as the server has heard.
     pub has_retention_lock: bool,
+    /// Its access ACL.
+    pub acl: crate::EncodedAcl,
 }
 
 /// An old version.

@@ -17,6 +17,8 @@ pub struct CreateDirectory {
     pub attributes: NewAttributes,
     /// The transaction.
     pub transaction: TransactionId,
+    /// The default ACL of its parent.
+    pub default_acl: crate::EncodedAcl,
 }
 
 /// Undoes `CreateDirectory` before the directory was attached.

@@ -54,8 +54,8 @@ pub struct MarkDeleted {
     pub dir: InodeId,
     /// The name.
     pub name: Name,
-    /// Refused with `Changed` unless the name refers to this inode.
-    pub expected: Option<InodeId>,
+    /// Refused with `Changed` unless the name refers to this file.
+    pub expected: Option<crate::ExpectedFile>,
     /// The kind of the marker.
     pub kind: MarkerKind,
 }

@@ -16,6 +16,8 @@ impl Operation for SetAttributes {
         state.read().check_changeable(self.inode)?;
         let mut record = state.read().inode(self.inode)?.ok_or(Refusal::NotFound)?;
         record.common_mut().apply_change(&self.change, state.now)?;
+        let own = record.common_mut();
+        state.adapt_acl(self.inode, own, (self.inode, own.mode))?;
         state.put_inode(self.inode, &record)?;
         Ok(record.attributes(self.inode))
     }

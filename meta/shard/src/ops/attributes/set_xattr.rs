@@ -5,9 +5,7 @@
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::SetXattr;
-use eggs_proto::{
-    InodeId, InvalidArgument, Refusal, XATTR_VALUE_BYTES_MAX, XattrMode, XattrName, xattrs_fit,
-};
+use eggs_proto::{InvalidArgument, Refusal, XATTR_VALUE_BYTES_MAX, XattrMode};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::XattrRecord;
@@ -32,31 +30,16 @@ impl Operation for SetXattr {
             (XattrMode::Replace, None) => return Err(Refusal::NoAttribute.into()),
             (XattrMode::Set, _) | (XattrMode::Create, None) | (XattrMode::Replace, Some(_)) => {}
         }
-        check_room(state, self.inode, &self.name, &self.value)?;
+        state.check_room(self.inode, &self.name, &self.value)?;
         state.set_xattr(self.inode, &self.name, Some(XattrRecord(self.value)))?;
         Ok(())
-    }
-}
-
-fn check_room(
-    state: &ShardState<'_>,
-    inode: InodeId,
-    name: &XattrName,
-    value: &[u8],
-) -> OpResult<()> {
-    let all = state.read().xattrs(inode)?;
-    let others = all.iter().filter(|other| other.name != *name);
-    let others = others.map(|other| (&other.name, other.value.as_slice()));
-    if xattrs_fit(others.chain([(name, value)])) {
-        Ok(())
-    } else {
-        Err(Refusal::AttributesFull.into())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{AbortTransient, RemoveXattr, SetXattr, ShardQuery, ShardReply};
+    use eggs_proto::{InodeId, XattrName};
     use eggs_proto::{ShardId, XATTRS_MAX};
 
     use super::*;

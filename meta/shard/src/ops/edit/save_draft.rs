@@ -42,8 +42,19 @@ impl Operation for SaveDraft {
             state.remove_inode(new.from)?;
             new.content
         };
+        let mut attributes =
+            CommonAttributes::new(&self.attributes, state.now)?.with_ctime(self.ctime);
+        state.adapt_acl(id, &mut attributes, (id, open.attributes.mode))?;
+        // The draft may become an old version, whose group must not get the rights of the mask.
+        if let Some(file) = self.terms.replaces {
+            state.adapt_acl(
+                id,
+                &mut attributes,
+                (file, state.read().file(file)?.attributes.mode),
+            )?;
+        }
         let mut file = FileRecord {
-            attributes: CommonAttributes::published(&self.attributes, self.ctime, state.now)?,
+            attributes,
             content,
             lifecycle: FileLifecycle::Transient(open.transient),
             cache_owner: None,

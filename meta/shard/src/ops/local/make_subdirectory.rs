@@ -4,7 +4,7 @@ use eggs_proto::shard::{MakeSubdirectory, NewDentry, NewTransient, Replace};
 use eggs_proto::{InodeKind, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::records::{CommonAttributes, DirectoryRecord, InodeRecord};
+use crate::records::{DirectoryRecord, InodeRecord};
 use crate::result::OpResult;
 use crate::state::{OpenDirectory, OpenTransient, ShardState};
 
@@ -31,7 +31,7 @@ impl Operation for MakeSubdirectory {
         }
         let mut parent = OpenDirectory::open_attached(state, self.entry.dir)?;
         parent.replace_existing(state, name, Replace::Never)?;
-        let attributes = CommonAttributes::new(&self.attributes, state.now)?;
+        let attributes = state.inherit_attributes(inode, self.attributes, &parent)?;
         let record = DirectoryRecord::new(attributes, parent.id, None);
         state.put_fresh_inode(inode, &InodeRecord::Directory(record));
         parent.enter_inode(state, name, inode)?;

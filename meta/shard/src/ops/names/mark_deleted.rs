@@ -3,8 +3,8 @@
 //! The marker has the time of the removal as both of its times. So it follows the removed file in
 //! the order of creation, and the next change of the name has a later time.
 
+use eggs_proto::InodeKind;
 use eggs_proto::shard::{MarkDeleted, NewDentry, VersionKey};
-use eggs_proto::{InodeKind, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::VersionRecord;
@@ -27,9 +27,7 @@ impl Operation for MarkDeleted {
             Some(NameOccupant::Inode(inode)) => Some(inode),
             Some(NameOccupant::Writer) | None => None,
         };
-        if self.expected.is_some() && self.expected != current {
-            return Err(Refusal::Changed.into());
-        }
+        state.read().check_expected(self.expected, current)?;
         let created = state.next_name_time(self.dir, &self.name)?;
         let unlinks = current.is_some_and(|inode| inode.kind() == InodeKind::File);
         if unlinks {
@@ -59,6 +57,7 @@ impl Operation for MarkDeleted {
 #[cfg(test)]
 pub(crate) mod tests {
     use eggs_proto::InodeId;
+    use eggs_proto::Refusal;
     use eggs_proto::shard::{MarkerKind, ShardReply, VersionKind};
 
     use super::*;
@@ -69,7 +68,7 @@ pub(crate) mod tests {
         let change = MarkDeleted {
             dir: ROOT,
             name: name("a"),
-            expected,
+            expected: expected.map(Into::into),
             kind: MarkerKind::Numbered,
         };
         match bench.change(change)? {

@@ -1,14 +1,11 @@
 //! Creates a symlink or a special file. Both are stored in the same way.
 
 use eggs_proto::shard::{CreateSymlink, NewDentry, Replace};
-use eggs_proto::{
-    InodeKind, InvalidArgument, NewAttributes, SPECIAL_MASK, SYMLINK_BYTES_MAX, SpecialKind,
-};
+use eggs_proto::{InodeKind, InvalidArgument, SYMLINK_BYTES_MAX, SpecialKind};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::{
-    CachedAttributes, CommonAttributes, FileContent, FileLifecycle, FileRecord, InodeRecord,
-    device_number,
+    CachedAttributes, FileContent, FileLifecycle, FileRecord, InodeRecord, device_number,
 };
 use crate::result::OpResult;
 use crate::state::{OpenDirectory, ShardState};
@@ -29,14 +26,10 @@ impl Operation for CreateSymlink {
         if special.is_some() && device_number(&self.target).is_none() {
             return Err(InvalidArgument::Target.into());
         }
-        let kind = special.map_or(0, |_| self.attributes.mode & SPECIAL_MASK);
-        let permissions = NewAttributes {
-            mode: self.attributes.mode & !kind,
-            ..self.attributes
-        };
-        let mut attributes = CommonAttributes::new(&permissions, state.now)?;
-        attributes.mode |= kind;
+
         let mut dir = OpenDirectory::open_attached(state, self.dir)?;
+        let inode = state.fresh_inode(InodeKind::Symlink);
+        let attributes = state.inherit_attributes(inode, self.attributes, &dir)?;
         let record = FileRecord {
             attributes,
             content: FileContent::Target(self.target),
@@ -46,7 +39,7 @@ impl Operation for CreateSymlink {
             holders: crate::records::FileHolders::default(),
         };
         let cached = CachedAttributes::from_file(&record);
-        let inode = state.fresh_inode(InodeKind::Symlink);
+
         state.put_fresh_inode(inode, &InodeRecord::File(record));
         dir.replace_existing(state, &self.name, Replace::Never)?;
         dir.enter_with_cached(state, &self.name, inode, Some(cached))?;
@@ -60,6 +53,7 @@ impl Operation for CreateSymlink {
 
 #[cfg(test)]
 mod tests {
+    use eggs_proto::NewAttributes;
     use eggs_proto::shard::{CreateSymlink, SetAttributes, ShardQuery, ShardReply};
     use eggs_proto::{AttributeChange, Refusal};
 

@@ -23,9 +23,7 @@ impl Operation for UnlinkFile {
             Some(inode) if planted(Bug::UnlinkIgnoresLock) => inode,
             _ => dir.get_unlocked(state, &self.name)?.1,
         };
-        if self.expected.is_some_and(|expected| expected != inode) {
-            return Err(Refusal::Changed.into());
-        }
+        state.read().check_expected(self.expected, Some(inode))?;
         if inode.is_directory() {
             return Err(Refusal::IsDirectory.into());
         }
@@ -42,8 +40,8 @@ impl Operation for UnlinkFile {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::InodeId;
     use eggs_proto::shard::UnlinkFile;
+    use eggs_proto::{ContentStamp, ExpectedFile, InodeId};
 
     use super::*;
     use crate::testing::{Answer, Bench, ROOT, name};
@@ -52,7 +50,7 @@ mod tests {
         bench.change(UnlinkFile {
             dir: ROOT,
             name: name(text),
-            expected,
+            expected: expected.map(Into::into),
         })
     }
 
@@ -70,6 +68,29 @@ mod tests {
         assert!(versions[0].owned && versions[0].removed > created);
         assert_eq!(bench.stat(ROOT).unwrap().size, 0);
         assert_eq!(bench.stat(file).unwrap().size, 7);
+    }
+
+    #[test]
+    fn file_with_other_bytes_than_expected_stays() {
+        let mut bench = Bench::new();
+        let inode = bench.create_file("a");
+        let stamp = bench.stat(inode).unwrap().content();
+        for (size, refusal) in [(stamp.size - 1, Some(Refusal::Changed)), (stamp.size, None)] {
+            let expected = Some(ExpectedFile {
+                inode,
+                content: Some(ContentStamp { size, ..stamp }),
+            });
+            assert_eq!(
+                bench
+                    .change(UnlinkFile {
+                        dir: ROOT,
+                        name: name("a"),
+                        expected
+                    })
+                    .err(),
+                refusal
+            );
+        }
     }
 
     #[test]

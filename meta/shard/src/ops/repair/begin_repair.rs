@@ -186,6 +186,7 @@ fn create_scratch(
         gid: 0,
         mtime: None,
         atime: None,
+        umask: None,
     };
     Ok(OpenTransient {
         attributes: CommonAttributes::new(&attributes, state.now)?,

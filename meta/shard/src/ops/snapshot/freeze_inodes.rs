@@ -6,7 +6,9 @@
 
 use eggs_proto::shard::{FreezeInodes, InodeImage};
 use eggs_proto::snapshot::{DigestDetail, FROZEN_BATCH_MAX, SnapshotId};
-use eggs_proto::{InodeId, InvalidArgument, MODE_MASK, Refusal, SPECIAL_MASK, xattrs_fit};
+use eggs_proto::{
+    ACL_MASK, InodeId, InvalidArgument, MODE_MASK, Refusal, SPECIAL_MASK, xattrs_fit,
+};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::snapshot::{CopyRecord, FrozenBody, FrozenRecord};
@@ -45,7 +47,7 @@ pub(super) fn check_image(read: StateReader<'_>, image: &InodeImage) -> OpResult
     if attributes.inode.is_read_only() {
         return Err(InvalidArgument::Kind.into());
     }
-    if attributes.mode & !(MODE_MASK | SPECIAL_MASK) != 0 {
+    if attributes.mode & !(MODE_MASK | SPECIAL_MASK | ACL_MASK) != 0 {
         return Err(InvalidArgument::Mode.into());
     }
     let pairs = xattrs.iter().map(|xattr| (&xattr.name, &xattr.value[..]));

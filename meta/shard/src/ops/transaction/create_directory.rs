@@ -1,10 +1,10 @@
 //! Creates a directory inode. A repeat by the same transaction succeeds.
 
 use eggs_proto::shard::CreateDirectory;
-use eggs_proto::{InvalidArgument, Refusal};
+use eggs_proto::{InvalidArgument, Ownership, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::records::{CommonAttributes, DirectoryRecord, InodeRecord};
+use crate::records::{DirectoryRecord, InodeRecord};
 use crate::result::OpResult;
 use crate::state::ShardState;
 
@@ -20,7 +20,8 @@ impl Operation for CreateDirectory {
         }
         match state.read().inode(self.dir)? {
             None => {
-                let attributes = CommonAttributes::new(&self.attributes, state.now)?;
+                let parent = Ownership::from(&self.attributes).with_acl(&self.default_acl.0);
+                let attributes = state.inherit_from(self.dir, self.attributes, &parent)?;
                 let record = DirectoryRecord::new(attributes, self.parent, Some(self.transaction));
                 state.put_fresh_inode(self.dir, &InodeRecord::Directory(record));
                 Ok(())
@@ -50,6 +51,7 @@ mod tests {
             parent: ROOT,
             attributes: NEW,
             transaction,
+            default_acl: Default::default(),
         })
     }
 
@@ -127,6 +129,7 @@ mod tests {
             parent: ROOT,
             attributes: NEW,
             transaction: T1,
+            default_acl: Default::default(),
         };
         assert_eq!(bench.change(change), Err(Refusal::Forbidden));
     }

@@ -6,8 +6,8 @@ use eggs_proto::{Extent, ExtentBody, InodeId, InodeKind, Time};
 use super::add_inline::check_size;
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::{
-    CachedAttributes, CommonAttributes, ExtentRecord, FileContent, FileLifecycle, FileRecord,
-    InodeRecord, WHOLE_BYTES_MAX,
+    CachedAttributes, ExtentRecord, FileContent, FileLifecycle, FileRecord, InodeRecord,
+    WHOLE_BYTES_MAX,
 };
 use crate::result::OpResult;
 use crate::state::{OpenDirectory, ShardState};
@@ -18,9 +18,9 @@ impl Operation for CreateFile {
     const GROWTH: Growth = Growth::Grows;
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<NewDentry> {
-        let attributes = CommonAttributes::new(&self.attributes, state.now)?;
         let mut dir = OpenDirectory::open_attached(state, self.dir)?;
         let inode = state.fresh_inode(InodeKind::File);
+        let attributes = state.inherit_attributes(inode, self.attributes, &dir)?;
         let record = FileRecord {
             attributes,
             content: store_content(state, inode, self.content)?,

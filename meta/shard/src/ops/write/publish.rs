@@ -3,7 +3,7 @@
 //! A refusal leaves the state unchanged. The client can send the same proofs again.
 
 use eggs_proto::shard::{NewDentry, Publish, PublishTarget, Replace};
-use eggs_proto::{ContentStamp, InodeId, Name, Refusal};
+use eggs_proto::{AclKind, ExpectedFile, Name};
 
 use super::last_content::{LastProofs, complete_content, growth_of, verify_last};
 use crate::operation::{Growth, Operation, PeerRole};
@@ -28,21 +28,36 @@ impl Operation for Publish {
     fn apply(self, state: &mut ShardState<'_>, proved: LastProofs) -> OpResult<NewDentry> {
         let mut file = OpenTransient::open(state, self.file, self.cookie)?;
         let content = complete_content(state, &mut file, self.content, proved)?;
-        file.attributes = CommonAttributes::published(&self.attributes, self.ctime, state.now)?;
+
         state.free_reserved(file.id, &mut file.transient)?;
+        let (PublishTarget::Name { dir, .. } | PublishTarget::Version { dir, .. }) = self.target;
+        let (dir, before) = (
+            OpenDirectory::open_attached(state, dir)?,
+            file.attributes.mode,
+        );
+        file.attributes = match AclKind::Access.is_in(before) {
+            true => CommonAttributes::new(&self.attributes, state.now)?,
+            false => state.inherit_attributes(file.id, self.attributes, &dir)?,
+        }
+        .with_ctime(self.ctime);
+        state.adapt_acl(file.id, &mut file.attributes, (file.id, before))?;
         match self.target {
-            PublishTarget::Name { dir, name, replace } => {
-                let dir = OpenDirectory::open_attached(state, dir)?;
+            PublishTarget::Name { name, replace, .. } => {
                 enter_name(state, file, content, dir, &name, replace)
             }
             PublishTarget::Version {
-                dir,
                 name,
                 of,
                 content: expected,
+                ..
             } => {
-                let dir = OpenDirectory::open_attached(state, dir)?;
-                check_version(state, &dir, &name, of, expected)?;
+                let expected = Some(ExpectedFile {
+                    inode: of,
+                    content: expected,
+                });
+                state
+                    .read()
+                    .check_expected(expected, Some(dir.get_unlocked(state, &name)?.1))?;
                 enter_name(state, file, content, dir, &name, Replace::Files)
             }
         }
@@ -70,27 +85,6 @@ fn enter_name(
     })
 }
 
-/// Refuses a new version unless it is based on the current one.
-fn check_version(
-    state: &ShardState<'_>,
-    dir: &OpenDirectory,
-    name: &Name,
-    of: InodeId,
-    expected: Option<ContentStamp>,
-) -> OpResult<()> {
-    let (_, current) = dir.get_unlocked(state, name)?;
-    if current != of {
-        return Err(Refusal::Changed.into());
-    }
-    if let Some(expected) = expected
-        && of.shard() == state.shard
-        && state.read().file(of)?.stamp(of) != expected
-    {
-        return Err(Refusal::Changed.into());
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use eggs_machine::StoreRead as _;
@@ -102,6 +96,7 @@ mod tests {
         CERTIFY_EXTENTS_MAX, Cookie, ExtentProblem, FileTime, INLINE_BYTES_MAX, InvalidArgument,
         MacTag, NewAttributes, TRANSIENT_MS,
     };
+    use eggs_proto::{ContentStamp, InodeId, Refusal};
 
     use super::*;
     use crate::records::WHOLE_BYTES_MAX;

@@ -19,6 +19,7 @@ pub(super) const ATTRIBUTES: NewAttributes = NewAttributes {
     gid: 0,
     mtime: None,
     atime: None,
+    umask: None,
 };
 /// A description for people.
 const NOTE: &str = "(reserved)";

@@ -2,7 +2,7 @@
 
 use eggs_proto::shard::{Dentry, InodeImage};
 use eggs_proto::snapshot::{SnapshotCatalog, SnapshotInfo};
-use eggs_proto::{Attributes, InodeId, Name, Refusal, Time};
+use eggs_proto::{AclKind, Attributes, InodeId, Name, PosixAcl, Refusal, Time};
 
 use crate::records::InodeRecord;
 use crate::result::OpResult;
@@ -28,13 +28,15 @@ pub(crate) fn catalog_image(read: StateReader<'_>, tree: InodeId) -> OpResult<In
         inode: tree.to_catalog(),
         version: tree.to_catalog(),
         size: catalog.published().count() as u64,
-        mode: own.mode & 0o555,
+        mode: own.mode & (0o555 | AclKind::Access.mode_bit()),
         mtime: changed,
         ctime: changed,
         atime: changed,
         ..own
     };
-    let xattrs = Vec::new();
+    let acl = PosixAcl::decode(&read.acl(tree, own.mode, AclKind::Access)?.0);
+    let xattrs =
+        Vec::from_iter(acl.and_then(|it| it.with_mode(attributes.mode).to_xattr(AclKind::Access)));
     Ok(InodeImage { attributes, xattrs })
 }
 

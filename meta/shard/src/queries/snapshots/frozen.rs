@@ -8,7 +8,8 @@ use eggs_proto::shard::{
 use eggs_proto::snapshot::FROZEN_BATCH_MAX;
 use eggs_proto::tree::{TreeSums, TreeTotals};
 use eggs_proto::{
-    ContentStamp, ExtentBody, InodeId, InvalidArgument, Name, Refusal, Time, XattrName,
+    AclKind, ContentStamp, EncodedAcl, ExtentBody, InodeId, InvalidArgument, Name, Refusal, Time,
+    XattrName,
 };
 
 use super::catalog::{catalog_image, find_root, shown_catalog};
@@ -57,6 +58,7 @@ pub(crate) fn answer(read: StateReader<'_>, id: InodeId, query: &Q) -> OpReply {
             parent: find_parent(read, id)?,
             policies: Vec::new(),
             removed: false,
+            acl: access_acl(own()?),
             versions: 0,
             has_retention_lock: false,
         }),
@@ -130,6 +132,10 @@ pub(crate) fn describe_inodes(read: StateReader<'_>, inodes: &[InodeId]) -> OpRe
 pub(super) fn take_xattr(image: InodeImage, name: &XattrName) -> Option<Vec<u8>> {
     let found = image.xattrs.into_iter().find(|xattr| xattr.name == *name);
     found.map(|xattr| xattr.value)
+}
+
+pub(crate) fn access_acl(image: InodeImage) -> EncodedAcl {
+    EncodedAcl(take_xattr(image, &AclKind::Access.to_name()).unwrap_or_default())
 }
 
 fn find_parent(read: StateReader<'_>, id: InodeId) -> OpResult<InodeId> {

@@ -121,6 +121,7 @@ impl Crowd {
             parent: ROOT,
             attributes: crate::testing::NEW,
             transaction,
+            default_acl: Default::default(),
         };
         let attach = AttachDirectory {
             parent: ROOT,
