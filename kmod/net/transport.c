@@ -458,7 +458,8 @@ static u8 *put_origin(u8 *zeros)
 	struct eggs_origin *origin = (void *)zeros;
 
 	origin->uid = cpu_to_le32(from_kuid(&init_user_ns, current_fsuid()));
-	strscpy(origin->program, current->flags & PF_KTHREAD ? "eggsfs.ko" : current->comm,
+	strscpy(origin->program,
+		current->flags & PF_KTHREAD ? "eggsfs.ko" : current->group_leader->comm,
 		sizeof(origin->program));
 	return zeros + sizeof(*origin);
 }

@@ -405,8 +405,8 @@ static void policies_of_a_directory(void)
 	static const u8 policies[] = { 2, 1, 2, 5, 1, 4, 6, 2, 1, 3, 0x80, 0x20 };
 	u8 bytes[256], pinned[128];
 	size_t len = golden("ShardReply.Directory", 0, pinned);
-	/* The pinned answer ends with the count of policies and three fields of one byte each. */
-	size_t behind = 3, before = len - behind - 1;
+	/* The pinned answer ends with the count of policies and four fields of one byte each. */
+	size_t behind = 4, before = len - behind - 1;
 	struct eggs_policies found;
 	struct eggs_reader r;
 	u64 parent;
@@ -548,7 +548,8 @@ static void damaged_answers(unsigned int rounds)
 
 static void frames(void)
 {
-	struct eggs_header in = { true, EGGS_KIND_BLOCK, 0x0102030405060708, 5000, 10, 4096 }, out;
+	struct eggs_header in = { true, false, EGGS_KIND_BLOCK, 0x0102030405060708, 5000, 10, 4096 };
+	struct eggs_header out;
 	u8 bytes[EGGS_HEADER_BYTES], twice[39];
 	struct eggs_sum sum;
 	bool refused = true;

@@ -10,6 +10,7 @@ from kubernetes_volumes import (MIB, call_controller, find_daemons, find_driver_
 PAGE = 'docs/use/kubernetes.md'
 STEPS = read_blocks(PAGE, 'sh')
 CHART = 'packages/helm/eggsfs-csi'
+CACHE = '/var/lib/kubelet/eggsfs-cache'
 # Holds one file open until /tmp/stop appears, and notes the checksum of what it has written.
 WRITER = '''
 write() { until [ -e /tmp/stop ]; do head -c 65536 /dev/urandom; echo >>/tmp/blocks; sleep 0.1; done; }
@@ -47,7 +48,7 @@ def follow_five_commands():
     commands = STEPS['Five commands']
     assert len(commands.replace('\\\n', '').splitlines()) == 5, f'{PAGE} promises five commands'
     with ThreadPoolExecutor() as pool:
-        typed = pool.submit(sh, 'SIDECARS=localhost\n' + with_values('sidecars.enabled=false') + commands)
+        typed = pool.submit(sh, 'SIDECARS=localhost\n' + with_values(f'sidecars.enabled=false,nodes.cache.directory={CACHE}') + commands)
         wait_for('the claim of the example', lambda: typed.done() or get('pvc example'))
         if not typed.done():
             provision('example', 1024 * MIB)
@@ -98,6 +99,11 @@ def share_volume(volume):
     for path in f'/../{volume}/file', f'/kubernetes/volumes/{volume}/file':
         expect_refusal(f'eggscli --secret-file third.secret cat {path}', 'no such file')
     told('a third pod cannot reach it')
+
+    for pod in first, third:
+        pod('head -c 300000 /dev/urandom >/data/sample; cksum /data/sample; rm /data/sample')
+    wait_for('both samples in the cache', lambda: len(sh(f'find {CACHE} -size +300000c -size -301000c').split()) == 2)
+    told('the volumes of the node share a cache')
     return first
 
 

@@ -175,3 +175,10 @@ def a_long_listing_has_each_name_once():
         if seen % 20 == 0:
             os.unlink(entry.name)
     same([seen, len(os.listdir(there()))], [1220, 1159])
+
+
+@check
+def a_listing_tells_special_files_from_symlinks():
+    for number in range(5):
+        os.mkfifo(f'pipe{number}'), os.link(f'pipe{number}', f'link{number}')
+        same([it.name for top in ('.', there()) for it in os.scandir(top) if it.is_symlink()], [])

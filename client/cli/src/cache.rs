@@ -131,7 +131,11 @@ impl CacheVerb {
 }
 
 fn explain_failure(path: &Path, error: &io::Error) -> VerbFailure {
-    VerbFailure::local("cache", show_printable(path.display().to_string()), error)
+    VerbFailure::local(
+        "use the cache for",
+        show_printable(path.display().to_string()),
+        error,
+    )
 }
 
 /// Follows no symlink, and stays on the mount. Once the cache is full, it only counts.
@@ -146,7 +150,7 @@ async fn visit_tree(top: &Path, action: CacheAction, bar: ProgressBar) -> CacheR
         tokio::task::spawn_blocking(move || {
             let path = entry.map_err(|it| it.to_string())?.into_path();
             visit_file(&path, &action, &bar)
-                .map_err(|error| format!("cannot cache {}: {error}", path.display()))
+                .map_err(|error| format!("cannot use the cache for {}: {error}", path.display()))
         })
     });
     let mut visits = visits.buffer_unordered(FILES_IN_FLIGHT);

@@ -63,6 +63,8 @@ fn help_mentions_every_verb() {
         "kernel",
         "retention",
         "authority",
+        "top",
+        "cache",
     ];
     for verb in verbs {
         let listed = help

@@ -29,10 +29,9 @@
 //!
 //! ```no_run
 //! # async fn write(client: eggs_client::Client) -> Result<(), Box<dyn std::error::Error>> {
-//! use eggs_client::{AclKind, EncodedAcl, ExpectedFile, PosixAcl, AttributeChange, InodeId, Name,
-//! NewAttributes, Replace};
+//! use eggs_client::{AttributeChange, InodeId, Name, Replace, own_attributes};
 //!
-//! let attributes = NewAttributes { mode: 0o644, uid: 1000, gid: 1000, mtime: None, atime: None };
+//! let attributes = own_attributes(0o644);
 //! let mut writer = client.create(InodeId::ROOT, attributes, "greeting");
 //! writer.write(b"hello").await?;
 //! let name = Name::new(b"greeting")?;

@@ -12,8 +12,9 @@ use std::sync::Arc;
 use eggs_client::Page;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::DirectoryCursor;
-use eggs_proto::{InodeId, Name, NameHash};
+use eggs_proto::{InodeId, InodeKind, Name, NameHash};
 use futures::future::OptionFuture;
+use futures::{StreamExt as _, stream};
 
 use crate::attr::SeenAttributes;
 use crate::attr::to_node;
@@ -22,6 +23,7 @@ use crate::file_system::FileSystem;
 
 /// Entries fetched at once.
 const FETCH: u32 = 1000;
+const STATS_IN_FLIGHT: usize = 16;
 /// Offset after `.`.
 const AFTER_DOT: u64 = 1;
 /// Offset after `..`.
@@ -131,12 +133,20 @@ impl FileSystem {
             }
             None => self.client.list(dir, from.clone(), FETCH).await?,
         };
-        (cursor.after, cursor.finished) = (page.cursor().or(from.clone()), !page.more);
-        let stored = page.entries.into_iter().map(|it| {
-            let mode = it.dentry.attributes.map_or(0, |known| known.mode);
+        let after = page.cursor().or(from.clone());
+        let stored = stream::iter(page.entries).map(|it| async move {
+            let mode = match it.dentry.attributes {
+                // Only the mode tells a special file from a symlink. The entry may be gone by now.
+                None if it.dentry.inode.kind() == InodeKind::Symlink => {
+                    Box::pin(self.stat_inode(it.dentry.inode)).await.ok()
+                }
+                known => known,
+            }
+            .map_or(0, |known| known.mode);
             ((it.hash, it.name), (it.dentry.inode, mode))
         });
-        cursor.buffered = stored.collect();
+        let stored = stored.buffer_unordered(STATS_IN_FLIGHT).collect().await;
+        (cursor.buffered, cursor.after, cursor.finished) = (stored, after, !page.more);
         for (name, file) in new_files {
             let hash = name.hash_in(dir);
             let is_after = |at: &DirectoryCursor| (hash, Some(&name)) > (at.hash, at.name.as_ref());

@@ -69,13 +69,16 @@ pub(crate) fn describe_thread(thread: u32) -> Option<(u32, ProgramName)> {
     type SeenThread = (u32, Instant, Option<(u32, ProgramName)>);
     thread_local!(static SEEN: RefCell<Vec<Option<SeenThread>>> = vec![None; SLOTS].into());
     let describe = || {
+        // Runtimes give their threads names such as "worker".
+        let status = read_proc_file(thread, "status");
+        let process = status_value(&status, "Tgid:")?;
         let mut program = ProgramName::default();
-        let length = std::fs::File::open(format!("/proc/{thread}/comm"))
+        let length = std::fs::File::open(format!("/proc/{process}/comm"))
             .ok()?
             .read(&mut program)
             .ok()?;
         program[length.checked_sub(1)?] = 0; // the line break
-        Some((file_system_ids(thread)?.0, program))
+        Some((status_numbers(&status, "Uid:")?.pop()?, program))
     };
     SEEN.with_borrow_mut(|seen| {
         let slot = &mut seen[thread as usize % SLOTS];

@@ -16,7 +16,7 @@ SIZE = 110_000
 def read_samples(fs: eggsfs.FileSystem, home: str, numbers: range) -> None:
     for number in numbers:
         with fs.open(f"{home}/{number}", "rb") as file:
-            assert file.read() == bytes([number]) * SIZE
+            assert file.read() == bytes([number + 1]) * SIZE
 
 
 def fill(fs: eggsfs.FileSystem, home: str, worker: int) -> None:
@@ -30,7 +30,7 @@ def test_workers_fill_one_cache(home: str, tmp_path: Path, start: str) -> None:
     fs = eggsfs.connect(cache=tmp_path, cache_size=1 << 24)
     for number in range(8):
         with fs.open(f"{home}/{number}", "wb") as file:
-            file.write(bytes([number]) * SIZE)
+            file.write(bytes([number + 1]) * SIZE)
     workers = [multiprocessing.get_context(start).Process(target=fill, args=(fs, home, n), daemon=True) for n in (0, 1)]
     for worker in workers:
         worker.start()

@@ -249,6 +249,7 @@ mod tests {
             let header = Header {
                 direction,
                 trace,
+                body_bytes: 36,
                 ..header()
             };
             let bytes = header.encode();
@@ -267,7 +268,7 @@ mod tests {
     fn request_has_room_for_its_announced_id() {
         let short = Header {
             trace: TraceField::Id,
-            body_bytes: 11,
+            body_bytes: 35,
             ..header()
         };
         assert_eq!(Header::decode(&short.encode()), Err(BadHeader::TraceId));

@@ -27,7 +27,7 @@ pub struct RequestOrigin {
     pub directory: Option<crate::InodeId>,
 }
 
-/// The name of a thread as in `/proc/PID/comm`, padded with zeros. All zeros stand for none.
+/// The name of a process as in `/proc/PID/comm`, padded with zeros. All zeros stand for none.
 pub type ProgramName = [u8; 16];
 
 impl RequestOrigin {

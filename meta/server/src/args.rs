@@ -191,7 +191,7 @@ mod tests {
         for bad in [
             "--peers=127.0.0.1:7000",
             "--peers=x=127.0.0.1:1",
-            "--peers=0=a:1",
+            "--peers=0=a b:1",
         ] {
             assert!(parse(&[bad]).is_err(), "{bad}");
         }

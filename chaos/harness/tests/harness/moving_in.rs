@@ -42,6 +42,8 @@ const ACLS: &str = r#"
     setfacl -m u:13:- $M/team/sub/file; soon exits 1 denied as 13 cat /sub/file; as 11 rm /sub/file
     eggscli undelete /team/sub/file; exits 1 denied as 13 cat /sub/file
     eggscli cp /team/sub/file /single; eggscli get /single single; exits 0 user:13:--- getfacl -n single
+    mkdir plain; exits 0 600 unshare -rm sh -c 'mount -t ramfs none plain && ! eggscli get /single plain/f && stat -c %a plain/f'
+    exits 0 'r--+' eggscli ls -l /single
     attach nfs --gateway --read-only; exits 0 600 stat -c %a nfs/team/sub/file
     setfacl -Rb $M/team; eggscli snapshot restore /team kept; soon same $M/team/.snapshots/kept $M/team
 "#;

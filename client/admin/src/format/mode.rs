@@ -25,6 +25,7 @@ pub fn show_mode(kind: InodeKind, mode: u32) -> String {
             (false, false) => '-',
         });
     }
+    shown.extend((mode & eggs_proto::ACL_MASK != 0).then_some('+'));
     shown
 }
 

@@ -38,7 +38,8 @@ pub(crate) enum OperatorVerb {
     Status,
     /// Show who causes the load: the busiest hosts, users, programs and directories.
     ///
-    /// The servers report every ten seconds. `watch eggscli top` follows them.
+    /// It needs the cluster secret. The servers report every ten seconds. `watch eggscli top`
+    /// follows them.
     Top {
         /// The number of rows in each list.
         #[arg(short = 'n', long, default_value = "5")]

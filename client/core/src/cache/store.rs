@@ -173,6 +173,7 @@ impl PieceStore {
                 return Ok(true);
             }
         }
+        self.ledger.missed_bytes = self.ledger.missed_bytes.wrapping_add(piece.len() as u64);
         if self.find_room()? < piece.space_bytes().into() {
             let unused_since = match reason {
                 StoreReason::Warmed(began) => began,
@@ -224,7 +225,6 @@ impl PieceStore {
     }
 
     fn record_miss(&mut self, piece: &PieceRange, now: Time) -> io::Result<Time> {
-        self.ledger.missed_bytes = self.ledger.missed_bytes.wrapping_add(piece.len() as u64);
         let last_hit = last_use(&provide_file(&self.dir.join(SIZE_FILE))?.metadata()?);
         let miss = CacheMiss {
             now,

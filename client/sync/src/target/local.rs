@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{PermissionsExt as _, chown};
 
-use eggs_proto::{Name, Xattr};
+use eggs_proto::{AclKind, Name, Xattr};
 use futures::TryStreamExt as _;
 use rustix::fs::{AtFlags, CWD, FileType, Mode, Timespec, Timestamps, UTIME_OMIT};
 
@@ -125,6 +125,9 @@ pub(super) fn set_facts(
             Some(value) => xattr::set_deref(&path, key, value),
             None => xattr::remove_deref(&path, key),
         });
+        if changed.is_err() && *name == AclKind::Access.to_name() {
+            mode &= !0o077; // without its ACL, the mode would grant too much
+        }
         note(&format!("the extended attribute {name:?}"), changed);
     }
     note("its mode", set_mode(mode));

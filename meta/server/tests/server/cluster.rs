@@ -356,7 +356,9 @@ pub fn at(dir: InodeId, name: &str) -> EntryName {
 }
 
 fn free_ports(count: usize) -> Vec<SocketAddr> {
-    let bind = |_| std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    // On an address of its own, no other test can take a port before its server starts.
+    let own = std::net::Ipv4Addr::from(0x7f40_0000 | std::process::id());
+    let bind = |_| std::net::TcpListener::bind((own, 0)).unwrap();
     let held: Vec<_> = (0..count).map(bind).collect();
     held.iter().map(|l| l.local_addr().unwrap()).collect()
 }

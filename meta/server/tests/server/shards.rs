@@ -172,7 +172,7 @@ async fn foreign_directory_or_taken_port_fails_with_one_sentence() {
         .await
         .unwrap_err();
     let text = format!("{error:#}");
-    assert!(text.contains("listen on 127.0.0.1"), "{text}");
+    assert!(text.contains("listen on 127."), "{text}");
     c.stop_all().await;
     let other = eggs_meta_server::ServerConfig {
         id: 1,

@@ -83,7 +83,7 @@ fn all_requests(about: &str) -> BTreeMap<&'static str, RegistryRequest> {
     });
     all.insert("Heartbeat/leads", of_leader.clone().into());
     of_leader.clock_and_trust = Some((Time(1), eggs_proto::Checksum(1)));
-    all.insert("GetLoadSources Heartbeat/clock", of_leader.into());
+    all.insert("Heartbeat/clock", of_leader.into());
     let converted = SettingChange::Converted {
         scope: ConversionScope {
             dir: InodeId::ROOT,

@@ -128,7 +128,7 @@ mod tests {
         for (mode, target, why) in [
             (BLOCK_DEVICE, &b"x"[..], InvalidArgument::Target),
             (0o040_755, b"1", InvalidArgument::Mode),
-            (0o200_000, b"1", InvalidArgument::Mode),
+            (0o1_000_000, b"1", InvalidArgument::Mode),
         ] {
             let refused = make(&mut bench, mode, target);
             assert_eq!(refused, Err(Refusal::Invalid(why)), "{mode:o}");
