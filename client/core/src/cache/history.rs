@@ -58,9 +58,9 @@ impl CacheMiss {
         row[way] = [tag, self.missed_bytes, self.now.0, last].map(u64::to_le_bytes);
         table.write_all_at(row.as_flattened().as_flattened(), at)?;
         // In shuffled epochs, only three uses of a piece are sure to enclose a use of each other
-        // one. Two are enough while the cache serves no one.
+        // one. Two are enough to displace what has served readers, and serves no one now.
         let enclosed_since = if self.last_hit.0 < last {
-            last
+            before_last.max(self.last_hit.0 + 1)
         } else {
             before_last
         };
