@@ -11,7 +11,7 @@
 //! # async fn begin() -> Result<(), Box<dyn std::error::Error>> {
 //! use eggs_client::{Client, ClientConfig, FollowLast};
 //!
-//! let registry = "127.0.0.1:10001".parse()?;
+//! let registry: eggs_client::HostAddress = "127.0.0.1:10001".parse()?;
 //! let config = ClientConfig::from_secret_file(vec![registry], None, "example")?;
 //! let client = Client::connect(config).await?;
 //! let found = client.resolve("/some/file", FollowLast::Yes).await?;

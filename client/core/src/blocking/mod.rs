@@ -11,7 +11,7 @@
 //! use eggs_client::blocking::{BlockingClient, OpenMode};
 //! use eggs_client::ClientConfig;
 //!
-//! let registry = "127.0.0.1:10001".parse()?;
+//! let registry: eggs_client::HostAddress = "127.0.0.1:10001".parse()?;
 //! let config = ClientConfig::from_secret_file(vec![registry], None, "example")?;
 //! let client = BlockingClient::connect(config)?;
 //!
