@@ -1,63 +1,87 @@
-# Two commands are enough: `make run` starts a cluster, and `make test` checks its promises.
-# `make help` lists the targets that end with #! and a text, `make help-all` those with ##.
+# Two commands are enough: `make run` starts a cluster, and `make test` checks its promises. `make help` lists the targets.
 
-# All checkouts share one build directory, so that each dependency is compiled once.
-export EGGSFS_CACHE ?= $(HOME)/.cache/eggsfs
-export CARGO_TARGET_DIR ?= $(EGGSFS_CACHE)/target
-export PATH := $(CURDIR)/scripts/compilers:$(PATH)
-# The programs of the quick build, and those of `make dist`.
-BIN := $(CARGO_TARGET_DIR)/release
-DIST := $(CARGO_TARGET_DIR)/dist
-# What benchmarks measure: `dist` or `quick`.
-MEASURED ?= dist
-MEASURED_BIN := $(if $(filter dist,$(MEASURED)),$(DIST),$(BIN))
-MEASURED_TARGET := $(if $(filter dist,$(MEASURED)),dist,build)
-ARGS ?=
-# Always the whole workspace: for some packages, cargo would compile dependencies once more, with other features.
-QUICK := --release --locked --workspace
-RUN_PROGRAMS := eggsshard eggscdc eggsblocks eggsshuckle eggsgc eggscli eggsfuse eggsrun
-PROGRAMS := $(RUN_PROGRAMS) eggss3 eggscsi
-
-IS_ROOT := $(filter 0,$(shell id -u))
-MAKEFLAGS += --no-print-directory
+include scripts/make/settings.mk
+STAGE = $(MAKE) -f scripts/make/stages.mk
+# Prints the rules that end with ## and a text, each below its heading.
+LIST = awk 'sub(/^\#\# /, "") { title = "\n" $$0 "\n"; next } /^[a-z0-9-]+:.* \#\# / { \
+	name = $$1; sub(/:.*/, "", name); sub(/^bench-/, "", name); sub(/.* \#\# /, ""); printf "%s  %-18s %s\n", title, name, $$0; title = "" }'
 
 help:
-	@sed -n 's/^\([a-z0-9-]*\):.* #! /\1\t/p' $(MAKEFILE_LIST) | awk -F '\t' '{ printf "make %-9s %s\n", $$1, $$2 }'
-	@echo
-	@echo '`make help-all` lists the other targets.'
+	@$(LIST) Makefile
 
-help-all:
-	@awk 'sub(/^## /, "") { printf "\n%s\n", $$0; next } \
-		/^[a-z0-9-]+:.* ## / { name = $$1; sub(/:.*/, "", name); sub(/.* ## /, ""); printf "  make %-18s %s\n", name, $$0 }' $(MAKEFILE_LIST)
-
-## Building
+## Running
 
 DIR ?= $(HOME)/eggsfs
-run: run-programs #! builds and starts a whole cluster in ~/eggsfs; DIR=... for another place, ARGS=... for eggsrun
+run: ## builds and starts a whole cluster in ~/eggsfs; DIR=... for another place, ARGS=... for eggsrun
+	@$(STAGE) run-programs
 	@echo "programs are in $(BIN): export PATH=\"$(BIN):\$$PATH\""
 	@$(BIN)/eggsrun --dir $(DIR) $(ARGS)
 
-run-programs: deps ## builds what `make run` starts
-	cargo build $(QUICK) $(addprefix --bin ,$(RUN_PROGRAMS))
+bench: ## measures operations per second, throughput, CPU time and memory; WHAT=jobs for another benchmark
+	@$(STAGE) bench$(WHAT:%=-%)
 
-build: deps #! builds all programs quickly, also the S3 server and the CSI driver
-	cargo build $(QUICK) $(addprefix --bin ,$(PROGRAMS))
-
-tools: deps ## also builds eggstests, eggsbench and the simulator
-	cargo build $(QUICK) --bins
-
-deps: ## installs what a build needs; ROCKSDB=compiled does without a ready-made RocksDB
-	@scripts/deps.sh build
-	@scripts/rocksdb.sh
-
-book: #! builds the documentation into a searchable book, and checks its links
-	@scripts/deps.sh book
-	@scripts/book.py $(EGGSFS_CACHE)/mdbook/bin/mdbook $(CARGO_TARGET_DIR)/book
-
-clean: #! removes everything that was compiled
+clean: ## removes everything that was compiled
 	cargo clean
 
-include $(addprefix scripts/make/,test.mk clients.mk kmod.mk packages.mk bench.mk)
+## Testing: docs/develop/testing.md
+
+# scripts/stages.sh runs targets one after the other, and those with a + beside them, with the processor time that is left.
+TEST_STAGES := deps-test test-programs +check +doc-test unit promise-test
+# What CI adds: the stages that find most for their time.
+CI_STAGES := test-programs +book +kmod-codec +checked-programs +raft-crash +sim-test +mount-bugs fault-test
+# The cheaper ones come first. None runs in the background, so each has the machine to itself.
+ALL_STAGES := check doc-test book unit raft-crash sim-test sim-bugs mount-bugs promise-test fault-test cluster-test \
+	dist dist-test nfs-test s3-test python-test interfaces-test applications-test databases-test alerts-test otlp-test rocksdb-test \
+	fuzz deb-lint deb-test kubernetes-test kmod-test kmod-smp $(CHAOS_STAGES) chaos-bugs upgrade-test python-large-test tables-test
+
+test: ## checks format, lints, unit tests, and each promise on real processes; STAGES=... runs just those
+	@$(if $(STAGES),$(STAGE) $(STAGES),scripts/stages.sh 'make test' $(TEST_STAGES))
+
+test-ci: ## runs what CI adds to `make test`
+	@scripts/stages.sh 'make test-ci' $(CI_STAGES)
+
+# Each of these makes a stage test less, or other programs.
+NARROWING := ARGS PARTS PACKED OLD ROUNDS CHAOS_SECONDS FUZZ_SECONDS CRASH_SEEDS MOUNT_SEEDS MOUNT_CHECKS EGGS_SEEDS \
+	EGGS_BIN_DIR EGGS_PROGRAMS EGGSFS_PROGRAMS MODULE UPDATE_EXPECT PYTEST_ADDOPTS PROPTEST_CASES
+test-all: STAGES ?= $(ALL_STAGES)
+test-all: ## runs each stage that has not passed on this source, with fresh seeds; needs root; STAGES='fuzz dist' for some
+	$(foreach name,$(NARROWING),$(if $(filter command environment,$(origin $(name))),$(error $(name) changes what a stage tests, \
+		so `make test-all` would record a wrong result. Run that stage by itself)))
+	$(if $(if $(strip $(STAGES)),$(filter-out $(ALL_STAGES),$(STAGES)),none),$(error STAGES must name some of these: $(ALL_STAGES)))
+	@SEED=$${SEED:-$$(shuf -i 10000-999999999 -n 1)} scripts/stages.sh --record '$(ALL_STAGES)' 'make test-all' $(STAGES)
+
+stages: ## lists the values of STAGES and WHAT
+	@$(LIST) $(addprefix scripts/make/,test.mk clients.mk kmod.mk packages.mk bench.mk)
+
+## Building
+
+build: ## builds all programs quickly, also the S3 server and the CSI driver
+tools: ## also builds eggstests, eggsbench and the simulator
+deps: ## installs what a build needs; ROCKSDB=compiled does without a ready-made RocksDB
+kmod: ## builds eggsfs.ko; KERNEL=/its/build for another kernel than the newest
+book: ## builds the documentation into a searchable book
+reference: ## writes the pages that come from the code, and the codec of the kernel client
+
+## Packaging
+
+dist: ## builds the programs for production, with all optimizations
+install: ## puts those programs into /usr/local/bin; PREFIX=... for another place
+deb: ## makes Debian packages of them
+image: ## makes an OCI image of them
+python-wheel: ## builds the wheel of `pip install eggsfs`
+crates: ## packs the client library for a Rust registry
+
+## Searching for faults
+
+check: ## checks format, lints, layout, pages and licences
+sim: ## simulates whole clusters; ARGS="--minutes 60" searches longer
+chaos: ## runs real processes under every nemesis; CHAOS_SECONDS=600 runs longer
+fuzz: ## looks for messages that do harm; FUZZ_SECONDS=600 searches longer
+upgrade-test: ## upgrades and downgrades a loaded cluster; OLD=REVISION names the other version
+applications: ## runs the tools of the field on the mount, and writes their page
+
+build tools deps kmod book reference dist install deb image python-wheel crates check sim chaos fuzz upgrade-test applications:
+	@$(STAGE) $@
 
 # No target is a file.
 .PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' $(MAKEFILE_LIST))

@@ -110,7 +110,7 @@ cli() {
 }
 
 identity() {
-	EGGS_CLUSTER_SECRET_FILE=$WORK/cluster/secret/cluster "$PROGRAMS/eggscli" identity "$@"
+	EGGS_CLUSTER_SECRET_FILE=$WORK/cluster/secret/cluster "$PROGRAMS/eggscli" access identity "$@"
 }
 
 # same_calls SCRIPT: runs a script of system calls through both clients, each in a folder of its own.

@@ -167,7 +167,7 @@ for part in "$@"; do
         python3 -c 'import ensurepip' 2>/dev/null || missing="$missing python3 python3-venv"
         need clang clang
         ;;
-    # Lance, in `make tables-test`.
+    # Lance, in `make test STAGES=tables-test`.
     tables)
         need protoc protobuf-compiler
         need /usr/include/google/protobuf/any.proto libprotobuf-dev

@@ -18,13 +18,17 @@ RESULTS = ROOT / "docs/benchmarks/results"
 PAGES = [ROOT / "README.md", *sorted(RESULTS.parent.glob("*.md"))]
 
 
+def make_command(target):
+    return "make bench" + ("" if target == "bench" else " WHAT=" + target.removeprefix("bench-"))
+
+
 class SavedRun:
     """The last results of a make target with one build."""
 
     def __init__(self, target, build="dist"):
         self.target, self.path = target, RESULTS / f"{target}-{build}.tsv"
         if not self.path.exists():
-            sys.exit(f"{self.path.relative_to(ROOT)} is missing: run `make {target} MEASURED={build}`")
+            sys.exit(f"{self.path.relative_to(ROOT)} is missing: run `{make_command(target)} MEASURED={build}`")
         rows = [line.split("\t") for line in self.path.read_text().splitlines()]
         self.facts = {row[0][2:]: row[1] for row in rows if row[0].startswith("# ")}
         self.header, *self.rows = rows[len(self.facts) :]
@@ -37,7 +41,7 @@ class SavedRun:
         return self.figures[what][0]
 
     def cite(self, page):
-        link = f"[`make {self.target}`]({self.path.relative_to(page.parent)})"
+        link = f"[`{make_command(self.target)}`]({self.path.relative_to(page.parent)})"
         return "\n{}, build `{build}`, commit `{commit}`, {date}, {processor}.\n".format(link, **self.facts)
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# stages.sh [--record ALL] TITLE STAGE...: runs targets of the Makefile, prints the minutes of each, and ends with a summary.
+# stages.sh [--record ALL] TITLE STAGE...: runs rules of scripts/make/stages.mk, prints the minutes of each, and ends with a summary.
 #
 #   NAME    runs now
 #   +NAME   runs in the background, after the earlier ones there, with the processor time that no other process wants
@@ -57,7 +57,7 @@ run_stage() {
     mapfile -t passed < <([ -n "$recorded" ] || sed 's/^/--old-file=/' "$work/passed")
     echo "== $1"
     touch "$work/$1.began"
-    { time make "${passed[@]}" "$1" 2>&1 | tee "$work/$1.log"; } 2>"$work/$1.time" || result=FAILED
+    { time make -f scripts/make/stages.mk "${passed[@]}" "$1" 2>&1 | tee "$work/$1.log"; } 2>"$work/$1.time" || result=FAILED
     { [ -n "$2" ] || note_tests "$work/$1.began"; sed -nE 's/^ *//; s/^SKIPPED /skipped: /; /^(skipped|retried): /p' "$work/$1.log"; } >"$work/$1.notes"
     cat "$work/$1.notes" >>"$work/notes"
     [ -z "$recorded${CI:-}" ] || ! grep -q '^skipped' "$work/$1.notes" || result=FAILED
@@ -66,7 +66,7 @@ run_stage() {
     [ -z "$recorded" ] || scripts/stage_results.py record "$1" "$source" "$result" "$minutes" "$SEED" $recorded || result=FAILED
     printf '%-18s %5s min  %s\n' "$1" "$minutes" "$result$2" | tee -a "$work/times" | sed 's/^/== /'
     if [ "$result" != passed ]; then
-        echo "repeat: make $1${SEED:+ SEED=$SEED}" >>"$work/notes"
+        echo "repeat: make test STAGES=$1${SEED:+ SEED=$SEED}" >>"$work/notes"
         return 1
     fi
     echo "$1" >>"$work/passed"

@@ -63,13 +63,13 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     }
 
     /// Moves all files that are due, beginning with the shard at which the last round was stopped.
-    /// Returns how long the search for them took.
+    /// Returns the first failure, and how long the search took.
     pub(crate) async fn move_due_files(
         mut self,
         position: &PositionFile,
         memory: &mut AgeingMemory,
         known: &mut QuietAnswers<Usage>,
-    ) -> Duration {
+    ) -> (Option<String>, Duration) {
         let (began, repairer) = (Instant::now(), self.repairer);
         let now = repairer
             .current_map()
@@ -125,11 +125,10 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
         if blocks > 0 {
             tracing::info!(blocks, bytes, "moved old files to HDD");
         }
-        if let Some(failure) = self.stats.failure {
-            let failures = self.stats.failures;
-            tracing::warn!(failures, failure, "cannot move old files to HDD; retrying");
-        }
-        began.elapsed().saturating_sub(self.moving)
+        (
+            self.stats.failure,
+            began.elapsed().saturating_sub(self.moving),
+        )
     }
 
     /// The counters of the shards that answer, and the sum of their counts of changes.
@@ -242,7 +241,11 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                         .await?
                 }
                 AgeingStep::Move(indexes) => {
-                    let moved = self.client.move_blocks(file, &extent, &indexes, &[]).await;
+                    let moved = self
+                        .client
+                        .maintenance()
+                        .move_blocks(file, &extent, &indexes, &[])
+                        .await;
                     if moved.is_err() && is_outdated(self.repairer, file, &extent).await {
                         return Err(Refusal::Changed.into());
                     }

@@ -2,7 +2,9 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
+use eggs_proto::units::{parse_duration, parse_size, parse_within};
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_rpc::HostAddress;
 
@@ -22,50 +24,46 @@ pub struct Args {
     /// File with the credential of this process. The process rewrites it at each renewal
     #[arg(long)]
     pub secret_file: PathBuf,
-    /// Milliseconds between garbage collection passes. The pause shrinks under load and grows while
-    /// the cluster is idle
-    #[arg(long, default_value_t = 5000, value_parser = clap::value_parser!(u64).range(100..=3_600_000))]
-    pub interval_ms: u64,
-    /// Milliseconds between searches for lost blocks
-    #[arg(long, default_value_t = 15_000, value_parser = clap::value_parser!(u64).range(100..=3_600_000))]
-    pub repair_interval_ms: u64,
-    /// Seconds without a heartbeat after which the blocks of a disk are rebuilt on other disks
-    #[arg(long, default_value_t = 600)]
-    pub repair_after_s: u64,
-    /// Limit for the network traffic of rebuilding blocks, in MB per second; 0 for no limit
-    #[arg(long, default_value_t = 600)]
-    pub repair_mb_per_s: u64,
-    /// Limit for rebalancing disks and moving old files to HDD, in MB per second; 0 disables both
-    #[arg(long, default_value_t = 50)]
-    pub balance_mb_per_s: u64,
-    /// Seconds between rebalancing rounds. Allow at least six minutes, so that the old copies of
-    /// moved blocks are erased before the next round
-    #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
-    pub balance_every_s: u64,
-    /// Milliseconds between polls for the damaged blocks that block servers have reported
-    #[arg(long, default_value_t = 5000, value_parser = clap::value_parser!(u64).range(100..=3_600_000))]
-    pub report_interval_ms: u64,
-    /// Rate at which the scrub reads and verifies blocks, in MB per second; 0 disables the scrub
-    /// [default: enough to verify all blocks within --scrub-every-h, at least 10]
-    #[arg(long)]
-    pub scrub_mb_per_s: Option<u64>,
-    /// Hours from the start of one full scrub to the start of the next
-    #[arg(long, default_value_t = 168.0, value_parser = parse_hours)]
-    pub scrub_every_h: f64,
+    /// Time between garbage collection passes. It shrinks under load and grows while the cluster
+    /// is idle
+    #[arg(long, value_name = "DURATION", default_value = "5s")]
+    #[arg(value_parser = parse_within(parse_duration, "100ms"..="1h"))]
+    pub collect_every: Duration,
+    /// Time between searches for lost blocks
+    #[arg(long, value_name = "DURATION", default_value = "15s")]
+    #[arg(value_parser = parse_within(parse_duration, "100ms"..="1h"))]
+    pub repair_every: Duration,
+    /// Time without a heartbeat after which the blocks of a disk are rebuilt on other disks
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse_duration)]
+    pub repair_after: Duration,
+    /// Limit the network traffic of repair to RATE bytes per second; 0 for no limit
+    #[arg(long, value_name = "RATE", default_value = "600M", value_parser = parse_size)]
+    pub repair_rate: u64,
+    /// Limit rebalancing and moving old files to HDD to RATE bytes per second; 0 disables both
+    #[arg(long, value_name = "RATE", default_value = "50M", value_parser = parse_size)]
+    pub balance_rate: u64,
+    /// Time between rebalancing rounds. Allow at least 6m, so that the old copies of moved blocks
+    /// are erased before the next round
+    #[arg(long, value_name = "DURATION", default_value = "10m")]
+    #[arg(value_parser = parse_within(parse_duration, "1s"..="30d"))]
+    pub balance_every: Duration,
+    /// Time between polls for the damaged blocks that block servers have reported
+    #[arg(long, value_name = "DURATION", default_value = "5s")]
+    #[arg(value_parser = parse_within(parse_duration, "100ms"..="1h"))]
+    pub poll_every: Duration,
+    /// Verify RATE bytes per second; 0 disables the scrub [default: enough to verify all blocks
+    /// within --scrub-every, at least 10M]
+    #[arg(long, value_name = "RATE", value_parser = parse_size)]
+    pub scrub_rate: Option<u64>,
+    /// Time from the start of one full scrub to the start of the next
+    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = parse_duration)]
+    pub scrub_every: Duration,
     /// Address for /metrics and /health. The registry lists the process under this address
     #[arg(long, default_value = "127.0.0.1:0", value_parser = HostAddress::parse_own)]
     pub http: SocketAddr,
     /// Options of the log
     #[command(flatten)]
     pub log: eggs_obs::LogFormatOption,
-}
-
-fn parse_hours(text: &str) -> Result<f64, &'static str> {
-    let hours = text
-        .parse()
-        .ok()
-        .filter(|hours| (0.0..=1e6).contains(hours));
-    hours.ok_or("expected a number of hours from 0 to 1000000")
 }
 
 impl Args {

@@ -7,7 +7,9 @@ use eggs_client::{Client, ClientError};
 use eggs_proto::damage::{DataNews, EXAMPLES_MAX};
 use eggs_proto::registry::ListDamageReporters;
 use eggs_proto::{NodeId, ShardId};
+use futures::FutureExt as _;
 use futures::future::join_all;
+use tokio::time::sleep;
 
 use crate::Args;
 use crate::ageing::{AgeingMemory, AgeingRound};
@@ -23,6 +25,7 @@ use crate::repairer::{RemoteRepairCluster, ScrubCluster as _};
 use crate::reported;
 use crate::scrub::{ScrubPosition, bytes_from, scrub_batch};
 use crate::stats::ScrubStats;
+use crate::worker::run_worker;
 
 /// Pause after a failed request of the scrub.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -43,11 +46,11 @@ pub(crate) async fn repair_loop(
     wakeups: &Wakeups,
 ) {
     let repairer = RemoteRepairCluster::new(client, args.node(), work);
-    let timeout = Duration::from_secs(args.repair_after_s);
-    let interval = Duration::from_millis(args.repair_interval_ms);
-    let (mut memory, mut complained) = (repair::RepairMemory::default(), false);
+    let timeout = args.repair_after;
+    let interval = args.repair_every;
+    let mut memory = repair::RepairMemory::default();
     let mut ended = Instant::now();
-    loop {
+    run_worker("repair", async || {
         let began = Instant::now();
         let stats = repair::run_pass(&repairer, timeout, &mut memory).await;
         metrics.record_repair(&stats);
@@ -57,23 +60,16 @@ pub(crate) async fn repair_loop(
             let files = stats.files;
             tracing::info!(files, blocks, bytes, waiting, took_ms, "repaired");
         }
-        // Log only the first failure in a row.
-        if let (Some(failure), false) = (&stats.failure, complained) {
-            let (failures, beyond) = (stats.failures, stats.beyond);
-            tracing::warn!(
-                failures,
-                beyond,
-                failure,
-                "cannot rebuild all lost blocks; retrying"
-            );
-        }
-        complained = stats.failures > 0;
+
         let pause = stats.next_pause(interval, began - ended);
         ended = Instant::now();
-        tokio::time::sleep(pause.min(interval)).await;
-        let rest = pause.saturating_sub(interval);
-        let _or_woken = tokio::time::timeout(rest, wakeups.repair.notified()).await;
-    }
+        (stats.failure, async move {
+            sleep(pause.min(interval)).await;
+            let rest = pause.saturating_sub(interval);
+            let _or_woken = tokio::time::timeout(rest, wakeups.repair.notified()).await;
+        })
+    })
+    .await;
 }
 
 pub(crate) async fn repair_reported_loop(
@@ -84,34 +80,34 @@ pub(crate) async fn repair_reported_loop(
     wakeups: &Wakeups,
 ) {
     let repairer = RemoteRepairCluster::new(client, args.node(), work);
-    let interval = Duration::from_millis(args.report_interval_ms);
+    let interval = args.poll_every;
     let (began, mut attempts) = (Instant::now(), RecentAttempts::default());
-    loop {
+    run_worker("verify reports", async || {
         let asked = Instant::now();
-        match client.call_registry(ListDamageReporters).await {
-            Ok(servers) => {
-                let stats =
-                    reported::run_round(&repairer, &servers, &mut attempts, began.elapsed()).await;
-                metrics.record_reported(&stats);
-                if stats.damaged > 0 {
-                    wakeups.census.notify_one();
-                    let (damaged, repaired) = (stats.damaged, stats.repaired.blocks);
-                    let failure = stats.repaired.failure.as_deref().unwrap_or("none");
-                    tracing::info!(damaged, repaired, failure, "verified reported damage");
-                }
+        let listed = client.call_registry(ListDamageReporters).await;
+        if let Ok(servers) = &listed {
+            let stats =
+                reported::run_round(&repairer, servers, &mut attempts, began.elapsed()).await;
+            metrics.record_reported(&stats);
+            if stats.damaged > 0 {
+                wakeups.census.notify_one();
+                let (damaged, repaired) = (stats.damaged, stats.repaired.blocks);
+                let failure = stats.repaired.failure.as_deref().unwrap_or("none");
+                tracing::info!(damaged, repaired, failure, "verified reported damage");
             }
-            Err(error) => tracing::debug!(%error, "the servers with damage are unknown"),
         }
+
         // A long round gets an equal pause, so block servers are not asked all the time.
-        tokio::time::sleep(interval.max(asked.elapsed())).await;
-    }
+        (listed.err(), sleep(interval.max(asked.elapsed())))
+    })
+    .await;
 }
 
 /// Asks a few block servers in turn, and tells the registry of those that give no answers.
 pub(crate) async fn probe_loop(client: &Client, args: &Args, work: &WorkControl) {
     let repairer = &RemoteRepairCluster::new(client, args.node(), work);
     let (began, mut probes) = (Instant::now(), ServerProbes::default());
-    loop {
+    run_worker("probe", async || {
         let asked = began.elapsed();
         let chosen = probes.choose_servers(&reported::one_service_per_process(&client.map()));
         let ask = async |(node, service)| match repairer.list_damaged(service).await {
@@ -120,13 +116,17 @@ pub(crate) async fn probe_loop(client: &Client, args: &Args, work: &WorkControl)
         };
         let silent = join_all(chosen.into_iter().map(ask)).await;
         let unreachable = probes.note_silent(silent.into_iter().flatten(), asked);
-        report_unreachable(client, unreachable).await;
-        tokio::time::sleep(Duration::from_millis(args.report_interval_ms)).await;
-    }
+        let told = report_unreachable(client, unreachable).await;
+        (told.err(), sleep(args.poll_every))
+    })
+    .await;
 }
 
 /// Tells the registry of block servers that send heartbeats, but no answers.
-async fn report_unreachable(client: &Client, mut nodes: BTreeSet<NodeId>) {
+async fn report_unreachable(
+    client: &Client,
+    mut nodes: BTreeSet<NodeId>,
+) -> Result<(), ClientError> {
     // A retired server keeps its disks in the map, and never answers.
     let map = client.map();
     let serving = map.services.iter().filter(|info| info.state.takes_reads());
@@ -134,50 +134,48 @@ async fn report_unreachable(client: &Client, mut nodes: BTreeSet<NodeId>) {
     nodes.retain(|node| serving.contains(node));
     if !nodes.is_empty() {
         let news = DataNews::Unreachable(nodes.into_iter().take(EXAMPLES_MAX).collect());
-        if let Err(error) = client.report_data(news).await {
-            tracing::debug!(%error, "the registry was not told of unreachable servers");
-        }
+        client.maintenance().report_data(news).await?;
     }
+    Ok(())
 }
 
 /// Waits for the next round of moving blocks.
 async fn wait_to_move(args: &Args, work: &WorkControl) {
-    tokio::time::sleep(Duration::from_secs(args.balance_every_s)).await;
+    sleep(args.balance_every).await;
     work.yield_to_urgent().await;
 }
 
 pub(crate) async fn ageing_loop(client: &Client, args: &Args, work: &WorkControl) {
-    if args.balance_mb_per_s == 0 {
+    if args.balance_rate == 0 {
         return;
     }
     let repairer = RemoteRepairCluster::new(client, args.node(), work);
     let (mut memory, mut usages) = (AgeingMemory::default(), QuietAnswers::default());
-    loop {
-        wait_to_move(args, work).await;
+    wait_to_move(args, work).await;
+    run_worker("move to HDD", async || {
         let file = PositionFile::new(&args.dir, "ageing");
-        let searched = Box::pin(AgeingRound::new(client, &repairer, work).move_due_files(
-            &file,
-            &mut memory,
-            &mut usages,
-        ))
-        .await;
-        tokio::time::sleep((searched * AGEING_REST_FACTOR).min(AGEING_REST_MAX)).await;
-    }
+        let round = AgeingRound::new(client, &repairer, work);
+        let (failure, searched) = round.move_due_files(&file, &mut memory, &mut usages).await;
+        let rest = sleep((searched * AGEING_REST_FACTOR).min(AGEING_REST_MAX));
+        (failure, rest.then(|()| wait_to_move(args, work)))
+    })
+    .await;
 }
 
 pub(crate) async fn balance_loop(client: &Client, args: &Args, work: &WorkControl) {
-    if args.balance_mb_per_s == 0 {
+    if args.balance_rate == 0 {
         return;
     }
     let repairer = RemoteRepairCluster::new(client, args.node(), work);
-    loop {
+    work.left.set(0);
+    wait_to_move(args, work).await;
+    run_worker("balance", async || {
+        let round = balance::run_round(client, &repairer, work);
+        let moved = tokio::time::timeout(BALANCE_ROUND_MAX, round).await;
         work.left.set(0);
-        wait_to_move(args, work).await;
-        let round = Box::pin(balance::run_round(client, &repairer, work));
-        if let Ok(Err(error)) = tokio::time::timeout(BALANCE_ROUND_MAX, round).await {
-            tracing::warn!(%error, "rebalancing failed; the next round continues it");
-        }
-    }
+        (moved.ok().and_then(Result::err), wait_to_move(args, work))
+    })
+    .await;
 }
 
 pub(crate) async fn scrub_loop(
@@ -187,8 +185,8 @@ pub(crate) async fn scrub_loop(
     metrics: &GcMetrics,
     wakeups: &Wakeups,
 ) {
-    let every = Duration::from_secs_f64(args.scrub_every_h * 3600.0);
-    let period_ms = (args.scrub_mb_per_s != Some(0)).then_some(every.as_millis() as u64);
+    let every = args.scrub_every;
+    let period_ms = (args.scrub_rate != Some(0)).then_some(every.as_millis() as u64);
     report_scrub(client, DataNews::ScrubPeriod(period_ms)).await;
     if period_ms.is_none() {
         return;
@@ -197,27 +195,29 @@ pub(crate) async fn scrub_loop(
     let file = PositionFile::new(&args.dir, "scrub");
     let mut position: ScrubPosition = file.load();
     metrics.scrub_finished.set(position.finished);
-    let (mut began, mut rated) = (Instant::now(), None::<Instant>);
-    work.left.set(bytes_from(&repairer, position).await);
-    loop {
+    let (mut began, mut rated) = (None::<Instant>, None::<Instant>);
+    run_worker("scrub", async || {
+        if began.is_none() {
+            began = Some(Instant::now());
+            work.left.set(bytes_from(&repairer, position).await);
+        }
         let count = |stats: ScrubStats| {
             metrics.record_scrub(&stats);
             if stats.damaged > 0 {
                 wakeups.census.notify_one();
             }
         };
-        if args.scrub_mb_per_s.is_none() && rated.is_none_or(|at| at.elapsed() >= RATE_SCRUB_EVERY)
-        {
+        if args.scrub_rate.is_none() && rated.is_none_or(|at| at.elapsed() >= RATE_SCRUB_EVERY) {
             rated = Some(Instant::now());
             let all = bytes_from(&repairer, ScrubPosition::default()).await;
             work.default_rate
                 .set(Some(crate::scrub::rate_for(all, every)));
         }
         let first = position.shard;
-        if let Err(error) = scrub_batch(&repairer, &mut position, work, &count).await {
-            tracing::debug!(%error, "a part of the scrub failed; trying again");
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
+        let failure = scrub_batch(&repairer, &mut position, work, &count)
+            .await
+            .err();
+        let mut rest = failure.as_ref().map_or(Duration::ZERO, |_| RETRY_PAUSE);
         let ended = ShardId::all().take(position.shard).skip(first);
         let ended: Vec<_> = ended.filter(|shard| repairer.is_mine(*shard)).collect();
         if !ended.is_empty() {
@@ -229,22 +229,20 @@ pub(crate) async fn scrub_loop(
                 ..ScrubPosition::default()
             };
             metrics.scrub_finished.set(position.finished);
-            file.save(position);
             work.left.set(0);
-            let rest = every.saturating_sub(began.elapsed());
-            tokio::time::sleep(rest.max(RETRY_PAUSE)).await;
-            began = Instant::now();
-            work.left.set(bytes_from(&repairer, position).await);
-        } else {
-            file.save(position);
+            let took = began.take().map_or(Duration::ZERO, |at| at.elapsed());
+            rest = every.saturating_sub(took).max(RETRY_PAUSE);
         }
-    }
+        file.save(position);
+        (failure, sleep(rest))
+    })
+    .await;
 }
 
 /// Tells the registry about the scrub, until it has accepted the news.
 async fn report_scrub(client: &Client, news: DataNews) {
-    while let Err(error) = client.report_data(news.clone()).await {
+    while let Err(error) = client.maintenance().report_data(news.clone()).await {
         tracing::debug!(%error, "the registry was not told of the scrub; trying again");
-        tokio::time::sleep(RETRY_PAUSE).await;
+        sleep(RETRY_PAUSE).await;
     }
 }

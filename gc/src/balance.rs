@@ -92,6 +92,7 @@ impl<H: ScrubCluster> FullDisk<'_, H> {
         };
         let bytes = match self
             .client
+            .maintenance()
             .move_blocks(file, extent, &[index], &self.plan.avoid)
             .await
         {

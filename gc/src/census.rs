@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
+use eggs_client::Client;
 use eggs_client::ClientError;
-use eggs_client::{Client, DamageCensus};
+use eggs_client::maintenance::DamageCensus;
 use eggs_proto::damage::{DataNews, ShardDamage};
 use eggs_proto::{BlockServiceId, ServiceState, ShardId};
 use eggs_rpc::next_tick;
@@ -16,6 +17,7 @@ use tokio::time::{Instant, sleep};
 use crate::Args;
 use crate::planning::is_shard_of;
 use crate::quiet::QuietAnswers;
+use crate::worker::run_worker;
 
 /// Timeout of a request. A shard that does not answer keeps its last count.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -50,7 +52,7 @@ impl IntactShards {
         client: &Client,
         shards: impl Iterator<Item = ShardId>,
     ) -> Result<DamageCensus, ClientError> {
-        let facts = client.disk_facts().await?;
+        let facts = client.maintenance().disk_facts().await?;
         if facts.suspects() != self.suspects {
             (self.suspects, self.counts) = (facts.suspects().to_vec(), QuietAnswers::default());
         }
@@ -65,8 +67,11 @@ impl IntactShards {
             }
         }
         // The registry may have lost them.
-        client.report_data(DataNews::Counted(kept)).await?;
-        let census = client.report_damage(&others).await?;
+        client
+            .maintenance()
+            .report_data(DataNews::Counted(kept))
+            .await?;
+        let census = client.maintenance().report_damage(&others).await?;
         for (shard, count) in census.shards.iter().filter(|_| census.examined == 0) {
             self.counts.keep_answer(*shard, count.clone());
         }
@@ -75,20 +80,18 @@ impl IntactShards {
 }
 
 pub(crate) async fn census_loop(client: &Client, args: &Args, wakeups: &Wakeups) {
-    let client = client.with_timeout(TIMEOUT);
-    let interval = Duration::from_millis(args.repair_interval_ms);
+    let client = &client.with_timeout(TIMEOUT);
+    let interval = args.repair_every;
     let (mut before, mut intact) = (None, IntactShards::default());
-    loop {
-        let (map, states) = (client.map(), disk_states(&client));
+    run_worker("count damage", async || {
+        let (map, states) = (client.map(), disk_states(client));
         let mine = ShardId::all().filter(|shard| is_shard_of(&map, args.node(), *shard));
-        let census = intact.count_others(&client, mine).await;
+        let census = intact.count_others(client, mine).await;
         let census = census.unwrap_or_else(|error| DamageCensus {
             failure: Some(error),
             ..DamageCensus::default()
         });
-        if let Some(error) = &census.failure {
-            tracing::debug!(%error, "not all damaged files were counted; trying again");
-        }
+
         let mut counts = census.shards.iter().map(|(_, damage)| damage);
         let is_alarmed = counts.any(|damage| damage.unreadable > 0 || damage.endangered > 0);
         let pause = if is_alarmed || census.failure.is_some() {
@@ -103,14 +106,17 @@ pub(crate) async fn census_loop(client: &Client, args: &Args, wakeups: &Wakeups)
             wakeups.repair.notify_one();
         }
         before = now;
-        sleep(REST_PER_FILE.saturating_mul(examined).min(REST_MAX)).await;
-        while Instant::now() < until && disk_states(&client) == states {
-            tokio::select! {
-                () = next_tick(POLL.min(pause)) => {}
-                () = wakeups.census.notified() => break,
+        (census.failure, async move {
+            sleep(REST_PER_FILE.saturating_mul(examined).min(REST_MAX)).await;
+            while Instant::now() < until && disk_states(client) == states {
+                tokio::select! {
+                    () = next_tick(POLL.min(pause)) => {}
+                    () = wakeups.census.notified() => break,
+                }
             }
-        }
-    }
+        })
+    })
+    .await;
 }
 
 /// The disks that are not active.

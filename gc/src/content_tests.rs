@@ -17,16 +17,11 @@ use crate::repair::{self, repair_blocks};
 use crate::reported;
 use crate::shard_reader::extent_at;
 use crate::stats::{RepairStats, ScrubStats};
-use crate::testing::{NEW, ROOT, TestCluster, name};
+use crate::testing::{NEW, ROOT, TestCluster, at};
 
 fn run<T>(future: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_time().build().unwrap().block_on(future)
-}
-
-fn at(dir: InodeId, text: &str) -> EntryName {
-    let name = name(text);
-    EntryName { dir, name }
 }
 
 fn content(NewTransient { file, cookie }: NewTransient) -> NewContent {
@@ -81,8 +76,8 @@ fn replace(cluster: &TestCluster, file: InodeId, place: EntryName) -> CommittedF
 /// A file on the shard of root with the name `f` in a directory of another shard.
 fn moved_file(cluster: &TestCluster) -> (InodeId, InodeId) {
     let (dir, file) = (cluster.mkdir(ROOT, "d", 9), cluster.write(ROOT, "f"));
-    let transaction = cluster.begin_move(ROOT, dir, "f", file);
-    cluster.end_move(ROOT, "f", transaction);
+    cluster.begin_move(ROOT, dir, "f");
+    cluster.end_transaction();
     (dir, file)
 }
 

@@ -16,14 +16,15 @@ use tokio::time::Instant;
 use crate::Args;
 use crate::metrics::GcMetrics;
 use crate::planning::{ProgressHistory, WorkSample};
+use crate::worker::run_worker;
 
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The limit of conversion until an operator sets another one, in MB per second.
-const CONVERT_MB_PER_S: u64 = 200;
+/// The limit of conversion until an operator sets another one, in bytes per second.
+const CONVERT_RATE: u64 = 200 << 20;
 /// The least rate that the scrub chooses by itself.
-pub(crate) const SCRUB_MB_PER_S_MIN: u64 = 10;
+pub(crate) const SCRUB_RATE_MIN: u64 = 10 << 20;
 
 /// The limit and the counters of one kind of work.
 pub(crate) struct WorkControl {
@@ -45,11 +46,9 @@ pub(crate) struct WorkControl {
 
 impl WorkControl {
     /// A limit of 0 is none.
-    pub(crate) fn new(mb_per_second: u64) -> Self {
+    pub(crate) fn new(bytes_per_second: u64) -> Self {
         Self {
-            default_rate: Cell::new(
-                (mb_per_second > 0).then(|| mb_per_second.saturating_mul(1_000_000)),
-            ),
+            default_rate: Cell::new((bytes_per_second > 0).then_some(bytes_per_second)),
             limit: TokenBucket::default(),
             paused: watch::Sender::new(true),
             gives_way: watch::Sender::new(false),
@@ -116,11 +115,11 @@ impl WorkControls {
     pub(crate) fn new(args: &Args) -> Self {
         Self(WorkKind::ALL.map(|kind| {
             WorkControl::new(match kind {
-                WorkKind::Repair => args.repair_mb_per_s,
-                WorkKind::Balance => args.balance_mb_per_s,
-                WorkKind::Scrub => args.scrub_mb_per_s.unwrap_or(SCRUB_MB_PER_S_MIN),
+                WorkKind::Repair => args.repair_rate,
+                WorkKind::Balance => args.balance_rate,
+                WorkKind::Scrub => args.scrub_rate.unwrap_or(SCRUB_RATE_MIN),
                 WorkKind::Collect => 0,
-                WorkKind::Convert => CONVERT_MB_PER_S,
+                WorkKind::Convert => CONVERT_RATE,
             })
         }))
     }
@@ -132,7 +131,7 @@ impl WorkControls {
     /// Reports and obeys for ever. Without an answer, the last settings stay.
     pub(crate) async fn report_loop(&self, client: &Client, node: NodeId, metrics: &GcMetrics) {
         let (client, began) = (client.with_timeout(TIMEOUT), Instant::now());
-        loop {
+        run_worker("report progress", async || {
             let progress = WorkKind::ALL.map(|kind| {
                 let work = self.for_kind(kind);
                 let sample = WorkSample {
@@ -152,13 +151,12 @@ impl WorkControls {
                 node,
                 progress: progress.into(),
             };
-            match client.call_registry(request).await {
-                Ok(all) => self.apply_statuses(&all),
-                Err(error) => tracing::debug!(%error, "the progress was not reported"),
-            }
+            let answer = client.call_registry(request).await;
+            let failure = answer.map(|all| self.apply_statuses(&all)).err();
             self.prioritize_repair(&progress[WorkKind::Repair as usize].1);
-            next_tick(REPORT_EVERY).await;
-        }
+            (failure, next_tick(REPORT_EVERY))
+        })
+        .await;
     }
 
     /// Stops and continues the moving of blocks.

@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
-use eggs_client::{Client, ClientError, ConversionWalk, OutdatedExtent, OutdatedFile};
+use eggs_client::maintenance::{ConversionWalk, OutdatedExtent, OutdatedFile};
+use eggs_client::{Client, ClientError};
 use eggs_cluster::ClusterClient;
 use eggs_proto::conversion::{ConversionPart, ConversionRequest, ConversionScope};
 use eggs_proto::registry::GetSettings;
@@ -29,6 +30,7 @@ use crate::planning::{blocks_of, conversion_backoff, conversion_obstacle, conver
 use crate::position_file::PositionFile;
 use crate::repairer::RemoteRepairCluster;
 use crate::shard_reader::is_outdated;
+use crate::worker::run_worker;
 
 /// Time between two questions for the requests.
 const ASK_EVERY: Duration = Duration::from_secs(2);
@@ -103,29 +105,29 @@ async fn poll_requests(
     registry: &ClusterClient,
     requests: &watch::Sender<ConversionRequests>,
 ) {
-    loop {
+    run_worker("fetch conversions", async || {
         let asked = tokio::time::Instant::now();
-        match client.call_registry(GetSettings).await {
-            Ok(ClusterSettings { conversions, .. }) => {
-                let is_new = |(scope, request): (&ConversionScope, &ConversionRequest)| {
-                    requests.borrow().get(scope).map(|old| old.requested) != Some(request.requested)
-                };
-                if conversions.iter().any(is_new) {
-                    tokio::time::sleep(POLICY_DELAY).await;
-                }
-                if *requests.borrow() != conversions {
-                    requests.send_replace(conversions);
-                }
-                if requests.borrow().is_empty() {
-                    next_tick(ASK_EVERY).await;
-                    registry.wait_for_repeat(asked).await;
-                    continue;
-                }
+        let settings = client.call_registry(GetSettings).await;
+        if let Ok(ClusterSettings { conversions, .. }) = &settings {
+            let is_new = |(scope, request): (&ConversionScope, &ConversionRequest)| {
+                requests.borrow().get(scope).map(|old| old.requested) != Some(request.requested)
+            };
+            if conversions.iter().any(is_new) {
+                tokio::time::sleep(POLICY_DELAY).await;
             }
-            Err(error) => tracing::debug!(%error, "the requests for conversion are not known"),
+            if *requests.borrow() != *conversions {
+                requests.send_replace(conversions.clone());
+            }
         }
-        next_tick(ASK_EVERY).await;
-    }
+        let is_idle = settings.is_ok() && requests.borrow().is_empty();
+        (settings.err(), async move {
+            next_tick(ASK_EVERY).await;
+            if is_idle {
+                registry.wait_for_repeat(asked).await;
+            }
+        })
+    })
+    .await;
 }
 
 /// One attempt to finish this collector's parts of a request.
@@ -304,6 +306,7 @@ impl<'a> ConversionRound<'a> {
         let traffic = 2 * size + outdated.layout().physical_bytes(); // read, written, read back
         self.work.limit.take(traffic).await;
         self.client
+            .maintenance()
             .convert_extent(eggs_client::FileInDirectory { dir, file }, outdated)
             .await?;
         self.work.count_bytes(traffic);

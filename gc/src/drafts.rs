@@ -15,6 +15,7 @@ use crate::quiet::QuietAnswers;
 use crate::shard_reader::unexpected_reply;
 use crate::stats::PassStats;
 use crate::transients::end_drafts;
+use crate::worker::run_worker;
 
 /// The time between two looks at a shard without drafts. The loop notices each draft at the latest
 /// 5 s after its deadline.
@@ -154,16 +155,14 @@ impl ShardWatch {
 /// Ends drafts until the process stops.
 pub(crate) async fn draft_loop(cluster: &impl Cluster) {
     let (began, mut watch) = (Instant::now(), DraftWatch::default());
-    loop {
+    run_worker("end drafts", async || {
         let stats = watch.visit_due_shards(cluster, began.elapsed()).await;
         if stats.drafts > 0 {
             let drafts = stats.drafts;
             tracing::info!(drafts, "ended drafts that their owners had left");
         }
-        // The passes meet the same failures, and warn about them.
-        if let Some(failure) = &stats.failure {
-            tracing::debug!(failure, "a look for drafts was incomplete");
-        }
-        tokio::time::sleep(watch.next_due().saturating_sub(began.elapsed())).await;
-    }
+        let pause = watch.next_due().saturating_sub(began.elapsed());
+        (stats.failure, tokio::time::sleep(pause))
+    })
+    .await;
 }

@@ -14,6 +14,7 @@ use futures::future::join_all;
 
 use crate::Args;
 use crate::cluster::{Cluster, RemoteCluster};
+use crate::worker::run_worker;
 
 /// Disks that get each forward. They survive as many losses as the default schemes.
 const COPIES: usize = 5;
@@ -66,12 +67,13 @@ pub(crate) async fn store_forwards(
 /// shard 0 does so.
 pub(crate) async fn renew_loop(client: &Client, cluster: &RemoteCluster, args: &Args) {
     let (mut done, mut pause) = (BTreeSet::new(), LOOK_EVERY);
-    loop {
-        next_tick(pause).await;
+    run_worker("copy forwards", async || {
         let map = client.map();
         let is_gone = |info: &&BlockServiceInfo| match info.state {
             ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => false,
-            ServiceState::Stale => map.time.ms_since(info.last_seen) / 1000 >= args.repair_after_s,
+            ServiceState::Stale => {
+                map.time.ms_since(info.last_seen) / 1000 >= args.repair_after.as_secs()
+            }
             ServiceState::Decommissioned => true,
         };
         let gone = map.services.iter().filter(is_gone);
@@ -79,18 +81,18 @@ pub(crate) async fn renew_loop(client: &Client, cluster: &RemoteCluster, args: &
         done.retain(|service| gone.contains(service));
         if done == gone || !cluster.is_mine(ShardId(0)) {
             pause = LOOK_EVERY;
-            continue;
+            return (None, next_tick(pause));
         }
         let disks = map.services.iter().map(|info| info.service);
         let sources: Vec<_> = disks.filter(|disk| cluster.may_answer(*disk)).collect();
-        match renew_copies(client, &map, &sources).await {
+        let renewed = renew_copies(client, &map, &sources).await;
+        match renewed {
             Ok(()) => (done, pause) = (gone, LOOK_EVERY),
-            Err(error) => {
-                tracing::debug!(%error, "some forwards get their copies later");
-                pause = RETRY_MAX.min(2 * pause);
-            }
+            Err(_) => pause = RETRY_MAX.min(2 * pause),
         }
-    }
+        (renewed.err(), next_tick(pause))
+    })
+    .await;
 }
 
 /// Counts the copies of each forward, and adds those that are missing. A disk that fails does not

@@ -25,6 +25,8 @@
 //! decision.
 //!
 //! **Invariant:** memory and concurrent requests are bounded. The next pass does the rest.
+//!
+//! Read `run.rs` first.
 
 // The collector runs on one thread, so its futures need not be `Send`.
 #![allow(async_fn_in_trait)]
@@ -61,6 +63,7 @@ mod snapshots;
 mod stats;
 mod transients;
 mod versions;
+mod worker;
 
 pub use args::Args;
 pub use cluster::{Cluster, Erasure};

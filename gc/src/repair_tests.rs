@@ -406,7 +406,7 @@ fn an_extent_moves_block_by_block_if_hard_disks_have_room_for_all() {
     let hard: BTreeSet<_> = others.take(3).collect();
     for disk in &hard {
         assert_eq!(step(), AgeingStep::NoRoom);
-        cluster.map.borrow_mut().services[disk.0 as usize - 1].class = StorageClass::Hdd;
+        cluster.map_mut().services[disk.0 as usize - 1].class = StorageClass::Hdd;
     }
     assert_eq!(step(), AgeingStep::Assign);
     run(cluster.change(file.shard(), AssignToHdd { file, offset: 0 })).unwrap();
@@ -428,7 +428,7 @@ fn a_half_moved_extent_is_repaired_on_flash_while_hard_disks_are_full() {
     let file = cluster.write(ROOT, "f");
     let flash = services(&cluster, file);
     let hard_disks_have = |bytes| {
-        let disks = &mut cluster.map.borrow_mut().services;
+        let disks = &mut cluster.map_mut().services;
         for disk in disks
             .iter_mut()
             .filter(|disk| !flash.contains(&disk.service))

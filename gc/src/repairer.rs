@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-pub(crate) use eggs_client::BlockCondition;
-use eggs_client::{Client, ClientError, Repaired};
+pub(crate) use eggs_client::maintenance::BlockCondition;
+use eggs_client::maintenance::Repaired;
+use eggs_client::{Client, ClientError};
 use eggs_proto::block::{BlockReply, BlockRequest, DamagedBlock};
 use eggs_proto::shard::QuietShard;
 use eggs_proto::shard::{MarkBlocks, ShardQuery, ShardReply};
@@ -34,7 +35,7 @@ pub trait RepairCluster: ShardReader {
     /// The files whose lost blocks this collector rebuilds.
     fn shard_assignment(&self) -> ShardAssignment;
 
-    /// Rebuilds blocks of an extent; see [`Client::repair_extent`].
+    /// Rebuilds blocks of an extent; see [`Maintenance::repair_extent`].
     async fn repair_extent(
         &self,
         file: InodeId,
@@ -57,7 +58,7 @@ pub(crate) trait ScrubCluster: RepairCluster {
     /// Records the results of checks in the metadata.
     async fn mark_blocks(&self, marks: MarkBlocks) -> Result<(), ClientError>;
 
-    /// See [`Client::report_if_absent`].
+    /// See [`Maintenance::report_if_absent`].
     async fn report_if_absent(&self, _block: &ExtentBlock) -> Result<(), ClientError> {
         Ok(())
     }
@@ -124,7 +125,11 @@ impl RepairCluster for RemoteRepairCluster<'_> {
     ) -> Result<Repaired, ClientError> {
         let traffic = RepairTraffic::for_extent(extent, indexes.len());
         self.work.limit.take(traffic.charged).await;
-        let repaired = self.client.repair_extent(file, extent, indexes).await?;
+        let repaired = self
+            .client
+            .maintenance()
+            .repair_extent(file, extent, indexes)
+            .await?;
         self.work.count_bytes(traffic.bytes);
         Ok(repaired)
     }
@@ -140,7 +145,7 @@ impl ScrubCluster for RemoteRepairCluster<'_> {
     }
 
     async fn check_block(&self, block: &ExtentBlock, bytes: u64) -> BlockCondition {
-        self.client.check_block(block, bytes).await
+        self.client.maintenance().check_block(block, bytes).await
     }
 
     async fn mark_blocks(&self, marks: MarkBlocks) -> Result<(), ClientError> {
@@ -148,7 +153,7 @@ impl ScrubCluster for RemoteRepairCluster<'_> {
     }
 
     async fn report_if_absent(&self, block: &ExtentBlock) -> Result<(), ClientError> {
-        self.client.report_if_absent(block).await
+        self.client.maintenance().report_if_absent(block).await
     }
 
     fn may_repair(&self) -> bool {

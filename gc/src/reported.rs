@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use eggs_client::{ClientError, marks_for};
+use eggs_client::ClientError;
+use eggs_client::maintenance::marks_for;
 use eggs_proto::block::DamagedBlock;
 use eggs_proto::{
     BlockServiceId, ClusterMap, ExtentBlock, ExtentBody, InodeId, NodeId, Refusal, ServiceState,

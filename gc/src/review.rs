@@ -27,6 +27,7 @@ use crate::repairer::{BlockCondition, RemoteRepairCluster, ScrubCluster};
 use crate::reported::repair_damaged;
 use crate::shard_reader::{ExtentPages, InodeList};
 use crate::stats::RepairStats;
+use crate::worker::run_worker;
 
 /// Time between questions to the registry. It exceeds the age of a shard's map, so after one such
 /// pause no shard places blocks by the old failure domains.
@@ -52,17 +53,18 @@ pub(crate) async fn review_loop(
 ) {
     let repairer = RemoteRepairCluster::new(client, args.node(), work);
     let mut known = BTreeMap::new();
-    loop {
+    run_worker("review", async || {
         let asked = tokio::time::Instant::now();
         let outcome = run_round(client, &repairer, &mut known, metrics).await;
-        tokio::time::sleep(PAUSE).await;
-        match outcome {
-            Err(error) => tracing::debug!(%error, "a review of disks was incomplete; trying again"),
-            // A new review begins an epoch.
-            Ok(()) if known.is_empty() => registry.wait_for_repeat(asked).await,
-            Ok(()) => {}
-        }
-    }
+        let is_idle = outcome.is_ok() && known.is_empty();
+        (outcome.err(), async move {
+            tokio::time::sleep(PAUSE).await;
+            if is_idle {
+                registry.wait_for_repeat(asked).await; // a new review begins an epoch
+            }
+        })
+    })
+    .await;
 }
 
 async fn run_round(

@@ -33,7 +33,7 @@ fn review(
 /// Moves the disk of a file's first block into the failure domain of its second. Returns the disk.
 fn crowd(cluster: &TestCluster, file: InodeId) -> BlockServiceId {
     let blocks = cluster.blocks(file);
-    let mut map = cluster.map.borrow_mut();
+    let mut map = cluster.map_mut();
     let domain = map.service(blocks[1].service).unwrap().domain;
     let mut disks = map.services.iter_mut();
     let moved = disks
@@ -45,7 +45,7 @@ fn crowd(cluster: &TestCluster, file: InodeId) -> BlockServiceId {
 
 fn is_spread(cluster: &TestCluster, file: InodeId) -> bool {
     let blocks = cluster.blocks(file);
-    let map = cluster.map.borrow();
+    let map = cluster.map_mut();
     let domains = blocks
         .iter()
         .map(|block| map.service(block.service).unwrap().domain);

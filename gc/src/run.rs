@@ -31,6 +31,7 @@ use crate::pass::{self, PassMemory, PassResult};
 use crate::planning::{KnownSchedules, PassSchedule};
 use crate::review::review_loop;
 use crate::scheduler::schedule_loop;
+use crate::worker::run_worker;
 
 /// Time between attempts to connect to the registry.
 const CONNECT_PAUSE: Duration = Duration::from_millis(500);
@@ -78,7 +79,7 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     );
     let config = ClientConfig::new(args.registry.clone(), credentials, &program);
     let cadence = PassSchedule {
-        interval: Duration::from_millis(args.interval_ms),
+        interval: args.collect_every,
     };
     let work = async |config| {
         let client = connect(config).await?;
@@ -177,8 +178,7 @@ async fn collect_loop(
     schedules: &watch::Sender<KnownSchedules>,
 ) {
     let mut memory = PassMemory::default();
-    let mut complained = false;
-    loop {
+    run_worker("collect", async || {
         let PassResult {
             stats,
             facts,
@@ -210,16 +210,10 @@ async fn collect_loop(
                 "collected"
             );
         }
-        // Log only the first failure in a row.
-        if let (Some(failure), false) = (&stats.failure, complained) {
-            let failures = stats.failures;
-            tracing::warn!(
-                failures,
-                failure,
-                "garbage collection failed in part; retrying"
-            );
-        }
-        complained = stats.failures > 0;
-        tokio::time::sleep(cadence.pause_after(&facts)).await;
-    }
+        (
+            stats.failure,
+            tokio::time::sleep(cadence.pause_after(&facts)),
+        )
+    })
+    .await;
 }

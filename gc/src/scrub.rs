@@ -18,7 +18,7 @@ use eggs_proto::{
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
-use crate::control::{SCRUB_MB_PER_S_MIN, WorkControl};
+use crate::control::{SCRUB_RATE_MIN, WorkControl};
 use crate::repairer::{BlockCondition, ScrubCluster};
 use crate::reported::repair_damaged;
 use crate::shard_reader::{ExtentPages, InodeList, read_usage};
@@ -40,7 +40,7 @@ const FILE_BYTES: u64 = 4096;
 /// pauses and the bytes that each file adds. A period counts as at least an hour.
 pub(crate) fn rate_for(bytes: u64, period: std::time::Duration) -> u64 {
     let seconds = period.as_secs().max(3600) / 3 * 2;
-    (bytes / seconds).max(SCRUB_MB_PER_S_MIN * 1_000_000)
+    (bytes / seconds).max(SCRUB_RATE_MIN)
 }
 
 /// The position of the scrub.

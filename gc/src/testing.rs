@@ -1,32 +1,29 @@
 //! A cluster in memory: 256 shard machines, driven as in production, and block services that only
 //! sign proofs.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use eggs_client::{ClientError, ExtentRepair, RepairAction, RepairEvent, Repaired};
-use eggs_machine::{Command, CommandHeader, Entry, MemoryStore, apply_entry};
+use eggs_cdc::{CdcCommand, TransactionOutcome};
+use eggs_client::ClientError;
+use eggs_client::maintenance::{ExtentRepair, RepairAction, RepairEvent, Repaired};
+use eggs_fixture::{MemoryCluster, key_of};
 use eggs_proto::block::{BlockRefusal, DamagedBlock};
+use eggs_proto::cdc::CdcOperation;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::forward::ExtentForward;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    AbandonedStep, AddExtent, AttachDirectory, CaptureQuery, CaptureReply, CertifyExtent,
-    CreateDirectory, CreateFile, CreateTransient, DetachDirectory, DirectoryOutcome, GarbageBlock,
-    LastContent, LockDentry, LockPurpose, LockVersion, NewDentry, NewExtent, NewTransient,
-    OldVersion, PlacedBlock, Publish, PublishTarget, ReleaseAction, ReleaseDentry, Replace,
-    RestoreDentry, ReviveDirectory, SetPolicy, SettleAbandoned, SettleDirectory, ShardChange,
-    ShardQuery, ShardReply, UndeleteFile, UnlinkFile, Usage,
+    AddExtent, CaptureQuery, CaptureReply, CertifyExtent, CreateFile, CreateTransient,
+    GarbageBlock, LastContent, NewDentry, NewExtent, NewTransient, OldVersion, PlacedBlock,
+    Publish, PublishTarget, Replace, SetPolicy, ShardChange, ShardQuery, ShardReply, UndeleteFile,
+    UnlinkFile, Usage,
 };
 use eggs_proto::{
-    BlockServiceId, BlockServiceInfo, Checksum, ClusterMap, Cookie, Extent, ExtentBlock,
-    ExtentLayout, FailureDomainId, InodeId, InodeKind, MacTag, Name, NewAttributes, NodeId,
-    NodeInfo, Policy, ProcessRole, Refusal, RequestId, RetentionPolicy, Scheme, ServiceKey,
-    ServiceState, ShardId, Statement, StorageClass, Time, TransactionId, decode, encode,
-};
-use eggs_shard::{
-    PrepareContext, QueryContext, ShardMachine, answer_query, prepare_command, sign_reply,
+    BlockServiceId, Checksum, ClusterMap, Cookie, Extent, ExtentBlock, ExtentLayout, InodeId,
+    MacTag, Name, NewAttributes, NodeId, NodeInfo, Policy, ProcessRole, Refusal, RequestId,
+    RetentionPolicy, Scheme, ServiceState, ShardId, Statement, StorageClass, Time,
 };
 
 use crate::cluster::{Cluster, Erasure};
@@ -35,7 +32,6 @@ use crate::repairer::{BlockCondition, RepairCluster, ScrubCluster};
 use crate::shard_reader::ShardReader;
 
 pub const ROOT: InodeId = InodeId::ROOT;
-const SERVICES: u64 = 8;
 pub const NEW: NewAttributes = NewAttributes {
     mode: 0o755,
     uid: 0,
@@ -45,9 +41,9 @@ pub const NEW: NewAttributes = NewAttributes {
     umask: None,
 };
 
+#[derive(Default)]
 pub struct TestCluster {
-    stores: RefCell<Vec<MemoryStore>>,
-    now: Cell<Time>,
+    metadata: RefCell<MemoryCluster>,
     /// How far the clock of reads is ahead, in milliseconds.
     pub ahead_ms: Cell<u64>,
     sequence: Cell<u64>,
@@ -62,8 +58,7 @@ pub struct TestCluster {
     pub forwards: RefCell<Option<Vec<ExtentForward>>>,
     pub queries: Cell<u64>,
     pub changes: Cell<u64>,
-    /// The cluster map.
-    pub map: RefCell<ClusterMap>,
+
     /// Damage that block services confirm.
     pub reported: RefCell<Vec<DamagedBlock>>,
     /// Damaged blocks.
@@ -73,70 +68,40 @@ pub struct TestCluster {
     /// Checked blocks in order.
     pub checked: RefCell<Vec<ExtentBlock>>,
     /// The collector that acts.
-    node: Cell<NodeId>,
+    node: Cell<u32>,
     /// Interventions, each before the collector's request with this number.
     pub meanwhile: RefCell<Vec<(u64, Deed)>>,
 }
 
 pub type Deed = Box<dyn FnOnce(&TestCluster)>;
 
-fn key_of(service: BlockServiceId) -> Option<ServiceKey> {
-    (service.0 <= SERVICES).then(|| ServiceKey::new([service.0 as u8; 32]))
+pub fn at(dir: InodeId, text: &str) -> EntryName {
+    let name = name(text);
+    EntryName { dir, name }
 }
 
 pub fn name(text: &str) -> Name {
     Name::new(text.as_bytes()).unwrap()
 }
 
-fn map() -> ClusterMap {
-    let service = |number| BlockServiceInfo {
-        service: BlockServiceId(number),
-        node: NodeId::new(ProcessRole::Blocks, number as u32),
-        domain: FailureDomainId(number as u32),
-        class: StorageClass::Flash,
-        state: ServiceState::Active,
-        capacity_bytes: 2 << 40,
-        available_bytes: 1 << 40,
-        used_bytes: 0,
-        blocks: 0,
-        last_seen: Time(0),
-    };
-    ClusterMap {
-        services: (1..=SERVICES).map(service).collect(),
-        level: eggs_proto::LevelRange::SUPPORTED.newest,
-        fill_epoch: eggs_proto::Epoch(0),
-        ..ClusterMap::default()
-    }
-}
-
 impl TestCluster {
     pub fn new() -> Self {
         Self {
-            stores: RefCell::new((0..256).map(|_| MemoryStore::default()).collect()),
-            now: Cell::new(Time(1_000_000)),
-            ahead_ms: Cell::default(),
-            sequence: Cell::default(),
+            metadata: MemoryCluster::with_disks(8, StorageClass::Flash).into(),
             parity: Cell::new(2),
-            down: RefCell::default(),
-            lost: RefCell::default(),
-            erased: RefCell::default(),
             forwards: RefCell::new(Some(Vec::new())),
-            queries: Cell::default(),
-            changes: Cell::default(),
-            map: RefCell::new(map()),
-            reported: RefCell::default(),
-            rotten: RefCell::default(),
-            repaired: RefCell::default(),
-            checked: RefCell::default(),
-            node: Cell::new(NodeId::new(ProcessRole::Gc, 0)),
-            meanwhile: RefCell::default(),
+            ..Self::default()
         }
+    }
+
+    pub fn map_mut(&self) -> RefMut<'_, ClusterMap> {
+        RefMut::map(self.metadata.borrow_mut(), |it| &mut it.map)
     }
 
     /// A disk has been silent for a day.
     pub fn lose(&self, service: BlockServiceId) {
         self.set_state(service, ServiceState::Stale);
-        let mut map = self.map.borrow_mut();
+        let mut map = self.map_mut();
         let map_time = Time(86_400_000);
         map.time = map_time;
         for info in &mut map.services {
@@ -147,7 +112,7 @@ impl TestCluster {
 
     /// Lets so many collectors run.
     pub fn run_collectors(&self, count: u32) {
-        let mut map = self.map.borrow_mut();
+        let mut map = self.map_mut();
         let info = |index| NodeInfo {
             node: NodeId::new(ProcessRole::Gc, index),
             address: String::new(),
@@ -159,18 +124,18 @@ impl TestCluster {
 
     /// The block servers that would tell the registry of damage.
     pub fn servers_with_damage(&self) -> Vec<NodeId> {
-        let (reported, map) = (self.reported.borrow(), self.map.borrow());
+        let (reported, map) = (self.reported.borrow(), self.map_mut());
         let node = |block: &DamagedBlock| Some(map.service(block.service)?.node);
         Vec::from_iter(reported.iter().filter_map(node).collect::<BTreeSet<_>>())
     }
 
     /// The next requests come from this collector.
     pub fn act_as(&self, index: u32) {
-        self.node.set(NodeId::new(ProcessRole::Gc, index));
+        self.node.set(index);
     }
 
     pub fn wait_ms(&self, ms: u64) {
-        self.now.set(self.now.get().plus_ms(ms));
+        self.metadata.borrow_mut().tick(ms);
     }
 
     /// Lets all shards log the time in which mounts tell that they have a removed file open.
@@ -188,60 +153,21 @@ impl TestCluster {
         change: ShardChange,
     ) -> Result<ShardReply, Refusal> {
         self.wait_ms(1);
-        let sequence = self.sequence.get() + 1;
-        self.sequence.set(sequence);
-        let mut entropy = [1; 32];
-        entropy[..8].copy_from_slice(&sequence.to_le_bytes());
-        let map = self.map.borrow().clone();
-        let context = PrepareContext {
-            cut_epoch: 0,
-            map: &map,
-            keys: &key_of,
-            most_free: eggs_proto::MostFree::from_map(&map),
-            weights: &eggs_shard::DiskWeights::ALL_FULL,
-            entropy,
-            origin,
-            now: self.now.get(),
-        };
-        let mut stores = self.stores.borrow_mut();
-        let store = &mut stores[usize::from(shard.0)];
-        let command = prepare_command(shard, store, &context, change).unwrap()?;
-        let header = CommandHeader::at(
-            self.now.get(),
-            Some(RequestId {
-                client: 1,
-                sequence,
-            }),
-        );
-        let body = encode(&command);
-        let commands = vec![Command { header, body }];
-        let applied = apply_entry(&ShardMachine { shard }, store, &Entry { commands }).unwrap();
-        store.commit(&applied.changes);
-        let mut answer: Result<ShardReply, Refusal> = decode(&applied.replies[0]).unwrap();
-        if let Ok(reply) = &mut answer {
-            sign_reply(reply, &key_of);
-        }
-        answer
+        self.metadata
+            .borrow_mut()
+            .apply_change(shard, origin, None, change)
     }
 
     pub fn read(&self, shard: ShardId, asked: &ShardQuery) -> Result<ShardReply, Refusal> {
-        let context = QueryContext {
-            keys: &key_of,
-            origin: PeerRole::Server,
-            now: self.now.get().plus_ms(self.ahead_ms.get()),
-        };
-        answer_query(
-            shard,
-            &self.stores.borrow()[usize::from(shard.0)],
-            &context,
-            asked,
-        )
-        .unwrap()
+        let metadata = self.metadata.borrow();
+        let now = metadata.now.plus_ms(self.ahead_ms.get());
+        metadata.answer_query(shard, PeerRole::Server, now, asked)
     }
 
     /// Reads for a snapshot. Nothing changes meanwhile, so the state needs no pin.
     pub fn capture(&self, shard: ShardId, query: &CaptureQuery) -> Result<CaptureReply, Refusal> {
-        let store = &self.stores.borrow()[usize::from(shard.0)];
+        let mut metadata = self.metadata.borrow_mut();
+        let store = &*metadata.shards.entry(shard).or_default();
         let (pinned, current) = (store, store);
         eggs_shard::answer_capture(shard, eggs_shard::CaptureStates { pinned, current }, query)
             .unwrap()
@@ -345,7 +271,7 @@ impl TestCluster {
     pub fn store(&self, dir: InodeId) -> NewTransient {
         let (file, cookie, placed) = self.begin(dir);
         let proof = |block: &PlacedBlock| {
-            let key = key_of(block.facts.service).unwrap();
+            let key = key_of(block.facts.service);
             Some(key.sign(Statement::Written, &block.facts))
         };
         let certify = CertifyExtent {
@@ -418,47 +344,6 @@ impl TestCluster {
         self.apply(dir.shard(), PeerRole::Client, change).map(drop)
     }
 
-    /// One step of the CDC that brings a directory back.
-    pub fn undelete_step(&self, parent: InodeId, version: &OldVersion, step: usize) -> bool {
-        let (dir, transaction) = (version.inode, TransactionId(u64::MAX));
-        let (key, name) = (version.key.clone(), name("back"));
-        let (shard, change) = match step {
-            0 => (
-                dir.shard(),
-                ShardChange::ReviveDirectory(ReviveDirectory { dir, transaction }),
-            ),
-            1 => (
-                parent.shard(),
-                ShardChange::LockVersion(LockVersion {
-                    dir: parent,
-                    name,
-                    key,
-                    inode: dir,
-                    transaction,
-                }),
-            ),
-            2 => (
-                dir.shard(),
-                ShardChange::SettleDirectory(SettleDirectory {
-                    dir,
-                    outcome: DirectoryOutcome::Moved { parent },
-                    transaction,
-                }),
-            ),
-            _ => (
-                parent.shard(),
-                ShardChange::RestoreDentry(RestoreDentry {
-                    dir: parent,
-                    name,
-                    key,
-                    inode: dir,
-                    transaction,
-                }),
-            ),
-        };
-        self.apply(shard, PeerRole::Server, change).is_ok()
-    }
-
     pub fn lookup(&self, dir: InodeId, text: &str) -> Option<InodeId> {
         let name = name(text);
         match self.read(dir.shard(), &ShardQuery::Lookup { dir, name }) {
@@ -470,121 +355,88 @@ impl TestCluster {
 
     /// Breaks that any shard finds in its state.
     pub fn violations(&self) -> usize {
-        let stores = self.stores.borrow();
-        let check = |shard: ShardId| {
-            eggs_shard::invariants::check(shard, &stores[usize::from(shard.0)]).unwrap()
-        };
-        ShardId::all().map(|shard| check(shard).len()).sum()
+        let shards = &self.metadata.borrow().shards;
+        shards
+            .iter()
+            .map(|(shard, store)| eggs_shard::invariants::check(*shard, store).unwrap().len())
+            .sum()
     }
 }
 
 /// Actions of the coordinator.
 impl TestCluster {
-    fn transaction(&self) -> TransactionId {
-        TransactionId(self.sequence.get() + 1)
+    fn next_id(&self) -> RequestId {
+        let sequence = self.sequence.replace(self.sequence.get() + 1);
+        RequestId {
+            client: 1,
+            sequence,
+        }
+    }
+
+    fn run_transaction(&self, operation: CdcOperation) -> TransactionOutcome {
+        self.metadata
+            .borrow_mut()
+            .run_transaction(self.next_id(), operation)
+    }
+
+    fn begin_transaction(&self, operation: CdcOperation) {
+        let id = self.next_id();
+        self.metadata
+            .borrow_mut()
+            .command(&CdcCommand::Begin { id, operation });
+    }
+
+    /// Returns false if no transaction runs.
+    pub fn step_transaction(&self) -> bool {
+        self.metadata.borrow_mut().step_transactions(1)
     }
 
     pub fn mkdir(&self, parent: InodeId, text: &str, shard: u8) -> InodeId {
-        let transaction = self.transaction();
-        let dir = InodeId::new(InodeKind::Directory, ShardId(shard), transaction.0);
-        let create = CreateDirectory {
-            dir,
-            parent,
+        match self.run_transaction(CdcOperation::MakeDirectory {
+            entry: at(parent, text),
             attributes: NEW,
-            transaction,
+            shard: Some(ShardId(shard)),
             default_acl: Default::default(),
-        };
-        self.must(dir.shard(), create);
-        let attach = AttachDirectory {
-            parent,
-            name: name(text),
-            dir,
-            transaction,
-        };
-        self.must(parent.shard(), attach);
-        dir
+        }) {
+            TransactionOutcome::Made { dir } => dir,
+            other => panic!("{other:?}"),
+        }
     }
 
-    fn lock(&self, dir: InodeId, text: &str, purpose: LockPurpose, transaction: TransactionId) {
-        let name = name(text);
-        let lock = LockDentry {
-            dir,
-            name,
-            purpose,
-            transaction,
-        };
-        self.must(dir.shard(), lock);
-    }
-
-    fn release(&self, dir: InodeId, text: &str, action: ReleaseAction, transaction: TransactionId) {
-        let name = name(text);
-        let release = ReleaseDentry {
-            dir,
-            name,
-            action,
-            transaction,
-        };
-        self.must(dir.shard(), release);
-    }
-
-    pub fn rmdir(&self, parent: InodeId, text: &str, dir: InodeId) {
-        let transaction = self.transaction();
-        let expected = Some(dir);
-        self.lock(parent, text, LockPurpose::Source { expected }, transaction);
-        self.must(
-            dir.shard(),
-            DetachDirectory {
-                dir,
-                transaction,
-                condition: None,
-            },
+    pub fn rmdir(&self, parent: InodeId, text: &str) {
+        let (entry, condition) = (at(parent, text), None);
+        assert_eq!(
+            self.run_transaction(CdcOperation::RemoveDirectory { entry, condition }),
+            TransactionOutcome::Done
         );
-        let settle = SettleDirectory {
-            dir,
-            outcome: DirectoryOutcome::Removed,
-            transaction,
-        };
-        self.must(dir.shard(), settle);
-        self.release(parent, text, ReleaseAction::RemoveDeleted, transaction);
     }
 
-    /// Moves a file to another directory; the name stays.
-    pub fn begin_move(
-        &self,
-        source: InodeId,
-        target: InodeId,
-        text: &str,
-        file: InodeId,
-    ) -> TransactionId {
-        let transaction = self.transaction();
-        let expected = Some(file);
-        self.lock(source, text, LockPurpose::Source { expected }, transaction);
-        let replace = Replace::Never;
-        let kind = InodeKind::File;
-        self.lock(
-            target,
-            text,
-            LockPurpose::Target { replace, kind },
-            transaction,
-        );
-        self.release(
-            target,
-            text,
-            ReleaseAction::Set { inode: file },
-            transaction,
-        );
-        transaction
+    /// Gives a file its name in another directory, while the old one stays locked.
+    pub fn begin_move(&self, source: InodeId, target: InodeId, text: &str) {
+        self.begin_transaction(CdcOperation::Rename {
+            source: at(source, text),
+            target: at(target, text),
+            replace: Replace::Never,
+        });
+        while self.lookup(target, text).is_none() {
+            assert!(self.step_transaction());
+        }
     }
 
-    pub fn end_move(&self, source: InodeId, text: &str, transaction: TransactionId) {
-        self.release(source, text, ReleaseAction::RemoveMoved, transaction);
+    pub fn end_transaction(&self) {
+        self.metadata.borrow_mut().drain();
+    }
+
+    pub fn begin_undelete(&self, parent: InodeId, version: &OldVersion) {
+        let (entry, key, inode) = (at(parent, "back"), version.key.clone(), version.inode);
+        self.begin_transaction(CdcOperation::UndeleteDirectory { entry, key, inode });
     }
 }
 
 /// Changes of disks.
 impl TestCluster {
     pub fn set_state(&self, service: BlockServiceId, state: ServiceState) {
-        let mut map = self.map.borrow_mut();
+        let mut map = self.map_mut();
         let infos = map.services.iter_mut();
         for info in infos.filter(|info| info.service == service) {
             info.state = state;
@@ -612,7 +464,7 @@ impl TestCluster {
 /// No blocks are stored here, so repairing one only signs the proof.
 impl RepairCluster for TestCluster {
     fn map(&self) -> Arc<ClusterMap> {
-        Arc::new(self.map.borrow().clone())
+        Arc::new(self.map_mut().clone())
     }
 
     async fn current_map(&self) -> Result<Arc<ClusterMap>, ClientError> {
@@ -620,7 +472,10 @@ impl RepairCluster for TestCluster {
     }
 
     fn shard_assignment(&self) -> ShardAssignment {
-        ShardAssignment::for_collector(&self.map.borrow(), self.node.get())
+        ShardAssignment::for_collector(
+            &self.map_mut(),
+            NodeId::new(ProcessRole::Gc, self.node.get()),
+        )
     }
 
     async fn repair_extent(
@@ -641,7 +496,7 @@ impl RepairCluster for TestCluster {
         let mut repair = ExtentRepair::new(file, extent, indexes, Vec::new()).unwrap();
         let mut event = RepairEvent::Begun;
         let proof = |place: &PlacedBlock| {
-            let key = key_of(place.facts.service).unwrap();
+            let key = key_of(place.facts.service);
             Some(key.sign(Statement::Written, &place.facts))
         };
         loop {
@@ -713,7 +568,11 @@ impl ShardReader for TestCluster {
 
 impl Cluster for TestCluster {
     fn is_mine(&self, shard: ShardId) -> bool {
-        is_shard_of(&self.map.borrow(), self.node.get(), shard)
+        is_shard_of(
+            &self.map_mut(),
+            NodeId::new(ProcessRole::Gc, self.node.get()),
+            shard,
+        )
     }
 
     async fn send_change(
@@ -726,16 +585,11 @@ impl Cluster for TestCluster {
         Ok(self.apply(shard, PeerRole::Server, change)?)
     }
 
-    /// The steps of the coordinator, if the directory exists.
     async fn set_aside(&self, file: InodeId, place: EntryName) -> Result<(), ClientError> {
-        let (transaction, text) = (self.transaction(), place.name.to_string());
-        self.lock(place.dir, &text, LockPurpose::SetAside, transaction);
-        for step in [AbandonedStep::Check, AbandonedStep::Adopt] {
-            let place = place.clone();
-            self.must(file.shard(), SettleAbandoned { file, place, step });
-        }
-        let action = ReleaseAction::SetAside { file };
-        self.release(place.dir, &text, action, transaction);
+        assert_eq!(
+            self.run_transaction(CdcOperation::SetAside { file, place }),
+            TransactionOutcome::Done
+        );
         Ok(())
     }
 
@@ -752,7 +606,7 @@ impl Cluster for TestCluster {
         if self.down.borrow().contains(&facts.service) {
             return Erasure::ServiceDown;
         }
-        let key = key_of(facts.service).unwrap();
+        let key = key_of(facts.service);
         let statement = Statement::MayErase(block.write_expiry);
         if !key.verify(statement, facts, &certificate) {
             return Erasure::Refused(BlockRefusal::BadCertificate);

@@ -77,10 +77,10 @@ fn removed_tree_is_collected_after_its_retention() {
     cluster.write(outer, "shallow");
     cluster.create(outer, "small");
     cluster.unlink(inner, "deep");
-    cluster.rmdir(outer, "inner", inner);
+    cluster.rmdir(outer, "inner");
     cluster.unlink(outer, "shallow");
     cluster.unlink(outer, "small");
-    cluster.rmdir(ROOT, "outer", outer);
+    cluster.rmdir(ROOT, "outer");
     assert_eq!(
         collect(&cluster, &mut memory),
         PassStats::default(),
@@ -130,17 +130,17 @@ fn foreign_file_is_first_marked_on_its_own_shard() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
     cluster.keep(ROOT, Some(0), None);
     let far = cluster.mkdir(ROOT, "far", 20);
-    let file = cluster.write(ROOT, "file");
-    let transaction = cluster.begin_move(ROOT, far, "file", file);
+    cluster.write(ROOT, "file");
+    cluster.begin_move(ROOT, far, "file");
     cluster.unlink(far, "file");
     cluster.wait_for_open_files();
     // The move has not ended on the file's shard, so the old version has to wait.
     let did = collect(&cluster, &mut memory);
     assert_eq!((did.files, did.failures), (0, 0), "{did:?}");
-    cluster.end_move(ROOT, "file", transaction);
+    cluster.end_transaction();
     let did = collect(&cluster, &mut memory);
     assert_eq!((did.files, did.blocks, did.failures), (1, 3, 0), "{did:?}");
-    cluster.rmdir(ROOT, "far", far);
+    cluster.rmdir(ROOT, "far");
     cluster.wait_for_open_files();
     collect(&cluster, &mut memory);
     assert_eq!(cluster.usage(), empty());
@@ -244,7 +244,7 @@ fn a_directory_that_is_still_full_waits_without_writing_to_any_log() {
     cluster.keep(dir, None, None);
     cluster.create(dir, "file");
     cluster.unlink(dir, "file");
-    cluster.rmdir(ROOT, "dir", dir);
+    cluster.rmdir(ROOT, "dir");
     cluster.wait_for_open_files();
     assert_eq!(collect(&cluster, &mut memory).directories, 0);
     let changes = cluster.changes.get();
@@ -320,9 +320,9 @@ fn undeleted_file_is_not_collected() {
 fn undeleted_foreign_file_is_not_collected() {
     comes_back_or_goes(|cluster| {
         let dir = cluster.mkdir(ROOT, "d", 9);
-        let file = cluster.write(ROOT, "f");
-        let transaction = cluster.begin_move(ROOT, dir, "f", file);
-        cluster.end_move(ROOT, "f", transaction);
+        cluster.write(ROOT, "f");
+        cluster.begin_move(ROOT, dir, "f");
+        cluster.end_transaction();
         cluster.unlink(dir, "f");
         (dir, cluster.only_version(dir))
     });
@@ -336,22 +336,22 @@ fn undeleted_directory_is_not_collected() {
         let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
         cluster.keep(ROOT, Some(5_000), None);
         let dir = cluster.mkdir(ROOT, "d", 9);
-        cluster.rmdir(ROOT, "d", dir);
+        cluster.rmdir(ROOT, "d");
         let version = cluster.only_version(ROOT);
         collect(&cluster, &mut memory); // learns when it becomes due
         cluster.wait_ms(6_000);
         let at = cluster.queries.get() + cluster.changes.get() + first;
-        // The steps of the coordinator, one after another, as long as none is refused.
-        let going = std::rc::Rc::new(std::cell::Cell::new(true));
+        cluster.begin_undelete(ROOT, &version);
+        let revived = std::rc::Rc::new(std::cell::Cell::new(false));
         for step in 0..4 {
-            let (going, wanted) = (going.clone(), version.clone());
+            let revived = revived.clone();
+            // The transaction ends at once if the collector has come first.
             let deed = move |cluster: &TestCluster| {
-                if going.get() {
-                    going.set(cluster.undelete_step(ROOT, &wanted, step));
-                    assert!(going.get() || step == 0, "step {step} of {first} {pause}");
+                if cluster.step_transaction() && step > 0 {
+                    revived.set(true);
                 }
             };
-            let due = at + step as u64 * pause;
+            let due = at + step * pause;
             cluster.meanwhile.borrow_mut().push((due, Box::new(deed)));
         }
         collect(&cluster, &mut memory);
@@ -364,7 +364,7 @@ fn undeleted_directory_is_not_collected() {
         }
         cluster.wait_ms(100_000);
         collect(&cluster, &mut memory);
-        let back = going.get();
+        let back = revived.get();
         kept[usize::from(back)] += 1;
         assert_eq!(cluster.lookup(ROOT, "back"), back.then_some(dir));
         assert_eq!(cluster.usage().directories, 1 + u64::from(back));

@@ -89,6 +89,12 @@ void eggs_put_read_known(struct eggs_writer *w, const struct eggs_block *block, 
 		 .checksum = { true, block->checksum }, .page = page, .pages = pages);
 }
 
+void eggs_put_report(struct eggs_writer *w, const struct eggs_block *block, u64 file, u64 offset)
+{
+	EGGS_PUT(w, block_request, report, .service = block->service, .block = block->block,
+		 .file = file, .offset = offset);
+}
+
 /* Of most errors the module needs only the kind. So it also understands those of newer servers. */
 int eggs_get_result(struct eggs_reader *r, struct eggs_outcome *outcome)
 {

@@ -137,6 +137,8 @@ void eggs_put_shard_head(struct eggs_writer *w, u8 shard, const struct wire_requ
 void eggs_put_read(struct eggs_writer *w, u64 service, u64 block, u32 page, u32 pages);
 /* An identity proves with the checksum that a shard has shown it the block. */
 void eggs_put_read_known(struct eggs_writer *w, const struct eggs_block *block, u32 page, u32 pages);
+/* @offset is the first byte of the extent that has the damaged block. */
+void eggs_put_report(struct eggs_writer *w, const struct eggs_block *block, u64 file, u64 offset);
 
 /* Reads up to the answer proper. 0, or a negative errno. */
 int eggs_get_result(struct eggs_reader *r, struct eggs_outcome *outcome);

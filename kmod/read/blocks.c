@@ -22,6 +22,7 @@
  */
 #define USUAL_MS 1000
 #define TRY_ALL_MS 4000
+#define REPORT_MS 200
 
 /* Pages @first to @end of one block, and their fetch. */
 struct piece {
@@ -38,6 +39,7 @@ struct part {
 	const struct eggsfs_sink *sink;
 	bool tries_all;
 	bool saw_damage;
+	u32 faulty; /* a bit for each block whose disk has answered, but not with its pages */
 	struct piece wanted[EGGS_DATA_BLOCKS_MAX];
 };
 
@@ -211,6 +213,8 @@ static int finish(struct part *part, u8 index, struct piece *piece)
 	err = eggs_call_wait(piece->call, left > 0 ? jiffies_to_msecs(left) : 0);
 	if (!err) {
 		err = compare_sums(block, piece);
+		if (err)
+			part->faulty |= BIT(index);
 		if (err == -EBADMSG) {
 			part->saw_damage = true;
 			atomic64_inc(&part->cluster->transport.counters.damaged_blocks);
@@ -412,8 +416,32 @@ static void cut(struct part *part, u64 from, u64 to)
 	}
 }
 
-int eggsfs_read_blocks(struct eggs_cluster *cluster, const struct eggs_extent *extent, u64 from,
-		       u64 to, const struct eggsfs_sink *sink, bool tries_all, bool *is_degraded)
+/* The disk checks the block, and the collector repairs it. A later read repeats a lost report. */
+static void report_block(const struct part *part, u64 file, const struct eggs_block *block)
+{
+	const struct eggs_map_node *node;
+	struct eggs_question question;
+	struct eggs_message message;
+	struct eggs_call *call;
+	bool is_good;
+
+	node = eggs_find_service(part->cluster, part->map, block->service, &is_good);
+	if (!node)
+		return;
+	eggs_question_init(&question);
+	eggs_put_report(&question.w, block, file, part->extent->offset);
+	message = eggs_message_of(EGGS_KIND_BLOCK, &question);
+	message.process = node->node;
+	call = eggs_call_start(&part->cluster->transport, &node->address, &message, REPORT_MS);
+	if (IS_ERR(call))
+		return;
+	eggs_call_wait(call, REPORT_MS);
+	eggs_call_end(call);
+}
+
+int eggsfs_read_blocks(struct eggs_cluster *cluster, u64 file, const struct eggs_extent *extent,
+		       u64 from, u64 to, const struct eggsfs_sink *sink, bool tries_all,
+		       bool *is_degraded)
 {
 	struct part *part = kzalloc(sizeof(*part), GFP_KERNEL);
 	u32 lost = 0;
@@ -448,6 +476,9 @@ int eggsfs_read_blocks(struct eggs_cluster *cluster, const struct eggs_extent *e
 	*is_degraded = lost;
 	for (i = 0; i < extent->data; i++)
 		end_piece(&part->wanted[i]);
+	for (i = 0; i < extent->data + extent->parity && err != -EINTR; i++)
+		if (part->faulty & BIT(i))
+			report_block(part, file, &extent->blocks[i]);
 	eggs_map_put(part->map);
 	kfree(part);
 	return err;

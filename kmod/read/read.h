@@ -55,7 +55,8 @@ void eggsfs_fill(const struct eggsfs_sink *sink, u64 pos, const u8 *bytes, size_
  * Reads bytes @from to @to of an extent in blocks. With @tries_all, also asks services that were
  * slow, or should not be read from.
  */
-int eggsfs_read_blocks(struct eggs_cluster *cluster, const struct eggs_extent *extent, u64 from,
-		       u64 to, const struct eggsfs_sink *sink, bool tries_all, bool *is_degraded);
+int eggsfs_read_blocks(struct eggs_cluster *cluster, u64 file, const struct eggs_extent *extent,
+		       u64 from, u64 to, const struct eggsfs_sink *sink, bool tries_all,
+		       bool *is_degraded);
 
 #endif

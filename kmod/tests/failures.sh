@@ -19,8 +19,9 @@ damage_blocks() {
 	done
 }
 check "damage blocks of two servers" damage_blocks 1 5
-# Before the FUSE client does, which reports damage: then the servers make the blocks again.
+# Before the FUSE client reads, so that only the module can have reported the damage.
 check "damage is met" guest "echo 3 >/proc/sys/vm/drop_caches; cat t/random.* >/dev/null; dmesg | grep 'is damaged'"
+check "the collector learns of it" timeout 120 sh -c "until grep -q 'verified reported damage' '$WORK'/cluster/log/gc*.log; do sleep 1; done"
 check "the same tree in spite of it" same_tree
 check "freeze two block servers" eval "run pause blocks8 && run pause blocks9"
 check "the same tree while they are frozen" same_tree

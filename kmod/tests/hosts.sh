@@ -3,7 +3,7 @@
 # Several hosts use the same files: two mounts of the guest, the FUSE client and eggscli.
 
 mount_identity() {
-	guest "mkdir -p hosts/off" && identity issue second --root /hosts --days 1 "$WORK/second.secret" &&
+	guest "mkdir -p hosts/off" && identity issue second --root /hosts --valid-for 1d "$WORK/second.secret" &&
 		guest "REGISTRY=localhost:10001 $mounter /mnt/second/hosts secret_file=/mnt/work/second.secret && test \$(ls /mnt/second/hosts) = off"
 }
 check "mount as a second host, with an identity and a host name" mount_identity

@@ -5,7 +5,7 @@
 mkdir -p "$mount/team" "$mount/prices"
 head -c 300000 /dev/urandom >"$mount/prices/today"
 as_team="$mounter /mnt/team secret_file=/mnt/work/team.secret"
-check "issue an identity with two roots" identity issue team --root /team --root /prices:ro --days 1 "$WORK/team.secret"
+check "issue an identity with two roots" identity issue team --root /team --root /prices:ro --valid-for 1d "$WORK/team.secret"
 check "a mount has to choose one" guest "$as_team 2>&1 | grep 'with root=: team, prices'"
 check "the client secret has no named roots" guest "$mounter /mnt/team root=team 2>&1 | grep 'root= needs the credential'"
 check "a read-only root is mounted read-only" guest "$as_team,root=prices && cmp prices/today /mnt/team/today &&

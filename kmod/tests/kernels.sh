@@ -10,7 +10,7 @@ result=0
 {
 	echo '# Kernels that the module builds for'
 	echo
-	echo '`make kmod-kernels` writes this page. It builds the module with the kernel headers of each Debian release. Every warning is an error.'
+	echo '`make test STAGES=kmod-kernels` writes this page. It builds the module with the kernel headers of each Debian release. Every warning is an error.'
 	echo
 	echo '| Debian release | Linux | module |'
 	echo '|---|---|---|'

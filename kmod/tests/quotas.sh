@@ -21,7 +21,7 @@ done
 check "unmount both" guest 'umount /mnt/quotas/{here,there}'
 
 mount_below_quota() {
-	set_quota above --bytes 100K && identity issue tenant --root /quotas/above/below --days 1 "$WORK/tenant.secret" &&
+	set_quota above --bytes 100K && identity issue tenant --root /quotas/above/below --valid-for 1d "$WORK/tenant.secret" &&
 		guest "for at in here there; do $mounter /mnt/quotas/\$at secret_file=/mnt/work/tenant.secret || exit; done"
 }
 check "mount an identity below a quota" mount_below_quota

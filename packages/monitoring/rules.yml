@@ -362,8 +362,8 @@ groups:
           summary: The clock of a server differs by more than ten seconds from the date of the cluster, or that date has stepped back.
           cause: NTP does not run on its host, or on most hosts of the registry.
           effect: The server uses the date of the cluster. Mounts on its host give files wrong dates.
-          command: eggscli clock status
-          advice: It names the processes. [Correct their clocks](clocks.md). If all agree, type `eggscli clock fix`.
+          command: eggscli meta clock status
+          advice: It names the processes. [Correct their clocks](clocks.md). If all agree, type `eggscli meta clock fix`.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsclockskew
       - alert: EggsfsClockWrong
         expr: abs(eggs_process_clock_seconds - timestamp(eggs_process_clock_seconds)) > 10

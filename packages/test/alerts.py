@@ -129,7 +129,7 @@ def main():
     mount_tmpfs(directory, '4G')
     cluster = Cluster(pathlib.Path(sys.argv[1]).resolve(), directory)
     cluster.start()
-    prometheus = Prometheus(directory, cluster.cli('metrics-token', 'issue', 'prometheus'))
+    prometheus = Prometheus(directory, cluster.cli('access', 'metrics-token', 'issue', 'prometheus'))
     try:
         wait_for('silence at the start', prometheus.is_silent, 3)
         told(f'Prometheus found {len(SERVERS)} servers and a mount')

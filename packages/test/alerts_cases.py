@@ -170,7 +170,7 @@ def metadata_disk_full(cluster):
 @fires('MetadataSlow')
 def metadata_disks_slow(cluster):
     cluster.set_faults(*SHARDS, delay_us=1_000_000)
-    with repeated(cluster.eggscli, '--timeout', '1', 'write', '/late{}', 'text'):
+    with repeated(cluster.eggscli, '--timeout', '1s', 'write', '/late{}', 'text'):
         yield
     cluster.set_faults(*SHARDS)
 
@@ -275,7 +275,7 @@ def backup_old(cluster):
     yield
     cluster.set_faults(*REGISTRIES)
     wait_for('the step back', lambda: 'code="DATES_IN_FUTURE"} 1' in registry_metrics('shuckle0'))
-    cluster.cli('clock', 'fix', '--apply')
+    cluster.cli('meta', 'clock', 'fix', '--yes')
 
 
 @fires('MirrorBehind')

@@ -15,7 +15,7 @@ REGISTRIES, SHARDS, CDCS = ([f'{role}{number}' for number in range(3)] for role 
 BLOCKS = [f'blocks{number}' for number in range(6)]
 SERVERS = [*REGISTRIES, *SHARDS, *CDCS, *BLOCKS, 'gc0']
 # The collector's times are shortened like those of the rules.
-OPTIONS = {'shuckle': '', 'shard': '', 'cdc': '', 'blocks': '', 'gc': '--repair-after-s=20 --repair-interval-ms=5000 --scrub-every-h=0.005'}
+OPTIONS = {'shuckle': '', 'shard': '', 'cdc': '', 'blocks': '', 'gc': '--repair-after=20s --repair-every=5000ms --scrub-every=18s'}
 # eggsrun starts this script instead of a server. The first argument is --id=N.
 WRAPPER = """#!/bin/sh
 id=${{1#--id=}}

@@ -5,7 +5,7 @@ set -eu
 
 # kubelet admits everybody here, and the mounts below would wreck a host.
 if [ -n "$(ip -o link show up)" ] || [ "$(readlink /proc/1/ns/mnt)" != "$(readlink /proc/self/ns/mnt)" ]; then
-    echo "kubernetes-node.sh: this is no new namespace: run \`make kubernetes-test\`" >&2
+    echo "kubernetes-node.sh: this is no new namespace: run \`make test STAGES=kubernetes-test\`" >&2
     exit 1
 fi
 cd "$1"

@@ -135,7 +135,7 @@ def mount_read_only():
     sh(STEPS['Use an existing directory'])
     sh('kubectl create -f -', read_blocks(PAGE, 'yaml')['Use an existing directory'])
     # This identity may write, so only the access mode can forbid it. kubelet passes `readonly: false`, and the volume's first mode.
-    sh('eggscli --cluster-secret-file cluster identity issue writer --root /datasets --days 1 writer.secret')
+    sh('eggscli --cluster-secret-file cluster access identity issue writer --root /datasets --valid-for 1d writer.secret')
     sh('kubectl create secret generic writer --from-file credential=writer.secret')
     make_static_volume('reading', ['ReadOnlyMany'], 'writer')
     make_static_volume('reading-first', ['ReadOnlyMany', 'ReadWriteMany'], 'writer')

@@ -16,7 +16,7 @@ BEGIN = '''
 eggsfs-setup 10.0.0.1
 if eggsfs-setup 10.0.0.1; then exit 1; fi # never over another cluster
 sed -i -E 's/^#([a-z-]+ = [^<]*)$/\\1/' /etc/eggsfs/*.toml # the commented defaults are valid
-grep -q '^repair-after-s = 600$' /etc/eggsfs/eggsgc.toml
+grep -q '^repair-after = "10m"$' /etc/eggsfs/eggsgc.toml
 echo 'mistake = 1' >>/etc/eggsfs/eggsgc.toml
 if systemctl start eggsgc@0; then exit 1; fi
 sed -i /^mistake/d /etc/eggsfs/eggsgc.toml

@@ -43,7 +43,7 @@ def start_cluster(work):
         eggsrun --dir {work}/cluster --meta-replicas 1 --registry-port 10001 --http-port 5000 --daemon""")
     os.environ.update(EGGS_SECRET_FILE=f'{work}/cluster/secret/client', EGGS_CLUSTER_SECRET_FILE=f'{work}/cluster/secret/cluster')
     shell(f"""mkdir -m 777 {work}/cluster/mnt/shared; eggscli policy set /shared edit on
-        eggscli identity issue nfs {work}/credential --root /shared --renewable""")
+        eggscli access identity issue nfs {work}/credential --root /shared --renewable""")
     return work / 'cluster/mnt/shared'
 
 

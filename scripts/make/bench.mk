@@ -1,8 +1,8 @@
-## Benchmarks: docs/benchmarks. They measure the programs of `make dist`; MEASURED=quick measures those of `make build`
+## `make bench WHAT=...`: docs/benchmarks. They measure the programs of `make dist`; MEASURED=quick measures those of `make build`
 
 # Only a run with the usual options replaces the published figures.
-PUBLISH = $(if $(filter-out MEASURED=%,$(MAKEOVERRIDES))$(ARGS),--unpublished $(CARGO_TARGET_DIR)/results)
-RECORD = scripts/figures.py record $(PUBLISH) $@ $(MEASURED) --
+PUBLISH = $(if $(filter-out MEASURED=% WHAT=%,$(MAKEOVERRIDES))$(ARGS),--unpublished $(CARGO_TARGET_DIR)/results)
+RECORD = scripts/figures.py record $(PUBLISH) $(@:bench-sim-%=sim-%) $(MEASURED) --
 BENCH = $(RECORD) $(MEASURED_BIN)/eggsbench --json $(ARGS)
 BUILD_MEASURED = $(if $(filter dist,$(MEASURED)),$(BUILD_DIST),cargo build $(QUICK))
 
@@ -13,7 +13,7 @@ bench-programs: $(MEASURED_TARGET)
 bench-limits: bench-programs
 	$(BUILD_MEASURED) --example limits
 
-bench: bench-programs #! measures operations per second, throughput, CPU time, start and memory
+bench: bench-programs
 	$(BENCH)
 
 bench-meta: bench-limits ## metadata in depth; META="--clients 64" for less
@@ -58,16 +58,19 @@ bench-interfaces: $(MEASURED_TARGET) python-install ## library, mount, Python an
 	@test -x $(CARGO_TARGET_DIR)/seaweedfs/bin/weed || micromamba create -q -y -p $(CARGO_TARGET_DIR)/seaweedfs -c conda-forge seaweedfs=4.18
 	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh client/python/benchmarks/interfaces.sh $(PYTHON) $(CARGO_TARGET_DIR)/seaweedfs/bin/weed $(ARGS)
 
+bench-kmod: $(MEASURED_TARGET) uml ## compares the kernel client with the FUSE client in one guest
+	UML=$(UML) PROGRAMS=$(MEASURED_BIN) PARTS=bench kmod/test.sh
+
 bench-ci: override MEASURED = quick
 bench-ci: ## the minutes of each stage of CI that runs tests, and its slowest tests
 	$(RECORD) scripts/time_ci.py
 
 # Their results do not depend on the build.
-sim-repair sim-durability: override MEASURED = quick
-sim-repair: deps ## simulates how long repair takes with 100 to 10,000 disks
+bench-sim-repair bench-sim-durability: override MEASURED = quick
+bench-sim-repair: deps ## simulates how long repair takes with 100 to 10,000 disks
 	cargo build $(QUICK) --example repair
 	$(RECORD) $(BIN)/examples/repair
 
-sim-durability: deps ## compares how durable erasure schemes are
+bench-sim-durability: deps ## compares how durable erasure schemes are
 	cargo build $(QUICK) --example durability
 	$(RECORD) $(BIN)/examples/durability

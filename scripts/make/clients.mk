@@ -1,6 +1,6 @@
 ## Python, S3 and other programs
 
-python-wheel: ## builds the wheel of `pip install eggsfs`
+python-wheel:
 	@scripts/deps.sh python
 	@client/python/make.sh wheel $(ARGS)
 
@@ -41,7 +41,7 @@ tables-test: deps-test build ## runs DataFusion, Delta Lake and Lance on the obj
 	PATH="$(BIN):$$PATH" scripts/with-cluster.sh $(TABLES) --offline
 
 # It fails if a tool worked according to the page and does not any more.
-applications: build ## runs the tools of the field on the mount, and writes docs/use/applications.md; ARGS="--tools numpy,git"
+applications: build
 	python3 chaos/applications/run.py --programs $(BIN) $(ARGS)
 
 applications-test: build ## the same, and leaves the page as it is

@@ -7,7 +7,7 @@ deps-kmod: deps
 	@scripts/deps.sh kmod
 
 KERNEL ?= $(lastword $(sort $(wildcard /lib/modules/*/build)))
-kmod: ## builds eggsfs.ko for the newest kernel with headers; KERNEL=/its/build for another one
+kmod:
 	@test -n "$(KERNEL)" || { echo "there are no kernel headers: apt-get install linux-headers-$$(dpkg --print-architecture)" >&2; exit 1; }
 	$(MAKE) -C kmod KDIR=$(KERNEL)
 
@@ -34,9 +34,6 @@ kmod-smp: deps-kmod build ## runs parts of that test in QEMU, with two processor
 UML ?= $(EGGSFS_CACHE)/uml
 uml: deps-kmod ## installs Debian's User-mode Linux, which is faster
 	@test -x $(UML)/linux || kmod/tests/uml.sh $(UML)
-
-bench-kmod: $(MEASURED_TARGET) uml ## compares it with the FUSE client in one guest
-	UML=$(UML) PROGRAMS=$(MEASURED_BIN) PARTS=bench kmod/test.sh
 
 kmod-kernels: ## builds it for all kernels of Debian, and writes kmod/kernels.md
 	kmod/tests/kernels.sh $(dir $(UML))kernels

@@ -3,19 +3,19 @@
 # With jemalloc, the export of traces, and a RocksDB that is compiled and linked statically.
 BUILD_DIST := ROCKSDB_COMPILE=1 cargo build --profile dist --locked --workspace \
 	--features eggs-meta-server/jemalloc,eggs-registry-server/jemalloc,eggs-trace/otlp
-dist: #! builds the programs for production, with all optimizations
+dist:
 	@scripts/deps.sh build
 	$(BUILD_DIST) $(addprefix --bin ,$(PROGRAMS))
 	@echo "programs are in $(DIST)"
 
 PREFIX ?= /usr/local
-install: dist #! puts those programs into /usr/local/bin; PREFIX=... for another place, DESTDIR=... for a package
+install: dist
 	install -d $(DESTDIR)$(PREFIX)/bin
 	install -m 755 $(addprefix $(DIST)/,$(PROGRAMS)) $(DESTDIR)$(PREFIX)/bin
 
 DEB ?= $(CARGO_TARGET_DIR)/deb
 PACKED ?= $(DIST)
-deb: deps $(if $(filter $(DIST),$(PACKED)),dist) #! makes Debian packages of those programs; PACKED=DIR for others
+deb: deps $(if $(filter $(DIST),$(PACKED)),dist)
 	@scripts/deps.sh deb
 	packages/build.sh $(PACKED) $(DEB)
 
@@ -32,7 +32,7 @@ nfs-test: build ## exports a cluster with NFS-Ganesha, and mounts it in a Linux 
 	@scripts/deps.sh nfs
 	python3 -B packages/test/nfs.py $(BIN) $(ARGS)
 
-image: deps $(if $(filter $(DIST),$(PACKED)),dist) ## makes an OCI image of the same programs, without a daemon
+image: deps $(if $(filter $(DIST),$(PACKED)),dist)
 	@scripts/deps.sh image
 	packages/image.sh $(CARGO_TARGET_DIR)/image $(addprefix $(PACKED)/,$(PROGRAMS))
 
@@ -42,5 +42,5 @@ kubernetes-test: build ## installs both Helm charts on a Kubernetes node in name
 	image=$$(BASE_CACHE=$(KUBERNETES) packages/image.sh $(KUBERNETES) $(addprefix $(BIN)/,$(PROGRAMS))) && \
 		python3 packages/test/kubernetes.py $$image $(BIN) $(EGGSFS_CACHE)/kubernetes
 
-crates: ## packs the client library and the crates below it for a Rust registry
+crates:
 	cargo package --locked $(addprefix -p eggs-,proto machine trace rpc cluster erasure fsck client object-store) $(ARGS)

@@ -1,44 +1,12 @@
 ## Parts of `make test`
 
-# scripts/stages.sh runs targets one after the other, and those with a + beside them, with the processor time that is left.
-TEST_STAGES := deps-test test-programs +check +doc-test unit promise-test
-# What CI adds: the stages that find most for their time.
-CI_STAGES := test-programs +book +kmod-codec +checked-programs +raft-crash +sim-test +mount-bugs fault-test
-CHAOS_STAGES := chaos-content chaos-replicas chaos-faults
-# The cheaper ones come first. None runs in the background, so each has the machine to itself.
-ALL_STAGES := check doc-test book unit raft-crash sim-test sim-bugs mount-bugs promise-test fault-test cluster-test \
-	dist dist-test nfs-test s3-test python-test interfaces-test applications-test databases-test alerts-test otlp-test rocksdb-test \
-	fuzz deb-lint deb-test kubernetes-test kmod-test kmod-smp $(CHAOS_STAGES) chaos-bugs upgrade-test python-large-test tables-test
-
-# Shifts the seeds of all randomized tests: see chaos/seeds.
-SEED ?= 0
-export EGGS_SEED = $(SEED)
-export PROPTEST_RNG_SEED = $(shell expr $(SEED) + 1)
-unexport NEXTEST_RETRIES
-
-test: #! checks format, lints, unit tests, and each promise on real processes
-	@scripts/stages.sh 'make test' $(TEST_STAGES)
-
-test-ci: ## runs what CI adds to `make test`
-	@scripts/stages.sh 'make test-ci' $(CI_STAGES)
-
-STAGES ?= $(ALL_STAGES)
-# Each of these makes a stage test less, or other programs.
-NARROWING := ARGS PARTS PACKED OLD ROUNDS CHAOS_SECONDS FUZZ_SECONDS CRASH_SEEDS MOUNT_SEEDS MOUNT_CHECKS EGGS_SEEDS \
-	EGGS_BIN_DIR EGGS_PROGRAMS EGGSFS_PROGRAMS MODULE UPDATE_EXPECT PYTEST_ADDOPTS PROPTEST_CASES
-test-all: #! runs each stage that has not passed on this source, with fresh seeds; needs root; STAGES='fuzz dist' for some
-	$(foreach name,$(NARROWING),$(if $(filter command environment,$(origin $(name))),$(error $(name) changes what a stage tests, \
-		so `make test-all` would record a wrong result. Run that stage by itself)))
-	$(if $(if $(strip $(STAGES)),$(filter-out $(ALL_STAGES),$(STAGES)),none),$(error STAGES must name some of these: $(ALL_STAGES)))
-	@SEED=$${SEED:-$$(shuf -i 10000-999999999 -n 1)} scripts/stages.sh --record '$(ALL_STAGES)' 'make test-all' $(STAGES)
-
 # require CONDITION,WHAT: a stage that cannot run here fails.
 require = $(if $(1),,$(error $@ needs $(2)))
 # nextest PROFILE: .config/nextest.toml has the profiles. With a list of the test programs, it does not wait for other builds.
 TEST_LIST := $(CARGO_TARGET_DIR)/test-programs.json
 nextest = cargo nextest run --profile $(1) --binaries-metadata $(TEST_LIST)
 
-# The test of the budgets unpacks and imports NumPy, and so does `make bench-jobs`.
+# The test of the budgets unpacks and imports NumPy, and so does `make bench WHAT=jobs`.
 JOB_PACKAGES := $(CARGO_TARGET_DIR)/jobs/packages
 $(JOB_PACKAGES):
 	@scripts/deps.sh python
@@ -52,7 +20,7 @@ test-programs: deps-test ## builds the programs and the tests
 	cargo build $(QUICK) --tests $(addprefix --bin ,$(PROGRAMS) eggstests)
 	@cargo nextest list --cargo-quiet $(QUICK) --tests --list-type binaries-only --message-format json >$(TEST_LIST)
 
-check: deps-test #! checks format, lints, layout, pages and licences
+check: deps-test
 	cargo fmt --all --check
 	cargo clippy $(QUICK) --all-targets -- -D warnings
 	cargo test --quiet $(QUICK) --test lint
@@ -114,13 +82,13 @@ otlp-test: deps-test ## exports a trace to a collector, with the feature that on
 	cargo test --quiet $(QUICK) --features eggs-trace/otlp --test rpc -- --ignored otlp::export
 
 FUZZ_SECONDS ?= 12
-fuzz: deps ## looks for messages that do harm; FUZZ_SECONDS=600 searches longer in each family of messages
+fuzz: deps
 	@scripts/deps.sh fuzz
 	@scripts/fuzz.sh $(FUZZ_SECONDS)
 
 CHAOS_SECONDS ?= 60
 CHAOS = $(BIN)/eggstests run --time $(CHAOS_SECONDS) --seed $(SEED) --out chaos-results $(ARGS)
-chaos: ## runs real processes under every nemesis, and checks the histories; CHAOS_SECONDS=600 runs longer
+chaos:
 	@scripts/stages.sh 'make chaos' $(CHAOS_STAGES)
 
 chaos-faults: tools ## its part with passing faults of processes, networks, clocks and disks
@@ -146,7 +114,7 @@ chaos-bugs: tools ## plants bugs in real processes, each of which `make chaos` m
 ROUNDS ?= 40
 # The last tag, if there is one.
 OLD ?= $(shell git describe --tags --match 'v[0-9]*' --abbrev=0 HEAD^ 2>/dev/null)
-upgrade-test: build ## upgrades and downgrades a loaded cluster, server by server; OLD=REVISION names the other version
+upgrade-test: build
 	@scripts/upgrade.sh $(ROUNDS) $(OLD)
 
 alerts-test: build ## breaks a cluster, and looks for the alerts in Prometheus
@@ -155,11 +123,11 @@ alerts-test: build ## breaks a cluster, and looks for the alerts in Prometheus
 
 ## A longer search, outside of `make test-all`
 
-sim: deps ## simulates whole clusters on all cores; ARGS="--minutes 60" searches longer
+sim: deps
 	cargo build $(QUICK) --bin eggs-sim
 	$(BIN)/eggs-sim $(ARGS)
 
 ## Generated files
 
-reference: test-programs ## writes the pages that come from the code, and the codec of the kernel client
+reference: test-programs
 	UPDATE_EXPECT=1 $(call nextest,default) -E 'test(/the_page_of_|the_kernel_codec/)'

@@ -1,4 +1,4 @@
-//! `make sim-durability`: how often an extent is lost, for Reed-Solomon codes and for locally
+//! `make bench WHAT=sim-durability`: how often an extent is lost, for Reed-Solomon codes and for locally
 //! repairable codes ([Huang et al.,
 //! 2012](https://www.usenix.org/conference/atc12/technical-sessions/presentation/huang)).
 //!
@@ -14,7 +14,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 const TRIALS: u32 = 2_000_000;
 const FAILURES_PER_YEAR: f64 = 0.02;
-/// From `make sim-repair`: two hours if each block needs ten others.
+/// From `make bench WHAT=sim-repair`: two hours if each block needs ten others.
 const YEARS_PER_READ: f64 = 0.2 / 8766.0;
 /// A file changes its disks every 64 MiB. The loss of any such run damages it.
 const RUNS_PER_FILE: f64 = 100e9 / (64 << 20) as f64;

@@ -36,6 +36,8 @@
 //! coefficients and parity bytes.
 //!
 //! **Invariant:** nothing here panics on any input; buffers are checked before they are used.
+//!
+//! Read `codec.rs` first.
 
 mod codec;
 mod error;

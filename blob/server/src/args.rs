@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use eggs_proto::StorageClass;
+use eggs_proto::units::parse_size;
 use eggs_rpc::HostAddress;
 
 /// Serves the disks of one failure domain.
@@ -40,14 +41,15 @@ pub struct Args {
     /// A disk to serve: `hdd:PATH` or `flash:PATH`. A new path is initialized as an empty disk
     #[arg(long = "disk", required = true)]
     pub disks: Vec<DiskArg>,
-    /// Capacity limit of each disk in bytes, for disks that share a file system
-    #[arg(long)]
+    /// Capacity limit of each disk, for disks that share a file system
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     pub disk_capacity: Option<u64>,
-    /// Bytes to keep free on each file system [default: 1 %, at most 1 GiB]
-    #[arg(long)]
+    /// Space to keep free on each file system [default: 1 %, at most 1G]
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     pub disk_reserve: Option<u64>,
-    /// Size in bytes from which blocks are written with direct I/O, bypassing the page cache
-    #[arg(long, default_value_t = eggs_block_store::DiskOptions::DIRECT_BYTES_MIN)]
+    /// Size from which blocks are written with direct I/O, bypassing the page cache
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    #[arg(default_value_t = eggs_block_store::DiskOptions::DIRECT_BYTES_MIN)]
     pub direct_bytes_min: u64,
     /// Maximum number of small blocks per disk in pack files. Each takes 30 bytes of memory
     #[arg(long, default_value_t = eggs_block_store::DiskOptions::PACKED_BLOCKS_MAX)]

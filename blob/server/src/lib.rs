@@ -8,6 +8,8 @@
 //! overloaded. No disk holds more of the budget than it leaves to the others.
 //!
 //! **Invariant:** no request stops the process.
+//!
+//! Read `service.rs` first.
 
 mod args;
 mod damage_reports;

@@ -16,6 +16,8 @@
 //!
 //! **Invariant:** after a failed fsync or change, the disk acknowledges no writes until the process
 //! restarts.
+//!
+//! Read `disk.rs` first.
 
 mod access;
 mod check;

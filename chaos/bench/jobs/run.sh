@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# `make bench-jobs`: run.sh PACKAGES [OPTION...], inside scripts/with-cluster.sh, whose namespaces take all processes with them.
+# `make bench WHAT=jobs`: run.sh PACKAGES [OPTION...], inside scripts/with-cluster.sh, whose namespaces take all processes with them.
 # PACKAGES is a folder with numpy. $PEERS has `moosefs`, `ceph`, or both.
 set -euo pipefail
 packages=$1

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::ErrorKind;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use eggs_harness::TestCluster;
-
-/// Clock ticks per second of `/proc/PID/stat`; Linux fixes it on x86 and ARM.
-const TICKS: f64 = 100.0;
+use procfs::FromRead as _;
+use procfs::process::{Process, Stat};
 
 /// CPU seconds (user and system) by process name, such as `shard0`. A process that was just killed
 /// counts as zero.
@@ -18,15 +16,12 @@ pub fn seconds_by_name(cluster: &TestCluster) -> Result<BTreeMap<String, f64>> {
         let Ok(pid) = cluster.pid(&name) else {
             continue;
         };
-        let stat = fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_nonzero()));
-        match stat {
-            Ok(stat) if !stat.contains(") Z ") => {
-                out.insert(name, seconds(&stat));
-            }
-            Ok(_) => {}
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) => return Err(error).context("read a process's times"),
-        }
+        let stat = Process::new(pid.as_raw_nonzero().get()).and_then(|it| it.stat());
+        out.extend(
+            stat.ok()
+                .filter(|it| it.state != 'Z')
+                .map(|it| (name, seconds(&it))),
+        );
     }
     Ok(out)
 }
@@ -55,7 +50,7 @@ pub fn seconds_of_tables(cluster: &TestCluster) -> Result<f64> {
         for thread in threads.into_iter().flatten().flatten() {
             let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
             if stat.contains("(rocksdb:") {
-                total += seconds(&stat);
+                total += Stat::from_read(stat.as_bytes()).map_or(0.0, |it| seconds(&it));
             }
         }
     }
@@ -96,18 +91,13 @@ pub fn shares(used: &BTreeMap<String, f64>, operations: f64) -> Vec<(&str, f64)>
 
 /// CPU seconds of this process.
 pub fn own() -> f64 {
-    seconds(&fs::read_to_string("/proc/self/stat").unwrap_or_default())
+    Process::myself()
+        .and_then(|it| it.stat())
+        .map_or(0.0, |it| seconds(&it))
 }
 
-/// User and system time in a line of `/proc/PID/stat`. The name in parentheses may contain blanks,
-/// so the fields are counted after it.
-fn seconds(stat: &str) -> f64 {
-    let fields = stat.rsplit_once(") ").map(|(_, rest)| rest.split(' '));
-    let times = fields.into_iter().flatten().skip(11).take(2);
-    times
-        .filter_map(|ticks| ticks.parse::<f64>().ok())
-        .sum::<f64>()
-        / TICKS
+fn seconds(stat: &Stat) -> f64 {
+    (stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64
 }
 
 /// Resident memory of all processes. A shared page counts once per process.
@@ -115,7 +105,7 @@ pub fn resident_mb(cluster: &TestCluster) -> Result<f64> {
     let mut total = 0.0;
     for name in cluster.process_names()? {
         let pid = cluster.pid(&name)?.as_raw_nonzero();
-        total += megabytes(&format!("/proc/{pid}/status"), "VmRSS:")?;
+        total += megabytes(Process::new(pid.get())?.status()?.vmrss);
     }
     Ok(total)
 }
@@ -126,7 +116,7 @@ pub fn peak_mb(cluster: &TestCluster, role: &str) -> Result<f64> {
     for name in cluster.process_names()? {
         if name.starts_with(role) {
             let pid = cluster.pid(&name)?.as_raw_nonzero();
-            most = most.max(megabytes(&format!("/proc/{pid}/status"), "VmHWM:")?);
+            most = most.max(megabytes(Process::new(pid.get())?.status()?.vmhwm));
         }
     }
     Ok(most)
@@ -134,12 +124,9 @@ pub fn peak_mb(cluster: &TestCluster, role: &str) -> Result<f64> {
 
 /// The highest memory use of this process.
 pub fn own_peak_mb() -> Result<f64> {
-    megabytes("/proc/self/status", "VmHWM:")
+    Ok(megabytes(Process::myself()?.status()?.vmhwm))
 }
 
-fn megabytes(path: &str, field: &str) -> Result<f64> {
-    let status = fs::read_to_string(path).context("read a process's memory")?;
-    let line = status.lines().find_map(|line| line.strip_prefix(field));
-    let line = line.unwrap_or_default().trim().trim_end_matches(" kB");
-    Ok(line.parse().unwrap_or(0.0) * 1024.0 / 1e6)
+fn megabytes(kibibytes: Option<u64>) -> f64 {
+    kibibytes.unwrap_or(0) as f64 * 1024.0 / 1e6
 }

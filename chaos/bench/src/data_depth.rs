@@ -1,4 +1,4 @@
-//! `make bench-data`: throughput and CPU of the client library, healthy and with lost services,
+//! `make bench WHAT=data`: throughput and CPU of the client library, healthy and with lost services,
 //! next to the limits of the machine.
 
 use std::sync::OnceLock;

@@ -1,8 +1,12 @@
-//! `make bench` measures the main figures of a cluster on this machine. `make bench-meta` and
-//! `make bench-data` measure metadata and content in depth.
+//! `make bench` measures the main figures of a cluster on this machine. `make bench WHAT=meta` and
+//! `make bench WHAT=data` measure metadata and content in depth.
 //!
 //! Wall-clock figures depend on other load. Compare CPU figures, and the limits that the same run
 //! measured.
+//!
+//! **Invariant:** a benchmark measures real processes, and no time makes it fail.
+//!
+//! Read `workloads.rs` first.
 
 mod compare;
 mod cpu;

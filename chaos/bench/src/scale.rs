@@ -1,4 +1,4 @@
-//! `make bench-scale`: what the registry, the shards and the collector spend on many hosts.
+//! `make bench WHAT=scale`: what the registry, the shards and the collector spend on many hosts.
 //!
 //! Hosts and clients are stand-ins in this process. They send real heartbeats and follow the map by
 //! its changes, but they store nothing and answer no request. A host shares its connections with

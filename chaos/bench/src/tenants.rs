@@ -68,7 +68,7 @@ pub fn measure(
     let mut results = CASES.map(|_| (Vec::new(), [0; 2]));
     for _ in 0..TURNS {
         for ((name, clients, limits), (micros, sums)) in cases.iter().zip(&mut results) {
-            cluster.operate(&format!("identity limit loud {limits}"))?;
+            cluster.operate(&format!("access identity limit loud {limits}"))?;
             let (other_host, counts) = (Runtime::new()?, FloodCounts::default());
             let mut tasks = other_host.block_on(flood(&loud, *clients, &counts))?;
             if *name == HOSTILE {

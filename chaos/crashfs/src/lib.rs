@@ -14,6 +14,8 @@
 //! al., "All File Systems Are Not Created Equal", OSDI 2014.
 //!
 //! Deliberately absent: hard links, symlinks, permissions, times, and a limit of space.
+//!
+//! Read `tree.rs` first.
 
 mod adapter;
 mod crash_policy;

@@ -5,6 +5,8 @@
 //!
 //! **Invariant:** no decodable message stops a state machine. It answers or refuses the request,
 //! and its invariants hold afterwards.
+//!
+//! Read `shard.rs` first.
 
 mod block;
 mod cdc;

@@ -1,6 +1,6 @@
 //! A state machine with its store, as in a server.
 
-use eggs_machine::{Command, CommandHeader, Entry, MemoryStore, StateMachine, apply_entry};
+use eggs_machine::{Command, CommandHeader, MemoryStore, StateMachine};
 use eggs_proto::{RequestId, Time};
 
 /// One replica.
@@ -19,10 +19,6 @@ impl FuzzedReplica {
         body: Vec<u8>,
     ) -> Vec<u8> {
         let header = CommandHeader::at(self.now, request);
-        let commands = vec![Command { header, body }];
-        let mut applied = apply_entry(machine, &self.store, &Entry { commands })
-            .expect("no command may stop a replica");
-        self.store.commit(&applied.changes);
-        applied.replies.remove(0)
+        eggs_fixture::commit_command(machine, &mut self.store, Command { header, body })
     }
 }

@@ -138,7 +138,7 @@ impl TestCluster {
             .arg(format!("--http-port={}", self.http_port))
             .args(&self.args);
         if let Some(seconds) = self.check_seconds {
-            command.env("EGGS_CHECK_SECONDS", seconds.to_string());
+            command.env("EGGS_CHECK_EVERY", format!("{seconds}s"));
         }
         if self.clear_content {
             command.env("EGGS_CLEAR_CONTENT", "true");
@@ -281,7 +281,7 @@ impl TestCluster {
         let file = self.scratch()?.join(name);
         self.cli(&["mkdir", name])?.ok()?;
         self.operate(&format!(
-            "identity issue {name} --root=/{name} {}",
+            "access identity issue {name} --root=/{name} {}",
             file.display()
         ))?;
         let credentials = Credentials::from_file(&file, PeerRole::Client)?;
@@ -474,8 +474,8 @@ impl Drop for TestCluster {
 }
 
 fn is_alive(pid: Pid) -> bool {
-    let path = format!("/proc/{}/stat", pid.as_raw_nonzero());
-    fs::read_to_string(path).is_ok_and(|stat| !stat.contains(") Z "))
+    let process = procfs::process::Process::new(pid.as_raw_nonzero().get());
+    process.is_ok_and(|it| it.is_alive())
 }
 
 /// Block files have names of 16 hexadecimal digits. Some other files do, too.

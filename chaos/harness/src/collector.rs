@@ -18,7 +18,7 @@ impl ImpatientCollector {
     /// Replaces the collector of the cluster by one that also collects and polls without delay.
     pub fn replace_first(cluster: &TestCluster) -> Result<Self> {
         cluster.eggsrun(&["kill", "gc0"])?.ok()?;
-        let eager = ["--interval-ms=300", "--report-interval-ms=300"];
+        let eager = ["--collect-every=300ms", "--poll-every=300ms"];
         Self::start_with(cluster, 0, &eager)
     }
 
@@ -33,9 +33,9 @@ impl ImpatientCollector {
                 cluster.dir().join("secret/cluster").display()
             ))
             .args([
-                "--repair-after-s=1",
-                "--repair-interval-ms=500",
-                "--balance-every-s=3",
+                "--repair-after=1s",
+                "--repair-every=500ms",
+                "--balance-every=3s",
             ])
             .args(options)
             .stdout(Stdio::null())

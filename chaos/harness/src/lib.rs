@@ -6,6 +6,8 @@
 //!
 //! **Invariant:** dropping a [`TestCluster`] ends its processes and removes its mount and files,
 //! also after a failed test.
+//!
+//! Read `cluster.rs` first.
 
 mod background_load;
 mod browser;

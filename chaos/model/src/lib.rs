@@ -6,6 +6,8 @@
 //!
 //! **Invariant:** a published file is owned by its names, which are all in one directory, or by one
 //! old version.
+//!
+//! Read `model.rs` first.
 
 mod content;
 mod directory;

@@ -97,7 +97,7 @@ def quotas_above_and_below_the_root_of_an_identity_refuse_in_write():
     set_quota(100)
     cli('quota', 'set', inside('root/below'), '--bytes', '40K')
     secret = local('secret')
-    cli('identity', 'issue', f'tenant-{os.getpid()}', '--root', inside('root'), '--days', '1', secret)
+    cli('access', 'identity', 'issue', f'tenant-{os.getpid()}', '--root', inside('root'), '--valid-for', '1d', secret)
     top = OwnMount('--secret-file', secret).log.parent / 'mount'
     writers = [create(top / 'below/f', b'x' * 40 * KIB)]
     fails('EDQUOT', os.write, writers[0], b'x')

@@ -166,7 +166,7 @@ def busy_programs_see_no_error(mount):
 @check
 def identity_keeps_its_rights_to_open_files(mount):
     here, there, credential = mount.here, mount.there, mount.here.with_name('credential')
-    operate('identity', 'issue', 'restarted', f'--root=/{there.name}', credential)
+    operate('access', 'identity', 'issue', 'restarted', f'--root=/{there.name}', credential)
     mount.stop(signal.SIGTERM)
     mount.options = ['--secret-file', str(credential)]
     mount.start()

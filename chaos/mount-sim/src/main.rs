@@ -4,6 +4,10 @@
 //! state machine with its leader. The kernel, the programs, the network and the disks are models.
 //! A seed draws one of three kinds of run, each with its own oracle: [`racing`], [`ordered`] and
 //! [`loans`]. All names are in one directory.
+//!
+//! **Invariant:** the mount is the code that ships, and a seed repeats a whole run.
+//!
+//! Read `cluster.rs` first.
 
 mod cluster;
 mod dice;
@@ -52,7 +56,9 @@ enum SimCommand {
 fn main() -> ExitCode {
     let is_sound = match SimCommand::parse() {
         SimCommand::Run { bug: Some(_), .. } | SimCommand::Bugs if !COMPILED_IN => {
-            eprintln!("this program cannot plant bugs: `make mount-bugs` builds one that can");
+            eprintln!(
+                "this program cannot plant bugs: `make test STAGES=mount-bugs` builds one that can"
+            );
             false
         }
         SimCommand::Run { seed, bug, quiet } => {

@@ -1,6 +1,5 @@
 //! The network between one host and the cluster, which delays and loses messages.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,8 +11,8 @@ use eggs_proto::block::WriteOrder;
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::registry::RegistryReply;
-use eggs_proto::shard::{ContentChange, ShardCall, ShardChange, ShardRequest};
 use eggs_proto::shard::{MakeSubdirectory, NewDentry};
+use eggs_proto::shard::{ShardCall, ShardRequest};
 use eggs_proto::{
     CallError, CallResult, Checksum, MessageKind, PAGE_BYTES, Statement, decode, encode,
 };
@@ -33,7 +32,6 @@ pub struct HostLink {
     cut_until: Mutex<Instant>,
     /// Whether some requests fail for good, before or after the shard has applied them.
     pub is_flaky: AtomicBool,
-    appends: Mutex<BTreeSet<Bytes>>,
 }
 
 impl fmt::Debug for HostLink {
@@ -49,7 +47,6 @@ impl HostLink {
             cluster,
             cut_until: Mutex::new(Instant::now()),
             is_flaky: AtomicBool::new(false),
-            appends: Mutex::default(),
         }
     }
 
@@ -77,14 +74,7 @@ impl HostLink {
 
     async fn ask_shard(&self, address: SocketAddr, sent: Request) -> Result<Vec<u8>, RpcError> {
         let ShardCall { request, .. } = decode(&sent.body).expect("the client has encoded it");
-        // The mount waits for the answer to an append as long as the shard remembers it.
-        let is_append = matches!(&request, ShardRequest::Change { change: ShardChange::Commit(it), .. }
-            if matches!(it.change, ContentChange::Append(_) | ContentChange::Extend { .. }));
-        // That includes its further attempts.
-        let is_repeated = is_append && !self.appends.lock().insert(sent.body.clone());
-        if !is_repeated {
-            self.maybe_fail(address)?;
-        }
+        self.maybe_fail(address)?;
         let (cluster, kind) = (self.cluster.clone(), request.kind());
         // The server goes on if the client stops waiting.
         let served =
@@ -95,9 +85,7 @@ impl HostLink {
             let delivery = Delivery::Unknown;
             return Err(RpcError::Closed { address, delivery });
         }
-        if !is_append {
-            self.maybe_fail(address)?;
-        }
+        self.maybe_fail(address)?;
         Ok(encode(&answer))
     }
 

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use bytes::Bytes;
-use eggs_machine::{Command, CommandHeader, Entry, MemoryStore, apply_entry};
+use eggs_fixture::{ShardAnswer, commit_command, describe_disk};
+use eggs_machine::{Command, CommandHeader, MemoryStore};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{Dentry, OldVersion, ShardChange, ShardQuery, ShardReply, TransientInfo};
 use eggs_proto::{
-    BlockId, BlockServiceId, BlockServiceInfo, ClusterMap, Epoch, ExtentBody, FailureDomainId,
-    GroupInfo, InodeId, LevelRange, MostFree, Name, NodeId, NodeInfo, ProcessRole, QuotaRule,
-    QuotaUse, Refusal, RequestId, ServiceKey, ServiceState, ShardId, StorageClass, decode, encode,
+    BlockId, BlockServiceId, BlockServiceInfo, ClusterMap, Epoch, ExtentBody, GroupInfo, InodeId,
+    LevelRange, MostFree, Name, NodeId, NodeInfo, ProcessRole, QuotaRule, QuotaUse, Refusal,
+    RequestId, ServiceKey, ShardId, StorageClass, decode, encode,
 };
 use eggs_rpc::clock::wall;
 use eggs_shard::leader::{ShardLeader, ShardView};
@@ -84,15 +85,12 @@ impl SimShard {
             CommandHeader::at(wall(), id),
             encode(&command.expect(NO_FAULT)),
         );
-        let entry = Entry {
-            commands: vec![Command { header, body }],
-        };
-        let applied = apply_entry(&ShardMachine { shard: SHARD }, &self.store, &entry);
-        let applied = applied.expect(NO_FAULT);
-        self.store.commit(&applied.changes);
-        let reply: Result<_, Refusal> =
-            decode(&applied.replies[0]).expect("the machine has encoded it");
-        let mut reply = reply?;
+        let reply = commit_command(
+            &ShardMachine { shard: SHARD },
+            &mut self.store,
+            Command { header, body },
+        );
+        let mut reply = decode::<ShardAnswer>(&reply).expect(NO_FAULT)?;
         sign_reply(&mut reply, context.keys);
         Ok(reply)
     }
@@ -196,16 +194,12 @@ pub fn view_of(store: &MemoryStore) -> ShardView<'_> {
 fn build_map() -> ClusterMap {
     let (server, now) = (NodeId::new(ProcessRole::Shard, 0), wall());
     let services = Vec::from_iter((0..DISKS).map(|index| BlockServiceInfo {
-        service: BlockServiceId(u64::from(index) + 1),
-        node: NodeId::new(ProcessRole::Blocks, index),
-        domain: FailureDomainId(index),
-        class: StorageClass::Flash,
-        state: ServiceState::Active,
-        capacity_bytes: 2 << 40,
-        available_bytes: 1 << 40,
-        used_bytes: 0,
-        blocks: 0,
         last_seen: now,
+        ..describe_disk(
+            BlockServiceId(u64::from(index) + 1),
+            index,
+            StorageClass::Flash,
+        )
     }));
     let mut nodes = vec![NodeId::new(ProcessRole::Registry, 0), server];
     nodes.extend(services.iter().map(|disk| disk.node));

@@ -1,4 +1,4 @@
-//! Runs the simulator. `make mount-bugs` shows that it can fail.
+//! Runs the simulator. `make test STAGES=mount-bugs` shows that it can fail.
 
 use std::process::Command;
 

@@ -11,6 +11,8 @@
 //! violation.
 //!
 //! **Invariant:** two runs of one [`Config`] are equal, event by event.
+//!
+//! Read `run.rs` first.
 
 mod announce;
 mod client;

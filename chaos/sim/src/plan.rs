@@ -73,7 +73,6 @@ impl Config {
 
 /// Kinds of operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)] // the names say it
 pub enum Operation {
     CreateFile,
     WriteFile,
@@ -121,7 +120,6 @@ pub enum Operation {
 
 /// Kinds of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)] // the names say it
 pub enum Fault {
     Crash,
     CrashCoordinator,

@@ -4,7 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_client::{ClientError, ExtentRepair, RepairAction, RepairEvent, Repaired};
+use eggs_client::ClientError;
+use eggs_client::maintenance::{ExtentRepair, RepairAction, RepairEvent, Repaired};
 use eggs_gc::planning::ShardAssignment;
 use eggs_gc::{RepairCluster, RepairStats, ShardReader};
 use eggs_machine::bugs::{Bug, planted};

@@ -1,5 +1,5 @@
 //! Deliberate bugs, each of which the simulation must see. Needs the feature `bugs`:
-//! `make sim-bugs`.
+//! `make test STAGES=sim-bugs`.
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};

@@ -50,7 +50,7 @@ pub async fn unwatch_directory(client: &Client, path: &Path) -> AdminResult<()> 
         None => resolve_directory(client, path, "unwatch").await?,
     };
     if all.iter().all(|watched| watched.dir != dir) {
-        reject!("{shown} is not watched; see `eggscli audit list`");
+        reject!("{shown} is not watched; see `eggscli access audit list`");
     }
     let changed = client.change_setting(SettingChange::Unwatch(dir));
     changed.await.context("change the watched directories")

@@ -102,7 +102,7 @@ pub async fn reset_future_dates(
     if let Some(ahead_ms) = clocks.this_host_ahead_ms {
         reject!(
             "cannot fix dates: the clock of this host is {}, compared with the cluster. \
-             Correct all clocks first; see `eggscli clock status`",
+             Correct all clocks first; see `eggscli meta clock status`",
             ClockSkew { ahead_ms }
         );
     }
@@ -127,14 +127,14 @@ pub async fn reset_future_dates(
     searched.await.context("fix dates")?;
     let (inodes, names, applied) = (found.inodes.get(), found.names.get(), mode == RunMode::Do);
     if applied || inodes + names == 0 {
-        let reported = client.report_data(DataNews::DatesFixed).await;
+        let reported = client.maintenance().report_data(DataNews::DatesFixed).await;
         reported.context("report the fix")?;
     }
     let what = format!("{inodes} inodes and {names} names");
     let receipt = ChangeReceipt::new(match inodes + names {
         0 => "no dates are in the future".to_owned(),
         _ if applied => format!("moved the dates of {what} to the present"),
-        _ => format!("{what} have dates in the future; add --apply to move them to the present"),
+        _ => format!("{what} have dates in the future; add --yes to move them to the present"),
     });
     let receipt = receipt
         .with_value("inodes", inodes)

@@ -8,6 +8,7 @@ use eggs_proto::registry::{Latency, SetServiceState};
 use eggs_proto::{
     BlockServiceId, BlockServiceInfo, ClusterMap, FailureDomainId, ServiceState, StorageClass,
 };
+use itertools::Itertools as _;
 use serde::Serialize;
 
 use crate::error::{AdminError, AdminResult, ErrorContext as _};
@@ -120,6 +121,18 @@ impl DiskReport {
 }
 
 impl DiskList {
+    /// `30 active, 2 stale`.
+    pub(crate) fn count_states(&self) -> String {
+        let states = self
+            .disks
+            .iter()
+            .map(|disk| disk.state)
+            .sorted()
+            .dedup_with_count();
+        let counts = states.map(|(count, state)| format!("{count} {}", show_state(state)));
+        counts.pad_using(1, |_| "none".into()).join(", ")
+    }
+
     pub(crate) fn new(map: &ClusterMap) -> Self {
         Self {
             disks: map.services.iter().map(DiskReport::new).collect(),

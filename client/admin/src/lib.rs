@@ -6,6 +6,10 @@
 //!
 //! Operations that take many requests need an [`AdminSession`], which also receives their progress.
 //! Besides the errors that it lists, each request can fail with [`AdminError::Cluster`].
+//!
+//! **Invariant:** an operation returns a report, and its caller prints that as text or as JSON.
+//!
+//! Read `reports/status.rs` first.
 
 pub mod access;
 pub mod audit_log;

@@ -85,7 +85,7 @@ pub async fn finish_upgrade(
     match client.call_registry(RaiseLevel { level }).await {
         Err(ClientError::Refused(Refusal::Unsupported)) => reject!(
             "the upgrade is not finished: a process with an older version has started meanwhile; \
-             see `eggscli upgrade status`"
+             see `eggscli meta upgrade status`"
         ),
         result => result.context("finish the upgrade")?,
     }
@@ -147,7 +147,7 @@ impl Display for UpgradeReport {
                 let adds = String::from_iter(change.map(|it| format!(" It brings {}.", it.adds)));
                 writeln!(
                     f,
-                    "when you do not want to return to an older version, `eggscli upgrade finish \
+                    "when you do not want to return to an older version, `eggscli meta upgrade finish \
                      --yes` raises the level to {level}.{adds}"
                 )
             }
@@ -195,7 +195,7 @@ mod tests {
         assert_eq!(as_json(&status)["next"], "install");
         status.processes.pop();
         let text = UpgradeReport::new(&status).to_string();
-        assert!(text.contains("`eggscli upgrade finish --yes` raises the level to 2"));
+        assert!(text.contains("`eggscli meta upgrade finish --yes` raises the level to 2"));
         assert_eq!(as_json(&status)["next_level"], 2);
     }
 }

@@ -4,8 +4,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use eggs_admin::ErrorContext as _;
-use eggs_client::{Client, ClientConfig, ReadCache, credentials};
+use eggs_client::{Client, ClientConfig, ClientError, ReadCache, credentials};
 use eggs_cluster::ClusterClient;
 use eggs_rpc::{AddressError, ClientLimits, Credentials, HostAddress, PeerRole};
 
@@ -39,11 +38,20 @@ pub(crate) async fn connect(args: &GlobalOptions) -> Result<Client, VerbFailure>
     let (registry, credentials, known) = resolve_access(args)?;
     let mut config = ClientConfig::new(registry, credentials, "eggscli");
     config.read_from = args.read_from;
-    config.timeout = Duration::from_secs(args.timeout);
+    config.timeout = args.timeout;
     config.connect_timeout = config.connect_timeout.min(config.timeout);
     config.cache = open_cache(args)?;
-    let connected = Client::connect(config).await;
-    let client = connected.context(format!("connect to the cluster at {}", args.registry))?;
+    let client = Client::connect(config).await.map_err(|error| match error {
+        ClientError::Unreachable { .. } | ClientError::Deadline { .. } => {
+            let sentence = format!(
+                "cannot connect to the cluster at {}: {error}; check --registry, and start the \
+                 registry on its hosts: `systemctl start eggsshuckle@0`",
+                args.registry
+            );
+            VerbFailure::new(ExitStatus::Unreachable, sentence)
+        }
+        refusal => VerbFailure::remote("use the cluster at", &args.registry, &refusal),
+    })?;
     known.write_addresses(&client.map());
     Ok(client)
 }

@@ -2,9 +2,10 @@
 
 use std::fs::File;
 use std::path::PathBuf;
+use std::time::Duration;
 
-use eggs_admin::format::size::parse_size;
 use eggs_client::ReadFrom;
+use eggs_proto::units::{parse_duration, parse_size, parse_within};
 
 use crate::failure::VerbFailure;
 use crate::output::OutputFormat;
@@ -14,6 +15,7 @@ use crate::output::OutputFormat;
 pub(crate) const CLUSTER_FILE: &str = "/etc/eggsfs/cluster.conf";
 
 #[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Options of all commands")]
 pub(crate) struct GlobalOptions {
     /// Registry addresses, separated by commas. One reachable address is enough. If this option is
     /// omitted and /etc/eggsfs/cluster.conf exists, that file provides the addresses and the
@@ -38,10 +40,10 @@ pub(crate) struct GlobalOptions {
         global = true
     )]
     pub(crate) cluster_secret_file: Option<PathBuf>,
-    /// Fail an operation if the cluster has not answered within SECONDS.
-    #[arg(long, value_name = "SECONDS", default_value_t = 30, global = true,
-          value_parser = clap::value_parser!(u64).range(1..=120))]
-    pub(crate) timeout: u64,
+    /// Fail an operation if the cluster has not answered within DURATION.
+    #[arg(long, value_name = "DURATION", default_value = "30s", global = true)]
+    #[arg(value_parser = parse_within(parse_duration, "1s"..="2m"))]
+    pub(crate) timeout: Duration,
     /// Which metadata replicas serve reads: `leader` or `any`. With both, a read sees every change
     /// that was acknowledged before it began.
     #[arg(long, value_name = "REPLICAS", default_value_t = ReadFrom::Leader, global = true)]

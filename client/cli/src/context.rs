@@ -43,7 +43,7 @@ impl CommandSession {
     pub(crate) async fn connect_admin(&self) -> Result<AdminSession, VerbFailure> {
         Ok(AdminSession {
             client: self.connect().await?.client,
-            group_timeout: Duration::from_secs(self.options.timeout),
+            group_timeout: self.options.timeout,
             begin_step: Box::new(crate::progress::show_step),
         })
     }
@@ -136,6 +136,6 @@ pub(crate) fn parse_relative(text: &OsStr) -> Result<std::path::PathBuf, VerbFai
 pub(crate) fn advise_identities(path: &str) {
     eprintln!(
         "eggscli: identities, quotas and policies stay with the old directory. If {path} replaces \
-         a team's, type `eggscli identity issue NAME --root={path} FILE` with its former options"
+         a team's, type `eggscli access identity issue NAME --root={path} FILE` with its former options"
     );
 }

@@ -206,15 +206,11 @@ fn advice_for(error: &ClientError) -> &'static str {
             | Refusal::HasSnapshots
             | Refusal::CatalogHidden => "",
         },
-        ClientError::Unreachable { what, .. } | ClientError::Deadline { what } => {
-            if what.contains("registry") {
-                "; check --registry, and start the registry on its hosts: `systemctl start eggsshuckle@0`"
-            } else {
-                "; `eggscli status` shows which processes are down"
-            }
+        ClientError::Unreachable { .. } | ClientError::Deadline { .. } => {
+            "; `eggscli status` shows which processes are down"
         }
         ClientError::Unauthorized { .. } => {
-            "; `eggscli secret show FILE` shows its expiry; your operator can issue a new secret"
+            "; `eggscli access secret show FILE` shows its expiry; your operator can issue a new secret"
         }
         ClientError::Block { .. } | ClientError::UnknownService(_) => {
             "; `eggscli status` shows which disks are missing"

@@ -2,6 +2,10 @@
 //!
 //! `files` and `operate` have one file per verb. A verb owns its arguments, calls the libraries,
 //! and returns a report, which `output` prints as text or as JSON. `args` has the global options.
+//!
+//! **Invariant:** a verb gets the cluster secret only if it declares a use for it.
+//!
+//! Read `files/ls.rs` first.
 
 mod access;
 mod args;
@@ -28,6 +32,7 @@ use args::{CLUSTER_FILE, GlobalOptions, SecretUse};
 use context::CommandSession;
 pub use failure::{ExitStatus, VerbFailure};
 use files::FileVerb;
+use files::snapshot::SnapshotVerb;
 use kernel::KernelVerb;
 use operate::OperatorVerb;
 use request_trace::CommandTrace;
@@ -40,6 +45,7 @@ use request_trace::CommandTrace;
 /// (`status`, `fsck`), 5 the cluster is unreachable.
 #[derive(Debug, Parser)]
 #[command(name = "eggscli", version, max_term_width = 100)]
+#[command(override_help = include_str!("overview.txt"))] // clap cannot group commands
 pub struct CommandLine {
     #[command(flatten)]
     options: GlobalOptions,
@@ -51,7 +57,7 @@ pub struct CommandLine {
 enum CliVerb {
     #[command(flatten)]
     Files(FileVerb),
-    Digest(files::digest::LocalDigestArgs),
+
     #[command(flatten)]
     Operate(OperatorVerb),
     /// Fill and inspect the disk cache of a mount on this host.
@@ -67,7 +73,7 @@ impl CliVerb {
         match self {
             Self::Files(verb) => verb.secret_use(),
             Self::Operate(verb) => verb.secret_use(),
-            Self::Digest(_) | Self::Kernel(_) | Self::Cache(_) => SecretUse::Unused,
+            Self::Kernel(_) | Self::Cache(_) => SecretUse::Unused,
         }
     }
 }
@@ -101,12 +107,14 @@ async fn run_verb(command: CommandLine) -> Result<ExitStatus, VerbFailure> {
     options.select_secret(verb.secret_use())?;
     let session = CommandSession::new(options);
     match verb {
+        CliVerb::Files(FileVerb::Snapshot(SnapshotVerb::Digest(args))) if args.local => {
+            files::digest::run(session.options.format(), args.dir.as_ref()).await
+        }
         CliVerb::Files(verb) => {
             let work = async { verb.run(&session.connect().await?).await };
             run_traced(&session, Box::pin(work)).await
         }
         CliVerb::Cache(verb) => verb.run(session.options.format()).await,
-        CliVerb::Digest(args) => files::digest::run(session.options.format(), args).await,
         CliVerb::Operate(verb) => run_traced(&session, Box::pin(verb.run(&session))).await,
         // Not traced: it runs as long as its mount.
         CliVerb::Kernel(verb) => kernel::run(&session.options, &verb).await,

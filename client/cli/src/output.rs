@@ -1,4 +1,5 @@
-//! Writes to standard output. A closed pipe is no error.
+//! Writes to standard output. A closed pipe ends a listing, but changes neither what another
+//! command does nor its exit status.
 
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal as _, Stdout, Write as _};
@@ -55,10 +56,17 @@ impl OutputFormat {
         };
         let mut output = VerbOutput::new();
         if !text.is_empty() {
-            output.write_line(text.strip_suffix('\n').unwrap_or(&text))?;
+            let written = output.write_line(text.strip_suffix('\n').unwrap_or(&text));
+            ignore_closed_pipe(written.and_then(|()| output.finish()))?;
         }
-        output.finish()?;
         Ok(status)
+    }
+}
+
+pub(crate) fn ignore_closed_pipe<T>(printed: Result<T, VerbFailure>) -> Result<(), VerbFailure> {
+    match printed {
+        Ok(_) | Err(VerbFailure::BrokenPipe) => Ok(()),
+        Err(failure) => Err(failure),
     }
 }
 

@@ -19,67 +19,20 @@ fn clap_definition_is_valid() {
 }
 
 #[test]
-fn help_mentions_every_verb() {
-    let help = CommandLine::command().render_long_help().to_string();
-    let verbs = [
-        "ls",
-        "cat",
-        "put",
-        "get",
-        "write",
-        "mkdir",
-        "cp",
-        "sync",
-        "audit",
-        "find",
-        "tree",
-        "rm",
-        "mv",
-        "stat",
-        "ln",
-        "policy",
-        "quota",
-        "xattr",
-        "versions",
-        "history",
-        "undelete",
-        "transient-files",
-        "du",
-        "snapshot",
-        "digest",
-        "fsck",
-        "disk",
-        "gc",
-        "status",
-        "meta",
-        "mirror",
-        "clock",
-        "upgrade",
-        "sign-in",
-        "metrics-token",
-        "identity",
-        "secret",
-        "copy_into",
-        "kernel",
-        "retention",
-        "authority",
-        "top",
-        "cache",
-    ];
-    for verb in verbs {
-        let listed = help
-            .lines()
-            .any(|line| line.trim_start().starts_with(&format!("{verb} ")));
-        assert!(listed, "{verb} is missing in:\n{help}");
+fn overview_lists_each_command_on_one_screen() {
+    let mut command = CommandLine::command();
+    let mut all = Vec::from_iter(command.get_subcommands().map(|it| it.get_name().to_owned()));
+    assert!(command.get_subcommands().all(|it| it.get_about().is_some()));
+    let help = command.render_long_help().to_string();
+    let rows = help
+        .lines()
+        .filter_map(|it| it.strip_prefix("  ")?.split_once(' '));
+    assert!(rows.clone().count() <= 28 && help.lines().count() <= 40);
+    for (name, summary) in rows {
+        all.remove(all.iter().position(|it| it == name).expect(name));
+        assert!(summary.trim().len() <= 60, "{summary}");
     }
-    for command in CommandLine::command().get_subcommands() {
-        assert!(
-            verbs.contains(&command.get_name()),
-            "{} is not expected",
-            command.get_name()
-        );
-        assert!(command.get_about().is_some());
-    }
+    assert_eq!(all, ["write", "transient-files", "copy_into", "kernel"]);
 }
 
 #[test]
@@ -105,7 +58,7 @@ fn every_verb_takes_json_and_bad_arguments_are_usage_errors() {
         &["ln", "a"][..],
         &["put", "-r", "--delete", "local", ""],
         &["get", "-r", "--delete", "", "local"],
-        &["sync", "--delete", "eggsfs:/a", ""],
+        &["get", "-r", "--delete", "/a", ""],
         &["cp", "-r", "/a", ""],
         &["mv", "/a", ""],
         &["fly"],

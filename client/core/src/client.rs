@@ -233,7 +233,7 @@ impl Client {
         Ok(self.inner.cluster.map())
     }
 
-    /// Like [`Client::reload_map`]. In a cluster with more than 1,000 disks, it fetches only the
+    /// Like [`Client::reload_map`], but it fetches only the
     /// changes, and the silences of collectors and of disks that are silent or not active.
     ///
     /// # Errors

@@ -6,59 +6,48 @@
 //! Repair and conversion do change where content is. So only an open uses a cached layout, and
 //! each layout that a reader fetches replaces it.
 
-use std::collections::HashMap;
-
 use eggs_cluster::Deadline;
 use eggs_proto::shard::{Dentry, ShardQuery as Q, ShardReply};
 use eggs_proto::{InodeId, Name, Refusal, decode, encode};
 use parking_lot::Mutex;
+use quick_cache::Weighter;
+use quick_cache::unsync::Cache;
 
 use crate::client::Inner;
 use crate::error::ClientError;
+use crate::memory_cache::bounded_cache;
 use crate::raw::shard::unexpected_reply;
 
-/// The memory of one generation, in bytes. The cache has two.
-const GENERATION_BYTES_MAX: usize = if cfg!(test) { 4 << 10 } else { 64 << 20 };
+/// The memory of the cache, in bytes.
+const BYTES_MAX: usize = if cfg!(test) { 4 << 10 } else { 128 << 20 };
 /// Approximate memory of an entry besides its key and value.
 const ENTRY_BYTES: usize = 96;
 
 type ShardAnswer = Result<ShardReply, Refusal>;
 
-/// Encoded answers by their encoded queries. An entry that is used moves to the young generation.
-#[derive(Debug, Default)]
-pub(crate) struct FrozenCache(Mutex<AnswerGenerations>);
+/// Encoded answers by their encoded queries.
+#[derive(Debug)]
+pub(crate) struct FrozenCache(Mutex<Cache<EncodedMessage, EncodedMessage, AnswerWeighter>>);
 
-#[derive(Debug, Default)]
-struct AnswerGenerations {
-    young: HashMap<Box<[u8]>, Box<[u8]>>,
-    young_bytes: usize,
-    old: HashMap<Box<[u8]>, Box<[u8]>>,
+type EncodedMessage = Box<[u8]>;
+
+struct AnswerWeighter;
+
+impl Weighter<EncodedMessage, EncodedMessage> for AnswerWeighter {
+    fn weight(&self, query: &EncodedMessage, answer: &EncodedMessage) -> u64 {
+        (ENTRY_BYTES + query.len() + answer.len()) as u64
+    }
 }
 
-impl AnswerGenerations {
-    fn insert(&mut self, key: Box<[u8]>, value: Box<[u8]>) {
-        let bytes = ENTRY_BYTES + key.len() + value.len();
-        if self.young_bytes + bytes > GENERATION_BYTES_MAX {
-            (self.old, self.young_bytes) = (std::mem::take(&mut self.young), 0);
-        }
-        let key_bytes = key.len();
-        self.young_bytes += bytes;
-        if let Some(replaced) = self.young.insert(key, value) {
-            self.young_bytes -= ENTRY_BYTES + key_bytes + replaced.len();
-        }
+impl Default for FrozenCache {
+    fn default() -> Self {
+        Self(bounded_cache(BYTES_MAX / ENTRY_BYTES / 4, BYTES_MAX, AnswerWeighter).into())
     }
 }
 
 impl FrozenCache {
     fn get(&self, query: &Q) -> Option<ShardAnswer> {
-        let key = encode(query);
-        let mut all = self.0.lock();
-        if let Some((key, value)) = all.old.remove_entry(key.as_slice())
-            && !all.young.contains_key(&key)
-        {
-            all.insert(key, value);
-        }
-        decode(all.young.get(key.as_slice())?).ok()
+        decode(self.0.lock().get(encode(query).as_slice())?).ok()
     }
 
     fn put(&self, query: &Q, answer: Result<&ShardReply, &Refusal>) {
@@ -67,10 +56,7 @@ impl FrozenCache {
     }
 
     fn remove(&self, query: &Q) {
-        let key = encode(query);
-        let mut all = self.0.lock();
-        all.young.remove(key.as_slice());
-        all.old.remove(key.as_slice());
+        self.0.lock().remove(encode(query).as_slice());
     }
 
     /// Returns the cached answer to a query. A walk may end early, as it does on a shard.
@@ -231,9 +217,8 @@ mod tests {
             cache.learn_answer(&lookup(dir, number), Ok(&reply));
             assert!(cache.find_answer(&lookup(dir, 0)).is_some());
         }
-        assert_eq!(cache.find_answer(&lookup(dir, 1)), None);
-        let all = cache.0.lock();
-        assert!((all.young.len() + all.old.len()) * ENTRY_BYTES <= 2 * GENERATION_BYTES_MAX);
+        assert_eq!(cache.find_answer(&lookup(dir, 500)), None);
+        assert!(cache.0.lock().len() * ENTRY_BYTES <= BYTES_MAX);
     }
 
     #[test]

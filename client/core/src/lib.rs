@@ -103,8 +103,10 @@
 //!
 //! **Invariant:** the client repeats a change under the same request id until it knows the answer.
 //! So the change happens at most once.
+//!
+//! Read `client.rs` first.
 
-#![warn(clippy::missing_errors_doc)]
+#![warn(missing_docs, clippy::missing_errors_doc)]
 
 pub mod blocking;
 #[cfg(feature = "bugs")]
@@ -112,23 +114,21 @@ pub mod bugs;
 mod cache;
 mod client;
 mod config;
-mod convert;
 pub mod credentials;
 mod cut;
-mod damage;
 mod error;
 mod frozen_cache;
 mod health;
 mod leases;
+pub mod maintenance;
+mod memory_cache;
 mod namespace;
 mod path;
 mod places;
 mod raw;
 mod read;
 mod read_from;
-mod repair;
 mod reports;
-mod size;
 pub mod snapshot;
 mod tree;
 mod write;
@@ -141,12 +141,7 @@ pub use cache::{
 };
 pub use client::Client;
 pub use config::ClientConfig;
-pub use convert::{ClassDomains, ConversionBatch, ConversionWalk, OutdatedExtent, OutdatedFile};
 pub use cut::{ConsistentCut, CutPurpose, PinnedGroups};
-pub use damage::{
-    BlockCondition, DamageCensus, DamageSearch, DamagedFile, ExtentCheck, FileName, NameKind,
-    marks_for,
-};
 pub use error::{ClientError, ClosedReason};
 pub use leases::{ChangeQueue, QueueNeed, boot_time};
 pub use namespace::{
@@ -156,8 +151,6 @@ pub use namespace::{
 pub use path::{FollowLast, NewEntry, PathVersions, Resolved, Versions, WayDirectory};
 pub use read::{FileReader, RebuiltBlock, SeekTarget};
 pub use read_from::{NotAReplica, ReadFrom};
-pub use repair::{ExtentRepair, RepairAction, RepairEvent, Repaired};
-pub use size::parse_size;
 pub use tree::{
     EntryPath, OptionalResult, PathCause, PathContext, PathError, RemovalCounts, RunMode,
     TreeEntry, TreeOptions, TreeWalk, Undeleted, push_if_newest,

@@ -4,8 +4,6 @@
 //! names in several directories. So the client remembers only the names of such files, and of
 //! frozen files, which several snapshots may share.
 
-use std::collections::HashMap;
-
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
     CommitContent, Dentry, FilePlace, NewTransient, RemoveXattr, RenewDraft, SaveDraft,
@@ -14,20 +12,22 @@ use eggs_proto::shard::{
 };
 use eggs_proto::{Cookie, InodeId, Name};
 use parking_lot::Mutex;
+use quick_cache::UnitWeighter;
+use quick_cache::unsync::Cache;
 
 use crate::client::Client;
+use crate::memory_cache::bounded_cache;
 
-/// Most files of one generation.
-const GENERATION_MAX: usize = 32_768;
+const PLACES_MAX: usize = 65_536;
 
 /// The places of recently used files.
-#[derive(Debug, Default)]
-pub(crate) struct FilePlaces(Mutex<PlaceGenerations>);
+#[derive(Debug)]
+pub(crate) struct FilePlaces(Mutex<Cache<InodeId, FilePlace>>);
 
-#[derive(Debug, Default)]
-struct PlaceGenerations {
-    young: HashMap<InodeId, FilePlace>,
-    old: HashMap<InodeId, FilePlace>,
+impl Default for FilePlaces {
+    fn default() -> Self {
+        Self(bounded_cache(PLACES_MAX, PLACES_MAX, UnitWeighter).into())
+    }
 }
 
 impl Client {
@@ -37,7 +37,7 @@ impl Client {
             return Vec::new();
         };
         let places = places.0.lock();
-        let all = places.old.iter().chain(&places.young);
+        let all = places.iter();
         all.map(|(file, place)| (*file, place.clone())).collect()
     }
 
@@ -52,17 +52,11 @@ impl Client {
 impl FilePlaces {
     /// Returns where a file is, if its shard may not know.
     pub(crate) fn get(&self, file: InodeId) -> Option<FilePlace> {
-        let places = self.0.lock();
-        let known = places.young.get(&file).or_else(|| places.old.get(&file));
-        known.cloned()
+        self.0.lock().get(&file).cloned()
     }
 
     fn put(&self, file: InodeId, place: FilePlace) {
-        let mut places = self.0.lock();
-        if places.young.len() >= GENERATION_MAX {
-            places.old = std::mem::take(&mut places.young);
-        }
-        places.young.insert(file, place);
+        self.0.lock().insert(file, place);
     }
 
     fn put_name(&self, dir: InodeId, name: &Name, dentry: &Dentry) {
@@ -178,9 +172,11 @@ mod tests {
         learn(dir);
         assert!(matches!(places.get(file.inode), Some(FilePlace::Name(_))));
         assert_eq!(places.get(dir.inode), None);
-        for number in 2..3 * GENERATION_MAX as u64 {
+        for number in 2..2 * PLACES_MAX as u64 {
             learn(dentry(InodeKind::File, number));
         }
-        assert_eq!(places.get(file.inode), None);
+        assert!(places.0.lock().len() <= PLACES_MAX);
+        let recent = dentry(InodeKind::File, 2 * PLACES_MAX as u64 - 30_000);
+        assert!(places.get(recent.inode).is_some());
     }
 }

@@ -1,6 +1,7 @@
 //! The command line.
 
 use eggs_client::HostAddress;
+use eggs_proto::units::parse_duration;
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -62,10 +63,10 @@ pub(crate) struct HostOptions {
     #[arg(long, value_name = "DIR", default_value = "/var/lib/kubelet")]
     pub(crate) kubelet_dir: PathBuf,
     /// After SIGTERM, how long to wait for another process that keeps the volumes alive
-    #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = parse_seconds)]
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = parse_duration)]
     pub(crate) linger: Duration,
     /// How long programs wait for a volume without an eggsfuse, before they get ENOTCONN
-    #[arg(long, value_name = "SECONDS", default_value = "300", value_parser = parse_seconds)]
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_duration)]
     pub(crate) outage: Duration,
 }
 
@@ -120,8 +121,4 @@ fn parse_driver(text: &str) -> Result<String, &'static str> {
         is_plain && (1..=63).contains(&text.len()) && text.trim_matches(is_inner) == text;
     let name = is_valid.then(|| text.to_owned());
     name.ok_or("give a domain name of at most 63 characters")
-}
-
-fn parse_seconds(text: &str) -> Result<Duration, std::num::ParseIntError> {
-    Ok(Duration::from_secs(text.parse::<u32>()?.into()))
 }

@@ -1,5 +1,6 @@
 //! Decides how a volume is mounted, from the access mode and the mount options of a request.
 
+pub(crate) use eggs_obs::mount_table::MountFlags;
 use tonic::Status;
 
 use crate::calls::CallResult;
@@ -9,13 +10,6 @@ use crate::spec::volume_capability::access_mode::Mode;
 
 /// The only type of file system that a volume may name.
 const FS_TYPE: &str = "eggsfs";
-
-/// The options in which mounts of volumes differ. All are `nosuid`, `nodev` and `noatime`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct MountFlags {
-    pub(crate) is_read_only: bool,
-    pub(crate) is_noexec: bool,
-}
 
 /// Reads the capability of a request that must have one.
 pub(crate) fn require_capability(capability: Option<&VolumeCapability>) -> CallResult<MountFlags> {

@@ -3,6 +3,10 @@
 //! A volume is a directory with a quota and an identity of its own. The program has three roles:
 //! `controller` makes volumes, `mounts` runs an `eggsfuse` for each volume on a node, and `node`
 //! answers kubelet. ADR 97 explains the design.
+//!
+//! **Invariant:** Kubernetes may repeat each call, so a repeat has the same result.
+//!
+//! Read `controller/create_volume.rs` first.
 
 mod arguments;
 mod calls;
@@ -18,7 +22,6 @@ mod mounts;
 mod node;
 
 /// The messages and services of `proto/csi.proto`.
-#[allow(missing_docs, clippy::all)]
 pub mod spec {
     tonic::include_proto!("csi.v1");
 }

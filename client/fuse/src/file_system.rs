@@ -12,19 +12,19 @@ use eggs_proto::{InodeId, QuotaRule};
 use fuser::INodeNo;
 use parking_lot::Mutex;
 
-use crate::attr::to_node;
 use crate::bugs::{MountBug, planted};
-use crate::drafts::RecallListeners;
-use crate::handles::HandleTable;
-use crate::kernel_link::HostKernel;
+use crate::files::drafts::RecallListeners;
+use crate::files::open_files::OpenFiles;
+use crate::files::publish_barrier::PublishBarrier;
+use crate::files::quota_claims::QuotaClaims;
+use crate::files::walk_ahead::WalkAhead;
+use crate::kernel::attr::to_node;
+use crate::kernel::link::HostKernel;
 use crate::loans::MountLoans;
-use crate::locks::MountLocks;
-use crate::names::NameTable;
-use crate::open_files::OpenFiles;
-use crate::publish_barrier::PublishBarrier;
-use crate::quota_claims::QuotaClaims;
+use crate::tables::handles::HandleTable;
+use crate::tables::locks::MountLocks;
+use crate::tables::names::NameTable;
 use crate::takeover::{Ledger, MountPause};
-use crate::walk_ahead::WalkAhead;
 
 /// How the mount behaves.
 #[derive(Clone, Debug)]

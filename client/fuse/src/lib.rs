@@ -1,8 +1,16 @@
 //! `eggsfuse`: EggsFS as a directory of this machine.
 //!
-//! The file system itself is [`FileSystem`]. The module `adapter` is the thin
-//! layer that FUSE calls, and [`mount`] puts it into the directory tree. The crate `eggs-open-file`
-//! decides when an open file is stored and shown, and the module `store` executes its steps.
+//! Read `file_system.rs` first. A request passes these layers from the top:
+//!
+//! | module | task |
+//! |---|---|
+//! | [`mount`], `takeover` | put the file system into the directory tree, or inherit it |
+//! | `adapter` | turns FUSE requests into calls of [`FileSystem`] |
+//! | `ops` | one file for each family of system calls |
+//! | `files`, `loans` | execute the steps that the crate `eggs-open-file` decides |
+//! | `tables` | names, handles, listings and locks |
+//! | `kernel` | the data types of Linux, and what the mount asks of it |
+//!
 //! `docs/use/mount.md` says what programs see, and `docs/design/life-of-a-file.md` how it works.
 //!
 //! **Invariant:** the kernel's pages of a node are of the content that the node has. A reader keeps
@@ -12,48 +20,23 @@
 //! reads them, notes what later ones have to wait for, and hands everything else to tasks.
 
 mod adapter;
-mod attr;
 pub mod bugs;
-pub mod cache_metrics;
-mod caller;
-mod cluster;
-mod content;
-mod device;
-mod directory;
-mod drafts;
-mod errno;
 mod file_system;
-mod handles;
-mod interrupts;
-mod kernel_link;
+mod files;
+mod kernel;
 mod loans;
-mod locks;
 pub mod mount;
-pub mod mount_metrics;
-mod mount_point;
-mod names;
-mod node;
-mod open_files;
 mod ops;
-mod outside_call;
-mod pidfd;
-mod process;
-mod publish_barrier;
-mod quota_claims;
-mod reading;
 #[cfg(test)]
 mod samples;
-mod spool;
-mod store;
+mod tables;
 mod takeover;
-mod walk_ahead;
-mod xattrs;
 
-pub use attr::{SeenAttributes, to_inode};
-pub use caller::Caller;
 pub use eggs_open_file::ProcessFacts;
-pub use errno::{Errno, FsResult};
 pub use file_system::{FileSystem, MountSettings};
-pub use kernel_link::HostKernel;
+pub use kernel::attr::{SeenAttributes, to_inode};
+pub use kernel::caller::Caller;
+pub use kernel::errno::{Errno, FsResult};
+pub use kernel::link::HostKernel;
 pub use ops::{OpenedFile, SetattrRequest, WriteRequest};
 pub use takeover::{EarlierMount, Inheritance, Ledger};

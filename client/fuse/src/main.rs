@@ -8,14 +8,13 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::{CommandFactory as _, Parser};
-use eggs_client::{
-    Client, ClientConfig, FollowLast, HostAddress, InodeId, ReadCache, ReadFrom, parse_size,
-};
-use eggs_fuse::cache_metrics::{CacheMetrics, export_cache_metrics};
+use eggs_client::{Client, ClientConfig, FollowLast, HostAddress, InodeId, ReadCache, ReadFrom};
+use eggs_fuse::mount::cache_metrics::{CacheMetrics, export_cache_metrics};
 use eggs_fuse::mount::{Mount, MountPlan, mount};
-use eggs_fuse::{FileSystem, Inheritance, Ledger, MountSettings, mount_metrics};
+use eggs_fuse::{FileSystem, Inheritance, Ledger, MountSettings};
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
+use eggs_proto::units::parse_size;
 use fuser::SessionACL;
 use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -115,7 +114,7 @@ async fn serve_mount(arguments: Arguments, stop: CancellationToken) -> anyhow::R
     };
     let health = Health::default();
     let metrics = Metrics::new("eggsfuse");
-    mount_metrics::register_metrics(&metrics);
+    eggs_fuse::mount::metrics::register_metrics(&metrics);
     if let Some(address) = arguments.http {
         let server = HttpServer::bind(address).await?;
         let routes = routes(metrics.clone(), health.clone());

@@ -9,6 +9,8 @@
 //! its source knows.
 //!
 //! **Invariant:** the mirror keeps no state of its own. It learns from the target where to resume.
+//!
+//! Read `mirror.rs` first.
 
 mod bucket;
 mod cluster;

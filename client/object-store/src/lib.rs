@@ -46,6 +46,8 @@
 //! - `InTheWay`: `a` and `a/b` cannot both be objects. Delete the other one first.
 //! - `Contended`: other clients keep changing the key or its directory. Retry later.
 //! - `NoTree`: the directory of the tree was removed. Open the tree again.
+//!
+//! Read `object_tree.rs` first.
 
 #![warn(clippy::missing_errors_doc)]
 

@@ -15,7 +15,7 @@ const APPENDS: i64 = 8;
 const ROWS: i64 = 20_000;
 
 async fn connect() -> Result<Arc<EggsStore>> {
-    let secret = std::env::var("EGGS_SECRET_FILE").context("run `make tables-test`")?;
+    let secret = std::env::var("EGGS_SECRET_FILE").context("run `make test STAGES=tables-test`")?;
     let credentials = Credentials::from_file(secret.as_ref(), PeerRole::Client)?;
     let registry = vec![std::env::var("EGGS_REGISTRY")?.parse()?];
     let client = Client::connect(ClientConfig::new(registry, credentials, "tables")).await?;

@@ -20,6 +20,8 @@
 //!
 //! **Invariant:** a change is committed only on top of the current content. So it never undoes what
 //! another host has written elsewhere in the file.
+//!
+//! Read `open_file.rs` first.
 
 mod access;
 mod appends;

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# `make bench-interfaces`: interfaces.sh PYTHON WEED [listing [KEYS]], inside scripts/with-cluster.sh. SeaweedFS is the other S3 server.
+# `make bench WHAT=interfaces`: interfaces.sh PYTHON WEED [listing [KEYS]], inside scripts/with-cluster.sh. SeaweedFS is the other S3 server.
 set -euo pipefail
 python=$1 weed_program=$2
 
@@ -17,7 +17,7 @@ measure_listing() {
 case ${3:-} in
     "") ;;
     listing) measure_listing "${4:-}"; exit ;;
-    *) echo 'usage: make bench-interfaces [ARGS="listing [KEYS]"]' >&2; exit 2 ;;
+    *) echo 'usage: make bench WHAT=interfaces [ARGS="listing [KEYS]"]' >&2; exit 2 ;;
 esac
 
 start_weed

@@ -3,6 +3,10 @@
 //! `python/eggsfs/`.
 //!
 //! No call holds the interpreter lock while it waits or copies.
+//!
+//! **Invariant:** a call that waits for the cluster releases the lock of the interpreter.
+//!
+//! Read `session.rs` first.
 
 mod failure;
 mod memory;

@@ -53,10 +53,10 @@ pub struct StartArgs {
     /// Create an empty registry, after the data directories of all its replicas were lost. Without
     /// this option, an empty replica only copies the state of the surviving ones.
     #[arg(long)]
-    pub found_anew: bool,
+    pub force_new_registry: bool,
     /// Leave the processes running even if the cluster does not serve, so that you can recover it
     /// with `eggscli meta recover` or `replace`. Has no effect on the first start.
-    #[arg(long, conflicts_with = "found_anew")]
+    #[arg(long, conflicts_with = "force_new_registry")]
     pub no_wait: bool,
     /// Return once the cluster is healthy and mounted, and leave it running.
     #[arg(long)]

@@ -42,7 +42,7 @@ pub async fn run_cluster(layout: &ClusterLayout, args: &StartArgs) -> Result<()>
     control::clean_up(layout)?;
     let mut signals = StopSignals::new()?;
     let (mut supervisor, current) = prepare_cluster(layout, args, shape, registry)?;
-    let has_run = matches!(registry, RegistryState::Founded) && !args.found_anew;
+    let has_run = matches!(registry, RegistryState::Founded) && !args.force_new_registry;
     let outcome = if has_run && args.no_wait {
         supervisor.release_mount();
         supervisor.tick().map(|()| RegistryServes::Yes)
@@ -97,7 +97,7 @@ fn prepare_cluster(
     let inputs = PlanInputs {
         layout,
         shape,
-        founding: match (args.found_anew, registry) {
+        founding: match (args.force_new_registry, registry) {
             (true, _) => RegistryFounding::Anew,
             (false, RegistryState::New) => RegistryFounding::First,
             (false, RegistryState::Founded) => RegistryFounding::Done,

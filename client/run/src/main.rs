@@ -1,4 +1,8 @@
 //! `eggsrun`: runs a whole EggsFS cluster on this machine.
+//!
+//! **Invariant:** `eggsrun` signals only the processes of its own directory.
+//!
+//! Read `plan.rs` first.
 
 mod args;
 mod backoff;

@@ -33,7 +33,7 @@ impl Default for ClusterShape {
     }
 }
 
-/// Whether the registry has ever served. If so, only `--found-anew` founds another one.
+/// Whether the registry has ever served. If so, only `--force-new-registry` founds another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RegistryState {

@@ -53,7 +53,8 @@ impl ProcessSpec {
     pub fn note_founded(&mut self) {
         const JOIN: &str = "--join";
         if self.program == ServerProgram::Registry {
-            self.args.retain(|arg| arg != "--found-anew" && arg != JOIN);
+            self.args
+                .retain(|arg| arg != "--force-new-registry" && arg != JOIN);
             self.args.push(JOIN.into());
         }
     }
@@ -197,7 +198,7 @@ fn registry_spec(inputs: &PlanInputs<'_>, id: usize) -> ProcessSpec {
     match inputs.founding {
         RegistryFounding::First => {}
         RegistryFounding::Done => args.push("--join".into()),
-        RegistryFounding::Anew => args.push("--found-anew".into()),
+        RegistryFounding::Anew => args.push("--force-new-registry".into()),
     }
     ProcessSpec {
         name,
@@ -234,7 +235,7 @@ fn meta_spec(
 /// All directories are below the directory of the cluster, which has a manifest. So an empty one is
 /// lost, not on an unmounted disk.
 fn rebuild_option() -> String {
-    format!("--rebuild-empty-after={REBUILD_EMPTY_AFTER_S}")
+    format!("--rebuild-empty-after={REBUILD_EMPTY_AFTER_S}s")
 }
 
 fn blocks_spec(inputs: &PlanInputs<'_>, id: usize, address: SocketAddr) -> ProcessSpec {
@@ -360,14 +361,14 @@ mod tests {
         for (founding, expected) in [
             (RegistryFounding::First, None),
             (RegistryFounding::Done, Some("--join")),
-            (RegistryFounding::Anew, Some("--found-anew")),
+            (RegistryFounding::Anew, Some("--force-new-registry")),
         ] {
             let specs = specs(ClusterShape::default(), None, founding);
             for spec in specs
                 .iter()
                 .filter(|s| s.program == ServerProgram::Registry)
             {
-                let said = ["--join", "--found-anew"];
+                let said = ["--join", "--force-new-registry"];
                 let said = spec.args.iter().find(|arg| said.contains(&arg.as_str()));
                 assert_eq!(said.map(String::as_str), expected, "{}", spec.name);
             }
@@ -381,7 +382,7 @@ mod tests {
                     "{}",
                     spec.name
                 );
-                assert!(!spec.args.iter().any(|arg| arg == "--found-anew"));
+                assert!(!spec.args.iter().any(|arg| arg == "--force-new-registry"));
                 assert!(join || spec.args == before);
             }
         }

@@ -57,12 +57,8 @@ fn belongs_to(pid: Pid, dir: &Path) -> bool {
 
 /// The state of a process.
 pub fn condition_of(pid: Pid) -> ProcessCondition {
-    let stat = fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok();
-    // The name in parentheses may contain any character, so the state is read after it.
-    let state = stat
-        .as_deref()
-        .and_then(|text| text.rsplit_once(") ")?.1.chars().next());
-    match state {
+    let stat = procfs::process::Process::new(pid.as_raw_nonzero().get()).and_then(|it| it.stat());
+    match stat.ok().map(|it| it.state) {
         None | Some('Z' | 'X') => ProcessCondition::Dead,
         Some('T' | 't') => ProcessCondition::Paused,
         Some(_) => ProcessCondition::Running,

@@ -291,10 +291,10 @@ mod tests {
     #[test]
     fn exit_reason_is_the_last_line_or_the_preceding_error() {
         let usage =
-            "error: invalid value 'x' for '--slow-ms'\n\nFor more information, try '--help'.\n";
+            "error: invalid value 'x' for '--slow-after'\n\nFor more information, try '--help'.\n";
         assert_eq!(
             exit_reason(usage),
-            "error: invalid value 'x' for '--slow-ms'"
+            "error: invalid value 'x' for '--slow-after'"
         );
         assert_eq!(exit_reason("started\ndisk full\n\n"), "disk full");
         assert_eq!(exit_reason(""), "(its log is empty)");

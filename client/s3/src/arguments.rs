@@ -2,10 +2,12 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::Parser;
 use eggs_client::{Client, ClientConfig, HostAddress, ReadFrom};
+use eggs_proto::units::{parse_duration, parse_within};
 
 /// Serve a directory of EggsFS through the S3 API.
 #[derive(Parser)]
@@ -41,9 +43,10 @@ pub struct Arguments {
     /// Maximum number of connections. At the limit, a new connection replaces an idle one
     #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub connections: u32,
-    /// Remove incomplete multipart uploads after DAYS days
-    #[arg(long, value_name = "DAYS", default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..=3650))]
-    pub keep_uploads_days: u32,
+    /// Remove incomplete multipart uploads after this time
+    #[arg(long, value_name = "DURATION", default_value = "7d")]
+    #[arg(value_parser = parse_within(parse_duration, "1h"..="3650d"))]
+    pub keep_uploads: Duration,
     /// User id that owns new files [default: the user of this process]
     #[arg(long)]
     pub uid: Option<u32>,

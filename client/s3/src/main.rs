@@ -3,6 +3,10 @@
 //! Buckets are directories, objects are files: `docs/use/s3.md` says what maps to what. Signatures,
 //! XML and routing are those of the crate `s3s`; what is done to the tree is in
 //! `eggs-object-store`.
+//!
+//! **Invariant:** the cluster stores all objects and uploads, so any server can take any request.
+//!
+//! Read `object_service.rs` first.
 
 mod access_file;
 mod access_keys;
@@ -94,8 +98,7 @@ async fn serve(arguments: Arguments, stop: CancellationToken) -> anyhow::Result<
         drain_timeout: Some(Duration::from_secs(30)),
         allows_plain: false,
     };
-    let days = Duration::from_secs(u64::from(arguments.keep_uploads_days) * 24 * 3600);
-    tokio::spawn(expiry::expire_uploads(tree.clone(), days));
+    tokio::spawn(expiry::expire_uploads(tree.clone(), arguments.keep_uploads));
 
     let objects = ObjectService::new(tree, gate.clone());
     let mut service = S3ServiceBuilder::new(objects.clone());

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# `make s3-test`: more clients of S3, and the public suite s3s-e2e. `other_clients.sh install DIR` fetches them, with micromamba.
+# `make test STAGES=s3-test`: more clients of S3, and the public suite s3s-e2e. `other_clients.sh install DIR` fetches them, with micromamba.
 # `other_clients.sh run DIR` needs scripts/with-cluster.sh around it.
 set -euo pipefail
 tools=$2 here=$(cd "$(dirname "$0")" && pwd)

@@ -8,6 +8,8 @@
 //! **Invariant:** a file appears whole or not at all, and no content is changed in place.
 //!
 //! **Invariant:** an entry is removed only after its source directory was listed without an error.
+//!
+//! Read `directories.rs` first.
 
 mod changes;
 mod directories;

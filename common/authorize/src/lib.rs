@@ -8,6 +8,10 @@
 //! | the rights of a restricted client | [`access::AccessWatch`] | the client has to retry |
 //! | retention policies and locks | [`RetentionWatch`] | the client has to retry |
 //! | quotas | [`QuotaWatch`] | the change is accepted |
+//!
+//! **Invariant:** a request is never permitted because a rule could not be fetched.
+//!
+//! Read `access/needs.rs` first.
 
 pub mod access;
 mod audit_log;

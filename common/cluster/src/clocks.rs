@@ -89,7 +89,7 @@ pub(crate) async fn keep_date(registry: &ClusterClient, node: NodeId) -> Infalli
         let (skew, was_correct) = (reported, reported.is_none());
         let survey = registry.survey_replicas(ReportClock { node, skew }).await;
         if let Some(step) = agreed_date(&survey.samples).and_then(clock::adopt_date) {
-            tracing::warn!(%step, "the date of the cluster has jumped; see `eggscli clock status`");
+            tracing::warn!(%step, "the date of the cluster has jumped; see `eggscli meta clock status`");
         }
         let skew = clock::skew();
         match (reported, skew) {

@@ -1,38 +1,33 @@
 //! A small concurrent map whose entries expire.
 
-use std::collections::HashMap;
 use std::hash::Hash;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quick_cache::unsync::Cache;
 use tokio::time::Instant;
 
 /// Maximum number of entries.
 const REMEMBERED_MAX: usize = 4096;
 
-type ExpiringEntries<K, V> = HashMap<K, (Instant, V)>;
+type ExpiringEntries<K, V> = Cache<K, (Instant, V)>;
 
 /// A concurrent map whose entries expire.
 #[derive(Debug)]
 pub struct ExpiringMap<K, V>(Mutex<ExpiringEntries<K, V>>);
 
-impl<K, V> Default for ExpiringMap<K, V> {
+impl<K: Eq + Hash, V> Default for ExpiringMap<K, V> {
     fn default() -> Self {
-        Self(Mutex::default())
+        Self(Cache::new(REMEMBERED_MAX).into())
     }
 }
 
 impl<K: Eq + Hash + Copy, V: Clone> ExpiringMap<K, V> {
-    /// Inserts or replaces an entry that expires after `lifetime`. Drops it if the map is full.
+    /// Inserts or replaces an entry that expires after `lifetime`. A full map evicts another one.
     pub fn insert(&self, key: K, value: V, lifetime: Duration) {
-        let mut all = self.0.lock();
-        let now = Instant::now();
-        if all.len() >= REMEMBERED_MAX {
-            all.retain(|_, (until, _)| *until > now);
-        }
-        if all.len() < REMEMBERED_MAX {
-            all.insert(key, (now + lifetime, value));
-        }
+        self.0
+            .lock()
+            .insert(key, (Instant::now() + lifetime, value));
     }
 
     /// Returns the value of an entry that has not expired.

@@ -294,6 +294,7 @@ fn deadline_error(call: &GroupCall, last: Option<AttemptFailure>) -> GroupError 
             AttemptFailure::Rpc(RpcError::Deadline { .. })
             | AttemptFailure::Call(CallError::Deadline),
         ) => GroupError::Deadline { what },
+        Some(failure @ AttemptFailure::Rpc(_)) => permanent_error(what, failure),
         Some(failure) => GroupError::Unreachable {
             what,
             cause: describe_failure(&failure),

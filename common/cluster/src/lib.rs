@@ -17,6 +17,8 @@
 //!
 //! **Invariant:** every call ends by its deadline, however many replicas are dead.
 //! **Invariant:** the epoch of the cluster map never decreases.
+//!
+//! Read `group_call.rs` first.
 
 mod agreed_date;
 mod client;

@@ -244,11 +244,8 @@ impl ClusterClient {
     }
 
     /// Fetches what has changed, the date, and the silences that background work depends on: those
-    /// of collectors, and of disks that are not active or were silent. A small cluster is reloaded.
+    /// of collectors, and of disks that are not active or were silent.
     pub async fn refresh_silences(&self, timeout: Duration) -> Result<(), GroupError> {
-        if self.map().is_small() {
-            return self.reload_map(timeout).await;
-        }
         self.refresh_with_fills(timeout).await?;
         let mut map = Arc::unwrap_or_clone(self.map());
         let nodes = map.nodes.iter().map(|info| info.node);

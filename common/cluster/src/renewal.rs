@@ -64,7 +64,7 @@ impl ClusterClient {
                 if let Some(error) = complaint.as_ref().filter(|_| complaint != last_complaint) {
                     tracing::warn!(
                         error,
-                        "cannot keep the credential current; see `eggscli authority list`"
+                        "cannot keep the credential current; see `eggscli access authority list`"
                     );
                 }
                 last_complaint = complaint;

@@ -58,14 +58,14 @@ pub enum HostError {
     #[error(
         "the registry does not know {0}, although it has bound this name. It belongs to another cluster (check --registry), \
          or was recreated empty. If a disk of a registry process is not mounted, stop that process, mount it and start it again. \
-         If all its disks are lost, start the registry with --found-anew (`eggsrun --dir DIR --found-anew`)"
+         If all its disks are lost, start the registry with --force-new-registry (`eggsrun --dir DIR --force-new-registry`)"
     )]
     NameUnknown(NodeId),
     /// All data of the existing registry are missing.
     #[error(
         "this cluster had a registry, but the directory of {0} is empty (--dir), and no other registry process has \
          data. If a disk is not mounted, mount it and start this process again. If all disks are lost, create an \
-         empty registry: `eggsrun --dir DIR --found-anew`; without eggsrun, --found-anew instead of --join"
+         empty registry: `eggsrun --dir DIR --force-new-registry`; without eggsrun, --force-new-registry instead of --join"
     )]
     NothingLeft(NodeId),
     /// A recovery has founded the groups anew without this process.
@@ -92,5 +92,5 @@ fn sole_copy_remedy(node: NodeId) -> &'static str {
         return "";
     }
     ". If it was the only process of the registry, remove the directory and create an empty registry: \
-     `eggsrun --dir DIR --found-anew`"
+     `eggsrun --dir DIR --force-new-registry`"
 }

@@ -20,7 +20,7 @@ use eggs_raft::lost_store;
 use serde::{Deserialize, Serialize};
 
 /// The layout of stored values. Unlike a feature level, it has no upgrade.
-const LAYOUT: u32 = 14;
+const LAYOUT: u32 = 15;
 
 const LABEL_FILE: &str = "LABEL";
 /// The label of a metadata server up to layout 5. It is read only to name that layout.
@@ -394,13 +394,13 @@ mod tests {
         let labels = [
             (
                 "LABEL",
-                r#"{"format":1,"layout":14,"node":"shuckle1000003","cluster":"eggsfs",
+                r#"{"format":1,"layout":15,"node":"shuckle1000003","cluster":"eggsfs",
                 "binding":{"settled":{"founders":[5]}},"incarnation":18446744073709551615,"places":["shuckle3"]}"#,
                 vec![5],
             ),
             (
                 "LABEL",
-                r#"{"format":1,"layout":14,"node":"shard1000003","cluster":null,"binding":{"settled":{"founders":[]}},
+                r#"{"format":1,"layout":15,"node":"shard1000003","cluster":null,"binding":{"settled":{"founders":[]}},
                 "incarnation":18446744073709551615,"places":["shard3"]}"#,
                 vec![],
             ),
@@ -421,7 +421,7 @@ mod tests {
             directory.store_incarnation(&incarnation).unwrap();
             let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
             assert_eq!(json(&fs::read_to_string(&path).unwrap()), json(text));
-            fs::write(&path, text.replace(r#""layout":14"#, r#""layout":1"#)).unwrap();
+            fs::write(&path, text.replace(r#""layout":15"#, r#""layout":1"#)).unwrap();
             let refused = directory.claim_label();
             assert!(matches!(refused, Err(LabelError::Layout { found: 1, .. })));
         }

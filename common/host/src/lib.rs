@@ -15,6 +15,8 @@
 //! again under the same name.
 //! **Invariant:** a process with a lost or damaged store starts again only under a new name. A
 //! directory without its store does not count as new.
+//!
+//! Read `process.rs` first.
 
 mod error;
 mod incarnation;

@@ -11,7 +11,7 @@ use eggs_cluster::{
 use eggs_proto::NodeId;
 use eggs_proto::meta::GroupMembers;
 use eggs_raft::{
-    Group, GroupSpec, Node, NodeConfig, ResetCheck, StartError, Transport, lost_store,
+    FatalFault, Group, GroupSpec, Node, NodeConfig, ResetCheck, StartError, Transport, lost_store,
 };
 use eggs_rpc::ActivityMeter;
 use tokio_util::sync::CancellationToken;
@@ -208,14 +208,14 @@ impl ReplicaHost {
 
     /// Marks a store that was found damaged or reset while in use. The next start might not notice
     /// that. `reason` is the fault that ended the replicas.
-    pub fn give_up_rotten_store(&self, reason: &str) {
-        if eggs_raft::is_reset(reason) {
+    pub fn give_up_rotten_store(&self, reason: &FatalFault) {
+        if let FatalFault::Reset(_) = reason {
             if let Err(error) = self.note_reset() {
                 tracing::warn!(%error, "cannot mark the store as an older copy");
             }
             return;
         }
-        if self.is_alone || !eggs_raft::is_bit_rot(reason) {
+        if self.is_alone || !matches!(reason, FatalFault::Corrupt(_)) {
             return;
         }
         let node = self.incarnation.node;

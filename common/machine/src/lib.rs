@@ -6,6 +6,10 @@
 //! - clocks for dates, deadlines and order,
 //! - the original reply for a retry,
 //! - refusals without side effects.
+//!
+//! **Invariant:** the next state depends only on the last state and the log entry.
+//!
+//! Read `traits.rs` first.
 
 mod changes;
 mod entry;

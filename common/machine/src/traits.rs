@@ -11,6 +11,9 @@ pub enum Fault {
     /// The store failed.
     #[error("the store failed: {0}")]
     Store(String),
+    /// The store has found a wrong checksum in its files.
+    #[error("the store is corrupt: {0}")]
+    Corrupt(String),
     /// A stored value has a form that this version does not write.
     #[error("stored state is damaged: {0}")]
     Damaged(String),

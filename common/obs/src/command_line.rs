@@ -1,6 +1,6 @@
 //! The options of a server.
 //!
-//! `--config FILE` gives options as TOML: `--cache-mb 64` is `cache-mb = 64`, a flag is `true`, and
+//! `--config FILE` gives options as TOML: `--threads 4` is `threads = 4`, a flag is `true`, and
 //! a repeated option is a list. The command line wins over the environment, and that over the file.
 
 use std::ffi::OsString;
@@ -128,7 +128,7 @@ mod tests {
         #[arg(long, required = true)]
         disk: Vec<String>,
         #[arg(long, default_value_t = 1)]
-        cache_mb: u8,
+        threads: u8,
         #[arg(long)]
         join: bool,
     }
@@ -147,7 +147,7 @@ mod tests {
                 format!(
                     "{} {} {}",
                     options.disk.join(","),
-                    options.cache_mb,
+                    options.threads,
                     options.join
                 )
             }
@@ -157,9 +157,9 @@ mod tests {
 
     #[test]
     fn the_command_line_wins_over_the_file() {
-        let text = "disk = ['a', '--b']\ncache-mb = 7\njoin = true";
+        let text = "disk = ['a', '--b']\nthreads = 7\njoin = true";
         assert_eq!(parse(text, &[]), "a,--b 7 true");
-        assert_eq!(parse(text, &["--disk=c", "--cache-mb=1"]), "c 1 true");
+        assert_eq!(parse(text, &["--disk=c", "--threads=1"]), "c 1 true");
         assert_eq!(parse("join = false", &["--disk=c"]), "c 1 false");
     }
 
@@ -168,8 +168,8 @@ mod tests {
         for (text, expected) in [
             ("cache = 1", "FILE: there is no option `cache`"),
             ("config = 'other'", "FILE: there is no option `config`"),
-            ("cache-mb = 999", "FILE: invalid value '999'"),
-            ("cache-mb = true", "FILE: `cache-mb` has to be a number"),
+            ("threads = 999", "FILE: invalid value '999'"),
+            ("threads = true", "FILE: `threads` has to be a number"),
             ("join = 'no'", "FILE: `join` has to be true or false"),
             ("\nsecret", "FILE: line 2: "),
             ("", "required arguments were not provided"),

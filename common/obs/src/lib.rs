@@ -4,6 +4,8 @@
 //! test that registers its table.
 //!
 //! **Invariant:** no label is a path, an inode or a client.
+//!
+//! Read `program.rs` first.
 
 mod command_line;
 mod health;
@@ -11,6 +13,7 @@ pub mod http;
 mod log;
 mod manual;
 mod metrics;
+pub mod mount_table;
 mod process;
 mod program;
 mod traced_format;

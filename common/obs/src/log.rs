@@ -4,6 +4,7 @@ use std::io::IsTerminal;
 use std::panic::PanicHookInfo;
 use std::time::Duration;
 
+use eggs_proto::units::parse_duration;
 use eggs_trace::{SLOW_MS, SPAN_TARGET};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::{Layer as _, SubscriberExt as _};
@@ -27,9 +28,9 @@ enum LogFormat {
 /// The options for the log of a program that serves requests.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct LogOptions {
-    /// Log each request that takes at least MS milliseconds, with its trace id
-    #[arg(long, value_name = "MS", env = "EGGS_SLOW_MS", default_value_t = SLOW_MS)]
-    slow_ms: u64,
+    /// Log each request that takes at least this long, with its trace id
+    #[arg(long, value_name = "DURATION", default_value = "1s", env = "EGGS_SLOW_AFTER", value_parser = parse_duration)]
+    slow_after: Duration,
     #[command(flatten)]
     format: LogFormatOption,
 }
@@ -45,8 +46,8 @@ pub struct LogFormatOption {
 
 impl From<LogFormatOption> for LogOptions {
     fn from(format: LogFormatOption) -> Self {
-        let slow_ms = SLOW_MS;
-        Self { slow_ms, format }
+        let slow_after = Duration::from_millis(SLOW_MS);
+        Self { slow_after, format }
     }
 }
 
@@ -54,7 +55,7 @@ impl From<LogFormatOption> for LogOptions {
 /// `RUST_LOG`, else it is `info`. It is a list of [`Targets`], such as `info,eggs_raft=debug`.
 /// Further calls have no effect.
 pub fn start_log(program: &'static str, options: LogOptions) {
-    eggs_trace::set_slow_threshold(Duration::from_millis(options.slow_ms));
+    eggs_trace::set_slow_threshold(options.slow_after);
     let (filter, complaint) = read_filter();
     let is_terminal = std::io::stderr().is_terminal();
     let lines = tracing_subscriber::fmt::layer()

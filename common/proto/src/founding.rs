@@ -18,7 +18,7 @@ use crate::Time;
 /// Names one founding of the Raft groups of a cluster. A greater one is newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Founding {
-    /// When an operator last founded an empty registry with `--found-anew`, in milliseconds; or 0.
+    /// When an operator last founded an empty registry with `--force-new-registry`, in milliseconds; or 0.
     pub era: u64,
     /// The number of recoveries in this era.
     pub recoveries: u32,

@@ -24,9 +24,9 @@ pub const HEADER_BYTES: usize = 32;
 /// First bytes of every frame.
 pub const MAGIC: [u8; 4] = *b"EGG1";
 /// The protocol version that this build speaks.
-pub const PROTOCOL_VERSION: u8 = 13;
+pub const PROTOCOL_VERSION: u8 = 14;
 /// The oldest protocol version that this build understands.
-pub const PROTOCOL_VERSION_MIN: u8 = 13;
+pub const PROTOCOL_VERSION_MIN: u8 = 14;
 
 /// Kind of a message. Numbers never change, and retired ones stay in the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

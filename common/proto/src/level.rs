@@ -2,7 +2,7 @@
 //!
 //! A cluster has one level, which the registry keeps and the cluster map contains. Each program
 //! supports a range of levels, and writes and sends only what the level of its cluster permits. So
-//! older programs understand all of it. `eggscli upgrade finish` raises the level when every
+//! older programs understand all of it. `eggscli meta upgrade finish` raises the level when every
 //! process supports the next one.
 //!
 //! **Invariant:** the leader of a group decides by the level of the cluster, and its decision is

@@ -2,6 +2,10 @@
 //!
 //! Pure: no I/O, no clock, no randomness. Everything that crosses a process boundary or is
 //! understood by more than one crate is defined here, once.
+//!
+//! **Invariant:** an encoding changes only with the version of the protocol: see `tests/golden`.
+//!
+//! Read `ids.rs` first.
 
 #[macro_use]
 mod kinds;
@@ -49,6 +53,7 @@ pub mod snapshot;
 mod time;
 mod tombstones;
 mod trace;
+pub mod units;
 pub mod upgrade;
 pub mod work;
 mod xattr;
@@ -82,9 +87,7 @@ pub use level::{Feature, FeatureLevel, LEVELS, LevelChange, LevelRange};
 pub use limits::*;
 pub use map::{BlockServiceInfo, ClusterMap, GroupInfo, NodeInfo, ServiceState};
 pub use map_changes::MapChanges;
-pub use map_parts::{
-    MapPart, NAMED_ENTRIES_MAX, PAGE_DISKS_MAX, PAGE_NODES_MAX, SMALL_CLUSTER_DISKS_MAX,
-};
+pub use map_parts::{MapPart, NAMED_ENTRIES_MAX, PAGE_DISKS_MAX, PAGE_NODES_MAX};
 pub use messages::{
     Malformed, UnexpectedReply, authority, block, cdc, decode, encode, encode_after, fsck, meta,
     recovery, registry, replicas, shard, sign_in, tree,

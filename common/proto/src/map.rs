@@ -118,6 +118,20 @@ pub struct ClusterMap {
 }
 
 impl ClusterMap {
+    /// The processes, without retired block servers: those that are silent and have only
+    /// decommissioned disks.
+    pub fn current_nodes(&self) -> impl Iterator<Item = &NodeInfo> + Clone {
+        const SILENT_MS: u64 = 8000;
+        let mut is_drained = std::collections::BTreeMap::new();
+        for disk in &self.services {
+            *is_drained.entry(disk.node).or_insert(true) &=
+                disk.state == ServiceState::Decommissioned;
+        }
+        self.nodes.iter().filter(move |it| {
+            is_drained.get(&it.node) != Some(&true) || self.time.ms_since(it.last_seen) < SILENT_MS
+        })
+    }
+
     /// The entry of a block service.
     pub fn service(&self, id: BlockServiceId) -> Option<&BlockServiceInfo> {
         let at = self

@@ -4,9 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{BODY_BYTES_MAX, BlockServiceId, ClusterMap, MapChanges, NodeId, QUOTAS_MAX};
 
-/// Reading so many disks takes a millisecond. Up to this size, a cluster prefers exact figures to
-/// savings.
-pub const SMALL_CLUSTER_DISKS_MAX: usize = 1000;
 /// Most processes in a page. The kernel client refuses a full page (`kmod/codec/messages.h`).
 pub const PAGE_NODES_MAX: usize = 20_000;
 /// Most disks in a page. The kernel client refuses a full page.
@@ -40,11 +37,6 @@ pub enum MapPart {
 }
 
 impl ClusterMap {
-    /// Returns true if the cluster has at most [`SMALL_CLUSTER_DISKS_MAX`] disks.
-    pub fn is_small(&self) -> bool {
-        self.services.len() <= SMALL_CLUSTER_DISKS_MAX
-    }
-
     /// The map without the processes and disks that exceed a page.
     pub fn first_page(&self) -> Self {
         let page = self.page_after(None, None);

@@ -9,7 +9,6 @@ use crate::{AccessDenial, BadPolicy, NodeId};
 
 /// The used errno values of Linux. They are here because pure crates must not use libc.
 pub mod errno {
-    #![allow(missing_docs)] // the names are the documentation
     pub const EPERM: i32 = 1;
     pub const ENOENT: i32 = 2;
     pub const EIO: i32 = 5;

@@ -3,7 +3,6 @@
 //!
 //! Prints a JSON array of `{what, value, unit}` for `eggsbench`.
 //! `cargo run --release -p eggs-raft --example limits`
-#![allow(missing_docs)]
 
 mod support;
 

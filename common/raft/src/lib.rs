@@ -6,13 +6,15 @@
 //! [RocksDB](https://rocksdb.org) the storage. Neither appears in the API, so programs do not
 //! compile their generics again.
 //!
+//! Read `group/mod.rs` first. These are the layers, from the top:
+//!
 //! | module | task |
 //! |---|---|
 //! | `node` | starts, maintains and backs up all replicas; watches their disk |
 //! | `group` | proposes in batches, reads linearizably, changes members |
+//! | `quiesce` | stops the heartbeats of idle groups; detects failed peers |
 //! | `history` | recognizes a store that was reset, and a group that has lost entries |
 //! | `net` | the protocol between replicas |
-//! | `quiesce` | stops the heartbeats of idle groups; detects failed peers |
 //! | `storage` | syncs the logs of all groups together; applies entries to their states |
 //!
 //! **Invariant:** a client gets a reply only for a command that a quorum has on disk.
@@ -56,13 +58,12 @@ mod types;
 pub use config::{GroupSpec, Limits, NodeConfig, ResetCheck, Timing};
 pub use counters::{LOG_COUNTERS, LogCounters};
 pub use error::{ProposeError, ReadError, StartError, TransportError};
+pub use fatal::{FatalFault, FaultReporter};
 pub use group::lease::LeaderLease;
 pub use group::members::{ChangeError, LEARNERS_MAX, Members, Progress, VOTERS_MAX};
 pub use group::read_index::ReadPoint;
 pub use group::{Group, GroupStatus, LeaderWatch, Leadership};
-pub use history::witness::is_reset;
 pub use net::rpc_transport::{AddressLookup, RpcTransport};
 pub use net::transport::Transport;
 pub use node::refound::RefoundError;
 pub use node::{Node, lost_store};
-pub use storage::rocks::is_bit_rot;

@@ -50,6 +50,8 @@
 //! Any other failed request may have been executed. Repeat it only with the same request id.
 //!
 //! **Invariant:** a malformed frame closes its connection and affects no other.
+//!
+//! Read `handler.rs` first.
 
 mod answer;
 mod client;

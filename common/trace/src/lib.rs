@@ -16,6 +16,8 @@
 //! ```
 //!
 //! **Invariant:** steps and log lines are limited, whatever other processes send.
+//!
+//! Read `context.rs` first.
 
 mod context;
 #[cfg_attr(feature = "otlp", path = "otlp.rs")]

@@ -1,4 +1,4 @@
-//! `make sim-repair`: how long repair takes after two disks of 20 TB die together.
+//! `make bench WHAT=sim-repair`: how long repair takes after two disks of 20 TB die together.
 //!
 //! The repair passes of `eggsgc` run unchanged, in simulated time, against the disks of
 //! `model.rs`. Times count from the moment at which the collectors give the disks up. Of the files

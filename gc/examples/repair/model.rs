@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use eggs_client::{ClientError, Repaired};
+use eggs_client::ClientError;
+use eggs_client::maintenance::Repaired;
 use eggs_gc::RepairCluster;
 use eggs_gc::ShardReader;
 use eggs_gc::planning::{RepairTraffic, ShardAssignment, blocks_of};
@@ -227,7 +228,7 @@ fn map(disks: u64, hosts: u64) -> ClusterMap {
 pub struct ModelCollector<'a> {
     pub cluster: &'a ModelCluster,
     pub host: u32,
-    /// `--repair-mb-per-s`
+    /// `--repair-rate`
     pub limit: u64,
     /// For the limit, and for its one thread. The thread is slower than a link of 25 Gbit/s.
     pub queues: [JobQueue; 2],

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use eggs_client::OutdatedExtent;
+use eggs_client::maintenance::OutdatedExtent;
 use eggs_proto::conversion::{ConversionPart, ConversionRequest};
 use eggs_proto::{ClusterMap, NodeId, PLACEMENT_SLACK_BYTES, ShardId};
 

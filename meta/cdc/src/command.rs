@@ -64,6 +64,8 @@ pub enum StepOutcome {
     Refused(Refusal),
     /// The shard has told the ancestors of a directory, the nearest first.
     Traced(Vec<InodeId>),
+    /// The shard has settled a draft, which was the content of this file.
+    Settled(InodeId),
 }
 
 impl StepOutcome {
@@ -72,6 +74,7 @@ impl StepOutcome {
         match answer {
             Ok(ShardReply::DentryLocked(LockedDentry { inode })) => Some(Self::DentryLocked(inode)),
             Ok(ShardReply::Ancestors(ancestors)) => Some(Self::Traced(ancestors.0)),
+            Ok(ShardReply::Settled(file)) => Some(file.0.map_or(Self::Done, Self::Settled)),
             Ok(_) => Some(Self::Done),
             Err(CallError::Refused(refusal)) => Some(Self::Refused(refusal)),
             Err(

@@ -37,6 +37,8 @@
 //! copy has no effect.
 //!
 //! **Invariant:** a finished transaction leaves only its outcome, for [`eggs_proto::REPLY_MS`].
+//!
+//! Read `machine.rs` first.
 
 mod ancestry;
 mod begin;

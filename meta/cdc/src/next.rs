@@ -283,9 +283,9 @@ fn step_change(transaction: TransactionId, record: &Transaction) -> Option<(Shar
             let (file, place) = (record.requested_inode()?, target?.clone());
             (file.shard(), SettleAbandoned { file, place, step }.into())
         }
-        TransactionStep::EnterDraft => {
+        TransactionStep::EnterDraft { successor } => {
             let file = record.requested_inode()?;
-            release(target?, ReleaseAction::SetAside { file })
+            release(target?, ReleaseAction::SetAside { file, successor })
         }
     })
 }

@@ -55,7 +55,10 @@ pub(crate) fn advance(
         (TransactionStep::LockTarget { .. }, outcome) => {
             let inode = match outcome {
                 StepOutcome::DentryLocked(inode) => inode,
-                StepOutcome::Done | StepOutcome::Traced(_) | StepOutcome::Refused(_) => None,
+                StepOutcome::Done
+                | StepOutcome::Traced(_)
+                | StepOutcome::Settled(_)
+                | StepOutcome::Refused(_) => None,
             };
             transaction.target = TargetLock::Held(inode);
             match transaction.source {
@@ -112,7 +115,10 @@ fn handle_source_reply(
     let source = match outcome {
         StepOutcome::DentryLocked(Some(source)) => source,
         StepOutcome::Refused(refusal) => return Ok(rollback::refuse(transaction, refusal)),
-        StepOutcome::Done | StepOutcome::Traced(_) | StepOutcome::DentryLocked(None) => {
+        StepOutcome::Done
+        | StepOutcome::Traced(_)
+        | StepOutcome::Settled(_)
+        | StepOutcome::DentryLocked(None) => {
             return Ok(rollback::refuse(transaction, Refusal::NotFound));
         }
     };

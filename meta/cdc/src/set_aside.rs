@@ -27,12 +27,16 @@ pub(crate) fn advance(transaction: &mut Transaction, outcome: StepOutcome) -> Ne
         }
         (SettleDraft(_), StepOutcome::Refused(refusal)) => rollback::refuse(transaction, refusal),
         (SettleDraft(Check), _) => NextAction::To(SettleDraft(Adopt)),
-        (SettleDraft(Adopt), _) => {
+        (SettleDraft(Adopt), outcome) => {
+            let successor = match outcome {
+                StepOutcome::Settled(file) => Some(file),
+                _never_shown => None,
+            };
             transaction.outcome = Some(TransactionOutcome::Done);
-            NextAction::To(EnterDraft)
+            NextAction::To(EnterDraft { successor })
         }
         (SettleDraft(Expire), _) => NextAction::Finish(TransactionOutcome::Done),
-        (EnterDraft, _) => NextAction::Finish(rollback::decided_outcome(transaction)),
+        (EnterDraft { .. }, _) => NextAction::Finish(rollback::decided_outcome(transaction)),
         (_, _) => rollback::next_undo(transaction),
     }
 }

@@ -106,7 +106,7 @@ pub(crate) enum TransactionStep {
     /// Check, adopt or give up the draft. The adoption is the commit point.
     SettleDraft(AbandonedStep),
     /// Add the old version, and unlock the name.
-    EnterDraft,
+    EnterDraft { successor: Option<InodeId> },
     // Before a directory moves:
     /// Ask the shard of a directory for its ancestors.
     Trace { dir: InodeId },
@@ -223,7 +223,7 @@ impl TransactionStep {
             | Self::SetSource { .. }
             | Self::SetLink { .. }
             | Self::KeepLinked
-            | Self::EnterDraft => return TransactionPhase::Commit,
+            | Self::EnterDraft { .. } => return TransactionPhase::Commit,
             Self::Abandon { .. }
             | Self::Reattach { .. }
             | Self::KeepTarget

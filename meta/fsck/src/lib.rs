@@ -15,6 +15,8 @@
 //!
 //! The joins merge sorted streams (ADR 91), so only the findings have to fit into memory. The crate
 //! opens nothing itself: `eggs-client` fetches the pages, and provides the [`ScratchSpace`].
+//!
+//! Read `join.rs` first.
 
 mod join;
 mod loops;

@@ -5,8 +5,10 @@
 //! **Invariant:** records with equal keys keep their order.
 
 use std::io::{self, BufRead as _, BufReader, BufWriter, Cursor, Read, Seek, Write};
+use std::iter::Peekable;
 
 use eggs_proto::{decode, encode};
+use itertools::Itertools as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -62,7 +64,7 @@ impl<K: Record + Ord + Copy, V: Record> MergeSort<K, V> {
             if self.runs.len() - first < FAN_IN {
                 return Ok(());
             }
-            run = Box::new(MergedRuns::new(self.runs.split_off(first))?);
+            run = merge_runs(self.runs.split_off(first));
             level += 1;
         }
     }
@@ -71,7 +73,7 @@ impl<K: Record + Ord + Copy, V: Record> MergeSort<K, V> {
     pub(crate) fn finish(mut self) -> io::Result<MergedRuns<K, V>> {
         let last = self.sort_in_memory();
         self.runs.push((0, last));
-        MergedRuns::new(self.runs)
+        Ok(MergedRuns(merge_runs(self.runs).peekable()))
     }
 
     fn sort_in_memory(&mut self) -> SortedRun<K, V> {
@@ -111,52 +113,46 @@ fn write_run<K: Record, V: Record>(
     })))
 }
 
-/// Several runs as one. They are few, so a search of their first records replaces a heap.
-pub(crate) struct MergedRuns<K, V> {
-    firsts: Vec<Option<(K, V)>>,
-    rests: Vec<SortedRun<K, V>>,
+/// An error comes first, and of equal keys that of the oldest run.
+fn merge_runs<K: Record + Ord + Copy, V: Record>(
+    runs: Vec<(u32, SortedRun<K, V>)>,
+) -> SortedRun<K, V> {
+    let rank =
+        |(record, age): &(io::Result<(K, V)>, u32)| (record.as_ref().ok().map(|it| it.0), *age);
+    let numbered = (0..)
+        .zip(runs)
+        .map(|(age, (_, run))| run.zip(std::iter::repeat(age)));
+    Box::new(
+        numbered
+            .kmerge_by(move |a, b| rank(a) < rank(b))
+            .map(|(record, _)| record),
+    )
 }
 
+pub(crate) struct MergedRuns<K, V>(Peekable<SortedRun<K, V>>);
+
 impl<K: Ord + Copy, V> MergedRuns<K, V> {
-    fn new(runs: Vec<(u32, SortedRun<K, V>)>) -> io::Result<Self> {
-        let mut rests: Vec<_> = runs.into_iter().map(|(_, run)| run).collect();
-        let firsts = rests.iter_mut().map(|run| run.next().transpose());
-        let firsts = firsts.collect::<io::Result<_>>()?;
-        Ok(Self { firsts, rests })
-    }
-
-    /// The smallest key, and the oldest run that has it.
-    fn smallest_key(&self) -> Option<(K, usize)> {
-        let numbered = self.firsts.iter().enumerate();
-        numbered
-            .filter_map(|(at, first)| Some((first.as_ref()?.0, at)))
-            .min()
-    }
-
     /// Returns the smallest key with all of its values.
     pub(crate) fn next_group(&mut self) -> io::Result<Option<(K, Vec<V>)>> {
-        let Some((key, _)) = self.smallest_key() else {
+        let Some((key, first)) = self.0.next().transpose()? else {
             return Ok(None);
         };
-        let mut values = Vec::new();
-        while let Some((_, at)) = self.smallest_key().filter(|(next, _)| *next == key) {
-            values.extend(self.advance_run(at)?.map(|(_, value)| value));
+        let mut values = vec![first];
+        while let Some(next) = self
+            .0
+            .next_if(|it| !it.as_ref().is_ok_and(|it| it.0 != key))
+        {
+            values.push(next?.1);
         }
         Ok(Some((key, values)))
     }
-
-    fn advance_run(&mut self, at: usize) -> io::Result<Option<(K, V)>> {
-        let next = self.rests[at].next().transpose()?;
-        Ok(std::mem::replace(&mut self.firsts[at], next))
-    }
 }
 
-impl<K: Ord + Copy, V> Iterator for MergedRuns<K, V> {
+impl<K, V> Iterator for MergedRuns<K, V> {
     type Item = io::Result<(K, V)>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let (_, at) = self.smallest_key()?;
-        self.advance_run(at).transpose()
+        self.0.next()
     }
 }
 

@@ -8,18 +8,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::Parser;
-use clap::builder::RangedU64ValueParser;
+use eggs_proto::units::{parse_duration, parse_size, parse_within};
 use eggs_proto::{NodeId, PLACES, ProcessRole};
 use eggs_raft::{Limits, Timing};
 use eggs_rpc::{Credentials, HostAddress};
 
 use crate::{InitialMembership, RunningServer, ServerConfig};
-
-/// Default of `--heartbeat-ms`. Election timeouts are 3 to 5 times as long.
-const HEARTBEAT_MS: u64 = 100;
-
-/// The largest value of `--cache-mb`.
-const CACHE_MB_MAX: usize = 1 << 20;
 
 /// Command line arguments of both servers.
 #[derive(Clone, Debug, Parser)]
@@ -41,11 +35,11 @@ pub struct ServerArgs {
     /// this option, the servers in --peers are the initial members of each Raft group
     #[arg(long)]
     pub join: bool,
-    /// If this server has run before and --dir is now empty, wait SECONDS and then rebuild it from
+    /// If this server has run before and --dir is now empty, wait DURATION and then rebuild it from
     /// its peers under a new name. Without this option the server refuses to start, because its
     /// disk may just not be mounted. A damaged directory is always rebuilt
-    #[arg(long, value_name = "SECONDS")]
-    pub rebuild_empty_after: Option<u32>,
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    pub rebuild_empty_after: Option<Duration>,
     /// The registry, as one or more HOST:PORT separated by commas
     #[arg(long, value_delimiter = ',', required = true)]
     pub registry: Vec<HostAddress>,
@@ -58,17 +52,24 @@ pub struct ServerArgs {
     /// Number of threads that serve requests
     #[arg(long, default_value = "1")]
     pub threads: std::num::NonZeroUsize,
-    /// Milliseconds between Raft heartbeats. All servers in --peers need the same value
-    #[arg(long, default_value_t = HEARTBEAT_MS)]
-    pub heartbeat_ms: u64,
-    /// Seconds between consistency checks, which compare the replicas of each Raft group and read
+    /// Time between Raft heartbeats. All servers in --peers need the same value
+    #[arg(long, value_name = "DURATION", default_value = "100ms")]
+    #[arg(value_parser = parse_within(parse_duration, "10ms"..="10s"))]
+    pub heartbeat: Duration,
+    /// Time between consistency checks, which compare the replicas of each Raft group and read
     /// all database files
-    #[arg(long, env = "EGGS_CHECK_SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
-    pub check_seconds: u64,
-    /// Size of the RocksDB block cache in megabytes, allocated as needed; by default 1/96 of
-    /// the machine's memory, at least 64
-    #[arg(long, default_value_t = default_cache_mb(), hide_default_value = true, value_parser = RangedU64ValueParser::<usize>::from(4..=CACHE_MB_MAX as u64))]
-    pub cache_mb: usize,
+    #[arg(
+        long,
+        value_name = "DURATION",
+        default_value = "5m",
+        env = "EGGS_CHECK_EVERY"
+    )]
+    #[arg(value_parser = parse_within(parse_duration, "1s"..="30d"))]
+    pub check_every: Duration,
+    /// Size of the RocksDB block cache, allocated as needed [default: 1/96 of the machine's
+    /// memory, at least 64M]
+    #[arg(long, value_name = "SIZE", value_parser = parse_within(parse_size, "4M"..="1T"))]
+    pub cache_size: Option<u64>,
     /// Maximum number of client connections [default: one per 256 KiB of memory, at least 16384]
     #[arg(long, value_name = "N")]
     pub connections_max: Option<std::num::NonZeroUsize>,
@@ -91,9 +92,7 @@ impl ServerArgs {
         if self.id >= PLACES {
             bail!("--id has to be below {PLACES}");
         }
-        if !(10..=10_000).contains(&self.heartbeat_ms) {
-            bail!("--heartbeat-ms has to be between 10 and 10000");
-        }
+        let heartbeat_ms = self.heartbeat.as_millis() as u64;
         let own = peers[&self.id].resolve_own().context("--peers")?;
         peers.insert(self.id, own.into());
         HostAddress::check_servers(own, &Vec::from_iter(peers.values().cloned()), &self.dir)
@@ -109,29 +108,26 @@ impl ServerArgs {
             } else {
                 InitialMembership::Founder
             },
-            rebuild_empty_after: self
-                .rebuild_empty_after
-                .map(|seconds| Duration::from_secs(seconds.into())),
+            rebuild_empty_after: self.rebuild_empty_after,
             registry: self.registry,
             credentials: Credentials::of_process(&self.secret_file, NodeId::new(role, self.id))?,
             http: self.http,
             connections_max: self.connections_max,
-            block_cache_bytes: self.cache_mb << 20,
-            check_ms: self.check_seconds * 1000,
+            block_cache_bytes: self
+                .cache_size
+                .map_or_else(default_cache_bytes, |it| it as usize),
+            check_ms: self.check_every.as_millis() as u64,
             timing: Timing {
-                heartbeat_ms: self.heartbeat_ms,
-                election_ms_min: self.heartbeat_ms * 3,
-                election_ms_max: self.heartbeat_ms * 5,
+                heartbeat_ms,
+                election_ms_min: heartbeat_ms * 3,
+                election_ms_max: heartbeat_ms * 5,
             },
         })
     }
 }
 
-/// The default of `--cache-mb`: a part of the machine's memory.
-fn default_cache_mb() -> usize {
-    const MEMORY_DIVISOR: usize = 96;
-    let least = Limits::default().block_cache_bytes >> 20;
-    ((eggs_rpc::machine_memory_bytes() >> 20) / MEMORY_DIVISOR).clamp(least, CACHE_MB_MAX)
+fn default_cache_bytes() -> usize {
+    (eggs_rpc::machine_memory_bytes() / 96).max(Limits::default().block_cache_bytes)
 }
 
 /// Runs `eggsshard`. The function is not generic, so the Raft code is compiled only once, into this
@@ -200,9 +196,13 @@ mod tests {
     #[test]
     fn the_cache_has_bounds() {
         let peers = "--peers=1=127.0.0.1:7001";
-        let args = parse(&[peers, "--cache-mb=4096"]).unwrap();
-        assert_eq!(args.cache_mb, 4096);
-        for bad in ["--cache-mb=3", "--cache-mb=-1", "--cache-mb=9999999999"] {
+        let args = parse(&[peers, "--cache-size=4096M"]).unwrap();
+        assert_eq!(args.cache_size, Some(4 << 30));
+        for bad in [
+            "--cache-size=3M",
+            "--cache-size=-1",
+            "--cache-size=9999999999M",
+        ] {
             assert!(parse(&[peers, bad]).is_err(), "{bad}");
         }
     }

@@ -56,6 +56,6 @@ pub(crate) async fn confirm_again(
                 continue;
             }
         };
-        return fault.report_fatal(error.to_string());
+        return fault.0.report_fault(error.to_string());
     }
 }

@@ -220,8 +220,8 @@ impl ProcessParts {
         let ended = tokio::select! {
             biased;
             () = self.stop.cancelled() => Ok(()),
-            reason = node.wait_fatal() => Err(anyhow!(reason)),
-            reason = self.fault.wait_for_fault() => Err(anyhow!(reason)),
+            reason = node.wait_fatal() => Err(reason),
+            reason = self.fault.0.wait() => Err(reason),
         };
         match &ended {
             Ok(()) => {
@@ -236,7 +236,7 @@ impl ProcessParts {
             }
             Err(error) => {
                 self.health.set_dead();
-                self.host.give_up_rotten_store(&error.to_string());
+                self.host.give_up_rotten_store(error);
                 tracing::error!(%error, node = %node.id(), "stopping after a fault");
             }
         }
@@ -244,7 +244,7 @@ impl ProcessParts {
         background.serving.cancel();
         background.tasks.close();
         background.tasks.wait().await;
-        ended
+        Ok(ended?)
     }
 }
 

@@ -10,6 +10,8 @@
 //! **Invariant:** refusals of changes go through the log, so a retry gets the same refusal.
 //! Exception: a full metadata disk refuses clients without logging
 //! ([`eggs_shard::leader::admit`]).
+//!
+//! Read `shard/service.rs` first.
 
 // A server must not keep its data in memory only.
 const _: () = assert!(!eggs_raft::SIMULATED);

@@ -18,6 +18,8 @@
 //!
 //! **Invariant:** counters and indexes (usage, service → files, transient deadlines) equal what a
 //! recomputation gives. [`invariants::check`] recomputes them.
+//!
+//! Read `operation.rs` first.
 
 mod command;
 pub mod drafts;

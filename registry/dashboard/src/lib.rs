@@ -8,6 +8,8 @@
 //! **Invariant:** without a valid session, a request can only ask the registry about a token.
 //!
 //! **Invariant:** a page of another site cannot change anything: see [`session`].
+//!
+//! Read `session.rs` first.
 
 mod answer;
 mod copies;

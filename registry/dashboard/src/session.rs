@@ -1,4 +1,4 @@
-//! Sessions: a code of `eggscli sign-in` becomes a cookie.
+//! Sessions: a code of `eggscli access sign-in` becomes a cookie.
 //!
 //! The cookie is `SameSite=Strict`, so a browser sends it only with requests of the dashboard's own
 //! pages. Changes also need the content type `application/json`, which a form cannot send.
@@ -81,7 +81,7 @@ impl DashboardSession {
             DashboardRole::User => Err(ApiError::new(
                 StatusCode::FORBIDDEN,
                 "this needs a code made with the cluster secret: \
-                 eggscli sign-in --cluster-secret-file FILE",
+                 eggscli access sign-in --cluster-secret-file FILE",
             )),
         }
     }
@@ -128,7 +128,7 @@ pub(crate) async fn require_reader(
     if has_token || DashboardSession::from_headers(request.headers(), &dashboard).is_ok() {
         return next.run(request).await;
     }
-    let message = "sign in first, or send a bearer token of `eggscli metrics-token issue`";
+    let message = "sign in first, or send a bearer token of `eggscli access metrics-token issue`";
     let refusal = ApiError::new(StatusCode::UNAUTHORIZED, message);
     ([(header::WWW_AUTHENTICATE, "Bearer")], refusal).into_response()
 }
@@ -191,7 +191,8 @@ pub(crate) async fn sign_in(
         session: TokenHash::of_token(&token),
     };
     if exchange_code(&dashboard, exchange).await?.is_none() {
-        let message = "this code is wrong, used or expired; `eggscli sign-in` prints a new one";
+        let message =
+            "this code is wrong, used or expired; `eggscli access sign-in` prints a new one";
         return Err(ApiError::new(StatusCode::UNAUTHORIZED, message));
     }
     let session = wait_until_applied(&dashboard, exchange.session).await?;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Parser;
+use eggs_proto::units::{parse_duration, parse_within};
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_registry_server::{Beginning, Config, DashboardMode};
 use eggs_rpc::{Credentials, HostAddress, HttpsAcceptor};
@@ -60,12 +61,12 @@ pub struct Args {
     /// cannot verify the names of existing metadata servers, so do not start any server that was
     /// replaced earlier.
     #[arg(long, conflicts_with = "join")]
-    found_anew: bool,
-    /// If this process had data and --dir is now empty, wait SECONDS and then rebuild the replica
+    force_new_registry: bool,
+    /// If this process had data and --dir is now empty, wait DURATION and then rebuild the replica
     /// from its peers under a new name. Without this option, the process exits with instructions,
     /// because the disk may only be unmounted. A corrupt directory is always rebuilt.
-    #[arg(long, value_name = "SECONDS")]
-    rebuild_empty_after: Option<u32>,
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    rebuild_empty_after: Option<Duration>,
     /// File with the credential of this process. The process rewrites it at each renewal.
     #[arg(long, value_name = "FILE")]
     secret_file: PathBuf,
@@ -76,9 +77,10 @@ pub struct Args {
     /// Name of the cluster, as the dashboard shows it.
     #[arg(long, value_name = "NAME", default_value = "eggsfs")]
     cluster_name: String,
-    /// Mark a disk or process as stale after MS milliseconds without a heartbeat.
-    #[arg(long, value_name = "MS", default_value_t = eggs_registry_state::STALE_MS)]
-    stale_ms: u64,
+    /// Mark a disk or process as stale after this time without a heartbeat.
+    #[arg(long, value_name = "DURATION", default_value = "8s")]
+    #[arg(value_parser = parse_within(parse_duration, "1ms"..="1d"))]
+    stale_after: Duration,
     /// Options of the log
     #[command(flatten)]
     pub log: eggs_obs::LogOptions,
@@ -104,14 +106,12 @@ impl Args {
         .context("--secret-file cannot be used")?;
         let mut config = Config::new(self.id, self.dir, peers, credentials);
         config.listen = self.listen;
-        config.beginning = match (self.join, self.found_anew) {
+        config.beginning = match (self.join, self.force_new_registry) {
             (true, _) => Beginning::Joiner,
             (false, true) => Beginning::Anew,
             (false, false) => Beginning::Founder,
         };
-        config.rebuild_empty_after = self
-            .rebuild_empty_after
-            .map(|seconds| Duration::from_secs(seconds.into()));
+        config.rebuild_empty_after = self.rebuild_empty_after;
         config.http = self.http;
         config.connections_max = self.connections_max;
         if let (Some(chain), Some(key)) = (self.tls_certificate, self.tls_key) {
@@ -126,7 +126,7 @@ impl Args {
             config.dashboard = DashboardMode::Open;
         }
         config.cluster_name = self.cluster_name;
-        config.stale_ms = self.stale_ms.max(1);
+        config.stale_ms = self.stale_after.as_millis() as u64;
         Ok(config)
     }
 }

@@ -34,7 +34,7 @@ pub enum RunError {
     Host(#[from] HostError),
     /// A fault that only a restart may repair.
     #[error("stopped because of a fault: {0}")]
-    Fault(String),
+    Fault(eggs_raft::FatalFault),
     /// The self-signed certificate cannot be made or stored.
     #[error(
         "cannot store a certificate for the dashboard in --dir: {0}; free some space, or pass --tls-certificate"

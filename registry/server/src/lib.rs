@@ -8,6 +8,8 @@
 //! with its age.
 //! **Invariant:** only connections with a server's credentials receive keys of block services.
 //! **Invariant:** no request of either protocol stops the process.
+//!
+//! Read `operation.rs` first.
 
 // A server must not keep its data in memory.
 const _: () = assert!(!eggs_raft::SIMULATED);

@@ -1,11 +1,11 @@
-//! Makes commands for an operator out of the remedies of health findings. A remedy says
-//! `eggsrun --dir DIR start NAME`; how a process is really started depends on the cluster.
+//! Makes commands for an operator out of the remedies of health findings.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::Path;
 
-use eggs_proto::registry::HealthFinding;
-use eggs_proto::{ClusterMap, ProcessRole};
+use eggs_proto::registry::{HealthFinding, HealthReport};
+use eggs_proto::{ClusterMap, NodeId, ProcessRole};
+use eggs_registry_state::Remedy;
 
 /// Set by `eggsrun` for all its processes: the directory of the cluster.
 const RUN_DIR: &str = "EGGS_RUN_DIR";
@@ -16,13 +16,6 @@ const SECRET: &str = "/etc/eggsfs/cluster";
 /// The port of the registry for which `eggscli` needs no option.
 const REGISTRY_PORT: u16 = 10_001;
 
-const START: &str = "eggsrun --dir DIR start ";
-const STATUS: &str = "eggsrun --dir DIR status";
-const LOG: &str = "DIR/log/";
-const SPACE: &str = "df -h DIR/";
-const WITHOUT_SYSTEMD_START: &str = "  # without systemd, start it as you did before";
-const WITHOUT_SYSTEMD_LOG: &str = "  # without systemd, read its standard error";
-
 /// What starts the processes of this cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ProcessManager {
@@ -32,14 +25,6 @@ pub(crate) enum ProcessManager {
     Systemd,
     /// A person, or a tool that we do not know.
     Unknown,
-}
-
-/// What an operator has to do with a process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum OperatorTask {
-    Start,
-    Log,
-    Space,
 }
 
 impl ProcessManager {
@@ -53,128 +38,116 @@ impl ProcessManager {
         }
     }
 
-    /// Makes all remedies ready to be pasted into a shell.
-    pub(crate) fn adapt_remedies(&self, findings: &mut [HealthFinding], map: &ClusterMap) {
-        for finding in findings {
-            // A comment may follow the command, and end with another one after a colon.
-            let parts = finding.remedy.split_once("  # ");
-            let parts = parts.and_then(|(first, rest)| Some((first, rest.split_once(": ")?)));
-            finding.remedy = match parts {
-                Some((first, (condition, second))) => {
-                    let (first, second) =
-                        (self.command_for(first, map), self.command_for(second, map));
-                    format!("{first}  # {condition}: {second}")
-                }
-                None => self.command_for(&finding.remedy, map),
-            };
-        }
-    }
-
-    fn command_for(&self, remedy: &str, map: &ClusterMap) -> String {
-        if let Self::EggsRun(dir) = self {
-            return with_eggsrun(remedy, dir, map);
-        }
-        let command = Self::with_systemd(remedy, map);
+    fn command_for(&self, remedy: &Remedy, map: &ClusterMap) -> String {
+        let operate = |words: &str| self.command_for(&Remedy::OperatorCommand(words.into()), map);
+        let unit = |node: NodeId| format!("eggs{}@{}", node.role().prefix(), node.place().index());
+        let start =
+            |node: &NodeId| on_host(*node, map, &format!("systemctl start {}", unit(*node)));
         // The packages are the best guess. The comment says what to do without them.
-        let otherwise = match self {
-            Self::Unknown if command.contains("systemctl") => WITHOUT_SYSTEMD_START,
-            Self::Unknown if command.contains("journalctl") => WITHOUT_SYSTEMD_LOG,
-            Self::Unknown | Self::Systemd | Self::EggsRun(_) => "",
+        let otherwise = |advice| match self {
+            Self::Unknown => format!("  # without systemd, {advice}"),
+            Self::Systemd | Self::EggsRun(_) => String::new(),
         };
-        command + otherwise
-    }
-
-    fn with_systemd(remedy: &str, map: &ClusterMap) -> String {
-        if let Some(process) = remedy.strip_prefix(START) {
-            return Self::external_command(process, OperatorTask::Start, map);
-        }
-        if let Some((_, log)) = remedy.split_once(LOG) {
-            let process = log.strip_suffix(".log").unwrap_or(log);
-            return Self::external_command(process, OperatorTask::Log, map);
-        }
-        if let Some(process) = remedy.strip_prefix(SPACE) {
-            return Self::external_command(process, OperatorTask::Space, map);
-        }
-        if remedy == STATUS {
-            // Only the registry says so, when it has no leader. A start does no harm to what runs.
-            let nodes = map.nodes.iter().map(|info| info.node);
-            let registry = nodes.filter(|node| node.role() == ProcessRole::Registry);
-            let start =
-                |process: String| Self::external_command(&process, OperatorTask::Start, map);
-            let starts: Vec<String> = registry.map(|node| start(node.to_string())).collect();
-            if !starts.is_empty() {
-                return starts.join("; ");
+        match (remedy, self) {
+            (Remedy::StartProcess(node), Self::EggsRun(dir)) => {
+                let verb = if is_paused(Path::new(dir), node.place()) {
+                    "resume"
+                } else {
+                    "start"
+                };
+                format!("eggsrun --dir {} {verb} {}", shell_quote(dir), node.place())
             }
-            return Self::external_command("shuckle0", OperatorTask::Start, map);
-        }
-        remedy.replace("FILE", SECRET)
-    }
-
-    /// A command for a process that `eggsrun` does not know.
-    fn external_command(process: &str, need: OperatorTask, map: &ClusterMap) -> String {
-        let digits = process.find(|letter: char| letter.is_ascii_digit());
-        let (role, number) = process.split_at(digits.unwrap_or(process.len()));
-        let unit = format!("eggs{role}@{number}");
-        let command = match need {
-            OperatorTask::Start => format!("systemctl start {unit}"),
-            OperatorTask::Log => format!("journalctl --no-pager -n 50 -u {unit}"),
-            OperatorTask::Space => "df -h".into(),
-        };
-        match host_of(process, map) {
-            Some(host) => format!("ssh {host} {command}"),
-            None => command,
+            (Remedy::StartProcess(node), _) => {
+                start(node) + &otherwise("start it as you did before")
+            }
+            (Remedy::RestoreQuorum(nodes), _) => {
+                let first = match (&nodes[..], self) {
+                    ([one], _) => self.command_for(&Remedy::StartProcess(*one), map),
+                    (_, Self::EggsRun(dir)) => format!("eggsrun --dir {} status", shell_quote(dir)),
+                    (all, _) => {
+                        Vec::from_iter(all.iter().map(start)).join("; ")
+                            + &otherwise("start them as you did before")
+                    }
+                };
+                format!(
+                    "{first}  # if they are lost for good: {}",
+                    operate("meta recover")
+                )
+            }
+            (Remedy::ReplaceProcess(old), _) => {
+                let (new, status) = (format!("{}N", old.role().prefix()), operate("meta status"));
+                let replace = operate(&format!("meta replace {old} {new}"));
+                format!("{status}  # start a new {new} with --join, then: {replace}")
+            }
+            (Remedy::ReadLog(node), Self::EggsRun(dir)) => {
+                format!("tail -n 50 {}/log/{}.log", shell_quote(dir), node.place())
+            }
+            (Remedy::ReadLog(node), _) => {
+                on_host(
+                    *node,
+                    map,
+                    &format!("journalctl --no-pager -n 50 -u {}", unit(*node)),
+                ) + &otherwise("read its standard error")
+            }
+            (Remedy::CheckSpace(_), Self::EggsRun(dir)) => format!("df -h {}", shell_quote(dir)),
+            (Remedy::CheckSpace(node), _) => on_host(*node, map, "df -h"),
+            (Remedy::Command(words), Self::EggsRun(_)) => {
+                format!("eggscli {}{words}", registry_option(map))
+            }
+            (Remedy::Command(words), _) => format!("eggscli {words}"),
+            (Remedy::OperatorCommand(words), Self::EggsRun(dir)) => {
+                let (registry, dir) = (registry_option(map), shell_quote(dir));
+                format!("eggscli {registry}{words} --cluster-secret-file {dir}/secret/cluster")
+            }
+            (Remedy::OperatorCommand(words), _) => {
+                format!("eggscli {words} --cluster-secret-file {SECRET}")
+            }
         }
     }
 }
 
-fn with_eggsrun(remedy: &str, dir: &str, map: &ClusterMap) -> String {
-    let path = shell_quote(dir);
-    if let Some(process) = remedy.strip_prefix(START) {
-        let verb = if is_paused(Path::new(dir), process) {
-            "resume"
-        } else {
-            "start"
-        };
-        return format!("eggsrun --dir {path} {verb} {process}");
-    }
-    if remedy.starts_with(SPACE) {
-        return format!("df -h {path}");
-    }
-    let command = remedy
-        .replace("--dir DIR", &format!("--dir {path}"))
-        .replace(LOG, &format!("{path}/log/"))
-        .replace("FILE", &format!("{path}/secret/cluster"));
-    let addresses = map
+/// Makes all remedies ready to be pasted into a shell.
+pub(crate) fn spell_findings(
+    findings: Vec<HealthFinding<Remedy>>,
+    map: &ClusterMap,
+) -> HealthReport {
+    let manager = ProcessManager::of_environment();
+    let spelled = findings.into_iter().map(|it| HealthFinding {
+        remedy: manager.command_for(&it.remedy, map),
+        code: it.code,
+        severity: it.severity,
+        what: it.what,
+        affects: it.affects,
+    });
+    HealthReport::from_findings(spelled.collect())
+}
+
+fn registry_option(map: &ClusterMap) -> String {
+    let registry = map
         .nodes
         .iter()
-        .filter(|info| info.node.role() == ProcessRole::Registry)
-        .filter_map(|info| info.address.parse::<SocketAddr>().ok());
-    let first = addresses.min_by_key(SocketAddr::port);
-    match (command.strip_prefix("eggscli "), first) {
-        (Some(rest), Some(address)) if address.port() != REGISTRY_PORT => {
-            format!("eggscli --registry {address} {rest}")
-        }
-        _ => command,
-    }
+        .filter(|it| it.node.role() == ProcessRole::Registry);
+    let first = registry
+        .filter_map(|it| it.address.parse().ok())
+        .min_by_key(SocketAddr::port);
+    let unusual = first.filter(|it| it.port() != REGISTRY_PORT);
+    unusual.map_or_else(String::new, |address| format!("--registry {address} "))
+}
+
+fn on_host(node: NodeId, map: &ClusterMap, command: &str) -> String {
+    let info = map.nodes.iter().rfind(|it| it.node.place() == node.place());
+    let address = info.and_then(|it| it.address.parse::<SocketAddr>().ok());
+    address.map_or(command.into(), |it| format!("ssh {} {command}", it.ip()))
 }
 
 /// Returns true if a signal has stopped a process that `eggsrun` started on this machine.
-fn is_paused(dir: &Path, process: &str) -> bool {
+fn is_paused(dir: &Path, process: NodeId) -> bool {
     let read_state = || {
         let pid = std::fs::read_to_string(dir.join("run").join(format!("{process}.pid"))).ok()?;
-        let pid: u32 = pid.trim().parse().ok()?;
-        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-        // The name of the program is in parentheses, and may contain any character.
-        stat.rsplit_once(") ")?.1.chars().next()
+        let found = procfs::process::Process::new(pid.trim().parse().ok()?).ok()?;
+        Some(found.stat().ok()?.state)
     };
     read_state() == Some('T')
-}
-
-fn host_of(process: &str, map: &ClusterMap) -> Option<IpAddr> {
-    let mut nodes = map.nodes.iter();
-    let info = nodes.find(|info| info.node.to_string() == process)?;
-    let address: SocketAddr = info.address.parse().ok()?;
-    Some(address.ip())
 }
 
 /// A path as a word of the shell.
@@ -216,66 +189,29 @@ mod tests {
     #[test]
     fn each_kind_of_cluster_gets_a_command_that_works_there() {
         let run = ProcessManager::EggsRun("/my eggs".into());
-        let table = [
-            (
-                "eggsrun --dir DIR start blocks3",
-                "eggsrun --dir '/my eggs' start blocks3",
-                "ssh fd00::3 systemctl start eggsblocks@3",
-                "ssh fd00::3 systemctl start eggsblocks@3  # without systemd, start it as you did before",
-            ),
-            (
-                "eggsrun --dir DIR start blocks0",
-                "eggsrun --dir '/my eggs' start blocks0",
-                "systemctl start eggsblocks@0",
-                "systemctl start eggsblocks@0  # without systemd, start it as you did before",
-            ),
-            (
-                "eggsrun --dir DIR status",
-                "eggsrun --dir '/my eggs' status",
-                "ssh 10.0.0.1 systemctl start eggsshuckle@0; ssh 10.0.0.2 systemctl start eggsshuckle@1",
-                "ssh 10.0.0.1 systemctl start eggsshuckle@0; ssh 10.0.0.2 systemctl start eggsshuckle@1  # without systemd, start it as you did before",
-            ),
-            (
-                "grep -i error DIR/log/blocks3.log",
-                "grep -i error '/my eggs'/log/blocks3.log",
-                "ssh fd00::3 journalctl --no-pager -n 50 -u eggsblocks@3",
-                "ssh fd00::3 journalctl --no-pager -n 50 -u eggsblocks@3  # without systemd, read its standard error",
-            ),
-            (
-                "eggscli meta status --cluster-secret-file FILE",
-                "eggscli meta status --cluster-secret-file '/my eggs'/secret/cluster",
-                "eggscli meta status --cluster-secret-file /etc/eggsfs/cluster",
-                "eggscli meta status --cluster-secret-file /etc/eggsfs/cluster",
-            ),
-            (
-                "df -h DIR/shuckle1",
-                "df -h '/my eggs'",
-                "ssh 10.0.0.2 df -h",
-                "ssh 10.0.0.2 df -h",
-            ),
-            (
-                "eggscli disk list",
-                "eggscli disk list",
-                "eggscli disk list",
-                "eggscli disk list",
-            ),
-        ];
-        let map = map(REGISTRY_PORT);
-        for (remedy, with_eggsrun, with_systemd, unknown) in table {
-            assert_eq!(run.command_for(remedy, &map), with_eggsrun);
-            assert_eq!(
-                ProcessManager::Systemd.command_for(remedy, &map),
-                with_systemd
-            );
-            assert_eq!(ProcessManager::Unknown.command_for(remedy, &map), unknown);
+        let (map, node) = (map(REGISTRY_PORT), |name: &str| name.parse().unwrap());
+        let mut commands = String::new();
+        for remedy in [
+            Remedy::StartProcess(node("blocks3")),
+            Remedy::StartProcess(node("blocks0")),
+            Remedy::RestoreQuorum(vec![node("shuckle0"), node("shuckle1")]),
+            Remedy::ReadLog(node("blocks3")),
+            Remedy::OperatorCommand("meta status".into()),
+            Remedy::CheckSpace(node("shuckle1")),
+            Remedy::Command("disk list".into()),
+        ] {
+            for manager in [&run, &ProcessManager::Systemd, &ProcessManager::Unknown] {
+                commands += &(manager.command_for(&remedy, &map) + "\n");
+            }
         }
+        expect_test::expect![[r#""#]].assert_eq(&commands);
     }
 
     #[test]
     fn a_second_cluster_on_one_machine_is_named() {
         let run = ProcessManager::EggsRun("/eggs".into());
         assert_eq!(
-            run.command_for("eggscli disk list", &map(7000)),
+            run.command_for(&Remedy::Command("disk list".into()), &map(7000)),
             "eggscli --registry 10.0.0.1:7000 disk list"
         );
     }
@@ -285,7 +221,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let run = ProcessManager::EggsRun(dir.path().display().to_string());
         let verb = || {
-            let command = run.command_for("eggsrun --dir DIR start blocks3", &map(1));
+            let command = run.command_for(
+                &Remedy::StartProcess(NodeId::new(ProcessRole::Blocks, 3)),
+                &map(1),
+            );
             command.split(' ').nth(3).unwrap().to_owned()
         };
         assert_eq!(verb(), "start", "there is no such process");

@@ -168,7 +168,11 @@ async fn start_replica(
         .await?;
     let _ = own.set(Arc::downgrade(&node)); // once
     let group = node.group(GroupId::REGISTRY).ok_or_else(|| {
-        RunError::Fault("the replica of the registry is not there after its start".into())
+        RunError::Fault(
+            "the replica of the registry is not there after its start"
+                .to_owned()
+                .into(),
+        )
     })?;
     let metrics = Metrics::new("eggsshuckle");
     let replica = Arc::new(Replica {

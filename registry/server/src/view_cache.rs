@@ -1,9 +1,9 @@
 //! The view of the whole state, shared by all requests that need it (ADR 88).
 //!
 //! Reading it takes about a millisecond for each thousand disks. So callers run on blocking
-//! threads, never on that of Raft, and a large cluster uses each view for a second.
+//! threads, never on that of Raft, and share each view for up to a second.
 //!
-//! **Invariant:** a view has the current epoch. In a small cluster, all of it is current.
+//! **Invariant:** a view has the current epoch.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -16,10 +16,11 @@ use parking_lot::Mutex;
 
 use crate::replica::{Replica, unreadable_state};
 
-/// A cluster that is not small uses each view for so long.
-const KEPT: Duration = Duration::from_secs(1);
+/// A view is used for about fifty times as long as reading it takes.
+const KEPT_PER_DISK: Duration = Duration::from_micros(50);
+const KEPT_MAX: Duration = Duration::from_secs(1);
 
-/// The last view of a large cluster.
+/// The last view, and when it expires.
 #[derive(Default)]
 pub(crate) struct ViewCache(Mutex<Option<(Arc<SharedView>, Instant)>>);
 
@@ -35,7 +36,8 @@ impl Replica {
     pub(crate) fn shared_view(&self) -> Result<Arc<SharedView>, Fault> {
         let mut cached = self.views.0.lock();
         let (epoch, _) = self.group.read_local(map_version)?;
-        cached.take_if(|(known, read)| known.view.map.epoch != epoch || read.elapsed() >= KEPT);
+        cached
+            .take_if(|(known, expiry)| known.view.map.epoch != epoch || Instant::now() >= *expiry);
         if let Some((known, _)) = &*cached {
             return Ok(known.clone());
         }
@@ -44,9 +46,8 @@ impl Replica {
             map_reply: OnceLock::new(),
             status_page: OnceLock::new(),
         });
-        if !shared.view.map.is_small() {
-            *cached = Some((shared.clone(), Instant::now()));
-        }
+        let kept = KEPT_MAX.min(KEPT_PER_DISK * shared.view.map.services.len() as u32);
+        *cached = Some((shared.clone(), Instant::now() + kept));
         Ok(shared)
     }
 

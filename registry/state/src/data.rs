@@ -21,6 +21,8 @@ use crate::tables::{self, CLUSTER, DAMAGE, DATA};
 const NO_ROOM_MS: u64 = 600_000;
 /// A write that the disks refused counts for so long. No fact tells when they accept blocks again.
 const DISKS_FAILED_MS: u64 = 20_000;
+/// Lost changes count for so long. The finding stays among the events.
+const CHANGES_LOST_MS: u64 = 60_000;
 /// A write with missing blocks counts for so long. A collector has counted its file by then.
 const DEGRADED_WRITE_MS: u64 = 20_000;
 /// A report of unreachable servers counts for so long. Collectors repeat it.
@@ -55,6 +57,8 @@ pub(crate) struct DataRecord {
     pub scrubbed_ms: Vec<u64>,
     /// The period of the scrub that a collector has reported last.
     pub scrub_period_ms: Option<u64>,
+    /// Observed time at which a mount last reported lost changes.
+    pub changes_lost_ms: Option<u64>,
 }
 
 impl Stored for DamageRecord {
@@ -169,6 +173,10 @@ pub fn is_news(store: &dyn StoreRead, news: &DataNews) -> Result<bool, Fault> {
         let mut reviews = crate::read_reviews(store)?.into_iter();
         return Ok(!reviews.any(|review| review.service == *service && review.is_behind));
     }
+    // Any client may say this, so it costs at most one entry for each observation.
+    if *news == DataNews::Refused(RefusedWrite::ChangesLost) {
+        return Ok(DataRecord::read(store)?.changes_lost_ms != Some(crate::observed_time(store)?.0));
+    }
     let DataNews::Counted(shards) = news else {
         return Ok(true);
     };
@@ -217,6 +225,12 @@ fn refused_write(
         if in_use.iter().any(|(used, _)| used.scheme == scheme) {
             return Ok(Some(still));
         }
+    }
+    if record
+        .changes_lost_ms
+        .is_some_and(|at_ms| age_ms(at_ms) < CHANGES_LOST_MS)
+    {
+        return Ok(Some(RefusedWrite::ChangesLost));
     }
     let is_recent = |at_ms: &u64| age_ms(*at_ms) < DISKS_FAILED_MS;
     let recent = record.disks_failed_ms.filter(is_recent);

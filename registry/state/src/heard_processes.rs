@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::registry::{Heartbeat, ProcessReport, ServiceReport};
-use eggs_proto::{Checksum, NodeId, Refusal, SMALL_CLUSTER_DISKS_MAX, encode};
+use eggs_proto::{Checksum, NodeId, Refusal, encode};
 
 use crate::Observation;
 use crate::fill_level::FillChange;
@@ -17,8 +17,9 @@ use crate::tables::{self, NODES, SERVICES};
 
 /// Most items in one observation: about a megabyte, well within a log entry.
 const ITEMS_MAX: usize = 16_000;
-/// A large cluster logs small changes in the figures of disks after so many milliseconds.
-const FIGURES_MS: u64 = 30_000;
+/// Small changes in the figures of disks wait longer for the log as the cluster grows.
+const FIGURES_MS_PER_DISK: u64 = 10;
+const FIGURES_MS_MAX: u64 = 30_000;
 
 /// How soon the leader has to log a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -135,7 +136,7 @@ impl HeardProcesses {
             let is_due = match heard.urgency() {
                 ReportUrgency::Unchanged => false,
                 ReportUrgency::Eventually => {
-                    disks <= SMALL_CLUSTER_DISKS_MAX || heard.logged_ago_ms >= FIGURES_MS
+                    heard.logged_ago_ms >= FIGURES_MS_MAX.min(disks as u64 * FIGURES_MS_PER_DISK)
                 }
                 ReportUrgency::NextObservation | ReportUrgency::AtOnce => true,
             };

@@ -20,6 +20,8 @@
 //! failure domains for a write always remain.
 //! **Invariant:** keys of block services have a table of their own and are never part of a
 //! [`eggs_proto::ClusterMap`].
+//!
+//! Read `command.rs` first.
 
 mod activity;
 mod command;
@@ -56,7 +58,7 @@ pub use events::{
 };
 pub use fill_level::FillLevel;
 pub use health::{
-    GroupCondition, HEALTH_CODES, IF_LOST, check_health, registry_without_quorum, replica_troubles,
+    GroupCondition, HEALTH_CODES, Remedy, check_health, registry_without_quorum, replica_troubles,
 };
 pub use heard_processes::{HeardProcesses, ReportUrgency};
 pub use inventory::{HostRecord, read_devices, read_hosts};

@@ -38,10 +38,6 @@ pub(crate) struct ClusterRecord {
 }
 
 impl ClusterRecord {
-    pub(crate) const fn is_small(&self) -> bool {
-        self.services as usize <= eggs_proto::SMALL_CLUSTER_DISKS_MAX
-    }
-
     /// The date of a last heartbeat, moved back if the date has stepped back since. Otherwise a
     /// dead disk would look recently seen, and its blocks would not be rebuilt.
     pub(crate) fn last_seen(&self, recorded: Time, seen_ms: u64) -> Time {

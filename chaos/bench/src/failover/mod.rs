@@ -1,4 +1,4 @@
-//! `make bench-failover`: how long groups have no leader after a failure, and the cost of fast
+//! `make bench WHAT=failover`: how long groups have no leader after a failure, and the cost of fast
 //! failover.
 //!
 //! The benchmark kills or stops the process that leads the most groups. It measures the time until

@@ -1,4 +1,4 @@
-//! `make bench-mount`: small files and directory trees through the mount.
+//! `make bench WHAT=mount`: small files and directory trees through the mount.
 //!
 //! With a baseline, the benchmark alternates between two builds, so that other load on the machine
 //! affects both.

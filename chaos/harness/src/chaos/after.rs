@@ -26,7 +26,7 @@ pub(super) async fn healthy(cluster: &Arc<TestCluster>) -> Option<String> {
         };
         // All clocks were ahead. If the repair fails, the finding stays.
         if problem.contains("DATES_IN_FUTURE") {
-            drop(blocking(cluster, |cluster| cluster.operate("clock fix --apply")).await);
+            drop(blocking(cluster, |cluster| cluster.operate("meta clock fix --yes")).await);
         }
         if begin.elapsed() > HEALTHY {
             return Some(format!(

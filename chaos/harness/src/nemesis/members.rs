@@ -36,8 +36,7 @@ pub(super) async fn change(context: &NemesisContext, random: &mut Random) -> Res
     }
     match random.below(16) {
         0 => {
-            let all =
-                |cluster: &TestCluster| meta(cluster, &["balance", "--apply"])?.ok().map(drop);
+            let all = |cluster: &TestCluster| meta(cluster, &["balance"])?.ok().map(drop);
             typed(context, "balance all groups", all).await
         }
         1 => {

@@ -31,7 +31,7 @@ pub(super) async fn run(context: &NemesisContext, random: &mut Random) -> Result
         move_content(&cluster, &scheme, &drained)?;
         eventually(BOUND, || runtime.block_on(garbage_is_erased(&cluster)))?;
         lose_all_metadata(&cluster)?;
-        cluster.start_with(&["--found-anew"])?;
+        cluster.start_with(&["--force-new-registry"])?;
         cluster.wait_healthy()?;
         json(&cluster, &format!("meta restore {}", backup.display()))
     });
@@ -45,7 +45,7 @@ pub(super) async fn run(context: &NemesisContext, random: &mut Random) -> Result
     let cluster = context.cluster.clone();
     let sweeping = tokio::task::spawn_blocking(move || {
         cluster.operate("gc resume collect")?;
-        cluster.operate("meta sweep --apply").map(drop)
+        cluster.operate("meta sweep --yes").map(drop)
     });
     sweeping.await.context("wait for the sweep")?
 }
@@ -58,7 +58,7 @@ fn json(cluster: &TestCluster, words: &str) -> Result<Value> {
 /// Encodes all files anew, and then moves some of the new blocks.
 fn move_content(cluster: &TestCluster, scheme: &str, drained: &str) -> Result<()> {
     cluster.operate(&format!("policy set / extent 20M={scheme}"))?;
-    cluster.operate("gc convert / --apply")?;
+    cluster.operate("gc convert /")?;
     eventually(BOUND, || {
         let left = json(cluster, "gc convert")?;
         ensure!(left["conversions"][0].is_null(), "still converting: {left}");

@@ -40,7 +40,7 @@ pub(super) async fn run(context: &NemesisContext, random: &mut Random) -> Result
         each("kill", &first)?;
         await_catching_up(cluster, &survivors)?;
         each("kill", &second)?;
-        meta(cluster, &["recover", "--apply"])?.ok()?;
+        meta(cluster, &["recover", "--yes"])?.ok()?;
         cluster.operate("gc resume collect")?;
         let lost = [first, second].concat();
         for name in &lost {

@@ -76,10 +76,14 @@ fn fails_with(outcome: Result<String>, words: &str) -> bool {
 
 fn join_and_revoke(cluster: &TestCluster, scratch: &Path) -> Result<()> {
     let at = |name| scratch.join(name).display().to_string();
-    let join = |token, dir| cluster.cli(&["secret", "join", &at(token), &at(dir)])?.ok();
+    let join = |token, dir| {
+        cluster
+            .cli(&["access", "secret", "join", &at(token), &at(dir)])?
+            .ok()
+    };
     for token in ["token", "unused"] {
         cluster.operate(&format!(
-            "authority invite {} blocks77 client-new",
+            "access authority invite {} blocks77 client-new",
             at(token)
         ))?;
     }
@@ -87,38 +91,46 @@ fn join_and_revoke(cluster: &TestCluster, scratch: &Path) -> Result<()> {
     ensure!(fails_with(join("token", "thief"), "was used before"));
     let secret = at("host/client-new");
     list_with(cluster, &secret)?;
-    cluster.operate("authority revoke client-new")?;
+    cluster.operate("access authority revoke client-new")?;
     ensure!(fails_with(join("unused", "thief"), "revoked"));
     wait_until("the client secret is refused", || {
         Ok(fails_with(list_with(cluster, &secret), "revoked"))
     })?;
     // The name can be used again.
-    cluster.operate(&format!("authority invite {} client-new", at("second")))?;
+    cluster.operate(&format!(
+        "access authority invite {} client-new",
+        at("second")
+    ))?;
     join("second", "again")?;
     list_with(cluster, &at("again/client-new"))?;
-    cluster.operate("authority revoke client-new").map(drop)
+    cluster
+        .operate("access authority revoke client-new")
+        .map(drop)
 }
 
 fn replace_authority(cluster: &TestCluster, scratch: &Path) -> Result<()> {
     let at = |name| scratch.join(name).display().to_string();
     for name in ["active", "absent"] {
-        cluster.operate(&format!("identity issue {name} --root=/ {}", at(name)))?;
+        cluster.operate(&format!(
+            "access identity issue {name} --root=/ {}",
+            at(name)
+        ))?;
     }
-    cluster.operate("authority replace")?;
+    cluster.operate("access authority replace")?;
     ensure!(fails_with(
-        cluster.operate("authority replace"),
+        cluster.operate("access authority replace"),
         "not finished"
     ));
     wait_until("only the unused identity is left", || {
         list_with(cluster, &at("active"))?;
         cluster.cli(&["ls", "/"])?.ok()?;
         Ok(fails_with(
-            cluster.operate("authority finish --wait=0"),
+            cluster.operate("access authority finish --wait=0"),
             "(1): identity:absent;",
         ))
     })?;
-    cluster.operate("authority finish --force")?;
-    let states = cluster.operate("identity list")?;
+    cluster.operate("access authority finish --force")?;
+    let states = cluster.operate("access identity list")?;
     ensure!(
         states.contains("absent  outdated") && states.contains("active  valid"),
         "{states}"

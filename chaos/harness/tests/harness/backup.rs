@@ -272,7 +272,7 @@ fn restore_recovers_from_loss_of_all_metadata() -> Result<()> {
     let refused = cluster.start_again();
     let said = format!("{refused:?}");
     ensure!(said.contains("this cluster had a registry"), "{said}");
-    cluster.start_with(&["--found-anew"])?;
+    cluster.start_with(&["--force-new-registry"])?;
     cluster.wait_healthy()?;
     ensure!(
         fs::read_dir(cluster.mount())
@@ -339,7 +339,7 @@ fn restore_sends_the_totals_that_were_pending_in_the_backup() -> Result<()> {
     fs::write(cluster.mount().join("dir/file"), "7 bytes")?;
     backup(&cluster, shown)?;
     lose_all_metadata(&cluster)?;
-    cluster.start_with(&["--found-anew"])?;
+    cluster.start_with(&["--force-new-registry"])?;
     // Leaders look for pending totals within five seconds after their election, too.
     std::thread::sleep(Duration::from_secs(6));
     meta(&cluster, &["restore", shown])?.ok()?;

@@ -18,7 +18,7 @@ fn programs_keep_their_budgets() -> Result<()> {
     let programs = Path::new(cli.get_program()).with_file_name("");
     let (programs, registry, secret) = (programs.display(), cluster.registry(), secret.display());
     let dir = cluster.dir().display().to_string();
-    let packages = concat!(env!("CARGO_TARGET_TMPDIR"), "/../jobs/packages"); // from `make deps-test`
+    let packages = concat!(env!("CARGO_TARGET_TMPDIR"), "/../jobs/packages"); // from `make test STAGES=deps-test`
     let line = format!(
         "PATH={programs}:$PATH EGGS_REGISTRY={registry} EGGS_SECRET_FILE={secret} \
          python3 -B {script} {point} {dashboard} {metrics} {dir} {packages}"

@@ -30,7 +30,7 @@ fn days_ahead(date_ms: &serde_json::Value) -> i64 {
 
 fn wait_for_date(cluster: &HandCluster, days: i64) -> Result<()> {
     until("the cluster has the date", BOUND, || {
-        cluster.json("clock status").is_ok_and(|status| {
+        cluster.json("meta clock status").is_ok_and(|status| {
             days_ahead(&status["date_ms"]) == days && status["wrong"] == serde_json::json!([])
         })
     })
@@ -64,7 +64,7 @@ fn check_deleted_files_stay(cluster: &HandCluster) -> Result<()> {
         .run("eggscli write /brief/f x && eggscli rm /brief/f")?
         .ok()?;
     let is_empty = |cluster: &HandCluster, dir: &str| {
-        let old = cluster.json(&format!("versions {dir}"));
+        let old = cluster.json(&format!("history --entries {dir}"));
         old.map(|old| old == serde_json::json!([]))
     };
     until("the collector has made a pass", BOUND, || {
@@ -73,7 +73,9 @@ fn check_deleted_files_stay(cluster: &HandCluster) -> Result<()> {
     for dir in 0..DIRECTORIES {
         let dir = format!("/d{dir}");
         cluster
-            .run(&format!("eggscli versions {dir} | grep deleted-file"))?
+            .run(&format!(
+                "eggscli history --entries {dir} | grep deleted-file"
+            ))?
             .ok()?;
     }
     Ok(())
@@ -82,7 +84,7 @@ fn check_deleted_files_stay(cluster: &HandCluster) -> Result<()> {
 #[test]
 fn wrong_clocks_erase_no_data_and_leave_no_trace() -> Result<()> {
     crate::by_hand::hosts()?.with_logs(|cluster| {
-        cluster.set_options("gc", "--interval-ms 500");
+        cluster.set_options("gc", "--collect-every 500ms");
         cluster.start_all(3, "20M=1+2")?;
         cluster
             .run("eggscli policy set / retention --keep 1h")?
@@ -107,7 +109,7 @@ fn wrong_clocks_erase_no_data_and_leave_no_trace() -> Result<()> {
         cluster.start("shuckle2", "")?;
         set_clock(cluster, 1, 0)?;
         cluster.follow(PAGE.section("Check the correction")?, &[0])?;
-        let unharmed = cluster.json("clock fix")?;
+        let unharmed = cluster.json("meta clock fix")?;
         ensure!(unharmed["inodes"] == 0, "{unharmed}");
 
         (0..3).try_for_each(|host| set_clock(cluster, host, 400))?;

@@ -25,7 +25,7 @@ fn check_scheme(cluster: &HandCluster, path: &str, scheme: &str) -> Result<()> {
 
 /// Starts three hosts with files in three copies, and then three more hosts.
 fn grow(cluster: &mut HandCluster) -> Result<()> {
-    cluster.set_options("gc", "--interval-ms 300");
+    cluster.set_options("gc", "--collect-every 300ms");
     cluster.start_all(3, "20M=1+2")?;
     cluster.write_files("/data", FILES, 2 << 20)?;
     cluster.write_files("/other", 1, 2 << 20)?;
@@ -61,7 +61,9 @@ fn old_files_and_copies_follow_a_new_policy() -> Result<()> {
         cluster.kill(&["gc0"]);
         cluster.follow(PAGE.section("Convert old files")?, &[0])?;
         let outdated = |cluster: &HandCluster| {
-            let preview = cluster.json("gc convert /data").unwrap_or_default();
+            let preview = cluster
+                .json("gc convert /data --dry-run")
+                .unwrap_or_default();
             preview["files"].as_u64()
         };
         cluster.start("gc0", "")?;

@@ -50,7 +50,7 @@ fn wait_for_list(cluster: &HandCluster, expected: &[String]) -> Result<()> {
 #[test]
 fn health_names_damaged_files_until_repaired_replaced_or_deleted() -> Result<()> {
     crate::by_hand::storage_hosts()?.with_logs(|cluster| {
-        cluster.set_options("gc", "--repair-interval-ms 2000 --report-interval-ms 200");
+        cluster.set_options("gc", "--repair-every 2000ms --poll-every 200ms");
         cluster.start_all(3, "20M=1+2")?;
         cluster.write_files("/data", 4, FILE_BYTES)?;
         cluster.write_files("/other", 1, FILE_BYTES)?;

@@ -117,7 +117,8 @@ fn dashboard_follows_cluster_changes_in_a_browser() -> Result<()> {
 fn an_operator_manages_tokens(cluster: &TestCluster) -> Result<()> {
     let secret = cluster.dir().join("secret/cluster");
     let secret = format!("--cluster-secret-file={}", secret.display());
-    let run = |words: &[&str]| cluster.cli(&[&["metrics-token"], words, &[&secret]].concat());
+    let run =
+        |words: &[&str]| cluster.cli(&[&["access", "metrics-token"], words, &[&secret]].concat());
     assert_eq!(run(&["issue", "graphs"])?.ok()?.trim().len(), 32);
     assert!(run(&["issue", "graphs"])?.stderr.contains("exists"));
     assert!(run(&["list"])?.ok()?.contains("graphs"));
@@ -159,7 +160,7 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
     let secret = cluster.dir().join("secret/cluster");
     let secret = secret.display().to_string();
     let url = format!("http://{}/", cluster.http());
-    let link = cluster.cli(&["sign-in", &url, "--cluster-secret-file", &secret])?;
+    let link = cluster.cli(&["access", "sign-in", &url, "--cluster-secret-file", &secret])?;
     let link = link.ok()?.trim().to_owned();
     let (_, fragment) = link.split_once('#').unwrap_or_default();
     browser.evaluate(&format!("location.hash = '#{fragment}'"))?;
@@ -251,7 +252,7 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
     assert_eq!(status, 401);
 
     // Who has only the client secret manages no disks, no work and no quotas.
-    let code = cluster.cli(&["sign-in"])?.ok()?.trim().to_owned();
+    let code = cluster.cli(&["access", "sign-in"])?.ok()?.trim().to_owned();
     assert_eq!(browser.evaluate(&sign_in(&code))?, "200");
     let stop_writes = post("disks/1", r#"{ "state": "no_write" }"#);
     assert_eq!(browser.evaluate(&stop_writes)?, "403");
@@ -263,7 +264,7 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
     let inherit = r#"{ "path": "/papers", "change": { "clear": "Retention" } }"#;
     assert_eq!(browser.evaluate(&post("policies", inherit))?, "403");
 
-    let code = cluster.cli(&["sign-in", "--cluster-secret-file", &secret])?;
+    let code = cluster.cli(&["access", "sign-in", "--cluster-secret-file", &secret])?;
     assert_eq!(browser.evaluate(&sign_in(code.ok()?.trim()))?, "200");
     Ok(())
 }

@@ -57,7 +57,7 @@ fn each_loss_on_the_page_is_recovered() -> Result<()> {
     for (block, (before, after)) in blocks.into_iter().zip(STORY) {
         if block.contains("meta restore") {
             lose_all_metadata(&cluster)?;
-            cluster.start_with(&["--found-anew"])?;
+            cluster.start_with(&["--force-new-registry"])?;
             let has_all_disks =
                 "soon eval 'test $(eggscli disk list | grep -ciE hdd\\|flash) = 10'";
             run_bash(&cluster, has_all_disks)?;
@@ -117,7 +117,7 @@ fn mirror_never_destroys_the_better_copy() -> Result<()> {
 const HOSTILE_CLIENT: &str = r#"
     mkdir -p $M/data/{in,out}; echo books >$M/data/in/ledger; echo 1 >$M/moved; mv $M/moved $M/data; ln $M/data/{moved,out}
     operator snapshot create /data good; eggscli snapshot create --no-digest /data own
-    operator identity issue reader --root /data:ro reader
+    operator access identity issue reader --root /data:ro reader
     mirror() { eggscli --secret-file reader mirror / eggsfs://$EGGS_REGISTRY/copy --target-secret-file $CLUSTER/secret/"$@"; }
     mirror client; soon same $M/data $M/copy
     mv $M/data/in/ledger $M/data/in/renamed; echo junk | eggscli put - /data/in/renamed

@@ -12,7 +12,7 @@ PATH=$0:$PATH; trap 'tail -n 5 *.log >&2' EXIT
 ip link set lo up; for at in fd00::{1,2}:{0,1,2}; do ip address add $at/128 dev lo nodad; done
 touch hosts; mount --bind hosts /etc/hosts; echo 'hosts: files' >switch; mount --bind switch /etc/nsswitch.conf
 place() { for n in 0 1 2; do echo "fd00::${@:n+1:1}:$n host$n registry"; done >hosts; }
-eggscli secret new cluster; eggscli secret issue cluster secrets shuckle{0,1,2} shard0 cdc0 blocks{0,1,2} client-a
+eggscli access secret new cluster; eggscli access secret issue cluster secrets shuckle{0,1,2} shard0 cdc0 blocks{0,1,2} client-a
 export EGGS_REGISTRY=registry:7000 EGGS_SECRET_FILE=secrets/client-a
 serve() { eggs$1 --id $2 --dir $1$2 --secret-file secrets/$1$2 --listen host$2:$3 "${@:4}" &>>$1$2.log & pids[$2]+=" $!"; }
 start() {

@@ -1,4 +1,4 @@
-//! A restricted client that is root on its host: what `eggscli identity` promises, through the
+//! A restricted client that is root on its host: what `eggscli access identity` promises, through the
 //! command line, a mount, and requests that no program of ours sends.
 
 use std::fs;
@@ -110,14 +110,14 @@ fn a_user_works_as_usual_and_root_on_that_host_gains_no_rights() -> Result<()> {
     Ok(())
 }
 
-/// Runs `eggscli identity ARGS FILE` with the cluster secret.
+/// Runs `eggscli access identity ARGS FILE` with the cluster secret.
 fn identity(cluster: &TestCluster, args: &[&str], file: &Path) -> Result<String> {
     let secret = format!(
         "--cluster-secret-file={}",
         cluster_secret(cluster).display()
     );
     let file = file.display().to_string();
-    let args = [&["identity"], args, &[&file, &secret]].concat();
+    let args = [&["access", "identity"], args, &[&file, &secret]].concat();
     cluster.cli(&args)?.ok()
 }
 
@@ -149,7 +149,9 @@ fn command_line(cluster: &TestCluster, one: &Path, two: &Path) -> Result<()> {
         "--cluster-secret-file={}",
         cluster_secret(cluster).display()
     );
-    let list = cluster.cli(&["identity", "list", &secret])?.ok()?;
+    let list = cluster
+        .cli(&["access", "identity", "list", &secret])?
+        .ok()?;
     ensure!(list.contains("/team /ref:ro"), "{list}");
     Ok(())
 }
@@ -340,7 +342,9 @@ fn revoked(cluster: &TestCluster, credential: &Path, mount: &Path) -> Result<()>
         "--cluster-secret-file={}",
         cluster_secret(cluster).display()
     );
-    cluster.cli(&["identity", "revoke", "one", &secret])?.ok()?;
+    cluster
+        .cli(&["access", "identity", "revoke", "one", &secret])?
+        .ok()?;
     let waited = until("the mount has lost its rights", BOUND, || {
         let refused = fs::metadata(mount.join("a")).err();
         refused.and_then(|error| error.raw_os_error()) == Some(errno::EACCES)
@@ -349,5 +353,6 @@ fn revoked(cluster: &TestCluster, credential: &Path, mount: &Path) -> Result<()>
     let secret = format!("--secret-file={}", credential.display());
     let refused = cluster.cli(&[&secret, "ls", "/"])?;
     ensure!(refused.stderr.contains("revoked"), "{refused:?}");
+    ensure!(refused.stderr.starts_with("eggscli: cannot use") && refused.status.code() == Some(1));
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! Directories with the policy `durability fsync` (ADR 85).
 
 use anyhow::Result;
-use eggs_harness::{ClusterOptions, ExtraMount, TestCluster};
+use eggs_harness::{ClusterOptions, ExtraMount, TestCluster, until};
+use std::time::Duration;
 
 /// `$A` and `$B` are one directory on two mounts, and `$PID` is the process of the first.
 struct TwoHosts {
@@ -78,7 +79,8 @@ fn one_host_wins_each_exclusive_creation() -> Result<()> {
 /// The holder stands still while it has a loan, and another host takes the directory.
 #[test]
 fn silent_holder_loses_only_a_suffix_and_fsync_reports_the_loss() -> Result<()> {
-    TwoHosts::start()?.run(
+    let hosts = TwoHosts::start()?;
+    hosts.run(
         r#"trap 'kill -CONT $PID' EXIT
         for round in $(seq 50); do
             mkdir $A/$round
@@ -98,5 +100,12 @@ fn silent_holder_loses_only_a_suffix_and_fsync_reports_the_loss() -> Result<()> 
             fi
         done
         echo 'the mount had sent all changes each time' >&2; exit 1"#,
-    )
+    )?;
+    let is_shown = || {
+        hosts
+            .cluster
+            .cli(&["status"])
+            .is_ok_and(|it| it.stdout.contains("lost unsynced changes"))
+    };
+    until("health shows the loss", Duration::from_secs(60), is_shown).map(drop)
 }

@@ -18,7 +18,7 @@ fn a_lagging_survivor_recovers_refuses_the_lost_hosts_and_grows_back() -> Result
         cluster
             .run("eggscli policy set /d retention --keep 1s")?
             .ok()?;
-        let refused = cluster.run("eggscli meta recover --apply")?;
+        let refused = cluster.run("eggscli meta recover --yes")?;
         ensure!(
             refused.stderr.contains("every group has a quorum"),
             "{refused:?}"
@@ -94,7 +94,7 @@ fn await_whole_logs(cluster: &HandCluster) -> Result<()> {
 
 /// Kills the command, and a survivor, as soon as the registry has passed the commit point.
 fn interrupt_recovery(cluster: &mut HandCluster) -> Result<()> {
-    let line = "eggscli meta recover --apply & \
+    let line = "eggscli meta recover --yes & \
         until [ -e /srv/eggsfs/shuckle0/founding ]; do kill -0 $!; sleep 0.01; done; kill -9 $!";
     cluster.run(line)?.ok()?;
     cluster.start("shard0", "")
@@ -144,7 +144,7 @@ fn eggsrun_starts_without_a_quorum_for_a_recovery() -> Result<()> {
         ensure!(preview.contains(lost), "{preview}");
         Ok(())
     })?;
-    meta(&cluster, &["recover", "--apply"])?.ok()?;
+    meta(&cluster, &["recover", "--yes"])?.ok()?;
     ensure!(cluster.cli(&["cat", "/kept"])?.stdout == "text");
     cluster.eggsrun(&["replace", "cdc0"])?.ok()?;
     let status = cluster.cli(&["status"])?.stdout;

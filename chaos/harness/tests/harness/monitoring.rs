@@ -149,7 +149,7 @@ fn alerts_fire_and_clear_in_prometheus() -> Result<()> {
         .args(["test", "rules", "tests.yml"])
         .current_dir(root().join("packages/monitoring"))
         .output()
-        .context("run promtool: `make cluster-test` installs it")?;
+        .context("run promtool: `make test STAGES=cluster-test` installs it")?;
     let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{said}");
     Ok(())

@@ -35,7 +35,7 @@ const ACLS: &str = r#"
     mkdir team/sub; echo 1 >team/sub/file; eggscli mkdir /team/sub; echo 1 | eggscli put - /team/sub/file
     soon eval 'diff <(getfacl -R team) <(cd $M; getfacl -R team)'
     eggscli snapshot create /team kept
-    for uid in 11 12 13; do operator identity issue user$uid --root /team --uid $uid --gid 99 $uid; done
+    for uid in 11 12 13; do operator access identity issue user$uid --root /team --uid $uid --gid 99 $uid; done
     as() { eggscli --secret-file "$@"; }
     for dir in /sub /.snapshots/kept/sub; do as 13 cat $dir/file; exits 1 denied as 12 cat $dir/file; done
     exits 1 denied as 13 rm /sub/file

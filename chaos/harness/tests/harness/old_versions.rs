@@ -1,5 +1,6 @@
 //! Removed and replaced files are read, restored, locked and purged with `eggscli`.
 
+use crate::mirror_fixture::{run_bash, start_cluster};
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -104,7 +105,7 @@ fn old_versions_fill_a_quota_until_they_are_purged(cluster: &TestCluster) -> Res
     let write = || as_client(cluster, "write /long/note text");
     eventually(BOUND, || ensure_refused(write(), "quota"))?;
     cluster.operate("retention purge /long/file")?; // only lists, or the next one would fail
-    cluster.operate("retention purge /long/file --apply")?;
+    cluster.operate("retention purge /long/file --yes")?;
     ensure!(cluster.operate("undelete /long/file").is_err());
     eventually(BOUND, || write().map(drop))
 }
@@ -117,7 +118,7 @@ fn a_lock_binds_operators(cluster: &TestCluster) -> Result<()> {
     // The shard and the coordinator learn of the lock within seconds.
     eventually(BOUND, || {
         cluster.operate("write /long/vault/below/probe text")?;
-        refuses("retention purge /long/vault/below/probe --apply")?;
+        refuses("retention purge /long/vault/below/probe --yes")?;
         refuses("mv /long/vault/below/probe /long/probe")
     })?;
     refuses("mv /long/vault/below /long/out")?;
@@ -142,8 +143,24 @@ fn a_lock_binds_operators(cluster: &TestCluster) -> Result<()> {
     eventually(BOUND, || {
         ensure_refused(cluster.operate("history /long/note"), "has no old versions")
     })?;
-    refuses("retention purge /long/vault/below/kept --apply")?;
+    refuses("retention purge /long/vault/below/kept --yes")?;
     cluster.operate("undelete /long/vault/below/kept")?;
     assert_eq!(cluster.operate("cat /long/vault/below/kept")?, "kept");
     Ok(())
+}
+
+#[test]
+fn history_and_undelete_cover_the_root_snapshots_and_moved_files() -> Result<()> {
+    let script = r#"
+    mkdir $M/d; echo 1 >$M/f; echo 2 >$M/d/g; eggscli snapshot create /d s
+    eggscli history /d/.snapshots/s/g | grep ^20
+    for dir in $(seq 4); do
+        eggscli mkdir /$dir; eggscli write /moved one; eggscli mv /moved /$dir/moved
+        echo two >$M/$dir/moved; cat $M/$dir/moved; eggscli history /$dir/moved | grep 'kept$'
+    done
+    eggscli rm /f /d/g; exec 7> >(:); wait $!
+    eggscli undelete -r / >&7; test "$(eggscli cat /f /d/g | xargs)" = '1 2'
+    eggsrun --dir $CLUSTER kill gc0; while eggscli status; do sleep 1; done
+    status=0; eggscli status >&7 || status=$?; test $status = 4"#;
+    run_bash(&start_cluster()?, script).map(drop)
 }

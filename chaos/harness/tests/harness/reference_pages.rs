@@ -11,14 +11,18 @@ use expect_test::expect_file;
 const CONFIGURATION: &str = "# Configuration
 
 Every program takes its settings from the command line. This page lists all of them, with their defaults. `[env: NAME]` names an
-environment variable that does the same. Sizes may end with `K`, `M`, `G` or `T`.
+environment variable that does the same. Sizes and rates may end with `K`, `M`, `G` or `T`, which are powers of 1,024.
+Durations carry their units, as in `500ms`, `10m` or `1d12h`.
 
 Generated from the programs' help by a test. `make reference` regenerates it.
 ";
 const COMMANDS: &str = "# Commands of eggscli
 
 `eggscli` works with the files of a cluster and operates the cluster. Paths begin at the root of the file system. The options
-in the first table work with every command.
+in the first table work with every command. Write sizes as `64K` or `1.5G`, and durations as `10m` or `1d12h`.
+
+A command that cannot be undone shows its plan, and acts only with `--yes`. Other commands act at once, and so do those that
+delete or revoke just what you have named. Many of them have `--dry-run`.
 
 | exit code | meaning |
 |---|---|
@@ -31,8 +35,6 @@ in the first table work with every command.
 
 Generated from the program's help by a test. `make reference` regenerates it.
 ";
-/// The default of this option depends on the machine.
-const OF_THE_MACHINE: &str = "`--cache-mb";
 /// Names are indented by less.
 const MEANING_INDENT: &str = "          ";
 
@@ -78,22 +80,12 @@ fn cell(text: &str) -> String {
     parts.collect::<Vec<_>>().join("`")
 }
 
-/// Adds a command and those below it. Options in `known` were told before.
-fn describe(page: &mut String, command: &[&str], known: &[String]) -> Result<()> {
-    let help = help(command)?;
-    let about = help.lines().next().unwrap_or_default();
-    let usage = help.lines().find_map(|line| line.strip_prefix("Usage: "));
-    writeln!(page, "\n## {}\n\n{}.\n", command.join(" "), cell(about))?;
-    writeln!(page, "```\n{}\n```", usage.unwrap_or_default())?;
-    let mut told = known.to_vec();
-    let mut table = String::new();
-    for (name, meaning) in [rows(&help, "Arguments:"), rows(&help, "Options:")].concat() {
+/// Adds the options that are not in `known`. Returns all that are known then.
+fn add_table(page: &mut String, options: &[(&str, &str)], known: &[String]) -> Result<Vec<String>> {
+    let (mut told, mut table) = (known.to_vec(), String::new());
+    for (name, meaning) in options {
         let name = format!("`{}`", name.replace('|', "\\|"));
         if !told.contains(&name) && !name.starts_with("`-h,") && !name.starts_with("`-V,") {
-            let meaning = match meaning.split_once(" [default: ") {
-                Some((meaning, _)) if name.starts_with(OF_THE_MACHINE) => meaning,
-                Some(_) | None => meaning,
-            };
             writeln!(table, "| {name} | {} |", cell(meaning))?;
             told.push(name);
         }
@@ -101,6 +93,21 @@ fn describe(page: &mut String, command: &[&str], known: &[String]) -> Result<()>
     if !table.is_empty() {
         write!(page, "\n| option | meaning |\n|---|---|\n{table}")?;
     }
+    Ok(told)
+}
+
+/// Adds a command and those below it. Options in `known` were told before.
+fn describe(page: &mut String, command: &[&str], known: &[String]) -> Result<()> {
+    let help = help(command)?;
+    let about = help.lines().next().unwrap_or_default();
+    let usage = help.lines().find_map(|line| line.strip_prefix("Usage: "));
+    writeln!(page, "\n## {}\n\n{}.\n", command.join(" "), cell(about))?;
+    writeln!(page, "```\n{}\n```", usage.unwrap_or_default())?;
+    let told = add_table(
+        page,
+        &[rows(&help, "Arguments:"), rows(&help, "Options:")].concat(),
+        known,
+    )?;
     for (name, _) in rows(&help, "Commands:") {
         if name != "help" {
             describe(page, &[command, &[name]].concat(), &told)?;
@@ -132,7 +139,14 @@ fn the_page_of_configuration_is_current() -> Result<()> {
 #[test]
 fn the_page_of_commands_is_current() -> Result<()> {
     let mut page = COMMANDS.to_owned();
-    describe(&mut page, &["eggscli"], &[])?;
+    let (overview, status) = (help(&["eggscli"])?, help(&["eggscli", "status"])?);
+    add_table(&mut page, &rows(&status, "Options of all commands:"), &[])?;
+    let names = overview
+        .lines()
+        .filter_map(|it| it.strip_prefix("  ")?.split(' ').next());
+    for name in names.chain(["write", "transient-files", "copy_into"]) {
+        describe(&mut page, &["eggscli", name], &[])?;
+    }
     expect_file!["../../../../docs/use/cli.md"].assert_eq(&page);
     Ok(())
 }

@@ -174,11 +174,11 @@ impl RollingCluster {
         .map(drop)
     }
 
-    /// Runs `eggscli upgrade` and returns what it says.
+    /// Runs `eggscli meta upgrade` and returns what it says.
     fn upgrade(&self, args: &[&str]) -> Result<String> {
         let secret = self.cluster.dir().join("secret/cluster");
         let mut command = self.cluster.program("eggscli");
-        command.arg("upgrade").args(args);
+        command.args(["meta", "upgrade"]).args(args);
         command.env("EGGS_CLUSTER_SECRET_FILE", secret);
         let output = command.output().context("run eggscli")?;
         let said = [output.stdout, output.stderr].concat();

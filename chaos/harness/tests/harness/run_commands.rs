@@ -90,7 +90,8 @@ fn a_small_cluster_is_healthy_with_policies_that_fit() -> Result<()> {
         BOUND,
         || codes().is_ok_and(|codes| codes.is_empty()),
     )?;
-    assert!(cluster.cli(&["status"])?.status.success());
+    let status = cluster.cli(&["status"])?.ok()?;
+    assert!(status.lines().count() <= 10, "{status}");
     fs::write(cluster.mount().join("file"), vec![7; 3_000_000])?;
     crate::traces::a_trace_leads_through_all_processes(&cluster)?;
     // What cannot be written at all is told of before a program tries.

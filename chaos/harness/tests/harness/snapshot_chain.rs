@@ -38,8 +38,8 @@ fn each_snapshot_keeps_its_state_and_nothing_outlives_them() -> Result<()> {
         }
     }
     script += "for name in $(eggscli ls /data/.snapshots); do
-            exits 0 $(eggscli digest $local/$name) eggscli snapshot digest /data $name
-            exits 0 $(eggscli digest $local/$name) eggscli digest .snapshots/$name
+            exits 0 $(eggscli snapshot digest --local $local/$name) eggscli snapshot digest /data $name
+            exits 0 $(eggscli snapshot digest --local $local/$name) eggscli snapshot digest --local .snapshots/$name
         done
         operator fsck; old=$(eggscli ls /data/.snapshots); chmod -R u+w . $local; rm -rf ./*
         eggscli snapshot create /data empty; eggscli snapshot delete /data $old";

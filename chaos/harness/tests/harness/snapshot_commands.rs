@@ -78,7 +78,10 @@ impl Shell<'_> {
     fn check_equal(&self, tree: &str, name: &str) -> Result<()> {
         let snapshot = format!("/data/.snapshots/{name}");
         let digest = self.run(&format!("eggscli snapshot digest /data {name}"))?;
-        self.check_lines(&format!("eggscli digest $MOUNT{tree}"), &[&digest])?;
+        self.check_lines(
+            &format!("eggscli snapshot digest --local $MOUNT{tree}"),
+            &[&digest],
+        )?;
         self.run(&format!(
             "diff <(describe $MOUNT{snapshot}) <(describe $MOUNT{tree})"
         ))?;
@@ -149,10 +152,10 @@ fn compare_digests(shell: &Shell<'_>) -> Result<()> {
     shell.run(&format!(
         "umask 077; eggscli get -r /data/.snapshots/{digest} fetched"
     ))?;
-    shell.check_lines("eggscli digest fetched", &[&digest])?;
+    shell.check_lines("eggscli snapshot digest --local fetched", &[&digest])?;
     shell.run("chmod g+w fetched/dir/empty")?;
     ensure!(
-        shell.run("eggscli digest fetched")? != digest,
+        shell.run("eggscli snapshot digest --local fetched")? != digest,
         "modes do not count"
     );
 
@@ -160,7 +163,7 @@ fn compare_digests(shell: &Shell<'_>) -> Result<()> {
     let lazy = shell.json("snapshot create --no-digest /copy lazy")?;
     ensure!(lazy["digest"].is_null(), "{lazy}");
     shell.check_lines("eggscli snapshot digest /copy lazy", &[&digest])?;
-    let part = shell.run("eggscli digest local/dir")?;
+    let part = shell.run("eggscli snapshot digest --local local/dir")?;
     shell.check_lines(
         "eggscli snapshot digest /copy/.snapshots/lazy/dir",
         &[&part],
@@ -256,7 +259,7 @@ fn restore_snapshot(shell: &Shell<'_>) -> Result<()> {
     shell.run("eggscli snapshot delete /data/pipe/new inner")?;
     shell.check_lines("eggscli snapshot restore --dry-run /data full", &planned)?;
     let later = shell.run("eggscli snapshot digest /data later")?;
-    shell.check_lines("eggscli digest $MOUNT/data", &[&later])?;
+    shell.check_lines("eggscli snapshot digest --local $MOUNT/data", &[&later])?;
 
     let one = shell.json("snapshot restore /data full dir/deep/medium")?;
     ensure!(
@@ -332,7 +335,7 @@ fn refuse_bad_input(shell: &Shell<'_>) -> Result<()> {
             1,
             "read-only",
         ),
-        ("digest missing", 1, "No such file"),
+        ("snapshot digest --local missing", 1, "No such file"),
     ] {
         shell.check_refused(words, code, advice)?;
     }
@@ -350,7 +353,7 @@ fn restore_as_tenant(shell: &Shell<'_>) -> Result<()> {
     shell.run("eggscli snapshot create /team private")?;
     let file = shell.0.scratch()?.join("tenant");
     let issue = format!(
-        "identity issue tenant --root=/team --uid=4242 {}",
+        "access identity issue tenant --root=/team --uid=4242 {}",
         file.display()
     );
     shell.run("chmod 755 $MOUNT/team/large; eggscli snapshot create /team open")?;
@@ -364,7 +367,10 @@ fn restore_as_tenant(shell: &Shell<'_>) -> Result<()> {
     let digest = shell.run(&format!("eggscli {tenant} snapshot digest / open"))?;
     let cloned = shell.json(&format!("{tenant} snapshot clone / open /own"))?;
     ensure!(cloned["copied_bytes"] == 0, "{cloned}");
-    shell.check_lines("eggscli digest $MOUNT/team/own", &[&digest])?;
+    shell.check_lines(
+        "eggscli snapshot digest --local $MOUNT/team/own",
+        &[&digest],
+    )?;
     shell.check_lines("stat -c %u $MOUNT/team/own/closed/file", &["4242"])?;
     shell.run("eggscli snapshot create /team/own mine; eggscli rm /team/own/closed/file")?;
     let restored = shell.json(&format!("{tenant} snapshot restore /own mine"))?;
@@ -372,7 +378,10 @@ fn restore_as_tenant(shell: &Shell<'_>) -> Result<()> {
         restored["created"] == 1 && restored["changed"] == 0,
         "{restored}"
     );
-    shell.check_lines("eggscli digest $MOUNT/team/own", &[&digest])?;
+    shell.check_lines(
+        "eggscli snapshot digest --local $MOUNT/team/own",
+        &[&digest],
+    )?;
     ensure!(
         shell
             .json(&format!("{tenant} du /"))?
@@ -409,7 +418,9 @@ fn clone_crowded_file(shell: &Shell<'_>) -> Result<()> {
             "{number}: {cloned}"
         );
     }
-    ensure!(shell.json(&format!("digest $MOUNT/crowd{free}"))?["digest"] == digest);
+    ensure!(
+        shell.json(&format!("snapshot digest --local $MOUNT/crowd{free}"))?["digest"] == digest
+    );
     Ok(())
 }
 
@@ -437,6 +448,6 @@ fn delete_snapshots(shell: &Shell<'_>) -> Result<()> {
          && eggscli snapshot delete /twins a b",
     )?;
     shell
-        .run("eggscli snapshot delete /copy second $(eggscli digest local); eggscli rm -r /copy")?;
+        .run("eggscli snapshot delete /copy second $(eggscli snapshot digest --local local); eggscli rm -r /copy")?;
     Ok(())
 }

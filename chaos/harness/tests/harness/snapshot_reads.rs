@@ -144,7 +144,7 @@ fn snapshot_reads_like_any_tree_and_refuses_changes() -> Result<()> {
     take_snapshot(&runtime, &client, "/outer/data", "tuesday")?;
     take_snapshot(&runtime, &client, "/outer", "above")?;
     let credential = scratch.join("reader");
-    let issue = "identity issue reader --root=/outer/data --uid=1000 --gid=100";
+    let issue = "access identity issue reader --root=/outer/data --uid=1000 --gid=100";
     cluster.operate(&format!("{issue} {}", credential.display()))?;
     let restricted = ExtraMount::start(&cluster, &credential, &[])?;
     let variables = format!("{digest} RESTRICTED={}", restricted.point().display());

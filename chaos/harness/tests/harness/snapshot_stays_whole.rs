@@ -142,7 +142,7 @@ impl SnapshotBench {
     fn blocks_of(&self, file: &str) -> Result<Vec<ExtentBlock>> {
         let frozen = self.inode(&format!("{SNAPSHOT}/{file}"))?;
         let extents = self.runtime.block_on(async {
-            let content = self.client.content_inodes(frozen).await?;
+            let content = self.client.maintenance().content_inodes(frozen).await?;
             anyhow::Ok(
                 self.client
                     .extents(*content.first().context("content")?)
@@ -197,7 +197,7 @@ fn convert_and_drain(bench: &SnapshotBench) -> Result<()> {
     let cluster = &bench.cluster;
     cluster.operate("policy set /tree extent 20M=2+2")?;
     ensure!(cluster.operate(&format!("gc convert {SNAPSHOT}")).is_err());
-    cluster.operate("gc convert /tree --apply")?;
+    cluster.operate("gc convert /tree")?;
     eventually(BOUND, || {
         let left = cluster.operate("gc convert")?;
         ensure!(left.contains("no conversion"), "{left}");

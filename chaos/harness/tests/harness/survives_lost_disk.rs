@@ -102,7 +102,7 @@ fn leadership_transfer_works_and_needs_authorization() -> Result<()> {
     println!("handed over in {took:?} ms");
     // A planned stop hands all its groups over before it ends.
     fs::write(cluster.mount().join("before"), "x")?;
-    let plan = meta(&cluster, &["balance", "--json"])?.ok()?;
+    let plan = meta(&cluster, &["balance", "--dry-run", "--json"])?.ok()?;
     let plan: Value = serde_json::from_str(&plan).context("JSON")?;
     ensure!(
         plan["would_move"].as_array().is_some_and(Vec::is_empty),
@@ -126,8 +126,8 @@ fn lost_single_registry_is_refounded_only_on_request() -> Result<()> {
     })?;
     cluster.eggsrun(&["stop"])?.ok()?;
     let refused = format!("{:?}", cluster.start_again());
-    ensure!(refused.contains("--found-anew"), "{refused}");
-    cluster.start_with(&["--found-anew"])?;
+    ensure!(refused.contains("--force-new-registry"), "{refused}");
+    cluster.start_with(&["--force-new-registry"])?;
     cluster.wait_healthy()?;
     let content = fs::read(&kept).context("read a file")?;
     ensure!(content == vec![7; 300_000], "another content");

@@ -26,15 +26,15 @@ fn identities_keep_to_their_limits_and_leave_a_trail() -> Result<()> {
     for name in ["slow/file", "slow/below/file", "free/file"] {
         fs::write(cluster.mount().join(name), vec![7; FILE_BYTES])?;
     }
-    cluster.operate("identity limit slow --requests=10")?;
-    let shown = cluster.operate("identity limit slow --bandwidth=100K")?;
+    cluster.operate("access identity limit slow --requests=10")?;
+    let shown = cluster.operate("access identity limit slow --bandwidth=100K")?;
     ensure!(
         shown.contains("10/s") && shown.contains("100K/s"),
         "{shown}"
     );
     ensure!(
         cluster
-            .operate("identity limit stranger --requests=10")
+            .operate("access identity limit stranger --requests=10")
             .is_err()
     );
     // This also waits until the servers have the limits.
@@ -65,7 +65,7 @@ async fn limits_hold(cluster: &TestCluster, slow: ClientConfig, free: ClientConf
             done = ten_times => done?,
         }
     }
-    cluster.operate("identity limit slow --requests=none --bandwidth=none")?;
+    cluster.operate("access identity limit slow --requests=none --bandwidth=none")?;
     tokio::time::timeout(BOUND, join_all(limited))
         .await?
         .into_iter()
@@ -120,7 +120,7 @@ fn changes_are_audited(cluster: &TestCluster) -> Result<()> {
         )
     };
     run("mkdir -p /watched/below")?.ok()?;
-    ensure!(cluster.operate("audit watch /free/watched")? == "/free/watched\n");
+    ensure!(cluster.operate("access audit watch /free/watched")? == "/free/watched\n");
     until("shards and coordinator watch", BOUND, || {
         let _ = [
             "mkdir /watched/probe",
@@ -165,7 +165,7 @@ fn reads_and_users_are_audited(cluster: &TestCluster) -> Result<()> {
     shell.args(["-c", "echo x > /proc/self/fd/0/c"]);
     ensure!(shell.stdin(dir).uid(user).status()?.success());
     cluster.cli(&["write", "/free/unwatched", "x"])?.ok()?;
-    let watched = cluster.operate("audit watch --reads /free/watched")?;
+    let watched = cluster.operate("access audit watch --reads /free/watched")?;
     ensure!(watched == "/free/watched  (with reads)\n");
     let lines = || fields_of_trail(cluster, &["uid", "change", "paths"]);
     let read = format!(r#"{own} "read" ["/free/watched/c"]"#);
@@ -191,7 +191,7 @@ fn fields_of_trail(cluster: &TestCluster, fields: &[&str]) -> Result<Vec<String>
     fs::write(&logs, [log("cdc0.log")?, log("shard0.log")?].concat())?;
     let shown = cluster
         .program("eggscli")
-        .args(["audit", "show", "--json"])
+        .args(["access", "audit", "show", "--json"])
         .stdin(fs::File::open(logs)?)
         .output()?;
     let changes: Vec<Value> = serde_json::from_slice(&shown.stdout)?;

@@ -72,7 +72,7 @@ fn careful_copies(cluster: &TestCluster) -> Result<()> {
         eggscli get -r /own back; mode back 700
         eggscli cp -r /own /own2; chmod 600 $mount/own/file; eggscli cp -r /own /own2; mode $mount/own2/file 600
         for name in file dir; do rm -r $mount/own/$name; ln -s program $mount/own/$name; done
-        eggscli sync --delete eggsfs:/own back; diff -r --no-dereference $mount/own back
+        eggscli get -r --delete /own back; diff -r --no-dereference $mount/own back
         eggscli get -r /own/program single; cmp single own/program; mode single 755";
     let mut bash = cluster.program("/bin/bash");
     bash.args(["-c", script])
@@ -422,8 +422,8 @@ fn trees(cluster: &TestCluster) -> Result<()> {
     let difference = cluster.shell("bash", &format!("diff -r {} {}", paths.0, paths.1))?;
     assert_eq!(difference.ok()?, "");
     let synced = cluster.scratch()?.join("synced").display().to_string();
-    cluster.cli(&["sync", &paths.0, "eggsfs:/synced"])?.ok()?;
-    cluster.cli(&["sync", "eggsfs:/synced", &synced])?.ok()?;
+    cluster.cli(&["put", "-r", &paths.0, "/synced"])?.ok()?;
+    cluster.cli(&["get", "-r", "/synced", &synced])?.ok()?;
     cluster
         .shell(
             "sh",
@@ -433,8 +433,8 @@ fn trees(cluster: &TestCluster) -> Result<()> {
     cluster
         .shell("sh", &format!("cd {}; chmod go= one one/7", paths.0))?
         .ok()?;
-    cluster.cli(&["sync", &paths.0, "eggsfs:/synced"])?.ok()?;
-    cluster.cli(&["sync", "eggsfs:/synced", &synced])?.ok()?;
+    cluster.cli(&["put", "-r", &paths.0, "/synced"])?.ok()?;
+    cluster.cli(&["get", "-r", "/synced", &synced])?.ok()?;
     let modes = cluster.shell("sh", &format!("cd {synced}; stat -c %a one one/7"))?;
     assert_eq!(modes.ok()?, "700\n600\n");
     cluster.cli(&["cp", "-r", "/copied", "/again"])?.ok()?;
@@ -473,7 +473,7 @@ fn exact_copies(
     }
     let difference = cluster.shell("bash", &format!("diff -r {local} {returned}"))?;
     assert_eq!(difference.ok()?, "");
-    let tree = cluster.cli(&["tree", "/copied/one/7"])?.ok()?;
+    let tree = cluster.cli(&["ls", "--tree", "/copied/one/7"])?.ok()?;
     assert_eq!(
         tree,
         "/copied/one/7\n└── deeper  (4B)\n0 directories, 1 files, 4B\n"

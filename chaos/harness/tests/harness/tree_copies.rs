@@ -54,7 +54,7 @@ const OPTIONS: &str = r#"
     exits 2 'need a directory' eggscli put --dry-run one/f /f
     rm one/f; mkdir one/f; exits 3 'give --delete' eggscli put -r one /one
     truncate -s 1T one/huge; echo end >>one/huge; eggscli put -r --delete one /one; eggscli get -r /one two
-    test $(du -k two/huge | cut -f1) -lt 100; exits 0 $(eggscli digest two) eggscli snapshot create /one all
+    test $(du -k two/huge | cut -f1) -lt 100; exits 0 $(eggscli snapshot digest --local two) eggscli snapshot create /one all
 "#;
 
 const REFUSALS: &str = r#"

@@ -35,7 +35,7 @@ fn locks_exclude_other_identities_and_outlast_their_leader() -> Result<()> {
     );
     cluster.shell("bash", "mkdir team")?.ok()?;
     cluster.operate(&format!(
-        "identity issue one --root=/team {}",
+        "access identity issue one --root=/team {}",
         identity.display()
     ))?;
     let a = ExtraMount::start(&cluster, &client, &[])?;

@@ -204,6 +204,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "eggs-mount-sim",
         &[
+            "eggs-fixture",
             "eggs-proto",
             "eggs-machine",
             "eggs-shard",
@@ -246,10 +247,15 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("eggs-lint", &[]),
+    (
+        "eggs-fixture",
+        &["eggs-proto", "eggs-machine", "eggs-shard", "eggs-cdc"],
+    ),
     ("eggs-seeds", &[]),
     (
         "eggs-fuzz",
         &[
+            "eggs-fixture",
             "eggs-proto",
             "eggs-machine",
             "eggs-shard",

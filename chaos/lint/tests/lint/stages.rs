@@ -17,7 +17,7 @@ retries: ; @echo 'retried: a wait' >&2
 edits: ; @echo >>source
 ";
 const SETUP: &str = "
-mkdir -p docs/develop; cp -r \"$0/scripts\" .; printf 'ignored*\\n__pycache__' >.gitignore
+mkdir -p docs/develop; cp -r \"$0/scripts\" .; mv Makefile scripts/make/stages.mk; printf 'ignored*\\n__pycache__' >.gitignore
 commit() { git add -A; git -c user.name=a -c user.email=a@example.org commit -qm a; }
 git init -q; commit
 run() { scripts/stages.sh title \"$@\" >ignored-said; }
@@ -77,5 +77,20 @@ fn no_profile_of_nextest_repeats_a_test() -> Result<()> {
     let profiles = fs::read_to_string(root().join(".config/nextest.toml"))?;
     let mut retries = profiles.lines().filter(|line| line.starts_with("retries"));
     ensure!(retries.all(|line| line.starts_with("retries = 0")));
+    Ok(())
+}
+
+#[test]
+fn makefile_has_at_most_35_targets() -> Result<()> {
+    let rules = Command::new("make")
+        .args(["-pn", "help"])
+        .current_dir(root())
+        .output()?;
+    let rules = String::from_utf8_lossy(&rules.stdout);
+    let names = rules.lines().find_map(|line| line.strip_prefix(".PHONY: "));
+    ensure!(
+        names.is_some_and(|it| it.split(' ').count() <= 35),
+        "{names:?}"
+    );
     Ok(())
 }

@@ -7,7 +7,7 @@ use crate::cluster::{Cluster, MACHINE};
 /// Applies the log again, with entries of other lengths.
 pub fn check(cluster: &Cluster, cuts: &[usize]) {
     let mut store = MemoryStore::default();
-    let mut rest = cluster.log.as_slice();
+    let mut rest = cluster.log().as_slice();
     for cut in cuts.iter().cycle() {
         if rest.is_empty() {
             break;
@@ -20,5 +20,5 @@ pub fn check(cluster: &Cluster, cuts: &[usize]) {
         let applied = apply_entry(&MACHINE, &store, &entry).unwrap();
         store.commit(&applied.changes);
     }
-    assert!(store == cluster.store, "the states differ");
+    assert!(store == *cluster.store(), "the states differ");
 }

@@ -39,7 +39,7 @@ impl Recorder {
             async move { record_tree(&target, snapshot, &SnapshotProgress::default()).await };
         Self {
             snapshot,
-            pinned: cluster.store.clone(),
+            pinned: cluster.store().clone(),
             requests,
             walk: walk.boxed_local(),
         }
@@ -79,7 +79,7 @@ impl CaptureTarget for RequestQueue {
 
     async fn read_pinned(&self, _: ShardId, query: CaptureQuery) -> Result<CaptureReply, Refusal> {
         let read = self.send_request(move |cluster, pinned| {
-            let current = &cluster.store;
+            let current = cluster.store();
             answer_capture(SHARD, CaptureStates { pinned, current }, &query).unwrap()
         });
         read.await

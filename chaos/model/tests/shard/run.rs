@@ -491,7 +491,7 @@ impl Run {
         }
         compare(&self.cluster, &self.model, &self.dropped);
         let erased = self.cluster.garbage().into_iter().map(|block| {
-            let key = key_of(block.facts.service).unwrap();
+            let key = key_of(block.facts.service);
             let certificate = block.certificate.unwrap();
             let may_erase = Statement::MayErase(block.write_expiry);
             assert!(key.verify(may_erase, &block.facts, &certificate));

@@ -114,7 +114,7 @@ pub async fn revoke_holders(client: &Client, names: &[String]) -> AdminResult<Ch
     let lines = Vec::from_iter(names.iter().map(|name| {
         let holder = name.parse::<CertificateHolder>();
         let remark = if holder.is_ok_and(|holder| holder.is_authority()) {
-            "; it has the key of the authority, so next: eggscli authority replace"
+            "; it has the key of the authority, so next: eggscli access authority replace"
         } else if known.state_of(name) == CertificateState::Unseen {
             "; no holder of this name has ever connected, so check its spelling"
         } else {
@@ -133,12 +133,13 @@ pub async fn replace_authority(client: &Client) -> AdminResult<ChangeReceipt> {
     refresh_trust(client).await?;
     let trust = own_trust(client);
     if trust.previous.is_some() {
-        reject!("the last replacement is not finished; next: eggscli authority finish");
+        reject!("the last replacement is not finished; next: eggscli access authority finish");
     }
     let generation = trust.generation;
     change_authority(client, &AuthorityRequest::Replace { generation }).await?;
     let new = own_trust(client).generation;
-    let message = format!("authority {new} signs from now on; next: eggscli authority finish");
+    let message =
+        format!("authority {new} signs from now on; next: eggscli access authority finish");
     Ok(ChangeReceipt::new(message).with_value("authority", new))
 }
 
@@ -174,13 +175,13 @@ pub async fn finish_replacement(
     if !unconfirmed.is_empty() {
         return Err(AdminError::Degraded(format!(
             "the previous authority is no longer trusted, except at {}; give each such process a \
-             new credential with `eggscli secret issue`, start it, and repeat this command",
+             new credential with `eggscli access secret issue`, start it, and repeat this command",
             show_list(unconfirmed)
         )));
     }
     let message = format!(
         "the cluster trusts only authority {generation}\nnext: make new safety copies of the \
-         cluster secret, and check `eggscli metrics-token list`"
+         cluster secret, and check `eggscli access metrics-token list`"
     );
     Ok(ChangeReceipt::new(message).with_value("authority", generation))
 }
@@ -312,7 +313,8 @@ impl Display for AuthorityReport {
             let expires = row.expires_ms.map_or("never".into(), show_log);
             table.add_row(&[&row.name, &row.state, &row.authority, &expires]);
         }
-        let reminder = "the previous authority is still trusted; next: eggscli authority finish\n";
+        let reminder =
+            "the previous authority is still trusted; next: eggscli access authority finish\n";
         write!(f, "{table}{}", if self.replacing { reminder } else { "" })
     }
 }

@@ -50,7 +50,9 @@ pub async fn issue_identity(
     let (name, mut root_names) = (&identity.name, Vec::new());
     let known = find_identity(client, name).await?;
     if known.is_some_and(|known| !known.is_revoked()) {
-        reject!("identity {name} exists; `eggscli identity renew` issues another credential");
+        reject!(
+            "identity {name} exists; `eggscli access identity renew` issues another credential"
+        );
     }
     for (path, right) in roots.iter().map(|root| parse_root(root)) {
         let name = root_name(path);
@@ -142,7 +144,7 @@ async fn find_identity(client: &Client, name: &str) -> AdminResult<Option<Issued
 }
 
 fn unknown_identity(name: &str) -> AdminError {
-    let message = format!("there is no valid identity {name}; see `eggscli identity list`");
+    let message = format!("there is no valid identity {name}; see `eggscli access identity list`");
     AdminError::Rejected(message)
 }
 

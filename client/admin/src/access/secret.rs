@@ -84,7 +84,7 @@ pub async fn join_cluster(
     timeout: Duration,
 ) -> AdminResult<SecretList> {
     let refuse = |why| {
-        let remedy = "`eggscli authority invite` creates a new token";
+        let remedy = "`eggscli access authority invite` creates a new token";
         AdminError::Rejected(format!("{} {why}; {remedy}", token_file.display()))
     };
     let key = CertifiedKey::read_file(token_file)?;

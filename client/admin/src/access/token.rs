@@ -73,7 +73,7 @@ pub async fn issue_metrics_token(client: &Client, name: &str) -> AdminResult<Cha
 pub async fn revoke_metrics_token(client: &Client, name: &str) -> AdminResult<()> {
     match client.call_registry(RevokeMetricsToken(name.into())).await {
         Err(ClientError::Refused(Refusal::NotFound)) => {
-            reject!("there is no token {name}; see `eggscli metrics-token list`")
+            reject!("there is no token {name}; see `eggscli access metrics-token list`")
         }
         result => result.context(format!("revoke the token {name}")),
     }

@@ -86,8 +86,17 @@ pub(crate) async fn relink_while_paused(session: &AdminSession) -> AdminResult<R
         let files = Vec::from_iter(pass.incomplete);
         let shards: BTreeSet<ShardId> = files.iter().map(|file| file.shard()).collect();
         // Both may fail: the collectors report damage later, and inode numbers can replace paths.
-        drop(client.report_damage(&Vec::from_iter(shards)).await);
-        let names = client.file_names(&files).await.unwrap_or_default();
+        drop(
+            client
+                .maintenance()
+                .report_damage(&Vec::from_iter(shards))
+                .await,
+        );
+        let names = client
+            .maintenance()
+            .file_names(&files)
+            .await
+            .unwrap_or_default();
         pause_collection(client, GRACE_MS).await?;
         return Ok(RelinkReport {
             relinked_extents,

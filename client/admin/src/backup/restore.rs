@@ -90,7 +90,7 @@ pub async fn restore_backup(
     if image.level > level {
         reject!(
             "the backup has feature level {}, but this cluster has {level}; install the version \
-             that made the backup, and run `eggscli upgrade finish`",
+             that made the backup, and run `eggscli meta upgrade finish`",
             image.level
         );
     }

@@ -45,7 +45,7 @@ pub(super) async fn check_free_space(client: &Client, groups: &[&GroupImage]) ->
         format!("{names} need about {needed} MB and have {available} MB")
     }));
     reject!(
-        "there is too little space, nothing was changed: {}; add --little-space to restore anyway",
+        "there is too little space, nothing was changed: {}; add --skip-space-check to restore anyway",
         shortages.join("; ")
     )
 }

@@ -74,7 +74,7 @@ impl Display for SweepReport {
         } else if self.applied {
             "the collector erases them, unless `eggscli gc status` shows that it is paused\n"
         } else {
-            "nothing was changed; --apply frees them, and newer backups then lose their content\n"
+            "nothing was changed; --yes frees them, and newer backups then lose their content\n"
         })
     }
 }

@@ -1,7 +1,5 @@
 //! Sizes in bytes, with binary suffixes, and numbers of files.
 
-pub use eggs_client::parse_size;
-
 const UNITS: [(char, u32); 5] = [('K', 10), ('M', 20), ('G', 30), ('T', 40), ('P', 50)];
 
 /// Shows a size with at most one decimal: `4K`, `1.5G`.

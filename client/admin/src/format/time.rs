@@ -2,6 +2,7 @@
 
 use std::time::{Instant, SystemTime};
 
+use eggs_proto::units::parse_span;
 use eggs_proto::{FileTime, Time};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -100,23 +101,6 @@ pub fn show_span(ms: u64) -> String {
     if shown.is_empty() { "0s".into() } else { shown }
 }
 
-/// Reads `500ms`, `10s`, `5m`, `12h`, `30d`.
-pub fn parse_span(text: &str) -> Result<u64, String> {
-    let bad = || format!("'{text}' is not a time such as 10s, 5m, 12h or 30d");
-    let digits = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(bad)?;
-    let (number, unit) = text.split_at(digits);
-    let unit = match unit {
-        "ms" => 1,
-        "s" => 1000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return Err(bad()),
-    };
-    let number: u64 = number.parse().map_err(|_| bad())?;
-    number.checked_mul(unit).ok_or_else(bad)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -186,9 +170,10 @@ mod tests {
             (86_400_000, "1d"),
         ] {
             assert_eq!(show_span(ms), text);
+            assert_eq!(parse_span(text), Ok(ms));
         }
         assert_eq!(parse_span("12h"), Ok(43_200_000));
-        for bad in ["", "10", "s", "10y", "-1s", "1e9d"] {
+        for bad in ["", "10", "s", "10M", "1001y", "-1s", "1e9d"] {
             assert!(parse_span(bad).is_err(), "{bad}");
         }
     }

@@ -38,7 +38,12 @@ pub async fn check_file_system(
         }
     }
     // Consistent metadata says nothing about the content.
-    report.unreadable_files = client.data_status().await.ok().map(|data| data.unreadable);
+    report.unreadable_files = client
+        .maintenance()
+        .data_status()
+        .await
+        .ok()
+        .map(|data| data.unreadable);
     Ok(report)
 }
 

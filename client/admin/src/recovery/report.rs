@@ -91,10 +91,10 @@ impl Display for RecoveryReport {
         let advice = if self.applied {
             return Ok(());
         } else if self.resumed {
-            "This recovery was interrupted. Repeat this command with --apply to complete it."
+            "This recovery was interrupted. Repeat this command with --yes to complete it."
         } else {
             "If you can start enough of the lost processes, do that: it loses nothing. Otherwise \
-             repeat this command with --apply. They can then never return."
+             repeat this command with --yes. They can then never return."
         };
         writeln!(f, "{}{advice}", self.summary)
     }

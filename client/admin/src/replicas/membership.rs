@@ -149,7 +149,7 @@ fn describe_plan(moves: &[Move]) -> ChangeReceipt {
     }
     text += &match moves.len() {
         0 => "all is balanced".into(),
-        count => format!("{count} replicas would move; `eggscli meta balance --apply` moves them"),
+        count => format!("{count} replicas would move; `eggscli meta balance` moves them"),
     };
     ChangeReceipt::new(text).with_value("would_move", listed)
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::time::Duration;
 
-use eggs_client::{Client, ClientError, DamagedFile, FileName, NameKind};
+use eggs_client::maintenance::{DamagedFile, FileName, NameKind};
+use eggs_client::{Client, ClientError};
 use eggs_proto::shard::FileStage;
 use eggs_proto::{InodeId, SHARD_COUNT, Scheme, ShardId, Time};
 use futures::stream::{self, StreamExt as _};
@@ -74,11 +75,15 @@ struct ExtentDamage {
 /// Fails if the registry is unreachable. For unreachable shards, see [`DamageReport::failure`].
 pub async fn find_damaged_files(session: &AdminSession, limit: usize) -> AdminResult<DamageReport> {
     let client = &session.client;
-    let facts = client.disk_facts().await.context("ask the registry")?;
+    let facts = client
+        .maintenance()
+        .disk_facts()
+        .await
+        .context("ask the registry")?;
     let worst = Mutex::new(WorstFiles::new(limit));
     let progress = session.count_items("shards", SHARD_COUNT);
     let searches = stream::iter(ShardId::all()).map(async |shard| {
-        let mut search = client.damage_search(shard, &facts);
+        let mut search = client.maintenance().damage_search(shard, &facts);
         while let Some(files) = search.next_batch().await? {
             files
                 .into_iter()
@@ -101,12 +106,15 @@ pub async fn find_damaged_files(session: &AdminSession, limit: usize) -> AdminRe
 /// # Errors
 /// Fails if the registry or a shard of these files is unreachable.
 pub async fn list_examples(client: &Client) -> Result<DamageReport, ClientError> {
-    let files = client.data_status().await?.examples;
-    let mut names = client.file_names(&files).await?;
-    let (facts, mut worst) = (client.disk_facts().await?, WorstFiles::new(files.len()));
+    let files = client.maintenance().data_status().await?.examples;
+    let mut names = client.maintenance().file_names(&files).await?;
+    let (facts, mut worst) = (
+        client.maintenance().disk_facts().await?,
+        WorstFiles::new(files.len()),
+    );
     for (file, names) in &mut names {
         names.truncate(EXAMPLE_NAMES_MAX);
-        if let Some(found) = client.examine_file(*file, &facts).await? {
+        if let Some(found) = client.maintenance().examine_file(*file, &facts).await? {
             worst.add_file(found);
         }
     }
@@ -146,7 +154,7 @@ impl WorstFiles {
     /// Finds the paths. If a shard does not answer, the report shows inode numbers.
     pub(crate) async fn look_up_names(mut self, client: &Client) -> DamageReport {
         let files: Vec<InodeId> = self.kept.keys().map(|(_, file)| *file).collect();
-        let names = client.file_names(&files).await;
+        let names = client.maintenance().file_names(&files).await;
         self.report.names_error = names.as_ref().err().map(ToString::to_string);
         self.into_report(&names.unwrap_or_default())
     }
@@ -282,10 +290,17 @@ pub(super) struct DamageSummary {
 
 impl DamageSummary {
     pub(super) async fn fetch(client: &Client) -> AdminResult<Self> {
-        let mut status = client.data_status().await.context("ask the registry")?;
+        let mut status = client
+            .maintenance()
+            .data_status()
+            .await
+            .context("ask the registry")?;
         status.examples.truncate(SUMMARY_FILES_MAX);
         // The search lists whole directories. Without its result, the summary shows inode numbers.
-        let names = tokio::time::timeout(SUMMARY_TIMEOUT, client.file_names(&status.examples));
+        let names = tokio::time::timeout(
+            SUMMARY_TIMEOUT,
+            client.maintenance().file_names(&status.examples),
+        );
         let names = names.await.ok().and_then(Result::ok).unwrap_or_default();
         Ok(Self {
             unreadable: status.unreadable,

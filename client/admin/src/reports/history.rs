@@ -99,11 +99,15 @@ pub async fn fetch_history(
     }
     all.sort_by_key(|facts| (facts.removed_ms.is_none(), facts.removed_ms));
     all.drain(..all.len().saturating_sub(limit));
-    let rows = stream::iter(all).map(|facts| async move {
+    let rows = stream::iter(all).map(|mut facts| async move {
         let attributes = match facts.kind {
             MARKER => None,
             _ => client.stat(facts.inode).await.if_found()?,
         };
+        // A snapshot does not record when a name was made.
+        if let Some(frozen) = attributes.filter(|_| facts.created_ms == Time(0)) {
+            facts.created_ms = Time(u64::try_from(frozen.ctime.0 / 1_000_000).unwrap_or(0));
+        }
         let size = attributes.map(|attributes| attributes.size);
         Ok::<_, ClientError>(SizedVersion { facts, size })
     });

@@ -15,7 +15,6 @@ use super::damage::DamageSummary;
 use crate::disks::DiskList;
 use crate::error::{AdminResult, ErrorContext as _};
 use crate::format::size::show_size;
-use crate::format::table::TextTable;
 use crate::format::time::show_span;
 use crate::format::to_strings;
 use crate::outcome::ReportVerdict;
@@ -154,7 +153,7 @@ impl MapReport {
     /// Describes a map.
     pub fn new(map: &ClusterMap) -> Self {
         let leaders = || map.groups.iter().filter_map(|group| group.leader);
-        let nodes = map.nodes.iter().map(|info| ProcessSummary {
+        let nodes = map.current_nodes().map(|info| ProcessSummary {
             node: info.node.to_string(),
             address: info.address.clone(),
             started_ms: info.started.0,
@@ -208,21 +207,37 @@ impl Display for StatusReport {
             let (class, total) = (usage.class, show_size(usage.capacity_bytes));
             writeln!(f, "{class}: {used} used, {available} available of {total}")?;
         }
-        let (mut table, mut led) = (TextTable::new("PROCESS|ADDRESS|>LAST SEEN|>LEADS"), 0);
-        for process in &self.map.nodes {
-            let seen = format!("{} ago", show_span(process.last_seen_ms_ago));
-            table.add_row(&[&process.node, &process.address, &seen, &process.leads]);
-            // The map keeps the last leader of a group, also after its death.
-            if process.last_seen_ms_ago < SILENT_MS {
-                led += process.leads;
-            }
-        }
+        // The map keeps the last leader of a group, also after its death.
+        let (up, down): (Vec<_>, Vec<_>) = self
+            .map
+            .nodes
+            .iter()
+            .partition(|it| it.last_seen_ms_ago < SILENT_MS);
+        let (led, groups) = (
+            up.iter().map(|it| it.leads).sum::<usize>(),
+            self.map.groups.len(),
+        );
+        writeln!(f, "groups: {led} of {groups} have a leader")?;
         writeln!(
             f,
-            "groups: {led} of {} have a leader",
-            self.map.groups.len()
+            "processes: {} of {} are up",
+            up.len(),
+            self.map.nodes.len()
         )?;
-        write!(f, "\n{table}\n{}", self.map.services)
+        for ProcessSummary {
+            node,
+            address,
+            last_seen_ms_ago,
+            ..
+        } in down
+        {
+            writeln!(
+                f,
+                "  {node} at {address}: last seen {} ago",
+                show_span(*last_seen_ms_ago)
+            )?;
+        }
+        writeln!(f, "disks: {}", self.map.services.count_states())
     }
 }
 

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::path::Path;
 
-use eggs_client::{ClassDomains, Client, ConversionWalk, OutdatedFile};
+use eggs_client::Client;
+use eggs_client::maintenance::{ClassDomains, ConversionWalk, OutdatedFile};
 use eggs_proto::conversion::ConversionScope;
 use eggs_proto::settings::SettingChange;
 use eggs_proto::{Scheme, StorageClass};
@@ -217,7 +218,7 @@ impl Display for ConversionPreview {
             table.add_row(&[&row.from, &row.to, &content, &before, &after]);
         }
         write!(f, "{table}{files} of {examined} files would be converted, ")?;
-        writeln!(f, "{}; --apply starts that", show_size(self.bytes))?;
+        writeln!(f, "{}", show_size(self.bytes))?;
         self.warning.iter().try_for_each(|it| writeln!(f, "{it}"))
     }
 }

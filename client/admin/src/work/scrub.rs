@@ -69,7 +69,7 @@ pub async fn scrub_files(
     limit: usize,
 ) -> AdminResult<ScrubReport> {
     let (client, action) = (&session.client, format!("scrub {}", target.display()));
-    let facts = client.disk_facts().await.context(&action)?;
+    let facts = client.maintenance().disk_facts().await.context(&action)?;
     let disk = target.to_str().and_then(|text| parse_service(text).ok());
     let disk = disk.and_then(|disk| facts.map().service(disk));
     let (files, bytes) = match disk {
@@ -101,7 +101,11 @@ pub async fn scrub_files(
     scrubbed.await.context(&action)?;
     let totals = scrub.totals.into_inner();
     let shards: Vec<ShardId> = totals.shards.iter().copied().collect();
-    client.report_damage(&shards).await.context(&action)?;
+    client
+        .maintenance()
+        .report_damage(&shards)
+        .await
+        .context(&action)?;
     Ok(ScrubReport {
         verified: totals,
         remaining: scrub.remaining.into_inner().look_up_names(client).await,
@@ -125,7 +129,7 @@ fn files_on(client: &Client, disk: BlockServiceId) -> FileStream<'_> {
 
 impl RunningScrub<'_> {
     async fn scrub_file(&self, file: InodeId) -> Result<(), ClientError> {
-        for content in self.client.content_inodes(file).await? {
+        for content in self.client.maintenance().content_inodes(file).await? {
             if !file.is_frozen() || self.held.lock().insert(content) {
                 self.scrub_content(content).await?;
             }
@@ -146,7 +150,12 @@ impl RunningScrub<'_> {
         self.totals.lock().files += 1;
         if is_suspect {
             self.totals.lock().shards.insert(file.shard());
-            if let Some(found) = self.client.examine_file(file, &self.facts).await? {
+            if let Some(found) = self
+                .client
+                .maintenance()
+                .examine_file(file, &self.facts)
+                .await?
+            {
                 self.remaining.lock().add_file(found);
             }
         }
@@ -163,15 +172,23 @@ impl RunningScrub<'_> {
         let silent = blocks.iter().filter(|block| block.state.was_stored());
         let silent = silent.filter(|block| is_wanted(block) && !answers(block));
         let chosen = |block: &ExtentBlock| is_wanted(block) && answers(block);
-        let mut check = self.client.verify_extent(file, extent, chosen).await?;
+        let mut check = self
+            .client
+            .maintenance()
+            .verify_extent(file, extent, chosen)
+            .await?;
         self.progress.advance(check.bytes);
         if !check.damaged.is_empty() && self.disk.is_some() {
             // The other blocks decide whether the file can be read.
-            check = self.client.verify_extent(file, extent, answers).await?;
+            check = self
+                .client
+                .maintenance()
+                .verify_extent(file, extent, answers)
+                .await?;
         }
         let damaged = check.damaged.iter().filter(|_| self.disk.is_none());
         for block in damaged.filter_map(|index| blocks.get(usize::from(*index))) {
-            self.client.report_if_absent(block).await?;
+            self.client.maintenance().report_if_absent(block).await?;
         }
         let repaired = self
             .repair_blocks(file, extent.offset, &check.damaged)
@@ -194,11 +211,15 @@ impl RunningScrub<'_> {
     ) -> Result<u64, ClientError> {
         let mut repaired = 0;
         for index in indexes {
-            let Some(extent) = self.client.extent_at(file, offset).await? else {
+            let Some(extent) = self.client.maintenance().extent_at(file, offset).await? else {
                 break;
             };
             // The list at the end shows what has failed, and the collector tries again.
-            let rebuilt = self.client.repair_extent(file, &extent, &[*index]).await;
+            let rebuilt = self
+                .client
+                .maintenance()
+                .repair_extent(file, &extent, &[*index])
+                .await;
             repaired += rebuilt.map_or(0, |rebuilt| rebuilt.blocks);
         }
         Ok(repaired)

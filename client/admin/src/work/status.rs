@@ -88,7 +88,11 @@ pub async fn fetch_work_report(client: &Client) -> AdminResult<WorkReport> {
     let map = client.reload_map().await.context("fetch the cluster map")?;
     let files = count_losses(client, &map).await;
     let files = files.context("count the files with lost blocks")?;
-    let data = client.data_status().await.context("ask the registry")?;
+    let data = client
+        .maintenance()
+        .data_status()
+        .await
+        .context("ask the registry")?;
     let nodes = map.nodes.iter().map(|info| info.node);
     Ok(WorkReport {
         collectors: to_strings(nodes.filter(|node| node.role() == ProcessRole::Gc)),

@@ -1,7 +1,7 @@
-//! The verb `eggscli digest`, which needs no cluster.
+//! The verb `eggscli snapshot digest --local`, which needs no cluster.
 
 use std::fmt::{self, Display};
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -12,14 +12,6 @@ use serde::Serialize;
 
 use crate::output::{OutputFormat, VerbResult};
 use crate::progress::show_while;
-
-/// Print the digest of a local directory or file. It equals the digest of a snapshot with the same
-/// names, modes and contents. This needs no cluster.
-#[derive(Debug, clap::Args)]
-pub(crate) struct LocalDigestArgs {
-    /// The local directory or file. Symlinks below it are not followed.
-    local: PathBuf,
-}
 
 /// A digest, and how much was read for it.
 #[derive(Serialize)]
@@ -51,9 +43,9 @@ pub(super) fn show_hashing(progress: &SnapshotProgress) -> String {
     format!("digest: read {bytes} in {files} files")
 }
 
-pub(crate) async fn run(format: OutputFormat, args: LocalDigestArgs) -> VerbResult {
+pub(crate) async fn run(format: OutputFormat, local: &Path) -> VerbResult {
     let progress = Arc::default();
-    let hashing = digest_local(&args.local, &progress);
+    let hashing = digest_local(local, &progress);
     let digest = show_while(hashing, || show_hashing(&progress)).await?;
     format.print(&DigestReport::new(digest, &progress))
 }

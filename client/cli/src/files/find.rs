@@ -5,9 +5,9 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::time::SystemTime;
 
-use eggs_admin::format::size::parse_size;
 use eggs_admin::format::time::{PointInTime, parse_when};
 use eggs_client::{OptionalResult as _, PathContext as _, TreeEntry};
+use eggs_proto::units::parse_size;
 use eggs_proto::{Attributes, InodeKind};
 use glob::Pattern;
 use serde::Serialize;

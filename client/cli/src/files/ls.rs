@@ -25,12 +25,22 @@ pub(crate) struct ListArgs {
     /// Also show type, mode, owner, size and modification time.
     #[arg(short, long)]
     long: bool,
+    /// Print a directory as a tree, with the sizes of files.
+    #[arg(long, conflicts_with = "long")]
+    tree: bool,
+    /// Descend at most LEVELS directories.
+    #[arg(long, value_name = "LEVELS", default_value_t = 3, requires = "tree")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=1000))]
+    depth: u32,
     /// The directory or file.
     #[arg(default_value = "/")]
     path: OsString,
 }
 
 pub(super) async fn run(context: &VerbContext, args: ListArgs) -> VerbResult {
+    if args.tree {
+        return super::tree::run(context, &args.path, args.depth).await;
+    }
     let args = ListArgs {
         long: args.long || context.format == OutputFormat::Json,
         ..args
@@ -59,7 +69,7 @@ pub(super) async fn run(context: &VerbContext, args: ListArgs) -> VerbResult {
 
 async fn list_path(
     context: &VerbContext,
-    ListArgs { long, path }: &ListArgs,
+    ListArgs { long, path, .. }: &ListArgs,
 ) -> Result<Vec<(Vec<u8>, Option<Attributes>)>, VerbFailure> {
     if let Some(roots) = context.roots_at(path) {
         let mut listed = Vec::new();

@@ -19,13 +19,11 @@ mod put;
 mod quota;
 mod retention;
 mod rm;
-mod snapshot;
+pub(crate) mod snapshot;
 mod stat;
-mod sync;
 mod transient_files;
 mod tree;
 mod undelete;
-mod versions;
 mod write;
 mod xattr;
 
@@ -40,11 +38,9 @@ pub(crate) enum FileVerb {
     Ls(ls::ListArgs),
     Cat(cat::CatArgs),
     Put(put::PutArgs),
-    Sync(sync::SyncArgs),
     Get(get::GetArgs),
     Cp(cp::CopyArgs),
     Find(find::FindArgs),
-    Tree(tree::TreeArgs),
     #[command(alias = "echo_into")]
     Write(write::WriteArgs),
     Mkdir(mkdir::MkdirArgs),
@@ -60,7 +56,6 @@ pub(crate) enum FileVerb {
     Quota(QuotaVerb),
     #[command(subcommand)]
     Xattr(xattr::XattrVerb),
-    Versions(versions::VersionsArgs),
     History(history::HistoryArgs),
     Undelete(undelete::UndeleteArgs),
     #[command(subcommand)]
@@ -91,11 +86,9 @@ impl FileVerb {
             Self::Ls(args) => ls::run(context, args).await,
             Self::Cat(args) => cat::run(context, args).await,
             Self::Put(args) => put::run(context, args).await,
-            Self::Sync(args) => sync::run(context, args).await,
             Self::Get(args) => get::run(context, args).await,
             Self::Cp(args) => cp::run(context, args).await,
             Self::Find(args) => find::run(context, args).await,
-            Self::Tree(args) => tree::run(context, args).await,
             Self::Write(args) => write::run(context, args).await,
             Self::Mkdir(args) => mkdir::run(context, args).await,
             Self::Rm(args) => rm::run(context, args).await,
@@ -106,7 +99,6 @@ impl FileVerb {
             Self::Retention(args) => retention::run(context, args).await,
             Self::Quota(args) => quota::run(context, args).await,
             Self::Xattr(args) => xattr::run(context, args).await,
-            Self::Versions(args) => versions::run(context, args).await,
             Self::History(args) => history::run(context, args).await,
             Self::Undelete(args) => undelete::run(context, args).await,
             Self::Snapshot(verb) => Box::pin(snapshot::run(context, verb)).await,

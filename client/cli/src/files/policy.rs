@@ -4,12 +4,12 @@ use std::ffi::{OsStr, OsString};
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use eggs_admin::ErrorContext as _;
-use eggs_admin::format::size::parse_size;
-use eggs_admin::format::time::{parse_span, show_span};
+use eggs_admin::format::time::show_span;
 use eggs_admin::reports::policy::{PolicyReport, SCHEDULE_POLICY, list_policies};
 use eggs_client::PathContext as _;
 use eggs_proto::registry::{DutyKind, ReportSnapshotDuty, SnapshotDuty};
 use eggs_proto::snapshot::{SCHEDULE_MS_MIN, SNAPSHOTS_MAX, SnapshotSchedule};
+use eggs_proto::units::{parse_size, parse_span};
 use eggs_proto::{
     AgePolicy, ClassPolicy, DurabilityPolicy, EditPolicy, ExtentPolicy, ExtentRow, InlinePolicy,
     Policy, PolicyKind, RetentionPolicy, SHARD_COUNT, Scheme, StripePolicy,
@@ -86,7 +86,7 @@ pub(crate) enum PolicySetting {
     /// because the snapshots include them.
     Snapshots {
         /// The time between two snapshots, such as 15m, 1h or 1d.
-        #[arg(long, value_name = "PERIOD", value_parser = parse_interval)]
+        #[arg(long, value_name = "DURATION", value_parser = parse_interval)]
         every: u64,
         /// How many scheduled snapshots to keep. Other snapshots do not count.
         #[arg(long, value_name = "COUNT",
@@ -122,7 +122,7 @@ pub(crate) enum PolicyValue {
     /// When files move from flash to hard disks.
     Hdd {
         /// The age of a file at which it moves, such as 12h, 30d or `never`.
-        #[arg(long, value_name = "AGE", value_parser = parse_age)]
+        #[arg(long, value_name = "DURATION", value_parser = parse_age)]
         after: PolicyPeriod,
     },
     /// How programs may change existing files through a mount.

@@ -26,7 +26,7 @@ pub(crate) struct PurgeArgs {
     version: Option<PointInTime>,
     /// Erase the versions. Without this option, the command only lists them.
     #[arg(long)]
-    apply: bool,
+    yes: bool,
 }
 
 #[derive(Serialize)]
@@ -43,7 +43,7 @@ impl fmt::Display for PurgedVersion {
         let verb = if self.purged {
             "purged"
         } else {
-            "--apply purges"
+            "--yes purges"
         };
         let removed = show_log_ms(self.removed_ms);
         write!(f, "{verb} the version that ended at {removed}")?;
@@ -67,7 +67,7 @@ pub(super) async fn run(context: &VerbContext, args: PurgeArgs) -> VerbResult {
             }
         };
         let mark = BeginCollect { dir, key, inode };
-        if args.apply
+        if args.yes
             && let Err(error) = context.client.shard_change(dir.shard(), mark).await
         {
             outcome = Err(error);
@@ -76,7 +76,7 @@ pub(super) async fn run(context: &VerbContext, args: PurgeArgs) -> VerbResult {
         done.push(PurgedVersion {
             inode: inode.to_string(),
             removed_ms: version.removed,
-            purged: args.apply,
+            purged: args.yes,
             in_snapshots,
         });
     }

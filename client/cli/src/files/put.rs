@@ -4,9 +4,9 @@ use std::ffi::OsString;
 use std::os::fd::AsFd as _;
 use std::path::PathBuf;
 
-use eggs_admin::format::size::parse_size;
 use eggs_client::PathContext as _;
 use eggs_proto::InodeKind;
+use eggs_proto::units::parse_size;
 use eggs_sync::{SyncTarget, Synchronizer, TreeNode};
 use serde::Serialize;
 

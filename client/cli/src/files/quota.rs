@@ -3,10 +3,11 @@
 use std::ffi::{OsStr, OsString};
 
 use eggs_admin::ErrorContext as _;
-use eggs_admin::format::size::{parse_count, parse_size};
+use eggs_admin::format::size::parse_count;
 use eggs_admin::reports::quota::QuotaReport;
 use eggs_admin::reports::rows::TableReport;
 use eggs_client::{Client, ClientError, OptionalResult as _, PathContext as _};
+use eggs_proto::units::parse_size;
 use eggs_proto::{QuotaLimits, QuotaUse};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 

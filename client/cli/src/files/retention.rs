@@ -3,11 +3,12 @@
 use std::ffi::OsString;
 
 use eggs_admin::format::table::TextTable;
-use eggs_admin::format::time::{parse_span, show_log_ms, show_span};
+use eggs_admin::format::time::{show_log_ms, show_span};
 use eggs_admin::reports::rows::{ReportRow, TableReport};
 use eggs_admin::{fetch_settings, find_directory_paths};
 use eggs_client::{Client, PathContext as _};
 use eggs_proto::settings::SettingChange;
+use eggs_proto::units::parse_span;
 use eggs_proto::{InodeId, Time};
 use serde::Serialize;
 
@@ -26,10 +27,10 @@ pub(crate) enum RetentionVerb {
         path: OsString,
         /// How long to keep a version after its removal or replacement, such as 12h or 30d. The
         /// maximum is 100 years.
-        #[arg(long, value_name = "PERIOD", value_parser = parse_span)]
+        #[arg(long, value_name = "DURATION", value_parser = parse_span)]
         keep: u64,
-        /// Confirm that the lock cannot be removed before one whole period has passed.
-        #[arg(long, required = true)]
+        /// Set the lock. Without this option, the command only describes it.
+        #[arg(long)]
         yes: bool,
     },
     /// Start the notice period of a lock. Repeat the command one retention period later to remove
@@ -59,8 +60,12 @@ pub(super) async fn run(context: &VerbContext, verb: RetentionVerb) -> VerbResul
     match verb {
         RetentionVerb::Purge(args) => return purge::run(context, args).await,
         RetentionVerb::List => {}
-        RetentionVerb::Lock { path, keep, .. } => {
+        RetentionVerb::Lock { path, keep, yes } => {
             let dir = context.resolve_directory(&path, "lock").await?.inode;
+            if !yes {
+                let (path, keep) = (show_path(&path), show_span(keep));
+                return context.format.print(&format!("{path} is unchanged; --yes locks its old versions for {keep}, and removing that lock takes {keep}, too"));
+            }
             let lock = SettingChange::LockRetention { dir, keep_ms: keep };
             client.change_setting(lock).await.with_path("lock", path)?;
         }

@@ -1,6 +1,6 @@
-//! The verb `eggscli tree`.
+//! The verb `eggscli ls --tree`.
 
-use std::ffi::OsString;
+use std::ffi::OsStr;
 use std::pin::pin;
 
 use eggs_admin::format::show_printable;
@@ -17,18 +17,6 @@ use crate::output::{VerbOutput, VerbResult};
 
 /// Larger directories are sorted in chunks of this many entries, which bounds the memory.
 const SORTED_MAX: usize = 100_000;
-
-/// Print a directory as a tree, with the sizes of files.
-#[derive(Debug, clap::Args)]
-pub(crate) struct TreeArgs {
-    /// Descend at most LEVELS directories.
-    #[arg(long, value_name = "LEVELS", default_value_t = 3,
-          value_parser = clap::value_parser!(u32).range(1..=1000))]
-    depth: u32,
-    /// The directory.
-    #[arg(default_value = "/")]
-    path: OsString,
-}
 
 #[derive(Serialize)]
 struct TreeLine {
@@ -47,22 +35,20 @@ struct TreeDrawing<'a> {
     bytes: u64,
 }
 
-pub(super) async fn run(context: &VerbContext, args: TreeArgs) -> VerbResult {
-    let top = context.resolve_directory(&args.path, "list").await?.inode;
+pub(super) async fn run(context: &VerbContext, path: &OsStr, depth: u32) -> VerbResult {
+    let top = context.resolve_directory(path, "list").await?.inode;
     let (output, bar) = VerbOutput::for_search();
     let mut tree = TreeDrawing {
         context,
         output,
         bar,
-        depth: args.depth,
+        depth,
         directories: 0,
         files: 0,
         bytes: 0,
     };
-    tree.output
-        .print_note(context.format, &show_path(&args.path))?;
-    tree.draw_directory(top, &show_path(&args.path), "", 1)
-        .await?;
+    tree.output.print_note(context.format, &show_path(path))?;
+    tree.draw_directory(top, &show_path(path), "", 1).await?;
     let (directories, files, bytes) = (tree.directories, tree.files, show_size(tree.bytes));
     let totals = format!("{directories} directories, {files} files, {bytes}");
     tree.output.print_note(context.format, &totals)?;

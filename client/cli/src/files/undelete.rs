@@ -9,15 +9,16 @@ use std::time::SystemTime;
 use eggs_admin::format::show_printable;
 use eggs_admin::format::time::{PointInTime, parse_when, show_log_ms};
 use eggs_client::{
-    ClientError, PathContext as _, PathError, PathVersions, RunMode, TreeOptions, Versions,
+    ClientError, FollowLast, PathContext as _, PathError, PathVersions, RunMode, TreeOptions,
+    Versions,
 };
 use eggs_proto::shard::{OldVersion, Replace};
-use eggs_proto::{InodeId, Name, Time};
+use eggs_proto::{InodeId, Name, Refusal, Time};
 use serde::Serialize;
 
 use crate::context::{VerbContext, show_path};
 use crate::failure::{ExitStatus, VerbFailure};
-use crate::output::{ListingPrinter, VerbOutput, VerbResult};
+use crate::output::{ListingPrinter, VerbOutput, VerbResult, ignore_closed_pipe};
 
 /// Restore a removed or replaced file or directory.
 #[derive(Debug, clap::Args)]
@@ -56,9 +57,6 @@ pub(super) async fn run(context: &VerbContext, args: UndeleteArgs) -> VerbResult
             RunMode::Do
         },
     };
-    let places = client.path_history(path.as_bytes()).await;
-    let places = places.with_path("restore", path)?;
-    let versions = &places.first().expect("the list is never empty").versions;
     let mut job = UndeleteJob {
         context,
         options,
@@ -66,10 +64,17 @@ pub(super) async fn run(context: &VerbContext, args: UndeleteArgs) -> VerbResult
         restored: 0,
         failure: None,
     };
-    if let Some(dir) = existing_tree(versions, &args) {
+    if args.wants_only_entries()
+        && let Some(dir) = find_directory(context, path)
+            .await
+            .with_path("restore", path)?
+    {
         job.restore_content(dir, &show_path(path)).await?;
         return job.finish();
     }
+    let places = client.path_history(path.as_bytes()).await;
+    let places = places.with_path("restore", path)?;
+    let versions = &places.first().expect("the list is never empty").versions;
     let at = args.version.map(|when| when.to_time(now));
     let chosen = choose_among(&places, at, options.deleted_after);
     let (place, version) = chosen.ok_or_else(|| explain_no_version(path, versions))?;
@@ -99,11 +104,25 @@ pub(super) async fn run(context: &VerbContext, args: UndeleteArgs) -> VerbResult
     job.finish()
 }
 
-/// Returns the directory if it exists and the user asks for its removed entries.
-fn existing_tree(versions: &Versions, args: &UndeleteArgs) -> Option<InodeId> {
-    let only_below = args.recursive && args.version.is_none() && args.name.is_none();
-    let current = versions.current?.inode;
-    (only_below && current.is_directory()).then_some(current)
+impl UndeleteArgs {
+    /// Returns true if an existing directory stays, and gets its removed entries back.
+    const fn wants_only_entries(&self) -> bool {
+        self.recursive && self.version.is_none() && self.name.is_none()
+    }
+}
+
+async fn find_directory(
+    context: &VerbContext,
+    path: &OsStr,
+) -> Result<Option<InodeId>, ClientError> {
+    match context
+        .client
+        .resolve(path.as_bytes(), FollowLast::No)
+        .await
+    {
+        Err(ClientError::Refused(Refusal::NotFound | Refusal::NotDirectory)) => Ok(None),
+        found => Ok(Some(found?.inode).filter(|it| it.is_directory())),
+    }
 }
 
 /// Chooses among the current and the former directories of the path: the last removal wins.
@@ -208,11 +227,11 @@ impl UndeleteJob<'_> {
             Ok(()) => self.restored += 1,
             Err(error) => _ = self.failure.get_or_insert(error),
         }
-        self.listing.print_item(&report)
+        ignore_closed_pipe(self.listing.print_item(&report))
     }
 
     fn finish(self) -> VerbResult {
-        self.listing.finish()?;
+        ignore_closed_pipe(self.listing.finish())?;
         match (self.failure.map(VerbFailure::from), self.restored) {
             (None, 0) => {
                 self.context.format.print_step(&"nothing to restore");
@@ -318,18 +337,12 @@ mod tests {
 
     #[test]
     fn recursive_undelete_of_an_existing_directory_selects_its_tree() {
-        let dir = InodeId::new(InodeKind::Directory, ShardId(3), 1);
-        let mut options: UndeleteArgs = parse_args("-r -n /d").unwrap();
-        assert_eq!(
-            existing_tree(&versions(&[], Some(dir)), &options),
-            Some(dir)
-        );
-        assert_eq!(existing_tree(&versions(&[], None), &options), None);
-        options.version = Some(PointInTime::At(1));
-        assert_eq!(existing_tree(&versions(&[], Some(dir)), &options), None);
-        options.version = None;
-        options.recursive = false;
-        assert_eq!(existing_tree(&versions(&[], Some(dir)), &options), None);
+        let selects = |line| {
+            parse_args::<UndeleteArgs>(line)
+                .unwrap()
+                .wants_only_entries()
+        };
+        assert!(selects("-r -n /d") && !selects("-r --version @1 /d") && !selects("/d"));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use eggs_admin::access::authority::{
     finish_replacement, invite_host, list_certificates, replace_authority, revoke_holders,
 };
 use eggs_proto::credential::{BadHolderName, CertificateHolder, TOKEN_NAMES_MAX};
+use eggs_proto::units::parse_duration;
 
 use crate::output::{OutputFormat, VerbResult};
 
@@ -18,7 +19,7 @@ pub(crate) enum AuthorityVerb {
     List,
     /// Write a single-use token with which a new host obtains its credentials within a day.
     Invite {
-        /// The token file to create. Pass it to `eggscli secret join` on the new host.
+        /// The token file to create. Pass it to `eggscli access secret join` on the new host.
         file: PathBuf,
         /// Processes such as blocks7, or client secrets such as client-host7.
         #[arg(required = true, num_args = 1..=TOKEN_NAMES_MAX)]
@@ -37,8 +38,8 @@ pub(crate) enum AuthorityVerb {
     /// Stop trusting the previous authority, once all its certificates are renewed.
     Finish {
         /// How long to wait for the renewals.
-        #[arg(long, value_name = "SECONDS", default_value_t = 60)]
-        wait: u64,
+        #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = parse_duration)]
+        wait: Duration,
         /// Wait only for running servers. Other servers and clients that have not renewed their
         /// certificates need new credentials afterwards.
         #[arg(long)]
@@ -56,7 +57,7 @@ impl AuthorityVerb {
             Self::Replace => format.print(&replace_authority(client).await?),
             Self::Finish { wait, force } => {
                 let awaited = if force { RunningServers } else { All };
-                format.print(&finish_replacement(admin, awaited, Duration::from_secs(wait)).await?)
+                format.print(&finish_replacement(admin, awaited, wait).await?)
             }
         }
     }

@@ -15,7 +15,7 @@ pub(crate) enum ClockVerb {
     Fix {
         /// Change the timestamps. Without this option, only count them.
         #[arg(long)]
-        apply: bool,
+        yes: bool,
     },
 }
 
@@ -26,7 +26,7 @@ impl ClockVerb {
                 let report = check_clocks(&admin.client).await?;
                 format.print_with_status(&report, report.verdict().into())
             }
-            Self::Fix { apply } => format.print(&reset_future_dates(admin, run_mode(apply)).await?),
+            Self::Fix { yes } => format.print(&reset_future_dates(admin, run_mode(yes)).await?),
         }
     }
 }

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use eggs_admin::AdminSession;
-use eggs_admin::format::time::parse_span;
 use eggs_admin::reports::damage::find_damaged_files;
 use eggs_admin::work::{self, WorkControl};
 use eggs_proto::settings::PAUSE_MS_MAX;
+use eggs_proto::units::parse_span;
 use eggs_proto::work::WorkKind;
 
 use super::values::{RateArgument, parse_bandwidth};
@@ -32,7 +32,7 @@ pub(crate) enum GcVerb {
         /// `repair`, `balance`, `scrub`, `collect` or `convert`.
         work: WorkKind,
         /// Resume the work automatically after TIME, at most 30d.
-        #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = parse_pause)]
+        #[arg(long = "for", value_name = "DURATION", default_value = "1h", value_parser = parse_pause)]
         ms: u64,
     },
     /// Resume paused work. Needs the cluster secret.
@@ -65,11 +65,11 @@ pub(crate) struct ListingArgs {
 pub(crate) struct ConvertArgs {
     /// A file or a directory tree. Without a path, list the running conversions.
     path: Option<PathBuf>,
-    /// Start the conversion. Without this option, only show what would be converted.
-    #[arg(long, requires = "path")]
-    apply: bool,
+    /// Only show what would be converted.
+    #[arg(short = 'n', long, requires = "path")]
+    dry_run: bool,
     /// Cancel the conversion. Files that are already converted keep their new layout.
-    #[arg(long, requires = "path", conflicts_with = "apply")]
+    #[arg(long, requires = "path", conflicts_with = "dry_run")]
     cancel: bool,
 }
 
@@ -97,7 +97,7 @@ impl GcVerb {
                 Some(path) if args.cancel => {
                     format.print(&work::cancel_conversion(client, path).await?)
                 }
-                Some(path) if args.apply => {
+                Some(path) if !args.dry_run => {
                     format.print(&work::start_conversion(client, path).await?)
                 }
                 Some(path) => format.print(&work::preview_conversion(admin, path).await?),

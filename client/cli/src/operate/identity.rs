@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use eggs_admin::access::identity::{
     issue_identity, limit_identity, list_identities, renew_identity, revoke_identity,
@@ -10,6 +11,7 @@ use eggs_admin::format::size::parse_count;
 use eggs_client::Client;
 use eggs_proto::RenewalRule::{ByClient, ByOperator};
 use eggs_proto::settings::{REQUEST_RATE_MIN, RateLimits};
+use eggs_proto::units::{parse_duration, parse_within};
 use eggs_proto::{ClientIdentity, Time};
 
 use super::values::{RateArgument, parse_bandwidth};
@@ -75,14 +77,15 @@ pub(crate) struct IssueArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ValidityArgs {
-    /// Days until the credential expires.
-    #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u64).range(1..=3650))]
-    days: u64,
+    /// Time until the credential expires.
+    #[arg(long, value_name = "DURATION", default_value = "90d")]
+    #[arg(value_parser = parse_within(parse_duration, "1m"..="3650d"))]
+    valid_for: Duration,
 }
 
 impl ValidityArgs {
     fn expiry(&self) -> Time {
-        eggs_rpc::clock::wall().plus_ms(self.days * 24 * 3_600_000)
+        eggs_rpc::clock::wall().plus_ms(self.valid_for.as_millis() as u64)
     }
 }
 

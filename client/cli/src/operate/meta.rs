@@ -9,8 +9,11 @@ use eggs_admin::recovery::QuorumRecovery;
 use eggs_admin::replicas::{self, HostCrowding};
 use eggs_admin::{AdminError, AdminSession, backup};
 use eggs_cluster::moves::Move;
+use eggs_proto::units::parse_duration;
 use eggs_proto::{GroupId, NodeId};
 
+use super::clock::ClockVerb;
+use super::upgrade::UpgradeVerb;
 use super::values::run_mode;
 use crate::access::connect_without_leader;
 use crate::context::CommandSession;
@@ -21,8 +24,8 @@ const RECONNECT_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, clap::Args)]
 pub(crate) struct MetaArgs {
     /// How long to wait for one Raft group to move a replica, or to recover.
-    #[arg(long, value_name = "SECONDS", default_value_t = 600, global = true)]
-    group_timeout: u64,
+    #[arg(long, value_name = "DURATION", default_value = "10m", global = true, value_parser = parse_duration)]
+    group_timeout: Duration,
     #[command(subcommand)]
     verb: MetaVerb,
 }
@@ -37,10 +40,16 @@ enum MetaVerb {
         /// Run the recovery and check the file system. Processes that do not answer can never
         /// rejoin. Without this option, only show the plan and what may be lost.
         #[arg(long)]
-        apply: bool,
+        yes: bool,
     },
     #[command(flatten)]
     Backups(BackupVerb),
+    /// Detect clock skew, and reset timestamps that lie in the future.
+    #[command(subcommand)]
+    Clock(ClockVerb),
+    /// Show the progress of a rolling upgrade, or finish it.
+    #[command(subcommand)]
+    Upgrade(UpgradeVerb),
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -74,12 +83,9 @@ enum ReplicaVerb {
     Replace(RouteArgs),
     /// Spread the replicas of each group over distinct hosts, and evenly over the processes.
     Balance {
-        /// Only show the planned moves. This is the default.
-        #[arg(short = 'n', long, conflicts_with = "apply")]
+        /// Only show the planned moves.
+        #[arg(short = 'n', long)]
         dry_run: bool,
-        /// Move the replicas.
-        #[arg(long)]
-        apply: bool,
     },
 }
 
@@ -120,7 +126,7 @@ enum BackupVerb {
         other_cluster: bool,
         /// Skip the check for free space on the metadata servers.
         #[arg(long)]
-        little_space: bool,
+        skip_space_check: bool,
     },
     /// Search all disks for the blocks that files lack, as a restore does. It erases nothing, and
     /// pauses garbage collection for a day. Exits with 3 if files remain incomplete.
@@ -129,7 +135,7 @@ enum BackupVerb {
     Sweep {
         /// Free the orphaned blocks. Clients may keep writing.
         #[arg(long)]
-        apply: bool,
+        yes: bool,
     },
     /// Check that the replicas of each group are identical, or that a backup is intact and matches
     /// the cluster. Exits with 4 if not.
@@ -143,12 +149,19 @@ enum BackupVerb {
 }
 
 impl MetaArgs {
+    pub(super) const fn needs_no_operator(&self) -> bool {
+        matches!(
+            self.verb,
+            MetaVerb::Clock(ClockVerb::Status) | MetaVerb::Upgrade(UpgradeVerb::Status)
+        )
+    }
+
     pub(super) async fn run(self, session: &CommandSession) -> VerbResult {
         let (options, format) = (&session.options, session.options.format());
-        if options.cluster_secret_file.is_none() {
+        if options.cluster_secret_file.is_none() && !self.needs_no_operator() {
             return Err(AdminError::NeedsClusterSecret.into());
         }
-        let group_timeout = Duration::from_secs(self.group_timeout);
+        let group_timeout = self.group_timeout;
         let connect = async |retry_for| {
             let begin = Instant::now();
             let mut admin = loop {
@@ -164,9 +177,11 @@ impl MetaArgs {
         match self.verb {
             MetaVerb::Replicas(verb) => verb.run(&connect(Duration::ZERO).await?, format).await,
             MetaVerb::Backups(verb) => verb.run(&connect(Duration::ZERO).await?, format).await,
-            MetaVerb::Recover { apply } => {
+            MetaVerb::Clock(verb) => verb.run(&session.connect_admin().await?, format).await,
+            MetaVerb::Upgrade(verb) => verb.run(&session.connect().await?.client, format).await,
+            MetaVerb::Recover { yes } => {
                 let recovery = QuorumRecovery::plan(&connect_without_leader(options)?).await?;
-                if !apply {
+                if !yes {
                     return format.print(&recovery.preview());
                 }
                 let narrate = |step: &dyn Display| format.print_step(step);
@@ -201,7 +216,9 @@ impl ReplicaVerb {
                 let replacement = replicas::ProcessReplacement { from, to };
                 replicas::replace_process(admin, replacement, crowding(&route)).await
             }
-            Self::Balance { apply, .. } => replicas::balance_replicas(admin, run_mode(apply)).await,
+            Self::Balance { dry_run } => {
+                replicas::balance_replicas(admin, run_mode(!dry_run)).await
+            }
         };
         format.print(&receipt?)
     }
@@ -219,12 +236,12 @@ impl BackupVerb {
                 dir,
                 image,
                 other_cluster,
-                little_space,
+                skip_space_check,
             } => {
                 let options = backup::RestoreOptions {
                     image,
                     allow_other_cluster: other_cluster,
-                    skip_space_check: little_space,
+                    skip_space_check,
                 };
                 let report = backup::restore_backup(admin, &dir, options).await?;
                 format.print_with_status(&report, report.verdict().into())
@@ -233,9 +250,7 @@ impl BackupVerb {
                 let report = backup::relink_files(admin).await?;
                 format.print_with_status(&report, report.verdict().into())
             }
-            Self::Sweep { apply } => {
-                format.print(&backup::sweep_blocks(admin, run_mode(apply)).await?)
-            }
+            Self::Sweep { yes } => format.print(&backup::sweep_blocks(admin, run_mode(yes)).await?),
             Self::Verify { dir, image } => {
                 if let Some(dir) = dir {
                     let report = backup::verify_backup(&admin.client, &dir, image).await?;

@@ -31,10 +31,8 @@ pub(crate) enum OperatorVerb {
     /// conversion.
     #[command(subcommand)]
     Gc(gc::GcVerb),
-    /// Configure and read the audit log, which records who changed files in selected directories.
-    #[command(subcommand)]
-    Audit(audit::AuditVerb),
-    /// Show the cluster's health, processes and disks. Exits with 4 unless it is healthy.
+    /// Show the cluster's health and usage, and the processes and disks in trouble. --json lists
+    /// all of them. Exits with 4 unless it is healthy.
     Status,
     /// Show who causes the load: the busiest hosts, users, programs and directories.
     ///
@@ -45,17 +43,19 @@ pub(crate) enum OperatorVerb {
         #[arg(short = 'n', long, default_value = "5")]
         count: std::num::NonZeroUsize,
     },
-    /// Detect clock skew, and reset timestamps that lie in the future.
-    #[command(subcommand)]
-    Clock(clock::ClockVerb),
-    /// Show the progress of a rolling upgrade, or finish it.
-    #[command(subcommand)]
-    Upgrade(upgrade::UpgradeVerb),
-    /// Manage, back up and recover the replicas of the metadata. Needs the cluster secret.
+    /// Manage, back up and recover the replicas of the metadata, finish upgrades, and check
+    /// clocks. Most of this needs the cluster secret.
     Meta(meta::MetaArgs),
     /// Copy snapshots to another cluster or to an S3 bucket, or restore them from a bucket. Sends
     /// only what the target lacks, and resumes after an interruption.
     Mirror(Box<mirror::MirrorArgs>),
+    /// Manage identities, secrets, sign-in and the audit log.
+    #[command(subcommand)]
+    Access(AccessVerb),
+}
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum AccessVerb {
     /// Print a single-use sign-in code for the dashboard, valid for ten minutes. With the cluster
     /// secret, the session gets operator rights.
     SignIn(dashboard::SignInArgs),
@@ -73,32 +73,27 @@ pub(crate) enum OperatorVerb {
     /// Give restricted clients access to parts of the file system. Needs the cluster secret.
     #[command(subcommand)]
     Identity(identity::IdentityVerb),
+    /// Configure and read the audit log, which records who changed files in selected directories.
+    #[command(subcommand)]
+    Audit(audit::AuditVerb),
 }
 
 impl OperatorVerb {
     pub(crate) fn secret_use(&self) -> SecretUse {
         match self {
             Self::Mirror(args) if args.prunes_own_cluster() => SecretUse::Optional,
+            Self::Meta(args) if args.needs_no_operator() => SecretUse::Unused,
             Self::Status
-            | Self::Secret(_)
+            | Self::Access(AccessVerb::Secret(_))
             | Self::Mirror(_)
             | Self::Fsck(fsck::FsckArgs { fix: false, .. })
             | Self::Disk(disk::DiskVerb::List)
             | Self::Gc(gc::GcVerb::Status | gc::GcVerb::Damaged(_))
-            | Self::Audit(audit::AuditVerb::Show)
-            | Self::Clock(clock::ClockVerb::Status)
-            | Self::Upgrade(upgrade::UpgradeVerb::Status) => SecretUse::Unused,
-            Self::Meta(_) | Self::SignIn(_) => SecretUse::Optional,
-            Self::Fsck(_)
-            | Self::Disk(_)
-            | Self::Gc(_)
-            | Self::Audit(_)
-            | Self::Clock(_)
-            | Self::Top { .. }
-            | Self::Upgrade(_)
-            | Self::MetricsToken(_)
-            | Self::Authority(_)
-            | Self::Identity(_) => SecretUse::Required,
+            | Self::Access(AccessVerb::Audit(audit::AuditVerb::Show)) => SecretUse::Unused,
+            Self::Meta(_) | Self::Access(AccessVerb::SignIn(_)) => SecretUse::Optional,
+            Self::Fsck(_) | Self::Disk(_) | Self::Gc(_) | Self::Top { .. } | Self::Access(_) => {
+                SecretUse::Required
+            }
         }
     }
 
@@ -106,23 +101,25 @@ impl OperatorVerb {
         let (admin, format) = (session.connect_admin(), session.options.format());
         match self {
             // These four can work without a leader of the registry.
-            Self::Secret(verb) => verb.run(&session.options).await,
+            Self::Access(AccessVerb::Secret(verb)) => verb.run(&session.options).await,
             Self::Status => status::run(session).await,
             Self::Meta(args) => Box::pin(args.run(session)).await,
             Self::Mirror(args) => Box::pin(args.run(session)).await,
             Self::Fsck(args) => args.run(&admin.await?.client, format).await,
             Self::Disk(verb) => verb.run(&admin.await?, format).await,
             Self::Gc(verb) => verb.run(&admin.await?, format).await,
-            Self::Audit(verb) => verb.run(&admin.await?.client, format).await,
+            Self::Access(AccessVerb::Audit(verb)) => verb.run(&admin.await?.client, format).await,
             Self::Top { count } => {
                 format.print(&LoadReport::fetch(&admin.await?.client, count.get()).await?)
             }
-            Self::Clock(verb) => verb.run(&admin.await?, format).await,
-            Self::Upgrade(verb) => verb.run(&admin.await?.client, format).await,
-            Self::SignIn(args) => args.run(&admin.await?.client, format).await,
-            Self::MetricsToken(verb) => verb.run(&admin.await?.client, format).await,
-            Self::Authority(verb) => verb.run(&admin.await?, format).await,
-            Self::Identity(verb) => verb.run(&admin.await?.client, format).await,
+            Self::Access(AccessVerb::SignIn(args)) => args.run(&admin.await?.client, format).await,
+            Self::Access(AccessVerb::MetricsToken(verb)) => {
+                verb.run(&admin.await?.client, format).await
+            }
+            Self::Access(AccessVerb::Authority(verb)) => verb.run(&admin.await?, format).await,
+            Self::Access(AccessVerb::Identity(verb)) => {
+                verb.run(&admin.await?.client, format).await
+            }
         }
     }
 }

@@ -1,7 +1,6 @@
 //! `secret new|client|issue|join|show`. Only `join` contacts a server.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use eggs_admin::access::secret::{describe_secret, issue_secrets, join_cluster, write_secrets};
 use eggs_proto::credential::{BadHolderName, CertificateHolder};
@@ -39,7 +38,7 @@ pub(crate) enum SecretVerb {
     },
     /// Generate keys on this host, and redeem a single-use token to have the cluster certify them.
     Join {
-        /// The token file from `eggscli authority invite`.
+        /// The token file from `eggscli access authority invite`.
         token: PathBuf,
         /// The directory for the new files. Each file is named after its holder.
         dir: PathBuf,
@@ -65,7 +64,7 @@ impl SecretVerb {
                 names,
             } => issue_secrets(&CertifiedKey::read_file(&cluster)?, &dir, &names)?,
             Self::Join { token, dir } => {
-                let timeout = Duration::from_secs(options.timeout);
+                let timeout = options.timeout;
                 join_cluster(&token, parse_addresses(&options.registry)?, &dir, timeout).await?
             }
             Self::Show { file } => describe_secret(&file, &CertifiedKey::read_file(&file)?),

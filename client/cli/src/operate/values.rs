@@ -1,8 +1,8 @@
 //! Argument values that several operator verbs share.
 
-use eggs_admin::format::size::parse_size;
 use eggs_client::RunMode;
 use eggs_proto::settings::BYTE_RATE_MIN;
+use eggs_proto::units::parse_size;
 
 /// A limit per second. `None` removes the limit.
 #[derive(Clone, Copy, Debug)]
@@ -18,6 +18,6 @@ pub(super) fn parse_bandwidth(text: &str, unset: &str) -> Result<RateArgument, S
 }
 
 /// Without its confirming option, a verb is a dry run.
-pub(super) const fn run_mode(apply: bool) -> RunMode {
-    if apply { RunMode::Do } else { RunMode::Plan }
+pub(super) const fn run_mode(yes: bool) -> RunMode {
+    if yes { RunMode::Do } else { RunMode::Plan }
 }

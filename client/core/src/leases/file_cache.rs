@@ -7,23 +7,25 @@
 //! changed the file since it sent that request. Or it is the result of a change by this client that
 //! overlapped no other.
 
+use crate::memory_cache::bounded_cache;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::shard::LeasedFile;
 use eggs_proto::{Attributes, Extent, ExtentBody, InodeId};
+use quick_cache::Weighter;
+use quick_cache::unsync::Cache;
 
-/// The memory of all entries, in bytes. Beyond that, the cache is emptied.
+/// The memory of all entries, in bytes.
 const BYTES_MAX: usize = 128 << 20;
 /// Approximate memory of an entry, and of each of its extents, without inline content.
 const ENTRY_BYTES: usize = 256;
 
 /// The cached files.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct FileCache {
-    files: HashMap<InodeId, CachedFile>,
-    bytes: usize,
+    files: Cache<InodeId, CachedFile, FileWeighter>,
     /// The unfinished changes of this client, by file.
     changing: HashMap<InodeId, UnfinishedChanges>,
     /// The files whose changes have ended during a request for a lease, by its directory.
@@ -57,14 +59,26 @@ pub(super) struct CachedFile {
     pub(super) next: Option<InodeId>,
 }
 
-impl CachedFile {
-    fn bytes(&self) -> usize {
+impl Default for FileCache {
+    fn default() -> Self {
+        Self {
+            files: bounded_cache(BYTES_MAX / ENTRY_BYTES, BYTES_MAX, FileWeighter),
+            changing: HashMap::new(),
+            spoiled: HashMap::new(),
+        }
+    }
+}
+
+struct FileWeighter;
+
+impl Weighter<InodeId, CachedFile> for FileWeighter {
+    fn weight(&self, _: &InodeId, file: &CachedFile) -> u64 {
         let of_extent = |extent: &Extent| match &extent.body {
             ExtentBody::Inline(content) => ENTRY_BYTES + content.len(),
             ExtentBody::Hole | ExtentBody::Blocks { .. } => ENTRY_BYTES,
         };
-        let extents = self.extents.as_deref().unwrap_or_default();
-        ENTRY_BYTES + extents.iter().map(of_extent).sum::<usize>()
+        let extents = file.extents.as_deref().unwrap_or_default();
+        (ENTRY_BYTES + extents.iter().map(of_extent).sum::<usize>()) as u64
     }
 }
 
@@ -78,9 +92,7 @@ impl FileCache {
         if let Some(changes) = self.changing.get_mut(&file) {
             changes.overlap = true;
         }
-        if let Some(gone) = self.files.remove(&file) {
-            self.bytes -= gone.bytes();
-        }
+        self.files.remove(&file);
     }
 
     /// Registers a change of this client. [`FileCache::end_change`] must follow.
@@ -138,11 +150,7 @@ impl FileCache {
     }
 
     fn insert_file(&mut self, file: CachedFile) {
-        if self.bytes >= BYTES_MAX {
-            (self.files, self.bytes) = (HashMap::new(), 0);
-        }
         self.forget_file(file.attributes.inode);
-        self.bytes += file.bytes();
         self.files.insert(file.attributes.inode, file);
     }
 }

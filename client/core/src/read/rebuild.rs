@@ -24,14 +24,15 @@ use super::page_range::PageRange;
 use super::plan::{PagesByBlock, SourceQuality};
 use super::reassemble::BlockAssembly;
 use super::slots::ReadSlots;
-use crate::client::{Client, Inner};
+use crate::client::Inner;
 use crate::error::ClientError;
+use crate::maintenance::Maintenance;
 use crate::reports::ExtentPosition;
 
 /// Number of pages per block and step. A block of the default policy then costs one seek.
 const STEP_PAGES: u32 = 1024;
 
-/// A block that [`Client::rebuild_blocks`] rebuilt.
+/// A block that [`Maintenance::rebuild_blocks`] rebuilt.
 #[derive(Clone, Debug)]
 pub struct RebuiltBlock {
     /// Position in the extent.
@@ -40,7 +41,7 @@ pub struct RebuiltBlock {
     pub bytes: Bytes,
 }
 
-impl Client {
+impl Maintenance<'_> {
     /// Rebuilds the blocks at positions `indexes` of an extent. Returns them ordered by position.
     ///
     /// The time-out applies to each step of 4 MiB per block.
@@ -49,7 +50,7 @@ impl Client {
     /// [`ClientError::Damaged`] if too many blocks are lost for good, [`ClientError::TooFewBlocks`]
     /// if some may come back. A retry is safe.
     pub async fn rebuild_blocks(
-        &self,
+        self,
         file: InodeId,
         extent: &Extent,
         indexes: &[u8],
@@ -59,7 +60,7 @@ impl Client {
     }
 
     pub(crate) async fn rebuild_from(
-        &self,
+        self,
         file: InodeId,
         extent: &Extent,
         indexes: &[u8],
@@ -78,7 +79,7 @@ impl Client {
     }
 
     async fn try_rebuild(
-        &self,
+        self,
         file: InodeId,
         extent: &Extent,
         indexes: &[u8],

@@ -13,4 +13,5 @@ mod walk;
 pub use error::{OptionalResult, PathCause, PathContext, PathError};
 pub use remove::{EntryPath, RemovalCounts};
 pub use undelete::{RunMode, TreeOptions, Undeleted, push_if_newest};
+pub(crate) use walk::WalkPosition;
 pub use walk::{TreeEntry, TreeWalk};

@@ -120,6 +120,31 @@ impl Client {
         }
     }
 
+    /// Looks for the bytes of an append whose outcome is unknown, from the offset `start` on.
+    /// Returns false if that append has not happened. Equal bytes of another writer count, too.
+    ///
+    /// # Errors
+    /// Those of reading the file. A retry is safe.
+    pub async fn has_appended(
+        &self,
+        file: InodeId,
+        mut start: u64,
+        bytes: &[u8],
+    ) -> Result<bool, ClientError> {
+        const STEP_BYTES: usize = 4 << 20;
+        // This change follows the append in the log, so the read sees its outcome.
+        drop(self.take_turn(file).await?);
+        let reader = self.open_content(file, None, None).await?;
+        while start < reader.size() {
+            let window = reader.read_at(start, STEP_BYTES + bytes.len()).await?;
+            if memchr::memmem::find(&window, bytes).is_some() {
+                return Ok(true);
+            }
+            start += STEP_BYTES as u64;
+        }
+        Ok(false)
+    }
+
     /// Appends bytes if the file still has the content of `base`. As with [`Client::append`], a few
     /// bytes take one request. But the first bytes of a file are stored as its policies say.
     ///

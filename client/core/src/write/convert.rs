@@ -22,8 +22,9 @@ use super::rope::ChunkRope;
 use super::store_blocks::store_blocks;
 use super::transient::{NewFile, TransientFile};
 use crate::client::Client;
-use crate::convert::OutdatedExtent;
 use crate::error::ClientError;
+use crate::maintenance::Maintenance;
+use crate::maintenance::OutdatedExtent;
 use crate::namespace::ExtentSource;
 use crate::raw::shard::unexpected_reply;
 use crate::read::RebuildSource;
@@ -37,7 +38,7 @@ pub struct FileInDirectory {
     pub file: InodeId,
 }
 
-impl Client {
+impl Maintenance<'_> {
     /// Stores an extent of a file of `dir` as its plan says. The file keeps its version and times.
     ///
     /// Needs about four times the size of the extent in memory. The time-out applies to each
@@ -45,10 +46,10 @@ impl Client {
     ///
     /// # Errors
     /// `NoSpace` unless the planned class takes all blocks, `Changed` if the extent has changed,
-    /// and the errors of [`Client::rebuild_blocks`]. Also the [common errors](crate#errors). A
+    /// and the errors of [`Maintenance::rebuild_blocks`]. Also the [common errors](crate#errors). A
     /// retry is safe.
     pub async fn convert_extent(
-        &self,
+        self,
         FileInDirectory { dir, file }: FileInDirectory,
         OutdatedExtent { extent, plan, .. }: &OutdatedExtent,
     ) -> Result<(), ClientError> {
@@ -74,7 +75,9 @@ impl Client {
         scratch.disarm_abort();
         Ok(())
     }
+}
 
+impl Client {
     /// Creates a transient file for a new extent of `file`. Dropping it aborts it.
     pub(super) async fn create_scratch(
         &self,
@@ -110,7 +113,10 @@ impl Client {
         }
         let indexes: Vec<u8> = (0..layout.scheme.data).collect();
         let source = RebuildSource::Original;
-        let blocks = self.rebuild_from(file, extent, &indexes, source).await?;
+        let blocks = self
+            .maintenance()
+            .rebuild_from(file, extent, &indexes, source)
+            .await?;
         let mut content = Vec::with_capacity(extent.size as usize);
         while (content.len() as u64) < extent.size {
             let at = layout.locate(content.len() as u64);

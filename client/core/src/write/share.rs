@@ -9,8 +9,8 @@ use eggs_proto::shard::{ShareExtents, SharedExtents};
 use eggs_proto::{Extent, ExtentBody, InvalidArgument, PAGE_BYTES, PolicySet, Refusal};
 
 use super::writer::FileWriter;
-use crate::convert::ClassDomains;
 use crate::error::ClientError;
+use crate::maintenance::ClassDomains;
 use crate::raw::shard::unexpected_reply;
 use crate::read::FileReader;
 

@@ -10,13 +10,13 @@ use bytes::Bytes;
 use eggs_block_store::{Disk, DiskOptions, WriteOrder};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult, DamagedBlock};
 use eggs_proto::{
-    BlockId, BlockServiceId, BlockServiceInfo, FailureDomainId, NodeId, ServiceState, StorageClass,
-    Time,
+    BlockId, BlockServiceId, BlockServiceInfo, FailureDomainId, NodeId, StorageClass,
 };
 use parking_lot::Mutex;
 
-use crate::shards::now;
+use eggs_rpc::clock::wall;
 
+#[derive(Default)]
 pub struct Blocks {
     pub disks: HashMap<BlockServiceId, (Arc<Disk>, PathBuf)>,
     /// Delay of each request to these services.
@@ -50,18 +50,7 @@ impl Blocks {
             let disk = Disk::create(&path, &DiskOptions::new(class, domain)).unwrap();
             let service = disk.label().service;
             self.disks.insert(service, (Arc::new(disk), path));
-            infos.push(BlockServiceInfo {
-                service,
-                node,
-                domain,
-                class,
-                state: ServiceState::Active,
-                capacity_bytes: 2 << 40,
-                available_bytes: 1 << 40,
-                used_bytes: 0,
-                blocks: 0,
-                last_seen: Time(0),
-            });
+            infos.push(eggs_fixture::describe_disk(service, node.index(), class));
         }
         infos
     }
@@ -166,7 +155,7 @@ fn run(
                 expiry,
                 certificate,
             };
-            let proof = disk.write(&order, payload, now())?;
+            let proof = disk.write(&order, payload, wall())?;
             Ok((BlockReply::Written { proof }, Bytes::new()))
         }
         BlockRequest::WriteMany { orders } => {
@@ -176,7 +165,7 @@ fn run(
                 (block, rest) = rest.split_at(it.facts.size as usize);
                 (it, block)
             });
-            let results = disk.write_many(&Vec::from_iter(blocks), now());
+            let results = disk.write_many(&Vec::from_iter(blocks), wall());
             let proofs = results.into_iter().map(|it| Ok(it?)).collect();
             Ok((BlockReply::WrittenMany { proofs }, Bytes::new()))
         }

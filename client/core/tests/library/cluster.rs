@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::time::Duration;
 
 use eggs_client::{Client, ClientConfig, ClientError, Published};
@@ -14,13 +13,10 @@ use eggs_proto::{
 };
 use eggs_rpc::test_cluster;
 
-use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use crate::blocks::Blocks;
-use crate::coordinator::Coordinator;
 use crate::node::{Node, Running, World};
-use crate::shards::Shards;
 
 pub const NEW: NewAttributes = NewAttributes {
     mode: 0o644,
@@ -68,16 +64,7 @@ impl Cluster {
         } else {
             tempfile::tempdir().unwrap()
         };
-        let mut blocks = Blocks {
-            disks: HashMap::new(),
-            delays: parking_lot::Mutex::default(),
-            overloaded: parking_lot::Mutex::default(),
-            reads: parking_lot::Mutex::default(),
-            writes: parking_lot::Mutex::default(),
-            erased: parking_lot::Mutex::default(),
-            reports: parking_lot::Mutex::default(),
-            deaf: AtomicBool::new(false),
-        };
+        let mut blocks = Blocks::default();
         let node = NodeId::new;
         let shard_nodes: Vec<NodeId> = (0..3).map(|i| node(ProcessRole::Shard, i)).collect();
         let group = |replicas: &[NodeId]| GroupInfo {
@@ -105,15 +92,11 @@ impl Cluster {
             .map(|(id, (disk, _))| (*id, disk.label().key.clone()))
             .collect();
         let world = Arc::new(World {
-            shards: Shards::new(map, keys),
-            coordinator: Coordinator::default(),
             blocks,
-            leader: AtomicUsize::new(0),
-            lose_one_in: AtomicU64::new(0),
-            changes: AtomicU64::new(0),
-            asked: Mutex::default(),
-            delay: Mutex::default(),
+            ..World::default()
         });
+        *world.map() = map;
+        world.metadata.lock().keys = keys;
         let mut cluster = Self {
             world,
             running: HashMap::new(),
@@ -129,7 +112,7 @@ impl Cluster {
     pub fn start_node(&mut self, node: NodeId) {
         let world = self.world.clone();
         let running = Node { node, world }.start(test_cluster::named(node));
-        let mut map = self.world.shards.map.lock();
+        let mut map = self.world.map();
         map.nodes.retain(|info| info.node != node);
         map.nodes.push(NodeInfo {
             node,
@@ -157,7 +140,7 @@ impl Cluster {
     pub fn erase_garbage(&self, shard: ShardId) -> usize {
         let (after, limit) = (None, 1000);
         let query = ShardQuery::VisitGarbage { after, limit };
-        let answer = self.world.shards.query(shard, PeerRole::Server, &query);
+        let answer = self.world.query(shard, PeerRole::Server, &query);
         let Ok(ShardReply::Garbage { blocks, .. }) = answer else {
             panic!("the shard lists no garbage");
         };

@@ -2,9 +2,8 @@
 
 use std::cell::RefCell;
 
-use eggs_client::{
-    Client, ClientError, ConversionWalk, FileInDirectory, OutdatedExtent, OutdatedFile, ReadCache,
-};
+use eggs_client::maintenance::{ConversionWalk, OutdatedExtent, OutdatedFile};
+use eggs_client::{Client, ClientError, FileInDirectory, ReadCache};
 use eggs_proto::conversion::ConversionScope;
 use eggs_proto::shard::Replace;
 use eggs_proto::{
@@ -77,6 +76,7 @@ async fn open_readers_and_their_cache_survive_a_conversion() {
         set_scheme(&server, data, parity).await;
         for (file, extent) in outdated(&server).await {
             server
+                .maintenance()
                 .convert_extent(FileInDirectory { dir: ROOT, file }, &extent)
                 .await
                 .unwrap();
@@ -117,7 +117,9 @@ async fn conversion_decodes_around_damage_and_refuses_other_bytes() {
         .file(blocks[0].service, blocks[0].block);
     let refused = within(
         20,
-        server.convert_extent(FileInDirectory { dir: ROOT, file }, &other),
+        server
+            .maintenance()
+            .convert_extent(FileInDirectory { dir: ROOT, file }, &other),
     )
     .await;
     assert!(
@@ -127,7 +129,9 @@ async fn conversion_decodes_around_damage_and_refuses_other_bytes() {
     std::fs::remove_file(first).unwrap();
     within(
         20,
-        server.convert_extent(FileInDirectory { dir: ROOT, file }, &extent),
+        server
+            .maintenance()
+            .convert_extent(FileInDirectory { dir: ROOT, file }, &extent),
     )
     .await
     .unwrap();
@@ -144,6 +148,7 @@ async fn conversion_gives_way_to_repair_and_never_stores_fewer_blocks() {
     set_scheme(&server, 4, 2).await;
     let (_, extent) = outdated(&server).await.remove(0);
     let refused = server
+        .maintenance()
         .convert_extent(FileInDirectory { dir: ROOT, file }, &extent)
         .await;
     let is_short = matches!(refused, Err(ClientError::Refused(Refusal::NoSpace { .. })));
@@ -151,10 +156,12 @@ async fn conversion_gives_way_to_repair_and_never_stores_fewer_blocks() {
     set_scheme(&server, 3, 2).await;
     let (_, extent) = outdated(&server).await.remove(0);
     server
+        .maintenance()
         .repair_extent(file, &extent.extent, &[1])
         .await
         .unwrap();
     let refused = server
+        .maintenance()
         .convert_extent(FileInDirectory { dir: ROOT, file }, &extent)
         .await;
     let is_late = matches!(refused, Err(ClientError::Refused(Refusal::Changed)));

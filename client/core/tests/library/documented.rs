@@ -103,7 +103,7 @@ async fn walk_past_one_that_is_lost(cluster: &Cluster, client: &Client, collecte
         .unwrap();
     if collected {
         let dir = first.dentry.inode;
-        let shards = &cluster.world.shards;
+        let shards = &cluster.world;
         let remove = ShardChange::RemoveDirectory(RemoveDirectory { dir });
         let gone = shards.change(dir.shard(), PeerRole::Server, None, remove);
         assert_eq!(gone, Ok(ShardReply::Done));

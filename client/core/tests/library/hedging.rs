@@ -181,7 +181,7 @@ async fn a_block_that_cannot_be_written_in_time_goes_elsewhere() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let hdds: Vec<_> = {
-        let map = cluster.world.shards.map.lock();
+        let map = cluster.world.map();
         let hdds = map
             .services
             .iter()
@@ -215,7 +215,7 @@ async fn a_slow_block_that_can_go_nowhere_is_waited_for() {
     let client = cluster.client().await;
     let late = Duration::from_millis(1500);
     let hdd = {
-        let map = cluster.world.shards.map.lock();
+        let map = cluster.world.map();
         let hdd = |info: &&eggs_proto::BlockServiceInfo| info.class == StorageClass::Hdd;
         map.services.iter().find(hdd).unwrap().service
     };
@@ -238,7 +238,7 @@ fn written(cluster: &Cluster) -> Vec<BlockServiceId> {
 }
 
 fn some_hdd(cluster: &Cluster) -> BlockServiceId {
-    let map = cluster.world.shards.map.lock();
+    let map = cluster.world.map();
     let hdd = |info: &&eggs_proto::BlockServiceInfo| info.class == StorageClass::Hdd;
     map.services.iter().find(hdd).unwrap().service
 }

@@ -17,7 +17,7 @@ const ROOT: InodeId = InodeId::ROOT;
 
 /// Runs a step of a transaction, like the CDC.
 fn step(cluster: &Cluster, dir: InodeId, change: impl Into<ShardChange>) {
-    let shards = &cluster.world.shards;
+    let shards = &cluster.world;
     shards
         .change(dir.shard(), PeerRole::Server, None, change.into())
         .unwrap();

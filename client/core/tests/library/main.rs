@@ -1,4 +1,4 @@
-//! The library against a cluster in this process: real connections, real shard state machines in
+//! The library against a cluster in this process: real connections, real state machines in
 //! memory, and real disks in a temporary directory. Groups are not replicated; each test chooses
 //! the leader.
 
@@ -6,9 +6,7 @@
 
 mod blocks;
 mod cluster;
-mod coordinator;
 mod node;
-mod shards;
 
 mod appending;
 mod blocking;

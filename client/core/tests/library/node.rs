@@ -6,25 +6,27 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use eggs_fixture::{MemoryCluster, ShardAnswer};
 use eggs_proto::cdc::CdcRequest;
 use eggs_proto::registry::{
     GetHealth, GetMap, HealthReport, RegistryCall, RegistryReply, RegistryRequest, Severity,
 };
 use eggs_proto::shard::{QueryRoute, ShardCall, ShardReply, ShardRequest};
+use eggs_proto::shard::{ShardChange, ShardQuery};
 use eggs_proto::{CallError, CallResult, MessageKind, NodeId, ProcessRole, decode, encode};
+use eggs_proto::{ClusterMap, RequestId, ShardId};
 use eggs_rpc::{Answer, Credentials, Handler, Peer, PeerRole, Request, Server, ServerLimits};
 use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, MutexGuard};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::blocks::Blocks;
-use crate::coordinator::Coordinator;
-use crate::shards::Shards;
 
 /// State that all processes share.
+#[derive(Default)]
 pub struct World {
-    pub shards: Shards,
-    pub coordinator: Coordinator,
+    pub metadata: Mutex<MemoryCluster>,
     pub blocks: Blocks,
     /// Number of the shard process that leads every shard.
     pub leader: AtomicUsize,
@@ -35,6 +37,33 @@ pub struct World {
     pub asked: Mutex<Vec<String>>,
     /// Shard processes answer after this time.
     pub delay: Mutex<Duration>,
+}
+
+impl World {
+    fn lock_now(&self) -> MutexGuard<'_, MemoryCluster> {
+        let mut metadata = self.metadata.lock();
+        metadata.now = eggs_rpc::clock::wall();
+        metadata
+    }
+
+    pub fn map(&self) -> MappedMutexGuard<'_, ClusterMap> {
+        MutexGuard::map(self.metadata.lock(), |it| &mut it.map)
+    }
+
+    pub fn query(&self, shard: ShardId, origin: PeerRole, asked: &ShardQuery) -> ShardAnswer {
+        let metadata = self.lock_now();
+        metadata.answer_query(shard, origin, metadata.now, asked)
+    }
+
+    pub fn change(
+        &self,
+        shard: ShardId,
+        origin: PeerRole,
+        id: Option<RequestId>,
+        change: ShardChange,
+    ) -> ShardAnswer {
+        self.lock_now().apply_change(shard, origin, id, change)
+    }
 }
 
 #[derive(Clone)]
@@ -92,7 +121,7 @@ impl Node {
         world.asked.lock().push(call.request.kind().to_owned());
         match call.request {
             ShardRequest::Query { query, .. } => {
-                Ok(world.shards.query(call.shard, PeerRole::Client, &query)?)
+                Ok(world.query(call.shard, PeerRole::Client, &query)?)
             }
             ShardRequest::QuietShards => Ok(ShardReply::Quiet(Vec::new())),
             ShardRequest::Leases(_) | ShardRequest::Lease(_) => Ok(ShardReply::Leased(None)),
@@ -101,7 +130,7 @@ impl Node {
                 "no leader recalls drafts here".into(),
             )),
             ShardRequest::Change { id, change, .. } => {
-                let answer = world.shards.change(call.shard, role, Some(id), change);
+                let answer = world.change(call.shard, role, Some(id), change);
                 self.maybe_lose()?;
                 Ok(answer?)
             }
@@ -118,13 +147,19 @@ impl Node {
     }
 
     fn cdc(&self, request: CdcRequest) -> CallResult<eggs_proto::cdc::CdcReply> {
-        let answer = self.world.coordinator.answer(&self.world.shards, request);
+        let mut metadata = self.world.lock_now();
+        let CdcRequest::Run { id, operation } = request else {
+            return Ok(eggs_proto::cdc::CdcReply::Status(
+                eggs_cdc::status(&metadata.cdc).unwrap(),
+            ));
+        };
+        let outcome = metadata.run_transaction(id, operation);
         self.maybe_lose()?;
-        Ok(answer?)
+        outcome.into_answer()
     }
 
     fn registry(&self, request: &RegistryRequest) -> CallResult<RegistryReply> {
-        let map = self.world.shards.map.lock().clone();
+        let map = self.world.map().clone();
         match request {
             RegistryRequest::GetMap(GetMap { known, .. }) if *known == Some(map.epoch) => {
                 Ok(RegistryReply::Unchanged)

@@ -36,6 +36,7 @@ async fn repair_all(repairer: &Client, file: InodeId, bad: impl Fn(&ExtentBlock)
         let indexes = positions(&extent, &bad);
         if !indexes.is_empty() {
             repaired += repairer
+                .maintenance()
                 .repair_extent(file, &extent, &indexes)
                 .await
                 .unwrap()
@@ -46,7 +47,7 @@ async fn repair_all(repairer: &Client, file: InodeId, bad: impl Fn(&ExtentBlock)
 }
 
 fn services_of(cluster: &Cluster, domains: &[u32]) -> BTreeSet<BlockServiceId> {
-    let map = cluster.world.shards.map.lock();
+    let map = cluster.world.map();
     let lost = map
         .services
         .iter()
@@ -55,7 +56,7 @@ fn services_of(cluster: &Cluster, domains: &[u32]) -> BTreeSet<BlockServiceId> {
 }
 
 fn set_state(cluster: &Cluster, services: &BTreeSet<BlockServiceId>, state: ServiceState) {
-    let mut map = cluster.world.shards.map.lock();
+    let mut map = cluster.world.map();
     for info in &mut map.services {
         if services.contains(&info.service) {
             info.state = state;
@@ -120,7 +121,11 @@ async fn repair_rebuilds_damaged_and_removed_blocks_elsewhere() {
     let other = std::fs::File::options().write(true).open(path(2)).unwrap();
     other.write_all_at(b"rotten", 9000).unwrap();
     // The third block is corrupt, too. Repair must decode around it.
-    let repaired = within(20, repairer.repair_extent(file, &before, &[0, 1])).await;
+    let repaired = within(
+        20,
+        repairer.maintenance().repair_extent(file, &before, &[0, 1]),
+    )
+    .await;
     assert_eq!(repaired.unwrap().blocks, 2);
     let after = client.extents(file).await.unwrap().remove(0);
     for index in 0..blocks(&before).len() {
@@ -133,7 +138,10 @@ async fn repair_rebuilds_damaged_and_removed_blocks_elsewhere() {
         assert_eq!(disk.check_block(new.block).unwrap().checksum, new.checksum);
     }
     assert!(within(20, get(&client, file)).await == bytes);
-    let again = repairer.repair_extent(file, &before, &[0]).await;
+    let again = repairer
+        .maintenance()
+        .repair_extent(file, &before, &[0])
+        .await;
     assert_eq!(again, Err(ClientError::Refused(Refusal::Changed)));
 }
 
@@ -152,7 +160,11 @@ async fn open_reader_follows_repaired_blocks() {
     // Do this before the first read. The disk would keep the file open otherwise.
     std::fs::remove_file(cluster.world.blocks.file(old.service, old.block)).unwrap();
     let repairer = cluster.server().await;
-    let repaired = within(20, repairer.repair_extent(file, &before, &[1])).await;
+    let repaired = within(
+        20,
+        repairer.maintenance().repair_extent(file, &before, &[1]),
+    )
+    .await;
     assert_eq!(repaired.unwrap().blocks, 1);
     let after = client.extents(file).await.unwrap().remove(0);
     let new = blocks(&after)[1];
@@ -226,7 +238,13 @@ async fn repair_and_count(
 ) -> (u32, u32) {
     repairer.refresh_map().await.unwrap();
     cluster.world.blocks.reads.lock().clear();
-    let repaired = within(20, repairer.repair_extent(file, &extent, &[index])).await;
+    let repaired = within(
+        20,
+        repairer
+            .maintenance()
+            .repair_extent(file, &extent, &[index]),
+    )
+    .await;
     assert_eq!(repaired.unwrap().blocks, 1);
     let new = blocks(&repairer.extents(file).await.unwrap()[0])[usize::from(index)];
     assert!(new.service != old.service && new.checksum == old.checksum);
@@ -295,6 +313,7 @@ async fn degraded_files_become_whole_when_there_is_room() {
     let extent = client.extents(file).await.unwrap().remove(0);
     assert_eq!(positions(&extent, missing).len(), 2);
     let full = repairer
+        .maintenance()
         .repair_extent(file, &extent, &positions(&extent, missing))
         .await;
     assert!(matches!(
@@ -326,7 +345,7 @@ async fn degraded_files_become_whole_when_there_is_room() {
 /// Breaks writes of a service of the same class that has no block of the extent.
 fn break_one(cluster: &Cluster, extent: &Extent) -> BlockServiceId {
     let used: BTreeSet<_> = blocks(extent).iter().map(|block| block.service).collect();
-    let map = cluster.world.shards.map.lock();
+    let map = cluster.world.map();
     let class = map.service(blocks(extent)[0].service).unwrap().class;
     let of_class = map.services.iter().filter(|info| info.class == class);
     let mut free = of_class.filter(|info| !used.contains(&info.service));
@@ -351,7 +370,11 @@ async fn repair_keeps_partial_progress_and_avoids_failed_targets() {
     let (mut failed, mut after_that, began) = (0, 0, Instant::now());
     while after_that < 16 {
         let extent = client.extents(file).await.unwrap().remove(0);
-        let repaired = within(20, repairer.repair_extent(file, &extent, &[3, 1])).await;
+        let repaired = within(
+            20,
+            repairer.maintenance().repair_extent(file, &extent, &[3, 1]),
+        )
+        .await;
         let repaired = repaired.unwrap().blocks;
         failed += 2 - repaired;
         after_that += u64::from(failed > 0);
@@ -389,7 +412,11 @@ async fn repair_leaves_an_unrecoverable_extent_unchanged() {
         let file = std::fs::File::options().write(true).open(path).unwrap();
         file.write_all_at(b"rotten", 100).unwrap();
     }
-    let error = within(20, repairer.repair_extent(file, &extent, &[0])).await;
+    let error = within(
+        20,
+        repairer.maintenance().repair_extent(file, &extent, &[0]),
+    )
+    .await;
     assert!(
         matches!(error, Err(ClientError::Damaged { .. })),
         "{error:?}"
@@ -397,7 +424,10 @@ async fn repair_leaves_an_unrecoverable_extent_unchanged() {
     assert_eq!(client.extents(file).await.unwrap().remove(0), extent);
     let asked = cluster.asked();
     assert!(asked.contains(&"Abort".to_owned()), "{asked:?}");
-    let client_may = client.repair_extent(file, &extent, &[0]).await;
+    let client_may = client
+        .maintenance()
+        .repair_extent(file, &extent, &[0])
+        .await;
     assert_eq!(client_may, Err(ClientError::Refused(Refusal::Forbidden)));
 }
 
@@ -409,11 +439,19 @@ async fn repair_rejects_blocks_with_the_wrong_checksum() {
         .await
         .inode;
     let mut extent = client.extents(file).await.unwrap().remove(0);
-    let right = within(20, client.rebuild_blocks(file, &extent, &[0, 1])).await;
+    let right = within(
+        20,
+        client.maintenance().rebuild_blocks(file, &extent, &[0, 1]),
+    )
+    .await;
     assert_eq!(right.unwrap().len(), 2);
     if let ExtentBody::Blocks { blocks, .. } = &mut extent.body {
         blocks[1].checksum.0 ^= 1; // its page checksums stay valid
     }
-    let wrong = within(20, client.rebuild_blocks(file, &extent, &[0, 1])).await;
+    let wrong = within(
+        20,
+        client.maintenance().rebuild_blocks(file, &extent, &[0, 1]),
+    )
+    .await;
     assert!(matches!(wrong, Err(ClientError::Damaged { .. })));
 }

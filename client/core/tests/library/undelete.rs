@@ -8,7 +8,7 @@ use eggs_proto::shard::{DiscardVersion, MarkDeleted, MarkerKind, Replace};
 use eggs_proto::{InodeId, Name, Policy, Refusal, StripePolicy, Time};
 
 use crate::cluster::{Cluster, NEW, get, name, noise, put};
-use crate::shards::now;
+use eggs_rpc::clock::wall;
 
 const ROOT: InodeId = InodeId::ROOT;
 
@@ -32,7 +32,7 @@ async fn last_removed(client: &Client, path: &str) -> Time {
 
 /// Waits until the clock has passed a log time. Later changes on any shard have a later log time.
 async fn clock_is_past(time: Time) {
-    while now() <= time {
+    while wall() <= time {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }

@@ -7,7 +7,6 @@
 //! | `holders/*` | a socket of each process that holds [descriptors](crate::descriptors) |
 //! | `volumes/KEY` | the [`StagedVolume`], its credential, and the socket and lock of its daemon |
 
-mod mount_table;
 mod staged;
 
 use std::fs::{self, DirBuilder, File, TryLockError};
@@ -19,10 +18,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use tonic::Status;
 
-pub(crate) use self::mount_table::{MountRow, MountTable};
 pub(crate) use self::staged::{CredentialSource, StageKey, StagedVolume};
 use crate::calls::{CallResult, quote_input};
 use crate::cluster::StatusContext as _;
+pub(crate) use eggs_obs::mount_table::{MountRow, MountTable};
 
 /// Time between two looks at a lock, or for another process.
 pub(crate) const POLL_PAUSE: Duration = Duration::from_millis(50);

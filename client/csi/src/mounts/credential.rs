@@ -17,7 +17,7 @@ pub(super) fn parse_credential(text: &str) -> CallResult<CertifiedKey> {
     let key = CertifiedKey::from_text(text).ok();
     key.filter(|key| !key.claims().holder.is_authority())
         .ok_or_else(|| {
-            let text = "the credential is not a file of `eggscli identity issue`";
+            let text = "the credential is not a file of `eggscli access identity issue`";
             Status::invalid_argument(text)
         })
 }

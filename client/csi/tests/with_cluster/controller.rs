@@ -310,13 +310,13 @@ pub async fn credentials_follow_the_operator(driver: &mut TestController<'_>) {
     }
     for name in valid_identities(driver).await {
         if !name.starts_with("kept.") {
-            driver.run_cli(&["identity", "revoke", &name]);
+            driver.run_cli(&["access", "identity", "revoke", &name]);
         }
     }
     driver.run_cli(&["rm", "/kubernetes/credentials/reissued"]);
     let old = driver.read_file("credentials/kept").await.unwrap();
     let old = CertifiedKey::from_text(&old).unwrap().claims().authority;
-    driver.run_cli(&["authority", "replace"]);
+    driver.run_cli(&["access", "authority", "replace"]);
     driver.kill_and_restart().await;
     for name in ["kept", "reissued"] {
         let is_new = async || {

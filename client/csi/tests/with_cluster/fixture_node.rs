@@ -83,7 +83,14 @@ impl TestNode {
         let home = driver.cluster.home();
         let (kubelet, secret) = (home.join("k"), home.join("node.secret"));
         let root = "--root=/kubernetes/credentials:ro";
-        driver.run_cli(&["identity", "issue", "nodes", root, secret.to_str().unwrap()]);
+        driver.run_cli(&[
+            "access",
+            "identity",
+            "issue",
+            "nodes",
+            root,
+            secret.to_str().unwrap(),
+        ]);
         enter_own_namespace(&kubelet);
         let template = PodTemplate {
             kubelet,

@@ -178,7 +178,14 @@ pub async fn static_volumes_use_their_secret(driver: &TestController<'_>, node: 
     driver.write_file("data/train", "f", "tuesday").await;
     let file = driver.cluster.home().join("data.secret");
     let root = "--root=/kubernetes/data";
-    driver.run_cli(&["identity", "issue", "data", root, file.to_str().unwrap()]);
+    driver.run_cli(&[
+        "access",
+        "identity",
+        "issue",
+        "data",
+        root,
+        file.to_str().unwrap(),
+    ]);
     let request = |secret: &Path, subdirectory: &str, mode| {
         let mut request = node.stage_request("Static volume", mode);
         request.secrets = [("credential".into(), fs::read_to_string(secret).unwrap())].into();

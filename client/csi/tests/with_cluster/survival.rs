@@ -108,7 +108,7 @@ pub async fn writers_outlive_new_pods(driver: &TestController<'_>, node: &mut Te
     writer.await_progress().await;
 
     // Without `maxSurge`, the next pod comes after the old one has ended.
-    node.template.options = vec!["--linger=0"];
+    node.template.options = vec!["--linger=0s"];
     let mut old = replace(&mut node.mounts, node.template.start_pod("mounts").await);
     node.template.options.clear();
     old.process.send_signal(Signal::TERM);
@@ -230,7 +230,7 @@ pub async fn calls_fail_after_an_outage(driver: &TestController<'_>, node: &mut 
 
 pub async fn uninstall_stores_and_unmounts(driver: &TestController<'_>, node: &mut TestNode) {
     node.mounts.process.kill_now();
-    node.template.options = vec!["--linger=1"];
+    node.template.options = vec!["--linger=1s"];
     node.mounts = node.template.start_pod("mounts").await;
     let volume = node.provide_volume(driver, "e").await;
     let mut file = File::options()

@@ -12,12 +12,12 @@ use fuser::{
     ReplyEntry, ReplyXattr,
 };
 
-use crate::attr::file_type;
-use crate::attr::{SeenAttributes, file_attr, to_inode, to_node};
-use crate::directory::ListedEntry;
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
+use crate::kernel::attr::file_type;
+use crate::kernel::attr::{SeenAttributes, file_attr, to_inode, to_node};
+use crate::kernel::errno::{Errno, FsResult};
 use crate::ops::OpenedFile;
+use crate::tables::directory::ListedEntry;
 
 /// Block size of `statfs`, in bytes.
 pub(crate) const STATFS_BYTES: u32 = 4096;

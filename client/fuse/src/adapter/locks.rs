@@ -9,8 +9,8 @@ use fuser::{FileHandle, LockOwner, ReplyEmpty, ReplyLock, Request};
 use super::FuseAdapter;
 use super::answers::answer_empty;
 use super::tasks::RequestSubject;
-use crate::errno::{Errno, FsResult};
-use crate::mount_metrics::MountOperation as Op;
+use crate::kernel::errno::{Errno, FsResult};
+use crate::mount::metrics::MountOperation as Op;
 use crate::takeover::LockWaiter;
 
 /// A lock as the kernel describes it, without its kind.

@@ -27,15 +27,15 @@ use fuser::{
 use tokio::runtime::Handle;
 use tokio_util::task::TaskTracker;
 
-use crate::attr::{file_type, new_time, to_inode};
-use crate::directory::ListedEntry;
-use crate::errno::Errno;
 use crate::file_system::FileSystem;
-use crate::interrupts::RequestInterrupts;
-use crate::kernel_link::QUEUE_MARKER;
-use crate::mount_metrics::MountOperation as Op;
+use crate::kernel::attr::{file_type, new_time, to_inode};
+use crate::kernel::errno::Errno;
+use crate::kernel::interrupts::RequestInterrupts;
+use crate::kernel::link::QUEUE_MARKER;
+use crate::kernel::xattrs;
+use crate::mount::metrics::MountOperation as Op;
 use crate::ops::{CopyRequest, SetattrRequest, WriteRequest};
-use crate::xattrs;
+use crate::tables::directory::ListedEntry;
 use locks::lock_of;
 use tasks::RequestSubject::{File, Nodes};
 use tasks::RequestTimer;

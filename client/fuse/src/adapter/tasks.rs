@@ -12,10 +12,10 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
 use super::FuseAdapter;
-use crate::attr::to_inode;
-use crate::caller::{Caller, OVERFLOW_ID, UNNAMED_ID};
 use crate::file_system::FileSystem;
-use crate::mount_metrics::{self, MountOperation as Op};
+use crate::kernel::attr::to_inode;
+use crate::kernel::caller::{Caller, OVERFLOW_ID, UNNAMED_ID};
+use crate::mount::metrics::{self, MountOperation as Op};
 
 /// Marks a request that a crashed daemon has read before: `FUSE_UNIQUE_RESEND`.
 const RESENT: u64 = 1 << 63;
@@ -42,7 +42,7 @@ impl RequestTimer {
 impl Drop for RequestTimer {
     fn drop(&mut self) {
         let (operation, process, took) = (self.0, self.1, self.2.elapsed());
-        mount_metrics::time_request(operation, took);
+        metrics::time_request(operation, took);
         eggs_trace::log_request(&operation, &format_args!("process {process}"), took);
     }
 }
@@ -75,7 +75,7 @@ impl FuseAdapter {
         };
         // The audit log has no line for these, and they are too frequent to ask for their user.
         let is_audited = !matches!(op, Op::Lookup | Op::Getattr | Op::Getxattr | Op::Statfs);
-        let (mut directory, thread) = (None, crate::process::describe_thread(who.pid));
+        let (mut directory, thread) = (None, crate::kernel::process::describe_thread(who.pid));
         let mut program = thread.map(|it| it.1);
         let (id, uid, touched) = match subject {
             RequestSubject::Nodes(nodes) => {

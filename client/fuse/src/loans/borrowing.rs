@@ -14,8 +14,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{HeldLoan, LoanState, LoanUse};
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
+use crate::kernel::errno::{Errno, FsResult};
 use crate::takeover::LedgerKey;
 use crate::takeover::LedgerRecord;
 
@@ -174,7 +174,7 @@ impl FileSystem {
         dir: InodeId,
         action: LentAction,
     ) -> Option<ChangeNumber> {
-        let (state, time) = (&mut *loan.state.lock(), crate::attr::now());
+        let (state, time) = (&mut *loan.state.lock(), crate::kernel::attr::now());
         let mut change = LentChange { dir, time, action };
         let is_full =
             change.made_directory().is_some() && state.core.directories().len() > DIRECTORIES_MAX;

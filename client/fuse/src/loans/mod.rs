@@ -24,7 +24,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::bugs::{MountBug, planted};
-use crate::errno::{Errno, FsResult};
+use crate::kernel::errno::{Errno, FsResult};
 use crate::takeover::{Ledger, LedgerKey, LedgerRecord};
 
 pub(crate) use borrowing::BorrowScope;
@@ -47,6 +47,8 @@ pub(crate) struct MountLoans {
     /// Signals that a batch has begun or was answered, or that a loan is gone.
     progress: Notify,
     ledger: Ledger,
+    /// Locked while the mount tells the registry of lost changes.
+    reporting: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Default)]
@@ -152,6 +154,7 @@ impl ChangeQueue for MountLoans {
 impl MountLoans {
     pub(crate) fn new(ledger: Ledger) -> Self {
         Self {
+            reporting: Arc::default(),
             tables: Mutex::default(),
             progress: Notify::new(),
             ledger,

@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use eggs_client::{ClientError, boot_time};
 use eggs_open_file::LOAN_RENEWAL;
+use eggs_proto::damage::{DataNews, RefusedWrite};
 use eggs_proto::shard::{LoanBatch, LoanStage};
 use eggs_proto::{InodeId, LEASE_MS, LOAN_CHANGES_MAX, ShardId};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{HeldLoan, LoanState};
-use crate::errno::Errno;
 use crate::file_system::FileSystem;
-use crate::mount_metrics;
+use crate::kernel::errno::Errno;
+use crate::mount::metrics;
 use crate::takeover::LedgerKey;
 
 /// How long a change waits for others to share its batch, unless a request waits for it.
@@ -117,9 +118,9 @@ impl FileSystem {
         }
     }
 
-    /// Reports lost changes of a directory in the log, in the metrics and to its next `fsync`.
+    /// Reports lost changes of a directory in the log, metrics and health, and to its next `fsync`.
     pub(crate) fn note_loss(&self, dir: InodeId, changes: usize, errno: Errno) {
-        mount_metrics::add_to(|all| &all.lost_changes, changes);
+        metrics::add_to(|all| &all.lost_changes, changes);
         tracing::warn!(
             %errno,
             "the last {changes} changes of {}/ were not stored, and its next fsync fails; \
@@ -127,6 +128,23 @@ impl FileSystem {
             self.path_of(dir)
         );
         self.loans.record_loss(dir, errno);
+        if let Ok(only_report) = self.loans.reporting.clone().try_lock_owned() {
+            let (client, news) = (
+                self.client.clone(),
+                DataNews::Refused(RefusedWrite::ChangesLost),
+            );
+            tokio::spawn(async move {
+                // The host may still be cut off.
+                while client
+                    .call_registry(news.clone())
+                    .await
+                    .is_err_and(|it| it.is_retryable())
+                {
+                    tokio::time::sleep(IDLE).await;
+                }
+                drop(only_report);
+            });
+        }
     }
 
     /// Waits until the loan is idle or wanted back. Then stops its operations, and lets the new

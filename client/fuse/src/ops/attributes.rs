@@ -8,11 +8,11 @@ use eggs_proto::{
 use fuser::INodeNo;
 
 use super::write::NewSize;
-use crate::attr::{SeenAttributes, mtime_change, now, to_inode, to_node};
-use crate::caller::Caller;
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::node::FileState;
+use crate::files::node::FileState;
+use crate::kernel::attr::{SeenAttributes, mtime_change, now, to_inode, to_node};
+use crate::kernel::caller::Caller;
+use crate::kernel::errno::{Errno, FsResult};
 
 /// What is to be changed.
 #[derive(Clone, Copy, Debug, Default)]

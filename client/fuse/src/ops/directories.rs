@@ -4,11 +4,11 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::{InodeId, InodeKind};
 use std::sync::Arc;
 
-use crate::attr::{SeenAttributes, created_attributes};
 use crate::bugs::{MountBug, planted};
-use crate::caller::Caller;
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
+use crate::kernel::attr::{SeenAttributes, created_attributes};
+use crate::kernel::caller::Caller;
+use crate::kernel::errno::{Errno, FsResult};
 
 impl FileSystem {
     /// Makes a directory.

@@ -7,9 +7,9 @@ use eggs_open_file::{WriteAccess, WriteMode};
 use eggs_proto::{EditPolicy, InodeId, Refusal};
 
 use crate::bugs::{MountBug, planted};
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::node::FileState;
+use crate::files::node::FileState;
+use crate::kernel::errno::{Errno, FsResult};
 
 /// The mount logs at most one refusal in this time.
 const LOG_PAUSE: Duration = Duration::from_secs(1);

@@ -14,12 +14,12 @@ use eggs_client::{FileReader, boot_time};
 use eggs_proto::shard::{LockRange, SetLocks};
 use eggs_proto::{Attributes, InodeId, LOCK_LEASE_MS, OPEN_NOTICE_MS};
 
-use crate::attr::SeenAttributes;
-use crate::attr::to_node;
 use crate::bugs::{MountBug, planted};
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::node::{FileNode, FileState, NodeView};
+use crate::files::node::{FileNode, FileState, NodeView};
+use crate::kernel::attr::SeenAttributes;
+use crate::kernel::attr::to_node;
+use crate::kernel::errno::{Errno, FsResult};
 
 /// The time between two looks at an open file.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);

@@ -9,10 +9,10 @@ use std::time::Duration;
 use eggs_proto::{EditPolicy, InodeId};
 use fuser::INodeNo;
 
-use crate::attr::to_inode;
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::node::FileNode;
+use crate::files::node::FileNode;
+use crate::kernel::attr::to_inode;
+use crate::kernel::errno::{Errno, FsResult};
 
 /// With this many closed files that cannot be stored, the mount opens no file for writing.
 const STRANDED_MAX: usize = 1024;

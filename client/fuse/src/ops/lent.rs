@@ -12,15 +12,15 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{FinishedFile, Replace};
 use eggs_proto::{ContentStamp, InodeId};
 
-use crate::attr::to_node;
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
+use crate::files::node::{FileNode, FileState};
+use crate::files::quota_claims::QuotaClaim;
+use crate::files::store::new_attributes;
+use crate::kernel::attr::to_node;
+use crate::kernel::errno::{Errno, FsResult};
+use crate::kernel::xattrs::copy_xattrs;
 use crate::loans::BorrowScope;
 use crate::loans::{LENT_FILE_BYTES_MAX, LENT_OPEN_MAX, LentFile, LoanUse};
-use crate::node::{FileNode, FileState};
-use crate::quota_claims::QuotaClaim;
-use crate::store::new_attributes;
-use crate::xattrs::copy_xattrs;
 
 impl FileSystem {
     /// Borrows the directory of a name that is free.
@@ -105,7 +105,7 @@ impl FileSystem {
         let is_removed = self.names.lock().is_removed(to_node(dir));
         (!is_removed && self.may_borrow(dir).await.ok()?).then_some(())?;
         let used = self.borrow_directory(dir, BorrowScope::Directory).await?;
-        let now = NewTime::At(crate::attr::now());
+        let now = NewTime::At(crate::kernel::attr::now());
         for time in [&mut change.mtime, &mut change.atime] {
             *time = time.map(|it| if it == NewTime::Now { now } else { it });
         }

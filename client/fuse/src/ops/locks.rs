@@ -13,11 +13,11 @@ use eggs_proto::{InodeId, LOCK_RENEW_MS, Refusal};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::bugs::{MountBug, planted};
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::interrupts::InterruptWatch;
-use crate::locks::LockedRanges;
-use crate::node::FileNode;
+use crate::files::node::FileNode;
+use crate::kernel::errno::{Errno, FsResult};
+use crate::kernel::interrupts::InterruptWatch;
+use crate::tables::locks::LockedRanges;
 use crate::takeover::{LedgerKey, LedgerRecord};
 
 /// The first pause between two attempts to get a lock that another host has. Pauses double.

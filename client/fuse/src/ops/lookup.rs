@@ -7,12 +7,12 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::{Attributes, InodeId, InodeKind};
 use fuser::INodeNo;
 
-use crate::attr::{SeenAttributes, to_inode, to_node};
 use crate::bugs::{MountBug, planted};
-use crate::caller::Caller;
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::node::FileNode;
+use crate::files::node::FileNode;
+use crate::kernel::attr::{SeenAttributes, to_inode, to_node};
+use crate::kernel::caller::Caller;
+use crate::kernel::errno::{Errno, FsResult};
 
 impl FileSystem {
     /// The inode of a name. A new file of this mount comes before what other clients see.

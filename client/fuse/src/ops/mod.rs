@@ -1,6 +1,7 @@
 //! One module per kind of request.
 
 mod attributes;
+pub(crate) mod cluster;
 mod directories;
 mod edit_policy;
 mod follow;

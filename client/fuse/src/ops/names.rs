@@ -13,11 +13,11 @@ use eggs_proto::{InodeId, QuotaCharge};
 use fuser::INodeNo;
 
 use super::open::placeholder_name;
-use crate::attr::{SeenAttributes, created_attributes, to_node};
-use crate::caller::Caller;
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::node::{FileNode, LockedFile};
+use crate::files::node::{FileNode, LockedFile};
+use crate::kernel::attr::{SeenAttributes, created_attributes, to_node};
+use crate::kernel::caller::Caller;
+use crate::kernel::errno::{Errno, FsResult};
 
 impl FileSystem {
     /// Makes a symlink. A named pipe, a socket or a device is one with its kind in the mode, and

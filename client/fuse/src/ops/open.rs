@@ -11,15 +11,15 @@ use fuser::{FopenFlags, INodeNo};
 use futures::future::OptionFuture;
 
 use super::write::NewSize;
-use crate::attr::{SeenAttributes, created_attributes, to_inode, to_node};
 use crate::bugs::{MountBug, planted};
-use crate::caller::Caller;
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::handles::FileHandle;
+use crate::files::node::{FileNode, FileState, LockedFile, require_loaded};
+use crate::files::quota_claims::QuotaClaim;
+use crate::kernel::attr::{SeenAttributes, created_attributes, to_inode, to_node};
+use crate::kernel::caller::Caller;
+use crate::kernel::errno::{Errno, FsResult};
 use crate::loans::LentFile;
-use crate::node::{FileNode, FileState, LockedFile, require_loaded};
-use crate::quota_claims::QuotaClaim;
+use crate::tables::handles::FileHandle;
 use crate::takeover::HandleStanding;
 
 /// A new file that is still open after this time keeps other hosts from removing its directory.

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use eggs_client::{CacheAction, CacheReply, CacheRequest, SeekTarget};
 
-use crate::caller::Caller;
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::mount_metrics;
-use crate::node::{FileNode, FileState, LockedFile};
+use crate::files::node::{FileNode, FileState, LockedFile};
+use crate::kernel::caller::Caller;
+use crate::kernel::errno::{Errno, FsResult};
+use crate::mount::metrics;
 
 impl FileSystem {
     /// Reads from an open file.
@@ -47,7 +47,7 @@ impl FileSystem {
             }
             read => read?,
         };
-        mount_metrics::add_to(|all| &all.read_bytes, bytes.len());
+        metrics::add_to(|all| &all.read_bytes, bytes.len());
         Ok(bytes)
     }
 

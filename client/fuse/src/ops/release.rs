@@ -5,13 +5,13 @@ use std::sync::Arc;
 use eggs_open_file::{LockRequest, OpenFile, TableOwner};
 use eggs_proto::shard::{LockKind, LockRange, LockSpace};
 
-use crate::attr::SeenAttributes;
 use crate::bugs::{MountBug, planted};
-use crate::caller::Caller;
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::mount_metrics;
-use crate::node::{FileNode, require_loaded};
+use crate::files::node::{FileNode, require_loaded};
+use crate::kernel::attr::SeenAttributes;
+use crate::kernel::caller::Caller;
+use crate::kernel::errno::{Errno, FsResult};
+use crate::mount::metrics;
 
 impl FileSystem {
     /// A process closes one descriptor of an open file, and waits. That also ends its record locks.
@@ -101,7 +101,8 @@ impl FileSystem {
                 match self.settle_file(node, file).await {
                     Ok(mut file) => {
                         // An open that is under way must not take the old number for the file.
-                        let has_moved = crate::attr::to_inode(node.id) != Ok(file.attributes.inode);
+                        let has_moved =
+                            crate::kernel::attr::to_inode(node.id) != Ok(file.attributes.inode);
                         if has_moved || file.core.is_nameless() {
                             let gone = SeenAttributes::open(node.id, file.attributes);
                             self.names.lock().note_attributes(&gone);
@@ -111,7 +112,7 @@ impl FileSystem {
                     Err(errno) => {
                         unreported.inspect(|dir| self.note_loss(*dir, 1, errno));
                         if !self.settings.gateway || self.keep_stranded(node.id).is_err() {
-                            mount_metrics::add_to(|all| &all.lost_files, 1);
+                            metrics::add_to(|all| &all.lost_files, 1);
                         }
                         if let Some(file) = &mut *node.lock_slot().await {
                             file.closing = None;

@@ -11,12 +11,12 @@ use eggs_proto::{AttributeChange, FILE_BYTES_MAX, NewTime, PAGE_BYTES};
 use futures::future::OptionFuture;
 
 use super::read::read_within;
-use crate::attr::mtime_change;
-use crate::caller::Caller;
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::mount_metrics;
-use crate::node::{FileNode, FileState, LockedFile, require_loaded};
+use crate::files::node::{FileNode, FileState, LockedFile, require_loaded};
+use crate::kernel::attr::mtime_change;
+use crate::kernel::caller::Caller;
+use crate::kernel::errno::{Errno, FsResult};
+use crate::mount::metrics;
 
 /// Largest write request, in bytes; the kernel's own limit.
 pub(crate) const WRITE_BYTES_MAX: u32 = 1 << 20;
@@ -103,7 +103,7 @@ impl FileSystem {
             self.store_appends_soon(node, &mut file);
         }
         drop(self.settle_file(node, file).await?);
-        mount_metrics::add_to(|all| &all.written_bytes, len as usize);
+        metrics::add_to(|all| &all.written_bytes, len as usize);
         // The kernel drops these pages before a write that bypasses them, but not always after it.
         if write.owner.is_some() && node.may_have_pages() {
             node.view.lock().was_read &= is_full; // a further part of the call may follow

@@ -6,11 +6,11 @@ use eggs_proto::{AclKind, PosixAcl, Xattr, XattrMode, XattrName};
 use fuser::INodeNo;
 
 use super::SetattrRequest;
-use crate::caller::Caller;
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::node::LockedFile;
-use crate::xattrs::{self, encode_list};
+use crate::files::node::LockedFile;
+use crate::kernel::caller::Caller;
+use crate::kernel::errno::{Errno, FsResult};
+use crate::kernel::xattrs::{self, encode_list};
 
 impl FileSystem {
     /// The value of an extended attribute.

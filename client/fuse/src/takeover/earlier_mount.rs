@@ -10,11 +10,11 @@ use fuser::InitFlags;
 
 use super::records::LedgerRecord;
 use super::{DescriptorStore, Ledger, MountHeader, StateFile};
-use crate::device::FuseDevice;
 use crate::file_system::{FileSystem, MountSettings};
-use crate::kernel_link::KernelLink;
+use crate::kernel::device::FuseDevice;
+use crate::kernel::link::KernelLink;
+use crate::mount::point::abort_mount;
 use crate::mount::{Mount, MountPlan};
-use crate::mount_point::abort_mount;
 
 /// The names in the store. That of the device ends with the generation that has opened it.
 const DEVICE_NAME: &str = "fuse-";

@@ -17,11 +17,11 @@ use super::state::{HandedFile, MountState, STATE_FORMAT};
 use super::{
     HandleRecord, HandleStanding, KernelOffer, LedgerRecord, LockWaiter, MountHeader, NodeRecord,
 };
-use crate::attr::SeenAttributes;
-use crate::caller::Caller;
-use crate::names::NameTable;
-use crate::node::FileState;
+use crate::files::node::FileState;
+use crate::kernel::attr::SeenAttributes;
+use crate::kernel::caller::Caller;
 use crate::samples::{attributes, place};
+use crate::tables::names::NameTable;
 
 const FILE: InodeId = InodeId::new(InodeKind::File, ShardId(1), 2);
 const ACCESS: WriteAccess = WriteAccess::unrestricted(EditPolicy::Append, WriteMode::ReadWrite);

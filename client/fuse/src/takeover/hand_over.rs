@@ -10,10 +10,10 @@ use tokio_util::task::TaskTracker;
 
 use super::StateFile;
 use super::state::{HandedFile, MountState};
-use crate::content::COPY_BYTES;
-use crate::errno::FsResult;
 use crate::file_system::FileSystem;
-use crate::node::{FileNode, FileState, LockedFile, WAIT_MAX};
+use crate::files::content::COPY_BYTES;
+use crate::files::node::{FileNode, FileState, LockedFile, WAIT_MAX};
+use crate::kernel::errno::FsResult;
 
 /// How often the daemon looks whether its requests have ended.
 const POLL: Duration = Duration::from_millis(2);

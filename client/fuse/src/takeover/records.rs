@@ -6,7 +6,7 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::{Attributes, ContentStamp, Cookie, InodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::node::FileState;
+use crate::files::node::FileState;
 
 /// The format of the ledger. A daemon cannot take over a mount with another one, so a change costs
 /// every user an unmount. The capabilities in `kernel_options` are part of it.

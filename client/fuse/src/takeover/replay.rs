@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 
 use super::{KernelOffer, LockWaiter};
 use crate::adapter::{FuseAdapter, lock_type};
-use crate::device::FuseDevice;
+use crate::kernel::device::FuseDevice;
 
 const FUSE_FORGET: u32 = 2;
 const FUSE_GETXATTR: u32 = 22;

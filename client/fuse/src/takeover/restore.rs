@@ -14,14 +14,14 @@ use futures::future::join_all;
 use super::records::WritersFate;
 use super::state::{HandedFile, MountState};
 use super::{HandleRecord, HandleStanding, LedgerKey, LedgerRecord, NodeRecord, StateFile};
-use crate::attr::{SeenAttributes, to_inode};
-use crate::content::COPY_BYTES;
-use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::handles::FileHandle;
-use crate::mount_metrics;
-use crate::node::{FileNode, FileState};
-use crate::spool::SpoolFile;
+use crate::files::content::COPY_BYTES;
+use crate::files::node::{FileNode, FileState};
+use crate::files::spool::SpoolFile;
+use crate::kernel::attr::{SeenAttributes, to_inode};
+use crate::kernel::errno::{Errno, FsResult};
+use crate::mount::metrics;
+use crate::tables::handles::FileHandle;
 
 /// How long programs wait for the drafts of a crashed daemon to end. Their deadline ends them, too.
 const DRAFTS_WAIT: Duration = Duration::from_secs(5);
@@ -203,7 +203,7 @@ impl FileSystem {
             return self.ledger.remove(LedgerKey::Node(id.0));
         };
         if has_lost {
-            mount_metrics::add_to(|all| &all.lost_files, 1);
+            metrics::add_to(|all| &all.lost_files, 1);
             tracing::warn!(file = %inode, "unsaved content is lost, so its programs get an error");
         }
         let Some(file) = file else {

@@ -15,10 +15,10 @@ use eggs_proto::shard::FilePlace;
 use eggs_proto::{ContentStamp, InodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::errno::{Errno, FsResult};
-use crate::names::NameTable;
-use crate::node::FileState;
-use crate::spool::SpoolFile;
+use crate::files::node::FileState;
+use crate::files::spool::SpoolFile;
+use crate::kernel::errno::{Errno, FsResult};
+use crate::tables::names::NameTable;
 
 /// The format of the file and of all types in it. With another one, the next daemon acts as after a
 /// crash.

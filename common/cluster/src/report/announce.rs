@@ -97,7 +97,7 @@ pub enum AnnounceEnd {
 fn wrong_level(program: &ProgramVersion, level: FeatureLevel, install: &str) -> String {
     let ProgramVersion { version, levels } = program;
     let finish = if level < levels.oldest {
-        " there, type `eggscli upgrade finish`, and only then install this one"
+        " there, type `eggscli meta upgrade finish`, and only then install this one"
     } else {
         " or a newer one"
     };
@@ -336,7 +336,7 @@ mod tests {
                    3.0 or a newer one";
         assert_eq!(end(1, 2), old);
         assert!(end(4, 5).ends_with(
-            "install version 3.0 there, type `eggscli upgrade finish`, and only then install this one"
+            "install version 3.0 there, type `eggscli meta upgrade finish`, and only then install this one"
         ));
     }
 

@@ -96,6 +96,8 @@ pub enum RefusedWrite {
     },
     /// The cluster map showed room, but the disks refused the blocks or did not answer.
     DisksFailed,
+    /// A mount could not store changes that it had acknowledged under `durability fsync`.
+    ChangesLost,
 }
 
 impl RefusedWrite {

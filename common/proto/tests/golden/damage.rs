@@ -61,8 +61,8 @@ fn data_news_is_pinned() {
     );
     let scheme = Scheme { data: 1, parity: 2 };
     pin!(
-        RefusedWrite[NoRoom, DisksFailed],
-        [RefusedWrite::NoRoom { scheme, block_bytes: 3 }, RefusedWrite::DisksFailed],
+        RefusedWrite[NoRoom, DisksFailed, ChangesLost],
+        [RefusedWrite::NoRoom { scheme, block_bytes: 3 }, RefusedWrite::DisksFailed, RefusedWrite::ChangesLost],
         expect![[r#"
             NoRoom 00010203
             DisksFailed 01

@@ -95,7 +95,7 @@ fn shard_replies_are_pinned() {
             Committed, LockConflict, Recall, Watched,
             Owners, Sorted, Lent,
             Snapshot, Frozen, Catalog, Snapshots, FrozenInodes, FrozenEntries, HeldSpace, Quotas,
-            Removed, Renamed, Ancestors, Granted, ManyLeased, Quiet, Images, HoldingFiles,
+            Removed, Renamed, Ancestors, Granted, ManyLeased, Quiet, Images, HoldingFiles, Settled,
         ],
         [
             ShardReply::Done,
@@ -170,6 +170,7 @@ fn shard_replies_are_pinned() {
             ShardReply::Quiet(vec![shard::QuietShard { shard: eggs_proto::ShardId(3), applied: 4 }]),
             ShardReply::Images(Default::default()),
             ShardReply::HoldingFiles(vec![shard::HoldingFile { tree: DIR, frozen: FILE }]),
+            ShardReply::Settled(shard::DraftSuccessor(Some(FILE))),
         ],
         expect![[r#"
             Done 00
@@ -301,7 +302,7 @@ fn shard_message_parts_are_pinned() {
             ReleaseAction::RemoveDeleted,
             ReleaseAction::SetLink { file: FILE },
             ReleaseAction::KeepLinked,
-            ReleaseAction::SetAside { file: FILE },
+            ReleaseAction::SetAside { file: FILE, successor: Some(FILE) },
         ],
         expect![[r#"
             Keep 00

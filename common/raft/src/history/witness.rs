@@ -10,19 +10,12 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::runs::StoreRuns;
-use crate::fatal::FaultReporter;
+use crate::fatal::{FatalFault, FaultReporter};
 
-/// Part of the fault that ends a process with a reset store.
-const WAS_RESET: &str = "was reset to an older copy";
 /// Most peers whose positions a process remembers.
 const PEERS_MAX: usize = 8192;
 /// For this long after it has learned of the reset of a peer, a replica gives up no entry.
 const DOUBT: Duration = Duration::from_secs(60);
-
-/// True if the fault that ended a node was the reset of its store.
-pub fn is_reset(reason: &str) -> bool {
-    reason.contains(WAS_RESET)
-}
 
 /// How a store compares with a position that another process has seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -158,10 +151,10 @@ impl ResetWitness {
             return ResetVerdict::ResetEarlier;
         }
         state.is_reset = true;
-        self.fatal.report_fault(format!(
-            "this store {WAS_RESET}: it lacks batch {}, which {by} has seen; the next start rebuilds it",
+        self.fatal.report_fault(FatalFault::Reset(format!(
+            "this store was reset to an older copy: it lacks batch {}, which {by} has seen; the next start rebuilds it",
             lost.batch
-        ));
+        )));
         ResetVerdict::Reset
     }
 
@@ -226,7 +219,7 @@ mod tests {
     fn started() -> ResetWitness {
         let mut past = RecordedPast::default();
         past.runs.begin_run(7, 0);
-        ResetWitness::new(past, 10, FaultReporter::new())
+        ResetWitness::new(past, 10, FaultReporter::default())
     }
 
     fn sync(witness: &ResetWitness, batch: u64) {

@@ -173,14 +173,14 @@ impl Node {
     }
 
     /// Resolves with a description when a fault must end this process.
-    pub async fn wait_fatal(&self) -> String {
+    pub async fn wait_fatal(&self) -> crate::FatalFault {
         self.shared.fatal.wait().await
     }
 
     /// Ends this process because of a fault outside of its replicas. [`Node::wait_fatal`] reports
     /// it.
     pub fn report_fatal(&self, why: &str) {
-        self.shared.fatal.report_fault(why);
+        self.shared.fatal.report_fault(why.to_owned());
     }
 
     fn stop_side_tasks(&self) -> bool {

@@ -62,7 +62,7 @@ impl NodeBuilder {
         transport: Arc<dyn Transport>,
     ) -> Result<Self, StartError> {
         let raft = raft_config(&config.timing, &config.limits)?;
-        let fatal = FaultReporter::new();
+        let fatal = FaultReporter::default();
         let (on_disk, fatal_there) = (config.clone(), fatal.clone());
         let opened = spawn_blocking(move || open_stores(&on_disk, &fatal_there));
         let (log, state) = opened

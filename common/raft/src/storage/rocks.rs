@@ -13,7 +13,6 @@ use rocksdb::{
 use eggs_machine::{REPLIES, REPLY_TABLES};
 use rustix::process::{Resource, getrlimit};
 
-use crate::node::scrub::DIFFERS;
 use crate::storage::state::FILES_WHEN_BUSY;
 use crate::{Limits, StartError};
 
@@ -48,12 +47,6 @@ impl StoreKind {
             Self::State => "state",
         }
     }
-}
-
-/// True if the fault that ended a node was a corrupt store. Only the text of the error is left when
-/// a node ends, so this looks for RocksDB's words.
-pub fn is_bit_rot(reason: &str) -> bool {
-    reason.contains("Corruption: ") || reason.contains(DIFFERS)
 }
 
 /// An open store. No other open touches its directory until the store has closed.
@@ -327,8 +320,9 @@ mod tests {
         let db = open().unwrap();
         let error = db.get(0u32.to_be_bytes()).unwrap_err();
         assert!(crate::storage::kv::is_corruption(&error));
-        let fault = eggs_machine::Fault::Store(error.into_string());
-        assert!(is_bit_rot(&fault.to_string()));
+        let fault =
+            crate::FatalFault::of_store("a read", &crate::storage::state::view::store_fault(error));
+        assert!(matches!(fault, crate::FatalFault::Corrupt(_)));
         drop(db);
         // RocksDB reads the manifest when it opens the store.
         let current = fs::read_to_string(dir.path().join("CURRENT")).unwrap();
@@ -337,8 +331,10 @@ mod tests {
         bytes[20] ^= 1;
         fs::write(&list, bytes).unwrap();
         assert!(open().err().unwrap().is_lost());
-        assert!(!is_bit_rot(
-            "write to the log failed: IO error: No space left on device"
+        let full = eggs_machine::Fault::Store("No space left on device".into());
+        assert!(matches!(
+            crate::FatalFault::of_store("a write", &full),
+            crate::FatalFault::Other(_)
         ));
     }
 }

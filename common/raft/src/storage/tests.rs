@@ -53,7 +53,7 @@ impl StoreBuilder<TypeConfig, GroupLog, GroupMachine, tempfile::TempDir> for Tes
         &self,
     ) -> Result<(tempfile::TempDir, GroupLog, GroupMachine), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
-        let (limits, fatal) = (Limits::default(), FaultReporter::new());
+        let (limits, fatal) = (Limits::default(), FaultReporter::default());
         let memory = SharedMemory::new(&limits);
         let log = LogDb::open(dir.path(), &limits, &memory, &fatal).unwrap();
         let state = StateDb::open(dir.path(), &TABLES, &limits, &memory).unwrap();

@@ -1,5 +1,5 @@
 //! Crash tests: real replicas on simulated disks that crash at every write, with a lossy network.
-//! No acknowledged command may be lost. Run them with `make raft-crash`.
+//! No acknowledged command may be lost. Run them with `make test STAGES=raft-crash`.
 //!
 //! Each seed repeats exactly. A failure prints the command for it, with `CRASH_SEED=N`.
 #![allow(clippy::unwrap_used)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::replicas::TroubleKind;
-use eggs_raft::{Node, is_reset};
+use eggs_raft::{FatalFault, Node};
 
 use crate::common::{Cluster, copy, counter, eventually, node_id, within};
 
@@ -69,7 +69,7 @@ async fn stale_peer_stops_a_node_that_was_reset() {
 
     let reset = node(&cluster, RESET);
     let reason = tokio::time::timeout(Duration::from_secs(20), reset.wait_fatal()).await;
-    assert!(is_reset(&reason.unwrap()));
+    assert!(matches!(reason, Ok(FatalFault::Reset(_))));
     // It runs on here, and must not vote.
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert!(!(0..GROUPS).any(|group| cluster.group(STALE, group).is_leader()));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::GroupId;
-use eggs_raft::{Limits, Node, is_bit_rot};
+use eggs_raft::{FatalFault, Limits, Node};
 
 use crate::common::{Cluster, Load, TABLE, TIMING};
 
@@ -35,8 +35,9 @@ fn node(cluster: &Cluster, index: u32) -> Arc<Node> {
 async fn ends_alone(cluster: &Cluster, index: u32) -> String {
     let ending = node(cluster, index);
     let reason = tokio::time::timeout(BOUND, ending.wait_fatal()).await;
-    let reason = reason.expect("it is found");
-    assert!(is_bit_rot(&reason), "{reason}");
+    let Ok(FatalFault::Corrupt(reason)) = reason else {
+        panic!("{reason:?}")
+    };
     for other in (0..3).filter(|other| *other != index) {
         let other = node(cluster, other);
         let fine = tokio::time::timeout(Duration::from_millis(500), other.wait_fatal()).await;

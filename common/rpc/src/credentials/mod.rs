@@ -94,7 +94,7 @@ impl Credentials {
         }
         tracing::warn!(
             %node,
-            "this process was given the cluster secret; `eggscli secret issue` makes a credential of its own"
+            "this process was given the cluster secret; `eggscli access secret issue` makes a credential of its own"
         );
         // No date enters the claims, because the clock of this host may be wrong.
         let operator = read.current();

@@ -76,7 +76,7 @@ impl CertifiedKey {
         );
         let blocks =
             pem::encode_many_config(&blocks, EncodeConfig::new().set_line_ending(LineEnding::LF));
-        format!("# EggsFS credential: see `eggscli secret show`. Keep it secret.\n{blocks}")
+        format!("# EggsFS credential: see `eggscli access secret show`. Keep it secret.\n{blocks}")
     }
 
     /// Parses the content of a secret file.

@@ -74,7 +74,7 @@ fn take_field<'a>(bytes: &mut &'a [u8], number: u8) -> Option<&'a [u8]> {
 }
 
 #[tokio::test]
-#[ignore = "needs the feature eggs-trace/otlp: make otlp-test"]
+#[ignore = "needs the feature eggs-trace/otlp: make test STAGES=otlp-test"]
 async fn export_joins_client_and_server_in_one_trace() {
     let export = collect_export("parentbased_always_on").await;
     assert!(String::from_utf8_lossy(&export).contains("teapot"));

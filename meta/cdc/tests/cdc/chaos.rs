@@ -434,7 +434,7 @@ fn every_history_is_serializable_and_all_transactions_end() {
     for seed in eggs_seeds::SeededTest::Transactions.list_seeds(1..count + 1) {
         let result = std::panic::catch_unwind(|| Chaos::new(seed).run());
         let repeat = format!(
-            "seed {seed}; repeat: make unit ARGS=every_history SEED={}",
+            "seed {seed}; repeat: make test STAGES=unit ARGS=every_history SEED={}",
             seed - 1
         );
         match result {

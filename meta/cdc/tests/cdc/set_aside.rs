@@ -44,7 +44,10 @@ fn set_aside_only_turns_the_draft_into_an_old_version() {
     let old_version = world.versions(place.dir).remove(0);
     assert_eq!((old_version.inode, old_version.owned), (old, true));
     assert_eq!(old_version.key.name, place.name);
-    assert_eq!(old_version.key.created, old_version.removed);
+    assert!(
+        old_version.key.created < old_version.removed,
+        "it was shown"
+    );
     world.check_at_rest(std::slice::from_ref(&place));
 
     let (key, back) = (old_version.key, at(place.dir, "back"));

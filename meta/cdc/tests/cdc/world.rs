@@ -4,21 +4,17 @@ pub mod model;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eggs_cdc::{CdcAnswer, CdcCommand, CdcMachine, NextStep, StepOutcome};
-use eggs_machine::{Command, CommandHeader, Entry, MemoryStore, StateMachine, apply_entry};
+use eggs_cdc::{CdcAnswer, CdcCommand, NextStep, StepOutcome};
+use eggs_fixture::MemoryCluster;
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::fsck::Finding;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     CommitContent, CommittedFile, ContentChange, CreateFile, CreateTransient, DirectoryInfo,
-    KeepOld, LastContent, NewContent, NewDentry, NewTransient, OldVersion, Replace, ShardCall,
-    ShardChange, ShardQuery, ShardReply, ShardRequest, UndeleteFile, UnlinkFile,
+    KeepOld, LastContent, NewContent, NewDentry, NewTransient, OldVersion, Replace, ShardChange,
+    ShardQuery, ShardReply, UndeleteFile, UnlinkFile,
 };
-use eggs_proto::{
-    CallError, CallResult, ClusterMap, InodeId, Name, NewAttributes, QuotaRule, Refusal, RequestId,
-    ShardId, Time, decode,
-};
-use eggs_shard::{PrepareContext, QueryContext, ShardMachine};
+use eggs_proto::{InodeId, Name, NewAttributes, QuotaRule, Refusal, RequestId, ShardId};
 
 use model::Version;
 
@@ -33,17 +29,24 @@ pub const ATTRIBUTES: NewAttributes = NewAttributes {
 
 #[derive(Default)]
 pub struct World {
-    pub cdc: MemoryStore,
-    pub shards: BTreeMap<ShardId, MemoryStore>,
-    pub now: Time,
+    cluster: MemoryCluster,
     sequence: u64,
 }
 
-impl World {
-    pub fn tick(&mut self, ms: u64) {
-        self.now = self.now.plus_ms(ms);
+impl std::ops::Deref for World {
+    type Target = MemoryCluster;
+    fn deref(&self) -> &MemoryCluster {
+        &self.cluster
     }
+}
 
+impl std::ops::DerefMut for World {
+    fn deref_mut(&mut self) -> &mut MemoryCluster {
+        &mut self.cluster
+    }
+}
+
+impl World {
     pub fn next_id(&mut self) -> RequestId {
         self.sequence += 1;
         RequestId {
@@ -64,41 +67,8 @@ impl World {
         })
     }
 
-    pub fn command(&mut self, command: &CdcCommand) -> CdcAnswer {
-        let header = CommandHeader::at(self.now, None);
-        let body = command.encode();
-        let reply = apply(&CdcMachine, &mut self.cdc, Command { header, body });
-        CdcAnswer::decode(&reply).unwrap()
-    }
-
     pub fn pending(&self) -> Vec<NextStep> {
         eggs_cdc::pending_steps(&self.cdc, None, usize::MAX).unwrap()
-    }
-
-    /// Sends a change to its shard, as a server.
-    pub fn send(&mut self, call: &ShardCall) -> CallResult<ShardReply> {
-        let ShardRequest::Change { id, change, .. } = call.request.clone() else {
-            panic!("steps are changes")
-        };
-        let shard = call.shard;
-        let map = ClusterMap::default();
-        let context = PrepareContext {
-            cut_epoch: 0,
-            map: &map,
-            keys: &|_| None,
-            most_free: eggs_proto::MostFree::from_map(&map),
-            weights: &eggs_shard::DiskWeights::ALL_FULL,
-            entropy: [0; 32],
-            origin: PeerRole::Server,
-            now: self.now,
-        };
-        let store = self.shards.entry(shard).or_default();
-        let prepared = eggs_shard::prepare_command(shard, store, &context, change).unwrap();
-        let header = CommandHeader::at(self.now, Some(id));
-        let body = eggs_proto::encode(&prepared?);
-        let reply = apply(&ShardMachine { shard }, store, Command { header, body });
-        let reply: Result<ShardReply, Refusal> = decode(&reply).unwrap();
-        reply.map_err(CallError::Refused)
     }
 
     pub fn change(
@@ -108,19 +78,11 @@ impl World {
     ) -> Result<ShardReply, Refusal> {
         let change = change.into();
         let id = self.next_id();
-        let request = ShardRequest::change(id, change);
-        refusal_only(self.send(&ShardCall { shard, request }))
+        self.apply_change(shard, PeerRole::Server, Some(id), change)
     }
 
     pub fn query(&self, shard: ShardId, query: &ShardQuery) -> Result<ShardReply, Refusal> {
-        let context = QueryContext {
-            keys: &|_| None,
-            origin: PeerRole::Server,
-            now: self.now,
-        };
-        let empty = MemoryStore::default();
-        let store = self.shards.get(&shard).unwrap_or(&empty);
-        eggs_shard::answer_query(shard, store, &context, query).unwrap()
+        self.answer_query(shard, PeerRole::Server, self.now, query)
     }
 
     pub fn create_file(&mut self, entry: &EntryName) -> Result<InodeId, Refusal> {
@@ -288,32 +250,10 @@ impl World {
         found
     }
 
-    /// Drives all transactions to their ends, one step at a time.
-    pub fn drain(&mut self) {
-        for _ in 0..100_000 {
-            let pending = self.pending();
-            if pending.is_empty() {
-                return;
-            }
-            for step in pending {
-                self.tick(5);
-                let outcome = StepOutcome::from_answer(self.send(&step.shard_call())).unwrap();
-                self.report(&step, outcome);
-            }
-        }
-        panic!("transactions never end: {:?}", self.pending());
-    }
-
     /// Runs one transaction alone.
     pub fn run(&mut self, operation: CdcOperation) -> Result<Option<InodeId>, Refusal> {
         let id = self.next_id();
-        self.begin(id, operation.clone());
-        self.drain();
-        let outcome = match self.begin(id, operation) {
-            CdcAnswer::Finished { request, outcome } if request == id => outcome,
-            other => panic!("not finished: {other:?}"),
-        };
-        match outcome {
+        match self.run_transaction(id, operation) {
             eggs_cdc::TransactionOutcome::Done => Ok(None),
             eggs_cdc::TransactionOutcome::Made { dir } => Ok(Some(dir)),
             eggs_cdc::TransactionOutcome::Refused(refusal) => Err(refusal),
@@ -433,20 +373,6 @@ impl World {
             assert_eq!(violations, [], "on shard {shard}");
         }
     }
-}
-
-fn apply(machine: &dyn StateMachine, store: &mut MemoryStore, command: Command) -> Vec<u8> {
-    let commands = vec![command];
-    let mut applied = apply_entry(machine, store, &Entry { commands }).unwrap();
-    store.commit(&applied.changes);
-    applied.replies.remove(0)
-}
-
-fn refusal_only(answer: CallResult<ShardReply>) -> Result<ShardReply, Refusal> {
-    answer.map_err(|error| match error {
-        CallError::Refused(refusal) => refusal,
-        other => panic!("{other:?}"),
-    })
 }
 
 pub fn at(dir: InodeId, name: &str) -> EntryName {

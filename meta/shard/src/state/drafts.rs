@@ -16,8 +16,8 @@ use super::{
     shorten_note,
 };
 use crate::records::{
-    CacheOwner, CachedAttributes, DirectoryStatus, FileLifecycle, FileRecord, InodeRecord,
-    ReservedName, TransientState,
+    CachedAttributes, DirectoryStatus, FileLifecycle, FileRecord, InodeRecord, ReservedName,
+    TransientState,
 };
 use crate::result::OpResult;
 
@@ -237,8 +237,7 @@ impl ShardState<'_> {
         })
     }
 
-    /// Writes a file as an old version of a name. If the name refers to `successor`, the old
-    /// version gets the time since which it does.
+    /// Writes a file as an old version of a name.
     ///
     /// Returns the file if the name is on another shard. The file is an abandoned draft then.
     pub(super) fn keep_version(
@@ -254,13 +253,27 @@ impl ShardState<'_> {
             return Ok(Some(id));
         }
         let mut dir = OpenDirectory::open(self, place.dir)?;
-        let owner @ CacheOwner { hash, .. } = dir.cache_owner(&place.name);
+        let owner = dir.cache_owner(&place.name);
         file.lifecycle = FileLifecycle::NAMED;
         file.cache_owner = Some(owner);
         self.put_file(id, file)?;
+        self.enter_version(&mut dir, id, place, successor)?;
+        dir.close_untouched(self)?;
+        Ok(None)
+    }
+
+    /// Adds an old version to a name. If the name refers to `successor`, the old version gets the
+    /// time since which it does.
+    pub(crate) fn enter_version(
+        &mut self,
+        dir: &mut OpenDirectory,
+        id: InodeId,
+        place: &EntryName,
+        successor: Option<InodeId>,
+    ) -> OpResult<()> {
         let now = self.next_name_time(place.dir, &place.name)?;
         let mut key = VersionKey {
-            hash,
+            hash: place.name.hash_in(place.dir),
             name: place.name.clone(),
             created: now,
         };
@@ -274,8 +287,7 @@ impl ShardState<'_> {
         }
         let version = self.old_version(id, now);
         dir.set_version(self, &key, Some(version))?;
-        dir.close_untouched(self)?;
-        Ok(None)
+        Ok(())
     }
 
     fn abandoned_lifecycle(&self, place: &EntryName) -> FileLifecycle {

@@ -2,7 +2,7 @@
 //!
 //! The versions of a name are ordered and identified by their times. These are dates, and a date
 //! can step back. A name with times from before such a step continues after them, until
-//! `eggscli clock fix` moves them. All other names get the right date at once.
+//! `eggscli meta clock fix` moves them. All other names get the right date at once.
 //!
 //! **Invariant:** each change of a name has a later time than all times that the name has.
 

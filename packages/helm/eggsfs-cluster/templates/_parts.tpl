@@ -131,7 +131,7 @@ initContainers:
         for kind in {{ .names }}; do
             name=$kind$NUMBER
             if ! [ -e /issued/$name ]; then
-                echo "the Secret {{ .top.Release.Name }}-{{ .role }} lacks $name: add it, from eggscli secret issue" >&2
+                echo "the Secret {{ .top.Release.Name }}-{{ .role }} lacks $name: add it, from eggscli access secret issue" >&2
                 exit 1
             fi
             if ! [ -e $name ] || ! sha256sum /issued/$name | cmp -s - $name.issued; then

@@ -20,7 +20,7 @@ spec:
         {{- $port := add 7000 $index }}
         {{- $peers := include "cluster.peers" (dict "top" $ "port" $port) }}
         {{- /* A pod never starts without its volume, so an empty directory is a new volume. */}}
-        {{- $options := list (print "--listen=0.0.0.0:" $port) (print "--peers=" $peers) "--rebuild-empty-after=1" }}
+        {{- $options := list (print "--listen=0.0.0.0:" $port) (print "--peers=" $peers) "--rebuild-empty-after=1s" }}
         {{- include "cluster.server" (merge (dict "program" $program "http" (add 7080 $index) "options" $options) $pod) | nindent 8 }}
         {{- end }}
         {{- include "cluster.server" (merge (dict "program" "gc" "http" 7084 "options" list) $pod) | nindent 8 }}

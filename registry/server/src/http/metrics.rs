@@ -56,7 +56,10 @@ impl RegistryMetrics {
             .iter()
             .filter(|node| !node.down)
             .count();
-        let by_state = [("up", up), ("down", seen.shared.view.nodes.len() - up)];
+        let by_state = [
+            ("up", up),
+            ("down", map.current_nodes().count().saturating_sub(up)),
+        ];
         for (state, count) in by_state {
             self.nodes
                 .get_or_create(&[("state", state)])

@@ -203,7 +203,7 @@ async fn require_bound(cx: &RequestContext<'_>, node: NodeId) -> CallResult<()> 
     tracing::warn!(
         %node,
         "refused a process that belongs to another registry: this registry may have been created while \
-         the disks of the original were unmounted. If they are lost, start the registry with --found-anew"
+         the disks of the original were unmounted. If they are lost, start the registry with --force-new-registry"
     );
     Err(CallError::Refused(Refusal::NotFound))
 }

@@ -7,7 +7,7 @@ use eggs_proto::ProcessRole::{Gc, Shard};
 use eggs_proto::activity::LoadSources;
 use eggs_proto::activity::{LABEL_BYTES_MAX, to_label};
 use eggs_proto::clock::ClockSample;
-use eggs_proto::damage::DataNews;
+use eggs_proto::damage::{DataNews, RefusedWrite};
 use eggs_proto::registry::{
     ClockReading, DutyKind, GetClock, GetLoadSources, GetStorePosition, ListSnapshotDuties,
     ListWork, ReplaceSchemes, ReportClock, ReportMembers, ReportReplicas, ReportSchemes,
@@ -137,6 +137,13 @@ impl Operation for ReportWork {
 
 impl Operation for DataNews {
     const CALLER: Caller<Self> = Caller::Role(&[Shard, Gc]);
+
+    fn caller(&self) -> Caller<Self> {
+        match self {
+            Self::Refused(RefusedWrite::ChangesLost) => Caller::Anyone,
+            _of_servers => Self::CALLER,
+        }
+    }
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
         if !cx.read_state(|store| is_news(store, &self)).await? {

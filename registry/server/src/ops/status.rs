@@ -6,8 +6,7 @@ use eggs_host::read_error;
 use eggs_proto::CallResult;
 use eggs_proto::recovery::LastKnown;
 use eggs_proto::registry::{
-    GetDataStatus, GetHealth, GetLastKnown, GetUpgradeStatus, HealthReport, ListLostProcesses,
-    ListWork,
+    GetDataStatus, GetHealth, GetLastKnown, GetUpgradeStatus, ListLostProcesses, ListWork,
 };
 use eggs_registry_state::{
     ClusterView, check_health, data_status, lost_processes, observed_time, registry_without_quorum,
@@ -15,7 +14,7 @@ use eggs_registry_state::{
 };
 
 use crate::operation::{Caller, Operation, RequestContext};
-use crate::remedies::ProcessManager;
+use crate::remedies::spell_findings;
 use crate::view_cache::SharedView;
 
 /// The first page of the applied map, and whether this process reaches a quorum of the registry.
@@ -36,8 +35,7 @@ impl Operation for GetLastKnown {
             silent.dedup();
             findings.push(registry_without_quorum(&silent));
         }
-        ProcessManager::of_environment().adapt_remedies(&mut findings, &map);
-        let health = HealthReport::from_findings(findings);
+        let health = spell_findings(findings, &map);
         Ok(LastKnown { node, map, health })
     }
 }
@@ -49,9 +47,7 @@ impl Operation for GetHealth {
         let ready = cx.replica.group.wait_readable(cx.deadline).await;
         ready.map_err(read_error)?;
         let report = cx.replica.answer_from_view(|SharedView { view, .. }| {
-            let mut health = check_health(view);
-            ProcessManager::of_environment().adapt_remedies(&mut health.findings, &view.map);
-            health
+            spell_findings(check_health(view).findings, &view.map)
         });
         report.await
     }

@@ -16,10 +16,10 @@ use std::time::Duration;
 
 use eggs_proto::registry::{HealthFinding, HealthReport, Severity};
 use eggs_proto::{NodeId, ServiceState};
-use eggs_registry_state::{ClassTotals, ClusterTotals};
+use eggs_registry_state::{ClassTotals, ClusterTotals, Remedy};
 use serde::Serialize;
 
-use crate::remedies::ProcessManager;
+use crate::remedies::spell_findings;
 
 pub(crate) use event_list::EventPage;
 pub(crate) use fleet::{HostFleet, HostInventory};
@@ -107,6 +107,13 @@ impl AppliedState {
         let mut findings = eggs_registry_state::check_health(&self.shared.view).findings;
         // A leader commits every second, unless it has lost its majority.
         if self.leader.is_none() || (self.is_leader && self.age > OLD) {
+            let replicas = self
+                .shared
+                .view
+                .map
+                .groups
+                .get(usize::from(eggs_proto::GroupId::REGISTRY.0))
+                .filter(|it| !it.replicas.is_empty());
             findings.push(HealthFinding {
                 code: "REGISTRY_WITHOUT_LEADER".into(),
                 severity: match self.age < HANDOVER {
@@ -115,7 +122,9 @@ impl AppliedState {
                 },
                 what: "the registry has no leader".into(),
                 affects: "changes of the cluster map wait; an election takes about 3 s".into(),
-                remedy: format!("eggsrun --dir DIR status{}", eggs_registry_state::IF_LOST),
+                remedy: Remedy::RestoreQuorum(
+                    replicas.map_or(vec![self.node], |it| it.replicas.clone()),
+                ),
             });
         } else if self.age > OLD {
             findings.push(HealthFinding {
@@ -127,11 +136,10 @@ impl AppliedState {
                     self.age.as_secs()
                 ),
                 affects: "the status that this replica shows is outdated".into(),
-                remedy: format!("tail DIR/log/{}.log", self.node),
+                remedy: Remedy::ReadLog(self.node),
             });
         }
-        ProcessManager::of_environment().adapt_remedies(&mut findings, &self.shared.view.map);
-        HealthReport::from_findings(findings)
+        spell_findings(findings, &self.shared.view.map)
     }
 
     /// The health findings as JSON.
@@ -171,7 +179,13 @@ impl AppliedState {
             totals: TotalsJson::new(&ClusterTotals::from_map(&self.shared.view.map)),
             groups: GroupJson::all(&self.shared.view),
             domains: DomainJson::all(&self.shared.view, self.age_ms()),
-            nodes: self.shared.view.map.nodes.iter().map(show_node).collect(),
+            nodes: self
+                .shared
+                .view
+                .map
+                .current_nodes()
+                .map(show_node)
+                .collect(),
         }
     }
 

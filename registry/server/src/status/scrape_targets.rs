@@ -3,6 +3,7 @@
 
 use eggs_registry_state::ClusterView;
 use serde::Serialize;
+use std::collections::BTreeSet;
 
 use super::parts::program_name;
 
@@ -34,6 +35,11 @@ impl ScrapeTarget {
                 program: program_name(node.role()),
             },
         };
-        view.metrics.iter().map(target).collect()
+        let current = BTreeSet::from_iter(view.map.current_nodes().map(|it| it.node));
+        view.metrics
+            .iter()
+            .filter(|(node, _)| current.contains(node))
+            .map(target)
+            .collect()
     }
 }

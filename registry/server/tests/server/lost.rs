@@ -248,7 +248,10 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
     // A process that knows of the registry does not start without its store.
     let error = ends(fills_empty(&replicas, 0)).await;
     assert!(is_nothing_left(&error), "{error}");
-    assert!(error.to_string().contains("--found-anew"), "{error}");
+    assert!(
+        error.to_string().contains("--force-new-registry"),
+        "{error}"
+    );
     assert!(!dir.join("raft").exists(), "no replica has started");
     // A process that does not know of it founds a new one, which refuses processes of the first.
     replicas.start_one(0).await;

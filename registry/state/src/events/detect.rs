@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use eggs_machine::{Fault, StoreRead};
-use eggs_proto::registry::{HealthFinding, Severity, StateReason};
+use eggs_proto::registry::{Severity, StateReason};
 use eggs_proto::{BlockServiceId, Checksum, NodeId, ServiceState};
 
 use super::{ClusterEvent, EventKind, EventSubject, NEW_EVENTS_MAX, NewEvent, NotedCondition};
 use crate::ClusterView;
+use crate::health::HealthFinding;
 use crate::inventory::DeviceRecord;
 use crate::tables::{self, DEVICES, NOTED, TableKey};
 

@@ -1,7 +1,8 @@
 //! The age of the last backup of the metadata.
 
-use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::registry::Severity;
 
+use super::{HealthFinding, Remedy};
 use crate::{BACKUP_AGE_MS_MAX, ClusterView};
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -20,7 +21,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         affects: "everything works; losing all metadata replicas would lose every \
                   file that no backup contains"
             .into(),
-        remedy: "eggscli meta backup ~/eggsfs-backup --cluster-secret-file FILE".into(),
+        remedy: Remedy::OperatorCommand("meta backup ~/eggsfs-backup".into()),
     });
 }
 

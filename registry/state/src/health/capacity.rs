@@ -2,16 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use eggs_proto::registry::{HealthFinding, SchemeInUse, Severity};
+use eggs_proto::registry::{SchemeInUse, Severity};
 use eggs_proto::work::WorkKind;
-use eggs_proto::{Scheme, StorageClass};
+use eggs_proto::{NodeId, ProcessRole, Scheme, StorageClass};
 
 use super::data::resume_or;
 use super::services::{domains_of, silent_node};
+use super::{HealthFinding, Remedy};
 use crate::{ClassTotals, ClusterTotals, ClusterView, FillLevel, SchemeNeeds};
 
 /// The remedy if the policies of the root directory fit, so that another directory is the cause.
-const LIST_POLICIES: &str = "eggscli policy list";
+const LIST_POLICIES: &str = "policy list";
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let (totals, demands) = (&ClusterTotals::from_map(&view.map), &view.demands);
@@ -21,7 +22,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             severity: Severity::Down,
             what: "no disk has registered".into(),
             affects: "no file that is larger than a few KiB can be written".into(),
-            remedy: "eggsrun --dir DIR start blocks0".into(),
+            remedy: Remedy::StartProcess(NodeId::new(ProcessRole::Blocks, 0)),
         });
         return;
     }
@@ -31,15 +32,15 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             Some(of_class) => {
                 let is_too_wide = |scheme: Scheme| scheme.blocks() > of_class.domains_writable;
                 let remedy = || match silent_node(view, *class) {
-                    Some(node) => format!("eggsrun --dir DIR start {node}"),
+                    Some(node) => Remedy::StartProcess(node),
                     // There are enough, and some take no writes.
                     None if domains_of(view, *class) >= demand.widest.blocks() => {
-                        "eggscli disk list".into()
+                        Remedy::Command("disk list".into())
                     }
                     None if root.iter().any(|used| is_too_wide(used.scheme)) => {
                         fitting_policy(totals)
                     }
-                    None => LIST_POLICIES.into(),
+                    None => Remedy::Command(LIST_POLICIES.into()),
                 };
                 check_domains(*class, demand, of_class, remedy, findings);
             }
@@ -50,7 +51,11 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         let least = demands
             .get(class)
             .map_or(1, |demand| demand.hardest.blocks_min());
-        let remedy = resume_or(&view.data, WorkKind::Collect, "eggscli du /");
+        let remedy = resume_or(
+            &view.data,
+            WorkKind::Collect,
+            Remedy::Command("du /".into()),
+        );
         check_space(*class, least, of_class, remedy, findings);
     }
 }
@@ -69,32 +74,32 @@ fn missing_class(class: StorageClass, root: &BTreeSet<SchemeInUse>) -> HealthFin
              are refused; add such a disk, or change the policy"
         ),
         remedy: if root.iter().any(|used| used.class == class) {
-            format!("eggscli policy set / class {flash_max}")
+            Remedy::Command(format!("policy set / class {flash_max}"))
         } else {
-            LIST_POLICIES.into()
+            Remedy::Command(LIST_POLICIES.into())
         },
     }
 }
 
 /// The command that sets the safest scheme for which every class has enough failure domains.
-fn fitting_policy(totals: &ClusterTotals) -> String {
+fn fitting_policy(totals: &ClusterTotals) -> Remedy {
     let domains = totals.classes.values().map(|class| class.domains_writable);
     let rows = match domains.min().unwrap_or(0) {
         // No policy helps: the state of the disks says more.
-        0 => return "eggscli disk list".into(),
+        0 => return Remedy::Command("disk list".into()),
         few @ 1..=3 => format!("20M=1+{}", few - 1),
         some @ 4..=9 => format!("64K=1+2,20M={}+2", some - 2),
         more @ 10..=13 => format!("64K=1+3,20M={}+3", more - 3),
         _ => "64K=1+4,1M=4+4,20M=10+4".into(),
     };
-    format!("eggscli policy set / extent {rows}")
+    Remedy::Command(format!("policy set / extent {rows}"))
 }
 
 fn check_domains(
     class: StorageClass,
     demand: &SchemeNeeds,
     totals: &ClassTotals,
-    remedy: impl Fn() -> String,
+    remedy: impl Fn() -> Remedy,
     findings: &mut Vec<HealthFinding>,
 ) {
     let (full, least) = (demand.widest.blocks(), demand.hardest.blocks_min());
@@ -128,7 +133,7 @@ fn check_space(
     class: StorageClass,
     least: usize,
     totals: &ClassTotals,
-    remedy: String,
+    remedy: Remedy,
     findings: &mut Vec<HealthFinding>,
 ) {
     let healthy = totals.domains_writable;

@@ -3,9 +3,10 @@
 
 use eggs_proto::CLOCK_SKEW_MS_MAX;
 use eggs_proto::clock::ClockSkew;
-use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::registry::Severity;
 
 use super::words::{show_count, show_list};
+use super::{HealthFinding, Remedy};
 use crate::ClusterView;
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -26,7 +27,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         affects: "such a process uses the date of the cluster; mounts on its host \
                   give files wrong dates"
             .into(),
-        remedy: "eggscli clock status".into(),
+        remedy: Remedy::Command("meta clock status".into()),
     });
 }
 
@@ -42,6 +43,6 @@ fn future_dates(view: &ClusterView) -> Option<HealthFinding> {
         affects: "no data are lost; if the clocks are wrong now, correct them instead \
                   of the dates"
             .into(),
-        remedy: "eggscli clock fix --cluster-secret-file FILE".into(),
+        remedy: Remedy::OperatorCommand("meta clock fix".into()),
     })
 }

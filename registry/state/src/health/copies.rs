@@ -1,10 +1,11 @@
 //! Checks for copies of processes and disks, and for disks that are missing, moved or behind.
 
 use eggs_proto::location::DiskReview;
-use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::registry::Severity;
 use eggs_proto::{ProcessRole, SHARD_COUNT};
 
 use super::words::{show_count, show_list};
+use super::{HealthFinding, Remedy};
 use crate::ClusterView;
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -18,7 +19,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             affects: "files may survive fewer losses until the collector has spread their \
                       blocks again"
                 .into(),
-            remedy: "eggscli gc damaged".into(),
+            remedy: Remedy::Command("gc damaged".into()),
         }),
     );
     findings.extend(
@@ -27,7 +28,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             severity: Severity::Degraded,
             what: format!("disks have lost blocks, or were rolled back or cloned: {disks}"),
             affects: "files may lack blocks until the collector has rebuilt them".into(),
-            remedy: "eggscli gc status".into(),
+            remedy: Remedy::Command("gc status".into()),
         }),
     );
 }
@@ -36,10 +37,10 @@ fn copies_finding(view: &ClusterView) -> Option<HealthFinding> {
     let copies = view.contenders.iter();
     let copies = copies.filter_map(|copy| Some((copy, copy.original.as_ref()?)));
     let remedy = match copies.clone().next()?.0.claimant.node.role() {
-        ProcessRole::Blocks => "eggscli disk list",
-        ProcessRole::Gc => "eggscli gc status",
+        ProcessRole::Blocks => Remedy::Command("disk list".into()),
+        ProcessRole::Gc => Remedy::Command("gc status".into()),
         ProcessRole::Registry | ProcessRole::Shard | ProcessRole::Cdc | ProcessRole::Client => {
-            "eggscli meta status --cluster-secret-file FILE"
+            Remedy::OperatorCommand("meta status".into())
         }
     };
     let described = copies.map(|(copy, original)| {
@@ -60,7 +61,7 @@ fn copies_finding(view: &ClusterView) -> Option<HealthFinding> {
         affects: "a clone takes over if it starts while its original is down; stop \
                   the clone and erase it"
             .into(),
-        remedy: remedy.into(),
+        remedy,
     })
 }
 
@@ -84,7 +85,7 @@ fn missing_finding(view: &ClusterView) -> Option<HealthFinding> {
         affects: "files with blocks on these disks need degraded reads and have \
                   reduced redundancy"
             .into(),
-        remedy: format!("grep -i error DIR/log/{node}.log"),
+        remedy: Remedy::ReadLog(node),
     })
 }
 

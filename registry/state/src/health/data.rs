@@ -1,14 +1,15 @@
 //! Checks the data: files that are unreadable or endangered, and writes that shards refuse.
 
 use eggs_proto::damage::RefusedWrite;
-use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::registry::Severity;
 use eggs_proto::work::WorkKind;
 use eggs_proto::{PLACEMENT_SLACK_BYTES, SHARD_COUNT};
 
 use super::words::{show_count, show_list};
+use super::{HealthFinding, Remedy};
 use crate::{ClusterView, DataView};
 
-const LIST_FILES: &str = "eggscli gc damaged";
+const LIST_FILES: &str = "gc damaged";
 
 /// Runs after the checks of capacity, which explain most refused writes better.
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -25,11 +26,11 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
 }
 
 /// The remedy of a finding that background work ends, unless an operator has paused that work.
-pub(super) fn resume_or(data: &DataView, work: WorkKind, otherwise: &str) -> String {
+pub(super) fn resume_or(data: &DataView, work: WorkKind, otherwise: Remedy) -> Remedy {
     if data.paused.contains(&work) {
-        format!("eggscli gc resume {work} --cluster-secret-file FILE")
+        Remedy::OperatorCommand(format!("gc resume {work}"))
     } else {
-        otherwise.into()
+        otherwise
     }
 }
 
@@ -56,7 +57,7 @@ fn unreadable_finding(data: &DataView) -> Option<HealthFinding> {
         affects: "reads of damaged files fail; unless their disks return, replace or \
                   delete the files"
             .into(),
-        remedy: LIST_FILES.into(),
+        remedy: Remedy::Command(LIST_FILES.into()),
     })
 }
 
@@ -80,7 +81,7 @@ fn endangered_finding(data: &DataView) -> Option<HealthFinding> {
         affects: "these files survive fewer further losses until the collector has \
                   repaired them"
             .into(),
-        remedy: resume_or(data, WorkKind::Repair, LIST_FILES),
+        remedy: resume_or(data, WorkKind::Repair, Remedy::Command(LIST_FILES.into())),
     })
 }
 
@@ -96,7 +97,7 @@ fn scrub_behind(data: &DataView) -> Option<HealthFinding> {
         affects: "damage may stay unnoticed until parity cannot repair it; raise the \
                   limit of the scrub, or add collectors"
             .into(),
-        remedy: resume_or(data, WorkKind::Scrub, "eggscli gc status"),
+        remedy: resume_or(data, WorkKind::Scrub, Remedy::Command("gc status".into())),
     })
 }
 
@@ -118,7 +119,7 @@ fn unreachable_finding(view: &ClusterView) -> Option<HealthFinding> {
              the firewall",
             first.address
         ),
-        remedy: format!("tail DIR/log/{}.log", first.node),
+        remedy: Remedy::ReadLog(first.node),
     })
 }
 
@@ -139,6 +140,11 @@ fn refused_finding(cause: RefusedWrite) -> HealthFinding {
             ),
             "writes of such files fail with ENOSPC; add disks, or delete files",
         ),
+        RefusedWrite::ChangesLost => (
+            Severity::Degraded,
+            "a mount has lost unsynced changes under the policy `durability fsync`".into(),
+            "its log names the directories; their next fsync fails",
+        ),
         // The cause may lie with one client, so this is no proof that the cluster is down.
         RefusedWrite::DisksFailed => (
             Severity::Degraded,
@@ -149,7 +155,12 @@ fn refused_finding(cause: RefusedWrite) -> HealthFinding {
              writer's log says why",
         ),
     };
-    let remedy = "eggscli disk list".into();
+    let remedy = match cause {
+        RefusedWrite::ChangesLost => Remedy::Command("policy list".into()),
+        RefusedWrite::NoRoom { .. } | RefusedWrite::DisksFailed => {
+            Remedy::Command("disk list".into())
+        }
+    };
     HealthFinding {
         code: "WRITES_REFUSED".into(),
         severity,

@@ -4,12 +4,13 @@
 
 use std::cmp::Reverse;
 
-use eggs_proto::ProcessRole;
-use eggs_proto::registry::{DutyKind, HealthFinding, Severity};
+use eggs_proto::registry::{DutyKind, Severity};
 use eggs_proto::work::WorkKind;
+use eggs_proto::{NodeId, ProcessRole};
 
 use super::data::resume_or;
 use super::words::{show_count, show_list};
+use super::{HealthFinding, Remedy};
 use crate::ClusterView;
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -31,16 +32,16 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             what: format!("{count} behind: {}", show_list(&mirrors)),
             affects: "everything works; the copy at the target lacks the changes of that time"
                 .into(),
-            remedy: "eggscli mirror status".into(),
+            remedy: Remedy::Command("mirror status".into()),
         });
     }
     if !schedules.is_empty() {
         let count = show_count(schedules.len(), "directory has", "directories have");
         let mut nodes = view.map.nodes.iter().map(|info| info.node);
         let remedy = match nodes.find(|node| node.role() == ProcessRole::Gc) {
-            Some(node) if view.is_up(node) => format!("tail DIR/log/{node}.log"),
-            Some(node) => format!("eggsrun --dir DIR start {node}"),
-            None => "eggsrun --dir DIR start gc0".into(),
+            Some(node) if view.is_up(node) => Remedy::ReadLog(node),
+            Some(node) => Remedy::StartProcess(node),
+            None => Remedy::StartProcess(NodeId::new(ProcessRole::Gc, 0)),
         };
         findings.push(HealthFinding {
             code: "SNAPSHOT_OVERDUE".into(),
@@ -50,7 +51,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
                 show_list(&schedules)
             ),
             affects: "everything works; no snapshot has the changes of that time".into(),
-            remedy: resume_or(&view.data, WorkKind::Collect, &remedy),
+            remedy: resume_or(&view.data, WorkKind::Collect, remedy),
         });
     }
 }

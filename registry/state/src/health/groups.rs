@@ -1,17 +1,14 @@
 //! Checks the Raft groups: shards, the CDC and the registry.
 
-use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::registry::Severity;
 use eggs_proto::{GroupId, GroupInfo, NodeId, ProcessRole};
 
 use super::words::{NAMED_MAX, show_count, show_list};
+use super::{HealthFinding, Remedy};
 use crate::ClusterView;
 
 /// A smaller group has no replica to spare by design, so losing none is not a finding.
 const REPLICAS_WITH_SPARE_MIN: usize = 3;
-
-/// The end of a remedy that starts the processes of a majority. For a shell it is a comment.
-pub const IF_LOST: &str =
-    "  # if they are lost for good: eggscli meta recover --cluster-secret-file FILE";
 
 /// The worst condition that holds for a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,7 +79,7 @@ pub fn registry_without_quorum(silent: &[NodeId]) -> HealthFinding {
     );
     let affects = "no client can start; shards that had replicas on the same hosts do \
                    not answer";
-    let remedy = start_command(silent, &[GroupId::REGISTRY]) + IF_LOST;
+    let remedy = Remedy::RestoreQuorum(silent.iter().copied().take(1).collect());
     HealthFinding {
         code: "GROUP_WITHOUT_QUORUM".into(),
         severity: Severity::Down,
@@ -99,10 +96,10 @@ fn group_finding(
 ) -> Option<HealthFinding> {
     let (names, silent) = (name_groups(groups), show_list(absent));
     let number = show_count(groups.len(), "group", "groups");
-    let mut start = start_command(absent, groups);
-    if trouble == GroupCondition::NoQuorum {
-        start.push_str(IF_LOST);
-    }
+    let start = match trouble == GroupCondition::NoQuorum {
+        true => Remedy::RestoreQuorum(absent.iter().copied().take(1).collect()),
+        false => start_command(absent, groups),
+    };
     let (severity, code, what, affects) = match trouble {
         GroupCondition::Healthy => return None,
         GroupCondition::Missing => (
@@ -192,16 +189,16 @@ pub(super) fn blocked_operations(groups: &[GroupId]) -> String {
     parts.join("; ")
 }
 
-fn start_command(absent: &[NodeId], groups: &[GroupId]) -> String {
+fn start_command(absent: &[NodeId], groups: &[GroupId]) -> Remedy {
     if let Some(first) = absent.first() {
-        return format!("eggsrun --dir DIR start {}", first.place());
+        return Remedy::StartProcess(first.place());
     }
     let role = match groups.first() {
         Some(group) if group.shard().is_some() => ProcessRole::Shard,
         Some(&GroupId::CDC) => ProcessRole::Cdc,
         Some(_) | None => ProcessRole::Registry,
     };
-    format!("tail DIR/log/{}0.log", role.prefix())
+    Remedy::ReadLog(NodeId::new(role, 0))
 }
 
 #[cfg(test)]

@@ -1,8 +1,9 @@
 //! Groups that a recovery has left with fewer replicas.
 
-use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::registry::Severity;
 
 use super::words::{show_count, show_list};
+use super::{HealthFinding, Remedy};
 use crate::ClusterView;
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -11,15 +12,11 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     };
     let lost: Vec<_> = view.left_out.iter().map(|lost| lost.node).collect();
     let number = show_count(lost.len(), "lost process", "lost processes");
-    let (old, role) = (first.node, first.node.role().prefix());
     findings.push(HealthFinding {
         code: "GROUP_REPLICAS_LOST".into(),
         severity: Severity::Degraded,
         what: format!("a recovery has left out {number}: {}", show_list(&lost)),
         affects: "everything works, but the metadata has fewer copies, perhaps only one".into(),
-        remedy: format!(
-            "eggscli meta status --cluster-secret-file FILE  # start a new {role}N with --join, \
-             then: eggscli meta replace {old} {role}N --cluster-secret-file FILE"
-        ),
+        remedy: Remedy::ReplaceProcess(first.node),
     });
 }

@@ -2,10 +2,6 @@
 //!
 //! A pure function of the registry's state. Codes are stable, because scripts and alerts name them.
 //! Each code appears once: the loss of a whole rack reads as a few sentences.
-//!
-//! A remedy is one command. Where it names a process, a log or a secret, it says `eggsrun --dir DIR
-//! start NAME`, `DIR/log/NAME.log` or `FILE`. The server replaces these by what works in the
-//! cluster.
 
 mod backup;
 mod capacity;
@@ -17,14 +13,18 @@ mod groups;
 mod left_out;
 mod processes;
 mod rebuilding;
+mod remedy;
 mod replicas;
 mod services;
 mod space;
 mod words;
 
 pub use groups::GroupCondition;
-pub use groups::{IF_LOST, registry_without_quorum};
+pub use groups::registry_without_quorum;
+pub use remedy::Remedy;
 pub use replicas::replica_troubles;
+
+pub(crate) type HealthFinding = eggs_proto::registry::HealthFinding<Remedy>;
 
 use eggs_proto::registry::HealthReport;
 
@@ -77,7 +77,7 @@ pub const HEALTH_CODES: [&str; 42] = [
 ];
 
 /// Checks the whole cluster.
-pub fn check_health(view: &ClusterView) -> HealthReport {
+pub fn check_health(view: &ClusterView) -> HealthReport<Remedy> {
     let mut findings = Vec::new();
     groups::check(view, &mut findings);
     processes::check(view, &mut findings);

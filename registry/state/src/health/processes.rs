@@ -1,9 +1,10 @@
 //! Checks for silent processes. The health of block servers follows from their disks.
 
-use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::registry::Severity;
 use eggs_proto::{NodeId, ProcessRole};
 
 use super::words::{show_count, show_list};
+use super::{HealthFinding, Remedy};
 use crate::ClusterView;
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -31,7 +32,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             affects: "the replicas on such a process are offline; each group works while \
                       it has a quorum"
                 .into(),
-            remedy: format!("eggsrun --dir DIR start {}", first.place()),
+            remedy: Remedy::StartProcess(first.place()),
         });
     }
     let collectors = of(&[ProcessRole::Gc]);
@@ -59,7 +60,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             affects: "the space of deleted files is not reclaimed, and damage is neither \
                       reported nor repaired"
                 .into(),
-            remedy: format!("eggsrun --dir DIR start {first}"),
+            remedy: Remedy::StartProcess(first),
         });
     }
 }

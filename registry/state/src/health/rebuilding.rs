@@ -1,8 +1,9 @@
 //! Processes that lost their directories and are being rebuilt from their peers.
 
-use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::registry::Severity;
 
 use super::words::{show_count, show_list};
+use super::{HealthFinding, Remedy};
 use crate::ClusterView;
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -25,6 +26,6 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         affects: "everything works; until the rebuild ends, the affected groups \
                   tolerate one failure less"
             .into(),
-        remedy: "eggscli meta status --cluster-secret-file FILE".into(),
+        remedy: Remedy::OperatorCommand("meta status".into()),
     });
 }

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::registry::Severity;
 use eggs_proto::replicas::{ReplicaTrouble, TroubleKind};
 use eggs_proto::{GroupId, NodeId};
 
 use super::GroupCondition;
 use super::groups::{blocked_operations, name_groups};
 use super::words::{show_count, show_list};
+use super::{HealthFinding, Remedy};
 use crate::ClusterView;
 
 /// The worst current trouble of each replica that has one.
@@ -67,8 +68,8 @@ fn trouble_finding(
     let processes = show_list(nodes);
     let number = show_count(groups.len(), "group", "groups");
     let names = name_groups(groups);
-    let status = format!("eggscli meta status {group} --cluster-secret-file FILE");
-    let log = format!("tail DIR/log/{node}.log");
+    let status = Remedy::OperatorCommand(format!("meta status {group}"));
+    let log = Remedy::ReadLog(node);
     Some(match kind {
         TroubleKind::Forked => HealthFinding {
             code: "GROUP_FORKED".into(),
@@ -95,7 +96,7 @@ fn trouble_finding(
             severity: Severity::Degraded,
             what: format!("the replicas of {number} differ, on {processes}: {names}"),
             affects: "a diverged replica may return wrong metadata".into(),
-            remedy: "eggscli meta verify --cluster-secret-file FILE".into(),
+            remedy: Remedy::OperatorCommand("meta verify".into()),
         },
         TroubleKind::Lags => HealthFinding {
             code: "REPLICA_LAGGING".into(),

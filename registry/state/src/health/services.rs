@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::registry::Severity;
 use eggs_proto::{BlockServiceInfo, FailureDomainId, NodeId, ServiceState, StorageClass};
 
 use super::words::{show_count, show_list};
+use super::{HealthFinding, Remedy};
 use crate::schemes::parity_min;
 use crate::{ClusterView, FillLevel, ServiceCondition};
 
@@ -78,7 +79,7 @@ fn check_stale(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         affects: "files with blocks on these disks need degraded reads and have \
                   reduced redundancy"
             .into(),
-        remedy: format!("eggsrun --dir DIR start {node}"),
+        remedy: Remedy::StartProcess(node),
     });
 }
 
@@ -108,8 +109,8 @@ fn check_unreadable(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         ),
         affects: "parts of files cannot be read until enough of these disks are back".into(),
         remedy: match lost.iter().find(|info| !view.is_up(info.node)) {
-            Some(info) => format!("eggsrun --dir DIR start {}", info.node),
-            None => format!("tail DIR/log/{node}.log"),
+            Some(info) => Remedy::StartProcess(info.node),
+            None => Remedy::ReadLog(node),
         },
     });
 }
@@ -129,7 +130,7 @@ fn check_fenced(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         affects: "clients still read these disks; the collector rebuilds unreadable \
                   blocks on other disks"
             .into(),
-        remedy: format!("grep -i error DIR/log/{node}.log"),
+        remedy: Remedy::ReadLog(node),
     });
 }
 
@@ -151,7 +152,7 @@ fn check_fence_guard(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         affects: "writes to these disks fail and are retried elsewhere; look for a \
                   common cause"
             .into(),
-        remedy: format!("grep -i error DIR/log/{node}.log"),
+        remedy: Remedy::ReadLog(node),
     });
 }
 
@@ -170,7 +171,7 @@ fn check_slow(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         affects: "clients still read these disks; writes resume once their latency \
                   stays normal"
             .into(),
-        remedy: "eggscli disk list".into(),
+        remedy: Remedy::Command("disk list".into()),
     });
 }
 
@@ -192,7 +193,7 @@ fn check_slow_in_use(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         affects: "writes to these disks are slow; the registry excludes them when \
                   other disks return"
             .into(),
-        remedy: "eggscli disk list".into(),
+        remedy: Remedy::Command("disk list".into()),
     });
 }
 
@@ -213,6 +214,6 @@ fn check_nearly_full(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             describe_disks(&services)
         ),
         affects: "shards place new blocks on other disks; reading and deleting work".into(),
-        remedy: "eggscli disk list".into(),
+        remedy: Remedy::Command("disk list".into()),
     });
 }

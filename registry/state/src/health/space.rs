@@ -1,9 +1,10 @@
 //! Checks processes for space for metadata.
 
-use eggs_proto::registry::{HealthFinding, Severity, SpaceLevel};
+use eggs_proto::registry::{Severity, SpaceLevel};
 use eggs_proto::{GroupInfo, NodeId, ProcessRole};
 
 use super::words::{show_count, show_list};
+use super::{HealthFinding, Remedy};
 use crate::ClusterView;
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -48,9 +49,9 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         ),
         affects,
         remedy: if can_move_replica(view, *first, &short) {
-            "eggscli meta balance --cluster-secret-file FILE".into()
+            Remedy::OperatorCommand("meta balance".into())
         } else {
-            format!("df -h DIR/{first}")
+            Remedy::CheckSpace(*first)
         },
     });
 }

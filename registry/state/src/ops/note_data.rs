@@ -65,6 +65,9 @@ impl ApplyRequest for DataNews {
             DataNews::Refused(RefusedWrite::DisksFailed) => {
                 record.disks_failed_ms = Some(observed_ms)
             }
+            DataNews::Refused(RefusedWrite::ChangesLost) => {
+                record.changes_lost_ms = Some(observed_ms)
+            }
             DataNews::DegradedWrite => record.degraded_write_ms = Some(observed_ms),
             DataNews::ScrubPeriod(period_ms) => record.scrub_period_ms = period_ms,
             DataNews::RootPolicies(policies) => record.root = policies,
@@ -84,7 +87,7 @@ fn is_valid(news: &DataNews) -> bool {
         DataNews::Scrubbed(shards) => shards.len() <= SHARD_COUNT,
         DataNews::Refused(RefusedWrite::NoRoom { scheme, .. }) => scheme.is_valid(),
         DataNews::Unreachable(nodes) => nodes.len() <= EXAMPLES_MAX,
-        DataNews::Refused(RefusedWrite::DisksFailed)
+        DataNews::Refused(RefusedWrite::DisksFailed | RefusedWrite::ChangesLost)
         | DataNews::OtherPolicy
         | DataNews::BlockAbsent(_)
         | DataNews::DegradedWrite

@@ -1,6 +1,6 @@
 //! Takes in heartbeats and finds silent processes and disks.
 //!
-//! In a large cluster, a heartbeat without news writes one row. The states of all disks are decided
+//! A heartbeat without news writes one row. The states of all disks are decided
 //! only after news, and when the longest silence could have reached its limit.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,7 +65,7 @@ pub(crate) fn observe_heartbeats(
         heartbeats.insert(node, process.leads);
     }
     note_leaders(tx, &heartbeats)?;
-    if tx.cluster.is_small() || tx.cluster.observed_ms >= tx.cluster.states_valid_ms {
+    if tx.cluster.observed_ms >= tx.cluster.states_valid_ms {
         decide_states(tx, &heartbeats)?;
     }
     Ok(())

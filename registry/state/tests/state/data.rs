@@ -8,7 +8,9 @@ use eggs_proto::{
     ExtentPolicy, ExtentRow, InodeId, InodeKind, InvalidArgument, Policy, Refusal, Scheme,
     ServiceState, ShardId, StorageClass,
 };
-use eggs_registry_state::{RegistryCommand, check_health, is_news, observed_time, read_settings};
+use eggs_registry_state::{
+    RegistryCommand, Remedy, check_health, is_news, observed_time, read_settings,
+};
 
 use crate::support::{Registry, blocks, hdd, shard_node};
 
@@ -182,9 +184,11 @@ fn the_remedy_does_not_set_a_root_policy_that_fits_already() {
     uses(&mut registry, wide);
     note(&mut registry, root(wide));
     note(&mut registry, DataNews::OtherPolicy);
-    assert!(remedy(&registry).starts_with("eggscli policy set / extent"));
+    assert!(
+        matches!(remedy(&registry), Remedy::Command(it) if it.starts_with("policy set / extent"))
+    );
     note(&mut registry, root(Scheme { data: 4, parity: 2 }));
-    assert_eq!(remedy(&registry), "eggscli policy list");
+    assert_eq!(remedy(&registry), Remedy::Command("policy list".into()));
     note(&mut registry, DataNews::OtherPolicy);
     assert_eq!(registry.codes(), NONE);
 }
@@ -264,7 +268,7 @@ fn the_remedy_resumes_a_paused_repair() {
     registry.clock += 60_000; // the date is far ahead of the observed time
     registry.command(&pause).unwrap();
     let remedy = &check_health(&registry.view()).findings[0].remedy;
-    assert!(remedy.starts_with("eggscli gc resume repair"), "{remedy}");
+    assert_eq!(*remedy, Remedy::OperatorCommand("gc resume repair".into()));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use eggs_proto::registry::{
 use eggs_proto::settings::SettingChange;
 use eggs_proto::work::WorkKind;
 use eggs_proto::{InodeId, InvalidArgument, Refusal};
-use eggs_registry_state::{RegistryCommand, check_health};
+use eggs_registry_state::{RegistryCommand, Remedy, check_health};
 
 use crate::support::Registry;
 
@@ -76,7 +76,7 @@ fn overdue_schedule_names_a_pause_of_collection() {
     let pause = SettingChange::Pause { kind, ms };
     registry.command(&pause.into()).unwrap();
     let remedy = &check_health(&registry.view()).findings[0].remedy;
-    assert!(remedy.starts_with("eggscli gc resume collect"), "{remedy}");
+    assert_eq!(*remedy, Remedy::OperatorCommand("gc resume collect".into()));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use eggs_proto::registry::{ProcessReport, Severity};
 use eggs_proto::{GroupId, NodeId, ProcessRole};
-use eggs_registry_state::check_health;
+use eggs_registry_state::{Remedy, check_health};
 
 use crate::support::{self, GIB, Registry, blocks, shard_node};
 
@@ -48,7 +48,10 @@ fn dead_disks_raise_findings() {
             .contains("4 disks in 2 failure domains: fd0, fd1"),
         "{finding:?}"
     );
-    assert_eq!(finding.remedy, "eggsrun --dir DIR start blocks0");
+    assert_eq!(
+        finding.remedy,
+        Remedy::StartProcess("blocks0".parse().unwrap())
+    );
 
     let gone: Vec<NodeId> = (0..4).map(blocks).collect();
     registry.seconds(9, &without(&heartbeats, &gone));
@@ -198,9 +201,7 @@ fn every_finding_has_a_description_and_a_remedy() {
             .is_sorted_by(|a, b| a.severity >= b.severity)
     );
     for finding in health.findings {
-        assert!(
-            !finding.what.is_empty() && !finding.affects.is_empty() && !finding.remedy.is_empty()
-        );
+        assert!(!finding.what.is_empty() && !finding.affects.is_empty());
         let code_like = |c: char| c.is_ascii_uppercase() || c == '_';
         assert!(finding.code.chars().all(code_like), "{}", finding.code);
     }

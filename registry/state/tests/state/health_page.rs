@@ -62,7 +62,7 @@ const CODES: &[Described] = &[
         severity: "degraded",
         meaning: "The clock of a server or collector differs from the date of the cluster by more than ten seconds.",
         effect: "The process uses the date of the cluster. Mounts on its host give files wrong dates.",
-        action: "`eggscli clock status` names the hosts. [Correct their clocks](clocks.md).",
+        action: "`eggscli meta clock status` names the hosts. [Correct their clocks](clocks.md).",
     },
     Described {
         code: "CLUSTER_FULL",
@@ -216,7 +216,7 @@ const CODES: &[Described] = &[
         severity: "degraded or down",
         meaning: "The disk under the metadata of a process is nearly full.",
         effect: "Degraded: the other replicas have space. Down: creating, writing and renaming fail with `ENOSPC`. If the disk fills up completely, the process ends and restarts until there is space.",
-        action: "Delete other files from this disk, or move replicas away: `eggscli meta balance`, then with `--apply`.",
+        action: "Delete other files from this disk, or move replicas away: `eggscli meta balance`.",
     },
     Described {
         code: "MIRROR_BEHIND",
@@ -319,7 +319,7 @@ const CODES: &[Described] = &[
     Described {
         code: "WRITES_REFUSED",
         severity: "degraded or down",
-        meaning: "Down: too few disks have room for a block plus 64 MiB. Degraded: in the last 20 seconds, disks with room refused a writer or did not answer it.",
+        meaning: "Down: too few disks have room for a block plus 64 MiB. Degraded: in the last 20 seconds, disks with room refused a writer or did not answer it. Or, in the last minute, a mount has lost unsynced changes under `durability fsync`.",
         effect: "Writes fail with `ENOSPC`.",
         action: "`eggscli disk list` shows the free space. If there is enough, read the logs of the writer and of `eggsblocks`.",
     },

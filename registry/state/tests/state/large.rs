@@ -1,4 +1,4 @@
-//! A large cluster skips work for heartbeats without news, and decides the same as a small one.
+//! The registry skips work for heartbeats without news, and decides the same at any size.
 
 use eggs_machine::golden::dump;
 use eggs_proto::registry::ProcessReport;

@@ -6,7 +6,8 @@ use eggs_proto::registry::{
 };
 use eggs_proto::{InvalidArgument, ProcessRole, Refusal, Scheme, ServiceState, StorageClass};
 use eggs_registry_state::{
-    RegistryCommand, SCHEME_AGAIN_MS, SCHEME_KEPT_MS, SchemeNeeds, check_health, schemes_need_note,
+    RegistryCommand, Remedy, SCHEME_AGAIN_MS, SCHEME_KEPT_MS, SchemeNeeds, check_health,
+    schemes_need_note,
 };
 
 use crate::support::{Registry, blocks, hdd, shard_node};
@@ -200,7 +201,7 @@ fn a_policy_that_fits_is_proposed() {
         let mut remedies = findings
             .filter(|finding| finding.code == "FAILURE_DOMAINS_BELOW_SCHEME")
             .map(|finding| finding.remedy);
-        let expected = format!("eggscli policy set / extent {rows}");
+        let expected = Remedy::Command(format!("policy set / extent {rows}"));
         assert_eq!(remedies.next(), Some(expected));
     }
 }

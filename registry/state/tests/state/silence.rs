@@ -146,3 +146,25 @@ fn leaders_are_hints() {
     assert_eq!(leader(&registry), None);
     assert_eq!(registry.epoch(), epoch + 2);
 }
+
+#[test]
+fn drained_server_leaves_the_list_when_it_stops() {
+    let (mut registry, mut heartbeats) = Registry::healthy();
+    let both = Vec::from_iter(blocks_heartbeat(0).services.iter().map(|it| it.service));
+    let mut is_listed = |heard: &[_], drained: &[_]| {
+        registry.seconds(10, heard);
+        let mut map = registry.view().map;
+        for disk in map
+            .services
+            .iter_mut()
+            .filter(|it| drained.contains(&it.service))
+        {
+            disk.state = ServiceState::Decommissioned;
+        }
+        map.current_nodes().any(|it| it.node == blocks(0))
+    };
+    assert!(is_listed(&heartbeats, &both));
+    heartbeats.retain(|it| it.node != blocks(0));
+    assert!(is_listed(&heartbeats, &[hdd(0)]));
+    assert!(!is_listed(&heartbeats, &both));
+}

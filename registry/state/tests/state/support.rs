@@ -10,7 +10,7 @@ use eggs_proto::{
 };
 use eggs_registry_state::{
     ClusterView, HeardProcesses, Observation, RegistryCommand, RegistryMachine, RegistryOutcome,
-    ReportUrgency, STALE_MS,
+    Remedy, ReportUrgency, STALE_MS,
 };
 
 pub const GIB: u64 = 1 << 30;
@@ -215,26 +215,10 @@ impl Registry {
     pub fn codes(&self) -> Vec<String> {
         let health = eggs_registry_state::check_health(&self.view());
         for finding in &health.findings {
-            assert_command(&finding.remedy);
+            if let Remedy::Command(words) | Remedy::OperatorCommand(words) = &finding.remedy {
+                assert!(!words.contains([';', ':', '(', '`']), "{words}");
+            }
         }
         health.findings.into_iter().map(|f| f.code).collect()
     }
-}
-
-/// The forms of a remedy that the server adapts to the cluster.
-fn assert_command(remedy: &str) {
-    if let Some((first, comment)) = remedy.split_once("  # ") {
-        let (_, second) = comment.split_once(": ").expect("a second command");
-        return [first, second].into_iter().for_each(assert_command);
-    }
-    let begins = [
-        "eggsrun --dir DIR start ",
-        "tail DIR/log/",
-        "df -h DIR/",
-        "grep -i error DIR/log/",
-        "eggscli ",
-    ];
-    assert!(begins.iter().any(|b| remedy.starts_with(b)), "{remedy}");
-    let prose = [';', ':', '(', '`'];
-    assert!(!remedy.contains(prose), "{remedy}");
 }

@@ -99,7 +99,7 @@ fn move_everything(cluster: &mut HandCluster, old: &BTreeSet<String>) -> Result<
             cluster,
             &format!("eggscli policy set /converted extent 20M={scheme}"),
         )?;
-        shell(cluster, "eggscli gc convert /converted --apply")?;
+        shell(cluster, "eggscli gc convert /converted")?;
         eventually(BOUND, || {
             let left = cluster.json("gc convert")?;
             ensure!(left["conversions"][0].is_null(), "{left}");
@@ -163,7 +163,7 @@ fn start_an_empty_cluster(cluster: &mut HandCluster) -> Result<()> {
 #[test]
 fn restore_finds_content_that_was_moved_converted_and_appended_to() -> Result<()> {
     crate::by_hand::storage_hosts()?.with_logs(|cluster| {
-        let eager = "--balance-every-s 1 --interval-ms 1000 --repair-interval-ms 3000";
+        let eager = "--balance-every 1s --collect-every 1000ms --repair-every 3000ms";
         cluster.set_options("gc", eager);
         cluster.start_all(4, "20M=1+2")?;
         let old = fill(cluster)?;
@@ -172,8 +172,8 @@ fn restore_finds_content_that_was_moved_converted_and_appended_to() -> Result<()
             cluster,
             "eggscli mkdir /guarded; eggscli quota set /guarded --files 77
             eggscli retention lock /guarded --keep 30d --yes
-            for name in kept ended; do eggscli identity issue $name --root /guarded $name.id; done
-            eggscli identity revoke ended",
+            for name in kept ended; do eggscli access identity issue $name --root /guarded $name.id; done
+            eggscli access identity revoke ended",
         )?;
         cluster.follow(PAGE.section("Back up")?, &[0])?;
         move_everything(cluster, &old)?;
@@ -182,7 +182,7 @@ fn restore_finds_content_that_was_moved_converted_and_appended_to() -> Result<()
 
         let before = blocks(cluster)?;
         start_an_empty_cluster(cluster)?;
-        let premature = cluster.json("meta sweep --apply")?;
+        let premature = cluster.json("meta sweep --yes")?;
         ensure!(premature["blocks"] == 0, "{premature}");
         cluster.follow(PAGE.section("4. Restore")?, &[0])?;
         shell(

@@ -67,7 +67,7 @@ impl Run {
     /// One round of the server that takes totals to the parents. What is forgotten is reported
     /// again.
     pub(super) fn report(&mut self, forgotten: bool) -> Outcome {
-        let work = pending_work(SHARD, &self.cluster.store, 1000).unwrap();
+        let work = pending_work(SHARD, self.cluster.store(), 1000).unwrap();
         assert_eq!(work.wanted, [], "all files are here");
         let reports = work.reports.clone();
         let ShardReply::TreesTaken(taken) = self.cluster.change(ReportTrees { reports })? else {
@@ -90,7 +90,7 @@ impl Run {
     /// Lets all totals reach the root, and compares them.
     pub fn settle_totals(&mut self) {
         for _ in 0..ROUNDS_MAX {
-            if pending_work(SHARD, &self.cluster.store, 1)
+            if pending_work(SHARD, self.cluster.store(), 1)
                 .unwrap()
                 .is_empty()
             {

@@ -271,7 +271,7 @@ impl Run {
     /// Destroys a file whose old version was collected, unless a snapshot holds it. While a
     /// snapshot is recorded, the collector is sometimes slower than the recorder.
     pub(super) fn destroy_collected(&mut self, file: InodeId) {
-        let is_slow = !self.recorders.is_empty() && self.cluster.log.len().is_multiple_of(2);
+        let is_slow = !self.recorders.is_empty() && self.cluster.log().len().is_multiple_of(2);
         if is_slow || is_held(&self.cluster, file) {
             self.cookies.remove(&file);
             self.dropped.push(file);

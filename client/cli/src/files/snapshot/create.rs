@@ -44,9 +44,13 @@ pub(crate) struct DigestArgs {
     /// The directory with the snapshot. Without NAME: a directory in a snapshot, such as
     /// /data/.snapshots/monday/train.
     #[arg(value_parser = nonempty_path())]
-    dir: OsString,
+    pub(crate) dir: OsString,
     /// The snapshot.
     name: Option<OsString>,
+    /// DIR is a local directory or file, and no cluster is needed. A snapshot with the same names,
+    /// modes and contents has the same digest.
+    #[arg(long, conflicts_with = "name")]
+    pub(crate) local: bool,
 }
 
 #[derive(Serialize)]

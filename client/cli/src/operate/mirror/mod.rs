@@ -11,8 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
-use eggs_admin::format::size::{parse_size, show_size};
-use eggs_admin::format::time::parse_span;
+use eggs_admin::format::size::show_size;
 use eggs_admin::format::{show_name, show_printable};
 use eggs_mirror::{
     FollowOptions, ForeignTarget, KeepPolicy, Mirror, MirrorError, MirrorEvent, MirrorOptions,
@@ -20,6 +19,7 @@ use eggs_mirror::{
 };
 use eggs_proto::Name;
 use eggs_proto::snapshot::{SCHEDULE_MS_MIN, SNAPSHOTS_MAX};
+use eggs_proto::units::{parse_size, parse_span};
 use serde::Serialize;
 
 use super::values::{RateArgument, parse_bandwidth};
@@ -58,10 +58,10 @@ pub(crate) struct MirrorArgs {
     follow: bool,
     /// Like --follow, and also take a snapshot this often, such as 15m. The source keeps only the
     /// last of these.
-    #[arg(long, value_name = "TIME", value_parser = parse_period, group = "continuous")]
+    #[arg(long, value_name = "DURATION", value_parser = parse_period, group = "continuous")]
     every: Option<Duration>,
     /// Report MIRROR_BEHIND if the target is further behind [default: 1h and twice --every].
-    #[arg(long, value_name = "TIME", value_parser = parse_period, requires = "continuous")]
+    #[arg(long, value_name = "DURATION", value_parser = parse_period, requires = "continuous")]
     max_lag: Option<Duration>,
     /// Restore only this file or directory, to the same relative path in TARGET. It comes from the
     /// newest snapshot, or from --snapshot. Nothing is removed, and no snapshot is made.
@@ -73,7 +73,7 @@ pub(crate) struct MirrorArgs {
     #[arg(long, value_name = "RATE", default_value = "unlimited", value_parser = |text: &str| parse_bandwidth(text, "unlimited"))]
     bandwidth: RateArgument,
     /// Give up after failing for so long without progress. A continuous mirror never gives up.
-    #[arg(long, value_name = "TIME", default_value = "2m", value_parser = parse_span, conflicts_with = "continuous")]
+    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = parse_span, conflicts_with = "continuous")]
     retry_for: u64,
     /// Go on although the target has snapshots or changes that the source does not know. These
     /// snapshots stay, and a new one saves the changes.
@@ -109,7 +109,7 @@ struct KeepArgs {
     #[arg(long, value_name = "COUNT", group = "rules", value_parser = count_parser())]
     keep_weekly: Option<u16>,
     /// Snapshots that have arrived within this time stay, and displace no older one.
-    #[arg(long, value_name = "TIME", default_value = "3d", value_parser = parse_span, requires = "rules")]
+    #[arg(long, value_name = "DURATION", default_value = "3d", value_parser = parse_span, requires = "rules")]
     min_age: u64,
 }
 

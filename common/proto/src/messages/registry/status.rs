@@ -55,7 +55,7 @@ pub enum Severity {
 
 /// One finding about the cluster's health.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HealthFinding {
+pub struct HealthFinding<R = String> {
     /// Stable code, as in `BLOCK_SERVICE_STALE`.
     pub code: String,
     /// Its severity.
@@ -65,21 +65,21 @@ pub struct HealthFinding {
     /// What it affects.
     pub affects: String,
     /// The next command to type.
-    pub remedy: String,
+    pub remedy: R,
 }
 
 /// The health of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HealthReport {
+pub struct HealthReport<R = String> {
     /// The worst of all findings.
     pub severity: Severity,
     /// The worst first.
-    pub findings: Vec<HealthFinding>,
+    pub findings: Vec<HealthFinding<R>>,
 }
 
-impl HealthReport {
+impl<R> HealthReport<R> {
     /// Sorts the findings, worst first.
-    pub fn from_findings(mut findings: Vec<HealthFinding>) -> Self {
+    pub fn from_findings(mut findings: Vec<HealthFinding<R>>) -> Self {
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         let severity = findings
             .first()

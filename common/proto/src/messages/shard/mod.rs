@@ -77,8 +77,8 @@ pub use totals::{
 };
 pub use transaction::{
     AbandonDirectory, AbandonedStep, AddReference, Ancestors, AttachDirectory, CreateDirectory,
-    DetachDirectory, DirectoryOutcome, LockDentry, LockPurpose, LockVersion, ReleaseAction,
-    ReleaseDentry, RestoreDentry, ReviveDirectory, SettleAbandoned, SettleDirectory,
+    DetachDirectory, DirectoryOutcome, DraftSuccessor, LockDentry, LockPurpose, LockVersion,
+    ReleaseAction, ReleaseDentry, RestoreDentry, ReviveDirectory, SettleAbandoned, SettleDirectory,
     TraceAncestors,
 };
 pub use versioning::{DiscardVersion, MarkDeleted, MarkerKind, VersionKind};

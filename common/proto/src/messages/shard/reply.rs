@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Ancestors, BorrowedDirectory, CommittedFile, DirectoryDifferences, FileOwners, FrozenInode,
-    FrozenPage, HeldSpacePage, HoldingFile, Lease, LockRange, Recall, SortedPage, VersionKey,
-    VersionKind,
+    Ancestors, BorrowedDirectory, CommittedFile, DirectoryDifferences, DraftSuccessor, FileOwners,
+    FrozenInode, FrozenPage, HeldSpacePage, HoldingFile, Lease, LockRange, Recall, SortedPage,
+    VersionKey, VersionKind,
 };
 use crate::fsck::{FsckPage, TreeFsckPage};
 use crate::snapshot::{SnapshotCatalog, SnapshotInfo, SnapshotRange};
@@ -163,6 +163,8 @@ pub enum ShardReply {
     Images(DirectoryDifferences),
     /// The frozen files with some content.
     HoldingFiles(Vec<HoldingFile>),
+    /// The reply to `SettleAbandoned`.
+    Settled(DraftSuccessor),
 }
 
 variants! {
@@ -188,6 +190,7 @@ variants! {
     Removed(Time)
     Renamed(Option<NewDentry>)
     Ancestors(Ancestors)
+    Settled(DraftSuccessor)
     Granted(Vec<StartedFile>)
     Published(NewDentry)
     LockConflict(Option<LockRange>)

@@ -121,6 +121,8 @@ pub enum ReleaseAction {
     SetAside {
         /// The file, of another shard.
         file: InodeId,
+        /// The file whose content it was. If the name refers to that, the version was visible.
+        successor: Option<InodeId>,
     },
 }
 
@@ -224,6 +226,10 @@ pub struct SettleAbandoned {
     /// What happens to it.
     pub step: AbandonedStep,
 }
+
+/// The file whose content an abandoned draft was; `None` if no reader has seen the draft.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DraftSuccessor(pub Option<InodeId>);
 
 /// What the CDC does with an abandoned draft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

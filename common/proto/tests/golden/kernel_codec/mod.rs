@@ -19,7 +19,7 @@ use c_source::{CSource, CodecUse};
 const SENT: &[(&str, &str)] = &[
     ("RegistryRequest", "GetMap"),
     ("RegistryCall", ""),
-    ("BlockRequest", "Read Write"),
+    ("BlockRequest", "Read Write Report"),
     ("ShardRequest", "Query Change Quotas"),
     ("ShardCall", ""),
     (

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use super::comparisons::{DigestAnswer, ReplicaVerdict};
 use super::{DIFFERS, PAUSE_FACTOR};
 use crate::Group;
+use crate::fatal::FatalFault;
 use crate::net::{PeerRequest, PeerResponse};
 use crate::node::NodeInner;
 use crate::node::backup::DigestStore;
@@ -209,8 +210,8 @@ pub(crate) fn check_own_digest(
         .chain(missing)
         .map(|table| table.table)
         .collect();
-    fatal.report_fault(format!(
+    fatal.report_fault(FatalFault::Corrupt(format!(
         "the replica of {group} {DIFFERS}, as of entry {}, in the tables {tables:?}",
         own.index
-    ));
+    )));
 }

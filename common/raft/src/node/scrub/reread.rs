@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use rocksdb::{BlockBasedOptions, Cache, DB, Error, IteratorMode, Options, ReadOptions};
 
 use super::PAUSE_FACTOR;
+use crate::fatal::FatalFault;
 use crate::node::NodeInner;
 
 /// The reader pauses after this many bytes.
@@ -70,6 +71,7 @@ fn read_twice(node: &Weak<NodeInner>, dir: &Path) -> bool {
             Err(ReadStop::Gone) => return false,
             Err(ReadStop::Failed(error)) => {
                 let error = error.to_string();
+                // A file that a compaction has just removed is "corruption" for RocksDB, too.
                 if !error.contains("checksum mismatch") {
                     tracing::debug!(error, "the state files were not reread");
                     return true;
@@ -82,8 +84,9 @@ fn read_twice(node: &Weak<NodeInner>, dir: &Path) -> bool {
                     return false;
                 };
                 if can_be_rebuilt(&node) {
-                    node.fatal
-                        .report_fault(format!("a scrub of the state files failed: {error}"));
+                    node.fatal.report_fault(FatalFault::Corrupt(format!(
+                        "a scrub of the state files failed: {error}"
+                    )));
                     return false;
                 }
                 tracing::error!(

@@ -247,7 +247,7 @@ mod tests {
         assert_eq!(read_mark(&path).unwrap(), MarkFound::Missing);
         create_mark(&path).unwrap();
         let mark_thread =
-            MarkThread::start(&path, DurableMark::default(), FaultReporter::new()).unwrap();
+            MarkThread::start(&path, DurableMark::default(), FaultReporter::default()).unwrap();
         let mark = DurableMark { number: 7, hash: 8 };
         mark_thread.raise_mark(mark);
         mark_thread.stop();

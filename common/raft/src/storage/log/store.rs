@@ -156,7 +156,7 @@ impl GroupLog {
             .db
             .db
             .get_pinned_cf(entries, keys::entry_key(self.group, index))
-            .map_err(io::Error::other)?;
+            .map_err(|cause| self.db.fatal.check_log_error(cause))?;
         value
             .as_deref()
             .and_then(keys::split_hash)
@@ -190,7 +190,7 @@ impl GroupLog {
                 .db
                 .iterator_cf_opt(self.entries_family()?, options, mode)
             {
-                let (_, value) = item.map_err(io::Error::other)?;
+                let (_, value) = item.map_err(|cause| self.db.fatal.check_log_error(cause))?;
                 let entry = decode(&value)?;
                 if entry.log_id.index() != expected {
                     break;

@@ -25,7 +25,7 @@ fn try_open(dir: &Path) -> Result<Arc<LogDb>, StartError> {
         dir,
         &limits,
         &SharedMemory::new(&limits),
-        &FaultReporter::new(),
+        &FaultReporter::default(),
     )
 }
 
@@ -301,7 +301,7 @@ async fn failed_write_is_never_retried() {
     let families = ["default", keys::ENTRIES, keys::FACTS];
     let options = rocksdb::Options::default();
     let db = rocksdb::DB::open_cf_for_read_only(&options, &path, families, false).unwrap();
-    let fatal = FaultReporter::new();
+    let fatal = FaultReporter::default();
     let mark = super::durable_mark::DurableMark::default();
     let mark_thread =
         super::durable_mark::MarkThread::start(&dir.path().join("log.mark"), mark, fatal.clone())
@@ -329,7 +329,7 @@ async fn failed_write_is_never_retried() {
         assert!(sender.send(job).await.is_ok());
         assert!(told.await.unwrap().is_err());
     }
-    assert!(fatal.wait().await.contains("log failed"));
+    assert!(fatal.wait().await.to_string().contains("log failed"));
     drop(sender);
     thread.join().unwrap();
     delivery.abort();

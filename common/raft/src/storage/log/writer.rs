@@ -148,7 +148,7 @@ impl LogWriter {
         crate::sim::forget_promises(&self.dir, jobs);
         self.db
             .write_opt(batch, &options)
-            .map_err(crate::storage::kv::Error::into_string)?;
+            .map_err(|cause| self.fatal.check_log_error(cause).to_string())?;
         #[cfg(feature = "sim")]
         crate::sim::record_promises(&self.dir, jobs);
         self.last = mark;

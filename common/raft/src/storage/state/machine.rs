@@ -18,7 +18,7 @@ use super::db::AppliedState;
 use super::group_cache::GroupSlot;
 use super::restore::{RestoreRecord, read_record};
 use super::{Checkpoint, GroupView, StateDb};
-use crate::fatal::FaultReporter;
+use crate::fatal::{FatalFault, FaultReporter};
 use crate::group::members::may_follow;
 use crate::node::backup::DigestStore;
 use crate::storage::state::ReclaimState;
@@ -240,7 +240,7 @@ impl GroupMachine {
     fn report_fault(&self, fault: &Fault) -> io::Error {
         self.context
             .fatal
-            .report_fault(format!("{}: {fault}", self.group));
+            .report_fault(FatalFault::of_store(self.group, fault));
         io::Error::other(fault.to_string())
     }
 }
@@ -331,7 +331,7 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         if let Err(fault) = self.state.flush().await {
             self.fatal
-                .report_fault(format!("flush of the state: {fault}"));
+                .report_fault(FatalFault::of_store("flush of the state", &fault));
             return Err(io::Error::other(fault.to_string()));
         }
         Ok(Snapshot {

@@ -20,7 +20,7 @@ mod reader;
 mod reclaimed;
 mod restore;
 mod row_cache;
-mod view;
+pub(super) mod view;
 mod write_buffer;
 
 pub(crate) use checkpoint::{Checkpoint, ChunkWriter};

@@ -169,7 +169,10 @@ impl StoreRead for GroupView<'_> {
 }
 
 pub(crate) fn store_fault(cause: crate::storage::kv::Error) -> Fault {
-    Fault::Store(cause.into_string())
+    match crate::storage::kv::is_corruption(&cause) {
+        true => Fault::Corrupt(cause.into_string()),
+        false => Fault::Store(cause.into_string()),
+    }
 }
 
 impl GroupView<'_> {

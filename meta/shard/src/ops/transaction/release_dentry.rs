@@ -6,7 +6,8 @@
 //! name.
 
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::shard::{ReleaseAction, ReleaseDentry, VersionKey};
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::{ReleaseAction, ReleaseDentry};
 use eggs_proto::{InvalidArgument, Name, ReferenceId, TransactionId};
 
 use crate::operation::{Growth, Operation, PeerRole};
@@ -77,7 +78,7 @@ impl Operation for ReleaseDentry {
                 dir.enter_target(state, &self.name, target)?;
                 dir.close(state)?;
             }
-            ReleaseAction::SetAside { file } => {
+            ReleaseAction::SetAside { file, successor } => {
                 if file.is_directory() || file.shard() == state.shard {
                     return Err(InvalidArgument::Kind.into());
                 }
@@ -87,14 +88,11 @@ impl Operation for ReleaseDentry {
                 };
                 let stays = dentry.target != DentryTarget::Placeholder;
                 dir.set_dentry(state, &self.name, stays.then_some(unlocked))?;
-                let now = state.next_name_time(self.dir, &self.name)?;
-                let key = VersionKey {
-                    hash: self.name.hash_in(self.dir),
+                let place = EntryName {
+                    dir: self.dir,
                     name: self.name,
-                    created: now,
                 };
-                let version = state.old_version(file, now);
-                dir.set_version(state, &key, Some(version))?;
+                state.enter_version(&mut dir, file, &place, successor)?;
                 dir.close_untouched(state)?;
             }
             ReleaseAction::KeepLinked => {

@@ -2,7 +2,7 @@
 //! another shard.
 
 use eggs_proto::Refusal;
-use eggs_proto::shard::{AbandonedStep, SettleAbandoned};
+use eggs_proto::shard::{AbandonedStep, DraftSuccessor, SettleAbandoned};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
@@ -13,7 +13,8 @@ impl Operation for SettleAbandoned {
     const CALLER: PeerRole = PeerRole::Server;
     const GROWTH: Growth = Growth::Finishes;
 
-    fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
+    fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<DraftSuccessor> {
+        let lineage = state.read().file(self.file)?.lineage;
         match self.step {
             AbandonedStep::Check => check_place(state, &self),
             AbandonedStep::Adopt => state.adopt_abandoned(self.file, &self.place),
@@ -21,7 +22,8 @@ impl Operation for SettleAbandoned {
                 check_place(state, &self)?;
                 state.expire_abandoned(self.file)
             }
-        }
+        }?;
+        Ok(DraftSuccessor(lineage.and_then(|it| it.origin)))
     }
 }
 

@@ -1,0 +1,144 @@
+//! Repair: restores blocks of a published file that are missing, lost or damaged. For servers.
+//!
+//! The shard first places the new blocks in a transient file. The client rebuilds the blocks from
+//! others, verifies their checksums and writes them. Then the shard checks the proofs and replaces
+//! the old blocks. [`ExtentRepair`] has these steps.
+//!
+//! **Invariant:** repair may stop at any point. The file does not change before the last request.
+//! Blocks written until then are collected when their transient file expires.
+
+mod extent_repair;
+
+use bytes::Bytes;
+use eggs_proto::shard::PlacedBlock;
+use eggs_proto::{BlockServiceId, EXCLUDE_MAX, Extent, InodeId, MacTag};
+use futures::future::join_all;
+
+use crate::error::ClientError;
+use crate::health::ServiceFault;
+use crate::maintenance::Maintenance;
+use crate::raw::shard::unexpected_reply;
+use crate::read::RebuildSource;
+use crate::write::write_block;
+
+pub use extent_repair::{ExtentRepair, RepairAction, RepairEvent, Repaired};
+
+impl Maintenance<'_> {
+    /// Restores blocks of one extent of a published file on other block services.
+    ///
+    /// `indexes` are positions in the extent, at most [`eggs_proto::REPAIR_BLOCKS_MAX`]. All of
+    /// these blocks are in memory at the same time. The time-out applies to each request.
+    ///
+    /// Restores fewer blocks if failure domains or their disks fail meanwhile.
+    ///
+    /// # Errors
+    /// `NoSpace` if no failure domain can take a block, `Changed` if the file is not published or
+    /// its blocks have changed, and the errors of [`Maintenance::rebuild_blocks`]. Also the
+    /// [common errors](crate#errors). A retry is safe.
+    pub async fn repair_extent(
+        self,
+        file: InodeId,
+        extent: &Extent,
+        indexes: &[u8],
+    ) -> Result<Repaired, ClientError> {
+        self.replace_blocks(file, extent, indexes, &[], RebuildSource::Drained)
+            .await
+    }
+
+    /// Like [`Maintenance::repair_extent`], for intact blocks: it copies them instead of decoding them.
+    ///
+    /// Places no block on the services in `avoid`. Of a long list, only the first ones count: see
+    /// [`EXCLUDE_MAX`].
+    ///
+    /// # Errors
+    /// As [`Maintenance::repair_extent`]. A retry is safe.
+    pub async fn move_blocks(
+        self,
+        file: InodeId,
+        extent: &Extent,
+        indexes: &[u8],
+        avoid: &[BlockServiceId],
+    ) -> Result<Repaired, ClientError> {
+        self.replace_blocks(file, extent, indexes, avoid, RebuildSource::Original)
+            .await
+    }
+
+    async fn replace_blocks(
+        self,
+        file: InodeId,
+        extent: &Extent,
+        indexes: &[u8],
+        avoid: &[BlockServiceId],
+        source: RebuildSource,
+    ) -> Result<Repaired, ClientError> {
+        let shard = file.shard();
+        let mut exclude = self.inner.service_health.avoided().failed;
+        exclude.extend(avoid.iter().take(EXCLUDE_MAX.saturating_sub(exclude.len())));
+        let Some(mut repair) = ExtentRepair::new(file, extent, indexes, exclude) else {
+            return Ok(Repaired::default());
+        };
+        let mut event = RepairEvent::Begun;
+        let mut failure = None;
+        loop {
+            event = match repair.next_action(event) {
+                RepairAction::Change(change) => {
+                    RepairEvent::Changed(self.shard_change(shard, change).await?)
+                }
+                RepairAction::Write(placed) => {
+                    match self.write_rebuilt(file, extent, &placed, source).await {
+                        Ok(proofs) => RepairEvent::Written(proofs),
+                        Err(error) => {
+                            failure = Some(error);
+                            RepairEvent::Written(vec![None; placed.len()])
+                        }
+                    }
+                }
+                RepairAction::Discard(change) => {
+                    let _expires_anyway = self.shard_change(shard, change).await;
+                    return Err(failure.unwrap_or_else(|| unexpected_reply(shard)));
+                }
+                RepairAction::End(repaired) => return Ok(repaired),
+                RepairAction::Unexpected => return Err(unexpected_reply(shard)),
+            };
+        }
+    }
+
+    /// Rebuilds and writes the blocks. Returns a proof for each written block; at least one.
+    async fn write_rebuilt(
+        self,
+        file: InodeId,
+        extent: &Extent,
+        placed: &[PlacedBlock],
+        source: RebuildSource,
+    ) -> Result<Vec<Option<MacTag>>, ClientError> {
+        let indexes: Vec<u8> = placed.iter().map(|place| place.index).collect();
+        let rebuilt = self.rebuild_from(file, extent, &indexes, source).await?;
+        let writes = placed.iter().map(|place| {
+            let of_place = rebuilt.iter().find(|block| block.index == place.index);
+            let bytes = of_place.map(|block| block.bytes.clone());
+            self.write_repaired(place, bytes.unwrap_or_default())
+        });
+        let results = join_all(writes).await;
+        if results.iter().any(Result::is_ok) {
+            return Ok(results.into_iter().map(Result::ok).collect());
+        }
+        let first = results.into_iter().find_map(Result::err);
+        Err(first.unwrap_or_else(|| unexpected_reply(file.shard())))
+    }
+
+    async fn write_repaired(
+        self,
+        place: &PlacedBlock,
+        bytes: Bytes,
+    ) -> Result<MacTag, ClientError> {
+        let written = write_block(&self.inner, place, bytes.into(), self.deadline()).await;
+        if let Err(error) = &written {
+            let service = place.facts.service;
+            self.inner
+                .service_health
+                .record_fault(service, ServiceFault::WriteRefused);
+            tracing::info!(%service, %error, "cannot write a repaired block");
+        }
+        written
+    }
+}

@@ -1,0 +1,264 @@
+//! What the kernel remembers of an inode: its names, its attributes and its pages.
+//!
+//! The kernel opens and links by node alone, but policies and old versions go by name. A file with
+//! several names leaves its old versions under the one that was looked up last.
+//!
+//! **Invariant:** an entry lives as long as the kernel remembers a node of the inode (lookups minus
+//! forgets), so memory is bounded by the kernel's own cache.
+
+use std::collections::hash_map::{Entry, HashMap};
+use std::time::Instant;
+
+use eggs_proto::cdc::EntryName;
+use eggs_proto::{Attributes, ContentStamp, DEPTH_MAX, InodeId};
+use fuser::INodeNo;
+use serde::{Deserialize, Serialize};
+
+use crate::kernel::attr::{SeenAttributes, to_inode, to_node};
+
+/// Most names remembered of one inode.
+const NAMES_MAX: usize = 16;
+
+/// The inodes that the kernel remembers.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct NameTable {
+    inodes: HashMap<InodeId, KnownInode>,
+    places: HashMap<EntryName, InodeId>,
+    /// Whether a daemon of this mount has crashed. The kernel then remembers more than this table.
+    is_incomplete: bool,
+    /// Until then, the kernel may use such an inode without a lookup.
+    #[serde(skip)]
+    old_names_until: Option<Instant>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct KnownInode {
+    /// The latest last.
+    places: Vec<EntryName>,
+    /// A name that another inode has taken over.
+    former: Option<EntryName>,
+    /// Its last known name was removed by this mount.
+    removed: bool,
+    attributes: Option<Attributes>,
+    /// The node that was last open, and the content of its pages if that is known.
+    pages: Option<(u64, Option<ContentStamp>)>,
+    lookups: u64,
+}
+
+impl NameTable {
+    fn known(&self, id: INodeNo) -> Option<&KnownInode> {
+        self.inodes.get(&to_inode(id).ok()?)
+    }
+
+    fn known_mut(&mut self, id: INodeNo) -> Option<&mut KnownInode> {
+        self.inodes.get_mut(&to_inode(id).ok()?)
+    }
+
+    /// The kernel was told that `place` refers to a node, and counts a reference.
+    pub(crate) fn record_lookup(&mut self, place: EntryName, seen: &SeenAttributes) {
+        let Ok(inode) = to_inode(seen.node) else {
+            return;
+        };
+        self.add_reference(seen.node);
+        self.note_attributes(seen);
+        if seen.attributes.links == 1 {
+            let places = self.known(seen.node).map(|known| known.places.clone());
+            for other in places.iter().flatten().filter(|other| **other != place) {
+                self.clear_place(other);
+            }
+        }
+        self.assign_place(place, inode);
+    }
+
+    /// The kernel was told of a node without a name, and counts a reference.
+    pub(crate) fn add_reference(&mut self, id: INodeNo) {
+        if let Ok(inode) = to_inode(id) {
+            self.inodes.entry(inode).or_default().lookups += 1;
+        }
+    }
+
+    /// The kernel was told attributes. It checks permissions by them right before an open.
+    pub(crate) fn note_attributes(&mut self, seen: &SeenAttributes) {
+        if let Some(known) = self.known_mut(seen.node) {
+            known.attributes = Some(seen.attributes);
+        }
+    }
+
+    /// The kernel dropped references.
+    pub(crate) fn forget(&mut self, id: INodeNo, lookups: u64) {
+        if let Ok(Entry::Occupied(mut known)) = to_inode(id).map(|it| self.inodes.entry(it)) {
+            known.get_mut().lookups = known.get().lookups.saturating_sub(lookups);
+            if known.get().lookups == 0 {
+                for place in known.remove().places {
+                    self.places.remove(&place);
+                }
+            }
+        }
+    }
+
+    /// The table of an earlier daemon is lost. The kernel may use its names until this time.
+    pub(crate) const fn note_crash(&mut self, until: Instant) {
+        (self.is_incomplete, self.old_names_until) = (true, Some(until));
+    }
+
+    /// Returns true if the kernel may have found this node by a name that the table has lost.
+    pub(crate) fn was_forgotten(&self, id: INodeNo) -> bool {
+        let is_recent = |until| Instant::now() < until;
+        self.old_names_until.is_some_and(is_recent) && self.known(id).is_none()
+    }
+
+    /// Returns true if the kernel may have pages of a node that the table does not know of.
+    pub(crate) fn may_have_foreign_pages(&self, id: INodeNo) -> bool {
+        self.is_incomplete && self.known(id).is_none_or(|known| known.pages.is_none())
+    }
+
+    /// Notes the content that the pages of a node have from now on, if it is known. Returns true if
+    /// the kernel may have pages of other content.
+    pub(crate) fn renew_pages(&mut self, id: INodeNo, content: Option<ContentStamp>) -> bool {
+        let before = self
+            .known_mut(id)
+            .and_then(|known| known.pages.replace((id.0, content)));
+        before.is_some_and(|before| before != (id.0, content))
+    }
+
+    /// The name under which a node was last seen, also if another inode has it now.
+    pub(crate) fn last_place(&self, id: INodeNo) -> Option<&EntryName> {
+        let known = self.known(id)?;
+        known.places.last().or(known.former.as_ref())
+    }
+
+    /// The attributes that the kernel was last told.
+    pub(crate) fn last_attributes(&self, id: INodeNo) -> Option<Attributes> {
+        self.known(id)?.attributes
+    }
+
+    /// A name of a node, if possible in this directory.
+    pub(crate) fn place_near(&self, id: INodeNo, dir: InodeId) -> Option<&EntryName> {
+        let places = &self.known(id)?.places;
+        places
+            .iter()
+            .rfind(|place| place.dir == dir)
+            .or(places.last())
+    }
+
+    /// The path of a directory from the root of the mount.
+    pub(crate) fn path_of(&self, dir: InodeId) -> String {
+        let place = |dir| self.last_place(to_node(dir));
+        let names = std::iter::successors(place(dir), |below| place(below.dir)).take(DEPTH_MAX);
+        names.fold(String::new(), |path, place| {
+            format!("/{}{path}", place.name)
+        })
+    }
+
+    /// Returns true if this mount has removed all names that it knew.
+    pub(crate) fn is_removed(&self, id: INodeNo) -> bool {
+        self.known(id).is_some_and(|known| known.removed)
+    }
+
+    /// The name was removed, not given to another inode.
+    pub(crate) fn record_unlink(&mut self, place: &EntryName) {
+        let inode = self.clear_place(place);
+        if let Some(known) = inode.and_then(|inode| self.inodes.get_mut(&inode)) {
+            known.removed = known.places.is_empty();
+        }
+    }
+
+    /// The inode that was last seen at a place.
+    pub(crate) fn inode_at(&self, place: &EntryName) -> Option<InodeId> {
+        self.places.get(place).copied()
+    }
+
+    /// The inode of `source` is now at `target`.
+    pub(crate) fn record_rename(&mut self, source: &EntryName, target: EntryName) {
+        let moved = self.clear_place(source);
+        self.record_unlink(&target);
+        if let Some(inode) = moved {
+            self.assign_place(target, inode);
+        }
+    }
+
+    /// Both places changed their inodes.
+    pub(crate) fn record_exchange(&mut self, a: &EntryName, b: &EntryName) {
+        for (moved, target) in [(self.clear_place(a), b), (self.clear_place(b), a)] {
+            if let Some(inode) = moved {
+                self.assign_place(target.clone(), inode);
+            }
+        }
+    }
+
+    /// The place refers to no inode now. Returns the one that it had.
+    fn clear_place(&mut self, place: &EntryName) -> Option<InodeId> {
+        let inode = self.places.remove(place)?;
+        self.inodes.get_mut(&inode)?.places.retain(|it| it != place);
+        Some(inode)
+    }
+
+    fn assign_place(&mut self, place: EntryName, inode: InodeId) {
+        let before = self.clear_place(&place);
+        if let Some(known) = before.and_then(|before| self.inodes.get_mut(&before)) {
+            known.former = Some(place.clone());
+        }
+        let Some(known) = self.inodes.get_mut(&inode) else {
+            return;
+        };
+        if known.places.len() == NAMES_MAX {
+            let oldest = known.places.remove(0);
+            self.places.remove(&oldest);
+        }
+        known.removed = false;
+        known.places.push(place.clone());
+        self.places.insert(place, inode);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kernel::attr::further_node;
+    use crate::samples::{attributes, place};
+
+    fn file(counter: u64, links: u32) -> SeenAttributes {
+        SeenAttributes::closed(attributes(counter, links))
+    }
+
+    #[test]
+    fn forgetting_all_nodes_empties_the_table() {
+        let (mut names, first) = (NameTable::default(), file(1, 200));
+        let second =
+            SeenAttributes::open(further_node(first.attributes.inode, 1), first.attributes);
+        names.record_lookup(place("a"), &second);
+        for number in 0..100 {
+            names.record_lookup(place(&number.to_string()), &first);
+        }
+        assert_eq!(names.places.len(), NAMES_MAX);
+        names.forget(first.node, 100);
+        assert_eq!(names.inodes.len(), 1);
+        names.forget(second.node, 1);
+        assert!(names.inodes.is_empty() && names.places.is_empty());
+    }
+
+    #[test]
+    fn rename_moves_the_name_and_unnames_the_replaced_inode() {
+        let (mut names, winner, loser) = (NameTable::default(), file(1, 1), file(2, 1));
+        names.record_lookup(place("a"), &winner);
+        names.record_lookup(place("b"), &loser);
+        names.record_rename(&place("a"), place("b"));
+        assert_eq!(names.last_place(winner.node), Some(&place("b")));
+        assert!(names.is_removed(loser.node) && !names.is_removed(winner.node));
+        names.forget(loser.node, 1);
+        assert_eq!(names.inode_at(&place("b")), Some(winner.attributes.inode));
+        assert_eq!(names.path_of(winner.attributes.inode), "/b");
+    }
+
+    #[test]
+    fn pages_stay_only_for_the_same_node_and_content() {
+        let (mut names, seen) = (NameTable::default(), file(1, 1));
+        let content = Some(seen.attributes.content());
+        names.record_lookup(place("a"), &seen);
+        assert!(!names.renew_pages(seen.node, content));
+        assert!(!names.renew_pages(seen.node, content));
+        assert!(names.renew_pages(further_node(seen.attributes.inode, 1), content));
+        names.renew_pages(seen.node, None);
+        assert!(names.renew_pages(seen.node, content));
+    }
+}
