@@ -85,7 +85,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
         }
         let map = repairer.map();
         let flash = map
-            .services
+            .disks
             .iter()
             .filter(|it| it.class == StorageClass::Flash);
         let flash_disks = flash.count();

@@ -4,28 +4,25 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError};
-use eggs_proto::damage::{DataNews, EXAMPLES_MAX};
+use eggs_proto::damage::{DataEvent, EXAMPLES_MAX};
 use eggs_proto::registry::ListDamageReporters;
 use eggs_proto::{NodeId, ShardId};
 use futures::FutureExt as _;
 use futures::future::join_all;
 use tokio::time::sleep;
 
-use crate::Args;
 use crate::ageing::{AgeingMemory, AgeingRound};
-use crate::balance;
 use crate::census::Wakeups;
 use crate::control::WorkControl;
 use crate::metrics::{GcMetrics, timestamp};
 use crate::planning::{RecentAttempts, ServerProbes};
 use crate::position_file::PositionFile;
 use crate::quiet::QuietAnswers;
-use crate::repair;
 use crate::repairer::{RemoteRepairCluster, ScrubCluster as _};
-use crate::reported;
 use crate::scrub::{ScrubPosition, bytes_from, scrub_batch};
 use crate::stats::ScrubStats;
 use crate::worker::run_worker;
+use crate::{Args, balance, repair, reported};
 
 /// Pause after a failed request of the scrub.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -109,8 +106,8 @@ pub(crate) async fn probe_loop(client: &Client, args: &Args, work: &WorkControl)
     let (began, mut probes) = (Instant::now(), ServerProbes::default());
     run_worker("probe", async || {
         let asked = began.elapsed();
-        let chosen = probes.choose_servers(&reported::one_service_per_process(&client.map()));
-        let ask = async |(node, service)| match repairer.list_damaged(service).await {
+        let chosen = probes.choose_servers(&reported::one_disk_per_process(&client.map()));
+        let ask = async |(node, disk_id)| match repairer.list_damaged(disk_id).await {
             Err(ClientError::Unreachable { .. } | ClientError::Deadline { .. }) => Some(node),
             Ok(_) | Err(_) => None,
         };
@@ -129,12 +126,12 @@ async fn report_unreachable(
 ) -> Result<(), ClientError> {
     // A retired server keeps its disks in the map, and never answers.
     let map = client.map();
-    let serving = map.services.iter().filter(|info| info.state.takes_reads());
+    let serving = map.disks.iter().filter(|info| info.state.takes_reads());
     let serving: BTreeSet<NodeId> = serving.map(|info| info.node).collect();
     nodes.retain(|node| serving.contains(node));
     if !nodes.is_empty() {
-        let news = DataNews::Unreachable(nodes.into_iter().take(EXAMPLES_MAX).collect());
-        client.maintenance().report_data(news).await?;
+        let event = DataEvent::Unreachable(nodes.into_iter().take(EXAMPLES_MAX).collect());
+        client.maintenance().report_data(event).await?;
     }
     Ok(())
 }
@@ -187,7 +184,7 @@ pub(crate) async fn scrub_loop(
 ) {
     let every = args.scrub_every;
     let period_ms = (args.scrub_rate != Some(0)).then_some(every.as_millis() as u64);
-    report_scrub(client, DataNews::ScrubPeriod(period_ms)).await;
+    report_scrub(client, DataEvent::ScrubPeriod(period_ms)).await;
     if period_ms.is_none() {
         return;
     }
@@ -221,7 +218,7 @@ pub(crate) async fn scrub_loop(
         let ended = ShardId::all().take(position.shard).skip(first);
         let ended: Vec<_> = ended.filter(|shard| repairer.is_mine(*shard)).collect();
         if !ended.is_empty() {
-            report_scrub(client, DataNews::Scrubbed(ended)).await;
+            report_scrub(client, DataEvent::Scrubbed(ended)).await;
         }
         if position.is_end() {
             position = ScrubPosition {
@@ -239,9 +236,9 @@ pub(crate) async fn scrub_loop(
     .await;
 }
 
-/// Tells the registry about the scrub, until it has accepted the news.
-async fn report_scrub(client: &Client, news: DataNews) {
-    while let Err(error) = client.maintenance().report_data(news.clone()).await {
+/// Tells the registry about the scrub, until it has accepted the event.
+async fn report_scrub(client: &Client, event: DataEvent) {
+    while let Err(error) = client.maintenance().report_data(event.clone()).await {
         tracing::debug!(%error, "the registry was not told of the scrub; trying again");
         sleep(RETRY_PAUSE).await;
     }

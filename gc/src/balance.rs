@@ -6,7 +6,7 @@
 use std::cell::Cell;
 
 use eggs_client::{Client, ClientError};
-use eggs_proto::{BlockServiceId, Extent, InodeId, Refusal, SHARD_COUNT, ShardId, StorageClass};
+use eggs_proto::{DiskId, Extent, InodeId, Refusal, SHARD_COUNT, ShardId, StorageClass};
 use futures::{StreamExt as _, stream};
 
 use crate::control::WorkControl;
@@ -54,7 +54,7 @@ struct FullDisk<'a, H> {
     repairer: &'a H,
     work: &'a WorkControl,
     plan: &'a BalancePlan,
-    source: BlockServiceId,
+    source: DiskId,
     /// Bytes that it still has to give away.
     left: Cell<u64>,
 }

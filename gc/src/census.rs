@@ -5,11 +5,10 @@
 
 use std::time::Duration;
 
-use eggs_client::Client;
-use eggs_client::ClientError;
 use eggs_client::maintenance::DamageCensus;
-use eggs_proto::damage::{DataNews, ShardDamage};
-use eggs_proto::{BlockServiceId, ServiceState, ShardId};
+use eggs_client::{Client, ClientError};
+use eggs_proto::damage::{DataEvent, ShardDamage};
+use eggs_proto::{DiskId, DiskState, ShardId};
 use eggs_rpc::next_tick;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -29,7 +28,7 @@ const POLL: Duration = Duration::from_millis(500);
 const REST_PER_FILE: Duration = Duration::from_millis(2);
 const REST_MAX: Duration = Duration::from_secs(60);
 
-/// Ends the pauses of loops when other loops have news for them.
+/// Ends the pauses of loops when other loops have work for them.
 #[derive(Default)]
 pub(crate) struct Wakeups {
     /// Blocks were found damaged.
@@ -41,7 +40,7 @@ pub(crate) struct Wakeups {
 /// The shards that have no file on any of the suspect disks.
 #[derive(Default)]
 struct IntactShards {
-    suspects: Vec<BlockServiceId>,
+    suspects: Vec<DiskId>,
     counts: QuietAnswers<ShardDamage>,
 }
 
@@ -69,7 +68,7 @@ impl IntactShards {
         // The registry may have lost them.
         client
             .maintenance()
-            .report_data(DataNews::Counted(kept))
+            .report_data(DataEvent::Counted(kept))
             .await?;
         let census = client.maintenance().report_damage(&others).await?;
         for (shard, count) in census.shards.iter().filter(|_| census.examined == 0) {
@@ -120,10 +119,10 @@ pub(crate) async fn census_loop(client: &Client, args: &Args, wakeups: &Wakeups)
 }
 
 /// The disks that are not active.
-fn disk_states(client: &Client) -> Vec<(BlockServiceId, ServiceState)> {
+fn disk_states(client: &Client) -> Vec<(DiskId, DiskState)> {
     let map = client.map();
-    let states = map.services.iter().map(|info| (info.service, info.state));
+    let states = map.disks.iter().map(|info| (info.disk_id, info.state));
     states
-        .filter(|(_, state)| *state != ServiceState::Active)
+        .filter(|(_, state)| *state != DiskState::Active)
         .collect()
 }

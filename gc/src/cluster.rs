@@ -9,15 +9,16 @@ use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::forward::ExtentForward;
 use eggs_proto::registry::GetSettings;
 use eggs_proto::retention::RetentionLocks;
-use eggs_proto::shard::QuietShard;
-use eggs_proto::shard::{ChangeRequest, GarbageBlock, ShardChange, ShardQuery, ShardReply};
-use eggs_proto::{BlockServiceId, InodeId, MacTag, NodeId, ServiceState, ShardId};
+use eggs_proto::shard::{
+    ChangeRequest, GarbageBlock, QuietShard, ShardChange, ShardQuery, ShardReply,
+};
+use eggs_proto::{DiskId, DiskState, InodeId, MacTag, NodeId, ShardId};
 
 use crate::forwards;
 use crate::planning::is_shard_of;
 use crate::shard_reader::{ShardReader, unexpected_reply};
 
-/// Timeout of a request. A service that does not answer gets its turn in the next pass.
+/// Timeout of a request. A disk that does not answer gets its turn in the next pass.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A decommissioned disk with a more recent report still answers.
@@ -28,9 +29,9 @@ const HEARD_OF_MS: u64 = 30_000;
 pub enum Erasure {
     /// The block is erased; contains the proof.
     Erased(MacTag),
-    /// The service does not answer. This pass skips its other blocks.
-    ServiceDown,
-    /// The service refused this block.
+    /// The disk does not answer. This pass skips its other blocks.
+    DiskDown,
+    /// The disk refused this block.
     Refused(BlockRefusal),
 }
 
@@ -72,7 +73,7 @@ pub trait Cluster: ShardReader {
     ) -> Result<(), ClientError>;
 
     /// Erases a block.
-    async fn erase_block(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure;
+    async fn erase_block(&self, block: &GarbageBlock, capability: MacTag) -> Erasure;
 }
 
 /// The real cluster.
@@ -93,14 +94,14 @@ impl RemoteCluster {
         &self.client
     }
 
-    /// Returns true if the service probably answers. This includes disks that the operator has set
+    /// Returns true if the disk probably answers. This includes disks that the operator has set
     /// aside, and recently seen decommissioned ones, which should end up empty.
-    pub fn may_answer(&self, service: BlockServiceId) -> bool {
+    pub fn may_answer(&self, disk_id: DiskId) -> bool {
         let map = self.client.map();
-        map.service(service).is_some_and(|info| match info.state {
-            ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => true,
-            ServiceState::Stale => false,
-            ServiceState::Decommissioned => map.time.ms_since(info.last_seen) < HEARD_OF_MS,
+        map.disk(disk_id).is_some_and(|info| match info.state {
+            DiskState::Active | DiskState::NoRead | DiskState::NoWrite => true,
+            DiskState::Stale => false,
+            DiskState::Decommissioned => map.time.ms_since(info.last_seen) < HEARD_OF_MS,
         })
     }
 }
@@ -147,36 +148,36 @@ impl Cluster for RemoteCluster {
         forwards::store_forwards(&self.client, shard, forwards).await
     }
 
-    async fn erase_block(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {
-        let service = block.facts.service;
-        if !self.may_answer(service) {
-            return Erasure::ServiceDown;
+    async fn erase_block(&self, block: &GarbageBlock, capability: MacTag) -> Erasure {
+        let disk_id = block.facts.disk_id;
+        if !self.may_answer(disk_id) {
+            return Erasure::DiskDown;
         }
         let request = BlockRequest::Erase {
             facts: block.facts,
             write_expiry: block.write_expiry,
-            certificate,
+            capability,
         };
         match self
             .client
-            .block_request(service, request, Bytes::new())
+            .block_request(disk_id, request, Bytes::new())
             .await
         {
             Ok((BlockReply::Erased { proof }, _)) => Erasure::Erased(proof),
             Err(ClientError::Block { refusal, .. }) => classify_refusal(refusal),
-            Ok(_) | Err(_) => Erasure::ServiceDown,
+            Ok(_) | Err(_) => Erasure::DiskDown,
         }
     }
 }
 
-/// Distinguishes refusals of the whole service from refusals of one block.
+/// Distinguishes refusals of the whole disk from refusals of one block.
 fn classify_refusal(refusal: BlockRefusal) -> Erasure {
     match refusal {
-        BlockRefusal::WrongService | BlockRefusal::DiskFailed(_) | BlockRefusal::Overloaded => {
-            Erasure::ServiceDown
+        BlockRefusal::WrongDisk | BlockRefusal::DiskFailed(_) | BlockRefusal::Overloaded => {
+            Erasure::DiskDown
         }
         BlockRefusal::NotFound
-        | BlockRefusal::BadCertificate
+        | BlockRefusal::BadCapability
         | BlockRefusal::Expired
         | BlockRefusal::BadPayload
         | BlockRefusal::WasErased

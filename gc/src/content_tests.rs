@@ -5,10 +5,10 @@ use std::time::Duration;
 use eggs_proto::block::DamagedBlock;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    CommitContent, CommittedFile, ContentChange, DraftFate, DraftTerms, KeepOld, LastContent,
+    CommitContent, CommittedFile, ContentChange, DraftEnding, DraftTerms, KeepOld, LastContent,
     NewContent, NewTransient, RenewDraft, SaveDraft,
 };
-use eggs_proto::{BlockServiceId, DRAFT_MS, InodeId, QuotaRule, SHARD_COUNT, ServiceState};
+use eggs_proto::{DRAFT_MS, DiskId, DiskState, InodeId, QuotaRule, SHARD_COUNT};
 
 use crate::drafts::DraftWatch;
 use crate::pass::{self, PassMemory};
@@ -29,7 +29,7 @@ fn content(NewTransient { file, cookie }: NewTransient) -> NewContent {
     NewContent { file, cookie, last }
 }
 
-fn terms(place: EntryName, replaces: Option<InodeId>, at_deadline: DraftFate) -> DraftTerms {
+fn terms(place: EntryName, replaces: Option<InodeId>, at_deadline: DraftEnding) -> DraftTerms {
     DraftTerms {
         owner: 7,
         place,
@@ -86,10 +86,12 @@ fn a_pass_ends_drafts_as_their_terms_say() {
     let cluster = TestCluster::new();
     let (dir, file) = moved_file(&cluster);
     let NewTransient { file: shown, .. } =
-        save(&cluster, terms(at(ROOT, "new"), None, DraftFate::Show));
-    let NewTransient { file: local, .. } =
-        save(&cluster, terms(at(ROOT, "half"), None, DraftFate::SetAside));
-    let foreign = terms(at(dir, "f"), Some(file), DraftFate::SetAside);
+        save(&cluster, terms(at(ROOT, "new"), None, DraftEnding::Show));
+    let NewTransient { file: local, .. } = save(
+        &cluster,
+        terms(at(ROOT, "half"), None, DraftEnding::SetAside),
+    );
+    let foreign = terms(at(dir, "f"), Some(file), DraftEnding::SetAside);
     let NewTransient { file: foreign, .. } = save(&cluster, foreign);
     let mut memory = PassMemory::default();
     assert_eq!(run(pass::run_pass(&cluster, &mut memory)).stats.drafts, 0);
@@ -123,7 +125,8 @@ fn the_loop_ends_a_draft_soon_after_its_deadline() {
         let (cluster, mut drafts) = (TestCluster::new(), DraftWatch::default());
         assert_eq!(watch(&cluster, &mut drafts, 0..saved), None);
         assert_eq!(cluster.queries.get(), SHARD_COUNT as u64, "one look");
-        let NewTransient { file, .. } = save(&cluster, terms(at(ROOT, "f"), None, DraftFate::Show));
+        let NewTransient { file, .. } =
+            save(&cluster, terms(at(ROOT, "f"), None, DraftEnding::Show));
         let ended = watch(&cluster, &mut drafts, saved..60).unwrap();
         assert!((15..=20).contains(&(ended + 1 - saved)), "{saved} {ended}");
         assert_eq!(cluster.lookup(ROOT, "f"), Some(file));
@@ -135,7 +138,7 @@ fn the_loop_leaves_renewed_drafts_and_other_transient_files() {
     let (cluster, mut drafts) = (TestCluster::new(), DraftWatch::default());
     cluster.begin(ROOT);
     cluster.wait_ms(eggs_proto::TRANSIENT_MS);
-    let terms = terms(at(ROOT, "f"), None, DraftFate::Show);
+    let terms = terms(at(ROOT, "f"), None, DraftEnding::Show);
     let NewTransient { file, cookie } = save(&cluster, terms.clone());
     for second in (0..60).step_by(10) {
         let terms = terms.clone();
@@ -169,22 +172,22 @@ fn repair(cluster: &TestCluster) -> RepairStats {
     run(repair::run_pass(cluster, timeout, &mut Default::default()))
 }
 
-fn is_on(cluster: &TestCluster, file: InodeId, service: BlockServiceId) -> bool {
+fn is_on(cluster: &TestCluster, file: InodeId, disk_id: DiskId) -> bool {
     let blocks = cluster.blocks(file);
-    blocks.iter().any(|block| block.service == service)
+    blocks.iter().any(|block| block.disk_id == disk_id)
 }
 
 #[test]
 fn blocks_of_a_draft_are_repaired_and_drained() {
     let cluster = TestCluster::new();
-    let NewTransient { file, .. } = save(&cluster, terms(at(ROOT, "f"), None, DraftFate::Show));
+    let NewTransient { file, .. } = save(&cluster, terms(at(ROOT, "f"), None, DraftEnding::Show));
     let blocks = cluster.blocks(file);
-    cluster.lose(blocks[0].service);
+    cluster.lose(blocks[0].disk_id);
     assert_eq!(repair(&cluster).blocks, 1);
-    cluster.set_state(blocks[1].service, ServiceState::Decommissioned);
+    cluster.set_state(blocks[1].disk_id, DiskState::Decommissioned);
     assert_eq!(repair(&cluster).blocks, 1);
-    assert!(!is_on(&cluster, file, blocks[0].service));
-    assert!(!is_on(&cluster, file, blocks[1].service));
+    assert!(!is_on(&cluster, file, blocks[0].disk_id));
+    assert!(!is_on(&cluster, file, blocks[1].disk_id));
     assert_eq!(cluster.violations(), 0);
 }
 
@@ -194,7 +197,7 @@ fn repair_follows_blocks_into_an_old_version() {
     let lose_a_block = || {
         let cluster = TestCluster::new();
         let file = cluster.write(ROOT, "f");
-        let lost = cluster.blocks(file)[0].service;
+        let lost = cluster.blocks(file)[0].disk_id;
         cluster.lose(lost);
         (cluster, file, lost)
     };
@@ -237,7 +240,7 @@ fn erased_blocks_of_replaced_content_are_no_damage() {
 
     let block = cluster.blocks(file)[0];
     cluster.reported.borrow_mut().push(DamagedBlock {
-        service: block.service,
+        disk_id: block.disk_id,
         block: block.block,
         file,
         offset: 0,

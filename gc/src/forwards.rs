@@ -8,7 +8,7 @@ use eggs_client::{Client, ClientError};
 use eggs_proto::block::{BlockReply, BlockRequest};
 use eggs_proto::forward::{ExtentForward, forward_disks};
 use eggs_proto::image::PieceId;
-use eggs_proto::{BlockServiceId, BlockServiceInfo, ClusterMap, ServiceState, ShardId, encode};
+use eggs_proto::{ClusterMap, DiskId, DiskInfo, DiskState, ShardId, encode};
 use eggs_rpc::next_tick;
 use futures::future::join_all;
 
@@ -44,10 +44,10 @@ pub(crate) async fn store_forwards(
         cause: "no disk is in service".into(),
     };
     while stored < COPIES && left.len() > 0 {
-        let writes = left.by_ref().take(COPIES - stored).map(|service| {
+        let writes = left.by_ref().take(COPIES - stored).map(|disk_id| {
             let forwards = forwards.to_vec();
-            let request = BlockRequest::StoreForwards { service, forwards };
-            client.block_request(service, request, Bytes::new())
+            let request = BlockRequest::StoreForwards { disk_id, forwards };
+            client.block_request(disk_id, request, Bytes::new())
         });
         for written in join_all(writes).await {
             match written {
@@ -69,21 +69,21 @@ pub(crate) async fn renew_loop(client: &Client, cluster: &RemoteCluster, args: &
     let (mut done, mut pause) = (BTreeSet::new(), LOOK_EVERY);
     run_worker("copy forwards", async || {
         let map = client.map();
-        let is_gone = |info: &&BlockServiceInfo| match info.state {
-            ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => false,
-            ServiceState::Stale => {
+        let is_gone = |info: &&DiskInfo| match info.state {
+            DiskState::Active | DiskState::NoRead | DiskState::NoWrite => false,
+            DiskState::Stale => {
                 map.time.ms_since(info.last_seen) / 1000 >= args.repair_after.as_secs()
             }
-            ServiceState::Decommissioned => true,
+            DiskState::Decommissioned => true,
         };
-        let gone = map.services.iter().filter(is_gone);
-        let gone: BTreeSet<_> = gone.map(|info| info.service).collect();
-        done.retain(|service| gone.contains(service));
+        let gone = map.disks.iter().filter(is_gone);
+        let gone: BTreeSet<_> = gone.map(|info| info.disk_id).collect();
+        done.retain(|disk_id| gone.contains(disk_id));
         if done == gone || !cluster.is_mine(ShardId(0)) {
             pause = LOOK_EVERY;
             return (None, next_tick(pause));
         }
-        let disks = map.services.iter().map(|info| info.service);
+        let disks = map.disks.iter().map(|info| info.disk_id);
         let sources: Vec<_> = disks.filter(|disk| cluster.may_answer(*disk)).collect();
         let renewed = renew_copies(client, &map, &sources).await;
         match renewed {
@@ -100,26 +100,26 @@ pub(crate) async fn renew_loop(client: &Client, cluster: &RemoteCluster, args: &
 async fn renew_copies(
     client: &Client,
     map: &ClusterMap,
-    sources: &[BlockServiceId],
+    sources: &[DiskId],
 ) -> Result<(), ClientError> {
     let (mut census, mut outcome) = (ForwardCensus::default(), Ok(()));
     loop {
         let mut staying = BTreeSet::new();
-        for &service in sources {
-            let state = map.service(service).map(|info| info.state);
-            let holder = (state != Some(ServiceState::Decommissioned)).then_some(service);
+        for &disk_id in sources {
+            let state = map.disk(disk_id).map(|info| info.state);
+            let holder = (state != Some(DiskState::Decommissioned)).then_some(disk_id);
             let count = async |forwards: Vec<ExtentForward>| {
                 for forward in &forwards {
                     census.count_copy(forward, holder, CENSUS_FORWARDS_MAX);
                 }
             };
-            match read_log(client, service, count).await {
+            match read_log(client, disk_id, count).await {
                 Ok(()) => staying.extend(holder),
                 Err(error) => outcome = Err(error),
             }
         }
         let next = census.finish_range(CENSUS_FORWARDS_MAX);
-        let best = |shard: ShardId| -> Vec<BlockServiceId> {
+        let best = |shard: ShardId| -> Vec<DiskId> {
             let disks = forward_disks(map, shard.0.into()).into_iter();
             let disks = disks.filter(|disk| staying.contains(disk));
             disks.take(COPIES).collect()
@@ -130,11 +130,11 @@ async fn renew_copies(
                 break;
             }
             let copy = async |forwards: Vec<ExtentForward>| {
-                for (service, all) in census.take_missing(&forwards, &best) {
+                for (disk_id, all) in census.take_missing(&forwards, &best) {
                     for part in all.chunks(REQUEST_FORWARDS_MAX) {
                         let forwards = part.to_vec();
-                        let request = BlockRequest::StoreForwards { service, forwards };
-                        let stored = client.block_request(service, request, Bytes::new());
+                        let request = BlockRequest::StoreForwards { disk_id, forwards };
+                        let stored = client.block_request(disk_id, request, Bytes::new());
                         if let Err(error) = stored.await {
                             outcome = Err(error);
                             break;
@@ -156,15 +156,15 @@ async fn renew_copies(
 /// Passes the forwards of a disk to `visit`, file by file.
 async fn read_log(
     client: &Client,
-    service: BlockServiceId,
+    disk_id: DiskId,
     mut visit: impl AsyncFnMut(Vec<ExtentForward>),
 ) -> Result<(), ClientError> {
     let mut position = Some(0);
     while let Some(from) = position {
-        let request = BlockRequest::ReadForwards { service, from };
-        let (reply, _) = client.block_request(service, request, Bytes::new()).await?;
+        let request = BlockRequest::ReadForwards { disk_id, from };
+        let (reply, _) = client.block_request(disk_id, request, Bytes::new()).await?;
         let BlockReply::Forwards { forwards, next } = reply else {
-            let what = format!("block service {service}");
+            let what = format!("disk {disk_id}");
             return Err(ClientError::Protocol { what });
         };
         visit(forwards).await;
@@ -178,17 +178,12 @@ async fn read_log(
 struct ForwardCensus {
     /// An earlier census has covered the hashes up to this one.
     after: Option<PieceId>,
-    holders: BTreeMap<PieceId, Vec<BlockServiceId>>,
+    holders: BTreeMap<PieceId, Vec<DiskId>>,
 }
 
 impl ForwardCensus {
     /// Counts a copy. One on a disk that leaves has no `holder`.
-    fn count_copy(
-        &mut self,
-        forward: &ExtentForward,
-        holder: Option<BlockServiceId>,
-        limit: usize,
-    ) {
+    fn count_copy(&mut self, forward: &ExtentForward, holder: Option<DiskId>, limit: usize) {
         let hash = PieceId::of_bytes(&encode(forward));
         if Some(hash) > self.after {
             let holders = self.holders.entry(hash).or_default();
@@ -214,8 +209,8 @@ impl ForwardCensus {
     fn take_missing(
         &mut self,
         forwards: &[ExtentForward],
-        best: &BTreeMap<ShardId, Vec<BlockServiceId>>,
-    ) -> BTreeMap<BlockServiceId, Vec<ExtentForward>> {
+        best: &BTreeMap<ShardId, Vec<DiskId>>,
+    ) -> BTreeMap<DiskId, Vec<ExtentForward>> {
         let mut missing: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for forward in forwards {
             if let Some(holders) = self.holders.remove(&PieceId::of_bytes(&encode(forward)))
@@ -250,7 +245,7 @@ mod tests {
         };
         // Forward N is on the disks 1 to N, twice on each, and on a disk that leaves.
         let forwards: Vec<_> = (0..=5).map(forward).collect();
-        let disks = (1..=5).map(BlockServiceId).collect();
+        let disks = (1..=5).map(DiskId).collect();
         let best = BTreeMap::from([(InodeId::ROOT.shard(), disks)]);
         for limit in [1, 4, 6, 100] {
             let (mut next, mut added) = (Some(ForwardCensus::default()), [0; 6]);
@@ -258,7 +253,7 @@ mod tests {
                 for forward in forwards.iter().chain(&forwards) {
                     census.count_copy(forward, None, limit);
                     for disk in 1..=forward.start {
-                        census.count_copy(forward, Some(BlockServiceId(disk)), limit);
+                        census.count_copy(forward, Some(DiskId(disk)), limit);
                     }
                 }
                 next = census.finish_range(limit);

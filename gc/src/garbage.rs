@@ -1,4 +1,4 @@
-//! Erases garbage blocks at the block services and passes the proofs to the shard. Before that, it
+//! Erases garbage blocks at the disks and passes the proofs to the shard. Before that, it
 //! stores the forwards of the shard on disks.
 
 use std::cell::RefCell;
@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use eggs_client::ClientError;
 use eggs_proto::shard::{ErasedBlock, GarbageBlock, GarbageErased, ShardQuery, ShardReply};
-use eggs_proto::{BlockServiceId, ShardId};
+use eggs_proto::{DiskId, ShardId};
 use futures::{StreamExt, stream};
 
 use crate::cluster::{Cluster, Erasure};
@@ -21,15 +21,15 @@ const PAGES_MAX: u32 = 32;
 /// Blocks of one shard that are erased at the same time.
 const PARALLEL: usize = 32;
 
-/// Block services that did not answer in this pass.
+/// Disks that did not answer in this pass.
 #[derive(Debug, Default)]
-pub(crate) struct SilentServices(RefCell<BTreeSet<BlockServiceId>>);
+pub(crate) struct SilentDisks(RefCell<BTreeSet<DiskId>>);
 
 /// Erases garbage, starting where the last pass ended. Skips blocks that cannot be erased, so a
 /// dead disk does not delay the others.
 pub(crate) async fn erase_garbage(
     cluster: &impl Cluster,
-    down: &SilentServices,
+    down: &SilentDisks,
     shard: ShardId,
     memory: &mut ShardMemory,
     stats: &mut PassStats,
@@ -75,7 +75,7 @@ pub(crate) async fn erase_garbage(
 /// Erases a page of blocks. Returns the proofs and the number of erased bytes.
 async fn erase_page(
     cluster: &impl Cluster,
-    down: &SilentServices,
+    down: &SilentDisks,
     blocks: &[GarbageBlock],
     stats: &mut PassStats,
 ) -> (Vec<ErasedBlock>, u64) {
@@ -93,34 +93,30 @@ async fn erase_page(
                 });
                 bytes += block.facts.size;
             }
-            Erasure::ServiceDown => stats.blocks_left += 1,
+            Erasure::DiskDown => stats.blocks_left += 1,
             Erasure::Refused(refusal) => {
                 stats.blocks_left += 1;
-                let service = block.facts.service;
-                stats.record_failure(format!("erase a block on service {service}: {refusal}"));
+                let disk_id = block.facts.disk_id;
+                stats.record_failure(format!("erase a block on disk {disk_id}: {refusal}"));
             }
         }
     }
     (erased, bytes)
 }
 
-async fn erase_block(
-    cluster: &impl Cluster,
-    down: &SilentServices,
-    block: &GarbageBlock,
-) -> Erasure {
-    let service = block.facts.service;
-    // Without the service's key, the shard cannot sign a certificate. The service is new to the
+async fn erase_block(cluster: &impl Cluster, down: &SilentDisks, block: &GarbageBlock) -> Erasure {
+    let disk_id = block.facts.disk_id;
+    // Without the disk's key, the shard cannot sign a capability. The disk is new to the
     // shard, or was removed.
-    let Some(certificate) = block.certificate else {
-        return Erasure::ServiceDown;
+    let Some(capability) = block.capability else {
+        return Erasure::DiskDown;
     };
-    if down.0.borrow().contains(&service) {
-        return Erasure::ServiceDown;
+    if down.0.borrow().contains(&disk_id) {
+        return Erasure::DiskDown;
     }
-    let erasure = cluster.erase_block(block, certificate).await;
-    if erasure == Erasure::ServiceDown {
-        down.0.borrow_mut().insert(service);
+    let erasure = cluster.erase_block(block, capability).await;
+    if erasure == Erasure::DiskDown {
+        down.0.borrow_mut().insert(disk_id);
     }
     erasure
 }

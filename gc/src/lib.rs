@@ -7,7 +7,7 @@
 //!    or set aside instead, usually by a faster loop ([`drafts`]).
 //! 3. Collect old versions that the policy of their directory no longer protects. Their files
 //!    become expired transient files, and their directories are removed.
-//! 4. Erase garbage at the block services, and pass the proofs to the shard.
+//! 4. Erase garbage at the disks, and pass the proofs to the shard.
 //!
 //! Background loops repair blocks that are missing or on lost disks ([`repair`]), repair damage
 //! that clients reported ([`reported`]), and verify every block from time to time ([`scrub`]).

@@ -1,5 +1,5 @@
 //! Repairs lost blocks in passes over all shards of this collector. Lost blocks are missing or on
-//! abandoned services.
+//! abandoned disks.
 //!
 //! Extents that lost blocks on several disks come first. The pass finds them in the lists of files
 //! that each shard has for each disk, without reading any other extent. The others follow in
@@ -16,11 +16,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use eggs_client::ClientError;
-use eggs_proto::{BlockServiceId, Extent, InodeId, LIST_ENTRIES_MAX, Refusal, ShardId};
+use eggs_proto::{DiskId, Extent, InodeId, LIST_ENTRIES_MAX, Refusal, ShardId};
 use futures::{StreamExt, stream};
 use tokio::sync::mpsc;
 
-use crate::planning::{LostServices, ShardAssignment, next_batch};
+use crate::planning::{LostDisks, ShardAssignment, next_batch};
 use crate::quiet::QuietAnswers;
 use crate::repair_limits::RepairSlots;
 use crate::repairer::RepairCluster;
@@ -43,7 +43,7 @@ const PASS_BLOCKS_MAX: u64 = 65_536;
 /// What the last pass has learned. It holds while the lost disks and the assignment stay the same.
 #[derive(Default)]
 pub struct RepairMemory {
-    scope: Option<(LostServices, ShardAssignment)>,
+    scope: Option<(LostDisks, ShardAssignment)>,
     /// Where the pass has ended early. The next one need not search for smaller margins again.
     margin: u8,
     without_losses: QuietAnswers<()>,
@@ -65,7 +65,7 @@ pub async fn run_pass(
     };
     let pass = RepairPass {
         repairer,
-        lost: LostServices::from_map(&map, grace),
+        lost: LostDisks::from_map(&map, grace),
         assignment: repairer.shard_assignment(),
         slots: RepairSlots::default(),
         stats: RefCell::new(stats),
@@ -99,9 +99,9 @@ struct LostExtent {
 enum RepairScope {
     /// Extents that lost blocks on several disks.
     Endangered,
-    /// Other extents whose first lost service is this one. So each one is repaired and counted
+    /// Other extents whose first lost disk is this one. So each one is repaired and counted
     /// once.
-    First(BlockServiceId, MarginRange),
+    First(DiskId, MarginRange),
 }
 
 /// The margins of one sweep, both included.
@@ -111,7 +111,7 @@ struct MarginRange(u8, u8);
 /// One pass over all shards.
 struct RepairPass<'a, H> {
     repairer: &'a H,
-    lost: LostServices,
+    lost: LostDisks,
     assignment: ShardAssignment,
     slots: RepairSlots,
     stats: RefCell<RepairStats>,
@@ -130,8 +130,8 @@ struct RepairPass<'a, H> {
 struct LostFiles {
     /// Shards that answered.
     shards: Vec<ShardId>,
-    /// Services with files.
-    services: BTreeSet<BlockServiceId>,
+    /// Disks with files.
+    disks: BTreeSet<DiskId>,
     /// Files on several lost disks, after their number. The most endangered ones come first.
     endangered: Vec<(Reverse<u32>, InodeId)>,
 }
@@ -156,14 +156,13 @@ impl<H: RepairCluster> RepairPass<'_, H> {
         .await;
         let mut margins = MarginRange(0, margin);
         loop {
-            self.sweep_services(&found.shards, &found.services, margins)
-                .await;
+            self.sweep_disks(&found.shards, &found.disks, margins).await;
             match self.next_margin.take() {
                 Some(next) if !self.is_over() => margins = MarginRange(margins.1 + 1, next),
                 Some(_) | None => break,
             }
         }
-        self.sweep_services(&found.shards, &self.lost.leaving, MarginRange(0, u8::MAX))
+        self.sweep_disks(&found.shards, &self.lost.leaving, MarginRange(0, u8::MAX))
             .await;
         let is_over = self.is_over();
         let mut stats = self.stats.borrow_mut();
@@ -174,16 +173,16 @@ impl<H: RepairCluster> RepairPass<'_, H> {
         margins.1
     }
 
-    async fn sweep_services(
+    async fn sweep_disks(
         &self,
         shards: &[ShardId],
-        services: &BTreeSet<BlockServiceId>,
+        disks: &BTreeSet<DiskId>,
         margins: MarginRange,
     ) {
-        for service in services {
+        for disk_id in disks {
             self.repair_found(async |sender| {
                 let search =
-                    |shard: &ShardId| self.search_shard(*shard, *service, margins, &sender);
+                    |shard: &ShardId| self.search_shard(*shard, *disk_id, margins, &sender);
                 stream::iter(shards)
                     .for_each_concurrent(SHARDS_PARALLEL, search)
                     .await;
@@ -210,7 +209,7 @@ impl<H: RepairCluster> RepairPass<'_, H> {
             .map(|shard| async move { (shard, self.find_in_shard(shard).await) })
             .buffer_unordered(SHARDS_PARALLEL);
         while let Some((shard, answer)) = answers.next().await {
-            let (files, services) = match answer {
+            let (files, disks) = match answer {
                 Ok(found) => found,
                 Err(error) => {
                     self.record_failure(&error);
@@ -221,7 +220,7 @@ impl<H: RepairCluster> RepairPass<'_, H> {
                 without_losses.keep_answer(shard, ());
             }
             all.shards.push(shard);
-            all.services.extend(services);
+            all.disks.extend(disks);
             self.stats.borrow_mut().files += files.len() as u64;
             let several = files.into_iter().filter(|(_, disks)| *disks > 1);
             let endangered = several.map(|(file, disks)| (Reverse(disks), file));
@@ -240,16 +239,16 @@ impl<H: RepairCluster> RepairPass<'_, H> {
     async fn find_in_shard(
         &self,
         shard: ShardId,
-    ) -> Result<(BTreeMap<InodeId, u32>, Vec<BlockServiceId>), ClientError> {
+    ) -> Result<(BTreeMap<InodeId, u32>, Vec<DiskId>), ClientError> {
         let mut found: BTreeMap<InodeId, u32> = BTreeMap::new();
-        let mut services = Vec::new();
-        for service in self.lost.gone.iter().chain(&self.lost.leaving) {
-            let mut pages = InodeList::FilesOn(*service).pages(shard, LIST_ENTRIES_MAX);
+        let mut disks = Vec::new();
+        for disk_id in self.lost.gone.iter().chain(&self.lost.leaving) {
+            let mut pages = InodeList::FilesOn(*disk_id).pages(shard, LIST_ENTRIES_MAX);
             while pages.has_more {
                 let page = self.read_own_files(&mut pages).await?;
                 self.files_left.update(|left| left + page.len() as u64);
-                if self.lost.gone.contains(service) {
-                    services.extend(page.first().map(|_| *service));
+                if self.lost.gone.contains(disk_id) {
+                    disks.extend(page.first().map(|_| *disk_id));
                     for file in &page {
                         *found.entry(*file).or_default() += 1;
                     }
@@ -260,7 +259,7 @@ impl<H: RepairCluster> RepairPass<'_, H> {
                 }
             }
         }
-        Ok((found, services))
+        Ok((found, disks))
     }
 
     /// Returns the files of this collector in the next page of a list.
@@ -291,11 +290,11 @@ impl<H: RepairCluster> RepairPass<'_, H> {
     async fn search_shard(
         &self,
         shard: ShardId,
-        service: BlockServiceId,
+        disk_id: DiskId,
         margins: MarginRange,
         found: &mpsc::Sender<LostExtent>,
     ) {
-        let mut pages = InodeList::FilesOn(service).pages(shard, LIST_ENTRIES_MAX);
+        let mut pages = InodeList::FilesOn(disk_id).pages(shard, LIST_ENTRIES_MAX);
         while pages.has_more && !self.is_over() {
             let page = match self.read_own_files(&mut pages).await {
                 Ok(page) => page,
@@ -304,7 +303,7 @@ impl<H: RepairCluster> RepairPass<'_, H> {
             // A large file is on few disks, so several files take turns.
             stream::iter(page.into_iter().take_while(|_| !self.is_over()))
                 .for_each_concurrent(FILES_PARALLEL, |file| {
-                    self.search_file(file, RepairScope::First(service, margins), found)
+                    self.search_file(file, RepairScope::First(disk_id, margins), found)
                 })
                 .await;
         }
@@ -376,13 +375,13 @@ impl<H: RepairCluster> RepairPass<'_, H> {
         let is_endangered = self.lost.is_on_several(extent, lost);
         match scope {
             RepairScope::Endangered => is_endangered,
-            RepairScope::First(service, MarginRange(least, _)) => {
+            RepairScope::First(disk_id, MarginRange(least, _)) => {
                 let is_known = is_endangered && self.knows_all_endangered.get();
                 let was_tried = self
                     .lost
                     .margin(extent)
                     .is_some_and(|margin| margin < least);
-                !is_known && !was_tried && self.lost.most_urgent(extent, lost) == Some(service)
+                !is_known && !was_tried && self.lost.most_urgent(extent, lost) == Some(disk_id)
             }
         }
     }

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use eggs_proto::{BlockServiceId, Extent, ExtentBody};
+use eggs_proto::{DiskId, Extent, ExtentBody};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::planning::blocks_of;
@@ -18,7 +18,7 @@ const SOURCE_BYTES_MAX: u64 = 4 << 20;
 
 /// Limits the extents that are repaired at the same time.
 pub(crate) struct RepairSlots {
-    disks: RefCell<BTreeMap<BlockServiceId, Arc<Semaphore>>>,
+    disks: RefCell<BTreeMap<DiskId, Arc<Semaphore>>>,
     memory: Arc<Semaphore>,
 }
 
@@ -39,7 +39,7 @@ impl RepairSlots {
     pub(crate) async fn acquire(&self, extent: &Extent, lost: &[u8]) -> Vec<OwnedSemaphorePermit> {
         let numbered = (0u8..).zip(blocks_of(extent));
         let kept = numbered.filter(|(index, _)| !lost.contains(index));
-        let sources: BTreeSet<BlockServiceId> = kept.map(|(_, block)| block.service).collect();
+        let sources: BTreeSet<DiskId> = kept.map(|(_, block)| block.disk_id).collect();
         let mut permits = Vec::new();
         for disk in sources {
             let slots = self.slots_of(disk);
@@ -50,7 +50,7 @@ impl RepairSlots {
         permits
     }
 
-    fn slots_of(&self, disk: BlockServiceId) -> Arc<Semaphore> {
+    fn slots_of(&self, disk: DiskId) -> Arc<Semaphore> {
         let mut disks = self.disks.borrow_mut();
         let slots = disks.entry(disk);
         Arc::clone(slots.or_insert_with(|| Arc::new(Semaphore::new(PER_DISK))))
@@ -76,11 +76,11 @@ mod tests {
 
     use super::*;
 
-    /// 2+1 on the given services.
-    fn extent(services: [u64; 3]) -> Extent {
-        let block = |service| ExtentBlock {
-            block: BlockId(service),
-            service: BlockServiceId(service),
+    /// 2+1 on the given disks.
+    fn extent(disks: [u64; 3]) -> Extent {
+        let block = |disk_id| ExtentBlock {
+            block: BlockId(disk_id),
+            disk_id: DiskId(disk_id),
             checksum: Checksum(0),
             state: BlockState::Stored,
         };
@@ -91,7 +91,7 @@ mod tests {
             body: ExtentBody::Blocks {
                 class: StorageClass::Hdd,
                 layout: ExtentLayout::for_size(5000, scheme, 1 << 20),
-                blocks: services.map(block).to_vec(),
+                blocks: disks.map(block).to_vec(),
             },
             slice: None,
         }

@@ -6,20 +6,18 @@ use std::time::Duration;
 
 use eggs_proto::block::DamagedBlock;
 use eggs_proto::shard::AssignToHdd;
-use eggs_proto::{BlockServiceId, BlockState, ExtentBlock, InodeId, ServiceState, StorageClass};
+use eggs_proto::{BlockState, DiskId, DiskState, ExtentBlock, InodeId, StorageClass};
 
-use crate::Cluster as _;
 use crate::control::WorkControl;
 use crate::pass::PassMemory;
 use crate::planning::{AgeingStep, RecentAttempts};
 use crate::position_file::PositionFile;
-use crate::repair;
 use crate::repairer::RepairCluster as _;
-use crate::reported;
 use crate::scrub::{ScrubPosition, scrub_batch};
 use crate::shard_reader::extent_at;
 use crate::stats::{RepairStats, ScrubStats};
 use crate::testing::{ROOT, TestCluster};
+use crate::{Cluster as _, repair, reported};
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -57,10 +55,10 @@ fn scrub(cluster: &TestCluster) -> ScrubStats {
     all.take()
 }
 
-fn services(cluster: &TestCluster, file: InodeId) -> BTreeSet<BlockServiceId> {
+fn disks(cluster: &TestCluster, file: InodeId) -> BTreeSet<DiskId> {
     let blocks = cluster.blocks(file);
     assert!(blocks.iter().all(|block| block.state == BlockState::Stored));
-    blocks.iter().map(|block| block.service).collect()
+    blocks.iter().map(|block| block.disk_id).collect()
 }
 
 /// Collects all garbage, to show that repair leaves none.
@@ -72,20 +70,20 @@ fn collect(cluster: &TestCluster) {
 }
 
 #[test]
-fn repair_moves_all_blocks_off_abandoned_services() {
+fn repair_moves_all_blocks_off_abandoned_disks() {
     let cluster = TestCluster::new();
     let subdirectory = cluster.mkdir(ROOT, "d", 77);
     let files: Vec<InodeId> = (0..20)
         .map(|i| cluster.write([ROOT, subdirectory][i % 2], &format!("f{i}")))
         .collect();
     assert_eq!(repair(&cluster), RepairStats::default());
-    let gone = [BlockServiceId(2), BlockServiceId(5)];
+    let gone = [DiskId(2), DiskId(5)];
     let on_them: u64 = files
         .iter()
-        .map(|file| services(&cluster, *file).intersection(&gone.into()).count() as u64)
+        .map(|file| disks(&cluster, *file).intersection(&gone.into()).count() as u64)
         .sum();
-    for service in gone {
-        cluster.set_state(service, ServiceState::Decommissioned);
+    for disk_id in gone {
+        cluster.set_state(disk_id, DiskState::Decommissioned);
     }
     let stats = repair(&cluster);
     assert_eq!(
@@ -93,8 +91,8 @@ fn repair_moves_all_blocks_off_abandoned_services() {
         (on_them, 0, 0)
     );
     for file in &files {
-        let now = services(&cluster, *file);
-        assert!(now.len() == 3 && gone.iter().all(|service| !now.contains(service)));
+        let now = disks(&cluster, *file);
+        assert!(now.len() == 3 && gone.iter().all(|disk_id| !now.contains(disk_id)));
     }
     assert_eq!(repair(&cluster), RepairStats::default());
     collect(&cluster);
@@ -107,23 +105,23 @@ fn repair_moves_all_blocks_off_abandoned_services() {
 fn without_room_blocks_wait_and_the_shard_is_not_asked() {
     let cluster = TestCluster::new();
     let file = cluster.write(ROOT, "f");
-    let held = services(&cluster, file);
+    let held = disks(&cluster, file);
     for number in 1..=8 {
-        let service = BlockServiceId(number);
-        if !held.contains(&service) {
-            cluster.set_state(service, ServiceState::NoWrite);
+        let disk_id = DiskId(number);
+        if !held.contains(&disk_id) {
+            cluster.set_state(disk_id, DiskState::NoWrite);
         }
     }
     let mut leaving = held.iter().copied();
     let (first, second) = (leaving.next().unwrap(), leaving.next().unwrap());
-    cluster.set_state(first, ServiceState::Decommissioned);
-    cluster.set_state(second, ServiceState::Decommissioned);
+    cluster.set_state(first, DiskState::Decommissioned);
+    cluster.set_state(second, DiskState::Decommissioned);
     let before = cluster.changes.get();
     let stats = repair(&cluster);
     assert_eq!((stats.blocks, stats.waiting), (0, 2), "each counts once");
     assert_eq!(cluster.changes.get(), before);
-    let spare = (1..=8).map(BlockServiceId).find(|s| !held.contains(s));
-    cluster.set_state(spare.unwrap(), ServiceState::Active);
+    let spare = (1..=8).map(DiskId).find(|s| !held.contains(s));
+    cluster.set_state(spare.unwrap(), DiskState::Active);
     assert_eq!(repair(&cluster).blocks, 1);
 }
 
@@ -132,15 +130,15 @@ fn silent_shard_does_not_delay_other_shards() {
     let cluster = TestCluster::new();
     let subdirectory = cluster.mkdir(ROOT, "d", 77);
     let (here, there) = (cluster.write(ROOT, "f"), cluster.write(subdirectory, "g"));
-    let service = *services(&cluster, here)
-        .intersection(&services(&cluster, there))
+    let disk_id = *disks(&cluster, here)
+        .intersection(&disks(&cluster, there))
         .next()
-        .unwrap_or(services(&cluster, there).first().unwrap());
-    cluster.set_state(service, ServiceState::Decommissioned);
+        .unwrap_or(disks(&cluster, there).first().unwrap());
+    cluster.set_state(disk_id, DiskState::Decommissioned);
     cluster.lost.borrow_mut().insert(ROOT.shard());
     let stats = repair(&cluster);
     assert_eq!((stats.blocks, stats.failures), (1, 1));
-    assert!(!services(&cluster, there).contains(&service));
+    assert!(!disks(&cluster, there).contains(&disk_id));
 }
 
 #[test]
@@ -175,7 +173,7 @@ fn reported(cluster: &TestCluster, attempts: &mut RecentAttempts, at_s: u64) -> 
 
 fn report(file: InodeId, block: &ExtentBlock) -> DamagedBlock {
     DamagedBlock {
-        service: block.service,
+        disk_id: block.disk_id,
         block: block.block,
         file,
         offset: 0,
@@ -198,7 +196,7 @@ fn reported_damage_is_repaired() {
     let after = cluster.blocks(file);
     assert_eq!(after[0], before[0]);
     assert!(after[1].block != before[1].block && after[2].block != before[2].block);
-    // Services repeat their reports until the blocks are erased.
+    // Disks repeat their reports until the blocks are erased.
     let changes = cluster.changes.get();
     for at_s in [10, 100] {
         let again = reported(&cluster, &mut attempts, at_s);
@@ -236,11 +234,11 @@ fn false_report_has_no_effect() {
 }
 
 #[test]
-fn silent_service_does_not_block_other_reports() {
+fn silent_disk_does_not_block_other_reports() {
     let cluster = TestCluster::new();
     let file = cluster.write(ROOT, "f");
     let blocks = cluster.blocks(file);
-    cluster.down.borrow_mut().insert(blocks[0].service);
+    cluster.down.borrow_mut().insert(blocks[0].disk_id);
     cluster.rotten.borrow_mut().insert(blocks[1].block);
     let (first, second) = (report(file, &blocks[0]), report(file, &blocks[1]));
     cluster.reported.borrow_mut().extend([first, second]);
@@ -253,7 +251,7 @@ fn scrub_ignores_unreachable_blocks_and_reports_unrecoverable_ones() {
     let cluster = TestCluster::new();
     let file = cluster.write(ROOT, "f");
     let blocks = cluster.blocks(file);
-    cluster.down.borrow_mut().insert(blocks[0].service);
+    cluster.down.borrow_mut().insert(blocks[0].disk_id);
     let found = scrub(&cluster);
     assert_eq!((found.blocks, found.damaged), (2, 0));
     cluster.down.borrow_mut().clear();
@@ -302,14 +300,14 @@ fn extents_that_lost_several_blocks_are_repaired_first() {
     for number in 0..40 {
         cluster.write(ROOT, &format!("f{number}"));
     }
-    cluster.set_state(BlockServiceId(7), ServiceState::Decommissioned);
-    for service in [2, 5] {
-        cluster.lose(BlockServiceId(service));
+    cluster.set_state(DiskId(7), DiskState::Decommissioned);
+    for disk_id in [2, 5] {
+        cluster.lose(DiskId(disk_id));
     }
     let stats = repair(&cluster);
     let repaired = cluster.repaired.take();
-    let gone = |(_, services): &(InodeId, Vec<BlockServiceId>)| {
-        let gone = services.iter().filter(|service| service.0 != 7);
+    let gone = |(_, disks): &(InodeId, Vec<DiskId>)| {
+        let gone = disks.iter().filter(|disk_id| disk_id.0 != 7);
         gone.count()
     };
     let order: Vec<usize> = repaired.iter().map(gone).collect();
@@ -318,7 +316,7 @@ fn extents_that_lost_several_blocks_are_repaired_first() {
         "{order:?}"
     );
     assert!([0, 1, 2].iter().all(|count| order.contains(count)));
-    let blocks: usize = repaired.iter().map(|(_, services)| services.len()).sum();
+    let blocks: usize = repaired.iter().map(|(_, disks)| disks.len()).sum();
     assert_eq!((stats.blocks, stats.waiting), (blocks as u64, 0));
     assert_eq!(repair(&cluster), RepairStats::default());
 }
@@ -330,7 +328,7 @@ fn after_one_loss_the_least_redundancy_comes_first() {
         cluster.parity.set([4, 1, 2][number % 3]);
         cluster.write(ROOT, &format!("f{number}"));
     }
-    cluster.lose(BlockServiceId(2));
+    cluster.lose(DiskId(2));
     repair(&cluster);
     let repaired = cluster.repaired.take().into_iter();
     let mut copies: Vec<_> = repaired
@@ -351,8 +349,8 @@ fn collectors_divide_the_work_and_take_over() {
         })
         .collect();
     cluster.run_collectors(2);
-    let gone = services(&cluster, files[0]);
-    cluster.set_state(*gone.first().unwrap(), ServiceState::Decommissioned);
+    let gone = disks(&cluster, files[0]);
+    cluster.set_state(*gone.first().unwrap(), DiskState::Decommissioned);
     let parts = [0, 1].map(|collector| {
         cluster.act_as(collector);
         repair(&cluster);
@@ -370,7 +368,7 @@ fn collectors_divide_the_work_and_take_over() {
     cluster.lose(second);
     assert_eq!(repair(&cluster).failures, 0);
     for file in &files {
-        assert!(!services(&cluster, *file).contains(&second));
+        assert!(!disks(&cluster, *file).contains(&second));
     }
 }
 
@@ -381,8 +379,8 @@ fn a_scrub_sweeps_each_disk_in_order_and_checks_each_block_once() {
     let mut all: Vec<_> = (0..20).flat_map(write).collect();
     scrub(&cluster);
     let mut checked = cluster.checked.take();
-    checked.sort_by_key(|block| block.service); // keeps the order within each disk
-    all.sort_by_key(|block| (block.service, !block.block.0));
+    checked.sort_by_key(|block| block.disk_id); // keeps the order within each disk
+    all.sort_by_key(|block| (block.disk_id, !block.block.0));
     assert_eq!(checked, all);
 
     all.extend((20..90).flat_map(write)); // several batches
@@ -397,16 +395,14 @@ fn a_scrub_sweeps_each_disk_in_order_and_checks_each_block_once() {
 fn an_extent_moves_block_by_block_if_hard_disks_have_room_for_all() {
     let cluster = TestCluster::new();
     let file = cluster.write(ROOT, "f");
-    let flash = services(&cluster, file);
+    let flash = disks(&cluster, file);
     let extent = || run(extent_at(&cluster, file, 0)).unwrap().unwrap();
     let step = || AgeingStep::for_extent(&cluster.map(), &extent());
-    let others = (1..)
-        .map(BlockServiceId)
-        .filter(|disk| !flash.contains(disk));
+    let others = (1..).map(DiskId).filter(|disk| !flash.contains(disk));
     let hard: BTreeSet<_> = others.take(3).collect();
     for disk in &hard {
         assert_eq!(step(), AgeingStep::NoRoom);
-        cluster.map_mut().services[disk.0 as usize - 1].class = StorageClass::Hdd;
+        cluster.map_mut().disks[disk.0 as usize - 1].class = StorageClass::Hdd;
     }
     assert_eq!(step(), AgeingStep::Assign);
     run(cluster.change(file.shard(), AssignToHdd { file, offset: 0 })).unwrap();
@@ -414,7 +410,7 @@ fn an_extent_moves_block_by_block_if_hard_disks_have_room_for_all() {
         assert_eq!(step(), AgeingStep::Move((first..3).collect()));
         run(cluster.repair_extent(file, &extent(), &[first])).unwrap();
     }
-    assert_eq!((step(), services(&cluster, file)), (AgeingStep::Done, hard));
+    assert_eq!((step(), disks(&cluster, file)), (AgeingStep::Done, hard));
     collect(&cluster);
     assert_eq!(
         (cluster.erased.borrow().len(), cluster.violations()),
@@ -426,12 +422,12 @@ fn an_extent_moves_block_by_block_if_hard_disks_have_room_for_all() {
 fn a_half_moved_extent_is_repaired_on_flash_while_hard_disks_are_full() {
     let cluster = TestCluster::new();
     let file = cluster.write(ROOT, "f");
-    let flash = services(&cluster, file);
+    let flash = disks(&cluster, file);
     let hard_disks_have = |bytes| {
-        let disks = &mut cluster.map_mut().services;
+        let disks = &mut cluster.map_mut().disks;
         for disk in disks
             .iter_mut()
-            .filter(|disk| !flash.contains(&disk.service))
+            .filter(|disk| !flash.contains(&disk.disk_id))
             .take(3)
         {
             (disk.class, disk.available_bytes) = (StorageClass::Hdd, bytes);
@@ -449,7 +445,7 @@ fn a_half_moved_extent_is_repaired_on_flash_while_hard_disks_are_full() {
     let lost = *flash.first().unwrap();
     cluster.lose(lost);
     assert_eq!(repair(&cluster).blocks, 1);
-    assert!(!services(&cluster, file).contains(&lost));
+    assert!(!disks(&cluster, file).contains(&lost));
 }
 
 #[test]

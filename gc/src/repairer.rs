@@ -9,11 +9,8 @@ pub(crate) use eggs_client::maintenance::BlockCondition;
 use eggs_client::maintenance::Repaired;
 use eggs_client::{Client, ClientError};
 use eggs_proto::block::{BlockReply, BlockRequest, DamagedBlock};
-use eggs_proto::shard::QuietShard;
-use eggs_proto::shard::{MarkBlocks, ShardQuery, ShardReply};
-use eggs_proto::{
-    BlockId, BlockServiceId, ClusterMap, Extent, ExtentBlock, InodeId, NodeId, ShardId,
-};
+use eggs_proto::shard::{MarkBlocks, QuietShard, ShardQuery, ShardReply};
+use eggs_proto::{BlockId, ClusterMap, DiskId, Extent, ExtentBlock, InodeId, NodeId, ShardId};
 
 use crate::control::WorkControl;
 use crate::planning::{RepairTraffic, ShardAssignment, is_shard_of};
@@ -52,7 +49,7 @@ pub(crate) trait ScrubCluster: RepairCluster {
     /// Returns true if this collector works on a shard.
     fn is_mine(&self, shard: ShardId) -> bool;
 
-    /// Lets the block service read and verify a block.
+    /// Lets the disk read and verify a block.
     async fn check_block(&self, block: &ExtentBlock, bytes: u64) -> BlockCondition;
 
     /// Records the results of checks in the metadata.
@@ -68,12 +65,11 @@ pub(crate) trait ScrubCluster: RepairCluster {
         true
     }
 
-    /// Returns where blocks lie on their disk. Returns no positions if the service cannot tell.
-    async fn locate_blocks(&self, service: BlockServiceId, blocks: Vec<BlockId>) -> Vec<u64>;
+    /// Returns where blocks lie on their disk. Returns no positions if the disk cannot tell.
+    async fn locate_blocks(&self, disk_id: DiskId, blocks: Vec<BlockId>) -> Vec<u64>;
 
-    /// Lists confirmed damage on all disks of the process that serves `service`.
-    async fn list_damaged(&self, service: BlockServiceId)
-    -> Result<Vec<DamagedBlock>, ClientError>;
+    /// Lists confirmed damage on all disks of the process that serves `disk_id`.
+    async fn list_damaged(&self, disk_id: DiskId) -> Result<Vec<DamagedBlock>, ClientError>;
 }
 
 /// The real cluster.
@@ -160,11 +156,11 @@ impl ScrubCluster for RemoteRepairCluster<'_> {
         !self.work.is_paused()
     }
 
-    async fn locate_blocks(&self, service: BlockServiceId, blocks: Vec<BlockId>) -> Vec<u64> {
-        let request = BlockRequest::Locate { service, blocks };
+    async fn locate_blocks(&self, disk_id: DiskId, blocks: Vec<BlockId>) -> Vec<u64> {
+        let request = BlockRequest::Locate { disk_id, blocks };
         match self
             .client
-            .block_request(service, request, Bytes::new())
+            .block_request(disk_id, request, Bytes::new())
             .await
         {
             Ok((BlockReply::Positions { positions }, _)) => positions,
@@ -172,20 +168,17 @@ impl ScrubCluster for RemoteRepairCluster<'_> {
         }
     }
 
-    async fn list_damaged(
-        &self,
-        service: BlockServiceId,
-    ) -> Result<Vec<DamagedBlock>, ClientError> {
-        let request = BlockRequest::Damaged { service };
+    async fn list_damaged(&self, disk_id: DiskId) -> Result<Vec<DamagedBlock>, ClientError> {
+        let request = BlockRequest::Damaged { disk_id };
         match self
             .client
             .with_timeout(LIST_TIMEOUT)
-            .block_request(service, request, Bytes::new())
+            .block_request(disk_id, request, Bytes::new())
             .await?
         {
             (BlockReply::Damaged { blocks }, _) => Ok(blocks),
             _ => Err(ClientError::Protocol {
-                what: format!("block service {service}"),
+                what: format!("disk {disk_id}"),
             }),
         }
     }

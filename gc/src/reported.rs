@@ -1,7 +1,7 @@
-//! Repairs damage that clients reported and block services confirmed.
+//! Repairs damage that clients reported and disks confirmed.
 //!
 //! **Invariant:** a report is only a hint. The collector repairs a block only if it belongs to a
-//! published file or a draft on the reporting service, and if a further check finds it damaged.
+//! published file or a draft on the reporting disk, and if a further check finds it damaged.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use eggs_client::ClientError;
 use eggs_client::maintenance::marks_for;
 use eggs_proto::block::DamagedBlock;
 use eggs_proto::{
-    BlockServiceId, ClusterMap, ExtentBlock, ExtentBody, InodeId, NodeId, Refusal, ServiceState,
+    ClusterMap, DiskId, DiskState, ExtentBlock, ExtentBody, InodeId, NodeId, Refusal,
 };
 use futures::{StreamExt, stream};
 
@@ -37,9 +37,9 @@ pub(crate) async fn run_round(
     if servers.is_empty() {
         return stats;
     }
-    let services = one_service_per_process(&repairer.map());
-    let mut answers = stream::iter(servers.iter().filter_map(|node| services.get(node)))
-        .map(|service| repairer.list_damaged(*service))
+    let disks = one_disk_per_process(&repairer.map());
+    let mut answers = stream::iter(servers.iter().filter_map(|node| disks.get(node)))
+        .map(|disk_id| repairer.list_damaged(*disk_id))
         .buffer_unordered(ASKED_AT_ONCE);
     let mut reported = Vec::<DamagedBlock>::new();
     while let Some(answer) = answers.next().await {
@@ -57,17 +57,17 @@ pub(crate) async fn run_round(
     stats
 }
 
-pub(crate) fn one_service_per_process(map: &ClusterMap) -> BTreeMap<NodeId, BlockServiceId> {
-    let mut chosen: BTreeMap<NodeId, BlockServiceId> = BTreeMap::new();
-    for info in &map.services {
+pub(crate) fn one_disk_per_process(map: &ClusterMap) -> BTreeMap<NodeId, DiskId> {
+    let mut chosen: BTreeMap<NodeId, DiskId> = BTreeMap::new();
+    for info in &map.disks {
         match info.state {
-            ServiceState::Active
-            | ServiceState::NoRead
-            | ServiceState::NoWrite
-            | ServiceState::Decommissioned => {
-                chosen.entry(info.node).or_insert(info.service);
+            DiskState::Active
+            | DiskState::NoRead
+            | DiskState::NoWrite
+            | DiskState::Decommissioned => {
+                chosen.entry(info.node).or_insert(info.disk_id);
             }
-            ServiceState::Stale => {}
+            DiskState::Stale => {}
         }
     }
     chosen
@@ -75,7 +75,7 @@ pub(crate) fn one_service_per_process(map: &ClusterMap) -> BTreeMap<NodeId, Bloc
 
 async fn repair_reported(repairer: &impl ScrubCluster, reported: &ReportedExtent) -> ScrubStats {
     let is_reported = |block: &ExtentBlock| {
-        let same = |told: &DamagedBlock| (told.service, told.block) == (block.service, block.block);
+        let same = |told: &DamagedBlock| (told.disk_id, told.block) == (block.disk_id, block.block);
         reported.blocks.iter().any(same)
     };
     let mut stats = ScrubStats::default();
@@ -116,7 +116,7 @@ pub(crate) async fn repair_damaged(
     // The other blocks decide whether the file can still be read.
     let map = repairer.map();
     let serves = |block: &ExtentBlock| {
-        map.service(block.service)
+        map.disk(block.disk_id)
             .is_some_and(|info| info.state.takes_reads())
     };
     check_blocks(repairer, &mut checked, bytes, &|block| {

@@ -13,9 +13,7 @@ use eggs_client::{Client, ClientError};
 use eggs_cluster::ClusterClient;
 use eggs_proto::location::{DiskReview, ReviewProgress};
 use eggs_proto::registry::ListReviews;
-use eggs_proto::{
-    BlockServiceId, BlockState, Epoch, Extent, ExtentBlock, ExtentBody, InodeId, ShardId,
-};
+use eggs_proto::{BlockState, DiskId, Epoch, Extent, ExtentBlock, ExtentBody, InodeId, ShardId};
 use futures::{StreamExt as _, stream};
 
 use crate::Args;
@@ -70,21 +68,21 @@ pub(crate) async fn review_loop(
 async fn run_round(
     client: &Client,
     repairer: &impl ScrubCluster,
-    known: &mut BTreeMap<(BlockServiceId, Epoch), UnfinishedFiles>,
+    known: &mut BTreeMap<(DiskId, Epoch), UnfinishedFiles>,
     metrics: &GcMetrics,
 ) -> Result<(), ClientError> {
     let reviews: Vec<DiskReview> = client.call_registry(ListReviews).await?;
-    let key = |review: &DiskReview| (review.service, review.began);
+    let key = |review: &DiskReview| (review.disk_id, review.began);
     known.retain(|old, _| reviews.iter().any(|review| key(review) == *old));
     if !reviews.is_empty() {
         repairer.current_map().await?;
     }
     for review in &reviews {
-        let (service, began) = key(review);
-        let Some(unfinished) = known.get_mut(&(service, began)) else {
+        let (disk_id, began) = key(review);
+        let Some(unfinished) = known.get_mut(&(disk_id, began)) else {
             let (is_moved, is_behind) = (review.is_moved, review.is_behind);
-            tracing::info!(%service, is_moved, is_behind, "reviewing the extents on a disk");
-            known.insert((service, began), UnfinishedFiles::new());
+            tracing::info!(%disk_id, is_moved, is_behind, "reviewing the extents on a disk");
+            known.insert((disk_id, began), UnfinishedFiles::new());
             continue;
         };
         let mut mine = review.shards_left.clone();
@@ -100,11 +98,11 @@ async fn run_round(
             metrics.count_repaired(&stats);
             if stats.blocks > 0 {
                 let (blocks, bytes) = (stats.blocks, stats.bytes);
-                tracing::info!(%service, blocks, bytes, "repaired blocks of a disk under review");
+                tracing::info!(%disk_id, blocks, bytes, "repaired blocks of a disk under review");
             }
             if !shards.is_empty() {
                 let progress = ReviewProgress {
-                    service,
+                    disk_id,
                     began,
                     shards,
                 };
@@ -129,7 +127,7 @@ pub(crate) async fn review_shard(
     if let Some(known) = known {
         left = review_files(repairer, review, known, stats).await;
     } else {
-        let mut pages = InodeList::FilesOn(review.service).pages(shard, PAGE);
+        let mut pages = InodeList::FilesOn(review.disk_id).pages(shard, PAGE);
         while pages.has_more {
             let page = pages.read_next(repairer).await?;
             left.extend(review_files(repairer, review, page, stats).await);
@@ -184,10 +182,10 @@ async fn review_file(
     while pages.has_more() {
         let page = pages.read_next(repairer).await?;
         if review.is_behind {
-            is_in_order &= repair_absent(repairer, review.service, file, &page, stats).await;
+            is_in_order &= repair_absent(repairer, review.disk_id, file, &page, stats).await;
         }
         for extent in page.iter().filter(|_| review.is_moved) {
-            if let Some(index) = crowded_block(&repairer.map(), extent, review.service) {
+            if let Some(index) = crowded_block(&repairer.map(), extent, review.disk_id) {
                 is_in_order = false;
                 repair_blocks(repairer, file, extent, &[index], stats).await;
             }
@@ -199,13 +197,13 @@ async fn review_file(
 /// Repairs the blocks of some extents that a disk lacks. Returns true if it has all.
 async fn repair_absent(
     repairer: &impl ScrubCluster,
-    service: BlockServiceId,
+    disk_id: DiskId,
     file: InodeId,
     page: &[Extent],
     stats: &mut RepairStats,
 ) -> bool {
     let is_there =
-        |block: &ExtentBlock| block.service == service && block.state == BlockState::Stored;
+        |block: &ExtentBlock| block.disk_id == disk_id && block.state == BlockState::Stored;
     let expected = page.iter().filter_map(|extent| {
         let ExtentBody::Blocks { layout, .. } = &extent.body else {
             return None;
@@ -218,7 +216,7 @@ async fn repair_absent(
         return true;
     }
     let ids = expected.iter().map(|(_, block, _)| block.block).collect();
-    let positions = repairer.locate_blocks(service, ids).await;
+    let positions = repairer.locate_blocks(disk_id, ids).await;
     let mut has_all = positions.len() == expected.len();
     for ((offset, block, bytes), position) in expected.into_iter().zip(positions) {
         // Some file systems tell no positions, so only a check proves the absence.

@@ -4,20 +4,16 @@ use std::collections::BTreeSet;
 
 use eggs_proto::location::DiskReview;
 use eggs_proto::shard::NewTransient;
-use eggs_proto::{BlockServiceId, Epoch, InodeId, ServiceState, ShardId};
+use eggs_proto::{DiskId, DiskState, Epoch, InodeId, ShardId};
 
 use crate::review::{UnfinishedFiles, review_shard};
 use crate::stats::RepairStats;
 use crate::testing::{ROOT, TestCluster};
 
 /// Reviews the shard of the root. Returns whether it is done, and the number of repaired blocks.
-fn review(
-    cluster: &TestCluster,
-    service: BlockServiceId,
-    unfinished: &mut UnfinishedFiles,
-) -> (bool, u64) {
+fn review(cluster: &TestCluster, disk_id: DiskId, unfinished: &mut UnfinishedFiles) -> (bool, u64) {
     let review = DiskReview {
-        service,
+        disk_id,
         began: Epoch(1),
         is_moved: true,
         is_behind: true,
@@ -31,16 +27,16 @@ fn review(
 }
 
 /// Moves the disk of a file's first block into the failure domain of its second. Returns the disk.
-fn crowd(cluster: &TestCluster, file: InodeId) -> BlockServiceId {
+fn crowd(cluster: &TestCluster, file: InodeId) -> DiskId {
     let blocks = cluster.blocks(file);
     let mut map = cluster.map_mut();
-    let domain = map.service(blocks[1].service).unwrap().domain;
-    let mut disks = map.services.iter_mut();
+    let domain = map.disk(blocks[1].disk_id).unwrap().domain;
+    let mut disks = map.disks.iter_mut();
     let moved = disks
-        .find(|info| info.service == blocks[0].service)
+        .find(|info| info.disk_id == blocks[0].disk_id)
         .unwrap();
     moved.domain = domain;
-    moved.service
+    moved.disk_id
 }
 
 fn is_spread(cluster: &TestCluster, file: InodeId) -> bool {
@@ -48,7 +44,7 @@ fn is_spread(cluster: &TestCluster, file: InodeId) -> bool {
     let map = cluster.map_mut();
     let domains = blocks
         .iter()
-        .map(|block| map.service(block.service).unwrap().domain);
+        .map(|block| map.disk(block.disk_id).unwrap().domain);
     domains.collect::<BTreeSet<_>>().len() == blocks.len()
 }
 
@@ -79,11 +75,11 @@ fn review_ends_only_when_a_crowded_extent_has_found_room() {
     let cluster = TestCluster::new();
     let file = cluster.write(ROOT, "f");
     let moved = crowd(&cluster, file);
-    let set_all = |state| (1..=8).for_each(|disk| cluster.set_state(BlockServiceId(disk), state));
+    let set_all = |state| (1..=8).for_each(|disk| cluster.set_state(DiskId(disk), state));
     let mut unfinished = UnfinishedFiles::new();
-    set_all(ServiceState::NoWrite);
+    set_all(DiskState::NoWrite);
     assert_eq!(review(&cluster, moved, &mut unfinished), (false, 0));
-    set_all(ServiceState::Active);
+    set_all(DiskState::Active);
     assert_eq!(review(&cluster, moved, &mut unfinished), (true, 1));
     assert!(is_spread(&cluster, file));
 }
@@ -105,10 +101,10 @@ fn review_rebuilds_absent_blocks_and_waits_for_a_silent_disk() {
     let file = cluster.write(ROOT, "f");
     let block = cluster.blocks(file)[0];
     cluster.rotten.borrow_mut().insert(block.block);
-    cluster.down.borrow_mut().insert(block.service);
+    cluster.down.borrow_mut().insert(block.disk_id);
     let mut unfinished = UnfinishedFiles::new();
-    assert_eq!(review(&cluster, block.service, &mut unfinished), (false, 0));
+    assert_eq!(review(&cluster, block.disk_id, &mut unfinished), (false, 0));
     cluster.down.borrow_mut().clear();
-    assert_eq!(review(&cluster, block.service, &mut unfinished), (true, 1));
+    assert_eq!(review(&cluster, block.disk_id, &mut unfinished), (true, 1));
     assert_ne!(cluster.blocks(file)[0].block, block.block);
 }

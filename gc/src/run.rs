@@ -10,9 +10,9 @@ use eggs_cluster::{
 };
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
-use eggs_proto::founding::{Founding, FoundingRule};
+use eggs_proto::generation::{ClusterGeneration, GenerationRule};
 use eggs_proto::work::WorkKind;
-use eggs_rpc::{ClientLimits, Credentials, FoundingGate, HostAddress};
+use eggs_rpc::{ClientLimits, Credentials, GenerationGate, HostAddress};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -58,7 +58,7 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
         node,
         address: http.local_addr().to_string(),
         groups: Vec::new(),
-        services: Vec::new(),
+        disks: Vec::new(),
         devices: Vec::new(),
         http: Some(http.local_addr()),
         location: ProcessLocation {
@@ -133,17 +133,17 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
 }
 
 /// Starts `work` again after each recovery, with new connections. What it has learned from a lost
-/// majority, such as certificates to erase blocks, can then reach no block server.
+/// majority, such as capabilities to erase blocks, can then reach no block server.
 async fn restart_after_recovery(
     config: ClientConfig,
     work: impl AsyncFn(ClientConfig) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let mut founding = Founding::default();
+    let mut generation = ClusterGeneration::default();
     loop {
-        let gate = FoundingGate::in_memory(founding, FoundingRule::Bound { invited: None });
+        let gate = GenerationGate::in_memory(generation, GenerationRule::Bound { invited: None });
         let mut config = config.clone();
         config.credentials = config.credentials.with_gate(&gate);
-        founding = tokio::select! {
+        generation = tokio::select! {
             biased;
             newer = gate.wait_superseded() => newer,
             result = work(config) => return result,

@@ -1,8 +1,8 @@
 //! Takes and prunes the scheduled snapshots of the directories on this collector's shards.
 //!
 //! The passes find the schedules, so this loop costs nothing while none is due. Each directory has
-//! *turns*. A turn reads the catalog and does what [`SchedulePlan`] says. It also reports the duty
-//! to the registry, which complains if the snapshots stop.
+//! *turns*. A turn reads the catalog and does what [`SchedulePlan`] says. It also reports the
+//! scheduled job to the registry, which complains if the snapshots stop.
 //!
 //! **Invariant:** a turn may stop anywhere. An unfinished snapshot expires.
 
@@ -12,7 +12,7 @@ use std::time::Duration;
 use eggs_client::snapshot::SnapshotProgress;
 use eggs_client::{Client, ClientError};
 use eggs_proto::registry::{
-    DutyKind, DutyProgress, ListSnapshotDuties, ReportSnapshotDuty, SnapshotDuty,
+    ListScheduledJobs, ReportScheduledJob, ScheduledJob, ScheduledJobKind, ScheduledJobProgress,
 };
 use eggs_proto::shard::BeginSnapshot;
 use eggs_proto::snapshot::{SnapshotOrigin, SnapshotSchedule};
@@ -33,7 +33,8 @@ const TURNS_PARALLEL: usize = 4;
 /// The pause after a failed turn doubles between these limits.
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(60);
-/// The longest time between two turns of a directory, and between two searches for ended duties.
+/// The longest time between two turns of a directory, and between two searches for ended scheduled
+/// jobs.
 const PAUSE_MAX: Duration = Duration::from_secs(600);
 
 /// What one turn of a directory hands to the next.
@@ -135,17 +136,17 @@ impl SnapshotScheduler<'_> {
     async fn follow_schedule(&self, memory: &mut TreeMemory) -> Result<Duration, ClientError> {
         let tree = memory.tree;
         let Some(plan) = self.plan_tree(tree).await? else {
-            self.report_duty(tree, None).await;
+            self.report_job(tree, None).await;
             // The next pass ends the turns, unless the schedule returns before it.
             return Ok(RETRY_MAX.min(Duration::from_millis(memory.schedule.every_ms)));
         };
-        let progress = DutyProgress {
+        let progress = ScheduledJobProgress {
             path: self.find_path(memory).await,
             allowed_lag_ms: plan.allowed_lag_ms,
             lag_ms: plan.lag_ms,
             verified: None,
         };
-        self.report_duty(tree, Some(progress)).await;
+        self.report_job(tree, Some(progress)).await;
         for snapshot in plan.surplus {
             match self.client.delete_snapshot(snapshot).await {
                 Ok(()) => drop(self.metrics.pruned_snapshots.inc()),
@@ -212,17 +213,18 @@ impl SnapshotScheduler<'_> {
     }
 
     /// Snapshots go on without the registry. The next turn reports again.
-    async fn report_duty(&self, tree: InodeId, progress: Option<DutyProgress>) {
-        let kind = DutyKind::Schedule;
-        let duty = SnapshotDuty { tree, kind };
-        let request = ReportSnapshotDuty { duty, progress };
+    async fn report_job(&self, tree: InodeId, progress: Option<ScheduledJobProgress>) {
+        let kind = ScheduledJobKind::Schedule;
+        let job = ScheduledJob { tree, kind };
+        let request = ReportScheduledJob { job, progress };
         let client = self.cluster.client();
         if let Err(error) = client.call_registry(request).await {
             tracing::debug!(%tree, %error, "the registry was not told of a schedule");
         }
     }
 
-    /// Retires the duties of schedules that were cleared, or whose directories were removed.
+    /// Retires the scheduled jobs of schedules that were cleared, or whose directories were
+    /// removed.
     async fn retire_loop(&self, mut schedules: watch::Receiver<KnownSchedules>) {
         let mut pause = Duration::ZERO;
         loop {
@@ -233,19 +235,19 @@ impl SnapshotScheduler<'_> {
                 Err(_) => PAUSE_MAX,
             };
             let known = schedules.borrow_and_update().clone();
-            if let Err(error) = self.retire_duties(&known).await {
+            if let Err(error) = self.retire_jobs(&known).await {
                 tracing::debug!(%error, "ended schedules were not retired");
                 pause = RETRY_MAX;
             }
         }
     }
 
-    async fn retire_duties(&self, known: &KnownSchedules) -> Result<(), ClientError> {
-        for status in self.client.call_registry(ListSnapshotDuties).await? {
-            let SnapshotDuty { tree, kind } = status.duty;
-            let is_mine = kind == DutyKind::Schedule && self.cluster.is_mine(tree.shard());
+    async fn retire_jobs(&self, known: &KnownSchedules) -> Result<(), ClientError> {
+        for status in self.client.call_registry(ListScheduledJobs).await? {
+            let ScheduledJob { tree, kind } = status.job;
+            let is_mine = kind == ScheduledJobKind::Schedule && self.cluster.is_mine(tree.shard());
             if is_mine && !known.contains_key(&tree) && self.plan_tree(tree).await?.is_none() {
-                self.report_duty(tree, None).await;
+                self.report_job(tree, None).await;
             }
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! The scrub: block services verify every block of every file, and the collector repairs damaged
+//! The scrub: disks verify every block of every file, and the collector repairs damaged
 //! ones. It has a limited rate, and continues after a restart.
 //!
 //! The collector takes a batch of blocks from the metadata, so it also notices those that a disk
@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_client::ClientError;
 use eggs_proto::{
-    BlockServiceId, BlockState, Extent, ExtentBlock, ExtentBody, InodeId, LOCATE_BLOCKS_MAX,
-    SHARD_COUNT, ShardId,
+    BlockState, DiskId, Extent, ExtentBlock, ExtentBody, InodeId, LOCATE_BLOCKS_MAX, SHARD_COUNT,
+    ShardId,
 };
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
@@ -122,7 +122,7 @@ struct ScrubBatch<'a, H> {
     repairer: &'a H,
     work: &'a WorkControl,
     count: &'a dyn Fn(ScrubStats),
-    disks: BTreeMap<BlockServiceId, Vec<ListedBlock>>,
+    disks: BTreeMap<DiskId, Vec<ListedBlock>>,
     /// Blocks and files so far.
     items: usize,
     /// Extents in which this sweep has met damage.
@@ -186,7 +186,7 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
                 extent: (file, extent.offset),
                 on_disk: 0,
             };
-            self.disks.entry(block.service).or_default().push(listed);
+            self.disks.entry(block.disk_id).or_default().push(listed);
         }
     }
 
@@ -200,14 +200,14 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
         self.suspects.take();
     }
 
-    fn is_readable(&self, disk: BlockServiceId) -> bool {
+    fn is_readable(&self, disk: DiskId) -> bool {
         self.repairer
             .map()
-            .service(disk)
+            .disk(disk)
             .is_some_and(|info| info.state.takes_reads())
     }
 
-    async fn sweep_disk(&self, disk: BlockServiceId, mut blocks: Vec<ListedBlock>) {
+    async fn sweep_disk(&self, disk: DiskId, mut blocks: Vec<ListedBlock>) {
         for some in blocks
             .chunks_mut(LOCATE_BLOCKS_MAX)
             .filter(|_| self.is_readable(disk))
@@ -240,7 +240,7 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
             BlockCondition::Unknown => return,
             BlockCondition::Damaged if self.suspects.borrow_mut().insert(listed.extent) => {
                 let found = repair_damaged(self.repairer, file, offset, |block| {
-                    self.is_readable(block.service)
+                    self.is_readable(block.disk_id)
                 })
                 .await;
                 (stats.damaged, stats.repaired) = (found.damaged, found.repaired);

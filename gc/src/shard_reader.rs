@@ -1,10 +1,9 @@
 //! Reads of shards, page by page. Collection, repair and all other work share them.
 
 use eggs_client::ClientError;
-use eggs_proto::shard::QuietShard;
-use eggs_proto::shard::{FileOwners, ShardQuery, ShardReply, Usage};
+use eggs_proto::shard::{FileOwners, QuietShard, ShardQuery, ShardReply, Usage};
 use eggs_proto::snapshot::SnapshotCatalog;
-use eggs_proto::{BlockServiceId, DistinctBlocks, Extent, GroupId, InodeId, Refusal, ShardId};
+use eggs_proto::{DiskId, DistinctBlocks, Extent, GroupId, InodeId, Refusal, ShardId};
 use futures::{StreamExt as _, stream};
 
 use crate::planning::blocks_of;
@@ -105,7 +104,7 @@ pub(crate) async fn locate_byte(
 #[derive(Clone, Copy)]
 pub(crate) enum InodeList {
     Files,
-    FilesOn(BlockServiceId),
+    FilesOn(DiskId),
     Directories,
     VersionDirectories { since: Option<u64> },
     Catalogs,
@@ -140,8 +139,8 @@ impl InodePages {
         let Self { after, limit, .. } = *self;
         let query = match self.list {
             InodeList::Files => ShardQuery::VisitFiles { after, limit },
-            InodeList::FilesOn(service) => ShardQuery::FilesOnService {
-                service,
+            InodeList::FilesOn(disk_id) => ShardQuery::FilesOnDisk {
+                disk_id,
                 after,
                 limit,
             },

@@ -6,7 +6,7 @@ use eggs_proto::{ShardId, Time};
 
 use crate::cluster::Cluster;
 use crate::directories::DirectoryCache;
-use crate::garbage::SilentServices;
+use crate::garbage::SilentDisks;
 use crate::planning::{ExpiryFacts, InheritanceVersion, ShardMemory};
 use crate::shard_reader::read_usage;
 use crate::snapshots::{CatalogCache, release_snapshots};
@@ -36,7 +36,7 @@ async fn logged_time(
 pub(crate) struct PassContext<'a, C> {
     pub cluster: &'a C,
     pub directories: DirectoryCache,
-    pub down: SilentServices,
+    pub down: SilentDisks,
     pub catalogs: CatalogCache,
     /// Whether any shard has changed since the last pass.
     pub cluster_changed: bool,

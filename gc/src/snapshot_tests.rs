@@ -215,7 +215,7 @@ fn held_content_is_repaired_after_a_report_and_after_the_loss_of_a_disk() {
     let before = cluster.blocks(file);
     cluster.rotten.borrow_mut().insert(before[0].block);
     cluster.reported.borrow_mut().push(DamagedBlock {
-        service: before[0].service,
+        disk_id: before[0].disk_id,
         block: before[0].block,
         file: frozen,
         offset: 0,
@@ -223,7 +223,7 @@ fn held_content_is_repaired_after_a_report_and_after_the_loss_of_a_disk() {
     let (servers, mut attempts) = (cluster.servers_with_damage(), Default::default());
     let round = reported::run_round(&cluster, &servers, &mut attempts, Default::default());
     assert_eq!(run(round).repaired.blocks, 1);
-    cluster.lose(before[1].service);
+    cluster.lose(before[1].disk_id);
     let mut memory = Default::default();
     let pass = repair::run_pass(&cluster, Default::default(), &mut memory);
     assert_eq!(run(pass).blocks, 1);

@@ -22,7 +22,7 @@ pub struct PassStats {
     pub blocks: u64,
     /// Bytes of erased blocks.
     pub bytes: u64,
-    /// Blocks that could not be erased, because their service did not answer or refused.
+    /// Blocks that could not be erased, because their disk did not answer or refused.
     pub blocks_left: u64,
     /// Removed directories that are not empty yet.
     pub waiting: u64,

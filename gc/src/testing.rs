@@ -1,4 +1,4 @@
-//! A cluster in memory: 256 shard machines, driven as in production, and block services that only
+//! A cluster in memory: 256 shard machines, driven as in production, and disks that only
 //! sign proofs.
 
 use std::cell::{Cell, RefCell, RefMut};
@@ -10,8 +10,7 @@ use eggs_client::ClientError;
 use eggs_client::maintenance::{ExtentRepair, RepairAction, RepairEvent, Repaired};
 use eggs_fixture::{MemoryCluster, key_of};
 use eggs_proto::block::{BlockRefusal, DamagedBlock};
-use eggs_proto::cdc::CdcOperation;
-use eggs_proto::cdc::EntryName;
+use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::forward::ExtentForward;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
@@ -21,9 +20,9 @@ use eggs_proto::shard::{
     UnlinkFile, Usage,
 };
 use eggs_proto::{
-    BlockServiceId, Checksum, ClusterMap, Cookie, Extent, ExtentBlock, ExtentLayout, InodeId,
+    Checksum, ClusterMap, Cookie, DiskId, DiskState, Extent, ExtentBlock, ExtentLayout, InodeId,
     MacTag, Name, NewAttributes, NodeId, NodeInfo, Policy, ProcessRole, Refusal, RequestId,
-    RetentionPolicy, Scheme, ServiceState, ShardId, Statement, StorageClass, Time,
+    RetentionPolicy, Scheme, ShardId, Statement, StorageClass, Time,
 };
 
 use crate::cluster::{Cluster, Erasure};
@@ -49,8 +48,8 @@ pub struct TestCluster {
     sequence: Cell<u64>,
     /// Parity blocks of new files.
     pub parity: Cell<u8>,
-    /// Services that do not answer.
-    pub down: RefCell<BTreeSet<BlockServiceId>>,
+    /// Disks that do not answer.
+    pub down: RefCell<BTreeSet<DiskId>>,
     /// Shards that do not answer.
     pub lost: RefCell<BTreeSet<ShardId>>,
     pub erased: RefCell<BTreeSet<eggs_proto::BlockId>>,
@@ -59,12 +58,12 @@ pub struct TestCluster {
     pub queries: Cell<u64>,
     pub changes: Cell<u64>,
 
-    /// Damage that block services confirm.
+    /// Damage that disks confirm.
     pub reported: RefCell<Vec<DamagedBlock>>,
     /// Damaged blocks.
     pub rotten: RefCell<BTreeSet<eggs_proto::BlockId>>,
     /// Repaired extents in order: their files, and where the lost blocks were.
-    pub repaired: RefCell<Vec<(InodeId, Vec<BlockServiceId>)>>,
+    pub repaired: RefCell<Vec<(InodeId, Vec<DiskId>)>>,
     /// Checked blocks in order.
     pub checked: RefCell<Vec<ExtentBlock>>,
     /// The collector that acts.
@@ -99,13 +98,13 @@ impl TestCluster {
     }
 
     /// A disk has been silent for a day.
-    pub fn lose(&self, service: BlockServiceId) {
-        self.set_state(service, ServiceState::Stale);
+    pub fn lose(&self, disk_id: DiskId) {
+        self.set_state(disk_id, DiskState::Stale);
         let mut map = self.map_mut();
         let map_time = Time(86_400_000);
         map.time = map_time;
-        for info in &mut map.services {
-            let is_silent = info.state == ServiceState::Stale;
+        for info in &mut map.disks {
+            let is_silent = info.state == DiskState::Stale;
             info.last_seen = if is_silent { Time(0) } else { map_time };
         }
     }
@@ -125,7 +124,7 @@ impl TestCluster {
     /// The block servers that would tell the registry of damage.
     pub fn servers_with_damage(&self) -> Vec<NodeId> {
         let (reported, map) = (self.reported.borrow(), self.map_mut());
-        let node = |block: &DamagedBlock| Some(map.service(block.service)?.node);
+        let node = |block: &DamagedBlock| Some(map.disk(block.disk_id)?.node);
         Vec::from_iter(reported.iter().filter_map(node).collect::<BTreeSet<_>>())
     }
 
@@ -271,7 +270,7 @@ impl TestCluster {
     pub fn store(&self, dir: InodeId) -> NewTransient {
         let (file, cookie, placed) = self.begin(dir);
         let proof = |block: &PlacedBlock| {
-            let key = key_of(block.facts.service);
+            let key = key_of(block.facts.disk_id);
             Some(key.sign(Statement::Written, &block.facts))
         };
         let certify = CertifyExtent {
@@ -435,10 +434,10 @@ impl TestCluster {
 
 /// Changes of disks.
 impl TestCluster {
-    pub fn set_state(&self, service: BlockServiceId, state: ServiceState) {
+    pub fn set_state(&self, disk_id: DiskId, state: DiskState) {
         let mut map = self.map_mut();
-        let infos = map.services.iter_mut();
-        for info in infos.filter(|info| info.service == service) {
+        let infos = map.disks.iter_mut();
+        for info in infos.filter(|info| info.disk_id == disk_id) {
             info.state = state;
         }
     }
@@ -485,7 +484,7 @@ impl RepairCluster for TestCluster {
         indexes: &[u8],
     ) -> Result<Repaired, ClientError> {
         let blocks = crate::planning::blocks_of(extent);
-        let lost = indexes.iter().map(|at| blocks[usize::from(*at)].service);
+        let lost = indexes.iter().map(|at| blocks[usize::from(*at)].disk_id);
         self.repaired.borrow_mut().push((file, lost.collect()));
         self.be_interrupted();
         let bad = |block: &ExtentBlock| self.rotten.borrow().contains(&block.block);
@@ -496,7 +495,7 @@ impl RepairCluster for TestCluster {
         let mut repair = ExtentRepair::new(file, extent, indexes, Vec::new()).unwrap();
         let mut event = RepairEvent::Begun;
         let proof = |place: &PlacedBlock| {
-            let key = key_of(place.facts.service);
+            let key = key_of(place.facts.disk_id);
             Some(key.sign(Statement::Written, &place.facts))
         };
         loop {
@@ -522,7 +521,7 @@ impl ScrubCluster for TestCluster {
     async fn check_block(&self, block: &ExtentBlock, _bytes: u64) -> BlockCondition {
         self.checked.borrow_mut().push(*block);
         let is_rotten = self.rotten.borrow().contains(&block.block);
-        match (self.down.borrow().contains(&block.service), is_rotten) {
+        match (self.down.borrow().contains(&block.disk_id), is_rotten) {
             (true, _) => BlockCondition::Unknown,
             (false, true) => BlockCondition::Damaged,
             (false, false) => BlockCondition::Intact,
@@ -534,23 +533,20 @@ impl ScrubCluster for TestCluster {
     }
 
     /// These disks fill from their end.
-    async fn locate_blocks(&self, _: BlockServiceId, blocks: Vec<eggs_proto::BlockId>) -> Vec<u64> {
+    async fn locate_blocks(&self, _: DiskId, blocks: Vec<eggs_proto::BlockId>) -> Vec<u64> {
         let absent = self.rotten.borrow();
         let position =
             |block: &eggs_proto::BlockId| if absent.contains(block) { 0 } else { !block.0 };
         blocks.iter().map(position).collect()
     }
 
-    async fn list_damaged(
-        &self,
-        service: BlockServiceId,
-    ) -> Result<Vec<DamagedBlock>, ClientError> {
-        if self.down.borrow().contains(&service) {
-            return Err(ClientError::UnknownService(service));
+    async fn list_damaged(&self, disk_id: DiskId) -> Result<Vec<DamagedBlock>, ClientError> {
+        if self.down.borrow().contains(&disk_id) {
+            return Err(ClientError::UnknownDisk(disk_id));
         }
         let reported = self.reported.borrow();
-        let of_service = reported.iter().filter(|block| block.service == service);
-        Ok(of_service.copied().collect())
+        let of_disk = reported.iter().filter(|block| block.disk_id == disk_id);
+        Ok(of_disk.copied().collect())
     }
 }
 
@@ -601,15 +597,15 @@ impl Cluster for TestCluster {
         Ok(())
     }
 
-    async fn erase_block(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {
+    async fn erase_block(&self, block: &GarbageBlock, capability: MacTag) -> Erasure {
         let facts = &block.facts;
-        if self.down.borrow().contains(&facts.service) {
-            return Erasure::ServiceDown;
+        if self.down.borrow().contains(&facts.disk_id) {
+            return Erasure::DiskDown;
         }
-        let key = key_of(facts.service);
+        let key = key_of(facts.disk_id);
         let statement = Statement::MayErase(block.write_expiry);
-        if !key.verify(statement, facts, &certificate) {
-            return Erasure::Refused(BlockRefusal::BadCertificate);
+        if !key.verify(statement, facts, &capability) {
+            return Erasure::Refused(BlockRefusal::BadCapability);
         }
         self.erased.borrow_mut().insert(facts.block);
         Erasure::Erased(key.sign(Statement::Erased, facts))

@@ -147,10 +147,10 @@ fn foreign_file_is_first_marked_on_its_own_shard() {
 }
 
 #[test]
-fn garbage_of_a_dead_service_waits_without_blocking_collection() {
+fn garbage_of_a_dead_disk_waits_without_blocking_collection() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
     let (_, _, placed) = cluster.begin(ROOT);
-    let dead = placed[0].facts.service;
+    let dead = placed[0].facts.disk_id;
     cluster.down.borrow_mut().insert(dead);
     cluster.wait_ms(TRANSIENT_MS + 1);
     let did = collect(&cluster, &mut memory);

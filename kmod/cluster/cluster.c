@@ -42,7 +42,7 @@ static void free_map(struct kref *ref)
 	struct eggs_map *map = container_of(ref, struct eggs_map, ref);
 
 	kvfree(map->nodes);
-	kvfree(map->services);
+	kvfree(map->disks);
 	kvfree(map->groups);
 	kfree(map);
 }
@@ -85,25 +85,25 @@ static int read_nodes(struct eggs_cluster *cluster, struct eggs_list nodes, stru
 	return 0;
 }
 
-static int read_services(struct eggs_list services, struct eggs_map *map)
+static int read_disks(struct eggs_list disks, struct eggs_map *map)
 {
-	struct wire_block_service_info service;
+	struct wire_disk_info info;
 	u32 i;
 
-	map->service_count = services.count;
-	map->services = kvcalloc(map->service_count + 1, sizeof(*map->services), GFP_KERNEL);
-	if (!map->services)
+	map->disk_count = disks.count;
+	map->disks = kvcalloc(map->disk_count + 1, sizeof(*map->disks), GFP_KERNEL);
+	if (!map->disks)
 		return -ENOMEM;
-	for (i = 0; i < map->service_count; i++) {
-		wire_get_block_service_info(&services.items, &service);
-		if (i && service.service <= map->services[i - 1].service)
+	for (i = 0; i < map->disk_count; i++) {
+		wire_get_disk_info(&disks.items, &info);
+		if (i && info.disk_id <= map->disks[i - 1].disk_id)
 			return -EPROTO;
-		map->services[i].service = service.service;
-		map->services[i].node = service.node;
-		map->services[i].takes_reads = service.state.kind == wire_service_state_is_active ||
-					       service.state.kind == wire_service_state_is_no_write;
-		map->capacity_bytes += service.capacity_bytes;
-		map->available_bytes += service.available_bytes;
+		map->disks[i].disk_id = info.disk_id;
+		map->disks[i].node = info.node;
+		map->disks[i].takes_reads = info.state.kind == wire_disk_state_is_active ||
+					       info.state.kind == wire_disk_state_is_no_write;
+		map->capacity_bytes += info.capacity_bytes;
+		map->available_bytes += info.available_bytes;
 	}
 	return 0;
 }
@@ -141,7 +141,7 @@ static noinline_for_stack struct eggs_map *read_map(struct eggs_cluster *cluster
 	if (!err)
 		err = read_nodes(cluster, told.nodes, map);
 	if (!err)
-		err = read_services(told.services, map);
+		err = read_disks(told.disks, map);
 	if (!err)
 		err = read_groups(told.groups, map);
 	if (!err)
@@ -278,34 +278,34 @@ void eggs_abort(struct eggs_cluster *cluster)
 	WRITE_ONCE(cluster->aborted, cluster->aborted + 1);
 }
 
-static bool is_suspected(struct eggs_cluster *cluster, u64 service)
+static bool is_suspected(struct eggs_cluster *cluster, u64 disk_id)
 {
 	bool found = false;
 	int i;
 
 	spin_lock(&cluster->lock);
 	for (i = 0; i < EGGS_SUSPECTS_MAX && !found; i++)
-		found = cluster->suspects[i].service == service &&
+		found = cluster->suspects[i].disk_id == disk_id &&
 			time_before(jiffies, cluster->suspects[i].until);
 	spin_unlock(&cluster->lock);
 	return found;
 }
 
-void eggs_suspects(struct eggs_cluster *cluster, struct eggs_services *services)
+void eggs_suspects(struct eggs_cluster *cluster, struct eggs_disks *disks)
 {
 	int i;
 
 	BUILD_BUG_ON(EGGS_SUSPECTS_MAX > EGGS_EXCLUDE_MAX);
-	services->count = 0;
+	disks->count = 0;
 	spin_lock(&cluster->lock);
 	for (i = 0; i < EGGS_SUSPECTS_MAX; i++)
-		if (cluster->suspects[i].service &&
+		if (cluster->suspects[i].disk_id &&
 		    time_before(jiffies, cluster->suspects[i].until))
-			services->services[services->count++] = cluster->suspects[i].service;
+			disks->disks[disks->count++] = cluster->suspects[i].disk_id;
 	spin_unlock(&cluster->lock);
 }
 
-void eggs_suspect_service(struct eggs_cluster *cluster, u64 service)
+void eggs_suspect_disk(struct eggs_cluster *cluster, u64 disk_id)
 {
 	struct eggs_suspect *suspect;
 	int i;
@@ -313,31 +313,31 @@ void eggs_suspect_service(struct eggs_cluster *cluster, u64 service)
 	spin_lock(&cluster->lock);
 	suspect = &cluster->suspects[cluster->next_suspect];
 	for (i = 0; i < EGGS_SUSPECTS_MAX; i++)
-		if (cluster->suspects[i].service == service)
+		if (cluster->suspects[i].disk_id == disk_id)
 			suspect = &cluster->suspects[i];
 	if (suspect == &cluster->suspects[cluster->next_suspect])
 		cluster->next_suspect = (cluster->next_suspect + 1) % EGGS_SUSPECTS_MAX;
-	suspect->service = service;
+	suspect->disk_id = disk_id;
 	suspect->until = jiffies + msecs_to_jiffies(SUSPICION_MS);
 	spin_unlock(&cluster->lock);
 }
 
-const struct eggs_map_node *eggs_find_service(struct eggs_cluster *cluster,
-					      const struct eggs_map *map, u64 service,
+const struct eggs_map_node *eggs_find_disk(struct eggs_cluster *cluster,
+					      const struct eggs_map *map, u64 disk_id,
 					      bool *is_good)
 {
-	u32 low = 0, high = map->service_count;
+	u32 low = 0, high = map->disk_count;
 
 	while (low < high) {
 		u32 middle = low + (high - low) / 2;
-		const struct eggs_map_service *found = &map->services[middle];
+		const struct eggs_map_disk *found = &map->disks[middle];
 
-		if (found->service < service) {
+		if (found->disk_id < disk_id) {
 			low = middle + 1;
-		} else if (found->service > service) {
+		} else if (found->disk_id > disk_id) {
 			high = middle;
 		} else {
-			*is_good = found->takes_reads && !is_suspected(cluster, service);
+			*is_good = found->takes_reads && !is_suspected(cluster, disk_id);
 			return eggs_find_node(map, found->node);
 		}
 	}

@@ -18,8 +18,8 @@ struct eggs_map_node {
 	struct sockaddr_storage address; /* of no family if it is no number */
 };
 
-struct eggs_map_service {
-	u64 service;
+struct eggs_map_disk {
+	u64 disk_id;
 	u64 node;
 	bool takes_reads;
 };
@@ -28,19 +28,19 @@ struct eggs_map {
 	struct kref ref;
 	unsigned long taken; /* in jiffies */
 	u32 node_count;
-	u32 service_count;
+	u32 disk_count;
 	u32 group_count;
 	bool has_quotas; /* an identity learns only those of its roots */
 	u64 capacity_bytes;
 	u64 available_bytes;
 	struct eggs_map_node *nodes;
-	struct eggs_map_service *services;
+	struct eggs_map_disk *disks;
 	struct eggs_group *groups;
 };
 
-/* A block service that did not answer in time is asked last for a while. */
+/* A disk that did not answer in time is asked last for a while. */
 struct eggs_suspect {
-	u64 service;
+	u64 disk_id;
 	unsigned long until;
 };
 
@@ -89,13 +89,13 @@ void eggs_map_refresh_later(struct eggs_cluster *cluster);
 /* Questions that wait for a shard fail within seconds. */
 void eggs_abort(struct eggs_cluster *cluster);
 
-/* The process of a block service or NULL, and whether it should be asked first. */
-const struct eggs_map_node *eggs_find_service(struct eggs_cluster *cluster,
-					      const struct eggs_map *map, u64 service,
+/* The process of a disk or NULL, and whether it should be asked first. */
+const struct eggs_map_node *eggs_find_disk(struct eggs_cluster *cluster,
+					      const struct eggs_map *map, u64 disk_id,
 					      bool *is_good);
-void eggs_suspect_service(struct eggs_cluster *cluster, u64 service);
+void eggs_suspect_disk(struct eggs_cluster *cluster, u64 disk_id);
 /* All that are suspected. */
-void eggs_suspects(struct eggs_cluster *cluster, struct eggs_services *services);
+void eggs_suspects(struct eggs_cluster *cluster, struct eggs_disks *disks);
 
 const struct eggs_map_node *eggs_find_node(const struct eggs_map *map, u64 node);
 

@@ -141,7 +141,7 @@ void eggs_put_add_hole(struct eggs_writer *w, const struct eggs_transient *trans
 }
 
 void eggs_put_add_extent(struct eggs_writer *w, const struct eggs_transient *transient,
-			 const struct eggs_new_extent *extent, const struct eggs_services *exclude)
+			 const struct eggs_new_extent *extent, const struct eggs_disks *exclude)
 {
 	struct wire_new_extent new = {
 		.size = extent->size,
@@ -151,7 +151,7 @@ void eggs_put_add_extent(struct eggs_writer *w, const struct eggs_transient *tra
 		.layout.stripes = extent->stripes,
 		.layout.cell_bytes = extent->cell_bytes,
 		.checksums = { extent->sums, extent->data + extent->parity },
-		.exclude = { exclude->services, exclude->count },
+		.exclude = { exclude->disks, exclude->count },
 	};
 
 	EGGS_PUT(w, shard_change, add_extent, TRANSIENT(transient), .offset = extent->offset,
@@ -159,10 +159,10 @@ void eggs_put_add_extent(struct eggs_writer *w, const struct eggs_transient *tra
 }
 
 void eggs_put_replace_block(struct eggs_writer *w, const struct eggs_transient *transient,
-			    u64 offset, u8 index, const struct eggs_services *exclude)
+			    u64 offset, u8 index, const struct eggs_disks *exclude)
 {
 	EGGS_PUT(w, shard_change, replace_blocks, TRANSIENT(transient), .offset = offset,
-		 .indexes = { &index, 1 }, .exclude = { exclude->services, exclude->count });
+		 .indexes = { &index, 1 }, .exclude = { exclude->disks, exclude->count });
 }
 
 void eggs_put_certify(struct eggs_writer *w, const struct eggs_transient *transient, u64 offset,
@@ -243,7 +243,7 @@ static struct wire_draft_terms draft_terms(const struct eggs_terms *terms)
 	return (struct wire_draft_terms){ .owner = terms->owner,
 					  .place = { NAME(&terms->place) },
 					  .replaces = { terms->replaces != 0, terms->replaces },
-					  .at_deadline.kind = wire_draft_fate_is_set_aside };
+					  .at_deadline.kind = wire_draft_ending_is_set_aside };
 }
 
 void eggs_put_save_draft(struct eggs_writer *w, const struct eggs_new_content *content,
@@ -259,7 +259,7 @@ void eggs_put_end_draft(struct eggs_writer *w, const struct eggs_transient *draf
 			const struct eggs_terms *terms)
 {
 	EGGS_PUT(w, shard_change, end_draft, TRANSIENT(draft),
-		 .fate.kind = wire_draft_fate_is_set_aside,
+		 .ending.kind = wire_draft_ending_is_set_aside,
 		 .new_name = { !terms->replaces, { NAME(&terms->place) } });
 }
 
@@ -307,10 +307,10 @@ void eggs_put_directory(struct eggs_writer *w, u64 dir)
 
 void eggs_put_write(struct eggs_writer *w, const struct eggs_placed *placed)
 {
-	EGGS_PUT(w, block_request, write, .facts.service = placed->service,
+	EGGS_PUT(w, block_request, write, .facts.disk_id = placed->disk_id,
 		 .facts.block = placed->block, .facts.size = placed->size,
 		 .facts.checksum = placed->sum, .expiry = placed->expiry,
-		 .certificate = placed->certificate);
+		 .capability = placed->capability);
 }
 
 int eggs_get_done_reply(struct eggs_reader *r)
@@ -368,12 +368,12 @@ void eggs_get_placed(struct eggs_reader *r, struct eggs_placed *placed)
 		return;
 	}
 	placed->index = told.index;
-	placed->service = told.facts.service;
+	placed->disk_id = told.facts.disk_id;
 	placed->block = told.facts.block;
 	placed->size = told.facts.size;
 	placed->sum = told.facts.checksum;
 	placed->expiry = told.expiry;
-	memcpy(placed->certificate, told.certificate, EGGS_TAG_BYTES);
+	memcpy(placed->capability, told.capability, EGGS_TAG_BYTES);
 }
 
 static bool take_extent_policy(struct eggs_list rows, struct eggs_policies *p)

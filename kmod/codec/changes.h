@@ -80,20 +80,20 @@ struct eggs_new_extent {
 	u64 sums[EGGS_CELLS_MAX];
 };
 
-/* Block services. */
-struct eggs_services {
+/* Disks. */
+struct eggs_disks {
 	u32 count;
-	u64 services[EGGS_EXCLUDE_MAX];
+	u64 disks[EGGS_EXCLUDE_MAX];
 };
 
 struct eggs_placed {
 	u8 index;
-	u64 service;
+	u64 disk_id;
 	u64 block;
 	u64 size;
 	u64 sum;
 	u64 expiry;
-	u8 certificate[EGGS_TAG_BYTES];
+	u8 capability[EGGS_TAG_BYTES];
 };
 
 struct eggs_proofs {
@@ -215,9 +215,9 @@ void eggs_put_add_inline(struct eggs_writer *w, const struct eggs_transient *tra
 void eggs_put_add_hole(struct eggs_writer *w, const struct eggs_transient *transient, u64 offset,
 		       u64 size);
 void eggs_put_add_extent(struct eggs_writer *w, const struct eggs_transient *transient,
-			 const struct eggs_new_extent *extent, const struct eggs_services *exclude);
+			 const struct eggs_new_extent *extent, const struct eggs_disks *exclude);
 void eggs_put_replace_block(struct eggs_writer *w, const struct eggs_transient *transient,
-			    u64 offset, u8 index, const struct eggs_services *exclude);
+			    u64 offset, u8 index, const struct eggs_disks *exclude);
 void eggs_put_certify(struct eggs_writer *w, const struct eggs_transient *transient, u64 offset,
 		      const struct eggs_proofs *proofs);
 void eggs_put_publish(struct eggs_writer *w, const struct eggs_publication *publication);
@@ -258,7 +258,7 @@ int eggs_get_quotas_reply(struct eggs_reader *r, struct eggs_quotas *quotas);
 /* Of the coordinator. */
 int eggs_get_moved_reply(struct eggs_reader *r);
 int eggs_get_made_reply(struct eggs_reader *r, u64 *dir);
-/* Of a block service. */
+/* Of a disk. */
 int eggs_get_written(struct eggs_reader *r, u8 *proof);
 
 #endif

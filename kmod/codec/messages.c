@@ -77,21 +77,21 @@ void eggs_put_listxattrs(struct eggs_writer *w, u64 inode)
 	EGGS_PUT(w, shard_query, list_xattrs, .inode = inode);
 }
 
-void eggs_put_read(struct eggs_writer *w, u64 service, u64 block, u32 page, u32 pages)
+void eggs_put_read(struct eggs_writer *w, u64 disk_id, u64 block, u32 page, u32 pages)
 {
-	EGGS_PUT(w, block_request, read, .service = service, .block = block, .page = page,
+	EGGS_PUT(w, block_request, read, .disk_id = disk_id, .block = block, .page = page,
 		 .pages = pages);
 }
 
 void eggs_put_read_known(struct eggs_writer *w, const struct eggs_block *block, u32 page, u32 pages)
 {
-	EGGS_PUT(w, block_request, read, .service = block->service, .block = block->block,
+	EGGS_PUT(w, block_request, read, .disk_id = block->disk_id, .block = block->block,
 		 .checksum = { true, block->checksum }, .page = page, .pages = pages);
 }
 
 void eggs_put_report(struct eggs_writer *w, const struct eggs_block *block, u64 file, u64 offset)
 {
-	EGGS_PUT(w, block_request, report, .service = block->service, .block = block->block,
+	EGGS_PUT(w, block_request, report, .disk_id = block->disk_id, .block = block->block,
 		 .file = file, .offset = offset);
 }
 
@@ -142,7 +142,7 @@ int eggs_enter_list(struct eggs_reader *r, const struct eggs_list *list, u32 mos
 	return 0;
 }
 
-/* Block services answer with refusals of their own. To a reader all of them mean: not from here. */
+/* Disks answer with refusals of their own. To a reader all of them mean: not from here. */
 int eggs_get_pages(struct eggs_reader *r, u32 pages)
 {
 	struct wire_block_reply reply;
@@ -345,7 +345,7 @@ static bool take_blocks(struct wire_extent_body_blocks *told, struct eggs_extent
 	for (u32 i = 0; i < told->blocks.count; i++) {
 		wire_get_extent_block(&told->blocks.items, &block);
 		extent->blocks[i].block = block.block;
-		extent->blocks[i].service = block.service;
+		extent->blocks[i].disk_id = block.disk_id;
 		extent->blocks[i].checksum = block.checksum;
 		/* A damaged block may have intact pages, and each page is verified. */
 		extent->blocks[i].stored = block.state.kind == wire_block_state_is_stored ||
@@ -394,7 +394,7 @@ int eggs_get_map_reply(struct eggs_reader *r, struct wire_cluster_map *map)
 	struct wire_registry_reply reply;
 
 	if (!EGGS_GET(r, registry_reply, map, &reply) || reply.map.nodes.count > EGGS_NODES_MAX ||
-	    reply.map.services.count > EGGS_SERVICES_MAX || reply.map.groups.count > EGGS_GROUPS_MAX ||
+	    reply.map.disks.count > EGGS_DISKS_MAX || reply.map.groups.count > EGGS_GROUPS_MAX ||
 	    reply.map.quotas.count > EGGS_QUOTAS_MAX)
 		return -EPROTO;
 	*map = reply.map;

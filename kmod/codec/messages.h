@@ -17,7 +17,7 @@
 #define EGGS_REPLICAS_MAX 16
 /* A map with more is only the first page, and this client does not fetch the others. */
 #define EGGS_NODES_MAX 19999U
-#define EGGS_SERVICES_MAX 99999U
+#define EGGS_DISKS_MAX 99999U
 #define EGGS_ADDRESS_MAX 255
 
 #define EGGS_NOT_REFUSED 255
@@ -83,7 +83,7 @@ struct eggs_cursor {
 
 struct eggs_block {
 	u64 block;
-	u64 service;
+	u64 disk_id;
 	u64 checksum;
 	bool stored;
 };
@@ -134,7 +134,7 @@ void eggs_put_listxattrs(struct eggs_writer *w, u64 inode);
 /* What precedes a change, or without @id a query. @place may be NULL. */
 void eggs_put_shard_head(struct eggs_writer *w, u8 shard, const struct wire_request_id *id,
 			 const struct wire_file_place *place);
-void eggs_put_read(struct eggs_writer *w, u64 service, u64 block, u32 page, u32 pages);
+void eggs_put_read(struct eggs_writer *w, u64 disk_id, u64 block, u32 page, u32 pages);
 /* An identity proves with the checksum that a shard has shown it the block. */
 void eggs_put_read_known(struct eggs_writer *w, const struct eggs_block *block, u32 page, u32 pages);
 /* @offset is the first byte of the extent that has the damaged block. */

@@ -41,22 +41,22 @@ TRACE_EVENT(eggsfs_call,
 );
 
 TRACE_EVENT(eggsfs_rebuild,
-	TP_PROTO(u64 block, u64 service, u32 pages, int error),
-	TP_ARGS(block, service, pages, error),
+	TP_PROTO(u64 block, u64 disk_id, u32 pages, int error),
+	TP_ARGS(block, disk_id, pages, error),
 	TP_STRUCT__entry(
 		__field(u64, block)
-		__field(u64, service)
+		__field(u64, disk_id)
 		__field(u32, pages)
 		__field(int, error)
 	),
 	TP_fast_assign(
 		__entry->block = block;
-		__entry->service = service;
+		__entry->disk_id = disk_id;
 		__entry->pages = pages;
 		__entry->error = error;
 	),
-	TP_printk("block=%016llx service=%016llx pages=%u error=%d", __entry->block,
-		  __entry->service, __entry->pages, __entry->error)
+	TP_printk("block=%016llx disk_id=%016llx pages=%u error=%d", __entry->block,
+		  __entry->disk_id, __entry->pages, __entry->error)
 );
 
 TRACE_EVENT(eggsfs_publish,

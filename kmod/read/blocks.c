@@ -148,7 +148,7 @@ static bool begin(struct part *part, u8 index, struct piece *piece, bool is_last
 
 	piece->call = NULL;
 	piece->is_good = false;
-	node = eggs_find_service(part->cluster, part->map, block->service, &is_good);
+	node = eggs_find_disk(part->cluster, part->map, block->disk_id, &is_good);
 	if (!block->stored || !node)
 		return false;
 	if (!is_good && !is_last_resort)
@@ -157,7 +157,7 @@ static bool begin(struct part *part, u8 index, struct piece *piece, bool is_last
 	if (part->cluster->is_restricted)
 		eggs_put_read_known(&question.w, block, piece->first, piece->end - piece->first);
 	else
-		eggs_put_read(&question.w, block->service, block->block, piece->first,
+		eggs_put_read(&question.w, block->disk_id, block->block, piece->first,
 			      piece->end - piece->first);
 	message = eggs_message_of(EGGS_KIND_BLOCK, &question);
 	message.process = node->node;
@@ -218,11 +218,11 @@ static int finish(struct part *part, u8 index, struct piece *piece)
 		if (err == -EBADMSG) {
 			part->saw_damage = true;
 			atomic64_inc(&part->cluster->transport.counters.damaged_blocks);
-			pr_warn_ratelimited("eggsfs: block %016llx of service %016llx is damaged\n",
-					    block->block, block->service);
+			pr_warn_ratelimited("eggsfs: block %016llx of disk %016llx is damaged\n",
+					    block->block, block->disk_id);
 		}
 	} else if (err != -EINTR && err != -ENOMEM) {
-		eggs_suspect_service(part->cluster, block->service);
+		eggs_suspect_disk(part->cluster, block->disk_id);
 		atomic64_inc(&part->cluster->transport.counters.late_blocks);
 	}
 	if (err)
@@ -372,7 +372,7 @@ static int rebuild(struct part *part, u8 wanted, u32 first, u32 end)
 	}
 out:
 	trace_eggsfs_rebuild(part->extent->blocks[wanted].block,
-			     part->extent->blocks[wanted].service, end - first, err);
+			     part->extent->blocks[wanted].disk_id, end - first, err);
 	if (sources)
 		for (i = 0; i < EGGS_CELLS_MAX; i++)
 			end_piece(&sources->own[i]);
@@ -425,7 +425,7 @@ static void report_block(const struct part *part, u64 file, const struct eggs_bl
 	struct eggs_call *call;
 	bool is_good;
 
-	node = eggs_find_service(part->cluster, part->map, block->service, &is_good);
+	node = eggs_find_disk(part->cluster, part->map, block->disk_id, &is_good);
 	if (!node)
 		return;
 	eggs_question_init(&question);

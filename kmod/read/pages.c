@@ -58,7 +58,7 @@ static int read_pages(struct inode *inode, const struct eggsfs_sink *sink, bool 
 		err = read_extent(inode, sink, pos, end, false, &upto);
 		if (err == -EIO && tries_all) {
 			/*
-			 * Blocks may have been moved to other services since they were asked for.
+			 * Blocks may have been moved to other disks since they were asked for.
 			 */
 			eggsfs_forget_extents(inode);
 			eggs_map_refresh(&eggsfs_of(inode->i_sb)->cluster, 1000);

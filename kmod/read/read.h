@@ -52,7 +52,7 @@ struct eggsfs_sink {
 
 void eggsfs_fill(const struct eggsfs_sink *sink, u64 pos, const u8 *bytes, size_t len);
 /*
- * Reads bytes @from to @to of an extent in blocks. With @tries_all, also asks services that were
+ * Reads bytes @from to @to of an extent in blocks. With @tries_all, also asks disks that were
  * slow, or should not be read from.
  */
 int eggsfs_read_blocks(struct eggs_cluster *cluster, u64 file, const struct eggs_extent *extent,

@@ -77,7 +77,7 @@ static void check_question(const struct eggs_writer *w, const char *name)
 
 static void questions(void)
 {
-	struct eggs_block block = { .service = 9, .block = 10, .checksum = 11 };
+	struct eggs_block block = { .disk_id = 9, .block = 10, .checksum = 11 };
 	struct eggs_cursor cursor = { .begun = true, .hash = 27, .name_len = 1, .name = "n" };
 	u8 bytes[512];
 	struct eggs_writer w;
@@ -166,12 +166,12 @@ static void changes_of_names(void)
 
 static void changes_of_content(void)
 {
-	struct eggs_placed placed = { .index = 1, .service = 9, .block = 10, .size = 4096,
+	struct eggs_placed placed = { .index = 1, .disk_id = 9, .block = 10, .size = 4096,
 				      .sum = 11,  .expiry = 1 };
 	struct eggs_new_extent extent = { .offset = 1,	.size = 2,    .on_flash = true,
 					  .data = 1,	.parity = 1,  .stripes = 1,
 					  .cell_bytes = 4096, .sums = { 3, 3 } };
-	struct eggs_services exclude = { .count = 1, .services = { 9 } };
+	struct eggs_disks exclude = { .count = 1, .disks = { 9 } };
 	struct eggs_publication publication = { .content = new_content,
 						.replace = EGGS_REPLACE_FILES,
 						.name = entry,
@@ -181,7 +181,7 @@ static void changes_of_content(void)
 	u8 bytes[512], expected[64];
 	struct eggs_writer w;
 
-	memset(placed.certificate, 8, sizeof(placed.certificate));
+	memset(placed.capability, 8, sizeof(placed.capability));
 	memset(proofs.tags[0], 8, sizeof(proofs.tags[0]));
 	ASK("BlockRequest.Write", eggs_put_write(&w, &placed));
 	ASK("ShardChange.AddInline", eggs_put_add_inline(&w, &transient, 1, "\2", 1));
@@ -293,7 +293,7 @@ static int read_xattrs(struct eggs_reader *r)
 }
 
 static int read_map(struct eggs_reader *r, struct wire_node_info *node,
-		    struct wire_block_service_info *service, struct eggs_group *group)
+		    struct wire_disk_info *info, struct eggs_group *group)
 {
 	struct wire_cluster_map map;
 
@@ -301,8 +301,8 @@ static int read_map(struct eggs_reader *r, struct wire_node_info *node,
 		return -EPROTO;
 	while (map.nodes.count--)
 		wire_get_node_info(&map.nodes.items, node);
-	while (map.services.count--)
-		wire_get_block_service_info(&map.services.items, service);
+	while (map.disks.count--)
+		wire_get_disk_info(&map.disks.items, info);
 	while (map.groups.count--)
 		eggs_get_group(&map.groups.items, group);
 	return map.groups.items.bad ? -EPROTO : 0;
@@ -314,7 +314,7 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 	static const struct eggs_cursor start;
 	struct wire_attributes attributes;
 	struct eggs_outcome outcome;
-	struct wire_block_service_info service;
+	struct wire_disk_info info;
 	struct eggs_dentry dentry;
 	struct eggs_extent extent;
 	struct eggs_group group;
@@ -346,7 +346,7 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 	case 6:
 		return read_xattrs(&r);
 	case 7:
-		return read_map(&r, &node, &service, &group);
+		return read_map(&r, &node, &info, &group);
 	case 8:
 		return eggs_get_result(&r, &outcome);
 	case 9:
@@ -425,7 +425,7 @@ static void policies_of_a_directory(void)
 static void contents(void)
 {
 	struct wire_attributes a;
-	struct wire_block_service_info service;
+	struct wire_disk_info info;
 	struct eggs_extent extent;
 	struct eggs_outcome outcome;
 	struct eggs_group group;
@@ -441,15 +441,15 @@ static void contents(void)
 	eggs_reader_init(&r, bytes, golden("ShardReply.Extents", 0, bytes));
 	check(read_extents(&r, &extent) == 1 && extent.offset == 29 && extent.size == 30 &&
 		      extent.data == 1 && extent.parity == 0 && extent.cell_bytes == 4096 &&
-		      extent.blocks[0].block == 10 && extent.blocks[0].service == 9 &&
+		      extent.blocks[0].block == 10 && extent.blocks[0].disk_id == 9 &&
 		      extent.blocks[0].stored,
 	      "an extent");
 	eggs_reader_init(&r, bytes, golden("RegistryReply.Map", 0, bytes));
-	check(!read_map(&r, &node, &service, &group) && node.address.len == 3 &&
-		      !memcmp(node.address.at, "a:1", 3) && service.service == 9 &&
-		      service.node == node.node &&
-		      service.state.kind != wire_service_state_is_active &&
-		      service.capacity_bytes == 2 && group.count == 1 &&
+	check(!read_map(&r, &node, &info, &group) && node.address.len == 3 &&
+		      !memcmp(node.address.at, "a:1", 3) && info.disk_id == 9 &&
+		      info.node == node.node &&
+		      info.state.kind != wire_disk_state_is_active &&
+		      info.capacity_bytes == 2 && group.count == 1 &&
 		      group.replicas[0] == node.node && group.leader == 0,
 	      "a map");
 	bytes[0] = 1;
@@ -525,7 +525,7 @@ static void damaged_answers(unsigned int rounds)
 	for (unsigned int what = 0; what < ANSWERS; what++) {
 		size_t len;
 
-		/* Block services and groups say in front whether it worked. */
+		/* Disks and groups say in front whether it worked. */
 		bool has_result = what == 8 || what == 9 || what == 17;
 
 		good[0] = what == 8;

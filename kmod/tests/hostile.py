@@ -127,9 +127,9 @@ def tls_context(side, credential):
 async def pose_as(port, as_client):
     """Returns a context with the credential of the server at that port."""
     _, writer = await asyncio.open_connection('127.0.0.1', port, ssl=as_client)
-    certificate = ssl.DER_cert_to_PEM_cert(writer.get_extra_info('ssl_object').getpeercert(True))
+    capability = ssl.DER_cert_to_PEM_cert(writer.get_extra_info('ssl_object').getpeercert(True))
     writer.close()
-    credential = next(file for file in SECRETS.rglob('*') if file.is_file() and certificate in file.read_text())
+    credential = next(file for file in SECRETS.rglob('*') if file.is_file() and capability in file.read_text())
     context = tls_context(ssl.PROTOCOL_TLS_SERVER, credential)
     context.num_tickets = 0
     return context

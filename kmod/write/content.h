@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
 /*
  * Content that is being written. Pages gather here until there are enough of them for an extent;
- * then they go to block services, as the next part of a transient file.
+ * then they go to disks, as the next part of a transient file.
  *
  * Extents can only be appended. So pages of the stored part that are written to again are kept, and
  * in the end everything is written once more.

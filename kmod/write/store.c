@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
  * Stores the bytes of an extent in blocks: lays them out as the policies say, adds parity, writes
- * all blocks at once, and certifies them with the proofs of their services.
+ * all blocks at once, and certifies them with the proofs of their disks.
  *
- * A block whose service fails, or takes much longer than the others, goes to another failure
+ * A block whose disk fails, or takes much longer than the others, goes to another failure
  * domain. Without one, the extent does without the block, and the servers make it again later; at
  * least one more than are needed to read have to be there. For those, the writer waits until their
- * services can be reached again: they may be restarting.
+ * disks can be reached again: they may be restarting.
  */
 #include <linux/highmem.h>
 #include <linux/slab.h>
@@ -17,7 +17,7 @@
 
 /*
  * For all blocks of an extent, besides a quarter of a second for each MiB that is sent. If nearly
- * all are late, it is not for their services, but for the way to them.
+ * all are late, it is not for their disks, but for the way to them.
  */
 #define TIMEOUT_MS 30000
 /* Once enough blocks are stored, the others get as much time again, and at least this. */
@@ -41,8 +41,8 @@ struct store {
 	unsigned int blocks;
 	struct shipment shipments[EGGS_CELLS_MAX];
 	struct eggs_proofs proofs;
-	struct eggs_services exclude;
-	unsigned long waits_until; /* for services that no other one can replace */
+	struct eggs_disks exclude;
+	unsigned long waits_until; /* for disks that no other one can replace */
 	unsigned int aborted; /* that count of the cluster, when the writing began */
 	bool is_full; /* a disk or the cluster has no room */
 };
@@ -184,7 +184,7 @@ static int take_place(struct store *store, const struct eggs_placed *placed)
 	return 0;
 }
 
-static int place_all(struct store *store, const struct eggs_services *exclude, bool *is_refused)
+static int place_all(struct store *store, const struct eggs_disks *exclude, bool *is_refused)
 {
 	struct eggs_change *change = eggs_change_new(0);
 	struct eggs_placed placed;
@@ -249,16 +249,16 @@ static int move_block(struct store *store, u8 index)
 	return err;
 }
 
-static void exclude(struct store *store, u64 service)
+static void exclude(struct store *store, u64 disk_id)
 {
-	struct eggs_services *list = &store->exclude;
+	struct eggs_disks *list = &store->exclude;
 	u32 i;
 
 	for (i = 0; i < list->count; i++)
-		if (list->services[i] == service)
+		if (list->disks[i] == disk_id)
 			return;
 	if (list->count < EGGS_EXCLUDE_MAX)
-		list->services[list->count++] = service;
+		list->disks[list->count++] = disk_id;
 }
 
 static unsigned int timeout_ms(const struct store *store)
@@ -276,7 +276,7 @@ static void send(struct store *store, const struct eggs_map *map, struct shipmen
 
 	shipment->state = SENT;
 	shipment->call = NULL;
-	node = eggs_find_service(store->cluster, map, shipment->placed.service, &is_good);
+	node = eggs_find_disk(store->cluster, map, shipment->placed.disk_id, &is_good);
 	if (!node)
 		return;
 	eggs_question_init(&question);
@@ -348,8 +348,8 @@ static int retry(struct store *store, u8 index, int why)
 		return 0; /* to the same disk again: only its queue was full */
 	}
 	store->is_full |= why == -ENOSPC;
-	eggs_suspect_service(store->cluster, shipment->placed.service);
-	exclude(store, shipment->placed.service);
+	eggs_suspect_disk(store->cluster, shipment->placed.disk_id);
+	exclude(store, shipment->placed.disk_id);
 	err = shipment->tries < TRIES_MAX ? move_block(store, index) : -EIO;
 	if (err == -EAGAIN && why != -ENOSPC && time_before(jiffies, store->waits_until) &&
 	    READ_ONCE(store->cluster->aborted) == store->aborted) {
@@ -433,7 +433,7 @@ static int certify(struct store *store)
 
 static int run(struct store *store)
 {
-	struct eggs_services nothing = {};
+	struct eggs_disks nothing = {};
 	bool again = true, is_refused;
 	int err;
 

@@ -62,7 +62,7 @@ BOARDS = {
         *resources(METADATA),
     ],
     "storage": [
-        ("timeseries", "Disks by state", "short", 12, [("max by (state) (eggs_registry_services_count{@})", "{{state}}")]),
+        ("timeseries", "Disks by state", "short", 12, [("max by (state) (eggs_registry_disks_count{@})", "{{state}}")]),
         ("timeseries", "Space left", "percentunit", 12, [("min by (class) (cluster_class:eggs_available:ratio{@})", "{{class}}")]),
         ("timeseries", "Bytes read", "Bps", 12, [rate("eggs_blocks_read_bytes_total", "node")]),
         ("timeseries", "Bytes written", "Bps", 12, [rate("eggs_blocks_written_bytes_total", "node")]),
@@ -70,7 +70,7 @@ BOARDS = {
         ("timeseries", "Refusals by reason", "reqps", 12, [rate("eggs_blocks_refusals_total", "reason")]),
         ("timeseries", "Read latency of disks, p95", "µs", 12, [("max by (node, disk) (eggs_blocks_read_p95_microseconds{@})", "{{node}} {{disk}}")]),
         ("timeseries", "Write latency of disks, p95", "µs", 12, [("max by (node, disk) (eggs_blocks_write_p95_microseconds{@})", "{{node}} {{disk}}")]),
-        ("timeseries", "Disks out of order", "short", 12, [("sum(eggs_blocks_fenced_disks{@})", "failed"), ("sum(eggs_blocks_left_out_disks{@})", "missing"), ("max(eggs_registry_slow_services_count{@})", "slow"), ("sum(eggs_blocks_io_errors{@})", "I/O errors")]),
+        ("timeseries", "Disks out of order", "short", 12, [("sum(eggs_blocks_fenced_disks{@})", "failed"), ("sum(eggs_blocks_left_out_disks{@})", "missing"), ("max(eggs_registry_slow_disks_count{@})", "slow"), ("sum(eggs_blocks_io_errors{@})", "I/O errors")]),
         ("timeseries", "Blocks to be rebuilt", "short", 12, [("sum(eggs_gc_unrepaired_blocks{@})", "lost"), ("sum(eggs_blocks_damaged_blocks{@})", "damaged"), ("sum(eggs_gc_extents_beyond_repair{@})", "extents beyond repair")]),
         ("timeseries", "Work of the collector", "Bps", 12, [rate("eggs_gc_repaired_bytes_total", legend="rebuilt"), rate("eggs_gc_erased_bytes_total", legend="erased"), rate("eggs_gc_scrubbed_bytes_total", legend="verified")]),
         ("timeseries", "Time since", "s", 12, [("time() - max(eggs_gc_last_pass_timestamp_seconds{@} > 0)", "the last pass of the collector"), ("time() - max(eggs_gc_last_scrub_timestamp_seconds{@} > 0)", "all blocks were verified"), ("max(eggs_registry_mirror_lag_seconds{@})", "the snapshot of the slowest mirror")]),

@@ -36,7 +36,7 @@ groups:
           advice: Its last lines say what to do; see [Damaged files](damaged-files.md).
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsfilesendangered
       - alert: EggsfsDisksSilent
-        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"BLOCK_SERVICE_STALE|SERVER_UNREACHABLE"}) > 0
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"DISK_STALE|SERVER_UNREACHABLE"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -242,7 +242,7 @@ groups:
   - name: eggsfs-disks
     rules:
       - alert: EggsfsDiskFailed
-        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="BLOCK_SERVICE_FENCED"}) > 0
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="DISK_FENCED"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -253,7 +253,7 @@ groups:
           advice: It names the disk. Check it with `smartctl`, then [replace it](disks.md).
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsdiskfailed
       - alert: EggsfsManyDisksFail
-        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="FENCE_GUARD"}) > 0
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="FAILING_DISKS_IN_USE"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -275,7 +275,7 @@ groups:
           advice: Type it on the host of the process. Mount the disk and restart the process, or [replace the disk](disks.md).
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsdiskmissing
       - alert: EggsfsDiskSlow
-        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"BLOCK_SERVICE_SLOW|SLOW_GUARD"}) > 0
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"DISK_SLOW|SLOW_DISK_IN_USE"}) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -319,7 +319,7 @@ groups:
           advice: Add disks, delete files, or [keep old versions for a shorter time](../use/policies.md).
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsclusterfull
       - alert: EggsfsTooFewFailureDomains
-        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"FAILURE_DOMAINS_BELOW_SCHEME|NO_BLOCK_SERVICES|STORAGE_CLASS_MISSING"}) > 0
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"FAILURE_DOMAINS_BELOW_SCHEME|NO_DISKS|STORAGE_CLASS_MISSING"}) > 0
         for: 10m
         labels: {severity: critical}
         annotations:

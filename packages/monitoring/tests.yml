@@ -30,7 +30,7 @@ tests:
   - name: EggsfsDisksSilent
     interval: 1m
     input_series:
-      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="BLOCK_SERVICE_STALE"}', values: '0x4 1x19 0x9'}
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="DISK_STALE"}', values: '0x4 1x19 0x9'}
     promql_expr_test:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 40m
@@ -207,7 +207,7 @@ tests:
   - name: EggsfsDiskFailed
     interval: 1m
     input_series:
-      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="BLOCK_SERVICE_FENCED"}', values: '0x4 1x9 0x9'}
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="DISK_FENCED"}', values: '0x4 1x9 0x9'}
     promql_expr_test:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 40m
@@ -215,7 +215,7 @@ tests:
   - name: EggsfsManyDisksFail
     interval: 1m
     input_series:
-      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="FENCE_GUARD"}', values: '0x4 2x9 0x9'}
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="FAILING_DISKS_IN_USE"}', values: '0x4 2x9 0x9'}
     promql_expr_test:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 40m
@@ -231,8 +231,8 @@ tests:
   - name: EggsfsDiskSlow
     interval: 1m
     input_series:
-      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="BLOCK_SERVICE_SLOW"}', values: '0x4 1x69 0x9'}
-      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="SLOW_GUARD"}', values: '0x4 0x69 0x9'}
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="DISK_SLOW"}', values: '0x4 1x69 0x9'}
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="SLOW_DISK_IN_USE"}', values: '0x4 0x69 0x9'}
     promql_expr_test:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 90m

@@ -1,5 +1,5 @@
-//! `make bench WHAT=sim-durability`: how often an extent is lost, for Reed-Solomon codes and for locally
-//! repairable codes ([Huang et al.,
+//! `make bench WHAT=sim-durability`: how often an extent is lost, for Reed-Solomon codes and for
+//! locally repairable codes ([Huang et al.,
 //! 2012](https://www.usenix.org/conference/atc12/technical-sessions/presentation/huang)).
 //!
 //! Each trial begins with one lost block, and ends when the extent is whole or lost. Disks fail

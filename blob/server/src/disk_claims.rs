@@ -43,23 +43,23 @@ impl DiskStanding {
 
     /// Returns true if the disk is in its place, and then renews its mark if that is due. Blocks.
     pub(crate) fn inspect_disk(&self, disk: &Disk) -> bool {
-        let (service, path) = (disk.service(), disk.path().display());
+        let (disk_id, path) = (disk.id(), disk.path().display());
         let is_missing = !disk.inspect_presence();
         match (
             self.is_missing.swap(is_missing, Ordering::Relaxed),
             is_missing,
         ) {
             (false, true) => {
-                tracing::error!(%service, %path, "a disk is missing: it was unmounted, renamed, \
+                tracing::error!(%disk_id, %path, "a disk is missing: it was unmounted, renamed, \
                 emptied or replaced. Mount it there again, then restart eggsblocks")
             }
-            (true, false) => tracing::info!(%service, %path, "a disk is back in its place"),
+            (true, false) => tracing::info!(%disk_id, %path, "a disk is back in its place"),
             (true, true) | (false, false) => {}
         }
         let mut marked_at = self.marked_at.lock();
         if !is_missing && marked_at.is_none_or(|at| at.elapsed() >= MARK_PAUSE) {
             let advanced = disk.advance_mark().unwrap_or_else(|error| {
-                tracing::warn!(%service, %path, %error, "cannot write the file `mark` of a disk");
+                tracing::warn!(%disk_id, %path, %error, "cannot write the file `mark` of a disk");
                 true
             });
             *marked_at = advanced.then(Instant::now);
@@ -73,7 +73,7 @@ impl ClaimedDisks for ServedDisks {
         let present = self.all().filter(|served| served.usage().is_some());
         present
             .map(|served| DiskClaim {
-                service: served.disk.service(),
+                disk_id: served.disk.id(),
                 key: served.disk.label().key.clone(),
                 location: served.standing.location,
                 mark: served.disk.mark(),
@@ -83,7 +83,7 @@ impl ClaimedDisks for ServedDisks {
     }
 
     fn note_verdict(&self, claim: &DiskClaim, verdict: &LocationVerdict) {
-        let Some(served) = self.get(claim.service) else {
+        let Some(served) = self.get(claim.disk_id) else {
             return;
         };
         match verdict {
@@ -91,7 +91,7 @@ impl ClaimedDisks for ServedDisks {
             LocationVerdict::Waits => {}
             LocationVerdict::Copy(holder) => {
                 served.standing.is_copy.store(true, Ordering::Relaxed);
-                tracing::error!(service = %claim.service, path = %served.disk.path().display(),
+                tracing::error!(disk_id = %claim.disk_id, path = %served.disk.path().display(),
                     original = %holder.node, address = holder.address,
                     "a disk is a copy of one that another process serves, and is left out: take it out of \
                     the options of eggsblocks, or empty it and remove its note in known-disks");
@@ -102,7 +102,7 @@ impl ClaimedDisks for ServedDisks {
 
 impl fmt::Debug for ServedDisks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let services = self.all().map(|served| served.disk.service());
-        f.debug_list().entries(services).finish()
+        let disks = self.all().map(|served| served.disk.id());
+        f.debug_list().entries(disks).finish()
     }
 }

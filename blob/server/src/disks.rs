@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use eggs_block_store::{Disk, DiskOptions, DiskUsage};
 use eggs_proto::activity::DiskDevice;
-use eggs_proto::registry::{DiskLatencies, ServiceRegistration, ServiceReport};
-use eggs_proto::{BlockServiceId, FailureDomainId};
+use eggs_proto::registry::{DiskFigures, DiskLatencies, DiskRegistration};
+use eggs_proto::{DiskId, FailureDomainId};
 use parking_lot::Mutex;
 
 use crate::Args;
@@ -27,7 +27,6 @@ const REPORT_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// A disk in service.
 pub struct ServedDisk {
-    /// The disk.
     pub disk: Disk,
     pub(crate) standing: DiskStanding,
     pub(crate) pool: DiskThreads,
@@ -35,7 +34,7 @@ pub struct ServedDisk {
     /// Writes and erasures, with their fsync.
     writes: Mutex<LatencyWindow>,
     pub(crate) damage: DamageReports,
-    /// Id of the block service, as a metric label.
+    /// Id of the disk, as a metric label.
     pub(crate) name: &'static str,
     report: Mutex<Option<(Instant, DiskUsage)>>,
 }
@@ -43,7 +42,7 @@ pub struct ServedDisk {
 /// All disks of this process.
 #[derive(Clone)]
 pub struct ServedDisks {
-    disks: Arc<BTreeMap<BlockServiceId, Arc<ServedDisk>>>,
+    disks: Arc<BTreeMap<DiskId, Arc<ServedDisk>>>,
     left_out: u64,
 }
 
@@ -70,7 +69,7 @@ impl ServedDisks {
             };
             match (opened, known.note_of(&path)) {
                 (Ok(disk), _) => {
-                    known.record_disk(&path, disk.service());
+                    known.record_disk(&path, disk.id());
                     disks.push(disk);
                 }
                 (Err(error), Some(note)) if error.is_disk_fault() => {
@@ -93,10 +92,10 @@ impl ServedDisks {
         let mut served = BTreeMap::new();
         for disk in disks {
             let usage = disk.usage().context("read the free space of a disk")?;
-            tracing::info!(service = %disk.service(), path = %disk.path().display(),
+            tracing::info!(disk_id = %disk.id(), path = %disk.path().display(),
                 class = %disk.class(), blocks = usage.blocks, used_bytes = usage.used_bytes,
                 available_bytes = usage.available_bytes, "disk opened");
-            let (service, path) = (disk.service(), disk.path().to_owned());
+            let (disk_id, path) = (disk.id(), disk.path().to_owned());
             let pool = DiskThreads::new(thread_name(&path), QUEUE_MAX);
             let disk = ServedDisk {
                 standing: DiskStanding::new(&disk)?,
@@ -106,10 +105,10 @@ impl ServedDisks {
                 writes: Mutex::new(LatencyWindow::new(Instant::now())),
                 damage: DamageReports::default(),
                 // The leak is bounded: disks are few and served until the process ends.
-                name: service.to_string().leak(),
+                name: disk_id.to_string().leak(),
                 report: Mutex::new(Some((Instant::now(), usage))),
             };
-            if let Some(twin) = served.insert(service, Arc::new(disk)) {
+            if let Some(twin) = served.insert(disk_id, Arc::new(disk)) {
                 let twin = twin.disk.path().display();
                 bail!(
                     "disks {twin} and {} have the same label: one is a copy of the other",
@@ -123,9 +122,9 @@ impl ServedDisks {
         })
     }
 
-    /// The disk with this block service, unless it is a copy.
-    pub(crate) fn get(&self, service: BlockServiceId) -> Option<&Arc<ServedDisk>> {
-        let served = self.disks.get(&service);
+    /// The disk with this id, unless it is a copy.
+    pub(crate) fn get(&self, disk_id: DiskId) -> Option<&Arc<ServedDisk>> {
+        let served = self.disks.get(&disk_id);
         served.filter(|served| !served.standing.is_copy())
     }
 
@@ -139,11 +138,11 @@ impl ServedDisks {
     }
 
     /// What the process registers when it starts.
-    pub fn registrations(&self) -> Vec<ServiceRegistration> {
+    pub fn registrations(&self) -> Vec<DiskRegistration> {
         let disks = self.all().map(|served| served.disk.label());
         disks
-            .map(|label| ServiceRegistration {
-                service: label.service,
+            .map(|label| DiskRegistration {
+                disk_id: label.disk_id,
                 key: label.key.clone(),
                 domain: label.domain,
                 class: label.class,
@@ -152,14 +151,14 @@ impl ServedDisks {
     }
 
     /// The drives under the disks.
-    pub fn devices(&self) -> Vec<(BlockServiceId, DiskDevice)> {
+    pub fn devices(&self) -> Vec<(DiskId, DiskDevice)> {
         let disks = self.all().map(|served| &served.disk);
-        let found = disks.map(|disk| (disk.service(), find_device(disk.path())));
+        let found = disks.map(|disk| (disk.id(), find_device(disk.path())));
         found.collect()
     }
 
     /// The latest reports for the registry. Does not access the disks.
-    pub fn reports(&self) -> Vec<ServiceReport> {
+    pub fn reports(&self) -> Vec<DiskFigures> {
         self.all().filter_map(|served| served.report()).collect()
     }
 
@@ -231,16 +230,16 @@ impl ServedDisk {
     /// Latencies of the last minute.
     pub(crate) fn latencies(&self) -> DiskLatencies {
         DiskLatencies {
-            service: self.disk.service(),
+            disk_id: self.disk.id(),
             reads: self.reads.lock().latency(Instant::now()),
             writes: self.writes.lock().latency(Instant::now()),
         }
     }
 
-    fn report(&self) -> Option<ServiceReport> {
+    fn report(&self) -> Option<DiskFigures> {
         let usage = self.usage()?;
-        Some(ServiceReport {
-            service: self.disk.service(),
+        Some(DiskFigures {
+            disk_id: self.disk.id(),
             capacity_bytes: usage.capacity_bytes,
             available_bytes: usage.available_bytes,
             used_bytes: usage.used_bytes,

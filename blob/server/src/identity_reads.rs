@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use eggs_proto::{BlockServiceId, IDENTITIES_MAX, PAYLOAD_BYTES_MAX};
+use eggs_proto::{DiskId, IDENTITIES_MAX, PAYLOAD_BYTES_MAX};
 use parking_lot::Mutex;
 
 use crate::disk_threads::Overloaded;
@@ -32,19 +32,19 @@ impl IdentityReads {
         &self,
         identity: &str,
         common: &MemoryBudget,
-        service: BlockServiceId,
+        disk_id: DiskId,
         bytes: u64,
     ) -> Result<MemoryReservation, Overloaded> {
         let own = self
             .budget_of(identity)
-            .reserve(service, bytes.min(ALLOWANCE_BYTES))
+            .reserve(disk_id, bytes.min(ALLOWANCE_BYTES))
             .await?;
         let wider = if bytes > ALLOWANCE_BYTES {
             &self.oversized
         } else {
             common
         };
-        Ok(wider.reserve(service, bytes).await?.together_with(own))
+        Ok(wider.reserve(disk_id, bytes).await?.together_with(own))
     }
 
     fn budget_of(&self, identity: &str) -> MemoryBudget {
@@ -69,8 +69,7 @@ mod tests {
     fn an_identity_that_keeps_its_pages_leaves_memory_for_another() {
         let (reads, common) = (IdentityReads::new(), MemoryBudget::new(4 * ALLOWANCE_BYTES));
         let take = |identity, bytes| {
-            let taking =
-                std::pin::pin!(reads.reserve_memory(identity, &common, BlockServiceId(1), bytes));
+            let taking = std::pin::pin!(reads.reserve_memory(identity, &common, DiskId(1), bytes));
             match taking.poll(&mut Context::from_waker(Waker::noop())) {
                 Poll::Ready(taken) => taken.ok(),
                 Poll::Pending => None,

@@ -4,7 +4,7 @@
 //! a broken disk does not stop the others.
 //!
 //! Each disk has a file in `known-disks/` in the directory of the process. Its name is the id of
-//! the block service, its content the disk's path. An operator removes the file to declare the disk
+//! the id, its content the disk's path. An operator removes the file to declare the disk
 //! lost.
 
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use eggs_durable::{WholeFile, make_directory};
-use eggs_proto::BlockServiceId;
+use eggs_proto::DiskId;
 
 /// Longest note, in bytes.
 const FILE_BYTES_MAX: u64 = 4096;
@@ -55,8 +55,8 @@ impl KnownDisks {
     }
 
     /// Notes the disk at a path. A failure is only logged, because the disk works without a note.
-    pub(crate) fn record_disk(&mut self, path: &Path, service: BlockServiceId) {
-        let note = self.dir.join(service.to_string());
+    pub(crate) fn record_disk(&mut self, path: &Path, disk_id: DiskId) {
+        let note = self.dir.join(disk_id.to_string());
         let former = self.notes.insert(path.to_owned(), note.clone());
         if former.as_ref() == Some(&note) {
             return;
@@ -88,27 +88,27 @@ mod tests {
     fn disk_is_remembered_by_path_until_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let (one, other) = (Path::new("/disks/one"), Path::new("/disks/other"));
-        let services = [1, 2, 3].map(BlockServiceId);
+        let disks = [1, 2, 3].map(DiskId);
         let known = || KnownDisks::read(dir.path()).unwrap();
-        let note = |path, service| known().record_disk(path, service);
+        let note = |path, disk_id| known().record_disk(path, disk_id);
         let names = || -> Vec<Option<OsString>> {
             let known = known();
             let name = |path| known.note_of(path)?.file_name().map(Into::into);
             [one, other].map(name).into()
         };
         let expected = |of: [Option<usize>; 2]| -> Vec<Option<OsString>> {
-            of.map(|at| Some(services[at?].to_string().into())).into()
+            of.map(|at| Some(disks[at?].to_string().into())).into()
         };
         assert_eq!(names(), [None, None]);
         fs::create_dir(dir.path().join("known-disks/not a note")).unwrap();
-        note(one, services[0]);
-        note(other, services[1]);
-        note(one, services[0]);
+        note(one, disks[0]);
+        note(other, disks[1]);
+        note(one, disks[0]);
         assert_eq!(names(), expected([Some(0), Some(1)]));
         // Another disk in its place, and then the first one in the place of the other.
-        note(one, services[2]);
+        note(one, disks[2]);
         assert_eq!(names(), expected([Some(2), Some(1)]));
-        note(other, services[2]);
+        note(other, disks[2]);
         assert_eq!(names(), expected([None, Some(2)]));
         fs::remove_file(known().note_of(other).unwrap()).unwrap();
         assert_eq!(names(), [None, None]);

@@ -1,4 +1,4 @@
-//! `eggsblocks`: serves block services over the network, one per disk.
+//! `eggsblocks`: serves disks over the network.
 //!
 //! One thread serves the network. Every disk has a few threads of its own, started on demand, so a
 //! slow disk never delays another.
@@ -34,4 +34,4 @@ pub use args::{Args, BadDisk, DiskArg};
 pub use disks::{ServedDisk, ServedDisks};
 pub use metrics::BlockMetrics;
 pub use run::main;
-pub use service::{BlockService, ServiceLimits};
+pub use service::{BlockServer, DiskLimits};

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use eggs_proto::BlockServiceId;
+use eggs_proto::DiskId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -32,7 +32,7 @@ struct BudgetInner {
 #[derive(Debug)]
 struct BudgetState {
     free: u64,
-    disks: BTreeMap<BlockServiceId, DiskReservations>,
+    disks: BTreeMap<DiskId, DiskReservations>,
 }
 
 #[derive(Debug, Default)]
@@ -45,7 +45,7 @@ struct DiskReservations {
 #[derive(Debug)]
 pub(crate) struct MemoryReservation {
     of: MemoryBudget,
-    service: BlockServiceId,
+    disk_id: DiskId,
     bytes: u64,
     /// The same memory in a narrower budget.
     narrower: Option<Box<Self>>,
@@ -62,7 +62,7 @@ impl MemoryReservation {
 /// A request that waits for memory.
 struct WaitingRequest<'a> {
     of: &'a MemoryBudget,
-    service: BlockServiceId,
+    disk_id: DiskId,
 }
 
 impl MemoryBudget {
@@ -85,12 +85,12 @@ impl MemoryBudget {
     /// Reserves memory for a disk if it may have that much now.
     pub fn try_reserve(
         &self,
-        service: BlockServiceId,
+        disk_id: DiskId,
         bytes: u64,
     ) -> Result<MemoryReservation, Overloaded> {
         let mut state = self.0.state.lock();
         let BudgetState { free, disks } = &mut *state;
-        let held = disks.entry(service).or_default();
+        let held = disks.entry(disk_id).or_default();
         if held.bytes.saturating_add(bytes) > *free {
             return Err(Overloaded);
         }
@@ -98,7 +98,7 @@ impl MemoryBudget {
         *free -= bytes;
         Ok(MemoryReservation {
             of: self.clone(),
-            service,
+            disk_id,
             bytes,
             narrower: None,
         })
@@ -107,32 +107,32 @@ impl MemoryBudget {
     /// Waits for memory for a disk. Fails if too many requests wait already.
     pub async fn reserve(
         &self,
-        service: BlockServiceId,
+        disk_id: DiskId,
         bytes: u64,
     ) -> Result<MemoryReservation, Overloaded> {
-        if let Ok(reservation) = self.try_reserve(service, bytes) {
+        if let Ok(reservation) = self.try_reserve(disk_id, bytes) {
             return Ok(reservation);
         }
-        let _waiting = self.wait_for(service)?;
+        let _waiting = self.wait_for(disk_id)?;
         loop {
             let mut freed = std::pin::pin!(self.0.freed.notified());
             // Register before the attempt, so that no release is missed.
             freed.as_mut().enable();
-            if let Ok(reservation) = self.try_reserve(service, bytes) {
+            if let Ok(reservation) = self.try_reserve(disk_id, bytes) {
                 return Ok(reservation);
             }
             freed.await;
         }
     }
 
-    fn wait_for(&self, service: BlockServiceId) -> Result<WaitingRequest<'_>, Overloaded> {
+    fn wait_for(&self, disk_id: DiskId) -> Result<WaitingRequest<'_>, Overloaded> {
         let mut state = self.0.state.lock();
-        let held = state.disks.entry(service).or_default();
+        let held = state.disks.entry(disk_id).or_default();
         if held.waiting >= WAITING_MAX {
             return Err(Overloaded);
         }
         held.waiting += 1;
-        Ok(WaitingRequest { of: self, service })
+        Ok(WaitingRequest { of: self, disk_id })
     }
 }
 
@@ -140,7 +140,7 @@ impl Drop for MemoryReservation {
     fn drop(&mut self) {
         let mut state = self.of.0.state.lock();
         state.free += self.bytes;
-        if let Some(held) = state.disks.get_mut(&self.service) {
+        if let Some(held) = state.disks.get_mut(&self.disk_id) {
             held.bytes = held.bytes.saturating_sub(self.bytes);
         }
         drop(state);
@@ -150,7 +150,7 @@ impl Drop for MemoryReservation {
 
 impl Drop for WaitingRequest<'_> {
     fn drop(&mut self) {
-        if let Some(held) = self.of.0.state.lock().disks.get_mut(&self.service) {
+        if let Some(held) = self.of.0.state.lock().disks.get_mut(&self.disk_id) {
             held.waiting = held.waiting.saturating_sub(1);
         }
     }
@@ -162,11 +162,11 @@ mod tests {
 
     use super::*;
 
-    const SLOW: BlockServiceId = BlockServiceId(1);
-    const WELL: BlockServiceId = BlockServiceId(2);
+    const SLOW: DiskId = DiskId(1);
+    const WELL: DiskId = DiskId(2);
 
-    fn greedy(budget: &MemoryBudget, service: BlockServiceId) -> Vec<MemoryReservation> {
-        std::iter::from_fn(|| budget.try_reserve(service, 1).ok()).collect()
+    fn greedy(budget: &MemoryBudget, disk_id: DiskId) -> Vec<MemoryReservation> {
+        std::iter::from_fn(|| budget.try_reserve(disk_id, 1).ok()).collect()
     }
 
     #[test]
@@ -176,7 +176,7 @@ mod tests {
         assert_eq!(slow.len(), 500);
         let well = greedy(&budget, WELL);
         assert_eq!(well.len(), 250);
-        assert_eq!(greedy(&budget, BlockServiceId(3)).len(), 125);
+        assert_eq!(greedy(&budget, DiskId(3)).len(), 125);
         drop(slow);
         // The other disk may now hold more than before, but no more than it leaves.
         assert_eq!(greedy(&budget, WELL).len(), 250);

@@ -38,8 +38,8 @@ metric_table! {
 pub(crate) const fn refusal_label(refusal: &BlockRefusal) -> &'static str {
     match refusal {
         BlockRefusal::NotFound => "not_found",
-        BlockRefusal::WrongService => "wrong_service",
-        BlockRefusal::BadCertificate => "bad_certificate",
+        BlockRefusal::WrongDisk => "wrong_disk",
+        BlockRefusal::BadCapability => "bad_capability",
         BlockRefusal::Expired => "expired",
         BlockRefusal::BadPayload => "bad_payload",
         BlockRefusal::WasErased => "was_erased",

@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use eggs_block_store::{BlockPages, Disk, PinnedPages};
 use eggs_proto::block::{BlockRefusal, BlockReply};
-use eggs_proto::{BlockId, BlockServiceId, Checksum, PAGE_BYTES, PAYLOAD_BYTES_MAX};
+use eggs_proto::{BlockId, Checksum, DiskId, PAGE_BYTES, PAYLOAD_BYTES_MAX};
 use eggs_rpc::{Bulk, PayloadSource, Peer};
 use tokio::time::{Instant, timeout_at};
 
-use crate::BlockService;
+use crate::BlockServer;
 use crate::disk_threads::WorkKind;
 use crate::memory::with_reservation;
 use crate::memory_budget::MemoryReservation;
@@ -31,13 +31,13 @@ const CHECKSUM_KEPT: Duration = Duration::from_secs(60);
 /// A range of pages of one block.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PageRequest {
-    pub service: BlockServiceId,
+    pub disk_id: DiskId,
     pub block: BlockId,
     pub page: u32,
     pub pages: u32,
 }
 
-impl BlockService {
+impl BlockServer {
     /// Reads pages of a block.
     pub(crate) async fn read_block(
         &self,
@@ -46,14 +46,14 @@ impl BlockService {
         deadline: Instant,
     ) -> Result<BlockResponse, BlockRefusal> {
         let PageRequest {
-            service,
+            disk_id,
             block,
             page,
             pages,
         } = wanted;
         let work = WorkKind::Read.for_role(peer.role);
         let reservation = self
-            .reserve_memory(peer, work, service, pages, deadline)
+            .reserve_memory(peer, work, disk_id, pages, deadline)
             .await?;
         let answer = match self.read_cached(wanted)? {
             Some(read) => pages_response(read, reservation),
@@ -65,7 +65,7 @@ impl BlockService {
                         None => pages_response(disk.read(block, page, pages)?, reservation),
                     })
                 };
-                let served = self.disks.get(service).ok_or(BlockRefusal::WrongService)?;
+                let served = self.disks.get(disk_id).ok_or(BlockRefusal::WrongDisk)?;
                 served.run_job(work, deadline, run).await?
             }
         };
@@ -83,14 +83,14 @@ impl BlockService {
         checksum: Checksum,
         deadline: Instant,
     ) -> Result<BlockResponse, BlockRefusal> {
-        let (service, block) = (wanted.service, wanted.block);
-        let recorded = match self.checksums.get((service, block)) {
+        let (disk_id, block) = (wanted.disk_id, wanted.block);
+        let recorded = match self.checksums.get((disk_id, block)) {
             Some(recorded) => recorded,
             None => {
-                let served = self.disks.get(service).ok_or(BlockRefusal::WrongService)?;
+                let served = self.disks.get(disk_id).ok_or(BlockRefusal::WrongDisk)?;
                 let job = move |disk: &Disk| disk.recorded_checksum(block);
                 let read = served.run_job(WorkKind::Read, deadline, job).await?;
-                self.checksums.insert((service, block), read, CHECKSUM_KEPT);
+                self.checksums.insert((disk_id, block), read, CHECKSUM_KEPT);
                 read
             }
         };
@@ -107,8 +107,8 @@ impl BlockService {
         if wanted.pages > AT_ONCE_MAX {
             return Ok(None);
         }
-        let served = self.disks.get(wanted.service);
-        let served = served.ok_or(BlockRefusal::WrongService)?;
+        let served = self.disks.get(wanted.disk_id);
+        let served = served.ok_or(BlockRefusal::WrongDisk)?;
         let started = Instant::now();
         let read = served
             .disk
@@ -124,7 +124,7 @@ impl BlockService {
         &self,
         peer: &Peer,
         work: WorkKind,
-        service: BlockServiceId,
+        disk_id: DiskId,
         pages: u32,
         deadline: Instant,
     ) -> Result<MemoryReservation, BlockRefusal> {
@@ -132,7 +132,7 @@ impl BlockService {
         if bytes > u64::from(PAYLOAD_BYTES_MAX) {
             return Err(BlockRefusal::BadRange);
         }
-        let served = self.disks.get(service).ok_or(BlockRefusal::WrongService)?;
+        let served = self.disks.get(disk_id).ok_or(BlockRefusal::WrongDisk)?;
         if served.pool.is_stuck(work) {
             return Err(BlockRefusal::Overloaded);
         }
@@ -145,10 +145,10 @@ impl BlockService {
             match &peer.identity {
                 Some(identity) => {
                     self.identity_reads
-                        .reserve_memory(&identity.name, budget, service, bytes)
+                        .reserve_memory(&identity.name, budget, disk_id, bytes)
                         .await
                 }
-                None => budget.reserve(service, bytes).await,
+                None => budget.reserve(disk_id, bytes).await,
             }
         };
         match timeout_at(deadline, taking).await {

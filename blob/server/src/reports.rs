@@ -20,7 +20,7 @@ pub(crate) fn receive_report(
     block: BlockId,
     owner: BlockOwner,
 ) -> Result<BlockReply, BlockRefusal> {
-    let service = served.disk.service();
+    let disk_id = served.disk.id();
     let count = |what| {
         let label = [("result", what)];
         metrics.reports.get_or_create(&label).inc();
@@ -42,7 +42,7 @@ pub(crate) fn receive_report(
         let label = [("result", result_label(finding))];
         results.get_or_create(&label).inc();
         if finding == CheckResult::Damaged {
-            tracing::warn!(%service, %block, "a block that a reader reported is damaged");
+            tracing::warn!(%disk_id, %block, "a block that a reader reported is damaged");
         }
         checking.record_result(finding, Instant::now());
     })?;
@@ -83,10 +83,10 @@ pub(crate) fn list_damaged(disks: &ServedDisks, turn: &AtomicUsize) -> BlockRepl
     in_turn.rotate_left(first);
     let now = Instant::now();
     let blocks = in_turn.into_iter().flat_map(|served| {
-        let service = served.disk.service();
+        let disk_id = served.disk.id();
         let all = served.damage.list_damaged(now).into_iter();
         all.map(move |(block, (file, offset))| DamagedBlock {
-            service,
+            disk_id,
             block,
             file,
             offset,

@@ -13,18 +13,18 @@ use eggs_cluster::{
 use eggs_durable::replace_file;
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
-use eggs_proto::founding::FoundingRule;
+use eggs_proto::generation::GenerationRule;
 use eggs_proto::hello::WireProtection;
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_rpc::{
-    ActivityMeter, Client, ClientLimits, Credentials, FoundingGate, HostAddress, Server,
+    ActivityMeter, Client, ClientLimits, Credentials, GenerationGate, HostAddress, Server,
     ServerLimits, next_tick,
 };
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::service::update_gauges;
-use crate::{Args, BlockMetrics, BlockService, ServedDisks, ServiceLimits, memory};
+use crate::{Args, BlockMetrics, BlockServer, DiskLimits, ServedDisks, memory};
 
 /// Time between updates of the disks' reports.
 const LOOK: Duration = Duration::from_secs(1);
@@ -55,14 +55,14 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     std::fs::create_dir_all(&args.dir)
         .with_context(|| format!("create directory {}", args.dir.display()))?;
     // After a recovery, the collectors of the lost hosts can no longer connect.
-    let gate = FoundingGate::in_directory(&args.dir, FoundingRule::Follows, replace_file);
-    let credentials = credentials.with_gate(&gate.context("read the founding of the cluster")?);
+    let gate = GenerationGate::in_directory(&args.dir, GenerationRule::Follows, replace_file);
+    let credentials = credentials.with_gate(&gate.context("read the generation of the cluster")?);
     let disks = ServedDisks::open(&args)?;
     let metrics = Metrics::new("eggsblocks");
     let table = BlockMetrics::register(&metrics);
     let health = Health::default();
-    let own = ServiceLimits::default();
-    let service = Arc::new(BlockService::new(disks.clone(), table.clone(), own));
+    let own = DiskLimits::default();
+    let service = Arc::new(BlockServer::new(disks.clone(), table.clone(), own));
     let limits = ServerLimits {
         payload_bytes_in_flight: own.request_bytes_max,
         ..ServerLimits::with_connections(args.connections_max)
@@ -85,7 +85,7 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
         node,
         address: address.to_string(),
         groups: Vec::new(),
-        services: disks.registrations(),
+        disks: disks.registrations(),
         devices: disks.devices(),
         http: http_address,
         location: ProcessLocation {
@@ -110,7 +110,7 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     let (reported, mut activity) = (disks.clone(), meter.into_reports());
     let condition = move |extra| {
         let mut condition = Condition {
-            services: reported.reports(),
+            disks: reported.reports(),
             has_damage: reported.has_damage(),
             ..Condition::default()
         };

@@ -12,10 +12,9 @@ use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{
-    AdmissionVerdict, BlockId, BlockServiceId, CallError, CallResult, Checksum, ClientIdentity,
-    MessageKind, PAYLOAD_BYTES_MAX, Refusal, decode_request, encode,
+    AdmissionVerdict, BlockId, CallError, CallResult, Checksum, ClientIdentity, DiskId, MacTag,
+    MessageKind, PAYLOAD_BYTES_MAX, Refusal, WRITE_BLOCKS_MAX, decode_request, encode,
 };
-use eggs_proto::{MacTag, WRITE_BLOCKS_MAX};
 use eggs_rpc::{Answer, Bulk, Handler, Peer, Request, clock};
 use eggs_trace::name_request;
 use tokio::time::Instant;
@@ -32,9 +31,9 @@ use crate::{BlockMetrics, ServedDisks, reports, search};
 /// writes stays with clients.
 const REPAIR_WRITING_BYTES_MAX: u64 = 32 << 20;
 
-/// Memory limits of the service. One block of the largest size always fits, even with lower limits.
+/// Memory limits of the disk. One block of the largest size always fits, even with lower limits.
 #[derive(Clone, Copy, Debug)]
-pub struct ServiceLimits {
+pub struct DiskLimits {
     /// Most bytes of requests in memory. The RPC server enforces it.
     pub request_bytes_max: usize,
     /// Most bytes read from disks and not yet sent.
@@ -43,7 +42,7 @@ pub struct ServiceLimits {
     pub writing_bytes_max: usize,
 }
 
-impl Default for ServiceLimits {
+impl Default for DiskLimits {
     fn default() -> Self {
         Self {
             request_bytes_max: 96 << 20,
@@ -54,7 +53,7 @@ impl Default for ServiceLimits {
 }
 
 /// Handles block requests.
-pub struct BlockService {
+pub struct BlockServer {
     pub(crate) disks: ServedDisks,
     pub(crate) reading: MemoryBudget,
     /// Reads for repair wait longer, so they must not hold the memory of clients.
@@ -70,7 +69,7 @@ pub struct BlockService {
     /// Decides which restricted clients may connect.
     admission: OnceLock<AdmissionRule>,
     /// Checksums of blocks that restricted clients read.
-    pub(crate) checksums: ExpiringMap<(BlockServiceId, BlockId), Checksum>,
+    pub(crate) checksums: ExpiringMap<(DiskId, BlockId), Checksum>,
     pub(crate) audit: AuditLog,
 }
 
@@ -79,9 +78,9 @@ type AdmissionRule = Box<dyn Fn(&ClientIdentity) -> (AdmissionVerdict, RateLimit
 /// A reply and its pages.
 pub(crate) type BlockResponse = (BlockReply, Bulk);
 
-impl BlockService {
-    /// Creates the service of these disks.
-    pub fn new(disks: ServedDisks, metrics: BlockMetrics, limits: ServiceLimits) -> Self {
+impl BlockServer {
+    /// Creates the server of these disks.
+    pub fn new(disks: ServedDisks, metrics: BlockMetrics, limits: DiskLimits) -> Self {
         Self {
             disks,
             // The largest block has to fit, or it could never be read.
@@ -151,21 +150,21 @@ impl BlockService {
         let Request {
             payload, deadline, ..
         } = request;
-        let disk = |service| self.disks.get(service).ok_or(BlockRefusal::WrongService);
-        let disk_for_server = |service| match peer.role {
-            PeerRole::Server => disk(service),
+        let disk = |disk_id| self.disks.get(disk_id).ok_or(BlockRefusal::WrongDisk);
+        let disk_for_server = |disk_id| match peer.role {
+            PeerRole::Server => disk(disk_id),
             PeerRole::Client => Err(BlockRefusal::Forbidden),
         };
         let reply = match message {
             BlockRequest::Write {
                 facts,
                 expiry,
-                certificate,
+                capability,
             } => {
                 let order = WriteOrder {
                     facts,
                     expiry,
-                    certificate,
+                    capability,
                 };
                 let written = self.write_blocks(peer, vec![order], payload, deadline);
                 let proof = written.await?.swap_remove(0)?;
@@ -180,14 +179,14 @@ impl BlockService {
                 BlockReply::WrittenMany { proofs }
             }
             BlockRequest::Read {
-                service,
+                disk_id,
                 block,
                 page,
                 pages,
                 checksum,
             } => {
                 let wanted = PageRequest {
-                    service,
+                    disk_id,
                     block,
                     page,
                     pages,
@@ -200,14 +199,14 @@ impl BlockService {
             BlockRequest::Erase {
                 facts,
                 write_expiry,
-                certificate,
+                capability,
             } => {
                 let order = EraseOrder {
                     facts,
                     write_expiry,
-                    certificate,
+                    capability,
                 };
-                let served = disk(facts.service)?;
+                let served = disk(facts.disk_id)?;
                 let damage = served.damage.clone();
                 let job = move |disk: &Disk| {
                     let proof = disk.erase(&order)?;
@@ -216,51 +215,51 @@ impl BlockService {
                 };
                 served.run_job(WorkKind::Write, deadline, job).await?
             }
-            BlockRequest::Check { service, block } => {
+            BlockRequest::Check { disk_id, block } => {
                 let job = move |disk: &Disk| disk.check_block(block);
-                let found = disk(service)?.run_job(Scrub, deadline, job).await?;
+                let found = disk(disk_id)?.run_job(Scrub, deadline, job).await?;
                 let (checksum, size) = (found.checksum, found.size);
                 BlockReply::Checked { checksum, size }
             }
             BlockRequest::List {
-                service,
+                disk_id,
                 after,
                 limit,
             } => {
-                let served = disk_for_server(service)?;
+                let served = disk_for_server(disk_id)?;
                 let job = move |disk: &Disk| disk.list_blocks(after, limit);
                 let BlockList { blocks, more } = served.run_job(Background, deadline, job).await?;
                 BlockReply::Blocks { blocks, more }
             }
-            BlockRequest::Describe { service, blocks } => {
-                let served = disk_for_server(service)?;
+            BlockRequest::Describe { disk_id, blocks } => {
+                let served = disk_for_server(disk_id)?;
                 let job = move |disk: &Disk| search::describe_blocks(disk, &blocks);
                 served.run_job(Background, deadline, job).await?
             }
-            BlockRequest::StoreForwards { service, forwards } => {
-                let served = disk_for_server(service)?;
+            BlockRequest::StoreForwards { disk_id, forwards } => {
+                let served = disk_for_server(disk_id)?;
                 let job = move |disk: &Disk| disk.store_forwards(&forwards);
                 served.run_job(Background, deadline, job).await?;
                 BlockReply::Noted
             }
-            BlockRequest::ReadForwards { service, from } => {
-                let served = disk_for_server(service)?;
+            BlockRequest::ReadForwards { disk_id, from } => {
+                let served = disk_for_server(disk_id)?;
                 let job = move |disk: &Disk| search::read_forwards(disk, from);
                 served.run_job(Background, deadline, job).await?
             }
-            BlockRequest::Locate { service, blocks } => {
-                let served = disk_for_server(service)?;
+            BlockRequest::Locate { disk_id, blocks } => {
+                let served = disk_for_server(disk_id)?;
                 let job = move |disk: &Disk| search::locate_blocks(disk, &blocks);
                 served.run_job(Scrub, deadline, job).await?
             }
             BlockRequest::Report {
-                service,
+                disk_id,
                 block,
                 file,
                 offset,
-            } => reports::receive_report(disk(service)?, &self.metrics, block, (file, offset))?,
-            BlockRequest::Damaged { service } => {
-                disk_for_server(service)?;
+            } => reports::receive_report(disk(disk_id)?, &self.metrics, block, (file, offset))?,
+            BlockRequest::Damaged { disk_id } => {
+                disk_for_server(disk_id)?;
                 reports::list_damaged(&self.disks, &self.turn)
             }
         };
@@ -279,18 +278,18 @@ impl BlockService {
         let order = latest
             .filter(|_| orders.len() <= WRITE_BLOCKS_MAX)
             .ok_or(BlockRefusal::Malformed)?;
-        let (service, written) = (order.facts.service, self.metrics.written.clone());
+        let (disk_id, written) = (order.facts.disk_id, self.metrics.written.clone());
         let bytes = payload.len() as u64;
         // The payload is in memory already. Without this limit, a slow disk would take the memory
         // of the others.
         let work = WorkKind::Write.for_role(peer.role);
-        let reservation = self.writing.try_reserve(service, bytes)?;
+        let reservation = self.writing.try_reserve(disk_id, bytes)?;
         let of_repair = (work == WorkKind::Repair)
             .then(|| {
-                (self.repair_writing).try_reserve(service, bytes.min(REPAIR_WRITING_BYTES_MAX))
+                (self.repair_writing).try_reserve(disk_id, bytes.min(REPAIR_WRITING_BYTES_MAX))
             })
             .transpose()?;
-        let date = clock::date_for_certificate(order.expiry, deadline).await;
+        let date = clock::date_for_capability(order.expiry, deadline).await;
         let run = move |disk: &Disk| {
             let _held_until_written = (reservation, of_repair);
             disk.allow_packs();
@@ -302,7 +301,7 @@ impl BlockService {
             written.inc_by(stored.map(|(_, order)| order.facts.size).sum());
             Ok(results.into_iter().map(|it| Ok(it?)).collect())
         };
-        let served = self.disks.get(service).ok_or(BlockRefusal::WrongService)?;
+        let served = self.disks.get(disk_id).ok_or(BlockRefusal::WrongDisk)?;
         served.run_job(work, deadline, run).await
     }
 
@@ -339,7 +338,7 @@ impl From<Overloaded> for BlockRefusal {
     }
 }
 
-impl Handler for BlockService {
+impl Handler for BlockServer {
     async fn handle(&self, peer: &Peer, request: Request) -> Answer {
         if request.kind != MessageKind::Block {
             let refusal: CallResult<()> = Err(match request.kind {

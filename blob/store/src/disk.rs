@@ -1,4 +1,4 @@
-//! A disk: one directory with one block service.
+//! A disk: one directory with blocks.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use eggs_durable::{make_directory, sync_directory};
-use eggs_proto::{BlockId, BlockServiceId, FailureDomainId, StorageClass, Time};
+use eggs_proto::{BlockId, DiskId, FailureDomainId, StorageClass, Time};
 use parking_lot::Mutex;
 use rustix::fs::{FlockOperation, flock};
 
@@ -40,7 +40,7 @@ pub struct Disk {
     /// Whether new blocks go into packs, once that is allowed.
     pub(crate) packing: OnceLock<bool>,
     slots: Vec<BlockDirectory>,
-    /// The granted blocks that are being written.
+    /// The preallocated blocks that are being written.
     pub(crate) claimed: Mutex<BTreeSet<BlockId>>,
     /// Number of the next temporary file.
     pub(crate) temporary: AtomicU64,
@@ -107,7 +107,7 @@ impl Disk {
             });
         }
         if label.domain != options.domain {
-            tracing::info!(disk = %path.display(), service = %label.service, from = %label.domain,
+            tracing::info!(disk = %path.display(), disk_id = %label.disk_id, from = %label.domain,
                 to = %options.domain, "disk was moved to another failure domain");
             label.domain = options.domain;
             label.write(&paths)?;
@@ -159,9 +159,9 @@ impl Disk {
         &self.label
     }
 
-    /// The id of the disk's block service.
-    pub const fn service(&self) -> BlockServiceId {
-        self.label.service
+    /// The id of the disk.
+    pub const fn id(&self) -> DiskId {
+        self.label.disk_id
     }
 
     /// The disk's storage class.
@@ -190,8 +190,8 @@ impl Disk {
             return 0;
         }
         self.merge_tombstones(now).unwrap_or_else(|error| {
-            let service = self.label.service;
-            tracing::warn!(%service, %error, "cannot merge expired tombstones, so they stay");
+            let disk_id = self.label.disk_id;
+            tracing::warn!(%disk_id, %error, "cannot merge expired tombstones, so they stay");
             0
         })
     }
@@ -231,7 +231,7 @@ impl Disk {
     /// Counts a failed fsync or change, and fences the disk.
     pub(crate) fn fence(&self, action: &'static str, source: io::Error) -> StoreError {
         if !self.fenced.swap(true, Ordering::AcqRel) {
-            tracing::error!(disk = %self.paths.root.display(), service = %self.label.service, action,
+            tracing::error!(disk = %self.paths.root.display(), disk_id = %self.label.disk_id, action,
                 error = %source, "a write or fsync failed: the disk takes no writes until you check it and restart eggsblocks");
         }
         self.count_error(action, source)

@@ -1,7 +1,6 @@
 //! Erases a block for ever.
 
-use std::fs;
-use std::io;
+use std::{fs, io};
 
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockFacts, BlockId, MacTag, Statement, Time, Tombstone};
@@ -15,10 +14,10 @@ use crate::{Disk, StoreError};
 pub struct EraseOrder {
     /// The block, as certified for its write.
     pub facts: BlockFacts,
-    /// Expiry of the last certificate for writing it.
+    /// Expiry of the last capability for writing it.
     pub write_expiry: Time,
     /// The permission to erase it.
-    pub certificate: MacTag,
+    pub capability: MacTag,
 }
 
 impl Disk {
@@ -26,12 +25,12 @@ impl Disk {
     /// space it needs is a tombstone's, which the reserve covers.
     pub fn erase(&self, order: &EraseOrder) -> Result<MacTag, StoreError> {
         let facts = &order.facts;
-        if facts.service != self.label.service {
-            return Err(BlockRefusal::WrongService.into());
+        if facts.disk_id != self.label.disk_id {
+            return Err(BlockRefusal::WrongDisk.into());
         }
         let statement = Statement::MayErase(order.write_expiry);
-        if !self.label.key.verify(statement, facts, &order.certificate) {
-            return Err(BlockRefusal::BadCertificate.into());
+        if !self.label.key.verify(statement, facts, &order.capability) {
+            return Err(BlockRefusal::BadCapability.into());
         }
         self.check_writable()?;
         // The tombstone comes first, so a crash never leaves an erased block without one.

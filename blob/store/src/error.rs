@@ -39,7 +39,7 @@ pub enum OpenError {
     },
     /// The disk has another format version.
     #[error(
-        "disk {path} has format version {found}, but this program knows only those up to {newest}: install a newer eggsblocks"
+        "disk {path} has format version {found}, but this program writes version {newest}: install the eggsblocks that has written it"
     )]
     Version {
         /// The disk.

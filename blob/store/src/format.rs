@@ -32,7 +32,6 @@ const VERSION: u32 = 1;
 /// The contents of a footer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Footer {
-    /// The block.
     pub block: BlockId,
     /// Bytes of data.
     pub size: u64,

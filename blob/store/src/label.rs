@@ -8,7 +8,7 @@ use std::path::Path;
 
 use eggs_durable::WholeFile;
 use eggs_proto::hex::{from_hex, to_hex};
-use eggs_proto::{BlockServiceId, FailureDomainId, ServiceKey, StorageClass};
+use eggs_proto::{DiskId, DiskKey, FailureDomainId, StorageClass};
 use serde::{Deserialize, Serialize};
 
 use crate::OpenError;
@@ -21,16 +21,16 @@ const LABEL_BYTES_MAX: u64 = 64 << 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskLayout {
     /// Each block is a file: a new disk, or one whose file system cannot punch holes.
-    Files = 1,
+    Files = 3,
     /// Small blocks may be in packs.
-    FilesAndPacks = 2,
+    FilesAndPacks = 4,
 }
 
 impl DiskLayout {
     const fn from_version(version: u32) -> Option<Self> {
         match version {
-            1 => Some(Self::Files),
-            2 => Some(Self::FilesAndPacks),
+            3 => Some(Self::Files),
+            4 => Some(Self::FilesAndPacks),
             _ => None,
         }
     }
@@ -39,10 +39,10 @@ impl DiskLayout {
 /// What the label says about a disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskLabel {
-    /// Id of the disk's block service: random, never zero.
-    pub service: BlockServiceId,
+    /// Id of the disk: random, never zero.
+    pub disk_id: DiskId,
     /// The disk's random key.
-    pub key: ServiceKey,
+    pub key: DiskKey,
     /// The disk's storage class.
     pub class: StorageClass,
     /// The disk's failure domain.
@@ -62,7 +62,7 @@ struct VersionOnly {
 #[serde(deny_unknown_fields)]
 struct LabelText {
     format_version: u32,
-    service: String,
+    disk_id: String,
     key: String,
     class: StorageClass,
     failure_domain: u32,
@@ -73,13 +73,13 @@ impl DiskLabel {
     pub(crate) fn generate(class: StorageClass, domain: FailureDomainId) -> io::Result<Self> {
         let mut key = [0; 32];
         getrandom::fill(&mut key).map_err(io::Error::other)?;
-        let mut service = 0;
-        while service == 0 {
-            service = getrandom::u64().map_err(io::Error::other)?;
+        let mut disk_id = 0;
+        while disk_id == 0 {
+            disk_id = getrandom::u64().map_err(io::Error::other)?;
         }
         Ok(Self {
-            service: BlockServiceId(service),
-            key: ServiceKey::new(key),
+            disk_id: DiskId(disk_id),
+            key: DiskKey::new(key),
             class,
             domain,
             layout: DiskLayout::Files,
@@ -110,7 +110,7 @@ impl DiskLabel {
             });
         }
         let text: LabelText = serde_json::from_slice(&bytes).map_err(|e| damaged(e.to_string()))?;
-        Self::from_text(&text).ok_or_else(|| damaged("service or key is malformed".to_owned()))
+        Self::from_text(&text).ok_or_else(|| damaged("disk or key is malformed".to_owned()))
     }
 
     /// Replaces the label atomically.
@@ -130,7 +130,7 @@ impl DiskLabel {
     fn to_text(&self) -> LabelText {
         LabelText {
             format_version: self.layout as u32,
-            service: self.service.to_string(),
+            disk_id: self.disk_id.to_string(),
             key: to_hex(self.key.as_bytes()),
             class: self.class,
             failure_domain: self.domain.0,
@@ -138,11 +138,11 @@ impl DiskLabel {
     }
 
     fn from_text(text: &LabelText) -> Option<Self> {
-        let service = u64::from_str_radix(&text.service, 16).ok()?;
-        let key = from_hex(&text.key).filter(|_| service != 0)?;
+        let disk_id = u64::from_str_radix(&text.disk_id, 16).ok()?;
+        let key = from_hex(&text.key).filter(|_| disk_id != 0)?;
         Some(Self {
-            service: BlockServiceId(service),
-            key: ServiceKey::new(key),
+            disk_id: DiskId(disk_id),
+            key: DiskKey::new(key),
             class: text.class,
             domain: FailureDomainId(text.failure_domain),
             layout: DiskLayout::from_version(text.format_version)?,

@@ -1,4 +1,4 @@
-//! The on-disk format of a block service: one directory, one [`Disk`]. A large block is a
+//! The on-disk format of a disk: one directory, one [`Disk`]. A large block is a
 //! file. Small blocks share files, which are called packs.
 //!
 //! A block file starts with the data, so that the kernel can send it straight from the file. A
@@ -11,7 +11,7 @@
 //!
 //! **Invariant:** a block file is complete under its final name, even after a crash.
 //!
-//! **Invariant:** an erased block cannot be written again. Its certificates have expired, or a
+//! **Invariant:** an erased block cannot be written again. Its capabilities have expired, or a
 //! tombstone refuses them.
 //!
 //! **Invariant:** after a failed fsync or change, the disk acknowledges no writes until the process

@@ -7,7 +7,7 @@
 //! packs/NUMBER          packs of small blocks
 //! forwards/NUMBER       where content went that was encoded anew
 //! tmp/                  files being written; emptied at open
-//! gone/BLOCK-TIME       tombstones: the block is erased, and its certificates end by the time
+//! gone/BLOCK-TIME       tombstones: the block is erased, and its capabilities end by the time
 //! gone/upto-BLOCK-TIME  watermarks: the same for all erased blocks of a series up to this one
 //! ```
 //!

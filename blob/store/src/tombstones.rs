@@ -1,8 +1,8 @@
-//! Tombstones: they keep erased blocks from being written again with an old certificate.
+//! Tombstones: they keep erased blocks from being written again with an old capability.
 //!
 //! A tombstone is an empty file. It needs an inode but no data blocks, so it fits on a full disk,
 //! and the reserve covers its name. If even that fails, the tombstone exists only in memory. After
-//! a restart within minutes, a replayed certificate could then restore the block. That costs its
+//! a restart within minutes, a replayed capability could then restore the block. That costs its
 //! space until `eggscli meta sweep` finds it, but never data.
 //!
 //! A sweep replaces expired tombstones by a few watermarks: see [`ErasedBlocks`].

@@ -3,9 +3,8 @@
 //! The disk counts bytes and blocks when it opens, and then in memory. Each call asks the file
 //! system for its free space.
 
-use std::fs;
-use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::{fs, io};
 
 use eggs_proto::block::BlockRefusal;
 

@@ -1,4 +1,4 @@
-//! Writes a block: checks the certificate, verifies the payload, makes it durable, and proves it.
+//! Writes a block: checks the capability, verifies the payload, makes it durable, and proves it.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
@@ -11,7 +11,7 @@ use eggs_durable::sync_directory;
 use eggs_proto::block::BlockRefusal;
 pub use eggs_proto::block::WriteOrder;
 use eggs_proto::{
-    BlockFacts, BlockId, MacTag, Statement, Time, WritePermission, is_certificate_valid,
+    BlockFacts, BlockId, MacTag, Statement, Time, WritePermission, is_capability_valid,
 };
 
 use crate::format::{build_trailer, file_bytes, is_block_size};
@@ -50,7 +50,7 @@ impl Drop for TemporaryFile {
     }
 }
 
-/// A granted block that one thread writes.
+/// A preallocated block that one thread writes.
 struct ClaimedBlock<'a>(&'a Disk, BlockId);
 
 impl Drop for ClaimedBlock<'_> {
@@ -61,7 +61,7 @@ impl Drop for ClaimedBlock<'_> {
 
 impl Disk {
     /// Stores a block durably and returns the proof. An existing block is proved again, and a
-    /// damaged one is replaced unless it was granted.
+    /// damaged one is replaced unless it was preallocated.
     pub fn write(
         &self,
         order: &WriteOrder,
@@ -116,7 +116,7 @@ impl Disk {
         }
         self.check_writable()?;
         let found = self.verify_stored(facts)?;
-        if found == StoredCopy::Damaged && permission == WritePermission::Granted {
+        if found == StoredCopy::Damaged && permission == WritePermission::Preallocated {
             return Err(BlockRefusal::Damaged.into()); // it may have had other content
         }
         let is_packed = self.packs.find_block(facts.block).is_some();
@@ -148,12 +148,12 @@ impl Disk {
         now: Time,
     ) -> Result<WritePermission, StoreError> {
         let facts = &order.facts;
-        if facts.service != self.label.service {
-            return Err(BlockRefusal::WrongService.into());
+        if facts.disk_id != self.label.disk_id {
+            return Err(BlockRefusal::WrongDisk.into());
         }
-        let permission = (self.label.key).verify_write(order.expiry, facts, &order.certificate);
-        let permission = permission.ok_or(BlockRefusal::BadCertificate)?;
-        if !is_certificate_valid(order.expiry, now) {
+        let permission = (self.label.key).verify_write(order.expiry, facts, &order.capability);
+        let permission = permission.ok_or(BlockRefusal::BadCapability)?;
+        if !is_capability_valid(order.expiry, now) {
             return Err(BlockRefusal::Expired.into());
         }
         self.tombstones.check_write(order)?;
@@ -163,7 +163,7 @@ impl Disk {
         Ok(permission)
     }
 
-    /// Keeps other writes of a granted block out, because they may have other content.
+    /// Keeps other writes of a preallocated block out, because they may have other content.
     fn claim_block(
         &self,
         block: BlockId,
@@ -171,10 +171,10 @@ impl Disk {
     ) -> Result<Option<ClaimedBlock<'_>>, BlockRefusal> {
         match permission {
             WritePermission::Exact => Ok(None),
-            WritePermission::Granted if self.claimed.lock().insert(block) => {
+            WritePermission::Preallocated if self.claimed.lock().insert(block) => {
                 Ok(Some(ClaimedBlock(self, block)))
             }
-            WritePermission::Granted => Err(BlockRefusal::Overloaded),
+            WritePermission::Preallocated => Err(BlockRefusal::Overloaded),
         }
     }
 
@@ -186,7 +186,7 @@ impl Disk {
         };
         match self.check_block(facts.block) {
             Ok(found) if found == certified => Ok(StoredCopy::Whole),
-            // A shard uses each block id once, and a granted block keeps its first content.
+            // A shard uses each block id once, and a preallocated block keeps its first content.
             Ok(_) => Err(BlockRefusal::BadPayload.into()),
             Err(StoreError::Refused(BlockRefusal::NotFound)) => Ok(StoredCopy::Missing),
             Err(StoreError::Refused(BlockRefusal::Damaged)) => Ok(StoredCopy::Damaged),

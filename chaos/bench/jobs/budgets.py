@@ -20,9 +20,9 @@ from jobs import NOISE, Jobs, run
 COLUMNS = "entries", "queries", "block requests", "FUSE requests"
 # For each second: a late draft, renewals of leases and policies, and the lookups of a path after each time-out of the kernel.
 TIMERS = 1, 30, 0, 120
-# A loan also sends five batches in a second, and threads keep twenty directories in use, whose leases last 0.1 s.
+# A delegation also sends five batches in a second, and threads keep twenty directories in use, whose leases last 0.1 s.
 # A group of uploads waits for at most 50 ms, so it splits on a slow machine.
-LENT_TIMERS, THREAD_TIMERS, LENT_THREAD_TIMERS = (6, 30, 40, 120), (1, 100, 40, 500), (6, 60, 40, 500)
+DELEGATED_TIMERS, THREAD_TIMERS, DELEGATED_THREAD_TIMERS = (6, 30, 40, 120), (1, 100, 40, 500), (6, 60, 40, 500)
 # A walk has listed up to twenty directories that it has not entered yet. After each time-out, the kernel asks for them again.
 WALK_TIMERS = 1, 30, 0, 500
 CALLS, ATTEMPTS = 200, 3
@@ -121,7 +121,7 @@ def threads(meter, top):
     meter.job("samples", (700, 200, 4000, 12_500), Jobs(top, None, 0).write_samples, THREAD_TIMERS)
 
 
-def lent_jobs(meter, top):
+def delegated_jobs(meter, top):
     run(f"eggscli policy set /{top.name} durability fsync")
 
     def synced(work):
@@ -129,12 +129,12 @@ def lent_jobs(meter, top):
         return lambda: (work(), run(f"sync {top} $(find {top} -mindepth 1 -maxdepth 1)"))
 
     jobs = pack_numpy(meter, top)
-    meter.job("tar x, lent", (150, 200, 600, 22_000 + jobs.files), synced(jobs.unpack), LENT_TIMERS)
-    run(f"eggscli ls /{top.name}/site")  # another client ends the loan
+    meter.job("tar x, delegated", (150, 200, 600, 22_000 + jobs.files), synced(jobs.unpack), DELEGATED_TIMERS)
+    run(f"eggscli ls /{top.name}/site")  # another client ends the delegation
     assert not run(f"find {jobs.site} -newer {jobs.archive}"), "a batch has changed the time of a directory"
-    time.sleep(2)  # the mount does not borrow a recalled directory at once
-    meter.job("rm -r, lent", (50, 200, 0, 4800), synced(jobs.remove), LENT_TIMERS)
-    meter.job("samples, lent", (150, 200, 1000, 12_500), synced(jobs.write_samples), LENT_THREAD_TIMERS)
+    time.sleep(2)  # the mount does not acquire a recalled directory at once
+    meter.job("rm -r, delegated", (50, 200, 0, 4800), synced(jobs.remove), DELEGATED_TIMERS)
+    meter.job("samples, delegated", (150, 200, 1000, 12_500), synced(jobs.write_samples), DELEGATED_THREAD_TIMERS)
 
 
 def large_reads(meter, top):
@@ -187,7 +187,7 @@ def main():
     parser.add_argument("cluster", type=Path, help="the folder of `eggsrun`")
     parser.add_argument("packages", type=Path, help="a folder into which pip has installed numpy")
     args, misses = parser.parse_args(), []
-    for group in idle, single_calls, whole_jobs, threads, lent_jobs, large_reads:
+    for group in idle, single_calls, whole_jobs, threads, delegated_jobs, large_reads:
         for _ in range(ATTEMPTS):
             meter = Meter(args)
             group(meter, Path(tempfile.mkdtemp(dir=args.mount)))

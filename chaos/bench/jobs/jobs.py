@@ -115,9 +115,9 @@ JOBS = [
     ("rm -r", Jobs.remove),
     ("write samples", Jobs.write_samples),
     *cold_and_again("read samples", Jobs.read_samples),
-    ("tar x, lent", Jobs.unpack),
-    ("rm -r, lent", Jobs.remove),
-    ("write samples, lent", Jobs.write_samples),
+    ("tar x, delegated", Jobs.unpack),
+    ("rm -r, delegated", Jobs.remove),
+    ("write samples, delegated", Jobs.write_samples),
     ("save model", Jobs.save),
     ("load model, cold", Jobs.load),
     ("load model by mmap, cold", Jobs.load_mapped),
@@ -173,13 +173,13 @@ def make_folder(prefix, jobs, name, policy):
 
 
 def measure_job(prefix, jobs, name, job):
-    """The jobs that change many names run once more in a lent directory, where the time includes a final fsync."""
+    """The jobs that change many names run once more in a delegated directory, where the time includes a final fsync."""
     if name.startswith("SQLite"):
         make_folder(prefix, jobs, "edited", "edit on")
-    if not name.endswith("lent"):
+    if not name.endswith("delegated"):
         return measure(prefix, lambda: job(jobs))
-    lent = Jobs(make_folder(prefix, jobs, "lent", "durability fsync"), jobs.archive, jobs.files)
-    return measure(prefix, lambda: (job(lent), sync_directories(lent.top)))
+    delegated = Jobs(make_folder(prefix, jobs, "delegated", "durability fsync"), jobs.archive, jobs.files)
+    return measure(prefix, lambda: (job(delegated), sync_directories(delegated.top)))
 
 
 def measure_rounds(mounts, packages, rounds, only):

@@ -1,8 +1,7 @@
 //! Limits processes to a share of a core each, to simulate slow machines.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use anyhow::{Context, Result};
 use rustix::process::Pid;

@@ -1,4 +1,4 @@
-//! Reads a large file while some of its block services are paused or lost.
+//! Reads a large file while some of its disks are paused or lost.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ use crate::data_depth::{ByteCheck, DataPlan, WorkCost};
 use crate::idle::settled;
 use crate::report::BenchReport;
 
-/// Number of lost services: the parity of the policy.
+/// Number of lost disks: the parity of the policy.
 const LOST: usize = 4;
 /// Pages per request that warms the page cache.
 const PAGES: u32 = 256;
 
 impl DataPlan<'_> {
-    /// Pauses one service with data of the file, then loses four.
+    /// Pauses one disk with data of the file, then loses four.
     pub async fn degraded(
         &self,
         file: InodeId,
@@ -32,12 +32,12 @@ impl DataPlan<'_> {
         self.cluster.eggsrun(&["pause", first])?.ok()?;
         let paused = self.passes(file).await;
         self.cluster.eggsrun(&["resume", first])?.ok()?;
-        show("one service paused", healthy, paused?, report);
+        show("one disk paused", healthy, paused?, report);
         for name in &names {
             self.cluster.eggsrun(&["kill", name])?.ok()?;
         }
         let lost = self.passes(file).await?;
-        show("four services lost", healthy, lost, report);
+        show("four disks lost", healthy, lost, report);
         self.read(file, ByteCheck::EveryByte).await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
         for name in &names {
@@ -64,7 +64,7 @@ impl DataPlan<'_> {
     async fn read_block(&self, block: &ExtentBlock, pages: u32) -> Result<()> {
         for page in (0..pages).step_by(PAGES as usize) {
             let request = BlockRequest::Read {
-                service: block.service,
+                disk_id: block.disk_id,
                 block: block.block,
                 page,
                 pages: PAGES.min(pages - page),
@@ -72,7 +72,7 @@ impl DataPlan<'_> {
             };
             let answer = self
                 .client
-                .block_request(block.service, request, Bytes::new());
+                .block_request(block.disk_id, request, Bytes::new());
             answer.await.context("read parity")?;
         }
         Ok(())
@@ -86,9 +86,9 @@ impl DataPlan<'_> {
             anyhow::bail!("a file without blocks");
         };
         let map = self.client.map();
-        let name = |info: &eggs_proto::BlockServiceInfo| format!("blocks{}", info.domain.0);
-        let services = blocks.iter().filter_map(|block| map.service(block.service));
-        Ok(services.take(LOST).map(name).collect())
+        let name = |info: &eggs_proto::DiskInfo| format!("blocks{}", info.domain.0);
+        let disks = blocks.iter().filter_map(|block| map.disk(block.disk_id));
+        Ok(disks.take(LOST).map(name).collect())
     }
 }
 

@@ -1,4 +1,4 @@
-//! `make bench WHAT=data`: throughput and CPU of the client library, healthy and with lost services,
+//! `make bench WHAT=data`: throughput and CPU of the client library, healthy and with lost disks,
 //! next to the limits of the machine.
 
 use std::sync::OnceLock;
@@ -13,7 +13,7 @@ use futures::future::try_join_all;
 
 use crate::cpu;
 use crate::data_limits::DataLimits;
-use crate::data_writes::beside_a_paused_service;
+use crate::data_writes::beside_a_paused_disk;
 use crate::idle::settled;
 use crate::operations::{ATTRIBUTES, make_directories, name};
 use crate::report::BenchReport;
@@ -43,7 +43,7 @@ pub enum DataParts {
     Writes,
     /// Reading a large file, in a stream and at random.
     Reads,
-    /// Reading a large file, healthy, and with services paused and lost.
+    /// Reading a large file, healthy, and with disks paused and lost.
     Degraded,
 }
 
@@ -122,7 +122,7 @@ impl DataPlan<'_> {
         self.small(report).await?;
         self.streams(report).await?;
         let content = &pattern()[..2 * PIECE];
-        beside_a_paused_service(self.cluster, self.client, content, report).await?;
+        beside_a_paused_disk(self.cluster, self.client, content, report).await?;
         self.degraded(file, &healthy, report).await
     }
 

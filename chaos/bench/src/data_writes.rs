@@ -1,4 +1,4 @@
-//! Measures the latency of writing files while a block service is paused.
+//! Measures the latency of writing files while a disk is paused.
 
 use std::time::{Duration, Instant};
 
@@ -14,8 +14,8 @@ use crate::report::BenchReport;
 /// Files per round. With 200, the two slowest are above the 99th percentile.
 const FILES: usize = 200;
 
-/// Writes files in sequence, first healthy, then with a paused service.
-pub async fn beside_a_paused_service(
+/// Writes files in sequence, first healthy, then with a paused disk.
+pub async fn beside_a_paused_disk(
     cluster: &TestCluster,
     client: &Client,
     content: &[u8],
@@ -31,11 +31,7 @@ pub async fn beside_a_paused_service(
     let beside = round(client, "beside", content).await;
     cluster.eggsrun(&["resume", paused])?.ok()?;
     show(&format!("{what}, healthy"), &healthy, report);
-    show(
-        &format!("{what}, beside a paused service"),
-        &beside?,
-        report,
-    );
+    show(&format!("{what}, beside a paused disk"), &beside?, report);
     Ok(())
 }
 

@@ -15,13 +15,13 @@ use eggs_cluster::HeartbeatSender;
 use eggs_harness::{ClusterOptions, TestCluster};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::registry::{
-    GetMap, GetUpgradeStatus, HeartbeatAck, ProcessReport, RegisterNode, RegistryReply,
-    ReportProgram, ServiceRegistration, ServiceReport, TypedRequest,
+    DiskFigures, DiskRegistration, GetMap, GetUpgradeStatus, HeartbeatAck, ProcessReport,
+    RegisterNode, RegistryReply, ReportProgram, TypedRequest,
 };
 use eggs_proto::upgrade::UpgradeStatus;
 use eggs_proto::{
-    BlockServiceId, CallResult, Epoch, FailureDomainId, GroupId, MessageKind, NodeId, ProcessRole,
-    ServiceKey, StorageClass, decode, encode,
+    CallResult, DiskId, DiskKey, Epoch, FailureDomainId, GroupId, MessageKind, NodeId, ProcessRole,
+    StorageClass, decode, encode,
 };
 use eggs_rpc::{Client, ClientLimits, Credentials};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -72,9 +72,9 @@ impl StandInHost {
         NodeId::new(ProcessRole::Blocks, FIRST_HOST + self.number)
     }
 
-    fn disks(&self) -> impl Iterator<Item = BlockServiceId> {
+    fn disks(&self) -> impl Iterator<Item = DiskId> {
         let first = 0xd15c_0000_0000_0000 + u64::from(self.number) * DISKS_PER_HOST;
-        (first..first + DISKS_PER_HOST).map(BlockServiceId)
+        (first..first + DISKS_PER_HOST).map(DiskId)
     }
 
     async fn ask(&self, replica: usize, request: impl TypedRequest) -> Result<RegistryReply> {
@@ -99,9 +99,9 @@ impl StandInHost {
             .program
             .clone();
         self.ask(0, ReportProgram { node, program }).await?;
-        let disk = |service| ServiceRegistration {
-            service,
-            key: ServiceKey::new([7; 32]),
+        let disk = |disk_id| DiskRegistration {
+            disk_id,
+            key: DiskKey::new([7; 32]),
             domain: FailureDomainId(FIRST_HOST + self.number),
             class: StorageClass::Hdd,
         };
@@ -109,7 +109,7 @@ impl StandInHost {
             node,
             address: format!("127.1.{}.{}:1", self.number >> 8, self.number & 255),
             groups: Vec::new(),
-            services: self.disks().map(disk).collect(),
+            disks: self.disks().map(disk).collect(),
         };
         self.ask(0, request).await.map(drop)
     }
@@ -117,10 +117,10 @@ impl StandInHost {
     /// Sends a heartbeat, and fetches the changes that its answer announces.
     async fn beat(&self, sender: &mut HeartbeatSender, known: &mut Epoch) -> Result<()> {
         let mut percent = self.percent.load(Ordering::Relaxed);
-        let report = |service| {
+        let report = |disk_id| {
             let used_bytes = DISK_BYTES / 100 * std::mem::replace(&mut percent, 50);
-            ServiceReport {
-                service,
+            DiskFigures {
+                disk_id,
                 capacity_bytes: DISK_BYTES,
                 available_bytes: DISK_BYTES - used_bytes,
                 used_bytes,
@@ -129,12 +129,8 @@ impl StandInHost {
                 fenced: false,
             }
         };
-        let (node, leads, services) = (self.node(), Vec::new(), self.disks().map(report).collect());
-        let report = ProcessReport {
-            node,
-            leads,
-            services,
-        };
+        let (node, leads, disks) = (self.node(), Vec::new(), self.disks().map(report).collect());
+        let report = ProcessReport { node, leads, disks };
         let reply = self.ask(0, sender.next_heartbeat(&report)).await?;
         sender.record_accepted(report);
         match reply {

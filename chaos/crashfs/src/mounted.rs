@@ -9,7 +9,8 @@ use parking_lot::{Mutex, MutexGuard};
 use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
 
-use crate::{CrashTree, PowerBudget, adapter::FuseAdapter};
+use crate::adapter::FuseAdapter;
+use crate::{CrashTree, PowerBudget};
 
 /// State that the mount and the test share.
 #[derive(Debug)]

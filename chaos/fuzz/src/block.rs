@@ -1,7 +1,7 @@
-//! Requests to a block service, with their certificates.
+//! Requests to a disk, with their capabilities.
 
 use eggs_proto::block::{BlockRequest, BlockResult};
-use eggs_proto::{BlockFacts, MacTag, ServiceKey, Statement};
+use eggs_proto::{BlockFacts, DiskKey, MacTag, Statement};
 
 use crate::messages::read;
 
@@ -12,18 +12,18 @@ pub fn block(bytes: &[u8]) {
         Some(BlockRequest::Write {
             facts,
             expiry,
-            certificate,
-        }) => unsigned(&facts, Statement::MayWrite(expiry), certificate),
+            capability,
+        }) => unsigned(&facts, Statement::MayWrite(expiry), capability),
         Some(BlockRequest::WriteMany { orders }) => {
             for it in orders {
-                unsigned(&it.facts, Statement::MayWrite(it.expiry), it.certificate);
+                unsigned(&it.facts, Statement::MayWrite(it.expiry), it.capability);
             }
         }
         Some(BlockRequest::Erase {
             facts,
             write_expiry,
-            certificate,
-        }) => unsigned(&facts, Statement::MayErase(write_expiry), certificate),
+            capability,
+        }) => unsigned(&facts, Statement::MayErase(write_expiry), capability),
         Some(
             BlockRequest::Read { .. }
             | BlockRequest::Check { .. }
@@ -39,10 +39,10 @@ pub fn block(bytes: &[u8]) {
     }
 }
 
-fn unsigned(facts: &BlockFacts, statement: Statement, certificate: MacTag) {
-    let key = ServiceKey::new([0x5a; 32]);
+fn unsigned(facts: &BlockFacts, statement: Statement, capability: MacTag) {
+    let key = DiskKey::new([0x5a; 32]);
     assert!(
-        !key.verify(statement, facts, &certificate),
+        !key.verify(statement, facts, &capability),
         "forged: {facts:?}"
     );
     let signed = key.sign(statement, facts);

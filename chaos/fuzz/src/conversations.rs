@@ -4,12 +4,12 @@ use eggs_cdc::StepOutcome;
 use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::hello::{Hello, PeerRole};
 use eggs_proto::registry::{
-    Heartbeat, ProcessReport, RegisterNode, RegistryCall, ServiceRegistration, ServiceReport,
-    SetServiceState, TypedRequest as _,
+    DiskFigures, DiskRegistration, Heartbeat, ProcessReport, RegisterNode, RegistryCall,
+    SetDiskState, TypedRequest as _,
 };
 use eggs_proto::shard::{
     AbortTransient, AddHole, AddInline, CertifyExtent, CommitContent, ContentChange, CreateFile,
-    CreateTransient, CreateWithExtent, DestroyTransient, DraftFate, DraftTerms, EndDraft,
+    CreateTransient, CreateWithExtent, DestroyTransient, DraftEnding, DraftTerms, EndDraft,
     KeepAlive, KeepOld, LastContent, LockDentry, LockKind, LockPurpose, LockRange, LockSpace,
     NewContent, NewDentry, NewExtent, NewTransient, Publish, PublishTarget, QueryRoute,
     ReleaseAction, ReleaseDentry, RenameDentry, RenewDraft, Replace, SaveDraft, SetLocks,
@@ -17,11 +17,10 @@ use eggs_proto::shard::{
     UnlinkFile,
 };
 use eggs_proto::{
-    BlockServiceId, Checksum, ContentStamp, Direction, ExtentLayout, FailureDomainId, GroupId,
-    Header, InlinePolicy, InodeId, InodeKind, MessageKind, Name, NewAttributes, NodeId,
+    Checksum, ContentStamp, Direction, DiskId, DiskKey, DiskState, ExtentLayout, FailureDomainId,
+    GroupId, Header, InlinePolicy, InodeId, InodeKind, MessageKind, Name, NewAttributes, NodeId,
     PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, Policy, ProcessRole, QuotaRule, Refusal, RequestId,
-    Scheme, ServiceKey, ServiceState, ShardId, StorageClass, TraceField, TraceStep, TransactionId,
-    encode, encode_steps,
+    Scheme, ShardId, StorageClass, TraceField, TraceStep, TransactionId, encode, encode_steps,
 };
 
 use crate::messages::push;
@@ -164,7 +163,7 @@ fn change_content() -> Vec<u8> {
         owner: 1,
         place: place.clone(),
         replaces: Some(named),
-        at_deadline: DraftFate::Show,
+        at_deadline: DraftEnding::Show,
     };
     let (file, cookie) = (draft.file, draft.cookie);
     for change in [
@@ -206,7 +205,7 @@ fn change_content() -> Vec<u8> {
         C::EndDraft(EndDraft {
             file,
             cookie,
-            fate: DraftFate::Show,
+            ending: DraftEnding::Show,
             new_name: None,
             is_unrecalled: false,
         }),
@@ -419,14 +418,14 @@ pub(crate) fn with_coordinator() -> Vec<Vec<u8>> {
 
 pub(crate) fn with_registry() -> Vec<Vec<u8>> {
     let node = NodeId::new(ProcessRole::Blocks, 1);
-    let service = BlockServiceId(5);
+    let disk_id = DiskId(5);
     let registration = RegisterNode {
         node,
         address: "127.0.0.1:7".into(),
         groups: vec![(GroupId::CDC, vec![node])],
-        services: vec![ServiceRegistration {
-            service,
-            key: ServiceKey::new([3; 32]),
+        disks: vec![DiskRegistration {
+            disk_id,
+            key: DiskKey::new([3; 32]),
             domain: FailureDomainId(1),
             class: StorageClass::Hdd,
         }],
@@ -434,8 +433,8 @@ pub(crate) fn with_registry() -> Vec<Vec<u8>> {
     let heartbeat = ProcessReport {
         node,
         leads: vec![GroupId::CDC],
-        services: vec![ServiceReport {
-            service,
+        disks: vec![DiskFigures {
+            disk_id,
             capacity_bytes: 1 << 40,
             available_bytes: 1 << 39,
             used_bytes: 7,
@@ -444,9 +443,9 @@ pub(crate) fn with_registry() -> Vec<Vec<u8>> {
             fenced: false,
         }],
     };
-    let set = SetServiceState {
-        service,
-        state: ServiceState::Decommissioned,
+    let set = SetDiskState {
+        disk_id,
+        state: DiskState::Decommissioned,
     };
     let id = |sequence| {
         Some(RequestId {
@@ -478,7 +477,7 @@ pub(crate) fn handshake_frames() -> Vec<Vec<u8>> {
     let hello = Hello {
         version_min: PROTOCOL_VERSION_MIN,
         version_max: PROTOCOL_VERSION,
-        founding: None,
+        generation: None,
         program: "eggscli".into(),
     };
     let body = encode(&hello);

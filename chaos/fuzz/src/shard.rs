@@ -5,9 +5,9 @@ use eggs_proto::fsck::{Finding, FindingCode, ShardFix};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{ShardCall, ShardChange, ShardReply, ShardRequest};
 use eggs_proto::{
-    BlockFacts, BlockServiceId, BlockServiceInfo, ClusterMap, FailureDomainId, MacTag, NodeId,
-    ProcessRole, Refusal, RequestId, ServiceKey, ServiceState, ShardId, Statement, StorageClass,
-    TRANSIENT_MS, Time, decode, encode,
+    BlockFacts, ClusterMap, DiskId, DiskInfo, DiskKey, DiskState, FailureDomainId, MacTag, NodeId,
+    ProcessRole, Refusal, RequestId, ShardId, Statement, StorageClass, TRANSIENT_MS, Time, decode,
+    encode,
 };
 use eggs_shard::invariants::check;
 use eggs_shard::{PrepareContext, QueryContext, ShardMachine};
@@ -107,17 +107,17 @@ fn fine<T>(result: Result<T, Fault>) -> T {
 }
 
 /// The key of all disks.
-pub(crate) fn key() -> ServiceKey {
-    ServiceKey::new([9; 32])
+pub(crate) fn key() -> DiskKey {
+    DiskKey::new([9; 32])
 }
 
 fn map() -> ClusterMap {
-    let disk = |index: u32| BlockServiceInfo {
-        service: BlockServiceId(u64::from(index) + 1),
+    let disk = |index: u32| DiskInfo {
+        disk_id: DiskId(u64::from(index) + 1),
         node: NodeId::new(ProcessRole::Blocks, index),
         domain: FailureDomainId(index),
         class: StorageClass::Flash,
-        state: ServiceState::Active,
+        state: DiskState::Active,
         capacity_bytes: 1 << 40,
         available_bytes: 1 << 39,
         used_bytes: 0,
@@ -125,7 +125,7 @@ fn map() -> ClusterMap {
         last_seen: Time(0),
     };
     ClusterMap {
-        services: (0..DISKS).map(disk).collect(),
+        disks: (0..DISKS).map(disk).collect(),
         ..ClusterMap::default()
     }
 }

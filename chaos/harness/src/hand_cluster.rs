@@ -124,7 +124,7 @@ impl HandCluster {
         self.options.insert(kind.into(), options.into());
     }
 
-    /// Replaces a text in all later commands, such as `SERVICE` by the number of a disk.
+    /// Replaces a text in all later commands, such as `DISK` by the number of a disk.
     pub fn define(&mut self, placeholder: &str, value: &str) {
         self.placeholders.retain(|(known, _)| known != placeholder);
         self.placeholders.push((placeholder.into(), value.into()));

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use eggs_proto::shard::NameScope;
-use eggs_proto::shard::VersionKind;
+use eggs_proto::shard::{NameScope, VersionKind};
 use eggs_proto::{InodeId, Name};
 
 /// A directory.
@@ -40,9 +39,7 @@ impl Directory {
 /// An old version of a name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ModelVersion {
-    /// The name.
     pub name: Name,
-    /// Its inode.
     pub inode: InodeId,
     /// Whether it keeps the inode alive.
     pub owned: bool,

@@ -14,7 +14,6 @@ use crate::{Directory, File, Mode, ModelSnapshot, ModelVersion, Piece};
 /// A name in a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The directory.
     pub dir: InodeId,
     /// The name in it.
     pub name: Name,

@@ -10,7 +10,6 @@ use crate::{File, Mode, Model};
 /// A snapshot in the catalog of its directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModelSnapshot {
-    /// Its name.
     pub name: Name,
     /// Whether clients can see it.
     pub is_published: bool,

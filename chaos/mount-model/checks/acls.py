@@ -21,7 +21,7 @@ def random_calls_end_as_on_a_local_disk():
 
 
 @check_in_both_modes
-def random_calls_in_lent_directories_end_as_on_a_local_disk():
+def random_calls_in_delegated_directories_end_as_on_a_local_disk():
     cli('policy', 'set', inside(), 'durability', 'fsync')
     compare_with_local_disk(seed=2)
 

@@ -124,20 +124,20 @@ def name_of_a_lost_exclusive_file_is_free(mount):
 
 
 @check
-def lent_directory_reports_its_loss_once(mount):
-    mount.set_policy('lent', 'durability', 'fsync')
-    lent = os.open(mount.here / 'lent', os.O_RDONLY)
+def delegated_directory_reports_its_loss_once(mount):
+    mount.set_policy('delegated', 'durability', 'fsync')
+    delegated = os.open(mount.here / 'delegated', os.O_RDONLY)
     # On a busy machine, the daemon may return the directory before it is killed.
     for attempt in range(10):
-        (mount.here / f'lent/{attempt}').write_bytes(b'deferred')
+        (mount.here / f'delegated/{attempt}').write_bytes(b'deferred')
         mount.crash()
         mount.restart()
         try:
-            os.fsync(lent)
+            os.fsync(delegated)
         except OSError as error:
             assert error.errno == errno.EIO
-            return os.fsync(lent)
-        assert (mount.there / f'lent/{attempt}').exists()
+            return os.fsync(delegated)
+        assert (mount.there / f'delegated/{attempt}').exists()
     raise AssertionError('fsync has reported no loss')
 
 

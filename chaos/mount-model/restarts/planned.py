@@ -124,7 +124,7 @@ def locks_stay_and_their_waiters_keep_waiting(mount):
 @check
 def busy_programs_see_no_error(mount):
     here, there, done, rounds = mount.here, mount.there, threading.Event(), [0] * 4
-    mount.set_policy('lent', 'durability', 'fsync')
+    mount.set_policy('delegated', 'durability', 'fsync')
     mount.set_policy('edit', 'edit', 'on')
     log, edited = create(here / 'log', os.O_APPEND), create(here / 'edit/file', 0)
     cached = os.open(here / 'edit/file', os.O_RDONLY)
@@ -143,7 +143,7 @@ def busy_programs_see_no_error(mount):
             work(rounds[index])
             rounds[index] += 1
 
-    works = [publish, lambda number: publish(number, here / 'lent'), lambda number: os.write(log, b'%d\n' % number), edit]
+    works = [publish, lambda number: publish(number, here / 'delegated'), lambda number: os.write(log, b'%d\n' % number), edit]
     with concurrent.futures.ThreadPoolExecutor(len(works)) as pool:
         running = [pool.submit(repeat, *work) for work in enumerate(works)]
         try:
@@ -155,12 +155,12 @@ def busy_programs_see_no_error(mount):
             done.set()
     for work in running:
         work.result()
-    lent = os.open(here / 'lent', os.O_RDONLY)
-    os.fsync(lent)
-    for file in log, edited, cached, lent:
+    delegated = os.open(here / 'delegated', os.O_RDONLY)
+    os.fsync(delegated)
+    for file in log, edited, cached, delegated:
         os.close(file)
     assert (there / 'log').read_text().split() == [str(number) for number in range(rounds[2])]
-    assert (there / f'lent/file{(rounds[1] - 1) % 8}').read_text() == str(rounds[1] - 1)
+    assert (there / f'delegated/file{(rounds[1] - 1) % 8}').read_text() == str(rounds[1] - 1)
 
 
 @check

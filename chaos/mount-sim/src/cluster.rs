@@ -8,11 +8,10 @@ use eggs_client::snapshot::{
 };
 use eggs_machine::MemoryStore;
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::Urgency;
 use eggs_proto::shard::{
     BeginSnapshot, CaptureQuery, CaptureReply, CollectVersion, DestroyTransient, LeaseRequest,
     OldVersion, SetPolicy, ShardChange, ShardQuery, ShardReply, ShardRequest, SnapshotUpdate,
-    UpdateSnapshot,
+    UpdateSnapshot, Urgency,
 };
 use eggs_proto::{
     CLOCK_SKEW_MS_MAX, CallError, CallResult, ExtentPolicy, ExtentRow, OPEN_NOTICE_MS, Policy,
@@ -20,7 +19,8 @@ use eggs_proto::{
 };
 use eggs_rpc::clock::wall;
 use eggs_shard::leader::{
-    Fate, LEASE_MAX, LeaderStep, PendingRequest, QuerySender, Reign, ShardLeader,
+    ChangeOutcome, LEASE_MAX, LeaderStep, LeadershipWindow, PendingRequest, QuerySender,
+    ShardLeader,
 };
 use eggs_shard::{CaptureStates, answer_capture};
 use parking_lot::Mutex;
@@ -119,7 +119,7 @@ impl SimCluster {
                     self.await_turn(pending, since, deadline).await?;
                 }
                 match look() {
-                    (_, Some(met)) if met.has_met_loan() => Err(Refusal::Locked.into()),
+                    (_, Some(met)) if met.has_met_delegation() => Err(Refusal::Locked.into()),
                     (answer, _) => Ok(answer?),
                 }
             }
@@ -143,7 +143,7 @@ impl SimCluster {
                 }
                 dawdle().await; // other changes may overtake this one on the way to the log
                 self.require_leader(since)?;
-                turn.fate = Fate::Applied;
+                turn.ending = ChangeOutcome::Applied;
                 Ok(self.apply(PeerRole::Client, Some(id), change)?)
             }
             ShardRequest::AwaitRecall(poll) => {
@@ -189,7 +189,7 @@ impl SimCluster {
             since,
             pending: Some(pending),
             step: LeaderStep::Serve,
-            fate: Fate::Dropped,
+            ending: ChangeOutcome::Dropped,
         };
         while Instant::now() < deadline {
             self.require_leader(since)?;
@@ -216,12 +216,12 @@ impl SimCluster {
 
     fn grant_lease(&self, wanted: &LeaseRequest) -> Result<ShardReply, Refusal> {
         let now = Instant::now();
-        let reign = Reign {
+        let window = LeadershipWindow {
             epoch: (0, 0),
             until: now + LEASE_MAX,
         };
         let reply =
-            self.decide(|leader, store| leader.grant_lease(now, view_of(store), reign, wanted));
+            self.decide(|leader, store| leader.grant_lease(now, view_of(store), window, wanted));
         let record =
             self.decide(|leader, store| leader.wanted_record(view_of(store), wall(), wanted.dir));
         if let Some(record) = record.expect(NO_FAULT) {
@@ -287,7 +287,7 @@ impl SimCluster {
         }
     }
 
-    /// Recalls all drafts and loans, and records the directory as `.snapshots/NAME`.
+    /// Recalls all drafts and delegations, and records the directory as `.snapshots/NAME`.
     pub async fn take_snapshot(&self, name: &str) -> CallResult<()> {
         let since = self.shard.lock().leads_since;
         let met = PendingRequest::for_pin(view_of(&self.shard.lock().store));
@@ -318,7 +318,7 @@ struct RequestTurn<'a> {
     since: Instant,
     pending: Option<PendingRequest>,
     step: LeaderStep,
-    fate: Fate,
+    ending: ChangeOutcome,
 }
 
 impl Drop for RequestTurn<'_> {
@@ -327,7 +327,7 @@ impl Drop for RequestTurn<'_> {
             (self.pending.take(), self.cluster.require_leader(self.since))
         {
             (self.cluster)
-                .decide(|leader, _| leader.finish_request(Instant::now(), pending, self.fate));
+                .decide(|leader, _| leader.finish_request(Instant::now(), pending, self.ending));
         }
     }
 }

@@ -3,16 +3,16 @@
 //! Each mount is the `FileSystem` of `eggsfuse`, over the client library. The shard is the real
 //! state machine with its leader. The kernel, the programs, the network and the disks are models.
 //! A seed draws one of three kinds of run, each with its own oracle: [`racing`], [`ordered`] and
-//! [`loans`]. All names are in one directory.
+//! [`delegations`]. All names are in one directory.
 //!
 //! **Invariant:** the mount is the code that ships, and a seed repeats a whole run.
 //!
 //! Read `cluster.rs` first.
 
 mod cluster;
+mod delegations;
 mod dice;
 mod kernel;
-mod loans;
 mod network;
 mod ordered;
 mod racing;
@@ -94,7 +94,7 @@ async fn run_programs() {
         match dice::below(10) {
             0..5 => Box::pin(racing::run_programs(&cluster)).await,
             5..9 => Box::pin(ordered::run_programs(&cluster)).await,
-            _ => Box::pin(loans::run_programs(&cluster)).await,
+            _ => Box::pin(delegations::run_programs(&cluster)).await,
         }
     };
     if tokio::time::timeout(RUN_MAX, run).await.is_err() {

@@ -7,12 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use eggs_proto::block::WriteOrder;
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
+use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult, WriteOrder};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::registry::RegistryReply;
-use eggs_proto::shard::{MakeSubdirectory, NewDentry};
-use eggs_proto::shard::{ShardCall, ShardRequest};
+use eggs_proto::shard::{MakeSubdirectory, NewDentry, ShardCall, ShardRequest};
 use eggs_proto::{
     CallError, CallResult, Checksum, MessageKind, PAGE_BYTES, Statement, decode, encode,
 };

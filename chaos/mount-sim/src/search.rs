@@ -79,8 +79,8 @@ const fn promise_against(bug: MountBug) -> MountPromise {
         }
         MountBug::OpenFileUnguarded | MountBug::AcceptedBytesRefused => MountPromise::Available,
         MountBug::QuotaIgnored => MountPromise::Quota,
-        MountBug::LoanUsedTooLong | MountBug::LossUnreported | MountBug::QueueOvertaken => {
-            MountPromise::Loans
+        MountBug::DelegationUsedTooLong | MountBug::LossUnreported | MountBug::QueueOvertaken => {
+            MountPromise::Delegations
         }
     }
 }

@@ -10,9 +10,9 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{Dentry, OldVersion, ShardChange, ShardQuery, ShardReply, TransientInfo};
 use eggs_proto::{
-    BlockId, BlockServiceId, BlockServiceInfo, ClusterMap, Epoch, ExtentBody, GroupInfo, InodeId,
+    BlockId, ClusterMap, DiskId, DiskInfo, DiskKey, Epoch, ExtentBody, GroupInfo, InodeId,
     LevelRange, MostFree, Name, NodeId, NodeInfo, ProcessRole, QuotaRule, QuotaUse, Refusal,
-    RequestId, ServiceKey, ShardId, StorageClass, decode, encode,
+    RequestId, ShardId, StorageClass, decode, encode,
 };
 use eggs_rpc::clock::wall;
 use eggs_shard::leader::{ShardLeader, ShardView};
@@ -27,7 +27,7 @@ pub const SHARD: ShardId = ShardId(0);
 pub const DIR: InodeId = InodeId::ROOT;
 pub const NO_FAULT: &str = "a shard in memory has no fault";
 /// The key of all disks.
-pub const DISK_KEY: ServiceKey = ServiceKey::new([7; 32]);
+pub const DISK_KEY: DiskKey = DiskKey::new([7; 32]);
 const DISKS: u32 = 4;
 
 pub fn place(name: &str) -> EntryName {
@@ -193,16 +193,12 @@ pub fn view_of(store: &MemoryStore) -> ShardView<'_> {
 
 fn build_map() -> ClusterMap {
     let (server, now) = (NodeId::new(ProcessRole::Shard, 0), wall());
-    let services = Vec::from_iter((0..DISKS).map(|index| BlockServiceInfo {
+    let disks = Vec::from_iter((0..DISKS).map(|index| DiskInfo {
         last_seen: now,
-        ..describe_disk(
-            BlockServiceId(u64::from(index) + 1),
-            index,
-            StorageClass::Flash,
-        )
+        ..describe_disk(DiskId(u64::from(index) + 1), index, StorageClass::Flash)
     }));
     let mut nodes = vec![NodeId::new(ProcessRole::Registry, 0), server];
-    nodes.extend(services.iter().map(|disk| disk.node));
+    nodes.extend(disks.iter().map(|disk| disk.node));
     nodes.sort();
     let describe = |(port, node)| NodeInfo {
         node,
@@ -219,7 +215,7 @@ fn build_map() -> ClusterMap {
         level: LevelRange::SUPPORTED.newest,
         groups: vec![group; 257],
         nodes: (1..).zip(nodes).map(describe).collect(),
-        services,
+        disks,
         ..ClusterMap::default()
     }
 }

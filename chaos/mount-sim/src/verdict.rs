@@ -30,9 +30,9 @@ pub enum MountPromise {
     Quota,
     /// A snapshot and a power cut leave all that was synced.
     PowerCut,
-    /// A borrowed directory loses only its last changes, only if its host is cut off, and its next
+    /// A delegated directory loses only its last changes, only if its host is cut off, and its next
     /// `fsync` then fails.
-    Loans,
+    Delegations,
     /// The run ends, and leaves a sound shard.
     Sound,
 }

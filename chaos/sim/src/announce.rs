@@ -8,8 +8,7 @@ use eggs_cluster::{
     ANNOUNCE_TIMEOUT, AnnounceAction, AnnounceEvent, Announcer, HeartbeatExtra, HeartbeatSender,
 };
 use eggs_proto::registry::{
-    ProcessReport, RegisterNode, RegistryCall, ServiceRegistration, ServiceReport,
-    TypedRequest as _,
+    DiskFigures, DiskRegistration, ProcessReport, RegisterNode, RegistryCall, TypedRequest as _,
 };
 use eggs_proto::{GroupId, NodeId, ProcessRole, Refusal, StorageClass};
 
@@ -81,7 +80,7 @@ impl World {
             node,
             address: format!("127.0.0.1:{}", 20_000 + node.get() % 40_000),
             groups: self.groups.keys().filter_map(hosted).collect(),
-            services: disks.map(registration_of).collect(),
+            disks: disks.map(registration_of).collect(),
         }
     }
 
@@ -101,7 +100,7 @@ impl World {
         ProcessReport {
             node,
             leads: groups,
-            services: self.disks_of(node).map(report_of).collect(),
+            disks: self.disks_of(node).map(report_of).collect(),
         }
     }
 
@@ -112,9 +111,9 @@ impl World {
     }
 }
 
-fn report_of(disk: &Disk) -> ServiceReport {
-    ServiceReport {
-        service: disk.service,
+fn report_of(disk: &Disk) -> DiskFigures {
+    DiskFigures {
+        disk_id: disk.disk_id,
         capacity_bytes: CAPACITY_BYTES,
         available_bytes: disk.available_bytes,
         used_bytes: disk.blocks.values().map(|facts| facts.size).sum(),
@@ -124,9 +123,9 @@ fn report_of(disk: &Disk) -> ServiceReport {
     }
 }
 
-fn registration_of(disk: &Disk) -> ServiceRegistration {
-    ServiceRegistration {
-        service: disk.service,
+fn registration_of(disk: &Disk) -> DiskRegistration {
+    DiskRegistration {
+        disk_id: disk.disk_id,
         key: disk.key.clone(),
         domain: disk.domain,
         class: StorageClass::Flash,

@@ -10,14 +10,14 @@ use eggs_cluster::{NextAttempt, ReplicaOrder, RetryPause, after_call_error};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::registry::{RegistryCall, RegistryReply, SetServiceState, TypedRequest as _};
+use eggs_proto::registry::{RegistryCall, RegistryReply, SetDiskState, TypedRequest as _};
 use eggs_proto::shard::{
     CaptureQuery, CaptureReply, PlacedBlock, QueryRoute, ShardCall, ShardChange, ShardQuery,
     ShardReply, ShardRequest,
 };
 use eggs_proto::snapshot::SnapshotId;
 use eggs_proto::{
-    BlockServiceId, CallError, GroupId, MacTag, NodeId, Refusal, RequestId, ServiceState, ShardId,
+    CallError, DiskId, DiskState, GroupId, MacTag, NodeId, Refusal, RequestId, ShardId,
 };
 
 use crate::message::{Request, Response};
@@ -42,7 +42,7 @@ const GONE_US_MAX: u64 = 200_000;
 pub enum Failure {
     /// The group said no.
     Refused(Refusal),
-    /// A block service said no.
+    /// A disk said no.
     Block(BlockRefusal),
     /// Nobody answered in time.
     TooLate,
@@ -281,14 +281,14 @@ impl Client {
     }
 
     /// Sets the state of a disk.
-    pub async fn set_service(
+    pub async fn set_disk(
         &self,
-        service: BlockServiceId,
-        state: ServiceState,
+        disk_id: DiskId,
+        state: DiskState,
         deadline_us: u64,
     ) -> Outcome<RegistryReply> {
         let id = self.next_id();
-        let request = SetServiceState { service, state };
+        let request = SetDiskState { disk_id, state };
         self.registry(request.into_call(Some(id)), deadline_us)
             .await
     }
@@ -308,16 +308,12 @@ impl Client {
         }
     }
 
-    /// Asks a block service once.
-    pub async fn block(
-        &self,
-        service: BlockServiceId,
-        request: BlockRequest,
-    ) -> Outcome<BlockReply> {
+    /// Asks a disk once.
+    pub async fn block(&self, disk_id: DiskId, request: BlockRequest) -> Outcome<BlockReply> {
         let home = self
             .sim
-            .with(|world| world.disks.get(&service).map(|disk| disk.node));
-        let node = home.ok_or(Failure::Block(BlockRefusal::WrongService))?;
+            .with(|world| world.disks.get(&disk_id).map(|disk| disk.node));
+        let node = home.ok_or(Failure::Block(BlockRefusal::WrongDisk))?;
         let request = Request::Block(request);
         match self.sim.call(self.node, node, request, ATTEMPT_US).await {
             Some(Response::Block(answer)) => answer.map_err(Failure::Block),
@@ -336,9 +332,9 @@ impl Client {
         let request = BlockRequest::Write {
             facts: block.facts,
             expiry: block.expiry,
-            certificate: block.certificate,
+            capability: block.capability,
         };
-        match self.block(block.facts.service, request).await? {
+        match self.block(block.facts.disk_id, request).await? {
             BlockReply::Written { proof } => Ok(proof),
             _ => Err(Failure::TooLate),
         }

@@ -105,7 +105,7 @@ impl World {
         ClockReading { date, steady }
     }
 
-    /// The date by which a block service executes a request.
+    /// The date by which a disk executes a request.
     pub(crate) fn block_date(&self, node: NodeId, request: &BlockRequest) -> Time {
         let Some(process) = self.processes.get(&node) else {
             return Time(0);
@@ -114,7 +114,7 @@ impl World {
         let BlockRequest::Write { expiry, .. } = request else {
             return kept.earliest_date(clocks);
         };
-        let valid_at = kept.date_for_certificate(*expiry, clocks);
+        let valid_at = kept.date_for_capability(*expiry, clocks);
         valid_at.or(kept.date(clocks)).unwrap_or(clocks.wall)
     }
 

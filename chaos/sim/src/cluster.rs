@@ -4,8 +4,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use eggs_cdc::{DrivenTransactions, SEARCH_INTERVAL};
-use eggs_proto::{GroupId, NodeId, ProcessRole, ServiceKey, encode};
-use eggs_registry_state::{ClusterView, RegistryCommand, STALE_MS, service_keys};
+use eggs_proto::{DiskKey, GroupId, NodeId, ProcessRole, encode};
+use eggs_registry_state::{ClusterView, RegistryCommand, STALE_MS, disk_keys};
 
 use crate::disk::{CAPACITY_BYTES, Disk};
 use crate::group::{Known, REPLICAS, Waiter};
@@ -33,9 +33,9 @@ impl World {
         for index in 0..DISKS {
             let node = NodeId::new(ProcessRole::Blocks, index);
             self.add_process(node);
-            let key = ServiceKey::new(self.random.bytes());
+            let key = DiskKey::new(self.random.bytes());
             let disk = Disk::new(node, key);
-            self.disks.insert(disk.service, disk);
+            self.disks.insert(disk.disk_id, disk);
         }
         let collector = NodeId::new(ProcessRole::Gc, 0);
         self.add_process(collector);
@@ -85,8 +85,8 @@ impl World {
             Mend::Start(node) => self.start(*node),
             Mend::Cut(number) => self.network.mend(*number),
             Mend::Weather => self.network.set_weather(crate::network::FAIR),
-            Mend::Disk(service) => {
-                if let Some(disk) = self.disks.get_mut(service) {
+            Mend::Disk(disk_id) => {
+                if let Some(disk) = self.disks.get_mut(disk_id) {
                     disk.available_bytes = CAPACITY_BYTES / 2;
                 }
             }
@@ -104,9 +104,9 @@ impl World {
         }
         let nodes: Vec<NodeId> = self.processes.keys().copied().collect();
         nodes.into_iter().for_each(|node| self.start(node));
-        let services: Vec<_> = self.disks.keys().copied().collect();
-        for service in services {
-            self.mend(&Mend::Disk(service));
+        let disks: Vec<_> = self.disks.keys().copied().collect();
+        for disk_id in disks {
+            self.mend(&Mend::Disk(disk_id));
         }
         self.mend(&Mend::Logs);
     }
@@ -251,8 +251,8 @@ impl World {
         let group = self.group(GroupId::REGISTRY);
         let Some(leader) = group.leader else { return };
         let read = ClusterView::read(&group.state).and_then(|view| {
-            let services = view.map.services.iter().map(|info| info.service);
-            let keys = service_keys(&group.state, services)?;
+            let disks = view.map.disks.iter().map(|info| info.disk_id);
+            let keys = disk_keys(&group.state, disks)?;
             Ok((view.map, keys))
         });
         let (map, keys) = match read {

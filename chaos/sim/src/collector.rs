@@ -59,7 +59,7 @@ pub(crate) async fn query(
     if untouched && asked == ShardQuery::Usage {
         return Ok(ShardReply::Usage(Usage::default()));
     }
-    if untouched && matches!(asked, ShardQuery::FilesOnService { .. }) {
+    if untouched && matches!(asked, ShardQuery::FilesOnDisk { .. }) {
         let (inodes, more) = (Vec::new(), false);
         return Ok(ShardReply::Inodes { inodes, more });
     }
@@ -107,33 +107,33 @@ impl Cluster for Simulated {
     }
 
     async fn store_forwards(&self, _: ShardId, new: &[ExtentForward]) -> Result<(), ClientError> {
-        let services: Vec<_> = self
+        let disks: Vec<_> = self
             .0
             .sim
             .with(|world| world.disks.keys().copied().collect());
-        for service in services {
+        for disk_id in disks {
             let forwards = new.to_vec();
-            let request = BlockRequest::StoreForwards { service, forwards };
-            if self.0.block(service, request).await.is_ok() {
+            let request = BlockRequest::StoreForwards { disk_id, forwards };
+            if self.0.block(disk_id, request).await.is_ok() {
                 return Ok(());
             }
         }
         Err(error(Failure::TooLate))
     }
 
-    async fn erase_block(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {
+    async fn erase_block(&self, block: &GarbageBlock, capability: MacTag) -> Erasure {
         let request = BlockRequest::Erase {
             facts: block.facts,
             write_expiry: block.write_expiry,
-            certificate,
+            capability,
         };
-        match self.0.block(block.facts.service, request).await {
+        match self.0.block(block.facts.disk_id, request).await {
             Ok(BlockReply::Erased { proof }) => Erasure::Erased(proof),
-            Err(Failure::Block(BlockRefusal::WrongService | BlockRefusal::Overloaded)) => {
-                Erasure::ServiceDown
+            Err(Failure::Block(BlockRefusal::WrongDisk | BlockRefusal::Overloaded)) => {
+                Erasure::DiskDown
             }
             Err(Failure::Block(refusal)) => Erasure::Refused(refusal),
-            Ok(_) | Err(Failure::TooLate | Failure::Refused(_)) => Erasure::ServiceDown,
+            Ok(_) | Err(Failure::TooLate | Failure::Refused(_)) => Erasure::DiskDown,
         }
     }
 }

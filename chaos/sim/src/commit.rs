@@ -5,10 +5,8 @@ use eggs_machine::Entry;
 use eggs_proto::cdc::CdcReply;
 use eggs_proto::registry::RegistryReply;
 use eggs_proto::shard::ShardReply;
-use eggs_proto::{
-    BlockServiceId, CallError, CallResult, GroupId, NodeId, Refusal, RequestId, decode,
-};
-use eggs_shard::leader::Fate as ChangeFate;
+use eggs_proto::{CallError, CallResult, DiskId, GroupId, NodeId, Refusal, RequestId, decode};
+use eggs_shard::leader::ChangeOutcome;
 
 use crate::group::{Batch, Known, Proposal, Waiter};
 use crate::message::Response;
@@ -19,7 +17,7 @@ use crate::world::{Event, World};
 const STALLED_US: u64 = 50_000;
 
 /// Outcome of a batch.
-enum Fate {
+enum CallEnding {
     /// Committed and answered.
     Committed,
     /// Committed, but the proposer never learns it.
@@ -40,20 +38,20 @@ impl World {
         let Some(batch) = queue.in_flight.take_if(|batch| batch.number == number) else {
             return;
         };
-        match self.fate(group, process, &batch) {
-            Fate::Committed => self.commit(group, process, batch.proposals, true),
-            Fate::CommittedUnknown => {
+        match self.ending(group, process, &batch) {
+            CallEnding::Committed => self.commit(group, process, batch.proposals, true),
+            CallEnding::CommittedUnknown => {
                 self.coverage
                     .hit("log: committed after its leader was gone");
                 self.give_up(process, group, &batch);
                 self.group(group).late_commits += 1;
                 self.commit(group, process, batch.proposals, false);
             }
-            Fate::Lost => {
+            CallEnding::Lost => {
                 self.coverage.hit("log: lost with its leader");
                 self.give_up(process, group, &batch);
             }
-            Fate::Stalled => {
+            CallEnding::Stalled => {
                 let event = Event::Commit {
                     group,
                     process,
@@ -70,28 +68,28 @@ impl World {
         self.replicate(group, process, next);
     }
 
-    fn fate(&mut self, group: GroupId, process: NodeId, batch: &Batch) -> Fate {
+    fn ending(&mut self, group: GroupId, process: NodeId, batch: &Batch) -> CallEnding {
         let same = self
             .processes
             .get(&process)
             .is_some_and(|p| p.up && p.incarnation == batch.incarnation);
         let Some(known) = self.groups.get(&group) else {
-            return Fate::Lost;
+            return CallEnding::Lost;
         };
         let leads = known.leader == Some(process);
         if same && leads {
             let (term, until_us) = known.leader_lease;
             let is_free = term == known.term || self.now_us >= until_us;
             return if is_free && self.has_majority(process, &known.members) {
-                Fate::Committed
+                CallEnding::Committed
             } else {
-                Fate::Stalled
+                CallEnding::Stalled
             };
         }
         if self.random.permille(400) {
-            Fate::CommittedUnknown
+            CallEnding::CommittedUnknown
         } else {
-            Fate::Lost
+            CallEnding::Lost
         }
     }
 
@@ -110,7 +108,7 @@ impl World {
                 Waiter::Task(slot) => slot.fill(None),
                 Waiter::Caller(caller) => {
                     if let Some(shard) = group.shard() {
-                        self.change_ended(process, shard, *caller, ChangeFate::Unknown);
+                        self.change_ended(process, shard, *caller, ChangeOutcome::Unknown);
                     }
                     let error = CallError::NotLeader { leader: None };
                     let response = refuse(&proposal.known, error);
@@ -197,12 +195,12 @@ impl World {
         };
         let keys = &known.memory.keys;
         let finished = answer.map(|mut reply| {
-            eggs_shard::sign_reply(&mut reply, &|service| keys.get(&service).cloned());
+            eggs_shard::sign_reply(&mut reply, &|disk_id| keys.get(&disk_id).cloned());
             reply
         });
         let answer = finished.map_err(CallError::Refused);
         if let Some(shard) = group.shard() {
-            self.change_ended(process, shard, caller, ChangeFate::from_answer(&answer));
+            self.change_ended(process, shard, caller, ChangeOutcome::from_answer(&answer));
         }
         self.respond(process, caller, Response::Shard(answer));
     }
@@ -245,7 +243,7 @@ impl World {
     /// Answers for a disk. If its process died meanwhile, the caller gets no answer.
     pub(crate) fn disk_done(
         &mut self,
-        service: BlockServiceId,
+        disk_id: DiskId,
         node: NodeId,
         incarnation: u64,
         caller: Caller,
@@ -253,12 +251,12 @@ impl World {
     ) {
         if self
             .disks
-            .get(&service)
+            .get(&disk_id)
             .is_none_or(|disk| disk.node != node)
         {
             self.coverage
                 .hit("a disk was asked where it had been before");
-            let refused = Response::Block(Err(eggs_proto::block::BlockRefusal::WrongService));
+            let refused = Response::Block(Err(eggs_proto::block::BlockRefusal::WrongDisk));
             return self.respond(node, caller, refused);
         }
         let same = self
@@ -269,7 +267,7 @@ impl World {
             return;
         }
         let now = self.block_date(node, request);
-        let Some(disk) = self.disks.get_mut(&service) else {
+        let Some(disk) = self.disks.get_mut(&disk_id) else {
             return;
         };
         let answer = disk.serve(request, now);
@@ -279,7 +277,7 @@ impl World {
                 crate::coverage::label(refusal),
             );
             self.coverage
-                .hit(format!("block service refused {asked}: {refusal}"));
+                .hit(format!("disk refused {asked}: {refusal}"));
         }
         if same {
             self.respond(node, caller, Response::Block(answer));

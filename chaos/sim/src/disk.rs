@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::{
-    BlockFacts, BlockId, BlockServiceId, ErasedBlocks, FailureDomainId, MacTag, NodeId, ServiceKey,
-    Statement, Time, Tombstone, is_certificate_valid,
+    BlockFacts, BlockId, DiskId, DiskKey, ErasedBlocks, FailureDomainId, MacTag, NodeId, Statement,
+    Time, Tombstone, is_capability_valid,
 };
 
 /// Capacity of a disk in bytes.
@@ -16,14 +16,14 @@ pub const CAPACITY_BYTES: u64 = 1 << 40;
 /// One disk. Everything it holds is durable.
 #[derive(Debug)]
 pub struct Disk {
-    /// Id of the block service.
-    pub service: BlockServiceId,
+    /// Id of the disk.
+    pub disk_id: DiskId,
     /// The process that serves it.
     pub node: NodeId,
     /// Its failure domain.
     pub domain: FailureDomainId,
-    /// Key for certificates and proofs.
-    pub key: ServiceKey,
+    /// Key for capabilities and proofs.
+    pub key: DiskKey,
     /// Free space that it reports.
     pub available_bytes: u64,
     /// Blocks, as they were certified.
@@ -40,9 +40,9 @@ pub struct Disk {
 
 impl Disk {
     /// An empty disk in its own process and failure domain.
-    pub fn new(node: NodeId, key: ServiceKey) -> Self {
+    pub fn new(node: NodeId, key: DiskKey) -> Self {
         Self {
-            service: BlockServiceId(u64::from(node.index()) + 1),
+            disk_id: DiskId(u64::from(node.index()) + 1),
             node,
             domain: FailureDomainId(node.index()),
             key,
@@ -68,19 +68,19 @@ impl Disk {
     /// Executes a request. The effect is durable.
     pub fn serve(&mut self, request: &BlockRequest, now: Time) -> BlockResult {
         if self.dead {
-            return Err(BlockRefusal::WrongService);
+            return Err(BlockRefusal::WrongDisk);
         }
         match request {
             BlockRequest::Write {
                 facts,
                 expiry,
-                certificate,
-            } => self.write(facts, *expiry, certificate, now),
+                capability,
+            } => self.write(facts, *expiry, capability, now),
             BlockRequest::Erase {
                 facts,
                 write_expiry,
-                certificate,
-            } => self.erase(facts, *write_expiry, certificate, now),
+                capability,
+            } => self.erase(facts, *write_expiry, capability, now),
             BlockRequest::Check { block, .. } => match self.blocks.get(block) {
                 Some(facts) => Ok(BlockReply::Checked {
                     checksum: facts.checksum,
@@ -104,17 +104,17 @@ impl Disk {
         &mut self,
         facts: &BlockFacts,
         expiry: Time,
-        certificate: &MacTag,
+        capability: &MacTag,
         now: Time,
     ) -> BlockResult {
-        if facts.service != self.service {
-            return Err(BlockRefusal::WrongService);
+        if facts.disk_id != self.disk_id {
+            return Err(BlockRefusal::WrongDisk);
         }
         let statement = Statement::MayWrite(expiry);
-        if !self.key.verify(statement, facts, certificate) {
-            return Err(BlockRefusal::BadCertificate);
+        if !self.key.verify(statement, facts, capability) {
+            return Err(BlockRefusal::BadCapability);
         }
-        if !is_certificate_valid(expiry, now) {
+        if !is_capability_valid(expiry, now) {
             return Err(BlockRefusal::Expired);
         }
         self.erased.check_write(facts.block, expiry)?;
@@ -138,15 +138,15 @@ impl Disk {
         &mut self,
         facts: &BlockFacts,
         write_expiry: Time,
-        certificate: &MacTag,
+        capability: &MacTag,
         now: Time,
     ) -> BlockResult {
-        if facts.service != self.service {
-            return Err(BlockRefusal::WrongService);
+        if facts.disk_id != self.disk_id {
+            return Err(BlockRefusal::WrongDisk);
         }
         let statement = Statement::MayErase(write_expiry);
-        if !self.key.verify(statement, facts, certificate) {
-            return Err(BlockRefusal::BadCertificate);
+        if !self.key.verify(statement, facts, capability) {
+            return Err(BlockRefusal::BadCapability);
         }
         if !planted(Bug::TombstoneForgotten) {
             let tombstone = Tombstone::new(facts.block, write_expiry);

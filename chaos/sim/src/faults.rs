@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use eggs_proto::{BlockServiceId, GroupId, NodeId, ProcessRole};
+use eggs_proto::{DiskId, GroupId, NodeId, ProcessRole};
 
 use crate::cluster::DISKS;
 use crate::disk::Disk;
@@ -58,15 +58,15 @@ impl World {
             Fault::ClockJump => self.jump(&mut random, clock_ms_max),
             Fault::NewLeader => self.new_leader(&mut random),
             Fault::FullDisk => {
-                let services: Vec<BlockServiceId> = self.disks.keys().copied().collect();
+                let disks: Vec<DiskId> = self.disks.keys().copied().collect();
                 for _ in 0..random.between(1, 6) {
-                    let Some(service) = random.pick(&services) else {
+                    let Some(disk_id) = random.pick(&disks) else {
                         break;
                     };
-                    if let Some(disk) = self.disks.get_mut(&service) {
+                    if let Some(disk) = self.disks.get_mut(&disk_id) {
                         disk.available_bytes = 0;
                     }
-                    self.after(long_us, Event::Mend(Mend::Disk(service)));
+                    self.after(long_us, Event::Mend(Mend::Disk(disk_id)));
                 }
             }
             Fault::Stall => self.stall(long_us, &mut random),
@@ -124,13 +124,13 @@ impl World {
     fn move_disk(&mut self, long_us: u64, random: &mut Random) {
         let hosts = (0..DISKS).map(|index| NodeId::new(ProcessRole::Blocks, index));
         let hosts: Vec<NodeId> = hosts.collect();
-        let services: Vec<BlockServiceId> = self.disks.keys().copied().collect();
-        let (Some(host), Some(service)) = (random.pick(&hosts), random.pick(&services)) else {
+        let disks: Vec<DiskId> = self.disks.keys().copied().collect();
+        let (Some(host), Some(disk_id)) = (random.pick(&hosts), random.pick(&disks)) else {
             return;
         };
         let Some(disk) = self
             .disks
-            .get_mut(&service)
+            .get_mut(&disk_id)
             .filter(|disk| disk.node != host)
         else {
             return;

@@ -35,7 +35,6 @@ const BATCH_MAX: usize = 16;
 pub enum Known {
     /// A change of a shard.
     Shard {
-        /// The change.
         change: ShardChange,
         /// Role of the client.
         origin: PeerRole,

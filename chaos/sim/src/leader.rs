@@ -6,12 +6,11 @@ use std::time::{Duration, Instant};
 use eggs_machine::{Fault, MemoryStore};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{LeaseRequest, QueryRoute, ShardChange, ShardReply, ShardRequest};
-use eggs_proto::{CallError, CallResult, GroupId, NodeId, ShardId};
-use eggs_proto::{Time, encode};
+use eggs_proto::{CallError, CallResult, GroupId, NodeId, ShardId, Time, encode};
 use eggs_shard::ShardCommand;
 use eggs_shard::leader::{
-    Fate, LEASE_MAX, LeaderStep, PendingRequest, QuerySender, Reign, RequestTicket, ShardLeader,
-    ShardView,
+    ChangeOutcome, LEASE_MAX, LeaderStep, LeadershipWindow, PendingRequest, QuerySender,
+    RequestTicket, ShardLeader, ShardView,
 };
 
 use crate::group::{Known, Waiter};
@@ -40,7 +39,7 @@ impl World {
         self.check_rights(arrived)?;
         let (client, change) = match &arrived.call.request {
             ShardRequest::Query {
-                route: QueryRoute::LoanHolder(_) | QueryRoute::Unrecalled,
+                route: QueryRoute::DelegationHolder(_) | QueryRoute::Unrecalled,
                 ..
             }
             | ShardRequest::Leases(_)
@@ -101,7 +100,7 @@ impl World {
         } else {
             return self.step(waiting.arrived, waiting.pending, waiting.until_us);
         };
-        self.finish(node, shard, waiting.pending, Fate::Dropped);
+        self.finish(node, shard, waiting.pending, ChangeOutcome::Dropped);
         self.respond(node, waiting.arrived.caller, Response::Shard(Err(error)));
     }
 
@@ -162,24 +161,36 @@ impl World {
             ) => Err(CallError::Malformed),
             (Err(error), _) => Err(error),
         };
-        self.finish(to, shard, pending, Fate::Dropped);
+        self.finish(to, shard, pending, ChangeOutcome::Dropped);
         self.respond(to, arrived.caller, Response::Shard(answer));
     }
 
     /// Tells the leader the outcome of a proposed change.
-    pub(crate) fn change_ended(&mut self, to: NodeId, shard: ShardId, caller: Caller, fate: Fate) {
+    pub(crate) fn change_ended(
+        &mut self,
+        to: NodeId,
+        shard: ShardId,
+        caller: Caller,
+        ending: ChangeOutcome,
+    ) {
         let pending = self.leader_memory(to, shard).and_then(|leader| {
             let index = leader.proposed.iter().position(|(of, _)| *of == caller)?;
             Some(leader.proposed.remove(index).1)
         });
         if let Some(pending) = pending {
-            self.finish(to, shard, pending, fate);
+            self.finish(to, shard, pending, ending);
         }
     }
 
-    fn finish(&mut self, to: NodeId, shard: ShardId, pending: PendingRequest, fate: Fate) {
+    fn finish(
+        &mut self,
+        to: NodeId,
+        shard: ShardId,
+        pending: PendingRequest,
+        ending: ChangeOutcome,
+    ) {
         let _cannot_fail = self.decide_as_leader(to, shard, |leader, now, _| {
-            leader.rules.finish_request(now, pending, fate);
+            leader.rules.finish_request(now, pending, ending);
             Ok(())
         });
     }
@@ -197,10 +208,10 @@ impl World {
         let epoch = (group.term, group.late_commits);
         let reply = self.decide_as_leader(to, shard, |leader, now, store| {
             let until = now + LEASE_MAX;
-            let reign = Reign { epoch, until };
+            let window = LeadershipWindow { epoch, until };
             let reply = leader
                 .rules
-                .grant_lease(now, view(shard, store), reign, wanted)?;
+                .grant_lease(now, view(shard, store), window, wanted)?;
             // Few directories of a run grow old, so all count as old.
             let (view, date) = (view(shard, store), Time(u64::MAX >> 24));
             let record = wanted
@@ -267,7 +278,7 @@ impl World {
     }
 }
 
-/// The time only ends loans, which `chaos/mount-sim` simulates, and records of long leases.
+/// The time only ends delegations, which `chaos/mount-sim` simulates, and records of long leases.
 fn view(shard: ShardId, store: &MemoryStore) -> ShardView<'_> {
     let steady = Time(0);
     ShardView {

@@ -24,7 +24,7 @@ impl World {
         self.require_majority(arrived.to, shard)?;
         let mut check = AccessCheck::new(&identity, needs::of_shard(request), None, Duration::ZERO);
         let state = &self.group(GroupId::of_shard(shard)).state;
-        let find = |(inode, cookie)| eggs_shard::inode_holder(shard, state, inode, cookie);
+        let find = |(inode, cookie)| eggs_shard::inode_owner(shard, state, inode, cookie);
         let held = check.inode().map(find).transpose();
         let held = held.map_err(|fault| CallError::Unavailable(fault.to_string()))?;
         let mut view = AccessView::default();

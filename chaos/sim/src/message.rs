@@ -25,7 +25,7 @@ pub enum Request {
     Cdc(CdcRequest),
     /// To the registry.
     Registry(RegistryCall),
-    /// To a block service. The content of a write is only its facts.
+    /// To a disk. The content of a write is only its facts.
     Block(BlockRequest),
 }
 
@@ -41,7 +41,7 @@ pub enum Response {
     Cdc(CallResult<CdcReply>),
     /// Of the registry.
     Registry(CallResult<RegistryReply>),
-    /// Of a block service.
+    /// Of a disk.
     Block(BlockResult),
 }
 
@@ -49,7 +49,7 @@ pub enum Response {
 pub type Answer = Option<Response>;
 
 impl Request {
-    /// The receiving group. `None` for a block service or a pinned state.
+    /// The receiving group. `None` for a disk or a pinned state.
     pub const fn group(&self) -> Option<GroupId> {
         match self {
             Self::Shard { call, .. } => Some(GroupId::of_shard(call.shard)),
@@ -66,7 +66,7 @@ impl Request {
             Self::Capture(..) => Response::Captured(Err(error)),
             Self::Cdc(_) => Response::Cdc(Err(error)),
             Self::Registry(_) => Response::Registry(Err(error)),
-            Self::Block(_) => Response::Block(Err(eggs_proto::block::BlockRefusal::WrongService)),
+            Self::Block(_) => Response::Block(Err(eggs_proto::block::BlockRefusal::WrongDisk)),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! A model of a network that delays, drops, duplicates and reorders messages, and has partitions.
 //!
-//! The fate of a message depends only on the seed, the link and the number of the message on it. So
-//! removing an operation from the plan changes little elsewhere.
+//! The ending of a message depends only on the seed, the link and the number of the message on it.
+//! So removing an operation from the plan changes little elsewhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -95,7 +95,7 @@ impl Network {
     }
 
     /// Delays of all copies of a message, in microseconds. Empty if it is lost.
-    pub fn fate(&mut self, from: NodeId, to: NodeId) -> Vec<u64> {
+    pub fn ending(&mut self, from: NodeId, to: NodeId) -> Vec<u64> {
         let number = self.sent.entry((from, to)).or_default();
         *number += 1;
         let mixed = self.seed ^ from.get().rotate_left(17) ^ to.get().rotate_left(41);

@@ -14,11 +14,11 @@ use crate::coverage::label;
 use crate::world::World;
 
 /// The process that has the pin of each shard.
-pub(crate) type PinHolders = BTreeMap<ShardId, NodeId>;
+pub(crate) type PinServers = BTreeMap<ShardId, NodeId>;
 
 impl World {
     /// Pins the shards of a tree. Returns `None` while a transaction runs or a shard has no leader.
-    pub(crate) fn take_cut(&mut self, snapshot: SnapshotId) -> Option<PinHolders> {
+    pub(crate) fn take_cut(&mut self, snapshot: SnapshotId) -> Option<PinServers> {
         if !self.oracle.is_quiet() {
             return None;
         }
@@ -29,7 +29,7 @@ impl World {
             let leader = self.groups.get(&group)?.leader?;
             self.may_read(leader, group).then_some((shard, leader))
         };
-        let holders: PinHolders = shards.into_iter().map(find_leader).collect::<Option<_>>()?;
+        let holders: PinServers = shards.into_iter().map(find_leader).collect::<Option<_>>()?;
         for (shard, node) in &holders {
             let state = self.group(GroupId::of_shard(*shard)).state.clone();
             let pins = &mut self.processes.get_mut(node)?.memory.pins;

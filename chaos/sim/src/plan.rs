@@ -87,7 +87,7 @@ pub enum Operation {
     Read,
     SetAttributes,
     SetPolicy,
-    SetService,
+    SetDisk,
     /// A server sends requests for expired or empty objects that are neither.
     Meddle,
     /// Restores an old version.
@@ -187,7 +187,7 @@ const OPERATIONS: [(Operation, u64); 25] = [
     (Operation::Read, 8),
     (Operation::SetAttributes, 3),
     (Operation::SetPolicy, 4),
-    (Operation::SetService, 1),
+    (Operation::SetDisk, 1),
     (Operation::Meddle, 4),
     (Operation::Undelete, 8),
     (Operation::JuggleOver, 4),

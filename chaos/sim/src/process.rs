@@ -10,9 +10,7 @@ use eggs_proto::clock::{HostClocks, KeptDate};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::ShardCall;
 use eggs_proto::snapshot::SnapshotId;
-use eggs_proto::{
-    BlockServiceId, ClusterMap, GroupId, NodeId, RequestId, ServiceKey, ShardId, Time,
-};
+use eggs_proto::{ClusterMap, DiskId, DiskKey, GroupId, NodeId, RequestId, ShardId, Time};
 use eggs_registry_state::HeardProcesses;
 use eggs_shard::leader::{PendingRequest, RequestTicket, ShardLeader};
 
@@ -62,8 +60,8 @@ pub struct Memory {
     pub steady: BTreeMap<GroupId, SteadyClock>,
     /// Its copy of the cluster map.
     pub map: Arc<ClusterMap>,
-    /// Its copy of the keys of block services.
-    pub keys: Rc<BTreeMap<BlockServiceId, ServiceKey>>,
+    /// Its copy of the keys of disks.
+    pub keys: Rc<BTreeMap<DiskId, DiskKey>>,
     /// Callers that wait for the end of a transaction.
     pub waiters: BTreeMap<RequestId, Vec<Caller>>,
     /// Transactions that it drives as the leader of the coordinator.

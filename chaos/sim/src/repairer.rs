@@ -104,7 +104,7 @@ pub(crate) async fn repair_extent(
 ) -> Outcome<Repaired> {
     let exclude = client.sim.with(|world| {
         let gone = world.disks.values().filter(|disk| disk.dead);
-        gone.map(|disk| disk.service).collect()
+        gone.map(|disk| disk.disk_id).collect()
     });
     let Some(mut repair) = ExtentRepair::new(file, extent, indexes, exclude) else {
         return Ok(Repaired::default());
@@ -156,7 +156,7 @@ impl World {
             return true;
         };
         let held = blocks.iter().filter(|block| {
-            let disk = self.disks.get(&block.service);
+            let disk = self.disks.get(&block.disk_id);
             disk.is_some_and(|disk| disk.blocks.contains_key(&block.block))
         });
         held.count() >= usize::from(layout.scheme.data)

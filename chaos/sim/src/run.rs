@@ -29,7 +29,7 @@ pub const RESTRICTED: NodeId = NodeId::new(ProcessRole::Client, CLIENTS);
 const DAWDLE_S: u64 = 1500;
 /// Longest wait for open transactions, in seconds.
 const REST_S: u64 = 120;
-/// After this time all leftovers have expired, in seconds: transient files, certificates, and clock
+/// After this time all leftovers have expired, in seconds: transient files, capabilities, and clock
 /// errors.
 const LIFE_S: u64 = 600 + 300;
 /// Time for the collector after that, in seconds.
@@ -90,7 +90,6 @@ pub fn record(config: &Config) -> Vec<Log> {
 /// The log of a group, with its final state.
 #[derive(Clone, Debug)]
 pub struct Log {
-    /// The group.
     pub group: GroupId,
     /// Entries in order.
     pub entries: Vec<Entry>,
@@ -266,7 +265,7 @@ impl Run {
                 let who = (item.dice % u64::from(3 * CLIENTS + 1) / 3) as usize;
                 let client = match operation {
                     Operation::Meddle
-                    | Operation::SetService
+                    | Operation::SetDisk
                     | Operation::Repair
                     | Operation::Convert => self.server.clone(),
                     Operation::CreateFile

@@ -93,7 +93,7 @@ impl World {
             return Err(CallError::NotHosted);
         };
         let context = QueryContext {
-            keys: &|service| keys.get(&service).cloned(),
+            keys: &|disk_id| keys.get(&disk_id).cloned(),
             origin,
             now,
         };
@@ -168,7 +168,7 @@ impl World {
                 .max()
                 .unwrap_or(0),
             map: &process.memory.map,
-            keys: &|service| keys.get(&service).cloned(),
+            keys: &|disk_id| keys.get(&disk_id).cloned(),
             most_free: eggs_proto::MostFree::from_map(&process.memory.map),
             weights: &eggs_shard::DiskWeights::ALL_FULL,
             entropy,
@@ -337,23 +337,23 @@ impl World {
     }
 
     fn serve_block(&mut self, caller: Caller, to: NodeId, request: BlockRequest) {
-        let service = match &request {
-            BlockRequest::Write { facts, .. } | BlockRequest::Erase { facts, .. } => facts.service,
-            BlockRequest::WriteMany { orders } => orders[0].facts.service,
-            BlockRequest::Read { service, .. }
-            | BlockRequest::Check { service, .. }
-            | BlockRequest::List { service, .. }
-            | BlockRequest::Locate { service, .. }
-            | BlockRequest::Describe { service, .. }
-            | BlockRequest::StoreForwards { service, .. }
-            | BlockRequest::ReadForwards { service, .. }
-            | BlockRequest::Report { service, .. }
-            | BlockRequest::Damaged { service } => *service,
+        let disk_id = match &request {
+            BlockRequest::Write { facts, .. } | BlockRequest::Erase { facts, .. } => facts.disk_id,
+            BlockRequest::WriteMany { orders } => orders[0].facts.disk_id,
+            BlockRequest::Read { disk_id, .. }
+            | BlockRequest::Check { disk_id, .. }
+            | BlockRequest::List { disk_id, .. }
+            | BlockRequest::Locate { disk_id, .. }
+            | BlockRequest::Describe { disk_id, .. }
+            | BlockRequest::StoreForwards { disk_id, .. }
+            | BlockRequest::ReadForwards { disk_id, .. }
+            | BlockRequest::Report { disk_id, .. }
+            | BlockRequest::Damaged { disk_id } => *disk_id,
         };
         let incarnation = self.processes.get(&to).map_or(0, |p| p.incarnation);
         let delay = self.random.between(200, 6_000);
         let event = Event::Disk {
-            service,
+            disk_id,
             node: to,
             incarnation,
             caller,

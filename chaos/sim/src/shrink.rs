@@ -1,6 +1,6 @@
 //! Shrinks a failing run by removing items from its plan.
 //!
-//! A run without some items is similar, because message fates depend on seed and link, and
+//! A run without some items is similar, because message endings depend on seed and link, and
 //! operations choose among existing files. Any violation counts as the same failure.
 
 use std::collections::BTreeSet;

@@ -43,8 +43,8 @@ impl Trace {
                 batch,
             } => (5 + (u64::from(group.0) << 8), process.get(), *batch),
             Event::Disk {
-                service, caller, ..
-            } => (6, service.0, caller.call),
+                disk_id, caller, ..
+            } => (6, disk_id.0, caller.call),
             Event::Elections => (7, 0, 0),
             Event::Observations => (8, 0, 0),
             Event::Look => (9, 0, 0),

@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::time::Instant;
 
-use eggs_proto::{BlockServiceId, ClientIdentity, GroupId, NodeId, ShardId, TransactionId};
+use eggs_proto::{ClientIdentity, DiskId, GroupId, NodeId, ShardId, TransactionId};
 use eggs_shard::leader::RequestTicket;
 
 use crate::coverage::Coverage;
@@ -34,7 +34,6 @@ pub enum Event {
         caller: Caller,
         /// The receiver.
         to: NodeId,
-        /// The request.
         request: Request,
         /// When the caller stops waiting. The request carries this deadline.
         deadline_us: u64,
@@ -43,7 +42,6 @@ pub enum Event {
     Response {
         /// The caller that waits for it.
         caller: Caller,
-        /// The response.
         response: Response,
     },
     /// A call times out.
@@ -54,7 +52,6 @@ pub enum Event {
     Resume(NodeId, ShardId, RequestTicket),
     /// Replication of a batch ends, or would have ended.
     Commit {
-        /// The group.
         group: GroupId,
         /// The proposing process.
         process: NodeId,
@@ -63,15 +60,12 @@ pub enum Event {
     },
     /// A disk executes a request.
     Disk {
-        /// The disk.
-        service: BlockServiceId,
+        disk_id: DiskId,
         /// The process that received the request.
         node: NodeId,
         /// Incarnation of this process.
         incarnation: u64,
-        /// The caller.
         caller: Caller,
-        /// The request.
         request: eggs_proto::block::BlockRequest,
     },
     /// Groups without a leader may elect one.
@@ -100,7 +94,7 @@ pub enum Mend {
     /// Message faults end.
     Weather,
     /// A disk has space again.
-    Disk(BlockServiceId),
+    Disk(DiskId),
     /// The logs become fast again.
     Logs,
 }
@@ -155,14 +149,12 @@ pub struct World {
     pub identities: BTreeMap<NodeId, ClientIdentity>,
     /// Random numbers for all parts without their own stream.
     pub random: Random,
-    /// The network.
     pub network: Network,
     /// Server processes.
     pub processes: BTreeMap<NodeId, Process>,
     /// Groups with at least one request.
     pub groups: BTreeMap<GroupId, Group>,
-    /// Disks.
-    pub disks: BTreeMap<BlockServiceId, Disk>,
+    pub disks: BTreeMap<DiskId, Disk>,
     /// Calls without a response.
     pub calls: BTreeMap<u64, Slot<Answer>>,
     /// Checks all committed commands, reads and answers.
@@ -272,7 +264,7 @@ impl World {
 
     /// Sends a response.
     pub fn respond(&mut self, from: NodeId, caller: Caller, response: Response) {
-        for delay in self.network.fate(from, caller.node) {
+        for delay in self.network.ending(from, caller.node) {
             let response = response.clone();
             self.after(delay, Event::Response { caller, response });
         }
@@ -291,7 +283,7 @@ impl World {
         self.calls.insert(call, slot.clone());
         let caller = Caller { call, node: from };
         let deadline_us = self.now_us + timeout_us;
-        for delay in self.network.fate(from, to) {
+        for delay in self.network.ending(from, to) {
             let request = request.clone();
             let event = Event::Request {
                 caller,
@@ -346,12 +338,12 @@ impl World {
                 batch,
             } => self.replicated(group, process, batch),
             Event::Disk {
-                service,
+                disk_id,
                 node,
                 incarnation,
                 caller,
                 request,
-            } => self.disk_done(service, node, incarnation, caller, &request),
+            } => self.disk_done(disk_id, node, incarnation, caller, &request),
             Event::Elections => self.elections(),
             Event::Observations => self.observations(),
             Event::ClockSurveys => self.survey_clocks(),

@@ -118,7 +118,7 @@ bugs! {
     changed_totals_settled: ChangedTotalsSettled, 120;
     heartbeat_counts_for_dead_disks: HeartbeatCountsForDeadDisks, 120;
     outage_counts_as_silence: OutageCountsAsSilence, 120;
-    service_taken_twice: ServiceTakenTwice, 120;
+    disk_taken_twice: DiskTakenTwice, 120;
     last_name_takes_file: LastNameTakesFile, 120;
     first_reference_takes_file: FirstReferenceTakesFile, 120;
     outdated_base_accepted: OutdatedBaseAccepted, 120;

@@ -7,7 +7,7 @@ use std::fmt::{self, Display};
 use eggs_client::{Client, ClientError, OptionalResult as _, RunMode};
 use eggs_cluster::agreed_date;
 use eggs_proto::clock::{ClockSkew, FutureDates};
-use eggs_proto::damage::DataNews;
+use eggs_proto::damage::DataEvent;
 use eggs_proto::fsck::ShardFix;
 use eggs_proto::shard::{JobProgress, ShardQuery, ShardReply, Usage};
 use eggs_proto::{InodeId, Name, ShardId, Time};
@@ -127,7 +127,10 @@ pub async fn reset_future_dates(
     searched.await.context("fix dates")?;
     let (inodes, names, applied) = (found.inodes.get(), found.names.get(), mode == RunMode::Do);
     if applied || inodes + names == 0 {
-        let reported = client.maintenance().report_data(DataNews::DatesFixed).await;
+        let reported = client
+            .maintenance()
+            .report_data(DataEvent::DatesFixed)
+            .await;
         reported.context("report the fix")?;
     }
     let what = format!("{inodes} inodes and {names} names");

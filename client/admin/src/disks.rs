@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
 use eggs_client::Client;
-use eggs_proto::registry::{Latency, SetServiceState};
-use eggs_proto::{
-    BlockServiceId, BlockServiceInfo, ClusterMap, FailureDomainId, ServiceState, StorageClass,
-};
+use eggs_proto::registry::{Latency, SetDiskState};
+use eggs_proto::{ClusterMap, DiskId, DiskInfo, DiskState, FailureDomainId, StorageClass};
 use itertools::Itertools as _;
 use serde::Serialize;
 
@@ -33,13 +31,13 @@ pub struct DiskList {
 #[derive(Debug, Serialize)]
 pub struct DiskReport {
     #[serde(serialize_with = "as_text")]
-    service: BlockServiceId,
+    disk_id: DiskId,
     node: String,
     #[serde(serialize_with = "as_text")]
     failure_domain: FailureDomainId,
     #[serde(serialize_with = "as_text")]
     class: StorageClass,
-    state: ServiceState,
+    state: DiskState,
     capacity_bytes: u64,
     used_bytes: u64,
     available_bytes: u64,
@@ -69,10 +67,10 @@ pub async fn list_disks(client: &Client) -> AdminResult<DiskList> {
         conditions
             .iter()
             .flatten()
-            .map(|it| (it.latencies.service, it)),
+            .map(|it| (it.latencies.disk_id, it)),
     );
     for disk in &mut list.disks {
-        disk.health = by_disk.get(&disk.service).map(|condition| DiskHealth {
+        disk.health = by_disk.get(&disk.disk_id).map(|condition| DiskHealth {
             io_errors: condition.io_errors,
             reason: condition.reason.map(show_reason),
             reads: condition.latencies.reads,
@@ -89,23 +87,21 @@ pub async fn list_disks(client: &Client) -> AdminResult<DiskList> {
 /// Fails if the disk is unknown, or the client lacks the cluster secret. A retry is safe.
 pub async fn set_disk_state(
     client: &Client,
-    service: BlockServiceId,
-    state: ServiceState,
+    disk_id: DiskId,
+    state: DiskState,
 ) -> AdminResult<ChangeReceipt> {
-    let changed = client
-        .call_registry(SetServiceState { service, state })
-        .await;
-    changed.context(format!("set the state of disk {service}"))?;
-    let receipt = ChangeReceipt::new(format!("disk {service} is {}", show_state(state)));
-    let receipt = receipt.with_value("service", service.to_string());
+    let changed = client.call_registry(SetDiskState { disk_id, state }).await;
+    changed.context(format!("set the state of disk {disk_id}"))?;
+    let receipt = ChangeReceipt::new(format!("disk {disk_id} is {}", show_state(state)));
+    let receipt = receipt.with_value("disk_id", disk_id.to_string());
     Ok(receipt.with_value("state", state))
 }
 
 impl DiskReport {
     /// Describes a disk, without its I/O errors and latencies.
-    pub fn new(info: &BlockServiceInfo) -> Self {
+    pub fn new(info: &DiskInfo) -> Self {
         Self {
-            service: info.service,
+            disk_id: info.disk_id,
             node: info.node.to_string(),
             failure_domain: info.domain,
             class: info.class,
@@ -135,7 +131,7 @@ impl DiskList {
 
     pub(crate) fn new(map: &ClusterMap) -> Self {
         Self {
-            disks: map.services.iter().map(DiskReport::new).collect(),
+            disks: map.disks.iter().map(DiskReport::new).collect(),
             warning: None,
         }
     }
@@ -143,17 +139,16 @@ impl DiskList {
 
 impl Display for DiskList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut titles =
-            "BLOCK SERVICE|PROCESS|DOMAIN|CLASS|STATE|>USED|>AVAILABLE|>BLOCKS".to_owned();
+        let mut titles = "DISK|PROCESS|DOMAIN|CLASS|STATE|>USED|>AVAILABLE|>BLOCKS".to_owned();
         if self.disks.iter().any(|disk| disk.health.is_some()) {
             titles += "|>ERRORS|>READ P95|>WRITE P95";
         }
         let (mut table, mut sorted) = (TextTable::new(&titles), Vec::from_iter(&self.disks));
-        sorted.sort_by_key(|disk| (disk.failure_domain, disk.class, disk.service));
+        sorted.sort_by_key(|disk| (disk.failure_domain, disk.class, disk.disk_id));
         for disk in sorted {
             let (state, reason) = (show_state(disk.state), disk.health.and_then(|it| it.reason));
             table.add_row(&[
-                &disk.service,
+                &disk.disk_id,
                 &disk.node,
                 &disk.failure_domain,
                 &disk.class,

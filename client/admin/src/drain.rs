@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use eggs_client::Client;
-use eggs_proto::{BlockServiceId, ClusterMap, InodeId, ServiceState, ShardId, StorageClass};
+use eggs_proto::{ClusterMap, DiskId, DiskState, InodeId, ShardId, StorageClass};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 
@@ -51,12 +51,9 @@ struct DrainCapacity {
 ///
 /// # Errors
 /// Fails if the registry or the shard of the root directory is unreachable.
-pub async fn preview_drain(
-    client: &Client,
-    disk: BlockServiceId,
-) -> AdminResult<Option<DrainPreview>> {
+pub async fn preview_drain(client: &Client, disk: DiskId) -> AdminResult<Option<DrainPreview>> {
     let map = fetch_map(client).await?;
-    let Some(info) = map.service(disk) else {
+    let Some(info) = map.disk(disk) else {
         return Ok(None);
     };
     let capacity = DrainCapacity::new(&map, &[disk].into(), info.class);
@@ -76,13 +73,13 @@ pub async fn preview_drain(
 /// domains. A retry is safe.
 pub async fn drain_disks(
     session: &AdminSession,
-    disks: &BTreeSet<BlockServiceId>,
+    disks: &BTreeSet<DiskId>,
     options: DrainOptions,
 ) -> AdminResult<ChangeReceipt> {
     let client = &session.client;
     let (map, mut classes) = (fetch_map(client).await?, BTreeSet::new());
     for &disk in disks {
-        match map.service(disk) {
+        match map.disk(disk) {
             Some(info) => classes.insert(info.class),
             None => reject!("there is no disk {disk}; see `eggscli disk list`"),
         };
@@ -94,7 +91,7 @@ pub async fn drain_disks(
         }
     }
     for &disk in disks {
-        set_disk_state(client, disk, ServiceState::Decommissioned).await?;
+        set_disk_state(client, disk, DiskState::Decommissioned).await?;
     }
     let mut left = count_files(client, disks).await?;
     let (progress, begin) = (session.count_items("files moved", left), Instant::now());
@@ -112,7 +109,7 @@ pub async fn drain_disks(
         ),
     };
     Ok(ChangeReceipt::new(message)
-        .with_value("services", to_strings(disks))
+        .with_value("disks", to_strings(disks))
         .with_value("files_left", left)
         .with_value("seconds", begin.elapsed().as_secs_f64()))
 }
@@ -125,7 +122,7 @@ async fn count_needed_domains(client: &Client) -> AdminResult<usize> {
     Ok(widths.max().unwrap_or(1))
 }
 
-async fn count_files(client: &Client, disks: &BTreeSet<BlockServiceId>) -> AdminResult<usize> {
+async fn count_files(client: &Client, disks: &BTreeSet<DiskId>) -> AdminResult<usize> {
     let lists_of = |&disk| ShardId::all().map(move |shard| list_files_on_disk(client, shard, disk));
     let counts = stream::iter(disks.iter().flat_map(lists_of))
         .map(|files| files.try_fold(0, async |count, _| Ok(count + 1)))
@@ -135,10 +132,10 @@ async fn count_files(client: &Client, disks: &BTreeSet<BlockServiceId>) -> Admin
 }
 
 impl DrainCapacity {
-    fn new(map: &ClusterMap, drained: &BTreeSet<BlockServiceId>, class: StorageClass) -> Self {
-        let disks = map.services.iter().filter(|info| info.class == class);
+    fn new(map: &ClusterMap, drained: &BTreeSet<DiskId>, class: StorageClass) -> Self {
+        let disks = map.disks.iter().filter(|info| info.class == class);
         let (leaving, mut staying): (Vec<_>, _) =
-            disks.partition(|it| drained.contains(&it.service));
+            disks.partition(|it| drained.contains(&it.disk_id));
         staying.retain(|info| info.state.takes_writes());
         Self {
             moving_bytes: leaving.iter().map(|info| info.used_bytes).sum(),
@@ -162,17 +159,17 @@ impl DrainCapacity {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{BlockServiceInfo, FailureDomainId, NodeId, ProcessRole, Time};
+    use eggs_proto::{DiskInfo, FailureDomainId, NodeId, ProcessRole, Time};
 
     use super::*;
 
     fn map_of(domains: u32, used_bytes: u64, available_bytes: u64) -> ClusterMap {
-        let service = |number: u32| BlockServiceInfo {
-            service: BlockServiceId(u64::from(number)),
+        let make_disk = |number: u32| DiskInfo {
+            disk_id: DiskId(u64::from(number)),
             node: NodeId::new(ProcessRole::Blocks, number),
             domain: FailureDomainId(number),
             class: StorageClass::Hdd,
-            state: ServiceState::Active,
+            state: DiskState::Active,
             capacity_bytes: used_bytes + available_bytes,
             available_bytes,
             used_bytes,
@@ -180,14 +177,14 @@ mod tests {
             last_seen: Time(0),
         };
         ClusterMap {
-            services: (1..=domains).map(service).collect(),
+            disks: (1..=domains).map(make_disk).collect(),
             ..ClusterMap::default()
         }
     }
 
     #[test]
     fn a_drain_needs_room_and_failure_domains_elsewhere() {
-        let leaving = BTreeSet::from([BlockServiceId(1), BlockServiceId(2)]);
+        let leaving = BTreeSet::from([DiskId(1), DiskId(2)]);
         let hdd = StorageClass::Hdd;
         let objection = |map: &ClusterMap, needed| {
             DrainCapacity::new(map, &leaving, hdd).objection(hdd, needed)
@@ -207,8 +204,8 @@ mod tests {
             }
         );
         let mut map = map_of(17, 100, 50);
-        for info in &mut map.services[4..8] {
-            info.state = ServiceState::NoWrite;
+        for info in &mut map.disks[4..8] {
+            info.state = DiskState::NoWrite;
         }
         assert!(objection(&map, 14).is_some());
         assert_eq!(objection(&map, 11), None);

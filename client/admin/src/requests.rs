@@ -12,8 +12,7 @@ use eggs_proto::registry::GetSettings;
 use eggs_proto::settings::ClusterSettings;
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{
-    BlockServiceId, CallError, ClusterMap, GroupId, InodeId, LIST_ENTRIES_MAX, NodeId, Refusal,
-    ShardId,
+    CallError, ClusterMap, DiskId, GroupId, InodeId, LIST_ENTRIES_MAX, NodeId, Refusal, ShardId,
 };
 use futures::{Stream, TryStreamExt as _, stream};
 
@@ -122,10 +121,10 @@ pub(crate) fn list_inodes(
 pub(crate) fn list_files_on_disk(
     client: &Client,
     shard: ShardId,
-    service: BlockServiceId,
+    disk_id: DiskId,
 ) -> impl Stream<Item = Result<InodeId, ClientError>> + Unpin {
-    let query = move |after, limit| ShardQuery::FilesOnService {
-        service,
+    let query = move |after, limit| ShardQuery::FilesOnDisk {
+        disk_id,
         after,
         limit,
     };

@@ -212,7 +212,7 @@ fn advice_for(error: &ClientError) -> &'static str {
         ClientError::Unauthorized { .. } => {
             "; `eggscli access secret show FILE` shows its expiry; your operator can issue a new secret"
         }
-        ClientError::Block { .. } | ClientError::UnknownService(_) => {
+        ClientError::Block { .. } | ClientError::UnknownDisk(_) => {
             "; `eggscli status` shows which disks are missing"
         }
         // The library names the remedy.

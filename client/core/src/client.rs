@@ -1,8 +1,7 @@
 //! The client handle and the state that all operations share.
 
-use std::sync::Arc;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, Deadline};
@@ -15,16 +14,14 @@ use crate::cache::ReadCache;
 use crate::config::ClientConfig;
 use crate::error::ClientError;
 use crate::frozen_cache::FrozenCache;
-use crate::health::ServiceHealth;
-use crate::leases::ChangeQueue;
-use crate::leases::DirectoryLeases;
+use crate::health::DiskHealth;
+use crate::leases::{ChangeQueue, DirectoryLeases};
 use crate::namespace::{DirectoryPlacement, PolicyCache, StatisticsCache};
 use crate::path::PathStart;
 use crate::places::FilePlaces;
 use crate::read::{BufferPool, ReadLatency};
 use crate::reports::DamageReports;
-use crate::write::BlockQueues;
-use crate::write::{ChunkPool, GrantPools, InodePools};
+use crate::write::{BlockQueues, ChunkPool, InodePools, PreallocationPools};
 
 /// A connection to one EggsFS cluster. Clones share connections, caches and memory limits.
 ///
@@ -43,14 +40,14 @@ pub struct Client {
 pub(crate) struct Inner {
     pub(crate) config: ClientConfig,
     pub(crate) cluster: ClusterClient,
-    pub(crate) service_health: ServiceHealth,
+    pub(crate) disk_health: DiskHealth,
     pub(crate) reports: DamageReports,
     pub(crate) latencies: ReadLatency,
     pub(crate) policies: PolicyCache,
     pub(crate) quotas: crate::namespace::QuotaCache,
     pub(crate) statistics: StatisticsCache,
     pub(crate) inode_pools: InodePools,
-    pub(crate) grant_pools: GrantPools,
+    pub(crate) preallocation_pools: PreallocationPools,
     /// Memory budget of all writers.
     pub(crate) chunks: Arc<ChunkPool>,
     /// Memory budget of all readers: one permit for each [`crate::read::PERMIT_BYTES`] read ahead.
@@ -128,13 +125,13 @@ impl Client {
         let inner = Arc::new_cyclic(|weak_self| Inner {
             quotas: Default::default(),
             cluster,
-            service_health: ServiceHealth::default(),
+            disk_health: DiskHealth::default(),
             reports: DamageReports::default(),
             latencies: ReadLatency::default(),
             policies: PolicyCache::default(),
             statistics: StatisticsCache::default(),
             inode_pools: InodePools::default(),
-            grant_pools: GrantPools::default(),
+            preallocation_pools: PreallocationPools::default(),
             chunks: ChunkPool::new(config.writers_memory_bytes),
             readers: Arc::new(Semaphore::new(
                 config.readers_memory_bytes / crate::read::PERMIT_BYTES as usize,
@@ -164,7 +161,7 @@ impl Client {
     async fn start_upkeep(&self) {
         let inner = &self.inner;
         // A server process keeps its credential by itself.
-        if inner.config.credentials.holder().process_role().is_none() {
+        if inner.config.credentials.subject().process_role().is_none() {
             if let Err(error) = inner.cluster.check_in().await {
                 tracing::debug!(%error, "cannot check the credential; the next check follows soon");
             }

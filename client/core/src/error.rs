@@ -2,7 +2,7 @@
 
 use eggs_cluster::GroupError;
 use eggs_proto::block::BlockRefusal;
-use eggs_proto::{BadName, BlockServiceId, InodeId, Refusal, errno};
+use eggs_proto::{BadName, DiskId, InodeId, Refusal, errno};
 
 /// Linux errno: too many levels of symbolic links.
 const ELOOP: i32 = 40;
@@ -14,18 +14,18 @@ pub enum ClientError {
     /// [`ClientError::is_retryable`] says otherwise.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// A block service refused the request.
-    #[error("block service {service}: {refusal}")]
+    /// A disk refused the request.
+    #[error("disk {disk_id}: {refusal}")]
     Block {
-        /// The block service.
-        service: BlockServiceId,
+        /// The disk.
+        disk_id: DiskId,
         /// Its reason.
         refusal: BlockRefusal,
     },
     /// No server that could answer was reachable before the time-out.
     #[error("{what} cannot be reached: {cause}")]
     Unreachable {
-        /// The group, process or service that was asked.
+        /// The group, process or disk that was asked.
         what: String,
         /// The last failure.
         cause: String,
@@ -33,7 +33,7 @@ pub enum ClientError {
     /// A server was reachable but did not answer before the time-out. A change may still happen.
     #[error("no answer from {what} in time")]
     Deadline {
-        /// The group, process or service that was asked.
+        /// The group, process or disk that was asked.
         what: String,
     },
     /// The credential has expired, was revoked, or belongs to another cluster.
@@ -42,13 +42,13 @@ pub enum ClientError {
         /// The failure of the handshake.
         cause: String,
     },
-    /// The cluster map has no such block service, or no address of its process.
-    #[error("block service {0} is not known to the cluster")]
-    UnknownService(BlockServiceId),
+    /// The cluster map has no such disk, or no address of its process.
+    #[error("disk {0} is not known to the cluster")]
+    UnknownDisk(DiskId),
     /// The reply does not match the request. This is a bug or an incompatible version.
     #[error("{what} sent an unexpected reply; check that client and servers run the same release")]
     Protocol {
-        /// The group, process or service that was asked.
+        /// The group, process or disk that was asked.
         what: String,
     },
     /// More pages are corrupt than parity can repair.
@@ -67,7 +67,7 @@ pub enum ClientError {
         /// The frozen directory.
         dir: InodeId,
     },
-    /// Too few block services are reachable to read or write the extent.
+    /// Too few disks are reachable to read or write the extent.
     #[error(
         "file {file} at byte {offset}: only {found} of the {needed} blocks needed are available; \
          `eggscli status` shows the disks, and `eggscli gc damaged` the affected files"
@@ -130,8 +130,8 @@ impl ClientError {
                 BlockRefusal::Forbidden => errno::EPERM,
                 BlockRefusal::Denied(_) => errno::EACCES,
                 BlockRefusal::NotFound
-                | BlockRefusal::WrongService
-                | BlockRefusal::BadCertificate
+                | BlockRefusal::WrongDisk
+                | BlockRefusal::BadCapability
                 | BlockRefusal::Expired
                 | BlockRefusal::BadPayload
                 | BlockRefusal::WasErased
@@ -146,7 +146,7 @@ impl ClientError {
             Self::Unreachable { .. } | Self::Deadline { .. } => errno::ETIMEDOUT,
             Self::Unauthorized { .. } => errno::EACCES,
             Self::Protocol { .. } => errno::EPROTO,
-            Self::UnknownService(_)
+            Self::UnknownDisk(_)
             | Self::Damaged { .. }
             | Self::SnapshotDamaged { .. }
             | Self::TooFewBlocks { .. } => errno::EIO,
@@ -165,7 +165,7 @@ impl ClientError {
             Self::Unreachable { .. }
             | Self::Deadline { .. }
             | Self::TooFewBlocks { .. }
-            | Self::UnknownService(_)
+            | Self::UnknownDisk(_)
             | Self::Refused(Refusal::Locked | Refusal::NoSpace { .. } | Refusal::MetadataFull) => {
                 true
             }

@@ -115,7 +115,7 @@ impl FilePlaces {
             | ShardReply::Started(StartedFile { file, cookie, .. }) => {
                 self.put_writer(*file, *cookie);
             }
-            ShardReply::Granted(grants) => grants
+            ShardReply::Preallocated(preallocations) => preallocations
                 .iter()
                 .for_each(|it| self.put_writer(it.file, it.cookie)),
             ShardReply::Reserved(files) => {

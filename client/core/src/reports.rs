@@ -1,6 +1,6 @@
-//! Damage reports: a reader tells the block service about a bad block.
+//! Damage reports: a reader tells the disk about a bad block.
 //!
-//! The client sends reports in the background. The service checks the block itself, so a wrong
+//! The client sends reports in the background. The disk checks the block itself, so a wrong
 //! report does no harm. If a report is lost, a later read repeats it.
 //!
 //! **Invariant:** the client reports each block once per [`AGAIN`] and sends at most
@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_cluster::ExpiringMap;
 use eggs_proto::block::{BlockRefusal, BlockRequest};
-use eggs_proto::{BlockId, BlockServiceId, BlockState, ExtentBlock, InodeId};
+use eggs_proto::{BlockId, BlockState, DiskId, ExtentBlock, InodeId};
 use tokio::sync::Semaphore;
 
 use crate::client::Inner;
@@ -39,7 +39,7 @@ pub(crate) struct ExtentPosition {
 /// Recent reports.
 #[derive(Debug)]
 pub(crate) struct DamageReports {
-    recent: ExpiringMap<(BlockServiceId, BlockId), ()>,
+    recent: ExpiringMap<(DiskId, BlockId), ()>,
     in_flight: Arc<Semaphore>,
 }
 
@@ -74,8 +74,8 @@ impl From<&BlockRefusal> for RefusedRead {
         let (blames_block, is_temporary) = match refusal {
             R::DiskFailed(_) => (true, true),
             R::NotFound | R::WasErased | R::BadRange | R::Damaged | R::Unreadable => (true, false),
-            R::Overloaded | R::WrongService => (false, true),
-            R::BadCertificate
+            R::Overloaded | R::WrongDisk => (false, true),
+            R::BadCapability
             | R::Expired
             | R::BadPayload
             | R::NoSpace
@@ -92,13 +92,13 @@ impl From<&BlockRefusal> for RefusedRead {
 }
 
 impl Inner {
-    /// Reports a bad block in the background. Its service checks it soon and has it repaired.
+    /// Reports a bad block in the background. Its disk checks it soon and has it repaired.
     pub(crate) fn report_block(&self, place: ExtentPosition, block: &ExtentBlock) {
         if block.state == BlockState::Damaged {
             return; // the shard has it already
         }
-        let (service, block) = (block.service, block.block);
-        let known = (service, block);
+        let (disk_id, block) = (block.disk_id, block.block);
+        let known = (disk_id, block);
         let reports = &self.reports;
         if reports.recent.get(known).is_some() {
             return;
@@ -111,7 +111,7 @@ impl Inner {
             return;
         };
         let request = BlockRequest::Report {
-            service,
+            disk_id,
             block,
             file: place.file,
             offset: place.offset,
@@ -119,10 +119,10 @@ impl Inner {
         self.runtime.spawn(async move {
             let _held = permit;
             let told = inner
-                .call_block(service, &request, Bytes::new(), TIMEOUT)
+                .call_block(disk_id, &request, Bytes::new(), TIMEOUT)
                 .await;
             if let Err(error) = told {
-                tracing::debug!(%service, %block, %error, "cannot report a damaged block");
+                tracing::debug!(%disk_id, %block, %error, "cannot report a damaged block");
                 inner.reports.recent.insert(known, (), RETRY);
             }
         });

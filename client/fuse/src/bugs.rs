@@ -39,8 +39,8 @@ pub enum MountBug {
     QuotaIgnored,
     /// The shard may refuse what `write` has accepted.
     AcceptedBytesRefused,
-    /// The holder of a loan does not look at its clock.
-    LoanUsedTooLong,
+    /// The holder of a delegation does not look at its clock.
+    DelegationUsedTooLong,
     /// `fsync` of a directory does not report lost changes.
     LossUnreported,
     /// A request does not wait for the queued changes of its directory.

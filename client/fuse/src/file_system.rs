@@ -13,6 +13,7 @@ use fuser::INodeNo;
 use parking_lot::Mutex;
 
 use crate::bugs::{MountBug, planted};
+use crate::delegations::MountDelegations;
 use crate::files::drafts::RecallListeners;
 use crate::files::open_files::OpenFiles;
 use crate::files::publish_barrier::PublishBarrier;
@@ -20,7 +21,6 @@ use crate::files::quota_claims::QuotaClaims;
 use crate::files::walk_ahead::WalkAhead;
 use crate::kernel::attr::to_node;
 use crate::kernel::link::HostKernel;
-use crate::loans::MountLoans;
 use crate::tables::handles::HandleTable;
 use crate::tables::locks::MountLocks;
 use crate::tables::names::NameTable;
@@ -52,7 +52,7 @@ pub struct FileSystem {
     pub(crate) files: OpenFiles,
     pub(crate) handles: HandleTable,
     pub(crate) locks: MountLocks,
-    pub(crate) loans: Arc<MountLoans>,
+    pub(crate) delegations: Arc<MountDelegations>,
     pub(crate) gates: PublishBarrier,
     pub(crate) recalls: RecallListeners,
     pub(crate) walks: WalkAhead,
@@ -83,8 +83,8 @@ impl FileSystem {
             true => QuotaRule::Strict,
             false => QuotaRule::Accepted,
         };
-        let loans = Arc::new(MountLoans::new(ledger.clone()));
-        client.set_change_queue(loans.clone());
+        let delegations = Arc::new(MountDelegations::new(ledger.clone()));
+        client.set_change_queue(delegations.clone());
         let mut names = NameTable::default();
         names.add_reference(to_node(root));
         Arc::new(Self {
@@ -96,7 +96,7 @@ impl FileSystem {
             names: Mutex::new(names),
             claims: QuotaClaims::default(),
             handles: HandleTable::new(generation, ledger.clone()),
-            loans,
+            delegations,
             gates: PublishBarrier::default(),
             recalls: RecallListeners::default(),
             walks: WalkAhead::default(),

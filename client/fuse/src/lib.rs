@@ -7,7 +7,7 @@
 //! | [`mount`], `takeover` | put the file system into the directory tree, or inherit it |
 //! | `adapter` | turns FUSE requests into calls of [`FileSystem`] |
 //! | `ops` | one file for each family of system calls |
-//! | `files`, `loans` | execute the steps that the crate `eggs-open-file` decides |
+//! | `files`, `delegations` | execute the steps that the crate `eggs-open-file` decides |
 //! | `tables` | names, handles, listings and locks |
 //! | `kernel` | the data types of Linux, and what the mount asks of it |
 //!
@@ -21,10 +21,10 @@
 
 mod adapter;
 pub mod bugs;
+mod delegations;
 mod file_system;
 mod files;
 mod kernel;
-mod loans;
 pub mod mount;
 mod ops;
 #[cfg(test)]

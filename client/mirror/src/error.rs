@@ -166,7 +166,6 @@ pub enum MirrorError {
     NoSnapshot {
         /// The directory or the bucket.
         place: String,
-        /// The name.
         name: Name,
     },
     /// The source has nothing to send.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use eggs_client::{ClientError, Refusal};
 use eggs_proto::activity::to_label;
 use eggs_proto::registry::{
-    DutyKind, DutyProgress, ListSnapshotDuties, ReportSnapshotDuty, SnapshotDuty,
+    ListScheduledJobs, ReportScheduledJob, ScheduledJob, ScheduledJobKind, ScheduledJobProgress,
 };
 use eggs_proto::shard::BeginSnapshot;
 use eggs_proto::snapshot::{SnapshotId, SnapshotInfo, SnapshotOrigin};
@@ -141,7 +141,7 @@ impl MirrorFollower<'_> {
 
     async fn catch_up(&self, state: &mut FollowState) -> MirrorResult<()> {
         let began = Instant::now();
-        self.send_news(state).await?;
+        self.send_event(state).await?;
         let Some(every) = self.options.every else {
             self.note_current(state, Some(began));
             return Ok(());
@@ -166,7 +166,7 @@ impl MirrorFollower<'_> {
                 MirrorSide::Source.failed("take a snapshot of", self.source.path.display()),
             )?;
             state.taken_at = Some(now);
-            self.send_news(state).await?;
+            self.send_event(state).await?;
         }
         Ok(())
     }
@@ -180,7 +180,7 @@ impl MirrorFollower<'_> {
     }
 
     /// Runs a round if the source has new snapshots. Then deletes its own ones, but the newest.
-    async fn send_news(&self, state: &mut FollowState) -> MirrorResult<()> {
+    async fn send_event(&self, state: &mut FollowState) -> MirrorResult<()> {
         let (began, catalog) = (Instant::now(), self.source.read_catalog().await?);
         let published = Vec::from_iter(catalog.published());
         let is_done = state.last_round.as_ref().is_some_and(|(ids, then)| {
@@ -231,14 +231,14 @@ impl MirrorFollower<'_> {
 
     async fn report_lag(&self) -> MirrorResult<()> {
         let to_ms = |span: Duration| span.as_millis().try_into().unwrap_or(u64::MAX);
-        let report = ReportSnapshotDuty {
-            duty: SnapshotDuty {
+        let report = ReportScheduledJob {
+            job: ScheduledJob {
                 tree: self.source.tree.get(),
-                kind: DutyKind::Mirror {
+                kind: ScheduledJobKind::Mirror {
                     target: to_label(&self.mirror.show_target()),
                 },
             },
-            progress: Some(DutyProgress {
+            progress: Some(ScheduledJobProgress {
                 path: self.source.path.display().to_string(),
                 verified: self.verified.get(),
                 allowed_lag_ms: to_ms(self.options.allowed_lag),
@@ -246,7 +246,7 @@ impl MirrorFollower<'_> {
             }),
         };
         let tell = async {
-            self.retire_former(&report.duty).await?;
+            self.retire_former(&report.job).await?;
             self.source.client.call_registry(report).await
         };
         Box::pin(tell)
@@ -254,8 +254,8 @@ impl MirrorFollower<'_> {
             .map_err(MirrorSide::Source.failed("report", "the lag"))
     }
 
-    /// Retires this mirror's duties for the directories that had its path before.
-    async fn retire_former(&self, own: &SnapshotDuty) -> Result<(), ClientError> {
+    /// Retires this mirror's scheduled jobs for the directories that had its path before.
+    async fn retire_former(&self, own: &ScheduledJob) -> Result<(), ClientError> {
         let (client, path) = (
             &self.source.client,
             to_label(&self.source.path.to_string_lossy()),
@@ -264,11 +264,11 @@ impl MirrorFollower<'_> {
         if self.reported_tree.get() == Some(own.tree) || client.identity().is_some() {
             return Ok(());
         }
-        for status in client.call_registry(ListSnapshotDuties).await? {
-            if status.duty.kind == own.kind && status.path == path && status.duty.tree != own.tree {
+        for status in client.call_registry(ListScheduledJobs).await? {
+            if status.job.kind == own.kind && status.path == path && status.job.tree != own.tree {
                 client
-                    .call_registry(ReportSnapshotDuty {
-                        duty: status.duty,
+                    .call_registry(ReportScheduledJob {
+                        job: status.job,
                         progress: None,
                     })
                     .await?;

@@ -360,7 +360,7 @@ impl Mirror<'_> {
             Ok(())
         });
         source
-            .while_holding(snapshot, self.own_names().holder, transfer, send)
+            .behind_barrier(snapshot, self.own_names().holder, transfer, send)
             .await
     }
 

@@ -126,7 +126,7 @@ impl OpenSource<'_> {
 
     /// Computes the digest of a snapshot, and runs `send`. It holds the snapshot until that has
     /// succeeded, also beyond the end of this process, so that the next run can resume.
-    pub(crate) async fn while_holding<T>(
+    pub(crate) async fn behind_barrier<T>(
         &self,
         snapshot: &SnapshotSummary,
         holder: u64,

@@ -18,7 +18,6 @@ use crate::{ObjectError, ObjectKey, ObjectRecord, ObjectTree, ObjectVersion};
 /// An object, as a listing shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundObject {
-    /// Its key.
     pub key: String,
     /// Its file, which may have other content by now. It is a directory if the key ends with `/`.
     pub inode: InodeId,

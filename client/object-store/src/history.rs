@@ -14,7 +14,6 @@ const IN_FLIGHT: usize = 16;
 /// All versions and delete markers of a key, the newest one first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyHistory {
-    /// The key.
     pub key: String,
     /// The entries. [`ObjectTree::resolve_entries`] describes them.
     pub entries: Vec<HistoryEntry>,
@@ -38,7 +37,6 @@ pub enum KeyVersion {
     Object(FoundObject),
     /// A delete marker.
     Marker {
-        /// Its id.
         id: VersionId,
         /// Its number in the history of the name.
         inode: InodeId,

@@ -11,80 +11,45 @@ use crate::BadKey;
 pub enum ObjectError {
     /// No object has the key.
     #[error("there is no object '{key}'")]
-    NotFound {
-        /// The key.
-        key: String,
-    },
+    NotFound { key: String },
     /// The key was to be created, and is taken.
     #[error("object '{key}' already exists")]
-    Exists {
-        /// The key.
-        key: String,
-    },
+    Exists { key: String },
     /// The object is another version than the caller has seen.
     #[error("object '{key}' does not have the expected version; read it again")]
-    Changed {
-        /// The key.
-        key: String,
-    },
+    Changed { key: String },
     /// Other clients have changed the key, or removed its directory, again and again.
     #[error("other clients keep changing '{key}' or its directory; try again")]
-    Contended {
-        /// The key.
-        key: String,
-    },
+    Contended { key: String },
     /// The directory of the tree was removed.
     #[error("the directory of {tree} no longer exists")]
-    NoTree {
-        /// The tree.
-        tree: String,
-    },
+    NoTree { tree: String },
     /// EggsFS cannot hold both `a` and `a/b`.
     #[error(
         "'{key}' cannot be written: a prefix of it is an object, or it is a directory with objects"
     )]
-    InTheWay {
-        /// The key.
-        key: String,
-    },
+    InTheWay { key: String },
     /// No object can have the key.
     #[error("the key '{key}' is invalid: {why}")]
     BadKey {
-        /// The key.
         key: String,
         /// What is wrong with it.
         why: BadKey,
     },
     /// An attribute that EggsFS does not keep.
     #[error("object '{key}' cannot have the attribute {attribute}")]
-    BadAttribute {
-        /// The key.
-        key: String,
-        /// Which.
-        attribute: String,
-    },
+    BadAttribute { key: String, attribute: String },
     /// The upload was completed or given up, or never begun for this key.
     #[error("there is no upload {upload} of '{key}'")]
-    NoUpload {
-        /// The key.
-        key: String,
-        /// The upload.
-        upload: String,
-    },
+    NoUpload { key: String, upload: String },
     /// A part was not uploaded, or uploaded again since.
     #[error("part {number} of the upload of '{key}' was not uploaded, or was replaced")]
-    NoPart {
-        /// The key.
-        key: String,
-        /// Which.
-        number: u32,
-    },
+    NoPart { key: String, number: u32 },
     /// EggsFS failed, or refused.
     #[error("'{key}': {cause}")]
     Failed {
         /// The key, or what else it was about.
         key: String,
-        /// Why.
         cause: ClientError,
     },
 }

@@ -12,9 +12,7 @@ use crate::{KeyListing, KeyWalk, ObjectError, ObjectKey, Versioning};
 /// Owner and permissions of files and directories that are made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ObjectOwner {
-    /// Owner.
     pub uid: u32,
-    /// Group.
     pub gid: u32,
     /// The permission bits that new inodes lack, unless their directory has a default ACL.
     pub umask: u32,

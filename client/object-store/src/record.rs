@@ -18,7 +18,6 @@ pub(crate) const PARTS: &str = "user.eggs.parts";
 /// The record of one content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectRecord {
-    /// Its digests.
     pub digest: ObjectDigest,
     /// True if it was written while versioning was off or suspended. Its version id is then `null`.
     pub is_null: bool,

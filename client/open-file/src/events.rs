@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use eggs_proto::ContentStamp;
-use eggs_proto::shard::DraftFate;
+use eggs_proto::shard::DraftEnding;
 use serde::{Deserialize, Serialize};
 
 use crate::access::{WriteAccess, WriteMode};
@@ -111,7 +111,7 @@ impl OpenFile {
         self.reloads |= size == 0 && self.size() == 0 && is_stored && self.unsaved.is_none();
         match &self.replacement {
             Some(old) if size == 0 && self.draft.is_some() && self.base_size() > 0 => {
-                if old.at_deadline() == DraftFate::Show {
+                if old.at_deadline() == DraftEnding::Show {
                     self.make_visible();
                 } else {
                     self.conflict = Some(WriteConflict::DraftEmptied);
@@ -195,12 +195,12 @@ impl OpenFile {
         }
     }
 
-    /// The new file is in a borrowed directory, where its name is free. A `close` stores nothing.
+    /// The new file is in a delegated directory, where its name is free. A `close` stores nothing.
     pub fn defer_store(&mut self) {
         self.deferral = StoreDeferral::UntilBatch;
     }
 
-    /// The file does without the loan. What a `close` would have stored is stored now.
+    /// The file does without the delegation. What a `close` would have stored is stored now.
     pub fn stop_deferring(&mut self) {
         if self.is_deferred() && self.is_closed() {
             self.make_durable();
@@ -209,8 +209,8 @@ impl OpenFile {
     }
 
     /// Earlier changes of the directory are lost, and so is a `close` that came after them and has
-    /// relied on the loan. Only a further `close` or an `fsync` shows the file.
-    pub fn on_lost_loan(&mut self) {
+    /// relied on the delegation. Only a further `close` or an `fsync` shows the file.
+    pub fn on_lost_delegation(&mut self) {
         if self.is_deferred()
             && self.is_closed()
             && let Some(new) = &mut self.replacement
@@ -219,8 +219,8 @@ impl OpenFile {
         }
     }
 
-    /// A file that was created with `O_EXCL` has lost its loan before it could reserve its name. It
-    /// must not replace a file that another host has created meanwhile.
+    /// A file that was created with `O_EXCL` has lost its delegation before it could reserve its
+    /// name. It must not replace a file that another host has created meanwhile.
     pub fn on_missed_reservation(&mut self) {
         self.needs_free_name = true;
     }
@@ -249,8 +249,8 @@ impl OpenFile {
         }
         let replacement = self.replacement.as_ref();
         self.raise_goal(match replacement.map(Replacement::at_release) {
-            Some(DraftFate::SetAside) => StoreGoal::SetAside,
-            Some(DraftFate::Show) | None => StoreGoal::Shown,
+            Some(DraftEnding::SetAside) => StoreGoal::SetAside,
+            Some(DraftEnding::Show) | None => StoreGoal::Shown,
         });
     }
 
@@ -273,7 +273,7 @@ impl OpenFile {
     /// it was killed within a replacement.
     pub fn prepare_unlock(&mut self) {
         let replacement = self.replacement.as_ref();
-        if replacement.is_none_or(|new| new.at_release() == DraftFate::Show) {
+        if replacement.is_none_or(|new| new.at_release() == DraftEnding::Show) {
             self.make_visible();
         }
     }

@@ -12,7 +12,7 @@
 //!
 //! **Invariant:** when the steps of a `close` by a writer have succeeded, all that was written
 //! before is in the file, in a draft or in an old version. Only a deferred file, which is in a
-//! borrowed directory, has no steps at its `close`.
+//! delegated directory, has no steps at its `close`.
 //!
 //! **Invariant:** a replacement is shown only after its last writer is released, or because a
 //! program has synced, renamed, linked, locked, unlocked or appended to the file. From then on,
@@ -26,9 +26,9 @@
 mod access;
 mod appends;
 mod changes;
+mod delegation;
 mod events;
 mod export;
-mod loan;
 mod locks;
 mod open_file;
 mod replacement;
@@ -38,8 +38,8 @@ mod tests;
 
 pub use access::{WriteAccess, WriteMode};
 pub use changes::{ByteSource, ChangedBytes};
+pub use delegation::{ChangeNumber, DELEGATION_RENEWAL, ShardDelegation};
 pub use events::{ProcessFacts, TableOwner, WritePosition};
-pub use loan::{ChangeNumber, LOAN_RENEWAL, ShardLoan};
 pub use locks::{FileLocks, HeldLock, LockRequest};
 pub use open_file::{NewFile, OpenFile};
 pub use steps::{FileStep, StepOutcome};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use eggs_proto::shard::DraftFate;
+use eggs_proto::shard::DraftEnding;
 use eggs_proto::{ContentStamp, EditPolicy};
 use serde::{Deserialize, Serialize};
 
@@ -43,7 +43,7 @@ pub struct OpenFile {
     /// Set if the changes are hidden until the last close. Otherwise each store shows them.
     pub(crate) replacement: Option<Replacement>,
     /// Set while there is a draft, to what the shard would do with it at its deadline.
-    pub(crate) draft: Option<DraftFate>,
+    pub(crate) draft: Option<DraftEnding>,
     pub(crate) handles: BTreeMap<u64, WriteAccess>,
     /// The processes whose `close` has to store.
     pub(crate) writers: BTreeSet<TableOwner>,
@@ -79,14 +79,14 @@ pub(crate) enum FileNaming {
     Nameless,
 }
 
-/// Whether a `close` can succeed without storing a new file, because of a loan.
+/// Whether a `close` can succeed without storing a new file, because of a delegation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum StoreDeferral {
     #[default]
     None,
     /// No longer, but an earlier one may have.
     Ended,
-    /// The file is first stored after its last close, with a batch of the loan.
+    /// The file is first stored after its last close, with a batch of the delegation.
     UntilBatch,
 }
 
@@ -193,13 +193,14 @@ impl OpenFile {
         self.naming == FileNaming::Nameless
     }
 
-    /// Returns true if the file is going to be stored with a batch of a loan.
+    /// Returns true if the file is going to be stored with a batch of a delegation.
     pub const fn is_deferred(&self) -> bool {
         matches!(self.deferral, StoreDeferral::UntilBatch)
     }
 
-    /// Returns true if a `close` may have relied on a loan that is not going to store the file.
-    pub fn has_left_loan(&self) -> bool {
+    /// Returns true if a `close` may have relied on a delegation that is not going to store the
+    /// file.
+    pub fn has_left_delegation(&self) -> bool {
         self.deferral == StoreDeferral::Ended && self.naming != FileNaming::Shown
     }
 
@@ -209,7 +210,7 @@ impl OpenFile {
     }
 
     /// What the shard would do with the draft at its deadline.
-    pub const fn draft_fate(&self) -> Option<DraftFate> {
+    pub const fn draft_ending(&self) -> Option<DraftEnding> {
         self.draft
     }
 

@@ -1,6 +1,6 @@
 //! Whether new content deserves to replace a file, judged by how its writers have ended.
 
-use eggs_proto::shard::DraftFate;
+use eggs_proto::shard::DraftEnding;
 use serde::{Deserialize, Serialize};
 
 /// New content that other hosts do not see before it is complete.
@@ -24,17 +24,17 @@ impl Replacement {
     /// What becomes of the content after the last close.
     ///
     /// Half a file must not replace a good one. But redirected output is wanted most after a crash.
-    pub(crate) fn at_release(&self) -> DraftFate {
+    pub(crate) fn at_release(&self) -> DraftEnding {
         if self.closed == Some(CloseKind::Killed) && !self.redirected {
-            DraftFate::SetAside
+            DraftEnding::SetAside
         } else {
-            DraftFate::Show
+            DraftEnding::Show
         }
     }
 
     /// What becomes of the saved content if this host is lost.
-    pub(crate) fn at_deadline(&self) -> DraftFate {
+    pub(crate) fn at_deadline(&self) -> DraftEnding {
         self.closed
-            .map_or(DraftFate::SetAside, |_| self.at_release())
+            .map_or(DraftEnding::SetAside, |_| self.at_release())
     }
 }

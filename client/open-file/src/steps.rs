@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use eggs_proto::ContentStamp;
-use eggs_proto::shard::{DraftFate, KeepOld};
+use eggs_proto::shard::{DraftEnding, KeepOld};
 
 use crate::appends::AppendTimer;
 use crate::changes::ChangedBytes;
@@ -19,24 +19,24 @@ const FILL_BYTES_MAX: u64 = 1 << 20;
 /// A request to the cluster. "The content" is what the processes of this mount see.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FileStep {
-    /// Save the content as a draft, with this fate at its deadline. It is for the name if
+    /// Save the content as a draft, with this ending at its deadline. It is for the name if
     /// [`OpenFile::is_new`], and for the file otherwise.
-    SaveDraft(DraftFate),
-    /// Queue the content under its name in the borrowed directory, and wait for its batch.
+    SaveDraft(DraftEnding),
+    /// Queue the content under its name in the delegated directory, and wait for its batch.
     Publish,
-    /// Tell the shard another fate for the deadline of the draft.
-    RenewDraft(DraftFate),
+    /// Tell the shard another ending for the deadline of the draft.
+    RenewDraft(DraftEnding),
     /// End the draft. The base is then the inode in the reply.
-    EndDraft(DraftFate),
+    EndDraft(DraftEnding),
     /// Find the bytes that were saved in the ended draft. They are the base from now on.
     FindDraft,
-    /// Append a range of the content, wherever the end is: to the draft with its new fate, or else
-    /// to the file.
-    Append(Range<u64>, Option<DraftFate>),
+    /// Append a range of the content, wherever the end is: to the draft with its new ending, or
+    /// else to the file.
+    Append(Range<u64>, Option<DraftEnding>),
     /// Append a range of the content to the file, if that still has the content of the base.
     Extend(Range<u64>),
-    /// Make the content the next version of the draft, whatever that has, with its new fate.
-    ReplaceDraft(DraftFate),
+    /// Make the content the next version of the draft, whatever that has, with its new ending.
+    ReplaceDraft(DraftEnding),
     /// Make the content the next version of the file, if that still has the content of the base.
     Replace(KeepOld),
     /// Take the turn, and fetch the stamp of the file's current content. The base stays.
@@ -124,7 +124,7 @@ impl OpenFile {
             // The last `close` has returned, and only the draft makes other hosts wait.
             WriteConflict::NameTaken if self.handles.is_empty() => FileStep::Join,
             WriteConflict::NameTaken | WriteConflict::DraftEmptied if self.draft.is_some() => {
-                FileStep::EndDraft(DraftFate::SetAside)
+                FileStep::EndDraft(DraftEnding::SetAside)
             }
             WriteConflict::DraftEmptied => return None,
             WriteConflict::NameTaken => FileStep::Join,
@@ -136,7 +136,9 @@ impl OpenFile {
 
     fn advancing_step(&mut self) -> Option<FileStep> {
         if self.is_nameless() {
-            return self.draft.map(|_| FileStep::EndDraft(DraftFate::SetAside));
+            return self
+                .draft
+                .map(|_| FileStep::EndDraft(DraftEnding::SetAside));
         }
         if self.goal == StoreGoal::Named && !self.is_new() {
             self.goal = StoreGoal::None;
@@ -150,12 +152,12 @@ impl OpenFile {
         }
         match (self.draft, self.goal) {
             (Some(_), StoreGoal::Named | StoreGoal::Shown) => {
-                Some(FileStep::EndDraft(DraftFate::Show))
+                Some(FileStep::EndDraft(DraftEnding::Show))
             }
-            (Some(_), StoreGoal::SetAside) => Some(FileStep::EndDraft(DraftFate::SetAside)),
+            (Some(_), StoreGoal::SetAside) => Some(FileStep::EndDraft(DraftEnding::SetAside)),
             (Some(told), StoreGoal::None | StoreGoal::Durable) => {
-                let fate = self.fate_at_deadline();
-                (told != fate).then_some(FileStep::RenewDraft(fate))
+                let ending = self.ending_at_deadline();
+                (told != ending).then_some(FileStep::RenewDraft(ending))
             }
             (None, goal) => {
                 if goal >= StoreGoal::Shown {
@@ -176,14 +178,14 @@ impl OpenFile {
         let growth = unsaved.growth(base);
         let growth = growth.filter(|range| range.end - range.start <= limit);
         let is_unchanged = self.base.is_some() && base == 0 && self.size() == 0;
-        let fate = self.fate_at_deadline();
+        let ending = self.ending_at_deadline();
         let is_released = self.handles.is_empty() && self.goal == StoreGoal::Shown;
         match (self.draft, growth) {
             (None, _) if self.is_deferred() && is_released => FileStep::Publish,
-            (Some(_), Some(range)) => FileStep::Append(range, Some(fate)),
-            (Some(_), None) => FileStep::ReplaceDraft(fate),
+            (Some(_), Some(range)) => FileStep::Append(range, Some(ending)),
+            (Some(_), None) => FileStep::ReplaceDraft(ending),
             (None, _) if is_unchanged && !self.is_new() => FileStep::Touch,
-            (None, _) if self.replacement.is_some() => FileStep::SaveDraft(fate),
+            (None, _) if self.replacement.is_some() => FileStep::SaveDraft(ending),
             (None, Some(range)) if self.appended => FileStep::Append(range, None),
             // The base is not the file if this mount has joined another host's.
             (None, _) if self.base.is_none() || self.unshown != *unsaved => FileStep::FetchCurrent,
@@ -197,29 +199,29 @@ impl OpenFile {
         }
     }
 
-    fn fate_at_deadline(&self) -> DraftFate {
+    fn ending_at_deadline(&self) -> DraftEnding {
         match (&self.replacement, self.goal) {
-            (Some(_), StoreGoal::Named | StoreGoal::Shown) => DraftFate::Show,
+            (Some(_), StoreGoal::Named | StoreGoal::Shown) => DraftEnding::Show,
             (Some(new), StoreGoal::None | StoreGoal::Durable) => new.at_deadline(),
-            (Some(_), StoreGoal::SetAside) | (None, _) => DraftFate::SetAside,
+            (Some(_), StoreGoal::SetAside) | (None, _) => DraftEnding::SetAside,
         }
     }
 
     fn on_success(&mut self, step: &FileStep, content: ContentStamp) {
         match *step {
-            FileStep::SaveDraft(fate)
-            | FileStep::ReplaceDraft(fate)
-            | FileStep::Append(_, Some(fate)) => {
+            FileStep::SaveDraft(ending)
+            | FileStep::ReplaceDraft(ending)
+            | FileStep::Append(_, Some(ending)) => {
                 (self.base, self.unsaved) = (Some(content), None);
-                self.draft = Some(fate);
+                self.draft = Some(ending);
             }
-            FileStep::RenewDraft(fate) => self.draft = Some(fate),
-            FileStep::EndDraft(DraftFate::Show) | FileStep::Publish => {
+            FileStep::RenewDraft(ending) => self.draft = Some(ending),
+            FileStep::EndDraft(DraftEnding::Show) | FileStep::Publish => {
                 (self.draft, self.naming, self.replacement) = (None, FileNaming::Shown, None);
                 self.deferral = StoreDeferral::None;
                 self.on_commit(content);
             }
-            FileStep::EndDraft(DraftFate::SetAside) | FileStep::FindDraft => {
+            FileStep::EndDraft(DraftEnding::SetAside) | FileStep::FindDraft => {
                 // The base is no longer the file, so it may not pass for an empty one.
                 (self.draft, self.base) = (None, Some(content).filter(|base| base.size > 0));
                 let is_final = self.is_abandoning_draft();

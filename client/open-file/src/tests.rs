@@ -1,6 +1,6 @@
 //! Single rules. `chaos/mount-sim` tests how they work together.
 
-use eggs_proto::shard::{DraftFate, KeepOld, LockKind, LockRange, LockSpace};
+use eggs_proto::shard::{DraftEnding, KeepOld, LockKind, LockRange, LockSpace};
 use eggs_proto::{ContentStamp, EditPolicy, InodeId};
 
 use crate::{
@@ -157,27 +157,27 @@ fn second_truncation_removes_writes_of_another_host() {
     file.make_durable();
     assert_eq!(
         file.next_step(),
-        Some(FileStep::SaveDraft(DraftFate::SetAside))
+        Some(FileStep::SaveDraft(DraftEnding::SetAside))
     );
 }
 
 #[test]
 fn draft_is_replaced_after_a_change_with_an_unknown_outcome() {
-    let (mut file, fate) = (truncated(50), DraftFate::SetAside);
-    run_steps(&mut file, &[(FileStep::SaveDraft(fate), done(0))]);
+    let (mut file, ending) = (truncated(50), DraftEnding::SetAside);
+    run_steps(&mut file, &[(FileStep::SaveDraft(ending), done(0))]);
     file.on_write(TableOwner(1), WritePosition::At(0), 5);
     file.make_durable();
-    let append = FileStep::Append(0..5, Some(fate));
+    let append = FileStep::Append(0..5, Some(ending));
     assert_eq!(file.next_step().as_ref(), Some(&append));
     assert!(!file.finish_step(&append, StepOutcome::Failed));
     run_steps(&mut file, &[]);
     file.make_durable();
-    run_steps(&mut file, &[(FileStep::ReplaceDraft(fate), done(5))]);
+    run_steps(&mut file, &[(FileStep::ReplaceDraft(ending), done(5))]);
 }
 
 #[test]
 fn truncation_survives_the_deadline_of_its_empty_draft() {
-    use DraftFate::{SetAside, Show};
+    use DraftEnding::{SetAside, Show};
     let (mut file, empty) = (truncated(50), done(0));
     run_steps(&mut file, &[(FileStep::SaveDraft(SetAside), empty)]);
     file.on_release(1);
@@ -199,7 +199,7 @@ fn published_file_is_never_hidden_again() {
         let steps = [FileStep::SaveDraft, FileStep::EndDraft];
         run_steps(
             &mut file,
-            &steps.map(|step| (step(DraftFate::Show), done(0))),
+            &steps.map(|step| (step(DraftEnding::Show), done(0))),
         );
         file.on_write(TableOwner(2), WritePosition::At(0), 5);
         file.on_close(TableOwner(2), KILLED);

@@ -14,7 +14,7 @@ use crate::args::StartArgs;
 use crate::layout::ClusterLayout;
 use crate::manifest::{self, ClusterShape, RegistryState};
 use crate::plan::{
-    ClusterAddresses, JoiningProcess, PlanInputs, ProcessSpec, RegistryFounding, plan_processes,
+    ClusterAddresses, JoiningProcess, PlanInputs, ProcessSpec, RegistryBootstrap, plan_processes,
 };
 use crate::ports::FreePorts;
 use crate::progress::StartProgress;
@@ -42,7 +42,7 @@ pub async fn run_cluster(layout: &ClusterLayout, args: &StartArgs) -> Result<()>
     control::clean_up(layout)?;
     let mut signals = StopSignals::new()?;
     let (mut supervisor, current) = prepare_cluster(layout, args, shape, registry)?;
-    let has_run = matches!(registry, RegistryState::Founded) && !args.force_new_registry;
+    let has_run = matches!(registry, RegistryState::Bootstrapped) && !args.force_new_registry;
     let outcome = if has_run && args.no_wait {
         supervisor.release_mount();
         supervisor.tick().map(|()| RegistryServes::Yes)
@@ -64,8 +64,8 @@ pub async fn run_cluster(layout: &ClusterLayout, args: &StartArgs) -> Result<()>
             {
                 eprintln!("eggsrun: {error:#}; make a directory with `eggscli mkdir /NAME`");
             }
-            manifest::mark_founded(&layout.manifest_file())?;
-            supervisor.amend_specs(ProcessSpec::note_founded);
+            manifest::mark_bootstrapped(&layout.manifest_file())?;
+            supervisor.amend_specs(ProcessSpec::note_bootstrapped);
             print_banner(layout, &current);
             files::write_durably(&layout.run_dir().join("ready"), b"", 0o644)?;
             supervise_cluster(layout, &mut supervisor, current, &mut signals).await
@@ -97,10 +97,10 @@ fn prepare_cluster(
     let inputs = PlanInputs {
         layout,
         shape,
-        founding: match (args.force_new_registry, registry) {
-            (true, _) => RegistryFounding::Anew,
-            (false, RegistryState::New) => RegistryFounding::First,
-            (false, RegistryState::Founded) => RegistryFounding::Done,
+        generation: match (args.force_new_registry, registry) {
+            (true, _) => RegistryBootstrap::Anew,
+            (false, RegistryState::New) => RegistryBootstrap::First,
+            (false, RegistryState::Bootstrapped) => RegistryBootstrap::Done,
         },
         addresses: &addresses,
         mount: mount.clone(),

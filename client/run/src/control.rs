@@ -6,8 +6,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal};
 
+use crate::layout::ClusterLayout;
 use crate::process::{self, ProcessCondition};
-use crate::{files, layout::ClusterLayout, lock, mounts, orphans, running_cluster::RunningCluster};
+use crate::running_cluster::RunningCluster;
+use crate::{files, lock, mounts, orphans};
 
 /// Kills a process. It stays dead.
 pub async fn kill_process(layout: &ClusterLayout, name: &str) -> Result<()> {

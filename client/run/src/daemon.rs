@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
-use crate::{files, layout::ClusterLayout, lock, preflight, progress};
+use crate::layout::ClusterLayout;
+use crate::{files, lock, preflight, progress};
 
 /// Returns when the cluster is healthy and mounted. The supervisor keeps running.
 pub async fn start(layout: &ClusterLayout) -> Result<()> {

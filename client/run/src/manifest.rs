@@ -1,4 +1,4 @@
-//! The manifest of a cluster: format, shape, and whether its registry was founded.
+//! The manifest of a cluster: format, shape, and whether its registry was bootstrapped.
 //!
 //! **Invariant:** the shape never changes. A start with other options for it fails, because an
 //! option cannot make replicas or disks appear.
@@ -8,7 +8,8 @@ use std::path::Path;
 use anyhow::{Result, bail};
 use serde::{Deserialize, Serialize};
 
-use crate::{args::StartArgs, files};
+use crate::args::StartArgs;
+use crate::files;
 
 /// Version of the whole directory. Other versions are refused.
 const FORMAT: u32 = 1;
@@ -33,13 +34,13 @@ impl Default for ClusterShape {
     }
 }
 
-/// Whether the registry has ever served. If so, only `--force-new-registry` founds another one.
+/// Whether the registry has ever served. If so, only `--force-new-registry` bootstraps another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RegistryState {
     /// It has not served, as far as we know.
     New,
-    Founded,
+    Bootstrapped,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -88,10 +89,10 @@ pub fn open_or_create(path: &Path, args: &StartArgs) -> Result<(ClusterShape, Re
 }
 
 /// Records that the registry serves.
-pub fn mark_founded(path: &Path) -> Result<()> {
+pub fn mark_bootstrapped(path: &Path) -> Result<()> {
     match read_whole(path)? {
         Some(manifest) if manifest.registry == RegistryState::New => {
-            write(path, manifest.shape, RegistryState::Founded)
+            write(path, manifest.shape, RegistryState::Bootstrapped)
         }
         Some(_) | None => Ok(()),
     }
@@ -134,10 +135,10 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn manifest_records_the_founding() {
+    fn manifest_records_the_generation() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("label.json");
-        mark_founded(&path).unwrap();
+        mark_bootstrapped(&path).unwrap();
         assert!(!path.exists(), "only of a cluster that there is");
         fs::write(
             &path,
@@ -146,11 +147,11 @@ mod tests {
         .unwrap();
         let old = read_whole(&path).unwrap().unwrap();
         assert_eq!(old.registry, RegistryState::New);
-        mark_founded(&path).unwrap();
+        mark_bootstrapped(&path).unwrap();
         let manifest = read_whole(&path).unwrap().unwrap();
         assert_eq!(
             (manifest.shape, manifest.registry),
-            (old.shape, RegistryState::Founded)
+            (old.shape, RegistryState::Bootstrapped)
         );
     }
 }

@@ -7,8 +7,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal};
 
+use crate::files;
+use crate::layout::ClusterLayout;
 use crate::process::{self, ProcessCondition};
-use crate::{files, layout::ClusterLayout};
 
 /// Names of all processes with a pid file.
 pub fn process_names(layout: &ClusterLayout) -> Result<Vec<String>> {

@@ -5,7 +5,9 @@ use std::path::PathBuf;
 
 use eggs_proto::{NodeId, ProcessRole};
 
-use crate::{layout::ClusterLayout, manifest::ClusterShape, roster::ProcessRoster};
+use crate::layout::ClusterLayout;
+use crate::manifest::ClusterShape;
+use crate::roster::ProcessRoster;
 
 /// Programs in starting order. They stop in the opposite order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +52,7 @@ pub struct ProcessSpec {
 
 impl ProcessSpec {
     /// Adds `--join`: the registry exists, so a restarted process must not found another one.
-    pub fn note_founded(&mut self) {
+    pub fn note_bootstrapped(&mut self) {
         const JOIN: &str = "--join";
         if self.program == ServerProgram::Registry {
             self.args
@@ -72,7 +74,7 @@ pub struct ClusterAddresses {
 
 /// Whether registry processes with empty directories found a registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RegistryFounding {
+pub enum RegistryBootstrap {
     /// Yes, because there was none.
     First,
     /// No, because there is one.
@@ -85,7 +87,7 @@ pub enum RegistryFounding {
 pub struct PlanInputs<'a> {
     pub layout: &'a ClusterLayout,
     pub shape: ClusterShape,
-    pub founding: RegistryFounding,
+    pub generation: RegistryBootstrap,
     pub addresses: &'a ClusterAddresses,
     /// `None` with `--no-mount`.
     pub mount: Option<PathBuf>,
@@ -195,10 +197,10 @@ fn registry_spec(inputs: &PlanInputs<'_>, id: usize) -> ProcessSpec {
         secret_option(inputs.layout, &name),
         rebuild_option(),
     ];
-    match inputs.founding {
-        RegistryFounding::First => {}
-        RegistryFounding::Done => args.push("--join".into()),
-        RegistryFounding::Anew => args.push("--force-new-registry".into()),
+    match inputs.generation {
+        RegistryBootstrap::First => {}
+        RegistryBootstrap::Done => args.push("--join".into()),
+        RegistryBootstrap::Anew => args.push("--force-new-registry".into()),
     }
     ProcessSpec {
         name,
@@ -323,14 +325,14 @@ mod tests {
     use crate::ports::loopback;
 
     fn names(shape: ClusterShape, mount: Option<PathBuf>) -> Vec<String> {
-        let specs = specs(shape, mount, RegistryFounding::First);
+        let specs = specs(shape, mount, RegistryBootstrap::First);
         specs.into_iter().map(|spec| spec.name).collect()
     }
 
     fn specs(
         shape: ClusterShape,
         mount: Option<PathBuf>,
-        founding: RegistryFounding,
+        generation: RegistryBootstrap,
     ) -> Vec<ProcessSpec> {
         let ports = |n: u32| {
             (0..n)
@@ -348,7 +350,7 @@ mod tests {
         let inputs = PlanInputs {
             layout: &layout,
             shape,
-            founding,
+            generation,
             addresses: &addresses,
             mount,
             disk_capacity_bytes: 1 << 30,
@@ -357,13 +359,13 @@ mod tests {
     }
 
     #[test]
-    fn a_registry_is_founded_once() {
-        for (founding, expected) in [
-            (RegistryFounding::First, None),
-            (RegistryFounding::Done, Some("--join")),
-            (RegistryFounding::Anew, Some("--force-new-registry")),
+    fn a_registry_is_bootstrapped_once() {
+        for (generation, expected) in [
+            (RegistryBootstrap::First, None),
+            (RegistryBootstrap::Done, Some("--join")),
+            (RegistryBootstrap::Anew, Some("--force-new-registry")),
         ] {
-            let specs = specs(ClusterShape::default(), None, founding);
+            let specs = specs(ClusterShape::default(), None, generation);
             for spec in specs
                 .iter()
                 .filter(|s| s.program == ServerProgram::Registry)
@@ -374,7 +376,7 @@ mod tests {
             }
             for mut spec in specs {
                 let before = spec.args.clone();
-                spec.note_founded();
+                spec.note_bootstrapped();
                 let join = spec.args.iter().any(|arg| arg == "--join");
                 assert_eq!(
                     join,

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-use crate::{layout::ClusterLayout, mounts};
+use crate::layout::ClusterLayout;
+use crate::mounts;
 
 /// Makes the directories of a cluster.
 pub fn create_directories(layout: &ClusterLayout) -> Result<()> {

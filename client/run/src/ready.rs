@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use eggs_client::{Client, ClientConfig};
 use eggs_proto::shard::{ShardQuery, Usage};
-use eggs_proto::{ClusterMap, GroupId, ServiceState, ShardId};
+use eggs_proto::{ClusterMap, DiskState, GroupId, ShardId};
 use futures::{StreamExt, stream};
 
+use crate::layout::ClusterLayout;
+use crate::manifest::ClusterShape;
 use crate::start_watch::{ServingParts, StartStage};
-use crate::{layout::ClusterLayout, manifest::ClusterShape};
 
 const PROBE: Duration = Duration::from_millis(1500);
 const PAUSE: Duration = Duration::from_millis(50);
@@ -132,8 +133,6 @@ async fn passing_finding(client: &Client) -> Option<String> {
 
 /// Number of disks that serve, or that a person or the registry has disabled.
 fn settled_disks(map: &ClusterMap) -> usize {
-    let disks = map.services.iter();
-    disks
-        .filter(|info| info.state != ServiceState::Stale)
-        .count()
+    let disks = map.disks.iter();
+    disks.filter(|info| info.state != DiskState::Stale).count()
 }

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
-use crate::{files, layout::ClusterLayout, lock};
+use crate::layout::ClusterLayout;
+use crate::{files, lock};
 
 /// Written at each start.
 #[derive(Clone, Debug, Serialize, Deserialize)]

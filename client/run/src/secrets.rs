@@ -6,10 +6,11 @@ use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use eggs_proto::credential::CertificateHolder;
+use eggs_proto::credential::CertificateSubject;
 use eggs_rpc::{CertifiedKey, ExistingFile};
 
-use crate::{files, layout::ClusterLayout};
+use crate::files;
+use crate::layout::ClusterLayout;
 
 /// Makes the cluster secret if it is missing. Gives the clients and each of these processes a
 /// credential, unless they have a valid one.
@@ -26,7 +27,7 @@ pub fn ensure_credentials(layout: &ClusterLayout, processes: &[String]) -> Resul
     let trust = authority.trust();
     for name in processes.iter().map(String::as_str).chain(["client"]) {
         // The mount is a client.
-        let Ok(holder) = name.parse::<CertificateHolder>() else {
+        let Ok(holder) = name.parse::<CertificateSubject>() else {
             continue;
         };
         let path = layout.secrets_dir().join(name);

@@ -6,8 +6,10 @@ use anyhow::Result;
 use eggs_proto::registry::{HealthReport, Severity};
 use serde_json::json;
 
+use crate::layout::ClusterLayout;
 use crate::process::{self, ProcessCondition};
-use crate::{layout::ClusterLayout, ready, running_cluster::RunningCluster};
+use crate::ready;
+use crate::running_cluster::RunningCluster;
 
 /// Exit code, as in `eggscli`.
 const DEGRADED: u8 = 4;

@@ -46,7 +46,6 @@ pub enum AccessFileError {
     Read {
         /// The file.
         path: PathBuf,
-        /// Why.
         source: io::Error,
     },
     /// Others may read the secrets.
@@ -65,7 +64,6 @@ pub enum AccessFileError {
     Malformed {
         /// The file.
         path: PathBuf,
-        /// Where.
         line: usize,
     },
 }

@@ -55,7 +55,6 @@ pub enum BadAccessKeys {
     Root {
         /// The key.
         id: String,
-        /// Why.
         source: ObjectError,
     },
 }

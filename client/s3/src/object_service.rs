@@ -23,7 +23,6 @@ pub struct S3Call {
     service: ObjectService,
     /// The access key; `None` for a request to a public bucket.
     key_id: Option<String>,
-    /// The headers.
     pub headers: HeaderMap,
     /// The headers that follow the body.
     pub trailers: Option<TrailingHeaders>,

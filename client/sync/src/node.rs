@@ -29,9 +29,7 @@ pub type DirectoryListing = BTreeMap<Name, NodeRef>;
 pub struct NodeFacts {
     /// As `st_mode`, with the type. A symlink has all permissions.
     pub mode: u32,
-    /// The owner.
     pub uid: u32,
-    /// The group.
     pub gid: u32,
     /// The modification time.
     pub mtime: FileTime,

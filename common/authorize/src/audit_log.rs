@@ -44,7 +44,7 @@ impl AuditLog {
         write_line(&json!({
             "event": event,
             "subject": subject,
-            "holder": peer.holder().to_string(),
+            "holder": peer.subject().to_string(),
             "peer": peer.address.to_string(),
             "program": peer.program,
             "uid": current_uid(),

@@ -126,11 +126,11 @@ impl RetentionWatch {
             RetentionDemand::Erases { dir, age_ms } => {
                 above(*dir).await?.permit_erasure(*age_ms)?
             }
-            RetentionDemand::Rewrites { holders } if holders.is_empty() => {
+            RetentionDemand::Rewrites { parents } if parents.is_empty() => {
                 return Err(unavailable_error("the file has just moved"));
             }
-            RetentionDemand::Rewrites { holders } => {
-                for dir in holders {
+            RetentionDemand::Rewrites { parents } => {
+                for dir in parents {
                     match above(*dir).await {
                         Err(CallError::Refused(Refusal::NotFound)) => {} // a former holder
                         found => found?.permit_erasure(0)?,

@@ -54,7 +54,7 @@ impl ClusterClient {
         Self::from_parts(rpc, registry, KeyFetching::Disabled)
     }
 
-    /// Creates a client that also fetches the keys of all block services. It needs a server's
+    /// Creates a client that also fetches the keys of all disks. It needs a server's
     /// credentials.
     pub fn with_keys(rpc: Client, registry: Vec<impl Into<HostAddress>>) -> Self {
         Self::from_parts(rpc, registry, KeyFetching::Enabled)

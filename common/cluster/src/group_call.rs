@@ -22,7 +22,6 @@ use crate::{Backoff, ClusterClient, Deadline, GroupError};
 
 /// A request to a Raft group.
 pub struct GroupCall {
-    /// The group.
     pub group: GroupId,
     /// The kind of the message.
     pub kind: MessageKind,

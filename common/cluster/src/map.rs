@@ -1,7 +1,7 @@
 //! The cached cluster map.
 //!
 //! A client refreshes the map in the background: after two seconds of use, after a connection
-//! error, and when it meets an unknown service. Requests do not wait for that, because most of an
+//! error, and when it meets an unknown disk. Requests do not wait for that, because most of an
 //! old map is still correct. Servers keep it at most a second old with
 //! [`ClusterClient::keep_fresh`].
 //!
@@ -16,8 +16,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use eggs_proto::registry::{GetMap, RegistryReply};
 use eggs_proto::{
-    BlockServiceId, BlockServiceInfo, ClusterMap, Epoch, GroupId, MapPart, MostFree,
-    NAMED_ENTRIES_MAX, ProcessRole, ServiceKey, ServiceState,
+    ClusterMap, DiskId, DiskInfo, DiskKey, DiskState, Epoch, GroupId, MapPart, MostFree,
+    NAMED_ENTRIES_MAX, ProcessRole,
 };
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -39,23 +39,22 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The cluster map at one epoch, with what servers need besides.
 #[derive(Clone, Debug, Default)]
 pub struct KnownCluster {
-    /// The map.
     pub map: Arc<ClusterMap>,
-    /// Keys of the block services; empty unless the client fetches them.
-    pub keys: Arc<BTreeMap<BlockServiceId, ServiceKey>>,
+    /// Keys of the disks; empty unless the client fetches them.
+    pub keys: Arc<BTreeMap<DiskId, DiskKey>>,
     /// Free space of the emptiest disks.
     pub most_free: MostFree,
 }
 
 impl KnownCluster {
-    /// The block services in `map` whose keys the view lacks.
-    fn missing_keys(&self, map: &ClusterMap) -> Vec<BlockServiceId> {
-        let services = map.services.iter().map(|info| info.service);
-        services.filter(|it| !self.keys.contains_key(it)).collect()
+    /// The disks in `map` whose keys the view lacks.
+    fn missing_keys(&self, map: &ClusterMap) -> Vec<DiskId> {
+        let disks = map.disks.iter().map(|info| info.disk_id);
+        disks.filter(|it| !self.keys.contains_key(it)).collect()
     }
 }
 
-/// Whether a client fetches the keys of block services. Only servers may.
+/// Whether a client fetches the keys of disks. Only servers may.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum KeyFetching {
     Enabled,
@@ -136,7 +135,7 @@ impl MapCache {
         });
     }
 
-    fn add_keys(&self, new: &[(BlockServiceId, ServiceKey)]) {
+    fn add_keys(&self, new: &[(DiskId, DiskKey)]) {
         self.current.rcu(|known| {
             let mut view = (**known).clone();
             Arc::make_mut(&mut view.keys).extend(new.iter().cloned());
@@ -155,7 +154,7 @@ impl ClusterClient {
         self.state.map.current.load().map.clone()
     }
 
-    /// Returns the cached cluster map with the keys of block services.
+    /// Returns the cached cluster map with the keys of disks.
     pub fn known_cluster(&self) -> Arc<KnownCluster> {
         self.state.map.current.load_full()
     }
@@ -213,7 +212,7 @@ impl ClusterClient {
 
     /// Shards and collectors choose disks by their free space.
     pub(crate) fn fill_interest(&self) -> FillInterest {
-        let role = self.rpc().credentials().holder().process_role();
+        let role = self.rpc().credentials().subject().process_role();
         if self.state.map.keys == KeyFetching::Enabled || role == Some(ProcessRole::Gc) {
             FillInterest::All
         } else {
@@ -251,15 +250,15 @@ impl ClusterClient {
         let nodes = map.nodes.iter().map(|info| info.node);
         let nodes = nodes.filter(|node| node.role() == ProcessRole::Gc);
         let mut nodes: Vec<_> = nodes.take(NAMED_ENTRIES_MAX).collect();
-        let is_in_doubt = |info: &&BlockServiceInfo| {
-            info.state != ServiceState::Active || map.time.ms_since(info.last_seen) >= SILENT_MS
+        let is_in_doubt = |info: &&DiskInfo| {
+            info.state != DiskState::Active || map.time.ms_since(info.last_seen) >= SILENT_MS
         };
-        let in_doubt = map.services.iter().filter(is_in_doubt);
-        let mut left: Vec<_> = in_doubt.map(|info| info.service).collect();
+        let in_doubt = map.disks.iter().filter(is_in_doubt);
+        let mut left: Vec<_> = in_doubt.map(|info| info.disk_id).collect();
         loop {
             let request = MapPart::Named {
                 nodes: std::mem::take(&mut nodes),
-                services: left.split_off(left.len().saturating_sub(NAMED_ENTRIES_MAX)),
+                disks: left.split_off(left.len().saturating_sub(NAMED_ENTRIES_MAX)),
             };
             map.add_part(self.ask_any_replica(request, timeout).await?);
             if left.is_empty() {
@@ -302,12 +301,12 @@ impl ClusterClient {
         };
         if cache.keys == KeyFetching::Enabled {
             let view = self.known_cluster();
-            // The keys come first, so that a shard never sees a new block service without its key.
+            // The keys come first, so that a shard never sees a new disk without its key.
             let missing = view.missing_keys(newer.as_ref().unwrap_or(&view.map));
             match self.fetch_keys(&missing, timeout).await {
                 Ok(keys) if keys.is_empty() => {}
                 Ok(keys) => cache.add_keys(&keys),
-                Err(error) => tracing::warn!(%error, "cannot fetch the keys of block services"),
+                Err(error) => tracing::warn!(%error, "cannot fetch the keys of disks"),
             }
         }
         if let Some(map) = newer {

@@ -9,7 +9,6 @@ use eggs_proto::{GroupId, NodeId};
 /// The move of a replica to another process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Move {
-    /// The group.
     pub group: GroupId,
     /// The process that has it.
     pub from: NodeId,

@@ -11,16 +11,15 @@ use eggs_proto::registry::{
     RegistryReply, TypedRequest,
 };
 use eggs_proto::{
-    BlockServiceId, CallResult, Checksum, ClusterMap, GroupId, MessageKind, NAMED_ENTRIES_MAX,
-    PAGE_DISKS_MAX, ProcessRole, ServiceKey, Time, decode, encode,
+    CallResult, Checksum, ClusterMap, DiskId, DiskKey, GroupId, MessageKind, NAMED_ENTRIES_MAX,
+    PAGE_DISKS_MAX, ProcessRole, Time, decode, encode,
 };
 use futures::future::join_all;
 use tokio::time::Instant;
 
-use crate::ReplicaChoice;
 use crate::confirmation::SteadyPeriod;
 use crate::map::FillInterest;
-use crate::{ClusterClient, Deadline, GroupCall, GroupError};
+use crate::{ClusterClient, Deadline, GroupCall, GroupError, ReplicaChoice};
 
 /// Time-out of one attempt.
 const ATTEMPT: Duration = Duration::from_millis(1500);
@@ -87,12 +86,12 @@ impl ClusterClient {
         mut map: ClusterMap,
         timeout: Duration,
     ) -> Result<ClusterMap, GroupError> {
-        let mut next = map.next_page(map.nodes.len(), map.services.len());
+        let mut next = map.next_page(map.nodes.len(), map.disks.len());
         while let Some(part) = next {
             let page = self.ask_any_replica(part, timeout).await?;
-            let (nodes, services) = (page.nodes.len(), page.services.len());
+            let (nodes, disks) = (page.nodes.len(), page.disks.len());
             map.add_part(page);
-            next = map.next_page(nodes, services);
+            next = map.next_page(nodes, disks);
         }
         Ok(map)
     }
@@ -118,15 +117,15 @@ impl ClusterClient {
             .await
     }
 
-    /// Fetches the keys of block services; for servers only. Unknown ones are left out.
+    /// Fetches the keys of disks; for servers only. Unknown ones are left out.
     pub async fn fetch_keys(
         &self,
-        services: &[BlockServiceId],
+        disks: &[DiskId],
         timeout: Duration,
-    ) -> Result<Vec<(BlockServiceId, ServiceKey)>, GroupError> {
+    ) -> Result<Vec<(DiskId, DiskKey)>, GroupError> {
         let mut keys = Vec::new();
-        for services in services.chunks(NAMED_ENTRIES_MAX).map(<[_]>::to_vec) {
-            let request = GetKeys { services };
+        for disks in disks.chunks(NAMED_ENTRIES_MAX).map(<[_]>::to_vec) {
+            let request = GetKeys { disks };
             keys.append(&mut self.call_registry(request, timeout).await?);
         }
         Ok(keys)
@@ -196,7 +195,7 @@ impl ClusterClient {
     pub async fn fetch_disks(&self, timeout: Duration) -> Result<Vec<DiskCondition>, GroupError> {
         let mut disks = Vec::<DiskCondition>::new();
         loop {
-            let after = disks.last().map(|disk| disk.latencies.service);
+            let after = disks.last().map(|disk| disk.latencies.disk_id);
             let request = ListDisks { after };
             let mut page: Vec<DiskCondition> = self.call_registry(request, timeout).await?;
             let is_last = page.len() < PAGE_DISKS_MAX;

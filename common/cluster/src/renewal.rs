@@ -28,7 +28,7 @@ const WHAT: &str = "the authority";
 impl ClusterClient {
     /// Checks in from time to time, as long as this client exists.
     pub fn keep_credentials(&self) {
-        let is_process = self.rpc().credentials().holder().process_role().is_some();
+        let is_process = self.rpc().credentials().subject().process_role().is_some();
         let period = if is_process {
             PROCESS_PERIOD
         } else {

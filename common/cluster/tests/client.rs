@@ -14,9 +14,8 @@ use eggs_proto::registry::{
 };
 use eggs_proto::upgrade::Admission;
 use eggs_proto::{
-    BlockServiceId, BlockServiceInfo, CallError, CallResult, ClusterMap, Epoch, FailureDomainId,
-    GroupId, MapPart, NodeId, PAGE_DISKS_MAX, ProcessRole, ServiceState, StorageClass, Time,
-    decode, encode,
+    CallError, CallResult, ClusterMap, DiskId, DiskInfo, DiskState, Epoch, FailureDomainId,
+    GroupId, MapPart, NodeId, PAGE_DISKS_MAX, ProcessRole, StorageClass, Time, decode, encode,
 };
 use eggs_rpc::{
     Answer, Bulk, Client, ClientLimits, Handler, Peer, Request, Server, ServerLimits, test_cluster,
@@ -63,8 +62,8 @@ impl Fake {
             Behaviour::Serve => {}
             Behaviour::ServePages(map) => {
                 return Ok(match request {
-                    RegistryRequest::GetMapPart(MapPart::After { node, service }) => {
-                        RegistryReply::MapChanges(map.page_after(*node, *service))
+                    RegistryRequest::GetMapPart(MapPart::After { node, disk_id }) => {
+                        RegistryReply::MapChanges(map.page_after(*node, *disk_id))
                     }
                     _ => RegistryReply::Map(map.first_page()),
                 });
@@ -180,12 +179,12 @@ async fn a_final_answer_is_given_at_once_and_silence_ends_by_the_deadline() {
 
 #[tokio::test]
 async fn a_map_of_several_pages_arrives_whole() {
-    let disk = |number| BlockServiceInfo {
-        service: BlockServiceId(number),
+    let disk = |number| DiskInfo {
+        disk_id: DiskId(number),
         node: NodeId::new(ProcessRole::Blocks, 0),
         domain: FailureDomainId(0),
         class: StorageClass::Hdd,
-        state: ServiceState::Active,
+        state: DiskState::Active,
         capacity_bytes: number,
         available_bytes: 0,
         used_bytes: 0,
@@ -194,7 +193,7 @@ async fn a_map_of_several_pages_arrives_whole() {
     };
     let whole = ClusterMap {
         epoch: Epoch(7),
-        services: (0..2 * PAGE_DISKS_MAX as u64 + 1).map(disk).collect(),
+        disks: (0..2 * PAGE_DISKS_MAX as u64 + 1).map(disk).collect(),
         ..ClusterMap::default()
     };
     let fake = Fake::new(Behaviour::ServePages(whole.clone()));
@@ -232,7 +231,7 @@ async fn the_map_follows_the_epoch_and_a_member_is_heard_of() {
         node: NodeId::new(ProcessRole::Cdc, 0),
         address: "127.0.0.1:1".into(),
         groups: Vec::new(),
-        services: Vec::new(),
+        disks: Vec::new(),
         devices: Vec::new(),
         http: None,
     };

@@ -19,9 +19,7 @@ pub enum HostError {
     /// The replicas do not start.
     #[error("start {node} in {}", .dir.display())]
     Replicas {
-        /// The process.
         node: NodeId,
-        /// Its directory.
         dir: PathBuf,
         /// The cause.
         source: StartError,
@@ -38,7 +36,6 @@ pub enum HostError {
         replace_remedy(*.node)
     )]
     NotNamed {
-        /// The process.
         node: NodeId,
         /// What it waited for.
         why: String,
@@ -48,12 +45,7 @@ pub enum HostError {
         "the store of {node} is missing in {}, and its votes with it. If its disk is not mounted, mount it and start this \
          server again. If the disk is lost, {}{}", .dir.display(), replace_remedy(*.node), sole_copy_remedy(*.node)
     )]
-    StoreMissing {
-        /// The process.
-        node: NodeId,
-        /// Its directory.
-        dir: PathBuf,
-    },
+    StoreMissing { node: NodeId, dir: PathBuf },
     /// The registry does not know a name that it has bound.
     #[error(
         "the registry does not know {0}, although it has bound this name. It belongs to another cluster (check --registry), \
@@ -68,7 +60,7 @@ pub enum HostError {
          empty registry: `eggsrun --dir DIR --force-new-registry`; without eggsrun, --force-new-registry instead of --join"
     )]
     NothingLeft(NodeId),
-    /// A recovery has founded the groups anew without this process.
+    /// A recovery has bootstrapped the groups anew without this process.
     #[error(
         "the cluster was recovered without {0} (`eggscli meta recover`), so its replicas are obsolete and it must not start \
          again. Move its directory away. If it is not replaced yet, {remedy}", remedy = replace_remedy(*.0)
@@ -86,7 +78,7 @@ pub(crate) fn replace_remedy(node: NodeId) -> String {
     )
 }
 
-/// The commands if no other process has a copy. Only the registry can be founded anew.
+/// The commands if no other process has a copy. Only the registry can be bootstrapped anew.
 fn sole_copy_remedy(node: NodeId) -> &'static str {
     if node.role() != ProcessRole::Registry {
         return "";

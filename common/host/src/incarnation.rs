@@ -30,23 +30,23 @@ impl ReplicaHost {
     }
 
     /// Records that the name belongs to this directory. `founders` are the new directories with
-    /// which this one founds the registry.
+    /// which this one bootstraps the registry.
     pub fn bind_name(&mut self, founders: Vec<u64>) -> Result<(), HostError> {
         self.incarnation.binding = NameBinding::Settled { founders };
         Ok(self.directory.store_incarnation(&self.incarnation)?)
     }
 
-    /// Gives an empty registry a founding that is newer than those of all earlier recoveries, which
-    /// the block servers remember.
+    /// Gives an empty registry a generation that is newer than those of all earlier recoveries,
+    /// which the block servers remember.
     pub fn begin_era(&self) -> Result<(), HostError> {
         let gate = self.recovery.gate();
-        let stored = gate.learn_founding(
+        let stored = gate.learn_generation(
             gate.record()
                 .newest
                 .after_total_loss(eggs_rpc::clock::wall()),
         );
         Ok(stored
-            .map_err(|error| io_error("store the founding in", &self.directory.path, error))?)
+            .map_err(|error| io_error("store the generation in", &self.directory.path, error))?)
     }
 
     /// Refuses a directory from before a restore, whose name a new one has got. Its replicas have

@@ -32,7 +32,7 @@ const FORMER_LABEL_FILE: &str = "label.json";
 pub enum NameBinding {
     /// Not known. No replica has started.
     New,
-    /// The name is bound, or the registry was founded together with these new directories.
+    /// The name is bound, or the registry was bootstrapped together with these new directories.
     Settled {
         /// Incarnations of the directories. Empty except in the registry.
         founders: Vec<u64>,
@@ -105,7 +105,6 @@ pub enum LabelError {
     Format {
         /// The directory.
         path: PathBuf,
-        /// The level.
         found: FeatureLevel,
     },
     /// The directory belongs to another process.

@@ -64,7 +64,7 @@ impl ReplicaHost {
         &mut self,
         plan: impl Fn(NodeId) -> NodePlan,
     ) -> Result<Arc<Node>, HostError> {
-        self.recovery.bind_founding();
+        self.recovery.bind_generation();
         self.recovery
             .greet_registry(&self.cluster, self.incarnation.node)
             .await?;
@@ -129,7 +129,7 @@ impl ReplicaHost {
         let stopped = stop.clone();
         tasks.spawn(async move {
             let findable = announce_address(&host.cluster, survivor.id(), own);
-            let both = futures::future::join(findable, host.recovery.follow_foundings(&survivor));
+            let both = futures::future::join(findable, host.recovery.follow_generations(&survivor));
             stopped.run_until_cancelled(both).await;
         });
         let member = Member {
@@ -137,7 +137,7 @@ impl ReplicaHost {
             address,
             // Membership is reported separately, when it changes.
             groups: Vec::new(),
-            services: Vec::new(),
+            disks: Vec::new(),
             location: self.location(),
             devices: Vec::new(),
             http,

@@ -16,8 +16,7 @@ use eggs_cluster::moves::Move;
 use eggs_cluster::{ClusterClient, GroupError, MoveProgress};
 use eggs_proto::registry::RetireNode;
 use eggs_proto::{GroupId, NodeId, Refusal};
-use futures::StreamExt as _;
-use futures::stream;
+use futures::{StreamExt as _, stream};
 
 /// Groups that are copied at the same time. The limit leaves bandwidth to clients.
 const CONCURRENT_GROUPS_MAX: usize = 4;

@@ -1,11 +1,11 @@
 //! The part of a process with replicas in a recovery (ADR 71).
 //!
 //! A recovery has two phases. First each survivor stores the plan. Then one of them hears of the
-//! plan's founding, which is the commit point: the founding spreads with each connection, and each
-//! survivor carries out its part. So an interrupted recovery has no effect, or completes.
+//! plan's generation, which is the commit point: the generation spreads with each connection, and
+//! each survivor carries out its part. So an interrupted recovery has no effect, or completes.
 //!
-//! **Invariant:** a replica founds its group anew only after its process has stored the new
-//! founding. From then on, no lost member can reach it.
+//! **Invariant:** a replica bootstraps its group anew only after its process has stored the new
+//! generation. From then on, no lost member can reach it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,13 +16,13 @@ use std::time::Duration;
 
 use eggs_cluster::ClusterClient;
 use eggs_durable::replace_file;
-use eggs_proto::founding::{Founding, FoundingPart, FoundingRule};
+use eggs_proto::generation::{ClusterGeneration, GenerationPart, GenerationRule};
 use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::recovery::{ProcessSurvey, RecoveryPlan, RecoveryStep};
 use eggs_proto::{CallError, CallResult, NodeId, decode, encode};
 use eggs_raft::Node;
 use eggs_raft::lost_store::STORE;
-use eggs_rpc::{FoundingGate, next_tick};
+use eggs_rpc::{GenerationGate, next_tick};
 use futures::future::join_all;
 use parking_lot::Mutex;
 
@@ -39,7 +39,7 @@ const LINGER: Duration = Duration::from_secs(2);
 
 /// Answers the requests of a recovery, and carries out its plan.
 pub struct RecoveryAgent {
-    gate: FoundingGate,
+    gate: GenerationGate,
     path: PathBuf,
     plan: Mutex<Option<RecoveryPlan>>,
     /// Addresses of processes that found the registry without a leader.
@@ -47,17 +47,18 @@ pub struct RecoveryAgent {
 }
 
 impl RecoveryAgent {
-    /// Reads the founding and the plan of a directory. Fails if the process was superseded.
+    /// Reads the generation and the plan of a directory. Fails if the process was superseded.
     pub fn open(
         directory: &DataDirectory,
         incarnation: &ProcessIncarnation,
     ) -> Result<Arc<Self>, HostError> {
         let failed =
-            |source| crate::label::io_error("read the founding of", &directory.path, source);
+            |source| crate::label::io_error("read the generation of", &directory.path, source);
         let path = directory.path.join(STORE).join(PLAN);
         // Without a readable plan the process counts as lost, which is safe.
         let plan = std::fs::read(&path).ok().and_then(|b| decode(&b).ok());
-        let gate = FoundingGate::in_directory(&directory.path, FoundingRule::Follows, replace_file);
+        let gate =
+            GenerationGate::in_directory(&directory.path, GenerationRule::Follows, replace_file);
         let agent = Self {
             gate: gate.map_err(failed)?,
             path,
@@ -65,29 +66,29 @@ impl RecoveryAgent {
             present: Mutex::default(),
         };
         if incarnation.binding != NameBinding::New {
-            agent.bind_founding();
+            agent.bind_generation();
         }
         agent.check_superseded(incarnation.node)?;
         Ok(Arc::new(agent))
     }
 
     /// The gate for all connections of the process.
-    pub const fn gate(&self) -> &FoundingGate {
+    pub const fn gate(&self) -> &GenerationGate {
         &self.gate
     }
 
-    /// Binds the process to its founding, because it has replicas from now on.
-    pub(crate) fn bind_founding(&self) {
+    /// Binds the process to its generation, because it has replicas from now on.
+    pub(crate) fn bind_generation(&self) {
         let plan = self.plan.lock();
-        let invited = plan.as_ref().map(|plan| plan.founding);
-        self.gate.set_rule(FoundingRule::Bound { invited });
+        let invited = plan.as_ref().map(|plan| plan.generation);
+        self.gate.set_rule(GenerationRule::Bound { invited });
     }
 
     /// Fails if the process is superseded.
     fn check_superseded(&self, node: NodeId) -> Result<(), HostError> {
         match self.gate.record().part {
-            FoundingPart::Member => Ok(()),
-            FoundingPart::Superseded => Err(HostError::Superseded(node)),
+            GenerationPart::Member => Ok(()),
+            GenerationPart::Superseded => Err(HostError::Superseded(node)),
         }
     }
 
@@ -128,7 +129,7 @@ impl RecoveryAgent {
                 return Ok(MetaReply::Survey(self.survey_process(node).await));
             }
             (RecoveryStep::Prepare(plan), Some(_)) => self.prepare_plan(plan),
-            (RecoveryStep::Finish(founding), Some(_)) => self.finish_plan(founding),
+            (RecoveryStep::Finish(generation), Some(_)) => self.finish_plan(generation),
         };
         stored.map_err(|error| CallError::Unavailable(error.to_string()))?;
         Ok(MetaReply::Done)
@@ -136,38 +137,41 @@ impl RecoveryAgent {
 
     async fn survey_process(&self, node: &Node) -> ProcessSurvey {
         let replicas = node.survey_replicas().await;
-        let founding = self.gate.record().newest;
+        let generation = self.gate.record().newest;
         let present = self.present.lock().clone().into_iter();
         ProcessSurvey {
             node: node.id(),
-            founding,
+            generation,
             replicas,
             heard: node.heard_peers(),
             present: present.map(|(node, at)| (node, at.to_string())).collect(),
-            unfinished: self.plan_of(founding),
+            unfinished: self.plan_of(generation),
         }
     }
 
-    fn plan_of(&self, founding: Founding) -> Option<RecoveryPlan> {
+    fn plan_of(&self, generation: ClusterGeneration) -> Option<RecoveryPlan> {
         let plan = self.plan.lock();
-        plan.clone().filter(|plan| plan.founding == founding)
+        plan.clone().filter(|plan| plan.generation == generation)
     }
 
     fn prepare_plan(&self, plan: RecoveryPlan) -> io::Result<()> {
         let mut known = self.plan.lock();
-        let invited = Some(plan.founding);
-        if plan.founding <= self.gate.record().newest {
+        let invited = Some(plan.generation);
+        if plan.generation <= self.gate.record().newest {
             return Err(io::Error::other("another recovery has begun meanwhile"));
         }
         replace_file(&self.path, &encode(&plan))?;
         *known = Some(plan);
-        self.gate.set_rule(FoundingRule::Bound { invited });
+        self.gate.set_rule(GenerationRule::Bound { invited });
         Ok(())
     }
 
-    fn finish_plan(&self, founding: Founding) -> io::Result<()> {
+    fn finish_plan(&self, generation: ClusterGeneration) -> io::Result<()> {
         let mut known = self.plan.lock();
-        if known.as_ref().is_some_and(|plan| plan.founding == founding) {
+        if known
+            .as_ref()
+            .is_some_and(|plan| plan.generation == generation)
+        {
             std::fs::remove_file(&self.path)?;
             *known = None;
         }
@@ -175,7 +179,7 @@ impl RecoveryAgent {
     }
 
     /// Carries out each plan that commits. Ends the process when it is superseded.
-    pub(crate) async fn follow_foundings(&self, node: &Node) {
+    pub(crate) async fn follow_generations(&self, node: &Node) {
         loop {
             let record = self.gate.record();
             if let Err(superseded) = self.check_superseded(node.id()) {
@@ -183,7 +187,7 @@ impl RecoveryAgent {
                 return node.report_fatal(&superseded.to_string());
             }
             if let Some(plan) = self.plan_of(record.newest)
-                && !refound_groups(node, &plan).await
+                && !rebootstrap_groups(node, &plan).await
             {
                 tokio::time::sleep(PERIOD).await;
                 continue;
@@ -193,14 +197,14 @@ impl RecoveryAgent {
     }
 }
 
-/// Founds the groups anew whose founder this process is. Returns true if all are done.
-async fn refound_groups(node: &Node, plan: &RecoveryPlan) -> bool {
+/// Bootstraps the groups anew whose founder this process is. Returns true if all are done.
+async fn rebootstrap_groups(node: &Node, plan: &RecoveryPlan) -> bool {
     let own = plan.groups.iter().filter(|new| new.founder == node.id());
-    let refounding = own.map(|new| async move {
-        let done = node.group(new.group)?.refound(new, plan.time).await;
+    let rebootstrapping = own.map(|new| async move {
+        let done = node.group(new.group)?.rebootstrap(new, plan.time).await;
         Some((new.group, done.err()?))
     });
-    let failure = join_all(refounding).await.into_iter().flatten().next();
+    let failure = join_all(rebootstrapping).await.into_iter().flatten().next();
     if let Some((group, error)) = &failure {
         tracing::warn!(%group, %error, "the recovery of a group failed; retrying");
     }

@@ -4,11 +4,10 @@
 //! the store is intact, and may be the best that is left. So the process keeps it until the
 //! registry has seen a live majority without it.
 
-use std::fs;
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 
 use eggs_cluster::{ClusterClient, GroupError};
 use eggs_durable::{ignore_missing, replace_file, sync_directory};

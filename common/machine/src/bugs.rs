@@ -85,7 +85,7 @@ declare_bugs! {
 AncestorsNotTraced,
 /// A refused command keeps its changes.
     RefusalLeavesTraces,
-    /// Block services lose their tombstones.
+    /// Disks lose their tombstones.
     TombstoneForgotten,
     /// Setting an extended attribute ignores whether it has to exist.
     XattrModeIgnored,
@@ -104,7 +104,7 @@ AncestorsNotTraced,
     /// An outage of the registry counts as silence of all processes.
     OutageCountsAsSilence,
     /// Two blocks of an extent may be on one disk.
-    ServiceTakenTwice,
+    DiskTakenTwice,
     /// Removing one of several names of a file destroys the file.
     LastNameTakesFile,
     /// Collecting one name of a file destroys the file, although other directories have names of

@@ -29,7 +29,6 @@ pub enum ScanDirection {
 /// A range of keys of one table: `from <= key < until`.
 #[derive(Clone, Copy, Debug)]
 pub struct Scan<'a> {
-    /// The table.
     pub table: Table,
     /// First key, included.
     pub from: &'a [u8],

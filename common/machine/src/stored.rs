@@ -13,7 +13,8 @@
 use std::cmp::Ordering;
 
 use eggs_proto::{Malformed, decode, encode_after};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use crate::Fault;
 

@@ -34,7 +34,7 @@ pub struct ApplyContext {
     /// The timestamp of this command, for people and for files. It is the date, made unique. It
     /// decreases when a wrong date is corrected.
     pub now: Time,
-    /// The date as the leader has read it, for certificates. Unlike `now`, it does not run ahead in
+    /// The date as the leader has read it, for capabilities. Unlike `now`, it does not run ahead in
     /// a group with more than one command per millisecond.
     pub date: Time,
     /// Steady time, for all deadlines and ages. No jump of a clock moves it.
@@ -109,10 +109,7 @@ pub type PutRow<'a> = dyn FnMut(Table, &[u8], &[u8]) + 'a;
 /// A row of a backup.
 #[derive(Clone, Copy, Debug)]
 pub struct RestoredRow<'a> {
-    /// Its table.
     pub table: Table,
-    /// Its key.
     pub key: &'a [u8],
-    /// Its value.
     pub value: &'a [u8],
 }

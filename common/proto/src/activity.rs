@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::BlockServiceId;
+use crate::DiskId;
 use crate::registry::Latency;
 
 /// Longest text in a description or in the name of a client, in bytes.
@@ -25,7 +25,7 @@ pub struct ProcessDescription {
     /// A random number that the process draws when it starts.
     pub run: u64,
     /// The hardware of its disks.
-    pub disks: Vec<(BlockServiceId, DiskDevice)>,
+    pub disks: Vec<(DiskId, DiskDevice)>,
 }
 
 /// The hardware of a disk. A text is empty if the host does not know it.

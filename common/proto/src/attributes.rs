@@ -40,7 +40,6 @@ impl SpecialKind {
 /// All attributes of an inode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attributes {
-    /// The inode.
     pub inode: InodeId,
     /// Size of a file in bytes; length of a symlink's target; number of entries of a directory;
     /// number of a device.
@@ -52,9 +51,7 @@ pub struct Attributes {
     /// Permission bits ([`MODE_MASK`]), kind of a special file ([`SPECIAL_MASK`]), and which ACLs
     /// the inode has ([`ACL_MASK`](crate::ACL_MASK)).
     pub mode: u32,
-    /// Owner.
     pub uid: u32,
-    /// Group.
     pub gid: u32,
     /// Last change of content.
     pub mtime: FileTime,
@@ -74,7 +71,6 @@ pub struct Attributes {
 /// Identifies the bytes of a file. A version only grows, so equal stamps mean equal bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ContentStamp {
-    /// The version.
     pub version: InodeId,
     /// Its size in bytes.
     pub size: u64,
@@ -103,7 +99,6 @@ impl Attributes {
 /// The file that a conditional change is meant for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpectedFile {
-    /// Its inode.
     pub inode: InodeId,
     /// Its bytes, if they matter. The shard of a name can check them only if it has the inode.
     pub content: Option<ContentStamp>,
@@ -123,9 +118,7 @@ impl From<InodeId> for ExpectedFile {
 pub struct NewAttributes {
     /// Permission bits.
     pub mode: u32,
-    /// Owner.
     pub uid: u32,
-    /// Group.
     pub gid: u32,
     /// Time of the content. `None` means the time of the change.
     pub mtime: Option<FileTime>,
@@ -141,9 +134,7 @@ pub struct NewAttributes {
 pub struct AttributeChange {
     /// Permission bits.
     pub mode: Option<u32>,
-    /// Owner.
     pub uid: Option<u32>,
-    /// Group.
     pub gid: Option<u32>,
     /// Content time.
     pub mtime: Option<NewTime>,

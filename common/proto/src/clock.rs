@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{CERTIFICATE_MS, CLOCK_SKEW_MS_MAX, FileTime, NodeId, Time};
+use crate::{CAPABILITY_MS, CLOCK_SKEW_MS_MAX, FileTime, NodeId, Time};
 
 /// Two clocks agree if they differ by at most this many milliseconds.
 pub const CLOCK_TOLERANCE_MS: u64 = 10_000;
@@ -139,15 +139,15 @@ impl KeptDate {
         ClockSkew::between(clocks.wall, self.agreed?.time_at(clocks.monotonic))
     }
 
-    /// The date by which a certificate that ends at `expiry` is valid, if there is one. A step of
-    /// the date does not invalidate the certificates that clients hold.
-    pub fn date_for_certificate(&self, expiry: Time, clocks: HostClocks) -> Option<Time> {
+    /// The date by which a capability that ends at `expiry` is valid, if there is one. A step of
+    /// the date does not invalidate the capabilities that clients hold.
+    pub fn date_for_capability(&self, expiry: Time, clocks: HostClocks) -> Option<Time> {
         let present = self.date(clocks).unwrap_or(clocks.wall);
         let mut dates = std::iter::once(present).chain(self.earlier_dates(clocks));
-        dates.find(|date| crate::is_certificate_valid(expiry, *date))
+        dates.find(|date| crate::is_capability_valid(expiry, *date))
     }
 
-    /// The earliest date by which a certificate may count. Tombstones expire by this date.
+    /// The earliest date by which a capability may count. Tombstones expire by this date.
     pub fn earliest_date(&self, clocks: HostClocks) -> Time {
         let present = self.date(clocks).unwrap_or(Time(0));
         self.earlier_dates(clocks).fold(present, Time::min)
@@ -160,9 +160,9 @@ impl KeptDate {
     }
 }
 
-/// Returns true while certificates from before a step can still be valid.
+/// Returns true while capabilities from before a step can still be valid.
 fn is_recent(step: RunningClock, monotonic: Duration) -> bool {
-    step.time_at(monotonic).ms_since(step.time) <= CERTIFICATE_MS + CLOCK_SKEW_MS_MAX
+    step.time_at(monotonic).ms_since(step.time) <= CAPABILITY_MS + CLOCK_SKEW_MS_MAX
 }
 
 /// The dates that a shard has stored while the cluster's date was ahead.
@@ -225,19 +225,19 @@ mod tests {
     }
 
     #[test]
-    fn certificates_and_tombstones_outlive_a_step_of_the_date() {
+    fn capabilities_and_tombstones_outlive_a_step_of_the_date() {
         let (mut kept, later) = (KeptDate::UNKNOWN, TODAY.plus_ms(2 * DAY_MS));
         assert_eq!(kept.earliest_date(clocks(later, 0)), Time(0));
         kept.adopt_date(TODAY, Duration::ZERO);
         assert!(kept.adopt_date(later, Duration::ZERO).is_some());
         let soon = clocks(later, 1000);
         for date in [TODAY, later] {
-            let expiry = date.plus_ms(CERTIFICATE_MS);
-            assert!(kept.date_for_certificate(expiry, soon).is_some());
+            let expiry = date.plus_ms(CAPABILITY_MS);
+            assert!(kept.date_for_capability(expiry, soon).is_some());
         }
-        assert_eq!(kept.date_for_certificate(TODAY.plus_ms(DAY_MS), soon), None);
+        assert_eq!(kept.date_for_capability(TODAY.plus_ms(DAY_MS), soon), None);
         assert_eq!(kept.earliest_date(soon), TODAY.plus_ms(1000));
-        let late = clocks(later.plus_ms(2 * CERTIFICATE_MS), 2 * CERTIFICATE_MS);
+        let late = clocks(later.plus_ms(2 * CAPABILITY_MS), 2 * CAPABILITY_MS);
         assert_eq!(kept.earliest_date(late), late.wall);
     }
 }

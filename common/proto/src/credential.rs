@@ -1,4 +1,4 @@
-//! What a certificate of the cluster's authority says, and which certificates a holder trusts
+//! What a certificate of the cluster's authority says, and which certificates a subject trusts
 //! (ADR 81). The keys and X.509 are in `eggs-rpc`.
 
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ const CLIENT_NAME_BYTES_MAX: usize = 64;
 
 /// The name and the role in a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CertificateHolder {
+pub enum CertificateSubject {
     /// The holder of the cluster secret.
     Operator,
     /// A server process, and its [successors](NodeId::successor).
@@ -32,15 +32,14 @@ pub enum CertificateHolder {
     /// The holder of a client secret, which opens all files. Its name is `client` or `client-…`.
     Client(String),
     /// A restricted client.
-    Identity(IdentityGrant),
+    Identity(IdentityClaims),
     /// A new host that may fetch some credentials once.
     Token(JoinToken),
 }
 
 /// An identity in its certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IdentityGrant {
-    /// The identity.
+pub struct IdentityClaims {
     pub identity: ClientIdentity,
     /// A name for each root, in the same order. Paths of the client begin with them if there are
     /// several.
@@ -56,8 +55,8 @@ pub struct JoinToken {
     pub names: Vec<String>,
 }
 
-impl CertificateHolder {
-    /// The role of a process; `None` for all other holders.
+impl CertificateSubject {
+    /// The role of a process; `None` for all other subjects.
     pub fn process_role(&self) -> Option<ProcessRole> {
         match self {
             Self::Process(node) => Some(node.role()),
@@ -65,15 +64,15 @@ impl CertificateHolder {
         }
     }
 
-    /// The identity of a restricted client; `None` for all other holders.
-    pub const fn identity(&self) -> Option<&IdentityGrant> {
+    /// The identity of a restricted client; `None` for all other subjects.
+    pub const fn identity(&self) -> Option<&IdentityClaims> {
         match self {
             Self::Identity(grant) => Some(grant),
             Self::Operator | Self::Process(_) | Self::Client(_) | Self::Token(_) => None,
         }
     }
 
-    /// The rights of the holder at the servers that it [may connect to](Self::may_connect_to).
+    /// The rights of the subject at the servers that it [may connect to](Self::may_connect_to).
     pub const fn peer_role(&self) -> PeerRole {
         match self {
             Self::Operator | Self::Process(_) => PeerRole::Server,
@@ -81,12 +80,12 @@ impl CertificateHolder {
         }
     }
 
-    /// Returns true if the credential of this holder contains the key of the authority.
+    /// Returns true if the credential of this subject contains the key of the authority.
     pub fn is_authority(&self) -> bool {
         *self == Self::Operator || self.process_role() == Some(ProcessRole::Registry)
     }
 
-    /// Returns true if the holder may act under the name of this process.
+    /// Returns true if the subject may act under the name of this process.
     pub fn is_process(&self, node: NodeId) -> bool {
         // Only processes with replicas have successors.
         *self == Self::Process(node)
@@ -117,7 +116,7 @@ impl CertificateHolder {
         }
     }
 
-    /// Returns true if a caller may entrust requests of this kind to the holder.
+    /// Returns true if a caller may entrust requests of this kind to the subject.
     pub fn may_answer(&self, kind: MessageKind) -> bool {
         use ProcessRole::{Blocks, Cdc, Registry, Shard};
         self.process_role().is_some_and(|role| match kind {
@@ -146,13 +145,13 @@ impl CertificateHolder {
         name.parse::<Self>().is_ok() || name.starts_with(&Self::name_of_identity(""))
     }
 
-    /// The name under which the registry lists the holder of an identity.
+    /// The name under which the registry lists the subject of an identity.
     pub fn name_of_identity(identity: &str) -> String {
         format!("identity:{identity}")
     }
 }
 
-impl fmt::Display for CertificateHolder {
+impl fmt::Display for CertificateSubject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Operator => f.write_str("operator"),
@@ -170,13 +169,13 @@ impl fmt::Display for CertificateHolder {
     "name a process, such as shuckle0, shard0, cdc0, blocks0 or gc0, or a client secret, such as \
      client or client-host7"
 )]
-pub struct BadHolderName;
+pub struct BadSubjectName;
 
-impl FromStr for CertificateHolder {
-    type Err = BadHolderName;
+impl FromStr for CertificateSubject {
+    type Err = BadSubjectName;
 
     /// Reads the name of a process or of a client secret. Each such name is a harmless file name.
-    fn from_str(text: &str) -> Result<Self, BadHolderName> {
+    fn from_str(text: &str) -> Result<Self, BadSubjectName> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
         let is_client = text == "client" || text.starts_with("client-");
         if is_client && text.len() <= CLIENT_NAME_BYTES_MAX && text.bytes().all(is_plain) {
@@ -184,7 +183,7 @@ impl FromStr for CertificateHolder {
         }
         let node = text.parse::<NodeId>().ok();
         let node = node.filter(|node| node.role() != ProcessRole::Client && node.index() < PLACES);
-        node.map(Self::Process).ok_or(BadHolderName)
+        node.map(Self::Process).ok_or(BadSubjectName)
     }
 }
 
@@ -203,7 +202,7 @@ pub struct CertificateSerial {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateClaims {
     /// Name and role.
-    pub holder: CertificateHolder,
+    pub subject: CertificateSubject,
     /// Its place among the certificates of this name.
     pub serial: CertificateSerial,
     /// The [fingerprint](TrustBundle::fingerprint) of the authority that has signed.
@@ -214,23 +213,23 @@ pub struct CertificateClaims {
 
 impl CertificateClaims {
     /// The claims of a new credential.
-    pub fn new(holder: CertificateHolder, trust: &TrustBundle, now: Time) -> Self {
-        let expires = match &holder {
+    pub fn new(subject: CertificateSubject, trust: &TrustBundle, now: Time) -> Self {
+        let expires = match &subject {
             // It could sign itself another certificate.
-            holder if holder.is_authority() => None,
-            CertificateHolder::Operator | CertificateHolder::Client(_) => None,
-            CertificateHolder::Process(_) => Some(now.plus_ms(PROCESS_LIFETIME_MS)),
-            CertificateHolder::Identity(grant) => Some(grant.identity.expires),
-            CertificateHolder::Token(_) => Some(now.plus_ms(TOKEN_LIFETIME_MS)),
+            subject if subject.is_authority() => None,
+            CertificateSubject::Operator | CertificateSubject::Client(_) => None,
+            CertificateSubject::Process(_) => Some(now.plus_ms(PROCESS_LIFETIME_MS)),
+            CertificateSubject::Identity(grant) => Some(grant.identity.expires),
+            CertificateSubject::Token(_) => Some(now.plus_ms(TOKEN_LIFETIME_MS)),
         };
-        let revoked = trust.revoked.get(&holder.to_string());
+        let revoked = trust.revoked.get(&subject.to_string());
         let serial = CertificateSerial {
             enrolled: revoked.map_or(now, |before| now.max(*before)),
             generation: trust.generation,
             renewals: 0,
         };
         Self {
-            holder,
+            subject,
             serial,
             authority: trust.fingerprint(),
             expires,
@@ -242,22 +241,23 @@ impl CertificateClaims {
         self.expires.is_some_and(|expires| now >= expires)
     }
 
-    /// Returns the expiry of the next certificate, if the holder may renew this one and half of its
-    /// lifetime is over. One that was signed while the date was far ahead is due, too.
+    /// Returns the expiry of the next certificate, if the subject may renew this one and half of
+    /// its lifetime is over. One that was signed while the date was far ahead is due, too.
     pub fn due_expiry(&self, now: Time) -> Option<Time> {
-        let lifetime_ms = match &self.holder {
-            CertificateHolder::Process(_) => PROCESS_LIFETIME_MS,
-            CertificateHolder::Identity(IdentityGrant { identity, .. }) => match identity.renewal {
+        let lifetime_ms = match &self.subject {
+            CertificateSubject::Process(_) => PROCESS_LIFETIME_MS,
+            CertificateSubject::Identity(IdentityClaims { identity, .. }) => match identity.renewal
+            {
                 // The serial number is the time at which it was issued.
                 RenewalRule::ByClient => identity.expires.ms_since(Time(identity.serial)),
                 RenewalRule::ByOperator => return None,
             },
-            CertificateHolder::Operator
-            | CertificateHolder::Client(_)
-            | CertificateHolder::Token(_) => return None,
+            CertificateSubject::Operator
+            | CertificateSubject::Client(_)
+            | CertificateSubject::Token(_) => return None,
         };
         let left_ms = self.expires?.ms_since(now);
-        let is_ahead = self.holder.process_role().is_some() && left_ms > 2 * lifetime_ms;
+        let is_ahead = self.subject.process_role().is_some() && left_ms > 2 * lifetime_ms;
         (left_ms <= lifetime_ms / 2 || is_ahead).then(|| now.plus_ms(lifetime_ms))
     }
 }
@@ -266,7 +266,7 @@ impl CertificateClaims {
 /// time are revoked. Identities have a list of their own, which only servers need.
 pub type Revocations = BTreeMap<String, Time>;
 
-/// Which certificates a holder accepts. Each credential contains a copy.
+/// Which certificates a subject accepts. Each credential contains a copy.
 ///
 /// **Invariant:** a copy only moves forward. So neither an outdated replica nor a restored backup
 /// of the registry brings back an authority or a revoked credential.
@@ -376,7 +376,10 @@ mod tests {
     #[test]
     fn only_processes_and_client_secrets_parse() {
         for good in ["shuckle0", "blocks12", "client", "client-a.b"] {
-            assert_eq!(good.parse::<CertificateHolder>().unwrap().to_string(), good);
+            assert_eq!(
+                good.parse::<CertificateSubject>().unwrap().to_string(),
+                good
+            );
         }
         for bad in [
             "",
@@ -386,7 +389,7 @@ mod tests {
             "shard1000001",
             "identity:a",
         ] {
-            assert_eq!(bad.parse::<CertificateHolder>(), Err(BadHolderName));
+            assert_eq!(bad.parse::<CertificateSubject>(), Err(BadSubjectName));
         }
     }
 }

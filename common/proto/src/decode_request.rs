@@ -9,8 +9,7 @@ use crate::block::BlockRequest;
 use crate::cdc::{CdcOperation, CdcRequest};
 use crate::meta::MetaRequest;
 use crate::registry::{RegistryCall, RegistryRequest};
-use crate::shard::Urgency;
-use crate::shard::{FilePlace, QueryRoute, ShardCall, ShardChange, ShardQuery};
+use crate::shard::{FilePlace, QueryRoute, ShardCall, ShardChange, ShardQuery, Urgency};
 use crate::{CallError, Refusal, RequestId, ShardId, decode};
 
 /// A message that asks for an answer.

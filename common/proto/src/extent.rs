@@ -15,8 +15,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BLOCK_BYTES_MAX, BlockId, BlockServiceId, Checksum, EXTENT_BYTES_MAX, PAGE_BYTES, STRIPES_MAX,
-    Scheme,
+    BLOCK_BYTES_MAX, BlockId, Checksum, DiskId, EXTENT_BYTES_MAX, PAGE_BYTES, STRIPES_MAX, Scheme,
 };
 
 /// Classes of disks. A policy chooses one by size.
@@ -51,7 +50,6 @@ pub struct ExtentLayout {
 /// The position of a byte in an extent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CellPosition {
-    /// The stripe.
     pub stripe: u32,
     /// The data block, `0..D`.
     pub block: u8,
@@ -153,20 +151,20 @@ impl BlockState {
 }
 
 impl ExtentBlock {
-    /// The service of the block. [`BlockServiceId::NOWHERE`] for a missing one.
-    pub fn location(&self) -> BlockServiceId {
+    /// The disk of the block. [`DiskId::NOWHERE`] for a missing one.
+    pub fn location(&self) -> DiskId {
         match self.state {
-            BlockState::Pending | BlockState::Stored | BlockState::Damaged => self.service,
-            BlockState::Missing => BlockServiceId::NOWHERE,
+            BlockState::Pending | BlockState::Stored | BlockState::Damaged => self.disk_id,
+            BlockState::Missing => DiskId::NOWHERE,
         }
     }
 
-    /// The service under which repair finds the block. [`BlockServiceId::NOWHERE`] for a missing or
+    /// The disk under which repair finds the block. [`DiskId::NOWHERE`] for a missing or
     /// damaged one.
-    pub fn repair_list(&self) -> BlockServiceId {
+    pub fn repair_list(&self) -> DiskId {
         match self.state {
-            BlockState::Pending | BlockState::Stored => self.service,
-            BlockState::Missing | BlockState::Damaged => BlockServiceId::NOWHERE,
+            BlockState::Pending | BlockState::Stored => self.disk_id,
+            BlockState::Missing | BlockState::Damaged => DiskId::NOWHERE,
         }
     }
 }
@@ -177,10 +175,9 @@ pub struct ExtentBlock {
     /// Its name.
     pub block: BlockId,
     /// Where it is.
-    pub service: BlockServiceId,
+    pub disk_id: DiskId,
     /// Checksum over all of it.
     pub checksum: Checksum,
-    /// Its state.
     pub state: BlockState,
 }
 

@@ -9,8 +9,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BlockServiceId, BlockServiceInfo, Checksum, ClusterMap, ExtentBlock, ExtentBody, ExtentLayout,
-    InodeId, ServiceState, StorageClass,
+    Checksum, ClusterMap, DiskId, DiskInfo, DiskState, ExtentBlock, ExtentBody, ExtentLayout,
+    InodeId, StorageClass,
 };
 
 /// Identifies the bytes of an extent's blocks. It stays the same when blocks move.
@@ -91,19 +91,19 @@ pub struct ContentPiece {
 /// Each `key` gives another order ([rendezvous hashing]), which a new disk hardly changes.
 ///
 /// [rendezvous hashing]: https://en.wikipedia.org/wiki/Rendezvous_hashing
-pub fn forward_disks(map: &ClusterMap, key: u64) -> Vec<BlockServiceId> {
-    let stays = |info: &&BlockServiceInfo| match info.state {
-        ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => true,
-        ServiceState::Stale | ServiceState::Decommissioned => false,
+pub fn forward_disks(map: &ClusterMap, key: u64) -> Vec<DiskId> {
+    let stays = |info: &&DiskInfo| match info.state {
+        DiskState::Active | DiskState::NoRead | DiskState::NoWrite => true,
+        DiskState::Stale | DiskState::Decommissioned => false,
     };
-    let mut disks: Vec<_> = map.services.iter().filter(stays).collect();
+    let mut disks: Vec<_> = map.disks.iter().filter(stays).collect();
     disks.sort_by_cached_key(|info| {
-        Checksum::of_block([key.to_le_bytes(), info.service.0.to_le_bytes()].as_flattened())
+        Checksum::of_block([key.to_le_bytes(), info.disk_id.0.to_le_bytes()].as_flattened())
     });
     let mut domains = std::collections::BTreeSet::new();
     let (first, others): (Vec<_>, Vec<_>) = disks
         .into_iter()
         .partition(|info| domains.insert(info.domain));
     let all = first.into_iter().chain(others);
-    all.map(|info| info.service).collect()
+    all.map(|info| info.disk_id).collect()
 }

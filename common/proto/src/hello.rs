@@ -10,10 +10,10 @@ use sha2::Sha256;
 use subtle::ConstantTimeEq as _;
 
 use crate::authority::PrivateKey;
-use crate::founding::Founding;
+use crate::generation::ClusterGeneration;
 use crate::{AdmissionVerdict, encode};
 
-/// What a connection may ask of shards, the coordinator and block services.
+/// What a connection may ask of shards, the coordinator and disks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum PeerRole {
     /// Reads and changes files.
@@ -31,8 +31,8 @@ pub struct Hello {
     pub version_max: u8,
     /// Name of the program, for the other end's log; at most 64 bytes are used.
     pub program: String,
-    /// The founding of a server process.
-    pub founding: Option<ToldFounding>,
+    /// The generation of a server process.
+    pub generation: Option<ToldGeneration>,
 }
 
 /// The answer of the accepting end.
@@ -42,8 +42,8 @@ pub struct Welcome {
     pub version: u8,
     /// Whether the connection is open.
     pub verdict: AdmissionVerdict,
-    /// The founding of the accepting end, if the other end has sent its own.
-    pub founding: Option<ToldFounding>,
+    /// The generation of the accepting end, if the other end has sent its own.
+    pub generation: Option<ToldGeneration>,
     /// How all further frames travel.
     pub protection: WireProtection,
 }
@@ -58,27 +58,27 @@ pub enum WireProtection {
     Clear,
 }
 
-/// A founding, as one server sends it to another.
+/// A generation, as one server sends it to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ToldFounding {
+pub struct ToldGeneration {
     /// The newest that the sender knows.
-    pub founding: Founding,
-    /// The authority adds it, and block servers pass it on. A newer founding ends metadata servers,
-    /// so they do not take a block server's word for it.
-    pub seal: Option<FoundingSeal>,
+    pub generation: ClusterGeneration,
+    /// The authority adds it, and block servers pass it on. A newer generation ends metadata
+    /// servers, so they do not take a block server's word for it.
+    pub seal: Option<GenerationSeal>,
 }
 
-/// HMAC-SHA256 of a founding under the key of the authority.
+/// HMAC-SHA256 of a generation under the key of the authority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FoundingSeal(pub [u8; 32]);
+pub struct GenerationSeal(pub [u8; 32]);
 
-impl FoundingSeal {
-    /// Seals a founding.
-    pub fn new(authority_key: &PrivateKey, founding: Founding) -> Self {
+impl GenerationSeal {
+    /// Seals a generation.
+    pub fn new(authority_key: &PrivateKey, generation: ClusterGeneration) -> Self {
         let mac = Hmac::<Sha256>::new_from_slice(&authority_key.0);
         let mac = mac.expect("HMAC takes a key of any length");
         Self(
-            mac.chain_update(encode(&("eggsfs founding", founding)))
+            mac.chain_update(encode(&("eggsfs generation", generation)))
                 .finalize()
                 .into_bytes()
                 .into(),

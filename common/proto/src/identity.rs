@@ -30,7 +30,6 @@ pub enum AccessRight {
 /// A directory that an identity may use, with everything below it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdentityRoot {
-    /// The directory.
     pub dir: InodeId,
     /// What the identity may do there.
     pub right: AccessRight,
@@ -151,10 +150,10 @@ pub enum AdmissionVerdict {
     /// An operator has revoked the credential.
     #[error("the credential was revoked")]
     Revoked,
-    /// The server does not know yet which identities are revoked, or has another founding.
+    /// The server does not know yet which identities are revoked, or has another generation.
     #[error("the server is not ready")]
     NotReady,
-    /// The server has no service for this role.
+    /// The server has no disk for this role.
     #[error("the server does not serve this role")]
     Unsupported,
 }
@@ -164,7 +163,6 @@ pub enum AdmissionVerdict {
 pub struct AccessDenial {
     /// The name of the identity.
     pub identity: String,
-    /// Why.
     pub problem: AccessProblem,
     /// The directory or file; `None` if the request names none.
     pub inode: Option<InodeId>,

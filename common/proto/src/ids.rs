@@ -177,15 +177,15 @@ impl fmt::Display for NodeId {
 
 /// One disk: a directory in which one `eggsblocks` keeps blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct BlockServiceId(pub u64);
+pub struct DiskId(pub u64);
 
-impl BlockServiceId {
-    /// Stands for no service. The index from services to files has the files with missing blocks
+impl DiskId {
+    /// Stands for no disk. The index from disks to files has the files with missing blocks
     /// under it.
     pub const NOWHERE: Self = Self(0);
 }
 
-impl fmt::Display for BlockServiceId {
+impl fmt::Display for DiskId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:016x}", self.0)
     }
@@ -202,7 +202,7 @@ impl fmt::Display for FailureDomainId {
     }
 }
 
-/// The part of an extent that one block service stores. The low byte is the shard that named it,
+/// The part of an extent that one disk stores. The low byte is the shard that named it,
 /// and the rest a counter of this shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct BlockId(pub u64);

@@ -64,7 +64,6 @@ impl FromStr for PieceId {
 /// A row of a group's state.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct StateKey {
-    /// Its table.
     pub table: u8,
     /// Its key, without the group.
     #[serde(with = "serde_bytes")]
@@ -74,7 +73,6 @@ pub struct StateKey {
 /// Digest of one table of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableDigest {
-    /// The table.
     pub table: u8,
     /// Number of rows.
     pub rows: u64,

@@ -25,7 +25,7 @@ macro_rules! kinds {
 kinds! {
     ShardQuery:
     Lookup Stat List ReadLink Extents Directory Versions VisitTransients VisitDirectories VisitFiles
-    VisitGarbage FilesOnService Usage Walk GetXattr ListXattrs Fsck Tree
+    VisitGarbage FilesOnDisk Usage Walk GetXattr ListXattrs Fsck Tree
     FsckTrees TestLock Owners ListSorted VisitVersionDirectories Catalog VisitCatalogs VisitSnapshots
     DescribeFrozen ListFrozen HeldSpace
     Subdirectories ListImages HoldingFiles
@@ -38,7 +38,7 @@ kinds! {
 
 kinds! {
     MetaRequest:
-    Replicas Transfer Change Standing Hold Pin Piece Unpin Restore Digest DigestOf Space
+    Replicas Transfer Change Standing Barrier Pin Piece Unpin Restore Digest DigestOf Space
     Recovery Capture Refresh
 }
 

@@ -15,7 +15,7 @@ mod variants;
 mod acl;
 pub mod activity;
 mod attributes;
-mod certificate;
+mod capability;
 mod checksum;
 pub mod clock;
 pub mod conversion;
@@ -24,8 +24,8 @@ pub mod damage;
 mod decode_request;
 mod extent;
 pub mod forward;
-pub mod founding;
 mod frame;
+pub mod generation;
 mod growth;
 pub mod hello;
 pub mod hex;
@@ -63,8 +63,8 @@ pub use attributes::{
     AttributeChange, Attributes, ContentStamp, ExpectedFile, MODE_MASK, NewAttributes, NewTime,
     SPECIAL_MASK, SpecialKind,
 };
-pub use certificate::{
-    BlockFacts, MacTag, ServiceKey, Statement, WritePermission, is_certificate_valid,
+pub use capability::{
+    BlockFacts, DiskKey, MacTag, Statement, WritePermission, is_capability_valid,
 };
 pub use checksum::{BlockSum, Checksum};
 pub use decode_request::{RequestMessage, decode_request};
@@ -85,7 +85,7 @@ pub use ids::*;
 pub use inode::{InodeId, InodeKind, NotAnInodeId};
 pub use level::{Feature, FeatureLevel, LEVELS, LevelChange, LevelRange};
 pub use limits::*;
-pub use map::{BlockServiceInfo, ClusterMap, GroupInfo, NodeInfo, ServiceState};
+pub use map::{ClusterMap, DiskInfo, DiskState, GroupInfo, NodeInfo};
 pub use map_changes::MapChanges;
 pub use map_parts::{MapPart, NAMED_ENTRIES_MAX, PAGE_DISKS_MAX, PAGE_NODES_MAX};
 pub use messages::{

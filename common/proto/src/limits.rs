@@ -8,7 +8,7 @@ pub const SYMLINK_BYTES_MAX: usize = 4095;
 pub const PAGE_BYTES: usize = 4096;
 /// Largest block, in bytes.
 pub const BLOCK_BYTES_MAX: u64 = 100 << 20;
-/// Free space that a block service must have besides a block that is placed on it, in bytes: others
+/// Free space that a disk must have besides a block that is placed on it, in bytes: others
 /// are choosing it at the same time.
 pub const PLACEMENT_SLACK_BYTES: u64 = 64 << 20;
 /// Largest extent, in bytes: as many data blocks as a scheme may have.
@@ -39,18 +39,19 @@ pub const DRAFT_MS: u64 = 15_000;
 pub const DRAFT_RENEW_MS: u64 = 3_000;
 /// Most drafts of one directory or file.
 pub const DRAFTS_MAX: usize = 65_536;
-/// How long other clients wait for the holder of a loan after its last batch, in milliseconds.
-pub const LOAN_MS: u64 = 8_000;
-/// Most changes in one batch of a loan.
-pub const LOAN_CHANGES_MAX: usize = 64;
+/// How long other clients wait for the holder of a delegation after its last batch, in
+/// milliseconds.
+pub const DELEGATION_MS: u64 = 8_000;
+/// Most changes in one batch of a delegation.
+pub const DELEGATION_CHANGES_MAX: usize = 64;
 /// Most leases of one request.
 pub const LEASES_MAX: usize = 32;
-/// Most directories of one loan.
-pub const LOAN_DIRECTORIES_MAX: usize = 1024;
+/// Most directories of one delegation.
+pub const DELEGATION_DIRECTORIES_MAX: usize = 1024;
 /// The longest wait of a deferred change for a log entry that it can share.
 pub const DEFERRAL_MS: u64 = 20;
-/// Most extents that one request grants.
-pub const GRANT_EXTENTS_MAX: u8 = 32;
+/// Most extents that one request preallocates.
+pub const PREALLOCATION_EXTENTS_MAX: u8 = 32;
 /// Most blocks that one request writes.
 pub const WRITE_BLOCKS_MAX: usize = 64;
 /// How long a request waits for the owner of a draft, in milliseconds.
@@ -61,15 +62,15 @@ pub const RECALL_POLL_MS: u64 = 1_000;
 pub const LEASE_MS: u64 = 100;
 /// The duration of a lease that the leader can recall. A dead holder delays a change by this time.
 pub const LONG_LEASE_MS: u64 = 5_000;
-/// The largest block that a client may write under a grant, in bytes.
-pub const GRANTED_BLOCK_BYTES_MAX: u64 = 1 << 20;
+/// The largest block that a client may write under a preallocation, in bytes.
+pub const PREALLOCATED_BLOCK_BYTES_MAX: u64 = 1 << 20;
 /// Longest time a request may ask for, in milliseconds.
 pub const DEADLINE_MS_MAX: u32 = 120_000;
 /// A transient file that nobody changes is destroyed after this time, in milliseconds.
 pub const TRANSIENT_MS: u64 = 10 * 60 * 1000;
-/// How long a write certificate is good for, in milliseconds.
-pub const CERTIFICATE_MS: u64 = 5 * 60 * 1000;
-/// How far a block service's clock may differ from a shard's, in milliseconds.
+/// How long a write capability is good for, in milliseconds.
+pub const CAPABILITY_MS: u64 = 5 * 60 * 1000;
+/// How far a disk's clock may differ from a shard's, in milliseconds.
 pub const CLOCK_SKEW_MS_MAX: u64 = 60 * 1000;
 /// How long a group remembers a reply, in milliseconds of steady time.
 pub const REPLY_MS: u64 = 10 * 60 * 1000;
@@ -86,7 +87,7 @@ pub const LOCATE_BLOCKS_MAX: usize = 16;
 pub const DESCRIBE_BLOCKS_MAX: usize = 64;
 /// Most blocks in one page of a disk's listing. Each page reads all names of the disk.
 pub const LIST_BLOCKS_MAX: u32 = 1 << 18;
-/// Most services named in an exclusion list.
+/// Most disks named in an exclusion list.
 pub const EXCLUDE_MAX: usize = 256;
 /// Most extents certified in one request.
 pub const CERTIFY_EXTENTS_MAX: usize = 16;
@@ -145,7 +146,7 @@ pub const TRACE_BYTES_MAX: usize = TRACE_STEPS_MAX * (2 * TRACE_TEXT_BYTES_MAX +
 
 const _: () = assert!(NAME_BYTES_MAX <= u8::MAX as usize);
 const _: () = assert!(BLOCK_BYTES_MAX <= PAYLOAD_BYTES_MAX as u64);
-const _: () = assert!(CERTIFICATE_MS + CLOCK_SKEW_MS_MAX < TRANSIENT_MS);
+const _: () = assert!(CAPABILITY_MS + CLOCK_SKEW_MS_MAX < TRANSIENT_MS);
 const _: () = assert!(2 * LOCK_RENEW_MS + CLOCK_SKEW_MS_MAX < LOCK_LEASE_MS);
 const _: () = assert!(XATTRS_MAX * (XATTR_NAME_BYTES_MAX + 1) <= 64 << 10);
 const _: () = assert!(XATTRS_BYTES_MAX < BODY_BYTES_MAX as usize);

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{BlockServiceId, Epoch, NodeId, ShardId};
+use crate::{DiskId, Epoch, NodeId, ShardId};
 
 /// Names one directory of one running kernel. A restart of the process keeps it. A copy of the
 /// directory, another host or a reboot changes it.
@@ -27,7 +27,6 @@ pub struct DiskMark {
 /// A process asks to act under its name, and to serve its disks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LocationClaim {
-    /// The process.
     pub node: NodeId,
     /// Its directory.
     pub location: LocationId,
@@ -42,13 +41,11 @@ pub struct LocationClaim {
 /// A process asks to serve a disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskClaim {
-    /// The disk.
-    pub service: BlockServiceId,
+    pub disk_id: DiskId,
     /// Its key, which proves that the process has the disk.
-    pub key: crate::ServiceKey,
+    pub key: crate::DiskKey,
     /// Its directory.
     pub location: LocationId,
-    /// Its mark.
     pub mark: DiskMark,
     /// The registry has refused the disk as a copy. The process only says that it is still there.
     pub was_refused: bool,
@@ -62,13 +59,12 @@ pub enum LocationVerdict {
     /// Another location has the name, and the registry cannot tell yet whether that one lives.
     Waits,
     /// Another location has the name, and lives.
-    Copy(NameHolder),
+    Copy(NameOwner),
 }
 
 /// The process that has a name or a disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NameHolder {
-    /// The process.
+pub struct NameOwner {
     pub node: NodeId,
     /// Where it serves, `host:port`.
     pub address: String,
@@ -99,8 +95,7 @@ pub const REVIEWS_MAX: usize = 1024;
 /// The collectors have to look at every extent with a block on a disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskReview {
-    /// The disk.
-    pub service: BlockServiceId,
+    pub disk_id: DiskId,
     /// The epoch of the map when the review began. A further cause begins it anew.
     pub began: Epoch,
     /// The disk has changed its failure domain, so extents may have two blocks in that one.
@@ -114,10 +109,8 @@ pub struct DiskReview {
 /// A collector has found all extents of some shards in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReviewProgress {
-    /// The disk.
-    pub service: BlockServiceId,
+    pub disk_id: DiskId,
     /// When its review began.
     pub began: Epoch,
-    /// The shards.
     pub shards: Vec<ShardId>,
 }

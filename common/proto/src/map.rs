@@ -2,9 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    BlockServiceId, Epoch, FailureDomainId, FeatureLevel, NodeId, Quota, StorageClass, Time,
-};
+use crate::{DiskId, Epoch, FailureDomainId, FeatureLevel, NodeId, Quota, StorageClass, Time};
 
 /// One server process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,10 +17,10 @@ pub struct NodeInfo {
     pub started: Time,
 }
 
-/// State of a block service.
+/// State of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ServiceState {
+pub enum DiskState {
     /// Available for reads and writes.
     Active,
     /// Must not be read.
@@ -35,7 +33,7 @@ pub enum ServiceState {
     Decommissioned,
 }
 
-impl ServiceState {
+impl DiskState {
     /// Whether it accepts new blocks.
     pub const fn takes_writes(self) -> bool {
         match self {
@@ -55,17 +53,15 @@ impl ServiceState {
 
 /// One disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BlockServiceInfo {
+pub struct DiskInfo {
     /// Its name.
-    pub service: BlockServiceId,
+    pub disk_id: DiskId,
     /// The process that serves it.
     pub node: NodeId,
     /// Its failure domain.
     pub domain: FailureDomainId,
-    /// Its class.
     pub class: StorageClass,
-    /// Its state.
-    pub state: ServiceState,
+    pub state: DiskState,
     /// Capacity in bytes.
     pub capacity_bytes: u64,
     /// Free space in bytes, without the reserve.
@@ -78,7 +74,7 @@ pub struct BlockServiceInfo {
     pub last_seen: Time,
 }
 
-impl BlockServiceInfo {
+impl DiskInfo {
     /// Returns true if a shard may place a block of this size on the disk.
     pub const fn has_room_for(&self, block_bytes: u64) -> bool {
         let space = block_bytes.saturating_add(crate::PLACEMENT_SLACK_BYTES);
@@ -104,8 +100,8 @@ pub struct ClusterMap {
     pub time: Time,
     /// Server processes, in order of their ids.
     pub nodes: Vec<NodeInfo>,
-    /// Block services, in order of their ids.
-    pub services: Vec<BlockServiceInfo>,
+    /// Disks, in order of their ids.
+    pub disks: Vec<DiskInfo>,
     /// The 256 shards in order, then the CDC and the registry, as [`crate::GroupId`] numbers them;
     /// a group has no replicas until one has registered.
     pub groups: Vec<GroupInfo>,
@@ -123,22 +119,21 @@ impl ClusterMap {
     pub fn current_nodes(&self) -> impl Iterator<Item = &NodeInfo> + Clone {
         const SILENT_MS: u64 = 8000;
         let mut is_drained = std::collections::BTreeMap::new();
-        for disk in &self.services {
-            *is_drained.entry(disk.node).or_insert(true) &=
-                disk.state == ServiceState::Decommissioned;
+        for disk in &self.disks {
+            *is_drained.entry(disk.node).or_insert(true) &= disk.state == DiskState::Decommissioned;
         }
         self.nodes.iter().filter(move |it| {
             is_drained.get(&it.node) != Some(&true) || self.time.ms_since(it.last_seen) < SILENT_MS
         })
     }
 
-    /// The entry of a block service.
-    pub fn service(&self, id: BlockServiceId) -> Option<&BlockServiceInfo> {
+    /// The entry of a disk.
+    pub fn disk(&self, id: DiskId) -> Option<&DiskInfo> {
         let at = self
-            .services
-            .binary_search_by_key(&id, |info| info.service)
+            .disks
+            .binary_search_by_key(&id, |info| info.disk_id)
             .ok()?;
-        self.services.get(at)
+        self.disks.get(at)
     }
 
     /// The entry of a process.

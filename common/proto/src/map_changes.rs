@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BlockServiceInfo, ClusterMap, Epoch, FeatureLevel, GroupId, GroupInfo, NodeId, NodeInfo, Quota,
-    ServiceState, Time,
+    ClusterMap, DiskInfo, DiskState, Epoch, FeatureLevel, GroupId, GroupInfo, NodeId, NodeInfo,
+    Quota, Time,
 };
 
 /// The current values of all entries that have changed since the epochs of a request.
@@ -21,7 +21,7 @@ pub struct MapChanges {
     /// Processes that have left the map.
     pub retired: Vec<NodeId>,
     /// New and changed disks. A disk never leaves the map.
-    pub services: Vec<BlockServiceInfo>,
+    pub disks: Vec<DiskInfo>,
     /// Groups with other replicas or another leader.
     pub groups: Vec<(GroupId, GroupInfo)>,
     /// All quotas, if one has changed.
@@ -49,14 +49,14 @@ impl ClusterMap {
         for info in &mut self.nodes {
             info.last_seen = moved(info.last_seen);
         }
-        for info in &mut self.services {
-            if info.state != ServiceState::Stale {
+        for info in &mut self.disks {
+            if info.state != DiskState::Stale {
                 info.last_seen = moved(info.last_seen);
             }
         }
         self.nodes.retain(|it| !changes.retired.contains(&it.node));
         merge_sorted(&mut self.nodes, changes.nodes, |info| info.node);
-        merge_sorted(&mut self.services, changes.services, |info| info.service);
+        merge_sorted(&mut self.disks, changes.disks, |info| info.disk_id);
         for (group, info) in changes.groups {
             if let Some(known) = self.groups.get_mut(usize::from(group.0)) {
                 *known = info;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{BODY_BYTES_MAX, BlockServiceId, ClusterMap, MapChanges, NodeId, QUOTAS_MAX};
+use crate::{BODY_BYTES_MAX, ClusterMap, DiskId, MapChanges, NodeId, QUOTAS_MAX};
 
 /// Most processes in a page. The kernel client refuses a full page (`kmod/codec/messages.h`).
 pub const PAGE_NODES_MAX: usize = 20_000;
@@ -25,14 +25,13 @@ pub enum MapPart {
         /// Its last process.
         node: Option<NodeId>,
         /// Its last disk.
-        service: Option<BlockServiceId>,
+        disk_id: Option<DiskId>,
     },
     /// These entries, with their current silence. Each list has at most [`NAMED_ENTRIES_MAX`].
     Named {
         /// Processes.
         nodes: Vec<NodeId>,
-        /// Disks.
-        services: Vec<BlockServiceId>,
+        disks: Vec<DiskId>,
     },
 }
 
@@ -42,7 +41,7 @@ impl ClusterMap {
         let page = self.page_after(None, None);
         Self {
             nodes: page.nodes,
-            services: page.services,
+            disks: page.disks,
             groups: self.groups.clone(),
             quotas: self.quotas.clone(),
             ..*self
@@ -50,25 +49,25 @@ impl ClusterMap {
     }
 
     /// The processes and disks that follow these, as many as fit into a page.
-    pub fn page_after(&self, node: Option<NodeId>, service: Option<BlockServiceId>) -> MapChanges {
+    pub fn page_after(&self, node: Option<NodeId>, disk_id: Option<DiskId>) -> MapChanges {
         let nodes = &self.nodes[self.nodes.partition_point(|it| Some(it.node) <= node)..];
-        let known = (self.services).partition_point(|it| Some(it.service) <= service);
-        let services = self.services[known..].iter().take(PAGE_DISKS_MAX);
+        let known = (self.disks).partition_point(|it| Some(it.disk_id) <= disk_id);
+        let disks = self.disks[known..].iter().take(PAGE_DISKS_MAX);
         MapChanges {
             epoch: self.epoch,
             time: self.time,
             nodes: nodes.iter().take(PAGE_NODES_MAX).cloned().collect(),
-            services: services.cloned().collect(),
+            disks: disks.cloned().collect(),
             level: self.level,
             ..MapChanges::default()
         }
     }
 
     /// The request for the next page, if the last one was full. It had so many processes and disks.
-    pub fn next_page(&self, nodes: usize, services: usize) -> Option<MapPart> {
-        (nodes >= PAGE_NODES_MAX || services >= PAGE_DISKS_MAX).then(|| MapPart::After {
+    pub fn next_page(&self, nodes: usize, disks: usize) -> Option<MapPart> {
+        (nodes >= PAGE_NODES_MAX || disks >= PAGE_DISKS_MAX).then(|| MapPart::After {
             node: self.nodes.last().map(|info| info.node),
-            service: self.services.last().map(|info| info.service),
+            disk_id: self.disks.last().map(|info| info.disk_id),
         })
     }
 

@@ -14,7 +14,7 @@ impl MostFree {
     /// Computes it for a map.
     pub fn from_map(map: &ClusterMap) -> Self {
         let mut most = Self::default();
-        for info in map.services.iter().filter(|info| info.state.takes_writes()) {
+        for info in map.disks.iter().filter(|info| info.state.takes_writes()) {
             let of_class = match info.class {
                 StorageClass::Hdd => &mut most.hdd,
                 StorageClass::Flash => &mut most.flash,
@@ -36,13 +36,12 @@ impl MostFree {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{BlockServiceId, BlockServiceInfo, FailureDomainId, NodeId, ProcessRole};
-    use crate::{ServiceState, Time};
+    use crate::{DiskId, DiskInfo, DiskState, FailureDomainId, NodeId, ProcessRole, Time};
 
     #[test]
     fn only_disks_that_take_writes_count_and_each_class_for_itself() {
-        let disk = |id, class, state, available_bytes| BlockServiceInfo {
-            service: BlockServiceId(id),
+        let disk = |id, class, state, available_bytes| DiskInfo {
+            disk_id: DiskId(id),
             node: NodeId::new(ProcessRole::Blocks, 0),
             domain: FailureDomainId(0),
             class,
@@ -55,11 +54,11 @@ mod tests {
         };
         let (hdd, flash) = (StorageClass::Hdd, StorageClass::Flash);
         let map = ClusterMap {
-            services: vec![
-                disk(1, hdd, ServiceState::Active, 5),
-                disk(2, hdd, ServiceState::Active, 7),
-                disk(3, hdd, ServiceState::NoWrite, 9),
-                disk(4, flash, ServiceState::Active, 3),
+            disks: vec![
+                disk(1, hdd, DiskState::Active, 5),
+                disk(2, hdd, DiskState::Active, 7),
+                disk(3, hdd, DiskState::NoWrite, 9),
+                disk(4, flash, DiskState::Active, 3),
             ],
             ..ClusterMap::default()
         };

@@ -26,9 +26,7 @@ pub enum DirectoryUse {
 /// Owner, group and mode of an inode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ownership {
-    /// The owner.
     pub uid: u32,
-    /// The group.
     pub gid: u32,
     /// The permission bits.
     pub mode: u32,

@@ -50,7 +50,6 @@ impl RetentionPolicy {
 pub struct ExtentRow {
     /// Largest extent of this row, in bytes.
     pub extent_bytes_max: u64,
-    /// Its scheme.
     pub scheme: Scheme,
 }
 
@@ -122,7 +121,8 @@ pub enum EditPolicy {
 pub enum DurabilityPolicy {
     /// Before `close`, `unlink` or `rename` returns.
     Close,
-    /// A moment later, and before `fsync` returns. A mount borrows the directory for that (ADR 85).
+    /// A moment later, and before `fsync` returns. A mount acquires the directory for that (ADR
+    /// 85).
     Fsync,
 }
 
@@ -271,9 +271,7 @@ pub struct PolicySet {
 /// How to store an extent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExtentPlan {
-    /// The scheme.
     pub scheme: Scheme,
-    /// The class.
     pub class: StorageClass,
     /// Data bytes of a stripe.
     pub stripe_bytes: u32,

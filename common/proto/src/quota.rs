@@ -38,7 +38,6 @@ pub struct QuotaLimits {
 /// A directory with a quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quota {
-    /// The directory.
     pub dir: InodeId,
     /// The limits of everything below it.
     pub limits: QuotaLimits,
@@ -47,7 +46,6 @@ pub struct Quota {
 /// A quota with its current use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotaUse {
-    /// The quota.
     pub quota: Quota,
     /// The sums of current files below the directory, with the bytes of old versions if they count.
     pub used: TreeSums,

@@ -77,7 +77,7 @@ pub enum Refusal {
     /// Not all extents are certified yet.
     #[error("the writer has not yet proved that all blocks of the file are stored")]
     NotCertified,
-    /// Too few healthy block services of the class in distinct failure domains.
+    /// Too few healthy disks of the class in distinct failure domains.
     #[error("no space: {healthy} failure domains can store a block, {needed} are needed")]
     NoSpace {
         /// Failure domains that could take a block.

@@ -76,7 +76,6 @@ impl RetentionLocks {
 pub enum RetentionDemand {
     /// A client sets or clears a retention policy.
     SetsPolicy {
-        /// The directory.
         dir: InodeId,
         /// `None` if the directory is to inherit its policy.
         policy: Option<RetentionPolicy>,
@@ -92,7 +91,6 @@ pub enum RetentionDemand {
     },
     /// An old version is removed for good.
     Erases {
-        /// Its directory.
         dir: InodeId,
         /// The steady time since it lost its name.
         age_ms: u64,
@@ -100,7 +98,7 @@ pub enum RetentionDemand {
     /// A file with content is changed in place.
     Rewrites {
         /// The directories that hold the file. Empty for about a second after it left its shard.
-        holders: Vec<InodeId>,
+        parents: Vec<InodeId>,
     },
 }
 

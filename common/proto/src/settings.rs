@@ -72,7 +72,6 @@ pub struct ClusterSettings {
 pub enum SettingChange {
     /// Pauses background work.
     Pause {
-        /// The work.
         kind: WorkKind,
         /// For so many milliseconds, at most [`PAUSE_MS_MAX`]; 0 resumes the work.
         ms: u64,
@@ -108,9 +107,7 @@ pub enum SettingChange {
     Converted {
         /// The files of the request.
         scope: ConversionScope,
-        /// Its time.
         requested: Time,
-        /// The parts.
         parts: BTreeSet<ConversionPart>,
     },
     /// A backup of the metadata is complete.

@@ -123,7 +123,6 @@ pub struct SnapshotIdentity {
 /// What travels with each copy of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotLineage {
-    /// Its identity.
     pub identity: SnapshotIdentity,
     /// The newest snapshot that its directory had had before.
     pub parent: Option<SnapshotIdentity>,

@@ -1,14 +1,14 @@
-//! Decides which writes a block service refuses because it has erased their block (ADR 6).
+//! Decides which writes a disk refuses because it has erased their block (ADR 6).
 //!
-//! A tombstone names one block. When its certificates have expired, it is merged into the
+//! A tombstone names one block. When its capabilities have expired, it is merged into the
 //! *watermark* of its series: the highest block and the latest time of all merged tombstones. A
 //! series is 2³² consecutive blocks of one shard, so a disk keeps about one watermark per shard.
 //!
-//! A watermark matters only after the date has stepped back. It then refuses the old certificates,
+//! A watermark matters only after the date has stepped back. It then refuses the old capabilities,
 //! but no new one, because a shard numbers its blocks in ascending order. Only a restore can lower
 //! the numbers, if the date was once ahead. It then begins another series.
 //!
-//! **Invariant:** no certificate of an erased block is accepted again, whatever the date.
+//! **Invariant:** no capability of an erased block is accepted again, whatever the date.
 
 use std::collections::BTreeMap;
 
@@ -18,9 +18,8 @@ use crate::{BlockId, CLOCK_SKEW_MS_MAX, ShardId, Time};
 /// An erased block, or as a watermark the highest of many.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tombstone {
-    /// The block.
     pub block: BlockId,
-    /// No certificate for writing the block expires later.
+    /// No capability for writing the block expires later.
     pub until: Time,
 }
 
@@ -32,7 +31,7 @@ pub struct ErasedBlocks {
 }
 
 impl Tombstone {
-    /// The tombstone of a block whose last certificate expires at `write_expiry`.
+    /// The tombstone of a block whose last capability expires at `write_expiry`.
     pub fn new(block: BlockId, write_expiry: Time) -> Self {
         let until = write_expiry.plus_ms(CLOCK_SKEW_MS_MAX);
         Self { block, until }
@@ -50,7 +49,7 @@ impl Tombstone {
 }
 
 impl ErasedBlocks {
-    /// Checks a write of a block with a certificate that ends at `expiry`.
+    /// Checks a write of a block with a capability that ends at `expiry`.
     ///
     /// # Errors
     /// `WasErased` if the block has a tombstone, and `Expired` if a watermark covers the write.

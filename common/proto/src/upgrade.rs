@@ -47,9 +47,7 @@ pub enum Admission {
 /// A registered process and its program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessVersion {
-    /// The process.
     pub node: NodeId,
-    /// Its program.
     pub program: ProgramVersion,
     /// Whether the process has been silent for too long.
     pub down: bool,

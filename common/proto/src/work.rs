@@ -77,7 +77,6 @@ pub struct WorkProgress {
 /// One kind of work in the whole cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkStatus {
-    /// The work.
     pub kind: WorkKind,
     /// Milliseconds until its pause ends; 0 if it may run.
     pub paused_ms: u64,

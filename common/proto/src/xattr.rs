@@ -65,7 +65,6 @@ impl<'de> Deserialize<'de> for XattrName {
 /// An extended attribute.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Xattr {
-    /// Its name.
     pub name: XattrName,
     /// Up to `XATTR_VALUE_BYTES_MAX` bytes, possibly none.
     #[serde(with = "serde_bytes")]

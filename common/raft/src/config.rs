@@ -168,7 +168,6 @@ impl Default for Limits {
 /// A group of which this node has a replica.
 #[derive(Clone)]
 pub struct GroupSpec {
-    /// The group.
     pub group: GroupId,
     /// Its state machine.
     pub machine: Arc<dyn StateMachine>,

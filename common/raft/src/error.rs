@@ -14,7 +14,6 @@ pub enum StartError {
     Io {
         /// The attempted action.
         action: String,
-        /// The error.
         source: std::io::Error,
     },
     /// Another process has opened the store in this directory.
@@ -50,7 +49,6 @@ pub enum StartError {
     /// A log record does not match its running hash, or is missing in the middle.
     #[error("the log of {group} is damaged at {index}: {cause}")]
     DamagedLog {
-        /// The group.
         group: GroupId,
         /// Index of the record.
         index: u64,
@@ -71,7 +69,6 @@ pub enum StartError {
     /// openraft did not start the group.
     #[error("{group} does not start: {cause}")]
     Group {
-        /// The group.
         group: GroupId,
         /// The error message.
         cause: String,

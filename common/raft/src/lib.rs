@@ -65,5 +65,5 @@ pub use group::read_index::ReadPoint;
 pub use group::{Group, GroupStatus, LeaderWatch, Leadership};
 pub use net::rpc_transport::{AddressLookup, RpcTransport};
 pub use net::transport::Transport;
-pub use node::refound::RefoundError;
+pub use node::rebootstrap::RebootstrapError;
 pub use node::{Node, lost_store};

@@ -1,9 +1,8 @@
 //! Answers of a server. A payload is in memory, or comes from a source such as a file without a
 //! copy.
 
-use std::fmt;
-use std::io;
 use std::os::fd::BorrowedFd;
+use std::{fmt, io};
 
 use bytes::Bytes;
 

@@ -92,13 +92,13 @@ pub async fn wait_for_date() {
     }
 }
 
-/// The date by which to check a certificate that ends at `expiry`. Waits briefly if the certificate
+/// The date by which to check a capability that ends at `expiry`. Waits briefly if the capability
 /// is not valid, because its shard may have learned a new date before this process.
-pub async fn date_for_certificate(expiry: Time, deadline: tokio::time::Instant) -> Time {
+pub async fn date_for_capability(expiry: Time, deadline: tokio::time::Instant) -> Time {
     let began = tokio::time::Instant::now();
     let timeout = LEARNING_TIME.min(deadline.saturating_duration_since(began) / 2);
     loop {
-        let valid_at = KEPT.read().date_for_certificate(expiry, read_clocks());
+        let valid_at = KEPT.read().date_for_capability(expiry, read_clocks());
         match valid_at {
             Some(date) => return date,
             None if began.elapsed() >= timeout => return date(),

@@ -37,7 +37,6 @@ pub enum RpcError {
     NotAdmitted {
         /// Address of the server.
         address: SocketAddr,
-        /// Why.
         verdict: AdmissionVerdict,
     },
     /// The two sides have no protocol version in common, or the server speaks another protocol.

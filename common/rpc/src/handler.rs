@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use eggs_proto::credential::{CertificateClaims, CertificateHolder};
+use eggs_proto::credential::{CertificateClaims, CertificateSubject};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{AdmissionVerdict, ClientIdentity, MessageKind};
@@ -63,8 +63,8 @@ impl Peer {
     }
 
     /// The authenticated name and role.
-    pub fn holder(&self) -> &CertificateHolder {
-        &self.claims().holder
+    pub fn subject(&self) -> &CertificateSubject {
+        &self.claims().subject
     }
 
     /// Verifies the certificate again. Its authority may have been retired since the handshake.

@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 
 use eggs_proto::credential::CertificateClaims;
-use eggs_proto::hello::{Hello, PeerRole, ToldFounding, Welcome, WireProtection};
+use eggs_proto::hello::{Hello, PeerRole, ToldGeneration, Welcome, WireProtection};
 use eggs_proto::{
     AdmissionVerdict, BadHeader, Direction, HEADER_BYTES, Header, MessageKind, PROTOCOL_VERSION,
     PROTOCOL_VERSION_MIN, TraceField, encode,
@@ -19,8 +19,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::credentials::x509::read_claims;
-use crate::founding_gate::GatePass;
 use crate::frame_reader::FrameReader;
+use crate::generation_gate::GatePass;
 use crate::tls::{self, EncryptedStream};
 use crate::transport::{self, WriteSide};
 use crate::{CertifiedKey, Credentials};
@@ -54,8 +54,8 @@ pub(crate) enum HandshakeError {
         name: String,
         verdict: AdmissionVerdict,
     },
-    #[error("the two servers belong to different foundings of the cluster")]
-    OtherFounding,
+    #[error("the two servers belong to different generations of the cluster")]
+    OtherGeneration,
 }
 
 impl From<io::Error> for HandshakeError {
@@ -119,7 +119,7 @@ impl TlsSession {
         let server = session.peer.clone();
         let verdict = credentials.check_peer(&server.claims);
         if verdict != AdmissionVerdict::Accepted {
-            let name = server.claims.holder.to_string();
+            let name = server.claims.subject.to_string();
             return Err(HandshakeError::InvalidServer { name, verdict });
         }
         let gate = credentials.gate.as_ref();
@@ -127,7 +127,7 @@ impl TlsSession {
             version_min: PROTOCOL_VERSION_MIN,
             version_max: PROTOCOL_VERSION,
             program: sanitize_name(program),
-            founding: gate.map(|gate| gate.own_founding(&own)),
+            generation: gate.map(|gate| gate.own_generation(&own)),
         };
         session.send_message(Direction::Request, &hello).await?;
         let welcome: Welcome = session.receive_message(Direction::Answer).await?;
@@ -136,20 +136,20 @@ impl TlsSession {
             return Err(HandshakeError::Version { min, max });
         }
         if let Some(gate) = gate {
-            gate.learn_from(&server, welcome.founding)?;
-            // The peer has judged the founding that it was told, not one that was learned since.
-            let told = hello.founding.map(|told| told.founding);
+            gate.learn_from(&server, welcome.generation)?;
+            // The peer has judged the generation that it was told, not one that was learned since.
+            let told = hello.generation.map(|told| told.generation);
             let agrees = welcome
-                .founding
-                .is_none_or(|heard| Some(heard.founding) == told);
+                .generation
+                .is_none_or(|heard| Some(heard.generation) == told);
             let pass = gate.admit_peer(told).filter(|_| agrees);
-            session.pass = Some(pass.ok_or(HandshakeError::OtherFounding)?);
+            session.pass = Some(pass.ok_or(HandshakeError::OtherGeneration)?);
         }
         if welcome.verdict != AdmissionVerdict::Accepted {
             return Err(HandshakeError::NotAdmitted(welcome.verdict));
         }
-        let may_be_clear = credentials.holder().peer_role() == PeerRole::Client
-            && server.claims.holder.may_answer(MessageKind::Block);
+        let may_be_clear = credentials.subject().peer_role() == PeerRole::Client
+            && server.claims.subject.may_answer(MessageKind::Block);
         if welcome.protection == WireProtection::Clear && !may_be_clear {
             return Err(HandshakeError::Malformed);
         }
@@ -199,25 +199,25 @@ impl TlsSession {
         })
     }
 
-    /// Compares the foundings. A server with an older one learns the newer one before it is
+    /// Compares the generations. A server with an older one learns the newer one before it is
     /// refused. Returns what [`Self::send_welcome`] has to tell the peer.
     pub(crate) async fn pass_gate(
         &mut self,
         credentials: &Credentials,
         hello: &Hello,
-    ) -> Result<Option<ToldFounding>, HandshakeError> {
+    ) -> Result<Option<ToldGeneration>, HandshakeError> {
         let Some(gate) = &credentials.gate else {
             return Ok(None);
         };
         let heard = hello
-            .founding
-            .filter(|_| self.peer.claims.holder.peer_role() == PeerRole::Server);
+            .generation
+            .filter(|_| self.peer.claims.subject.peer_role() == PeerRole::Server);
         gate.learn_from(&self.peer, heard)?;
-        self.pass = gate.admit_peer(heard.map(|told| told.founding));
-        let own = heard.map(|_| gate.own_founding(&self.peer.verified_by));
+        self.pass = gate.admit_peer(heard.map(|told| told.generation));
+        let own = heard.map(|_| gate.own_generation(&self.peer.verified_by));
         if self.pass.is_none() {
             self.send_welcome(AdmissionVerdict::NotReady, own).await?;
-            return Err(HandshakeError::OtherFounding);
+            return Err(HandshakeError::OtherGeneration);
         }
         Ok(own)
     }
@@ -226,12 +226,12 @@ impl TlsSession {
     pub(crate) async fn send_welcome(
         &mut self,
         verdict: AdmissionVerdict,
-        founding: Option<ToldFounding>,
+        generation: Option<ToldGeneration>,
     ) -> Result<(), HandshakeError> {
         let welcome = Welcome {
             version: PROTOCOL_VERSION,
             verdict,
-            founding,
+            generation,
             protection: self.protection,
         };
         self.send_message(Direction::Answer, &welcome).await
@@ -339,7 +339,7 @@ mod tests {
                 version_min: 200,
                 version_max: 209,
                 program: "future".into(),
-                founding: None,
+                generation: None,
             };
             session.send_message(Direction::Request, &hello).await?;
             session.receive_message::<Welcome>(Direction::Answer).await

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use eggs_proto::ClientIdentity;
-use eggs_proto::credential::{CertificateHolder, IdentityGrant};
+use eggs_proto::credential::{CertificateSubject, IdentityClaims};
 
 use crate::{CertifiedKey, Credentials};
 
@@ -11,18 +11,21 @@ use crate::{CertifiedKey, Credentials};
 pub static AUTHORITY: LazyLock<CertifiedKey> =
     LazyLock::new(|| CertifiedKey::found_cluster().expect("a new key can sign"));
 
-fn issue(holder: CertificateHolder) -> Credentials {
-    AUTHORITY.issue(holder).expect("the holder is valid").into()
+fn issue(subject: CertificateSubject) -> Credentials {
+    AUTHORITY
+        .issue(subject)
+        .expect("the subject is valid")
+        .into()
 }
 
 /// The credentials of the operator.
 pub fn operator() -> Credentials {
-    issue(CertificateHolder::Operator)
+    issue(CertificateSubject::Operator)
 }
 
 /// The credentials of a process such as `shard0`, or of `client`. Panics for other names.
 pub fn named(name: impl ToString) -> Credentials {
-    issue(name.to_string().parse().expect("the test names a holder"))
+    issue(name.to_string().parse().expect("the test names a subject"))
 }
 
 /// The credentials of a restricted client. Its roots are named `root0`, `root1` and so on.
@@ -30,7 +33,7 @@ pub fn restricted(identity: ClientIdentity) -> Credentials {
     let root_names = (0..identity.roots.len())
         .map(|at| format!("root{at}"))
         .collect();
-    issue(CertificateHolder::Identity(IdentityGrant {
+    issue(CertificateSubject::Identity(IdentityClaims {
         identity,
         root_names,
     }))

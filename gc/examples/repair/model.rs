@@ -7,14 +7,13 @@ use std::sync::Arc;
 
 use eggs_client::ClientError;
 use eggs_client::maintenance::Repaired;
-use eggs_gc::RepairCluster;
-use eggs_gc::ShardReader;
 use eggs_gc::planning::{RepairTraffic, ShardAssignment, blocks_of};
+use eggs_gc::{RepairCluster, ShardReader};
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{
-    BlockId, BlockServiceId, BlockServiceInfo, BlockState, Checksum, ClusterMap, Extent,
-    ExtentBlock, ExtentBody, ExtentLayout, FailureDomainId, InodeId, InodeKind, NodeId, NodeInfo,
-    ProcessRole, Scheme, ServiceState, ShardId, StorageClass, Time,
+    BlockId, BlockState, Checksum, ClusterMap, DiskId, DiskInfo, DiskState, Extent, ExtentBlock,
+    ExtentBody, ExtentLayout, FailureDomainId, InodeId, InodeKind, NodeId, NodeInfo, ProcessRole,
+    Scheme, ShardId, StorageClass, Time,
 };
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -55,12 +54,12 @@ pub struct ModelCluster {
     disks: Vec<(JobQueue, Cell<u64>)>,
     /// The disks of each file, and a bit for each extent that is not repaired yet.
     files: RefCell<BTreeMap<InodeId, (Vec<u64>, u16)>>,
-    index: RefCell<BTreeMap<(ShardId, BlockServiceId), BTreeSet<InodeId>>>,
+    index: RefCell<BTreeMap<(ShardId, DiskId), BTreeSet<InodeId>>>,
     random: RefCell<StdRng>,
 }
 
-const fn service(disk: u64) -> BlockServiceId {
-    BlockServiceId(disk + 1)
+const fn make_disk(disk: u64) -> DiskId {
+    DiskId(disk + 1)
 }
 
 impl ModelCluster {
@@ -105,7 +104,7 @@ impl ModelCluster {
         for disk in dead {
             self.index
                 .borrow_mut()
-                .entry((shard, service(*disk)))
+                .entry((shard, make_disk(*disk)))
                 .or_default()
                 .insert(file);
         }
@@ -157,7 +156,7 @@ impl ModelCluster {
         let (disks, left) = &self.files.borrow()[&file];
         let block = |disk: &u64| ExtentBlock {
             block: BlockId(0),
-            service: service(*disk),
+            disk_id: make_disk(*disk),
             checksum: Checksum(0),
             state: BlockState::Stored,
         };
@@ -187,7 +186,7 @@ impl ModelCluster {
         for disk in DEAD.into_iter().filter(|_| *left == 0) {
             self.index
                 .borrow_mut()
-                .entry((file.shard(), service(disk)))
+                .entry((file.shard(), make_disk(disk)))
                 .or_default()
                 .remove(&file);
         }
@@ -201,15 +200,15 @@ fn map(disks: u64, hosts: u64) -> ClusterMap {
         last_seen: Time(0),
         started: Time(0),
     };
-    let disk = |disk| BlockServiceInfo {
-        service: service(disk),
+    let disk = |disk| DiskInfo {
+        disk_id: make_disk(disk),
         node: NodeId::new(ProcessRole::Blocks, (disk % hosts) as u32),
         domain: FailureDomainId((disk % hosts) as u32),
         class: StorageClass::Hdd,
         state: if DEAD.contains(&disk) {
-            ServiceState::Stale
+            DiskState::Stale
         } else {
-            ServiceState::Active
+            DiskState::Active
         },
         capacity_bytes: 2 * DISK_BYTES,
         available_bytes: DISK_BYTES,
@@ -219,7 +218,7 @@ fn map(disks: u64, hosts: u64) -> ClusterMap {
     };
     ClusterMap {
         nodes: (0..hosts as u32).map(collector).collect(),
-        services: (0..disks).map(disk).collect(),
+        disks: (0..disks).map(disk).collect(),
         ..ClusterMap::default()
     }
 }
@@ -239,15 +238,15 @@ impl ShardReader for ModelCollector<'_> {
         let cluster = self.cluster;
         cluster.clock.until(cluster.clock.now() + REQUEST_US).await;
         Ok(match query {
-            ShardQuery::FilesOnService {
-                service,
+            ShardQuery::FilesOnDisk {
+                disk_id,
                 after,
                 limit,
             } => {
                 let mut index = cluster.index.borrow_mut();
                 let from = after.map_or(Bound::Unbounded, Bound::Excluded);
                 let mut files = index
-                    .entry((shard, service))
+                    .entry((shard, disk_id))
                     .or_default()
                     .range((from, Bound::Unbounded));
                 let inodes = files.by_ref().take(limit as usize).copied().collect();
@@ -297,7 +296,7 @@ impl RepairCluster for ModelCollector<'_> {
             .await;
         let sources = &blocks_of(extent)[indexes.len()..][..cluster.layout.scheme.data.into()];
         for done in (0..bytes).step_by(STEP_BYTES as usize) {
-            let disks = sources.iter().map(|block| block.service.0 - 1);
+            let disks = sources.iter().map(|block| block.disk_id.0 - 1);
             cluster.transfer(disks, STEP_BYTES.min(bytes - done)).await;
         }
         clock

@@ -7,8 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_proto::{
-    BlockServiceId, BlockServiceInfo, ClusterMap, ExtentBlock, FailureDomainId, ServiceState,
-    StorageClass,
+    ClusterMap, DiskId, DiskInfo, DiskState, ExtentBlock, FailureDomainId, StorageClass,
 };
 
 /// A disk gives blocks away if it is fuller than the average by this fraction of its size.
@@ -18,9 +17,9 @@ const TOLERANCE: f64 = 0.05;
 #[derive(Debug, Default)]
 pub struct BalancePlan {
     /// Disks that are too full, with their bytes above the average.
-    pub excess: BTreeMap<BlockServiceId, u64>,
+    pub excess: BTreeMap<DiskId, u64>,
     /// Disks that take no blocks because they are fuller than the average. The fullest comes first.
-    pub avoid: Vec<BlockServiceId>,
+    pub avoid: Vec<DiskId>,
     /// The failure domains of all other disks.
     receiving: BTreeSet<FailureDomainId>,
 }
@@ -28,23 +27,22 @@ pub struct BalancePlan {
 impl BalancePlan {
     /// Compares the active disks of a class. Space that other programs use does not count.
     pub fn for_class(map: &ClusterMap, class: StorageClass) -> Self {
-        let is_active =
-            |disk: &&BlockServiceInfo| disk.class == class && disk.state == ServiceState::Active;
-        let mut disks: Vec<_> = map.services.iter().filter(is_active).collect();
-        let size = |disk: &BlockServiceInfo| disk.used_bytes as f64 + disk.available_bytes as f64;
+        let is_active = |disk: &&DiskInfo| disk.class == class && disk.state == DiskState::Active;
+        let mut disks: Vec<_> = map.disks.iter().filter(is_active).collect();
+        let size = |disk: &DiskInfo| disk.used_bytes as f64 + disk.available_bytes as f64;
         let used: f64 = disks.iter().map(|disk| disk.used_bytes as f64).sum();
         let average = used / disks.iter().map(|disk| size(disk)).sum::<f64>().max(1.0);
-        let excess = |disk: &BlockServiceInfo| disk.used_bytes as f64 - average * size(disk);
+        let excess = |disk: &DiskInfo| disk.used_bytes as f64 - average * size(disk);
         disks.sort_by_key(|disk| Reverse(excess(disk) as i64));
         let mut plan = Self::default();
         for disk in disks {
             if excess(disk) < 0.0 {
                 plan.receiving.insert(disk.domain);
             } else {
-                plan.avoid.push(disk.service);
+                plan.avoid.push(disk.disk_id);
             }
             if excess(disk) > TOLERANCE * size(disk) {
-                plan.excess.insert(disk.service, excess(disk) as u64);
+                plan.excess.insert(disk.disk_id, excess(disk) as u64);
             }
         }
         plan
@@ -56,11 +54,11 @@ impl BalancePlan {
         &self,
         map: &ClusterMap,
         blocks: &[ExtentBlock],
-        source: BlockServiceId,
+        source: DiskId,
     ) -> Option<u8> {
         let index = blocks.iter().position(|block| block.location() == source)?;
-        let others = blocks.iter().filter(|block| block.service != source);
-        let occupied = others.filter_map(|block| Some(map.service(block.location())?.domain));
+        let others = blocks.iter().filter(|block| block.disk_id != source);
+        let occupied = others.filter_map(|block| Some(map.disk(block.location())?.domain));
         u8::try_from(index)
             .ok()
             .filter(|_| !self.receiving.is_subset(&occupied.collect()))
@@ -75,12 +73,12 @@ mod tests {
 
     /// Disk `n` is in failure domain `n`, from 1 on. Each has its used bytes and its size.
     fn map(disks: &[(u64, u64)]) -> ClusterMap {
-        let disk = |(number, &(used_bytes, size)): (u32, &(u64, u64))| BlockServiceInfo {
-            service: BlockServiceId(number.into()),
+        let disk = |(number, &(used_bytes, size)): (u32, &(u64, u64))| DiskInfo {
+            disk_id: DiskId(number.into()),
             node: NodeId::new(ProcessRole::Blocks, number),
             domain: FailureDomainId(number),
             class: StorageClass::Hdd,
-            state: ServiceState::Active,
+            state: DiskState::Active,
             capacity_bytes: size,
             available_bytes: size - used_bytes,
             used_bytes,
@@ -88,7 +86,7 @@ mod tests {
             last_seen: Time(0),
         };
         ClusterMap {
-            services: (1..).zip(disks).map(disk).collect(),
+            disks: (1..).zip(disks).map(disk).collect(),
             ..ClusterMap::default()
         }
     }
@@ -97,21 +95,21 @@ mod tests {
     fn only_disks_well_above_the_average_give_blocks_away() {
         let map = map(&[(520, 1000), (900, 1000), (580, 2000)]);
         let plan = BalancePlan::for_class(&map, StorageClass::Hdd);
-        assert_eq!(plan.excess, [(BlockServiceId(2), 400)].into());
-        assert_eq!(plan.avoid, [2, 1].map(BlockServiceId));
+        assert_eq!(plan.excess, [(DiskId(2), 400)].into());
+        assert_eq!(plan.avoid, [2, 1].map(DiskId));
         assert!(
             BalancePlan::for_class(&map, StorageClass::Flash)
                 .excess
                 .is_empty()
         );
 
-        let block = |service| ExtentBlock {
-            block: BlockId(service),
-            service: BlockServiceId(service),
+        let block = |disk_id| ExtentBlock {
+            block: BlockId(disk_id),
+            disk_id: DiskId(disk_id),
             checksum: Checksum(0),
             state: BlockState::Stored,
         };
-        let movable = |on: [u64; 2]| plan.movable_block(&map, &on.map(block), BlockServiceId(2));
+        let movable = |on: [u64; 2]| plan.movable_block(&map, &on.map(block), DiskId(2));
         assert_eq!(movable([1, 2]), Some(1));
         assert_eq!(movable([2, 3]), None, "the only emptier domain has a block");
         assert_eq!(movable([1, 3]), None);

@@ -56,8 +56,8 @@ pub fn conversion_backoff(stuck_rounds: u32) -> Duration {
 #[cfg(test)]
 mod tests {
     use eggs_proto::{
-        BlockServiceId, BlockServiceInfo, Extent, ExtentBody, ExtentPlan, FailureDomainId,
-        ProcessRole, Scheme, ServiceState, StorageClass, Time,
+        DiskId, DiskInfo, DiskState, Extent, ExtentBody, ExtentPlan, FailureDomainId, ProcessRole,
+        Scheme, StorageClass, Time,
     };
 
     use super::*;
@@ -66,12 +66,12 @@ mod tests {
 
     /// Hard disks of 100 GiB in domains of their own, with so many GiB free.
     fn obstacle(free: &[u64], size: u64) -> Option<String> {
-        let disk = |(number, free): (u32, &u64)| BlockServiceInfo {
-            service: BlockServiceId(number.into()),
+        let disk = |(number, free): (u32, &u64)| DiskInfo {
+            disk_id: DiskId(number.into()),
             node: NodeId::new(ProcessRole::Blocks, number),
             domain: FailureDomainId(number),
             class: StorageClass::Hdd,
-            state: ServiceState::Active,
+            state: DiskState::Active,
             capacity_bytes: 100 * GIB,
             available_bytes: free * GIB,
             used_bytes: 0,
@@ -79,7 +79,7 @@ mod tests {
             last_seen: Time(0),
         };
         let map = ClusterMap {
-            services: (1..).zip(free).map(disk).collect(),
+            disks: (1..).zip(free).map(disk).collect(),
             ..ClusterMap::default()
         };
         let (scheme, class) = (Scheme { data: 1, parity: 2 }, StorageClass::Hdd);

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::{
-    BlockServiceId, BlockServiceInfo, ClusterMap, Extent, ExtentBlock, ExtentBody, FailureDomainId,
-    REPAIR_BLOCKS_MAX, ServiceState, StorageClass,
+    ClusterMap, DiskId, DiskInfo, DiskState, Extent, ExtentBlock, ExtentBody, FailureDomainId,
+    REPAIR_BLOCKS_MAX, StorageClass,
 };
 
 /// Silent disks are abandoned only if they are at most one in this many. If more are silent, the
@@ -18,61 +18,59 @@ const ANSWERS_MS_MAX: u64 = 30_000;
 /// Most bytes of blocks in memory for one extent, unless a single block is larger.
 const BATCH_BYTES_MAX: u64 = 64 << 20;
 
-/// Services whose blocks have to be repaired elsewhere: decommissioned ones, and those silent for
+/// Disks whose blocks have to be repaired elsewhere: decommissioned ones, and those silent for
 /// longer than `grace`.
-pub fn abandoned_services(map: &ClusterMap, grace: Duration) -> BTreeSet<BlockServiceId> {
+pub fn abandoned_disks(map: &ClusterMap, grace: Duration) -> BTreeSet<DiskId> {
     let grace_ms = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
-    let is_silent = |info: &&BlockServiceInfo| {
-        info.state == ServiceState::Stale && map.time.ms_since(info.last_seen) >= grace_ms
+    let is_silent = |info: &&DiskInfo| {
+        info.state == DiskState::Stale && map.time.ms_since(info.last_seen) >= grace_ms
     };
-    let gone = |info: &&BlockServiceInfo| info.state == ServiceState::Decommissioned;
-    let silent: BTreeSet<_> = service_ids(map.services.iter().filter(is_silent));
-    let in_service = map.services.iter().filter(|info| !gone(info)).count();
-    let mut abandoned = service_ids(map.services.iter().filter(gone));
+    let gone = |info: &&DiskInfo| info.state == DiskState::Decommissioned;
+    let silent: BTreeSet<_> = disk_ids(map.disks.iter().filter(is_silent));
+    let in_service = map.disks.iter().filter(|info| !gone(info)).count();
+    let mut abandoned = disk_ids(map.disks.iter().filter(gone));
     if silent.len() * SILENT_SHARE_MAX <= in_service {
         abandoned.extend(silent);
     }
     abandoned
 }
 
-fn service_ids<'a>(infos: impl Iterator<Item = &'a BlockServiceInfo>) -> BTreeSet<BlockServiceId> {
-    infos.map(|info| info.service).collect()
+fn disk_ids<'a>(infos: impl Iterator<Item = &'a DiskInfo>) -> BTreeSet<DiskId> {
+    infos.map(|info| info.disk_id).collect()
 }
 
-/// Services whose blocks have to be repaired elsewhere.
+/// Disks whose blocks have to be repaired elsewhere.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LostServices {
-    /// Services whose blocks cannot be read. [`BlockServiceId::NOWHERE`] stands for missing and
+pub struct LostDisks {
+    /// Disks whose blocks cannot be read. [`DiskId::NOWHERE`] stands for missing and
     /// damaged blocks.
-    pub gone: BTreeSet<BlockServiceId>,
-    /// Decommissioned services that still answer. Their blocks are less urgent.
-    pub leaving: BTreeSet<BlockServiceId>,
+    pub gone: BTreeSet<DiskId>,
+    /// Decommissioned disks that still answer. Their blocks are less urgent.
+    pub leaving: BTreeSet<DiskId>,
 }
 
-impl LostServices {
-    /// The services that are [`abandoned_services`], and those of missing blocks.
+impl LostDisks {
+    /// The disks that are [`abandoned_disks`], and those of missing blocks.
     pub fn from_map(map: &ClusterMap, grace: Duration) -> Self {
-        let answers = |service: &BlockServiceId| {
-            let info = map.service(*service);
+        let answers = |disk_id: &DiskId| {
+            let info = map.disk(*disk_id);
             info.is_some_and(|info| {
-                info.state == ServiceState::Decommissioned
+                info.state == DiskState::Decommissioned
                     && map.time.ms_since(info.last_seen) < ANSWERS_MS_MAX
             })
         };
-        let (leaving, mut gone): (BTreeSet<_>, BTreeSet<_>) = abandoned_services(map, grace)
-            .into_iter()
-            .partition(answers);
-        gone.insert(BlockServiceId::NOWHERE);
+        let (leaving, mut gone): (BTreeSet<_>, BTreeSet<_>) =
+            abandoned_disks(map, grace).into_iter().partition(answers);
+        gone.insert(DiskId::NOWHERE);
         Self { gone, leaving }
     }
 
-    /// Positions of an extent's blocks that are missing or on these services.
+    /// Positions of an extent's blocks that are missing or on these disks.
     pub fn blocks_of(&self, extent: &Extent) -> Vec<u8> {
         let is_lost = |block: &ExtentBlock| {
-            let service = block.repair_list();
-            let overlooked =
-                service == BlockServiceId::NOWHERE && planted(Bug::MissingBlocksNotRepaired);
-            !overlooked && (self.gone.contains(&service) || self.leaving.contains(&service))
+            let disk_id = block.repair_list();
+            let overlooked = disk_id == DiskId::NOWHERE && planted(Bug::MissingBlocksNotRepaired);
+            !overlooked && (self.gone.contains(&disk_id) || self.leaving.contains(&disk_id))
         };
         let numbered = (0u8..).zip(blocks_of(extent));
         numbered
@@ -81,10 +79,10 @@ impl LostServices {
             .collect()
     }
 
-    /// The first service with lost blocks of an extent, the most urgent one. Shards list a file
-    /// under each of its services.
-    pub fn most_urgent(&self, extent: &Extent, lost: &[u8]) -> Option<BlockServiceId> {
-        repair_lists(extent, lost).min_by_key(|service| (self.leaving.contains(service), *service))
+    /// The first disk with lost blocks of an extent, the most urgent one. Shards list a file
+    /// under each of its disks.
+    pub fn most_urgent(&self, extent: &Extent, lost: &[u8]) -> Option<DiskId> {
+        repair_lists(extent, lost).min_by_key(|disk_id| (self.leaving.contains(disk_id), *disk_id))
     }
 
     /// How many more blocks an extent can lose. `None` if it has lost none.
@@ -99,14 +97,14 @@ impl LostServices {
         (gone > 0).then(|| layout.scheme.parity.saturating_sub(gone))
     }
 
-    /// Returns true if an extent lost blocks on several services that are gone.
+    /// Returns true if an extent lost blocks on several disks that are gone.
     pub fn is_on_several(&self, extent: &Extent, lost: &[u8]) -> bool {
-        let gone = repair_lists(extent, lost).filter(|service| self.gone.contains(service));
+        let gone = repair_lists(extent, lost).filter(|disk_id| self.gone.contains(disk_id));
         gone.collect::<BTreeSet<_>>().len() > 1
     }
 }
 
-fn repair_lists(extent: &Extent, indexes: &[u8]) -> impl Iterator<Item = BlockServiceId> {
+fn repair_lists(extent: &Extent, indexes: &[u8]) -> impl Iterator<Item = DiskId> {
     let numbered = (0u8..).zip(blocks_of(extent));
     numbered
         .filter(move |(index, _)| indexes.contains(index))
@@ -150,13 +148,13 @@ pub fn blocks_of(extent: &Extent) -> &[ExtentBlock] {
 pub(super) fn free_domains(
     map: &ClusterMap,
     class: StorageClass,
-    needs: impl Fn(&BlockServiceInfo) -> u64,
+    needs: impl Fn(&DiskInfo) -> u64,
 ) -> impl Iterator<Item = FailureDomainId> {
-    let takes = move |info: &&BlockServiceInfo| {
+    let takes = move |info: &&DiskInfo| {
         info.class == class && info.state.takes_writes() && info.available_bytes >= needs(info)
     };
     let mut seen = BTreeSet::new();
-    map.services
+    map.disks
         .iter()
         .filter(takes)
         .map(|info| info.domain)
@@ -181,7 +179,7 @@ pub fn next_batch(map: &ClusterMap, extent: &Extent, lost: &[u8]) -> Vec<u8> {
 
 /// Positions of an extent's blocks on flash.
 pub(super) fn on_flash(map: &ClusterMap, extent: &Extent) -> Vec<u8> {
-    let class = |block: &ExtentBlock| Some(map.service(block.location())?.class);
+    let class = |block: &ExtentBlock| Some(map.disk(block.location())?.class);
     let numbered = (0u8..).zip(blocks_of(extent));
     numbered
         .filter_map(|(index, block)| (class(block) == Some(StorageClass::Flash)).then_some(index))
@@ -202,7 +200,7 @@ pub(super) fn batch_for(
         .zip(blocks)
         .filter(|(index, _)| !lost.contains(index));
     let occupied: BTreeSet<FailureDomainId> = kept
-        .filter_map(|(_, block)| Some(map.service(block.location())?.domain))
+        .filter_map(|(_, block)| Some(map.disk(block.location())?.domain))
         .collect();
     let free: BTreeSet<_> = free_domains(map, class, |_| layout.block_bytes())
         .filter(|domain| !occupied.contains(domain))
@@ -214,7 +212,7 @@ pub(super) fn batch_for(
     // A block may return to its own failure domain, but not move to that of another lost block.
     let own_is_free = |index: &u8| {
         let block = blocks.get(usize::from(*index));
-        let own = block.and_then(|block| map.service(block.location()));
+        let own = block.and_then(|block| map.disk(block.location()));
         own.is_some_and(|info| free.contains(&info.domain))
     };
     let mut in_order = lost.to_vec();
@@ -232,14 +230,14 @@ mod tests {
 
     use super::*;
 
-    /// Map with one service in each failure domain, all with recent reports.
+    /// Map with one disk in each failure domain, all with recent reports.
     fn map_of(domains: u32) -> ClusterMap {
-        let service = |number: u32| BlockServiceInfo {
-            service: BlockServiceId(u64::from(number)),
+        let make_disk = |number: u32| DiskInfo {
+            disk_id: DiskId(u64::from(number)),
             node: NodeId::new(ProcessRole::Blocks, number),
             domain: FailureDomainId(number),
             class: StorageClass::Flash,
-            state: ServiceState::Active,
+            state: DiskState::Active,
             capacity_bytes: 2 << 40,
             available_bytes: 1 << 40,
             used_bytes: 0,
@@ -248,25 +246,25 @@ mod tests {
         };
         ClusterMap {
             time: Time(1_000_000),
-            services: (1..=domains).map(service).collect(),
+            disks: (1..=domains).map(make_disk).collect(),
             ..ClusterMap::default()
         }
     }
 
-    fn silence(map: &mut ClusterMap, services: std::ops::RangeInclusive<u64>, ms: u64) {
-        for info in &mut map.services {
-            if services.contains(&info.service.0) {
-                info.state = ServiceState::Stale;
+    fn silence(map: &mut ClusterMap, disks: std::ops::RangeInclusive<u64>, ms: u64) {
+        for info in &mut map.disks {
+            if disks.contains(&info.disk_id.0) {
+                info.state = DiskState::Stale;
                 info.last_seen = Time(map.time.0 - ms);
             }
         }
     }
 
-    /// 2+2 on services 1 to 4.
+    /// 2+2 on disks 1 to 4.
     fn extent() -> Extent {
         let block = |number: u64| ExtentBlock {
             block: BlockId(number),
-            service: BlockServiceId(number),
+            disk_id: DiskId(number),
             checksum: Checksum(0),
             state: BlockState::Stored,
         };
@@ -288,15 +286,15 @@ mod tests {
         let grace = Duration::from_secs(10);
         let mut map = map_of(9);
         silence(&mut map, 1..=3, 10_000);
-        let three: BTreeSet<_> = (1..=3).map(BlockServiceId).collect();
-        assert_eq!(abandoned_services(&map, grace), three);
+        let three: BTreeSet<_> = (1..=3).map(DiskId).collect();
+        assert_eq!(abandoned_disks(&map, grace), three);
         silence(&mut map, 3..=3, 9_999);
-        assert_eq!(abandoned_services(&map, grace).len(), 2);
+        assert_eq!(abandoned_disks(&map, grace).len(), 2);
         silence(&mut map, 1..=4, 60_000);
-        assert_eq!(abandoned_services(&map, grace).len(), 0);
-        map.services[0].state = ServiceState::Decommissioned;
+        assert_eq!(abandoned_disks(&map, grace).len(), 0);
+        map.disks[0].state = DiskState::Decommissioned;
         assert_eq!(
-            abandoned_services(&map, grace).len(),
+            abandoned_disks(&map, grace).len(),
             1,
             "a person has decided that"
         );
@@ -307,11 +305,11 @@ mod tests {
         let mut extent = extent();
         let mut map = map_of(9);
         silence(&mut map, 3..=3, 60_000);
-        map.services[1].state = ServiceState::Decommissioned;
-        let lost = LostServices::from_map(&map, Duration::from_secs(10));
-        let [nowhere, third] = [BlockServiceId::NOWHERE, BlockServiceId(3)];
+        map.disks[1].state = DiskState::Decommissioned;
+        let lost = LostDisks::from_map(&map, Duration::from_secs(10));
+        let [nowhere, third] = [DiskId::NOWHERE, DiskId(3)];
         assert_eq!(lost.gone, [nowhere, third].into());
-        assert_eq!(lost.leaving, [BlockServiceId(2)].into());
+        assert_eq!(lost.leaving, [DiskId(2)].into());
         let seen = |extent: &Extent| {
             let blocks = lost.blocks_of(extent);
             let several = lost.is_on_several(extent, &blocks);
@@ -333,9 +331,9 @@ mod tests {
         assert_eq!(on_own_disks, [0, 1, 3], "these have only rotted");
         silence(&mut map, 1..=4, 0);
         assert_eq!(next_batch(&map, &extent(), &[0, 1, 3]), [0, 1]);
-        map.services[5].available_bytes = 0;
+        map.disks[5].available_bytes = 0;
         assert_eq!(next_batch(&map, &extent(), &[0, 1, 3]), [0]);
-        map.services[4].domain = FailureDomainId(2);
+        map.disks[4].domain = FailureDomainId(2);
         assert_eq!(next_batch(&map, &extent(), &[0]), [0; 0]);
         assert_eq!(
             next_batch(&map, &extent(), &[1]),

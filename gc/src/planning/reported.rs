@@ -1,6 +1,6 @@
 //! Decides which reported blocks to repair now, and which block servers to probe.
 //!
-//! Block services repeat a report until the block is erased. After an attempt, the collector
+//! Disks repeat a report until the block is erased. After an attempt, the collector
 //! therefore ignores the report for a while, whatever the result.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use eggs_proto::block::DamagedBlock;
 use eggs_proto::damage::EXAMPLES_MAX;
-use eggs_proto::{BlockServiceId, InodeId, NodeId};
+use eggs_proto::{DiskId, InodeId, NodeId};
 
 /// Time until the next attempt for the same report.
 const RETRY: Duration = Duration::from_secs(60);
@@ -29,7 +29,6 @@ pub struct ReportedExtent {
     pub file: InodeId,
     /// First byte of the extent, as the client claims.
     pub offset: u64,
-    /// The blocks.
     pub blocks: Vec<DamagedBlock>,
 }
 
@@ -77,8 +76,8 @@ impl ServerProbes {
     /// Chooses the next servers in turn, and those that were silent. Each has one of its disks.
     pub fn choose_servers(
         &mut self,
-        servers: &BTreeMap<NodeId, BlockServiceId>,
-    ) -> BTreeMap<NodeId, BlockServiceId> {
+        servers: &BTreeMap<NodeId, DiskId>,
+    ) -> BTreeMap<NodeId, DiskId> {
         let (earlier, later): (Vec<_>, Vec<_>) =
             servers.keys().partition(|node| Some(**node) <= self.last);
         let next: Vec<&NodeId> = later.into_iter().chain(earlier).take(PROBED).collect();
@@ -112,7 +111,7 @@ mod tests {
 
     fn block(block: u64, offset: u64) -> DamagedBlock {
         DamagedBlock {
-            service: BlockServiceId(1),
+            disk_id: DiskId(1),
             block: BlockId(block),
             file: InodeId::ROOT,
             offset,
@@ -136,9 +135,7 @@ mod tests {
     #[test]
     fn few_probes_in_each_round_find_a_silent_server_among_many() {
         let node = |index| NodeId::new(ProcessRole::Blocks, index);
-        let servers = (0..1000)
-            .map(|at| (node(at), BlockServiceId(at.into())))
-            .collect();
+        let servers = (0..1000).map(|at| (node(at), DiskId(at.into()))).collect();
         let (mut probes, mut found) = (ServerProbes::default(), BTreeSet::new());
         for round in 0..70 {
             let chosen = probes.choose_servers(&servers);

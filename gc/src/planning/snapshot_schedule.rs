@@ -86,8 +86,9 @@ pub fn scheduled_name(date: Time) -> Name {
 #[cfg(test)]
 mod tests {
     use SnapshotOrigin::{Mirror, Request, Schedule};
-    use eggs_proto::snapshot::{MerkleDigest, SnapshotSchedule, SnapshotStage};
-    use eggs_proto::snapshot::{SnapshotIdentity, SnapshotLineage};
+    use eggs_proto::snapshot::{
+        MerkleDigest, SnapshotIdentity, SnapshotLineage, SnapshotSchedule, SnapshotStage,
+    };
     use eggs_proto::{InodeId, InodeKind, ShardId};
 
     use super::*;

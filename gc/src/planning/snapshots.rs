@@ -30,7 +30,6 @@ pub struct SnapshotMemory {
 /// What a pass reads about the snapshots of a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotScope {
-    /// Its catalogs.
     pub catalogs: bool,
     /// The list of the snapshots of which it keeps a part.
     pub parts: bool,

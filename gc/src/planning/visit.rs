@@ -34,7 +34,6 @@ pub struct ShardMemory {
 pub struct VisitScope {
     /// Transient files.
     pub transients: bool,
-    /// Garbage.
     pub garbage: bool,
 }
 

@@ -49,7 +49,7 @@ void wire_put_registry_call(struct eggs_writer *w, const struct wire_registry_ca
 
 void wire_put_block_facts(struct eggs_writer *w, const struct wire_block_facts *v)
 {
-	eggs_put_int(w, v->service);
+	eggs_put_int(w, v->disk_id);
 	eggs_put_int(w, v->block);
 	eggs_put_int(w, v->size);
 	eggs_put_int(w, v->checksum);
@@ -59,12 +59,12 @@ void wire_put_block_request_write(struct eggs_writer *w, const struct wire_block
 {
 	wire_put_block_facts(w, &v->facts);
 	eggs_put_int(w, v->expiry);
-	eggs_put_fixed(w, v->certificate, 16);
+	eggs_put_fixed(w, v->capability, 16);
 }
 
 void wire_put_block_request_read(struct eggs_writer *w, const struct wire_block_request_read *v)
 {
-	eggs_put_int(w, v->service);
+	eggs_put_int(w, v->disk_id);
 	eggs_put_int(w, v->block);
 	eggs_put_int(w, v->page);
 	eggs_put_int(w, v->pages);
@@ -94,8 +94,8 @@ void wire_put_query_route(struct eggs_writer *w, const struct wire_query_route *
 		break;
 	case wire_query_route_is_any_replica:
 		break;
-	case wire_query_route_is_loan_holder:
-		eggs_put_int(w, v->loan_holder);
+	case wire_query_route_is_delegation_holder:
+		eggs_put_int(w, v->delegation_holder);
 		break;
 	case wire_query_route_is_unrecalled:
 		break;
@@ -757,13 +757,13 @@ void wire_put_set_locks(struct eggs_writer *w, const struct wire_set_locks *v)
 	wire_put_list_lock_range(w, &v->locks);
 }
 
-void wire_put_draft_fate(struct eggs_writer *w, const struct wire_draft_fate *v)
+void wire_put_draft_ending(struct eggs_writer *w, const struct wire_draft_ending *v)
 {
 	eggs_put_int(w, v->kind);
 	switch (v->kind) {
-	case wire_draft_fate_is_show:
+	case wire_draft_ending_is_show:
 		break;
-	case wire_draft_fate_is_set_aside:
+	case wire_draft_ending_is_set_aside:
 		break;
 	default:
 		w->bad = true;
@@ -773,7 +773,7 @@ void wire_put_draft_fate(struct eggs_writer *w, const struct wire_draft_fate *v)
 void wire_put_draft_access(struct eggs_writer *w, const struct wire_draft_access *v)
 {
 	eggs_put_int(w, v->cookie);
-	wire_put_draft_fate(w, &v->at_deadline);
+	wire_put_draft_ending(w, &v->at_deadline);
 }
 
 void wire_put_option_draft_access(struct eggs_writer *w, const struct wire_option_draft_access *v)
@@ -860,7 +860,7 @@ void wire_put_draft_terms(struct eggs_writer *w, const struct wire_draft_terms *
 	eggs_put_int(w, v->owner);
 	wire_put_entry_name(w, &v->place);
 	wire_put_option_u64(w, &v->replaces);
-	wire_put_draft_fate(w, &v->at_deadline);
+	wire_put_draft_ending(w, &v->at_deadline);
 }
 
 void wire_put_save_draft(struct eggs_writer *w, const struct wire_save_draft *v)
@@ -885,7 +885,7 @@ void wire_put_end_draft(struct eggs_writer *w, const struct wire_end_draft *v)
 {
 	eggs_put_int(w, v->file);
 	eggs_put_int(w, v->cookie);
-	wire_put_draft_fate(w, &v->fate);
+	wire_put_draft_ending(w, &v->ending);
 	wire_put_option_entry_name(w, &v->new_name);
 	eggs_put_u8(w, v->is_unrecalled);
 }
@@ -1092,32 +1092,32 @@ void wire_get_storage_class(struct eggs_reader *r, struct wire_storage_class *v)
 	}
 }
 
-void wire_get_service_state(struct eggs_reader *r, struct wire_service_state *v)
+void wire_get_disk_state(struct eggs_reader *r, struct wire_disk_state *v)
 {
 	v->kind = eggs_get_int(r, 32);
 	switch (v->kind) {
-	case wire_service_state_is_active:
+	case wire_disk_state_is_active:
 		break;
-	case wire_service_state_is_no_read:
+	case wire_disk_state_is_no_read:
 		break;
-	case wire_service_state_is_no_write:
+	case wire_disk_state_is_no_write:
 		break;
-	case wire_service_state_is_stale:
+	case wire_disk_state_is_stale:
 		break;
-	case wire_service_state_is_decommissioned:
+	case wire_disk_state_is_decommissioned:
 		break;
 	default:
 		eggs_reader_fail(r);
 	}
 }
 
-void wire_get_block_service_info(struct eggs_reader *r, struct wire_block_service_info *v)
+void wire_get_disk_info(struct eggs_reader *r, struct wire_disk_info *v)
 {
-	v->service = eggs_get_int(r, 64);
+	v->disk_id = eggs_get_int(r, 64);
 	v->node = eggs_get_int(r, 64);
 	v->domain = eggs_get_int(r, 32);
 	wire_get_storage_class(r, &v->class);
-	wire_get_service_state(r, &v->state);
+	wire_get_disk_state(r, &v->state);
 	v->capacity_bytes = eggs_get_int(r, 64);
 	v->available_bytes = eggs_get_int(r, 64);
 	v->used_bytes = eggs_get_int(r, 64);
@@ -1125,14 +1125,14 @@ void wire_get_block_service_info(struct eggs_reader *r, struct wire_block_servic
 	v->last_seen = eggs_get_int(r, 64);
 }
 
-void wire_get_list_block_service_info(struct eggs_reader *r, struct eggs_list *v)
+void wire_get_list_disk_info(struct eggs_reader *r, struct eggs_list *v)
 {
-	struct wire_block_service_info item __maybe_unused;
+	struct wire_disk_info item __maybe_unused;
 
 	v->count = eggs_get_count(r);
 	v->items = *r;
 	for (u32 i = 0; i < v->count && !r->bad; i++)
-		wire_get_block_service_info(r, &item);
+		wire_get_disk_info(r, &item);
 	v->items.end = r->at;
 }
 
@@ -1200,7 +1200,7 @@ void wire_get_cluster_map(struct eggs_reader *r, struct wire_cluster_map *v)
 	v->epoch = eggs_get_int(r, 64);
 	v->time = eggs_get_int(r, 64);
 	wire_get_list_node_info(r, &v->nodes);
-	wire_get_list_block_service_info(r, &v->services);
+	wire_get_list_disk_info(r, &v->disks);
 	wire_get_list_group_info(r, &v->groups);
 	wire_get_list_quota(r, &v->quotas);
 	v->level = eggs_get_int(r, 32);
@@ -1332,7 +1332,7 @@ void wire_get_block_state(struct eggs_reader *r, struct wire_block_state *v)
 void wire_get_extent_block(struct eggs_reader *r, struct wire_extent_block *v)
 {
 	v->block = eggs_get_int(r, 64);
-	v->service = eggs_get_int(r, 64);
+	v->disk_id = eggs_get_int(r, 64);
 	v->checksum = eggs_get_int(r, 64);
 	wire_get_block_state(r, &v->state);
 }
@@ -1558,7 +1558,7 @@ void wire_get_directory_info(struct eggs_reader *r, struct wire_directory_info *
 
 void wire_get_block_facts(struct eggs_reader *r, struct wire_block_facts *v)
 {
-	v->service = eggs_get_int(r, 64);
+	v->disk_id = eggs_get_int(r, 64);
 	v->block = eggs_get_int(r, 64);
 	v->size = eggs_get_int(r, 64);
 	v->checksum = eggs_get_int(r, 64);
@@ -1569,7 +1569,7 @@ void wire_get_placed_block(struct eggs_reader *r, struct wire_placed_block *v)
 	v->index = eggs_get_u8(r);
 	wire_get_block_facts(r, &v->facts);
 	v->expiry = eggs_get_int(r, 64);
-	v->certificate = eggs_get_fixed(r, 16);
+	v->capability = eggs_get_fixed(r, 16);
 }
 
 void wire_get_list_placed_block(struct eggs_reader *r, struct eggs_list *v)

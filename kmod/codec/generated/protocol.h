@@ -68,7 +68,7 @@ enum {
 	wire_registry_request_is_get_clock = 26,
 	wire_registry_request_is_report_clock = 27,
 	wire_registry_request_is_get_keys = 28,
-	wire_registry_request_is_set_service_state = 29,
+	wire_registry_request_is_set_disk_state = 29,
 	wire_registry_request_is_list_disks = 30,
 	wire_registry_request_is_list_reviews = 31,
 	wire_registry_request_is_note_review = 32,
@@ -84,8 +84,8 @@ enum {
 	wire_registry_request_is_renew_identity = 42,
 	wire_registry_request_is_revoke_identity = 43,
 	wire_registry_request_is_get_rate_allowance = 44,
-	wire_registry_request_is_list_certificates = 45,
-	wire_registry_request_is_change_certificates = 46,
+	wire_registry_request_is_list_capabilities = 45,
+	wire_registry_request_is_change_capabilities = 46,
 	wire_registry_request_is_issue_sign_in_code = 47,
 	wire_registry_request_is_sign_in = 48,
 	wire_registry_request_is_sign_out = 49,
@@ -93,8 +93,8 @@ enum {
 	wire_registry_request_is_issue_metrics_token = 51,
 	wire_registry_request_is_revoke_metrics_token = 52,
 	wire_registry_request_is_list_metrics_tokens = 53,
-	wire_registry_request_is_report_snapshot_duty = 54,
-	wire_registry_request_is_list_snapshot_duties = 55,
+	wire_registry_request_is_report_scheduled_job = 54,
+	wire_registry_request_is_list_scheduled_jobs = 55,
 	wire_registry_request_is_get_load_sources = 56,
 };
 
@@ -125,7 +125,7 @@ struct wire_registry_call {
 void wire_put_registry_call(struct eggs_writer *w, const struct wire_registry_call *v);
 
 struct wire_block_facts {
-	u64 service;
+	u64 disk_id;
 	u64 block;
 	u64 size;
 	u64 checksum;
@@ -135,12 +135,12 @@ void wire_put_block_facts(struct eggs_writer *w, const struct wire_block_facts *
 struct wire_block_request_write {
 	struct wire_block_facts facts;
 	u64 expiry;
-	const u8 *certificate;
+	const u8 *capability;
 };
 void wire_put_block_request_write(struct eggs_writer *w, const struct wire_block_request_write *v);
 
 struct wire_block_request_read {
-	u64 service;
+	u64 disk_id;
 	u64 block;
 	u32 page;
 	u32 pages;
@@ -175,14 +175,14 @@ void wire_put_block_request(struct eggs_writer *w, const struct wire_block_reque
 enum {
 	wire_query_route_is_leader = 0,
 	wire_query_route_is_any_replica = 1,
-	wire_query_route_is_loan_holder = 2,
+	wire_query_route_is_delegation_holder = 2,
 	wire_query_route_is_unrecalled = 3,
 };
 
 struct wire_query_route {
 	u32 kind;
 	union {
-		u64 loan_holder;
+		u64 delegation_holder;
 	};
 };
 void wire_put_query_route(struct eggs_writer *w, const struct wire_query_route *v);
@@ -378,7 +378,7 @@ enum {
 	wire_shard_query_is_visit_directories = 8,
 	wire_shard_query_is_visit_files = 9,
 	wire_shard_query_is_visit_garbage = 10,
-	wire_shard_query_is_files_on_service = 11,
+	wire_shard_query_is_files_on_disk = 11,
 	wire_shard_query_is_usage = 12,
 	wire_shard_query_is_walk = 13,
 	wire_shard_query_is_get_xattr = 14,
@@ -813,18 +813,18 @@ struct wire_set_locks {
 void wire_put_set_locks(struct eggs_writer *w, const struct wire_set_locks *v);
 
 enum {
-	wire_draft_fate_is_show = 0,
-	wire_draft_fate_is_set_aside = 1,
+	wire_draft_ending_is_show = 0,
+	wire_draft_ending_is_set_aside = 1,
 };
 
-struct wire_draft_fate {
+struct wire_draft_ending {
 	u32 kind;
 };
-void wire_put_draft_fate(struct eggs_writer *w, const struct wire_draft_fate *v);
+void wire_put_draft_ending(struct eggs_writer *w, const struct wire_draft_ending *v);
 
 struct wire_draft_access {
 	u64 cookie;
-	struct wire_draft_fate at_deadline;
+	struct wire_draft_ending at_deadline;
 };
 void wire_put_draft_access(struct eggs_writer *w, const struct wire_draft_access *v);
 
@@ -905,7 +905,7 @@ struct wire_draft_terms {
 	u64 owner;
 	struct wire_entry_name place;
 	struct wire_option_u64 replaces;
-	struct wire_draft_fate at_deadline;
+	struct wire_draft_ending at_deadline;
 };
 void wire_put_draft_terms(struct eggs_writer *w, const struct wire_draft_terms *v);
 
@@ -929,7 +929,7 @@ void wire_put_option_entry_name(struct eggs_writer *w, const struct wire_option_
 struct wire_end_draft {
 	u64 file;
 	u64 cookie;
-	struct wire_draft_fate fate;
+	struct wire_draft_ending ending;
 	struct wire_option_entry_name new_name;
 	bool is_unrecalled;
 };
@@ -1000,7 +1000,7 @@ enum {
 	wire_shard_change_is_discard_unnamed = 61,
 	wire_shard_change_is_mark_deleted = 62,
 	wire_shard_change_is_discard_version = 63,
-	wire_shard_change_is_loan = 64,
+	wire_shard_change_is_delegation = 64,
 	wire_shard_change_is_allow_long_leases = 65,
 	wire_shard_change_is_begin_snapshot = 66,
 	wire_shard_change_is_update_snapshot = 67,
@@ -1013,7 +1013,7 @@ enum {
 	wire_shard_change_is_remove_subdirectory = 74,
 	wire_shard_change_is_move_file = 75,
 	wire_shard_change_is_trace_ancestors = 76,
-	wire_shard_change_is_borrow = 77,
+	wire_shard_change_is_delegate = 77,
 	wire_shard_change_is_grant = 78,
 };
 
@@ -1150,32 +1150,32 @@ void wire_get_list_node_info(struct eggs_reader *r, struct eggs_list *v);
 void wire_get_storage_class(struct eggs_reader *r, struct wire_storage_class *v);
 
 enum {
-	wire_service_state_is_active = 0,
-	wire_service_state_is_no_read = 1,
-	wire_service_state_is_no_write = 2,
-	wire_service_state_is_stale = 3,
-	wire_service_state_is_decommissioned = 4,
+	wire_disk_state_is_active = 0,
+	wire_disk_state_is_no_read = 1,
+	wire_disk_state_is_no_write = 2,
+	wire_disk_state_is_stale = 3,
+	wire_disk_state_is_decommissioned = 4,
 };
 
-struct wire_service_state {
+struct wire_disk_state {
 	u32 kind;
 };
-void wire_get_service_state(struct eggs_reader *r, struct wire_service_state *v);
+void wire_get_disk_state(struct eggs_reader *r, struct wire_disk_state *v);
 
-struct wire_block_service_info {
-	u64 service;
+struct wire_disk_info {
+	u64 disk_id;
 	u64 node;
 	u32 domain;
 	struct wire_storage_class class;
-	struct wire_service_state state;
+	struct wire_disk_state state;
 	u64 capacity_bytes;
 	u64 available_bytes;
 	u64 used_bytes;
 	u64 blocks;
 	u64 last_seen;
 };
-void wire_get_block_service_info(struct eggs_reader *r, struct wire_block_service_info *v);
-void wire_get_list_block_service_info(struct eggs_reader *r, struct eggs_list *v);
+void wire_get_disk_info(struct eggs_reader *r, struct wire_disk_info *v);
+void wire_get_list_disk_info(struct eggs_reader *r, struct eggs_list *v);
 void wire_get_list_u64(struct eggs_reader *r, struct eggs_list *v);
 void wire_get_option_u64(struct eggs_reader *r, struct wire_option_u64 *v);
 
@@ -1204,7 +1204,7 @@ struct wire_cluster_map {
 	u64 epoch;
 	u64 time;
 	struct eggs_list nodes;
-	struct eggs_list services;
+	struct eggs_list disks;
 	struct eggs_list groups;
 	struct eggs_list quotas;
 	u32 level;
@@ -1225,7 +1225,7 @@ enum {
 	wire_registry_reply_is_upgrade = 9,
 	wire_registry_reply_is_identities = 10,
 	wire_registry_reply_is_issued = 11,
-	wire_registry_reply_is_certificates = 12,
+	wire_registry_reply_is_capabilities = 12,
 	wire_registry_reply_is_settings = 13,
 	wire_registry_reply_is_work = 14,
 	wire_registry_reply_is_rate_allowance = 15,
@@ -1241,7 +1241,7 @@ enum {
 	wire_registry_reply_is_heard = 25,
 	wire_registry_reply_is_map_changes = 26,
 	wire_registry_reply_is_nodes = 27,
-	wire_registry_reply_is_duties = 28,
+	wire_registry_reply_is_jobs = 28,
 	wire_registry_reply_is_load = 29,
 };
 
@@ -1346,7 +1346,7 @@ void wire_get_block_state(struct eggs_reader *r, struct wire_block_state *v);
 
 struct wire_extent_block {
 	u64 block;
-	u64 service;
+	u64 disk_id;
 	u64 checksum;
 	struct wire_block_state state;
 };
@@ -1508,7 +1508,7 @@ struct wire_placed_block {
 	u8 index;
 	struct wire_block_facts facts;
 	u64 expiry;
-	const u8 *certificate;
+	const u8 *capability;
 };
 void wire_get_placed_block(struct eggs_reader *r, struct wire_placed_block *v);
 void wire_get_list_placed_block(struct eggs_reader *r, struct eggs_list *v);
@@ -1618,7 +1618,7 @@ enum {
 	wire_shard_reply_is_watched = 31,
 	wire_shard_reply_is_owners = 32,
 	wire_shard_reply_is_sorted = 33,
-	wire_shard_reply_is_lent = 34,
+	wire_shard_reply_is_delegated = 34,
 	wire_shard_reply_is_snapshot = 35,
 	wire_shard_reply_is_frozen = 36,
 	wire_shard_reply_is_catalog = 37,
@@ -1701,8 +1701,8 @@ void wire_get_call_error(struct eggs_reader *r, struct wire_call_error *v);
 
 enum {
 	wire_block_refusal_is_not_found = 0,
-	wire_block_refusal_is_wrong_service = 1,
-	wire_block_refusal_is_bad_certificate = 2,
+	wire_block_refusal_is_wrong_disk = 1,
+	wire_block_refusal_is_bad_capability = 2,
 	wire_block_refusal_is_expired = 3,
 	wire_block_refusal_is_bad_payload = 4,
 	wire_block_refusal_is_was_erased = 5,

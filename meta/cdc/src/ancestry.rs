@@ -8,13 +8,11 @@
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, StoreRead};
-use eggs_proto::Refusal;
-use eggs_proto::{DEPTH_MAX, InodeId};
+use eggs_proto::{DEPTH_MAX, InodeId, Refusal};
 use std::collections::BTreeMap;
 
-use crate::rollback;
-use crate::state;
 use crate::transaction::{NextAction, Transaction, TransactionStep};
+use crate::{rollback, state};
 
 /// The relation of one directory to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

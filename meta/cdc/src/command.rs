@@ -19,7 +19,6 @@ pub enum CdcCommand {
     },
     /// Reports the result of a step.
     StepDone {
-        /// The transaction.
         transaction: TransactionId,
         /// The number of the step. A report for another than the current step is ignored, unless
         /// [`step_at`](crate::step_at) knows it.
@@ -29,7 +28,6 @@ pub enum CdcCommand {
     },
     /// Corrects the stored parent of a directory; see `CdcRequest::FixParent`.
     FixParent {
-        /// The directory.
         dir: InodeId,
         /// The parent in the state; the fix is refused if it has changed.
         known: Option<InodeId>,
@@ -129,7 +127,6 @@ pub enum CdcAnswer {
     Finished {
         /// The client's request id.
         request: RequestId,
-        /// The outcome.
         outcome: TransactionOutcome,
     },
     /// Too many transactions are running, so this one was not started.

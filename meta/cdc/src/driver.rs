@@ -74,7 +74,6 @@ pub enum DriverEnd {
     Finished {
         /// The client's request id.
         request: RequestId,
-        /// The outcome.
         outcome: TransactionOutcome,
     },
     /// The transaction had ended before the driver saw one of its steps.

@@ -2,13 +2,11 @@
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::cdc::{CdcOperation, EntryName};
-use eggs_proto::shard::TraceAncestors;
-use eggs_proto::shard::Urgency;
 use eggs_proto::shard::{
     AbandonDirectory, AddReference, AttachDirectory, CreateDirectory, DetachDirectory,
     DirectoryOutcome, LockDentry, LockPurpose, LockVersion, ReleaseAction, ReleaseDentry, Replace,
     RestoreDentry, ReviveDirectory, SettleAbandoned, SettleDirectory, ShardCall, ShardChange,
-    ShardRequest,
+    ShardRequest, TraceAncestors, Urgency,
 };
 use eggs_proto::{InodeId, RequestId, ShardId, Time, TransactionId};
 
@@ -24,7 +22,6 @@ const CLIENT_TAG: u64 = 0x43_4443 << 40;
 /// A step that the leader sends to a shard until it gets a reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NextStep {
-    /// The transaction.
     pub transaction: TransactionId,
     /// The client's request id.
     pub request: RequestId,

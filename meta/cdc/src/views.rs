@@ -12,7 +12,6 @@ use crate::{CdcAnswer, keys, state};
 /// find it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StuckTransaction {
-    /// The transaction.
     pub transaction: TransactionId,
     /// Steady time of the refusal.
     pub time: Time,

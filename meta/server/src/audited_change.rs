@@ -8,7 +8,7 @@ use eggs_authorize::access::AccessWatch;
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{
-    CommitContent, DraftFate, DraftTerms, PublishTarget, ShardChange as C, SnapshotUpdate,
+    CommitContent, DraftEnding, DraftTerms, PublishTarget, ShardChange as C, SnapshotUpdate,
 };
 use eggs_proto::{CallError, CallResult, InodeId, Name, RequestId, server_change, transient_write};
 use eggs_rpc::Peer;
@@ -50,16 +50,16 @@ impl AuditedChange {
             },
             C::SaveDraft(draft) => of_draft("write", &draft.terms),
             C::RenewDraft(draft) => of_draft("renew", &draft.terms),
-            C::EndDraft(draft) => match draft.fate {
-                DraftFate::Show => None,
-                DraftFate::SetAside => of_inode("setaside", draft.file),
+            C::EndDraft(draft) => match draft.ending {
+                DraftEnding::Show => None,
+                DraftEnding::SetAside => of_inode("setaside", draft.file),
             },
             C::Publish(publish) => match &publish.target {
                 PublishTarget::Name { dir, name, .. }
                 | PublishTarget::Version { dir, name, .. } => named("write", *dir, &[name]),
             },
             C::CreateFile(file) => named("write", file.dir, &[&file.name]),
-            C::Loan(batch) => {
+            C::Delegation(batch) => {
                 let changes = batch.changes.iter();
                 let names =
                     changes.flat_map(|it| it.names().map(|(name, _)| (it.dir, name.clone())));
@@ -96,7 +96,7 @@ impl AuditedChange {
             | C::StoreDigests(_)
             | server_change!()
             | C::ReserveName(_)
-            | C::Borrow(_)
+            | C::Delegate(_)
             | C::SetLocks(_)
             | C::CollectVersion(_)
             | C::Commit(CommitContent { draft: Some(_), .. }) => None,

@@ -21,10 +21,9 @@ use tokio_util::task::TaskTracker;
 
 use crate::fault::FaultBox;
 use crate::gauges::GroupGauges;
-use crate::incarnation;
 use crate::metrics::NodeMetrics;
 use crate::router::{MessageService, RequestRouter};
-use crate::{InitialMembership, ServerConfig};
+use crate::{InitialMembership, ServerConfig, incarnation};
 
 /// The timeout for transferring leadership and flushing on shutdown.
 const SHUTDOWN: Duration = Duration::from_secs(4);
@@ -101,7 +100,7 @@ impl ProcessParts {
         let rpc = Client::new(config.credentials.clone(), program, ClientLimits::default());
         let registry = config.registry.clone();
         let cluster = if role == ProcessRole::Shard {
-            ClusterClient::with_keys(rpc, registry) // shards sign certificates for block services
+            ClusterClient::with_keys(rpc, registry) // shards sign capabilities for disks
         } else {
             ClusterClient::new(rpc, registry)
         };

@@ -18,12 +18,12 @@ const _: () = assert!(!eggs_raft::SIMULATED);
 
 pub mod args;
 mod audited_change;
+mod barriers;
 mod cdc;
 mod config;
 mod errors;
 mod fault;
 mod gauges;
-mod holds;
 mod incarnation;
 mod launch;
 mod metrics;

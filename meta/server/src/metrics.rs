@@ -15,7 +15,6 @@ metric_table! {
 metric_table! {
     /// Metrics of `eggsshard`.
     pub struct ShardMetrics {
-        /// Queries.
         pub queries: CounterBy = "eggs_shard_queries_total", "Queries by outcome";
         /// Changes.
         pub changes: CounterBy = "eggs_shard_changes_total", "Changes by outcome";
@@ -33,7 +32,6 @@ metric_table! {
 metric_table! {
     /// Metrics of `eggscdc`.
     pub struct CdcMetrics {
-        /// Requests.
         pub requests: CounterBy = "eggs_cdc_requests_total", "Requests by outcome";
         /// Running transactions.
         pub running: Gauge = "eggs_cdc_running_transactions", "Transactions driven by this process";

@@ -7,7 +7,7 @@ use std::time::Instant;
 use eggs_authorize::AuditLog;
 use eggs_cluster::ClusterClient;
 use eggs_host::RecoveryAgent;
-use eggs_proto::credential::CertificateHolder;
+use eggs_proto::credential::CertificateSubject;
 use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{
@@ -82,7 +82,7 @@ impl<S: MessageService> RequestRouter<S> {
             return self.service.serve_message(node, peer, request).await;
         }
         match request.kind {
-            kind if !peer.holder().may_send(kind, node.id().role())
+            kind if !peer.subject().may_send(kind, node.id().role())
                 && !records_snapshot(peer, &request) =>
             {
                 let error = CallError::Forbidden;
@@ -142,10 +142,10 @@ impl<S: MessageService> Handler for RequestRouter<S> {
 
 /// Returns true if the request is part of a snapshot, and the peer may make snapshots.
 fn records_snapshot(peer: &Peer, request: &Request) -> bool {
-    let may_record = match peer.holder() {
-        CertificateHolder::Operator | CertificateHolder::Client(_) => true,
-        holder @ CertificateHolder::Process(_) => holder.process_role() == Some(ProcessRole::Gc),
-        CertificateHolder::Identity(_) | CertificateHolder::Token(_) => false,
+    let may_record = match peer.subject() {
+        CertificateSubject::Operator | CertificateSubject::Client(_) => true,
+        subject @ CertificateSubject::Process(_) => subject.process_role() == Some(ProcessRole::Gc),
+        CertificateSubject::Identity(_) | CertificateSubject::Token(_) => false,
     };
     may_record
         && request.kind == MessageKind::Meta

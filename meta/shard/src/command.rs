@@ -3,7 +3,7 @@
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{AdvanceTime, ShardChange};
 use eggs_proto::{
-    BlockFacts, BlockId, BlockServiceId, Cookie, InvalidArgument, Refusal, StorageClass, variants,
+    BlockFacts, BlockId, Cookie, DiskId, InvalidArgument, Refusal, StorageClass, variants,
 };
 use serde::{Deserialize, Serialize};
 
@@ -58,23 +58,23 @@ pub enum LeaderDecision {
     Refused(Refusal),
     /// A fresh cookie.
     Cookie(Cookie),
-    /// Block services for a new extent.
-    Placed(ChosenServices),
-    /// Block services for replacement blocks.
-    Replaced(ReplacementServices),
+    /// Disks for a new extent.
+    Placed(ChosenDisks),
+    /// Disks for replacement blocks.
+    Replaced(ReplacementDisks),
     /// The checked proofs, one per block of the extent. Empty if the leader knew no such extent.
     Proved(Vec<CheckedProof>),
     /// The blocks whose erasure is proved.
     Erased(Vec<BlockFacts>),
     /// Decisions for a new file with its first extent.
-    Started(FirstServices),
+    Started(FirstDisks),
     /// [`LeaderDecision::Proved`] for several extents, in the order of the request.
     ProvedAll(Vec<Vec<CheckedProof>>),
     /// Decisions for the repair of blocks.
-    Repair(RepairServices),
+    Repair(RepairDisks),
     /// One decision for each change of a batch.
     Each(Vec<LeaderDecision>),
-    /// Another decision, for a change on behalf of the client that has borrowed its directory.
+    /// Another decision, for a change on behalf of the client that has acquired its directory.
     ForHolder(u64, Box<LeaderDecision>),
     /// Decisions for a change of content.
     Commit(CommitDecision),
@@ -88,12 +88,12 @@ variants! {
     LeaderDecision, InvalidArgument = InvalidArgument::Encoding;
     Nothing
     Cookie(Cookie)
-    Placed(ChosenServices)
-    Replaced(ReplacementServices)
+    Placed(ChosenDisks)
+    Replaced(ReplacementDisks)
     Proved(Vec<CheckedProof>)
     Erased(Vec<BlockFacts>)
-    Started(FirstServices)
-    Repair(RepairServices)
+    Started(FirstDisks)
+    Repair(RepairDisks)
     Each(Vec<LeaderDecision>)
     Commit(CommitDecision)
 }
@@ -126,46 +126,46 @@ pub struct CommitDecision {
     pub cut_epoch: u64,
 }
 
-/// The services for the blocks of a new extent.
+/// The disks for the blocks of a new extent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChosenServices {
-    /// The storage class of the services. It differs from the requested class if that has too few
+pub struct ChosenDisks {
+    /// The storage class of the disks. It differs from the requested class if that has too few
     /// failure domains.
     pub class: StorageClass,
     /// One per block; `None` where no failure domain was left.
-    pub services: Vec<Option<BlockServiceId>>,
+    pub disks: Vec<Option<DiskId>>,
     /// For `AddExtent::certify`: see [`LeaderDecision::Proved`].
     pub certified: Option<Vec<CheckedProof>>,
 }
 
-/// The services for replacement blocks.
+/// The disks for replacement blocks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReplacementServices {
+pub struct ReplacementDisks {
     /// The blocks of the extent when the leader chose. If they differ on apply, the change is
     /// refused.
     pub seen: Vec<BlockId>,
     /// One per requested index; `None` where no failure domain was left.
-    pub services: Vec<Option<BlockServiceId>>,
+    pub disks: Vec<Option<DiskId>>,
 }
 
-/// The services for the first extent of a new file.
+/// The disks for the first extent of a new file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FirstServices {
+pub struct FirstDisks {
     /// A fresh cookie for the file.
     pub cookie: Cookie,
-    /// As in [`ChosenServices`].
+    /// As in [`ChosenDisks`].
     pub class: StorageClass,
-    /// As in [`ChosenServices`].
-    pub services: Vec<Option<BlockServiceId>>,
+    /// As in [`ChosenDisks`].
+    pub disks: Vec<Option<DiskId>>,
 }
 
-/// The services for the repair of blocks.
+/// The disks for the repair of blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RepairServices {
+pub struct RepairDisks {
     /// A fresh cookie for the transient file that holds the new blocks.
     pub cookie: Cookie,
     /// One per requested index; `None` where no failure domain was left.
-    pub services: Vec<Option<BlockServiceId>>,
+    pub disks: Vec<Option<DiskId>>,
 }
 
 /// The leader's verdict on the proof of one block.
@@ -186,6 +186,6 @@ pub enum ProofVerdict {
     Genuine,
     /// The proof does not match the block.
     Forged,
-    /// The leader does not know the key of the block service (yet).
+    /// The leader does not know the key of the disk (yet).
     NoKey,
 }

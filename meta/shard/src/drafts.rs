@@ -16,8 +16,8 @@ pub enum DraftSubject {
     Directory(InodeId),
     /// A file.
     File(InodeId),
-    /// The loan of a directory. Its holder counts as the owner of a draft.
-    Loan(InodeId),
+    /// The delegation of a directory. Its holder counts as the owner of a draft.
+    Delegation(InodeId),
 }
 
 /// The owners of the drafts that would change the subject, each once. Abandoned drafts have none.
@@ -28,7 +28,9 @@ pub fn draft_owners(
 ) -> Result<Vec<u64>, Fault> {
     let read = StateReader::new(shard, store);
     let drafts = match subject {
-        DraftSubject::Loan(dir) => return Ok(Vec::from_iter(read.loan(*dir)?.map(|it| it.holder))),
+        DraftSubject::Delegation(dir) => {
+            return Ok(Vec::from_iter(read.delegation(*dir)?.map(|it| it.holder)));
+        }
         DraftSubject::Directory(inode) | DraftSubject::File(inode) => read.drafts(*inode)?,
         DraftSubject::Name(dir, name) => {
             let mut drafts = read.drafts(*dir)?;

@@ -1,19 +1,18 @@
-//! Signs write certificates in replies.
+//! Signs write capabilities in replies.
 
-use eggs_proto::shard::PlacedBlock;
-use eggs_proto::shard::{ShardReply, StartedFile};
-use eggs_proto::{BlockServiceId, ServiceKey, Statement};
+use eggs_proto::shard::{PlacedBlock, ShardReply, StartedFile};
+use eggs_proto::{DiskId, DiskKey, Statement};
 
-/// Signs the certificates of a reply with new blocks. Other replies stay as they are.
+/// Signs the capabilities of a reply with new blocks. Other replies stay as they are.
 ///
 /// Only the leader calls this, after commit, and again when it repeats a remembered reply. The
-/// certificate of a service with an unknown key stays zero. The service then refuses the write, and
+/// capability of a disk with an unknown key stays zero. The disk then refuses the write, and
 /// the client asks for a replacement.
-pub fn sign_reply(reply: &mut ShardReply, keys: &dyn Fn(BlockServiceId) -> Option<ServiceKey>) {
+pub fn sign_reply(reply: &mut ShardReply, keys: &dyn Fn(DiskId) -> Option<DiskKey>) {
     let sign = |blocks: &mut [PlacedBlock]| {
         for block in blocks {
-            if let Some(key) = keys(block.facts.service) {
-                block.certificate = key.sign(Statement::MayWrite(block.expiry), &block.facts);
+            if let Some(key) = keys(block.facts.disk_id) {
+                block.capability = key.sign(Statement::MayWrite(block.expiry), &block.facts);
             }
         }
     };
@@ -21,7 +20,7 @@ pub fn sign_reply(reply: &mut ShardReply, keys: &dyn Fn(BlockServiceId) -> Optio
         ShardReply::Placed(blocks) | ShardReply::Started(StartedFile { blocks, .. }) => {
             sign(blocks)
         }
-        ShardReply::Granted(all) => all.iter_mut().for_each(|it| sign(&mut it.blocks)),
+        ShardReply::Preallocated(all) => all.iter_mut().for_each(|it| sign(&mut it.blocks)),
         _other => {}
     }
 }

@@ -6,7 +6,7 @@
 //! directories.
 
 use eggs_machine::{Fault, StoreRead};
-use eggs_proto::shard::{HeldInode, InodeHolder};
+use eggs_proto::shard::{HeldInode, InodeOwner};
 use eggs_proto::{AclKind, Cookie, InodeId, Name, Ownership, ShardId};
 
 use crate::queries::snapshots::frozen::{access_acl, read_image};
@@ -17,7 +17,7 @@ use crate::state::StateReader;
 
 /// Finds out what holds an inode of this shard. The cookie is that of a client that writes the
 /// file.
-pub fn inode_holder(
+pub fn inode_owner(
     shard: ShardId,
     store: &dyn StoreRead,
     inode: InodeId,
@@ -25,7 +25,7 @@ pub fn inode_holder(
 ) -> Result<HeldInode, Fault> {
     let read = StateReader::new(shard, store);
     if read.check_shard(inode).is_err() {
-        let (holder, ownership) = (InodeHolder::Unknown, None);
+        let (holder, ownership) = (InodeOwner::Unknown, None);
         return Ok(HeldInode { holder, ownership });
     }
     if inode.is_read_only() {
@@ -34,10 +34,10 @@ pub fn inode_holder(
     let record = read.inode(inode)?;
     let (holder, attributes) = match &record {
         Some(InodeRecord::Directory(record)) => {
-            (InodeHolder::Directory(inode), Some(&record.attributes))
+            (InodeOwner::Directory(inode), Some(&record.attributes))
         }
         Some(InodeRecord::File(file)) => (holder_of(file, cookie), Some(&file.attributes)),
-        None => (InodeHolder::Nameless, None),
+        None => (InodeOwner::Nameless, None),
     };
     let ownership = attributes
         .map(|own| read.ownership(inode, own, AclKind::Access))
@@ -45,7 +45,7 @@ pub fn inode_holder(
     Ok(HeldInode { holder, ownership })
 }
 
-/// A current name of a file in the directory that [`inode_holder`] returns, if the shard knows one.
+/// A current name of a file in the directory that [`inode_owner`] returns, if the shard knows one.
 pub fn file_name(
     shard: ShardId,
     store: &dyn StoreRead,
@@ -75,9 +75,9 @@ fn read_only_holder(read: StateReader<'_>, inode: InodeId) -> Result<HeldInode, 
         Some(FrozenBody::Directory { .. }) | None => image.as_ref().map(|_| inode),
     };
     let holder = match (&image, dir) {
-        (None, _) => InodeHolder::Nameless,
-        (Some(_), Some(dir)) => InodeHolder::Directory(dir),
-        (Some(_), None) => InodeHolder::Unknown,
+        (None, _) => InodeOwner::Nameless,
+        (Some(_), Some(dir)) => InodeOwner::Directory(dir),
+        (Some(_), None) => InodeOwner::Unknown,
     };
     Ok(HeldInode {
         holder,
@@ -86,18 +86,18 @@ fn read_only_holder(read: StateReader<'_>, inode: InodeId) -> Result<HeldInode, 
     })
 }
 
-fn holder_of(file: &FileRecord, cookie: Option<Cookie>) -> InodeHolder {
+fn holder_of(file: &FileRecord, cookie: Option<Cookie>) -> InodeOwner {
     match (&file.lifecycle, file.cache_owner) {
         (FileLifecycle::Transient(state), _) if cookie.is_some() && state.cookie == cookie => {
-            InodeHolder::Writer
+            InodeOwner::Writer
         }
-        (FileLifecycle::Transient(_) | FileLifecycle::Held { .. }, _) => InodeHolder::Nameless,
+        (FileLifecycle::Transient(_) | FileLifecycle::Held { .. }, _) => InodeOwner::Nameless,
         // Without an owner on this shard, the file has moved to a directory of another one.
         (FileLifecycle::Published { owners: 1.., .. }, Some(owner)) => {
-            InodeHolder::Directory(owner.dir)
+            InodeOwner::Directory(owner.dir)
         }
         (FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. }, _) => {
-            InodeHolder::Unknown
+            InodeOwner::Unknown
         }
     }
 }
@@ -112,8 +112,8 @@ mod tests {
     use super::*;
     use crate::testing::{Bench, ROOT, name};
 
-    fn held(bench: &Bench, inode: InodeId, cookie: Option<Cookie>) -> InodeHolder {
-        let found = inode_holder(ROOT.shard(), &bench.store, inode, cookie);
+    fn held(bench: &Bench, inode: InodeId, cookie: Option<Cookie>) -> InodeOwner {
+        let found = inode_owner(ROOT.shard(), &bench.store, inode, cookie);
         found.unwrap().holder
     }
 
@@ -121,7 +121,7 @@ mod tests {
     fn a_file_is_held_by_its_directory_through_all_changes_of_its_name() {
         let mut bench = Bench::new();
         let file = bench.create_file("a");
-        let here = InodeHolder::Directory(ROOT);
+        let here = InodeOwner::Directory(ROOT);
         assert_eq!(held(&bench, file, None), here);
         let rename = RenameDentry {
             dir: ROOT,
@@ -157,10 +157,10 @@ mod tests {
     fn a_file_that_is_being_written_belongs_to_the_client_with_the_cookie() {
         let mut bench = Bench::new();
         let NewTransient { file, cookie } = bench.create_transient();
-        assert_eq!(held(&bench, file, Some(cookie)), InodeHolder::Writer);
+        assert_eq!(held(&bench, file, Some(cookie)), InodeOwner::Writer);
         let forged = Cookie(cookie.0 ^ 1);
-        assert_eq!(held(&bench, file, Some(forged)), InodeHolder::Nameless);
-        assert_eq!(held(&bench, file, None), InodeHolder::Nameless);
+        assert_eq!(held(&bench, file, Some(forged)), InodeOwner::Nameless);
+        assert_eq!(held(&bench, file, None), InodeOwner::Nameless);
     }
 
     #[test]
@@ -170,14 +170,14 @@ mod tests {
         bench.change(AbortTransient { file, cookie }).unwrap();
         bench.wait_ms(2 * TRANSIENT_MS);
         bench.destroy(file).unwrap();
-        assert_eq!(held(&bench, file, Some(cookie)), InodeHolder::Nameless);
+        assert_eq!(held(&bench, file, Some(cookie)), InodeOwner::Nameless);
     }
 
     #[test]
     fn directories_hold_themselves_and_other_shards_know_better() {
         let bench = Bench::new();
-        assert_eq!(held(&bench, ROOT, None), InodeHolder::Directory(ROOT));
+        assert_eq!(held(&bench, ROOT, None), InodeOwner::Directory(ROOT));
         let elsewhere = InodeId::new(eggs_proto::InodeKind::File, ShardId(9), 5);
-        assert_eq!(held(&bench, elsewhere, None), InodeHolder::Unknown);
+        assert_eq!(held(&bench, elsewhere, None), InodeOwner::Unknown);
     }
 }

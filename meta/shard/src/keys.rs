@@ -13,7 +13,7 @@
 //! | extents | file, offset | [`ExtentRecord`](crate::records::ExtentRecord) |
 //! | transients | deadline, file | empty |
 //! | garbage | block | [`GarbageRecord`](crate::records::GarbageRecord) |
-//! | service_files | block service, file | number of blocks |
+//! | disk_files | disk, file | number of blocks |
 //! | xattrs | inode, name | [`XattrRecord`](crate::records::XattrRecord) |
 //! | trees | directory | [`TreeRecord`](crate::state::TreeRecord); none if all is 0 |
 //! | tree_children | directory, child | [`TreeChild`](crate::state::TreeChild) |
@@ -24,7 +24,7 @@
 //! | references_dirty | file of another shard, reference | the same, to be reported |
 //! | locks | bucket | [`LockBucket`](crate::records::LockBucket) |
 //! | drafts | directory or file | [`DraftList`](crate::state::DraftList) |
-//! | loans | directory | [`LoanRecord`](crate::state::LoanRecord) |
+//! | delegations | directory | [`DelegationRecord`](crate::state::DelegationRecord) |
 //! | journal | slot | a directory whose old versions have changed, and when |
 //! | forwards | a fresh block number | [`ForwardRecord`](crate::state::ForwardRecord) |
 //! | names | directory, 0, name, and `/` for a directory | empty |
@@ -39,7 +39,7 @@ pub(crate) mod snapshot;
 
 use eggs_machine::{Fault, Table, TableSpec};
 use eggs_proto::shard::VersionKey;
-use eggs_proto::{BlockId, BlockServiceId, InodeId, Name, NameHash, ReferenceId, Time, XattrName};
+use eggs_proto::{BlockId, DiskId, InodeId, Name, NameHash, ReferenceId, Time, XattrName};
 
 /// Counters of the whole shard.
 pub const COUNTERS: Table = Table(16);
@@ -55,8 +55,8 @@ pub const EXTENTS: Table = Table(20);
 pub const TRANSIENTS: Table = Table(21);
 /// Blocks that wait for their erasure.
 pub const GARBAGE: Table = Table(22);
-/// Index of files by block service.
-pub const SERVICE_FILES: Table = Table(23);
+/// Index of files by disk.
+pub const DISK_FILES: Table = Table(23);
 /// Extended attributes.
 pub const XATTRS: Table = Table(24);
 /// Sums of directory trees.
@@ -81,8 +81,8 @@ pub const DRAFTS: Table = Table(33);
 pub const FORWARDS: Table = Table(34);
 /// Index of dentries and old versions in the order of their names.
 pub const NAMES: Table = Table(35);
-/// Loans of directories.
-pub const LOANS: Table = Table(36);
+/// Delegations of directories.
+pub const DELEGATIONS: Table = Table(36);
 /// The directories whose old versions have changed last.
 pub const JOURNAL: Table = Table(37);
 /// Snapshots of trees.
@@ -102,7 +102,7 @@ pub const TABLES: &[TableSpec] = &[
     table_spec(EXTENTS, "extents"),
     table_spec(TRANSIENTS, "transients"),
     table_spec(GARBAGE, "garbage"),
-    table_spec(SERVICE_FILES, "service_files"),
+    table_spec(DISK_FILES, "disk_files"),
     table_spec(XATTRS, "xattrs"),
     table_spec(TREES, "trees"),
     table_spec(TREE_CHILDREN, "tree_children"),
@@ -115,7 +115,7 @@ pub const TABLES: &[TableSpec] = &[
     table_spec(DRAFTS, "drafts"),
     table_spec(FORWARDS, "forwards"),
     table_spec(NAMES, "names"),
-    table_spec(LOANS, "loans"),
+    table_spec(DELEGATIONS, "delegations"),
     table_spec(JOURNAL, "journal"),
     table_spec(SNAPSHOTS, "snapshots"),
     #[cfg(feature = "next-level")]
@@ -216,9 +216,9 @@ pub fn forward(number: BlockId) -> [u8; 8] {
     number.0.to_be_bytes()
 }
 
-/// Key in the index of block services.
-pub fn service_file(service: BlockServiceId, file: InodeId) -> [u8; 16] {
-    encode_pair(service.0, file.get())
+/// Key in the index of disks.
+pub fn disk_file(disk_id: DiskId, file: InodeId) -> [u8; 16] {
+    encode_pair(disk_id.0, file.get())
 }
 
 /// Key of an extent in a group that shares blocks.
@@ -333,11 +333,11 @@ pub fn parse_forward(key: &[u8]) -> Result<BlockId, Fault> {
     Ok(BlockId(parse_u64(key, "forward")?))
 }
 
-/// Reads [`service_file`].
-pub fn parse_service_file(key: &[u8]) -> Result<(BlockServiceId, InodeId), Fault> {
-    let (service, rest) = split_u64(key, "service_file")?;
-    let file = inode_of(parse_u64(rest, "service_file")?, "service_file")?;
-    Ok((BlockServiceId(service), file))
+/// Reads [`disk_file`].
+pub fn parse_disk_file(key: &[u8]) -> Result<(DiskId, InodeId), Fault> {
+    let (disk_id, rest) = split_u64(key, "disk_file")?;
+    let file = inode_of(parse_u64(rest, "disk_file")?, "disk_file")?;
+    Ok((DiskId(disk_id), file))
 }
 
 /// Reads [`sharer`].
@@ -456,7 +456,7 @@ mod tests {
             expect!["0000000000000307"],
         );
         check(
-            &service_file(BlockServiceId(0xee), FILE),
+            &disk_file(DiskId(0xee), FILE),
             expect!["00000000000000ee0010000000567807"],
         );
         check(
@@ -512,8 +512,8 @@ mod tests {
         let parsed = parse_transient(&transient(Time(6), FILE)).unwrap();
         assert_eq!(parsed, (Time(6), FILE));
         assert_eq!(parse_garbage(&garbage(BlockId(8))).unwrap(), BlockId(8));
-        let parsed = parse_service_file(&service_file(BlockServiceId(1), FILE)).unwrap();
-        assert_eq!(parsed, (BlockServiceId(1), FILE));
+        let parsed = parse_disk_file(&disk_file(DiskId(1), FILE)).unwrap();
+        assert_eq!(parsed, (DiskId(1), FILE));
         let parsed = parse_reference(&reference(FILE, ReferenceId(5))).unwrap();
         assert_eq!(parsed, (FILE, ReferenceId(5)));
         let parsed = parse_sharer(&sharer(BlockId(8), FILE, 5)).unwrap();
@@ -532,7 +532,7 @@ mod tests {
             |key| parse_extent(key).is_err(),
             |key| parse_transient(key).is_err(),
             |key| parse_garbage(key).is_err(),
-            |key| parse_service_file(key).is_err(),
+            |key| parse_disk_file(key).is_err(),
             |key| parse_xattr(key).is_err(),
             |key| parse_sharer(key).is_err(),
             |key| parse_reference(key).is_err(),

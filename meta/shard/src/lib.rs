@@ -4,9 +4,9 @@
 //! that they leave. A change takes three steps:
 //!
 //! 1. The leader calls [`prepare()`]. It decides what replicas could not decide alike: cookies,
-//!    block services, and whether proofs are genuine. The result is a [`ShardCommand`].
+//!    disks, and whether proofs are genuine. The result is a [`ShardCommand`].
 //! 2. Raft replicates the command, and [`ShardMachine`] applies it on each replica.
-//! 3. The leader calls [`finish()`], which signs the write certificates in the reply.
+//! 3. The leader calls [`finish()`], which signs the write capabilities in the reply.
 //!
 //! [`query()`] answers reads.
 //!
@@ -14,21 +14,21 @@
 //! That dentry may be on another shard. Without one, the file stays only while snapshots hold it.
 //!
 //! **Invariant:** a block is either in an extent of a file or in the garbage. It leaves the garbage
-//! once a block service has proved its erasure.
+//! once a disk has proved its erasure.
 //!
-//! **Invariant:** counters and indexes (usage, service → files, transient deadlines) equal what a
+//! **Invariant:** counters and indexes (usage, disk → files, transient deadlines) equal what a
 //! recomputation gives. [`invariants::check`] recomputes them.
 //!
 //! Read `operation.rs` first.
 
 mod command;
+mod delegations;
 pub mod drafts;
 mod finish;
 mod holder;
 pub mod invariants;
 pub mod keys;
 pub mod leader;
-mod loans;
 mod machine;
 mod operation;
 mod ops;
@@ -47,12 +47,12 @@ mod state;
 pub mod trees;
 
 pub use command::{
-    CheckedProof, ChosenServices, CommitDecision, FirstServices, LeaderDecision, ProofVerdict,
-    RepairServices, ReplacementServices, ShardCommand,
+    CheckedProof, ChosenDisks, CommitDecision, FirstDisks, LeaderDecision, ProofVerdict,
+    RepairDisks, ReplacementDisks, ShardCommand,
 };
 pub use drafts::{DraftSubject, draft_owners, draft_terms};
 pub use finish::sign_reply;
-pub use holder::{file_name, inode_holder};
+pub use holder::{file_name, inode_owner};
 pub use keys::TABLES;
 pub use machine::ShardMachine;
 pub use operation::growth;

@@ -92,7 +92,7 @@ pub(crate) fn apply_command(state: &mut ShardState<'_>, command: ShardCommand) -
     };
     #[cfg(feature = "next-level")]
     let decision = crate::state::next_level::unmark_decision(state, decision);
-    state.check_loan(&command.change, holder)?;
+    state.check_delegation(&command.change, holder)?;
     if let LeaderDecision::Refused(refusal) = decision {
         return Err(refusal.into());
     }

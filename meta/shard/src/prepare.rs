@@ -13,8 +13,8 @@ use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{NewExtent, ShardChange};
 use eggs_proto::{
-    BlockServiceId, ClusterMap, Cookie, EXCLUDE_MAX, ExtentProblem, InodeId, InvalidArgument,
-    MostFree, Refusal, ServiceKey, ShardId, StorageClass, Time,
+    ClusterMap, Cookie, DiskId, DiskKey, EXCLUDE_MAX, ExtentProblem, InodeId, InvalidArgument,
+    MostFree, Refusal, ShardId, StorageClass, Time,
 };
 
 use crate::operation::{check_origin, decide};
@@ -25,7 +25,7 @@ use crate::result::{OpResult, split_refusal};
 use crate::state::StateReader;
 use crate::{LeaderDecision, ShardCommand};
 
-/// The number of recent extents whose block services are preferred for the next extent.
+/// The number of recent extents whose disks are preferred for the next extent.
 const STICKY_EXTENTS: usize = 4;
 /// A file changes its disks after so many bytes, so that its readers spread over the cluster
 /// (ADR 89).
@@ -33,10 +33,10 @@ const RUN_BYTES: u64 = 64 << 20;
 
 /// What the leader knows besides the state.
 pub struct PrepareContext<'a> {
-    /// The cluster map with all block services.
+    /// The cluster map with all disks.
     pub map: &'a ClusterMap,
-    /// Returns the key of a block service, if known.
-    pub keys: &'a dyn Fn(BlockServiceId) -> Option<ServiceKey>,
+    /// Returns the key of a disk, if known.
+    pub keys: &'a dyn Fn(DiskId) -> Option<DiskKey>,
     /// The largest free space of any disk in the map.
     pub most_free: MostFree,
     /// The weight of each disk in placement, lowered for slow and failing disks.
@@ -85,14 +85,14 @@ impl PrepareContext<'_> {
     }
 }
 
-/// Chooses services for all blocks of an extent. Falls back to the other storage class if the
-/// requested one has too few failure domains. Prefers `sticky` services, which already hold blocks
+/// Chooses disks for all blocks of an extent. Falls back to the other storage class if the
+/// requested one has too few failure domains. Prefers `sticky` disks, which already hold blocks
 /// of the file.
-pub(crate) fn choose_services(
+pub(crate) fn choose_disks(
     context: &PrepareContext<'_>,
     extent: &NewExtent,
-    sticky: &[BlockServiceId],
-) -> OpResult<(StorageClass, Vec<Option<BlockServiceId>>)> {
+    sticky: &[DiskId],
+) -> OpResult<(StorageClass, Vec<Option<DiskId>>)> {
     check_exclude(&extent.exclude)?;
     if !extent.layout.fits_size(extent.size) {
         return Err(ExtentProblem::Sizes.into());
@@ -103,7 +103,7 @@ pub(crate) fn choose_services(
         sticky,
         exclude: &extent.exclude,
         occupied: &BTreeSet::new(),
-        usable: &|service| (context.keys)(service).is_some(),
+        usable: &|disk_id| (context.keys)(disk_id).is_some(),
         most_free: context.most_free,
         weights: context.weights,
     };
@@ -112,28 +112,24 @@ pub(crate) fn choose_services(
     Ok(place_extent(context.map, &demand, scheme, &mut random)?)
 }
 
-pub(crate) fn check_exclude(exclude: &[BlockServiceId]) -> Result<(), Refusal> {
+pub(crate) fn check_exclude(exclude: &[DiskId]) -> Result<(), Refusal> {
     if exclude.len() > EXCLUDE_MAX {
         return Err(Refusal::Invalid(InvalidArgument::List));
     }
     Ok(())
 }
 
-/// The services of the last extents that begin in the same run as `offset`, the latest first.
-pub(crate) fn services_of(
-    read: StateReader<'_>,
-    file: InodeId,
-    offset: u64,
-) -> OpResult<Vec<BlockServiceId>> {
-    let mut services = Vec::new();
+/// The disks of the last extents that begin in the same run as `offset`, the latest first.
+pub(crate) fn disks_of(read: StateReader<'_>, file: InodeId, offset: u64) -> OpResult<Vec<DiskId>> {
+    let mut disks = Vec::new();
     let start = offset / RUN_BYTES * RUN_BYTES;
     let last = read.extents_until(file, start + (RUN_BYTES - 1), STICKY_EXTENTS)?;
     for record in last.iter().filter(|it| it.extent.offset >= start) {
-        for service in crate::state::block_services(&record.extent) {
-            if service != BlockServiceId::NOWHERE && !services.contains(&service) {
-                services.push(service);
+        for disk_id in crate::state::disks(&record.extent) {
+            if disk_id != DiskId::NOWHERE && !disks.contains(&disk_id) {
+                disks.push(disk_id);
             }
         }
     }
-    Ok(services)
+    Ok(disks)
 }

@@ -3,7 +3,7 @@
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{ShardQuery as Q, ShardReply};
-use eggs_proto::{BlockServiceId, Refusal, ServiceKey, ShardId, Time};
+use eggs_proto::{DiskId, DiskKey, Refusal, ShardId, Time};
 
 use crate::queries::{self, snapshots};
 use crate::result::{OpReply, split_refusal};
@@ -11,8 +11,8 @@ use crate::state::StateReader;
 
 /// What a query needs besides the state.
 pub struct QueryContext<'a> {
-    /// Returns the key of a block service, for erase certificates.
-    pub keys: &'a dyn Fn(BlockServiceId) -> Option<ServiceKey>,
+    /// Returns the key of a disk, for erase capabilities.
+    pub keys: &'a dyn Fn(DiskId) -> Option<DiskKey>,
     /// The role of the sender.
     pub origin: PeerRole,
     /// The steady time of the replica that answers. Deadlines pass while no change is applied.
@@ -85,11 +85,11 @@ fn dispatch_query(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) 
             PeerRole::Client => Err(Refusal::Forbidden.into()),
             PeerRole::Server => queries::visit_garbage::answer(read, *after, *limit, context.keys),
         },
-        Q::FilesOnService {
-            service,
+        Q::FilesOnDisk {
+            disk_id,
             after,
             limit,
-        } => queries::files_on_service::answer(read, *service, *after, *limit),
+        } => queries::files_on_disk::answer(read, *disk_id, *after, *limit),
         Q::Walk { dir, names } => queries::walk::answer(read, *dir, names),
         Q::GetXattr { inode, name } => queries::xattrs::get_xattr(read, *inode, name),
         Q::ListXattrs { inode } => queries::xattrs::list_xattrs(read, *inode),

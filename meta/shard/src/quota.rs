@@ -11,7 +11,7 @@ use eggs_proto::shard::{
     PublishTarget, Replace, ShardChange as C,
 };
 use eggs_proto::{
-    InodeId, LOAN_CHANGES_MAX, Name, QuotaCharge, QuotaRule, ShardId, server_change,
+    DELEGATION_CHANGES_MAX, InodeId, Name, QuotaCharge, QuotaRule, ShardId, server_change,
     transient_write,
 };
 use std::collections::BTreeMap;
@@ -68,8 +68,8 @@ pub fn quota_charge(
         | server_change!()
         | eggs_proto::snapshot_change!()
         | C::ReserveName(_)
-        | C::Borrow(_)
-        | C::Loan(_)
+        | C::Delegate(_)
+        | C::Delegation(_)
         | C::RemoveSubdirectory(_)
         | C::MoveFile(_)
         | C::SetLocks(_)
@@ -93,18 +93,18 @@ pub fn quota_charge(
     Ok((!charge.is_empty()).then_some((dir, charge)))
 }
 
-/// Like [`quota_charge`], and also for the batch of a loan. What that adds to a new directory
+/// Like [`quota_charge`], and also for the batch of a delegation. What that adds to a new directory
 /// counts in the nearest one that exists.
 pub fn quota_charges(
     shard: ShardId,
     store: &dyn StoreRead,
     change: &C,
 ) -> Result<BTreeMap<InodeId, QuotaCharge>, Fault> {
-    let C::Loan(batch) = change else {
+    let C::Delegation(batch) = change else {
         return Ok(BTreeMap::from_iter(quota_charge(shard, store, change)?));
     };
     let (mut sums, mut existing) = (BTreeMap::new(), BTreeMap::new());
-    for change in batch.changes.iter().take(LOAN_CHANGES_MAX) {
+    for change in batch.changes.iter().take(DELEGATION_CHANGES_MAX) {
         let dir = *existing.get(&change.dir).unwrap_or(&change.dir);
         existing.extend(change.made_directory().map(|made| (made, dir)));
         if let Some((_, charge)) = quota_charge(shard, store, &change.clone().into_request())? {
@@ -115,13 +115,13 @@ pub fn quota_charges(
     Ok(sums)
 }
 
-/// Returns how quotas judge a change. A mount has accepted all that it sends with a loan.
+/// Returns how quotas judge a change. A mount has accepted all that it sends with a delegation.
 pub const fn quota_rule(change: &C) -> QuotaRule {
     match change {
         C::Commit(commit) => commit.quota,
         C::SaveDraft(save) => save.quota,
         C::Publish(publish) => publish.quota,
-        C::Loan(_) => QuotaRule::Accepted,
+        C::Delegation(_) => QuotaRule::Accepted,
         _answered_in_its_call => QuotaRule::Strict,
     }
 }
@@ -198,7 +198,7 @@ impl StateReader<'_> {
     fn completed_bytes(self, file: InodeId, last: &LastContent) -> Result<u128, Fault> {
         let added = match last {
             LastContent::Inline(bytes) => bytes.len() as u128,
-            LastContent::Granted(granted) => granted.size.into(),
+            LastContent::Preallocated(preallocated) => preallocated.size.into(),
             LastContent::Proofs(_) => 0,
         };
         Ok(added + self.charged_bytes(file)?)
@@ -238,8 +238,7 @@ impl StateReader<'_> {
 #[cfg(test)]
 mod tests {
     use eggs_proto::Refusal;
-    use eggs_proto::shard::UnlinkFile;
-    use eggs_proto::shard::{CreateFile, NewTransient, Publish, UndeleteFile};
+    use eggs_proto::shard::{CreateFile, NewTransient, Publish, UndeleteFile, UnlinkFile};
 
     use super::*;
     use crate::testing::{Bench, NEW, ROOT, name};
@@ -266,7 +265,7 @@ mod tests {
     #[test]
     fn commits_and_drafts_are_charged_their_growth() {
         use crate::testing::{commit, place, replace, terms};
-        use eggs_proto::shard::{DraftAccess, DraftFate, KeepOld, SaveDraft};
+        use eggs_proto::shard::{DraftAccess, DraftEnding, KeepOld, SaveDraft};
 
         let mut bench = Bench::new();
         let file = bench.create_file("a");
@@ -290,7 +289,7 @@ mod tests {
         let mut more = append(content.file);
         more.draft = Some(DraftAccess {
             cookie: content.cookie,
-            at_deadline: DraftFate::Show,
+            at_deadline: DraftEnding::Show,
         });
         assert_eq!(charge(&bench, &more.into()), Some((5, 0)));
     }

@@ -59,7 +59,7 @@ pub(crate) fn restore_row(
     put: &mut PutRow<'_>,
 ) -> Result<(), Fault> {
     let RestoredRow { table, key, value } = row;
-    if table == keys::LOANS {
+    if table == keys::DELEGATIONS {
         return Ok(()); // a holder must not continue on an older state
     }
     if table == keys::TREE_DIRTY || table == keys::TREE_WANTED {
@@ -69,7 +69,7 @@ pub(crate) fn restore_row(
     if table == keys::INODES {
         let reports = match from_bytes(value)? {
             InodeRecord::Directory(_) => keys::parse_inode(key)? != InodeId::ROOT,
-            InodeRecord::File(file) => !file.holders.watchers.is_empty(),
+            InodeRecord::File(file) => !file.parents.watchers.is_empty(),
         };
         if reports {
             put(keys::TREE_DIRTY, key, &to_bytes(&TreeDirty(now)));

@@ -7,7 +7,7 @@
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::retention::RetentionDemand;
 use eggs_proto::shard::{
-    BeginCollect, CollectVersion, DraftFate, ShardChange as C, SnapshotUpdate, UpdateSnapshot,
+    BeginCollect, CollectVersion, DraftEnding, ShardChange as C, SnapshotUpdate, UpdateSnapshot,
 };
 use eggs_proto::snapshot::{SnapshotInfo, SnapshotOrigin};
 use eggs_proto::{ShardId, Time, server_change, transient_write};
@@ -52,9 +52,9 @@ pub fn lock_demand(
         C::Commit(commit) => Some(commit.file),
         C::SaveDraft(save) => save.terms.replaces,
         C::RenewDraft(renew) => renew.terms.replaces,
-        C::EndDraft(end) => match end.fate {
-            DraftFate::Show => replaced_by(end.file)?,
-            DraftFate::SetAside => None,
+        C::EndDraft(end) => match end.ending {
+            DraftEnding::Show => replaced_by(end.file)?,
+            DraftEnding::SetAside => None,
         },
         // A file that loses its name becomes an old version.
         C::Publish(_)
@@ -64,8 +64,8 @@ pub fn lock_demand(
         | C::HardLink(_)
         | C::Rename(_)
         | C::Undelete(_)
-        | C::Loan(_)
-        | C::Borrow(_)
+        | C::Delegation(_)
+        | C::Delegate(_)
         | eggs_proto::local_transaction!()
         | C::MarkDeleted(_)
         | C::DiscardVersion(_) => None,
@@ -87,8 +87,8 @@ pub fn lock_demand(
     let record = rewritten.map(|file| read.inode(file)).transpose()?;
     Ok(match record.flatten() {
         Some(InodeRecord::File(file)) if file.lifecycle.is_owned() && file.size() > 0 => {
-            let holders = file.directories().collect();
-            Some(RetentionDemand::Rewrites { holders })
+            let parents = file.directories().collect();
+            Some(RetentionDemand::Rewrites { parents })
         }
         Some(InodeRecord::File(_) | InodeRecord::Directory(_)) | None => None,
     })
@@ -167,10 +167,10 @@ mod tests {
         let (content, terms) = (bench.inline_content(b"new"), terms(elsewhere, Some(stored)));
         bench.save(&content, terms.clone()).unwrap();
         let (file, cookie) = (content.file, content.cookie);
-        let end = |fate| EndDraft {
+        let end = |ending| EndDraft {
             file,
             cookie,
-            fate,
+            ending,
             new_name: None,
             is_unrecalled: false,
         };
@@ -181,12 +181,12 @@ mod tests {
             terms,
         };
         let rewrites = Some(RetentionDemand::Rewrites {
-            holders: vec![ROOT],
+            parents: vec![ROOT],
         });
-        for change in [append.clone(), renew.into(), end(DraftFate::Show).into()] {
+        for change in [append.clone(), renew.into(), end(DraftEnding::Show).into()] {
             assert_eq!(demand(&bench, change, Time(0)), rewrites);
         }
-        assert_eq!(demand(&bench, end(DraftFate::SetAside), Time(0)), None);
+        assert_eq!(demand(&bench, end(DraftEnding::SetAside), Time(0)), None);
         unlink(&mut bench);
         assert_eq!(demand(&bench, append, Time(0)), rewrites, "an old version");
     }

@@ -11,7 +11,7 @@ use eggs_admin::reports::listing::InodeReport;
 use eggs_admin::reports::quota::{QuotaReport, UsageReport};
 use eggs_client::{Client, ClientError, FollowLast, OptionalResult as _};
 use eggs_proto::{
-    BlockServiceId, BlockState, ClusterMap, Extent, ExtentBody, InodeId, InodeKind, ServiceState,
+    BlockState, ClusterMap, DiskId, DiskState, Extent, ExtentBody, InodeId, InodeKind,
 };
 use serde::Serialize;
 
@@ -111,7 +111,7 @@ fn summarize_placement(extents: &[Extent], map: &ClusterMap) -> BlockPlacement {
         extents: extents.len(),
         ..BlockPlacement::default()
     };
-    let mut blocks_on: BTreeMap<BlockServiceId, usize> = BTreeMap::new();
+    let mut blocks_on: BTreeMap<DiskId, usize> = BTreeMap::new();
     for extent in extents {
         let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
             if let ExtentBody::Inline(bytes) = &extent.body {
@@ -128,40 +128,40 @@ fn summarize_placement(extents: &[Extent], map: &ClusterMap) -> BlockPlacement {
             .filter(|block| block.state == BlockState::Stored);
         let mut usable = 0;
         for block in stored {
-            *blocks_on.entry(block.service).or_default() += 1;
-            usable += i64::from(has_data(map, block.service));
+            *blocks_on.entry(block.disk_id).or_default() += 1;
+            usable += i64::from(has_data(map, block.disk_id));
         }
         let survives = usable - i64::from(layout.scheme.data);
         let worst = placement.survives.unwrap_or(survives);
         placement.survives = Some(worst.min(survives));
     }
-    for (service, blocks) in blocks_on {
-        let location = DiskLocation::new(service, map);
+    for (disk_id, blocks) in blocks_on {
+        let location = DiskLocation::new(disk_id, map);
         placement.disks.push(HoldingDisk { location, blocks });
     }
     placement
 }
 
 /// Returns true if the blocks of a disk can be read, if only as a last resort.
-fn has_data(map: &ClusterMap, service: BlockServiceId) -> bool {
-    map.service(service).is_some_and(|info| match info.state {
-        ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => true,
-        ServiceState::Stale | ServiceState::Decommissioned => false,
+fn has_data(map: &ClusterMap, disk_id: DiskId) -> bool {
+    map.disk(disk_id).is_some_and(|info| match info.state {
+        DiskState::Active | DiskState::NoRead | DiskState::NoWrite => true,
+        DiskState::Stale | DiskState::Decommissioned => false,
     })
 }
 
 #[cfg(test)]
 mod tests {
     use eggs_proto::{
-        BlockId, BlockServiceInfo, Checksum, ExtentBlock, ExtentLayout, FailureDomainId, NodeId,
+        BlockId, Checksum, DiskInfo, ExtentBlock, ExtentLayout, FailureDomainId, NodeId,
         ProcessRole, Scheme, StorageClass, Time,
     };
 
     use super::*;
 
-    fn map(states: &[ServiceState]) -> ClusterMap {
-        let service = |(number, state): (u32, &ServiceState)| BlockServiceInfo {
-            service: BlockServiceId(u64::from(number)),
+    fn map(states: &[DiskState]) -> ClusterMap {
+        let make_disk = |(number, state): (u32, &DiskState)| DiskInfo {
+            disk_id: DiskId(u64::from(number)),
             node: NodeId::new(ProcessRole::Blocks, number),
             domain: FailureDomainId(number),
             class: StorageClass::Hdd,
@@ -173,16 +173,16 @@ mod tests {
             last_seen: Time(0),
         };
         ClusterMap {
-            services: (1..).zip(states).map(service).collect(),
+            disks: (1..).zip(states).map(make_disk).collect(),
             ..ClusterMap::default()
         }
     }
 
-    fn extent(services: &[u64], missing: usize) -> Extent {
+    fn extent(disks: &[u64], missing: usize) -> Extent {
         let scheme = Scheme { data: 2, parity: 2 };
-        let block = |(at, service): (usize, &u64)| ExtentBlock {
-            block: BlockId(*service),
-            service: BlockServiceId(*service),
+        let block = |(at, disk_id): (usize, &u64)| ExtentBlock {
+            block: BlockId(*disk_id),
+            disk_id: DiskId(*disk_id),
             checksum: Checksum(0),
             state: if at < missing {
                 BlockState::Missing
@@ -196,7 +196,7 @@ mod tests {
             body: ExtentBody::Blocks {
                 class: StorageClass::Hdd,
                 layout: ExtentLayout::for_size(100, scheme, 1 << 20),
-                blocks: services.iter().enumerate().map(block).collect(),
+                blocks: disks.iter().enumerate().map(block).collect(),
             },
             slice: None,
         }
@@ -204,18 +204,18 @@ mod tests {
 
     #[test]
     fn worst_extent_decides_the_fault_tolerance_of_a_file() {
-        let healthy = map(&[ServiceState::Active; 5]);
+        let healthy = map(&[DiskState::Active; 5]);
         let survives = |extents: &[Extent], map| summarize_placement(extents, map).survives;
         let whole = extent(&[1, 2, 3, 4], 0);
         assert_eq!(survives(std::slice::from_ref(&whole), &healthy), Some(2));
         let damaged = extent(&[1, 2, 3, 5], 1);
         assert_eq!(survives(&[whole.clone(), damaged], &healthy), Some(1));
-        let mut states = [ServiceState::Active; 5];
-        states[..3].fill(ServiceState::Stale);
+        let mut states = [DiskState::Active; 5];
+        states[..3].fill(DiskState::Stale);
         let placed = summarize_placement(&[whole], &map(&states));
         assert_eq!(placed.survives, Some(-1), "it cannot be read now");
         assert_eq!(placed.disks.len(), 4);
-        assert_eq!(placed.disks[0].location.service_state, "stale");
+        assert_eq!(placed.disks[0].location.disk_state, "stale");
         assert_eq!(placed.schemes, ["2+2"]);
     }
 

@@ -37,7 +37,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use eggs_client::{Client, ClientConfig};
 use eggs_proto::Time;
-use eggs_proto::sign_in::{DashboardGrant, TokenHash};
+use eggs_proto::sign_in::{TokenHash, TokenRecord};
 use tokio::sync::{OnceCell, Semaphore, SemaphorePermit};
 
 use answer::ApiError;
@@ -55,11 +55,11 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// Returns what a token grants now, from the state that the local replica has applied.
-pub type GrantLookup = Box<dyn Fn(TokenHash) -> Option<DashboardGrant> + Send + Sync>;
+pub type TokenLookup = Box<dyn Fn(TokenHash) -> Option<TokenRecord> + Send + Sync>;
 
 /// Serves signed-in people.
 pub struct DashboardApi {
-    applied_grant: GrantLookup,
+    applied_token: TokenLookup,
     config: ClientConfig,
     /// Connects with the first request.
     client: OnceCell<Client>,
@@ -71,13 +71,13 @@ pub struct DashboardApi {
 
 impl DashboardApi {
     /// Returns a dashboard. It connects to the cluster with the first request of a person.
-    pub fn new(applied_grant: GrantLookup, mut config: ClientConfig) -> Arc<Self> {
+    pub fn new(applied_token: TokenLookup, mut config: ClientConfig) -> Arc<Self> {
         config.timeout = TIMEOUT;
         // The dashboard reads and writes no content.
         config.writers_memory_bytes = 0;
         config.readers_memory_bytes = 0;
         Arc::new(Self {
-            applied_grant,
+            applied_token,
             config,
             client: OnceCell::new(),
             requests: Semaphore::new(REQUESTS_MAX),
@@ -108,7 +108,7 @@ impl DashboardApi {
                 get(policies::show_policies).post(policies::change_policy),
             )
             .route(
-                "/disks/{service}",
+                "/disks/{disk_id}",
                 get(disks::preview_disk).post(disks::change_disk),
             )
             .route("/quota", get(quota::show_quota).post(quota::change_quota))

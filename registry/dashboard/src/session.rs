@@ -19,7 +19,7 @@ use eggs_admin::access::token::new_token;
 use eggs_client::{Client, OptionalResult as _};
 use eggs_proto::registry::{SignOut, VerifyToken};
 use eggs_proto::sign_in::{
-    CodeExchange, DashboardGrant, DashboardRole, SESSION_MS, TokenHash, TokenKind,
+    CodeExchange, DashboardRole, SESSION_MS, TokenHash, TokenKind, TokenRecord,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -37,7 +37,7 @@ pub(crate) struct DashboardSession {
     pub(crate) dashboard: Arc<DashboardApi>,
     token: TokenHash,
     role: DashboardRole,
-    grant: DashboardGrant,
+    grant: TokenRecord,
 }
 
 impl DashboardSession {
@@ -52,7 +52,7 @@ impl DashboardSession {
     }
 
     fn from_token(token: TokenHash, dashboard: &Arc<DashboardApi>) -> Option<Self> {
-        let grant = (dashboard.applied_grant)(token)?;
+        let grant = (dashboard.applied_token)(token)?;
         match grant.kind {
             TokenKind::Session(role) => Some(Self {
                 dashboard: dashboard.clone(),
@@ -123,7 +123,7 @@ pub(crate) async fn require_reader(
     next: Next,
 ) -> Response {
     let has_token = bearer_token(request.headers())
-        .and_then(|token| (dashboard.applied_grant)(TokenHash::of_token(token)))
+        .and_then(|token| (dashboard.applied_token)(TokenHash::of_token(token)))
         .is_some_and(|grant| matches!(grant.kind, TokenKind::Metrics { .. }));
     if has_token || DashboardSession::from_headers(request.headers(), &dashboard).is_ok() {
         return next.run(request).await;
@@ -207,7 +207,7 @@ pub(crate) async fn sign_in(
 async fn exchange_code(
     dashboard: &Arc<DashboardApi>,
     exchange: CodeExchange,
-) -> Result<Option<DashboardGrant>, ApiError> {
+) -> Result<Option<TokenRecord>, ApiError> {
     let (client, _permit) = dashboard.client_within(&dashboard.sign_ins).await?;
     let Some(TokenKind::Code(_)) = verify_token(client, exchange.code).await? else {
         return Ok(None);

@@ -11,7 +11,7 @@ use eggs_cluster::GroupError;
 use eggs_proto::authority::{
     AuthorityReply, AuthorityRequest, CertificateChange, CertificateList, KnownCertificate,
 };
-use eggs_proto::credential::{CertificateClaims, CertificateHolder, JoinToken};
+use eggs_proto::credential::{CertificateClaims, CertificateSubject, JoinToken};
 use eggs_proto::registry::{ListCertificates, RenewIdentity, TypedRequest};
 use eggs_proto::{AdmissionVerdict, CallError, CallResult, Checksum, Refusal};
 use eggs_registry_state::{known_certificate, read_revocations};
@@ -60,22 +60,22 @@ impl AuthorityService {
         request: AuthorityRequest,
     ) -> CallResult<AuthorityReply> {
         use AuthorityRequest::{CheckIn, Finish, Join, Renew, Replace};
-        match (request, peer.holder()) {
+        match (request, peer.subject()) {
             (
                 Join {
                     attempt,
                     public_keys,
                 },
-                CertificateHolder::Token(token),
+                CertificateSubject::Token(token),
             ) => self.admit_host(peer, token, attempt, &public_keys).await,
-            (Replace { generation }, CertificateHolder::Operator) => {
+            (Replace { generation }, CertificateSubject::Operator) => {
                 self.replace_authority(peer, generation).await
             }
-            (Finish { generation }, CertificateHolder::Operator) => {
+            (Finish { generation }, CertificateSubject::Operator) => {
                 self.finish_replacement(peer, generation).await
             }
             (Join { .. } | Replace { .. } | Finish { .. }, _)
-            | (_, CertificateHolder::Token(_)) => Err(CallError::Forbidden),
+            | (_, CertificateSubject::Token(_)) => Err(CallError::Forbidden),
             (CheckIn { known, is_stored }, _) => {
                 let is_noted = is_stored && self.note_certificate(peer.claims()).await?;
                 Ok(self.news_reply(Some(known), is_noted))
@@ -93,15 +93,15 @@ impl AuthorityService {
         }
     }
 
-    fn newest_known(&self, holder: &CertificateHolder) -> CallResult<Option<KnownCertificate>> {
+    fn newest_known(&self, subject: &CertificateSubject) -> CallResult<Option<KnownCertificate>> {
         self.replica
-            .read_local(|store| known_certificate(store, &holder.to_string()))
+            .read_local(|store| known_certificate(store, &subject.to_string()))
     }
 
     /// Returns true if the replicated state has the certificate.
     async fn note_certificate(&self, claims: &CertificateClaims) -> CallResult<bool> {
         let is_new =
-            KnownCertificate::from(claims).supersedes(self.newest_known(&claims.holder)?.as_ref());
+            KnownCertificate::from(claims).supersedes(self.newest_known(&claims.subject)?.as_ref());
         if is_new && self.replica.group.leader().is_some() {
             return Ok(self
                 .ask_leader(CertificateChange::Note(claims.into()))
@@ -124,26 +124,26 @@ impl AuthorityService {
         let (own, mut claims) = (self.credentials().current(), peer.claims().clone());
         // A process that was off for long has its newest certificate. A forgotten copy has not.
         let is_superseded = self
-            .newest_known(&claims.holder)?
+            .newest_known(&claims.subject)?
             .is_some_and(|known| known.serial > claims.serial);
         match self.credentials().check_peer(&claims) {
             _ if !peer.is_trusted_by(&own) => return Err(CallError::Forbidden),
             AdmissionVerdict::Accepted => {}
             AdmissionVerdict::Expired
-                if claims.holder.process_role().is_some() && !is_superseded => {}
+                if claims.subject.process_role().is_some() && !is_superseded => {}
             _refused => return Err(Refusal::Expired.into()),
         }
         let expires = date.and_then(|date| claims.due_expiry(date));
-        // Each new serial costs a commit, so a holder cannot have as many as it likes.
+        // Each new serial costs a commit, so a subject cannot have as many as it likes.
         if let Some(expires) = expires {
             claims.expires = Some(expires);
             claims.serial.renewals = claims.serial.renewals.saturating_add(1);
-            if let CertificateHolder::Identity(grant) = &mut claims.holder {
+            if let CertificateSubject::Identity(grant) = &mut claims.subject {
                 grant.identity.expires = expires;
                 let identity = grant.identity.clone();
                 grant.identity = self.ask_leader(RenewIdentity { identity }).await?;
             }
-            AuditLog::log_change(peer, "renew certificate", &claims.holder.to_string());
+            AuditLog::log_change(peer, "renew certificate", &claims.subject.to_string());
         }
         let signed = own
             .sign_claims(claims, public_key)
@@ -167,8 +167,8 @@ impl AuthorityService {
         }
         let mut signed = Vec::new();
         for (name, public_key) in token.names.iter().zip(public_keys) {
-            let holder = name.parse().map_err(|_| CallError::Malformed)?;
-            let mut claims = CertificateClaims::new(holder, own.trust(), clock::date());
+            let subject = name.parse().map_err(|_| CallError::Malformed)?;
+            let mut claims = CertificateClaims::new(subject, own.trust(), clock::date());
             // So revoking a name also ends the tokens for it.
             claims.serial.enrolled = peer.claims().serial.enrolled;
             if trust.has_revoked(name, claims.serial) {

@@ -21,11 +21,11 @@ const TIMING: Timing = Timing {
 /// How a process starts with a new data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Beginning {
-    /// Founds a registry together with all its peers.
+    /// Bootstraps a registry together with all its peers.
     Founder,
     /// Starts with an empty replica and waits until the registry adds it.
     Joiner,
-    /// Founds a registry that replaces one whose data directories are all lost.
+    /// Bootstraps a registry that replaces one whose data directories are all lost.
     Anew,
 }
 

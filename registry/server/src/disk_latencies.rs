@@ -45,13 +45,13 @@ impl PendingLatencies {
 mod tests {
     use super::*;
     use eggs_proto::registry::Latency;
-    use eggs_proto::{BlockServiceId, ProcessRole};
+    use eggs_proto::{DiskId, ProcessRole};
 
     #[test]
     fn latest_report_of_every_process_is_kept() {
         let reports = PendingLatencies::default();
         let disk = DiskLatencies {
-            service: BlockServiceId(1),
+            disk_id: DiskId(1),
             reads: Latency::default(),
             writes: Latency::default(),
         };

@@ -24,7 +24,6 @@ pub enum RunError {
     Listen {
         /// The option with the address.
         option: &'static str,
-        /// The address.
         address: SocketAddr,
         /// The error of the system.
         cause: io::Error,

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use eggs_authorize::AuditLog;
 use eggs_host::{NameBinding, ProcessIncarnation, RecoveryAgent};
-use eggs_proto::credential::CertificateHolder;
+use eggs_proto::credential::CertificateSubject;
 use eggs_proto::meta::{MetaReply, MetaRequest, Standing};
 use eggs_proto::recovery::RecoveryStep;
 use eggs_proto::registry::{RegistryCall, Severity};
@@ -28,7 +28,7 @@ use crate::replica::Replica;
 
 /// Handles requests once the replica has started. Until then it answers "starting".
 pub(crate) struct RegistryHandler {
-    /// The process's founding state, which is served even before the replica starts.
+    /// The process's generation state, which is served even before the replica starts.
     standing: Mutex<Standing>,
     started: OnceLock<StartedReplica>,
     audit: AuditLog,
@@ -43,7 +43,7 @@ struct StartedReplica {
     authority: AuthorityService,
 }
 
-/// The founding state of a process, for other processes that found a registry.
+/// The generation state of a process, for other processes that found a registry.
 pub(crate) fn standing_of(incarnation: &ProcessIncarnation) -> Standing {
     match &incarnation.binding {
         NameBinding::New => Standing::New {
@@ -114,7 +114,7 @@ impl RegistryHandler {
     }
 
     async fn route_request(&self, peer: &Peer, request: Request) -> CallResult<Reply> {
-        if !permits_kind(peer.holder(), &request) {
+        if !permits_kind(peer.subject(), &request) {
             self.audit.log_denial(peer, "Meta", &CallError::Forbidden);
             return Err(CallError::Forbidden);
         }
@@ -159,13 +159,13 @@ impl RegistryHandler {
 
     /// Serves a [`RegistryCall`], or forwards it to the leader.
     async fn serve_call(&self, peer: &Peer, message: &Request) -> CallResult<Reply> {
-        let (started, holder) = (self.require_started()?, peer.holder());
+        let (started, subject) = (self.require_started()?, peer.subject());
         if self.credentials.check_peer(peer.claims()) != AdmissionVerdict::Accepted {
-            let cause = format!("the certificate of {holder} has expired or is revoked");
+            let cause = format!("the certificate of {subject} has expired or is revoked");
             return Err(CallError::Unavailable(cause));
         }
         let RegistryCall { request, id } = decode_request(&message.body)?;
-        let Some(permitted) = authorize_request(holder, &request) else {
+        let Some(permitted) = authorize_request(subject, &request) else {
             let error = denial_for(peer);
             self.audit.log_denial(peer, request.kind(), &error);
             return Err(error);
@@ -233,14 +233,14 @@ fn reply_with(body: impl Into<Bytes>) -> Reply {
 }
 
 /// Guards Raft and the replicas. Other metadata servers may only say where a recovery finds them.
-fn permits_kind(holder: &CertificateHolder, request: &Request) -> bool {
+fn permits_kind(subject: &CertificateSubject, request: &Request) -> bool {
     let tells_own_address = || match decode(&request.body) {
         Ok(MetaRequest::Recovery(RecoveryStep::Present { node, .. })) => {
-            holder.is_process(node) && METADATA_SERVERS.contains(&node.role())
+            subject.is_process(node) && METADATA_SERVERS.contains(&node.role())
         }
         Ok(_) | Err(_) => false,
     };
-    holder.may_send(request.kind, ProcessRole::Registry)
+    subject.may_send(request.kind, ProcessRole::Registry)
         || (request.kind == MessageKind::Meta && tells_own_address())
 }
 

@@ -4,13 +4,15 @@
 //! for its name.
 //!
 //! Before the registry exists, no process can bind names. The first members found it when *all* of
-//! them answer and have new directories. A process that answers late finds the registry founded,
-//! but with its own directory among the founders. A replacement disk would have another directory.
+//! them answer and have new directories. A process that answers late finds the registry
+//! bootstrapped, but with its own directory among the founders. A replacement disk would have
+//! another directory.
 //!
 //! **Invariant:** in a new directory, the replica starts only if the registry has bound the name to
 //! it, or if all first members were new together.
-//! **Invariant:** a process with `--join` never founds a registry, even if all first members are
-//! new. The existing registry's data are then lost or elsewhere, and the operator has to decide.
+//! **Invariant:** a process with `--join` never bootstraps a registry, even if all first members
+//! are new. The existing registry's data are then lost or elsewhere, and the operator has to
+//! decide.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -36,12 +38,12 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// What the answers of the first members imply.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum FoundingStep {
+enum GenerationStep {
     /// No registry exists. Contains the directories of the other founders.
     Found(Vec<u64>),
     /// A registry exists, and this directory is among its founders. Contains the founders that are
     /// still new.
-    Founded(Vec<u64>),
+    Bootstrapped(Vec<u64>),
     /// A registry exists that does not know this directory: claim the name there.
     Ask,
     /// A first member has not answered.
@@ -50,23 +52,23 @@ enum FoundingStep {
 
 /// Decides what the other first members imply for the directory `own`. `None` stands for a missing
 /// answer.
-fn founding_step(own: u64, said: &[Option<Standing>]) -> FoundingStep {
+fn generation_step(own: u64, said: &[Option<Standing>]) -> GenerationStep {
     let mut founders = Vec::new();
-    let (mut silent, mut founded) = (false, false);
+    let (mut silent, mut bootstrapped) = (false, false);
     for standing in said {
         match standing {
             Some(Standing::New { incarnation }) => founders.push(*incarnation),
             Some(Standing::Settled { founders: others }) if others.contains(&own) => {
-                founded = true;
+                bootstrapped = true;
             }
-            Some(Standing::Settled { .. }) => return FoundingStep::Ask,
+            Some(Standing::Settled { .. }) => return GenerationStep::Ask,
             None => silent = true,
         }
     }
-    match (silent, founded) {
-        (true, _) => FoundingStep::Wait,
-        (false, true) => FoundingStep::Founded(founders),
-        (false, false) => FoundingStep::Found(founders),
+    match (silent, bootstrapped) {
+        (true, _) => GenerationStep::Wait,
+        (false, true) => GenerationStep::Bootstrapped(founders),
+        (false, false) => GenerationStep::Found(founders),
     }
 }
 
@@ -80,20 +82,20 @@ pub(crate) async fn confirm_name(config: &Config, host: &mut ReplicaHost) -> Res
         let asking = others
             .iter()
             .map(|address| ask_standing(host.cluster.rpc(), address));
-        let founding_step = founding_step(host.incarnation.id, &join_all(asking).await);
-        let claimed = match (founding_step, config.beginning) {
-            (FoundingStep::Found(founders), Beginning::Founder | Beginning::Anew)
-            | (FoundingStep::Founded(founders), _) => {
+        let generation_step = generation_step(host.incarnation.id, &join_all(asking).await);
+        let claimed = match (generation_step, config.beginning) {
+            (GenerationStep::Found(founders), Beginning::Founder | Beginning::Anew)
+            | (GenerationStep::Bootstrapped(founders), _) => {
                 if config.beginning == Beginning::Anew {
                     host.begin_era()?;
                 }
                 return host.bind_name(founders);
             }
-            (FoundingStep::Found(_), Beginning::Joiner) => {
+            (GenerationStep::Found(_), Beginning::Joiner) => {
                 return Err(HostError::NothingLeft(config.place()));
             }
-            (FoundingStep::Ask, _) => claim_name(host).await,
-            (FoundingStep::Wait, _) => ClaimResult::Unknown,
+            (GenerationStep::Ask, _) => claim_name(host).await,
+            (GenerationStep::Wait, _) => ClaimResult::Unknown,
         };
         match claimed {
             // The registry exists already, so it has no new founders.
@@ -175,32 +177,35 @@ mod tests {
     }
 
     #[test]
-    fn founding_needs_all_peers_or_joins_an_existing_registry() {
-        assert_eq!(founding_step(OWN, &[]), FoundingStep::Found(vec![]));
+    fn generation_needs_all_peers_or_joins_an_existing_registry() {
+        assert_eq!(generation_step(OWN, &[]), GenerationStep::Found(vec![]));
         assert_eq!(
-            founding_step(OWN, &[new(1), new(2)]),
-            FoundingStep::Found(vec![1, 2])
+            generation_step(OWN, &[new(1), new(2)]),
+            GenerationStep::Found(vec![1, 2])
         );
-        // The first process has founded the registry together with this one.
-        let second = founding_step(OWN, &[settled(&[OWN, 2]), new(2)]);
-        assert_eq!(second, FoundingStep::Founded(vec![2]));
-        let last = founding_step(OWN, &[settled(&[OWN, 2]), settled(&[OWN])]);
-        assert_eq!(last, FoundingStep::Founded(vec![]));
+        // The first process has bootstrapped the registry together with this one.
+        let second = generation_step(OWN, &[settled(&[OWN, 2]), new(2)]);
+        assert_eq!(second, GenerationStep::Bootstrapped(vec![2]));
+        let last = generation_step(OWN, &[settled(&[OWN, 2]), settled(&[OWN])]);
+        assert_eq!(last, GenerationStep::Bootstrapped(vec![]));
         // The silent process may know more.
-        assert_eq!(founding_step(OWN, &[new(1), None]), FoundingStep::Wait);
+        assert_eq!(generation_step(OWN, &[new(1), None]), GenerationStep::Wait);
         assert_eq!(
-            founding_step(OWN, &[settled(&[OWN, 2]), None]),
-            FoundingStep::Wait
+            generation_step(OWN, &[settled(&[OWN, 2]), None]),
+            GenerationStep::Wait
         );
-        // This directory is new since then, or the registry was founded without it.
+        // This directory is new since then, or the registry was bootstrapped without it.
         assert_eq!(
-            founding_step(OWN, &[settled(&[1, 2]), new(2)]),
-            FoundingStep::Ask
+            generation_step(OWN, &[settled(&[1, 2]), new(2)]),
+            GenerationStep::Ask
         );
-        assert_eq!(founding_step(OWN, &[settled(&[]), None]), FoundingStep::Ask);
         assert_eq!(
-            founding_step(OWN, &[settled(&[OWN]), settled(&[5])]),
-            FoundingStep::Ask
+            generation_step(OWN, &[settled(&[]), None]),
+            GenerationStep::Ask
+        );
+        assert_eq!(
+            generation_step(OWN, &[settled(&[OWN]), settled(&[5])]),
+            GenerationStep::Ask
         );
     }
 }

@@ -15,7 +15,7 @@ const PROGRAM: &str = "eggsshuckle-forward";
 
 /// Returns true if another replica forwards the requests of this connection.
 pub(crate) fn is_forwarded(peer: &Peer) -> bool {
-    peer.program == PROGRAM && peer.holder().process_role() == Some(ProcessRole::Registry)
+    peer.program == PROGRAM && peer.subject().process_role() == Some(ProcessRole::Registry)
 }
 
 /// Forwards requests to the leader.

@@ -6,7 +6,7 @@
 //!
 //! **Invariant:** replies of the wire protocol are linearizable. HTTP may show old state, together
 //! with its age.
-//! **Invariant:** only connections with a server's credentials receive keys of block services.
+//! **Invariant:** only connections with a server's credentials receive keys of disks.
 //! **Invariant:** no request of either protocol stops the process.
 //!
 //! Read `operation.rs` first.

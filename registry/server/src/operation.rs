@@ -10,7 +10,7 @@ use bytes::Bytes;
 use eggs_host::read_error;
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::ProcessRole::{self, Blocks, Cdc, Gc, Shard};
-use eggs_proto::credential::CertificateHolder;
+use eggs_proto::credential::CertificateSubject;
 
 use eggs_proto::registry::{RegistryReply, TypedRequest};
 use eggs_proto::{
@@ -74,12 +74,12 @@ pub(crate) enum Caller<T> {
 }
 
 impl<T> Caller<T> {
-    /// Returns true if the holder may send the request.
-    pub(crate) fn permits(self, holder: &CertificateHolder, request: &T) -> bool {
-        let role = holder.process_role();
+    /// Returns true if the subject may send the request.
+    pub(crate) fn permits(self, subject: &CertificateSubject, request: &T) -> bool {
+        let role = subject.process_role();
         let has_role = |roles: &[ProcessRole]| role.is_some_and(|role| roles.contains(&role));
-        let has_client_secret = matches!(holder, CertificateHolder::Client(_));
-        let is_restricted = holder.identity().is_some();
+        let has_client_secret = matches!(subject, CertificateSubject::Client(_));
+        let is_restricted = subject.identity().is_some();
         let is_named = match self {
             Self::Anyone => role.is_some() || has_client_secret || is_restricted,
             Self::Unrestricted => role.is_some() || has_client_secret,
@@ -92,16 +92,16 @@ impl<T> Caller<T> {
                     right: AccessRight::Read,
                 };
                 has_client_secret
-                    || holder
+                    || subject
                         .identity()
                         .is_some_and(|it| it.identity.roots.contains(&root))
             }
             Self::Role(roles) => has_role(roles),
-            Self::Itself(roles, node) => has_role(roles) && holder.is_process(node(request)),
+            Self::Itself(roles, node) => has_role(roles) && subject.is_process(node(request)),
             Self::Authority => false,
         };
         // A follower forwards requests under its own name, after this check.
-        is_named || holder.is_authority()
+        is_named || subject.is_authority()
     }
 }
 

@@ -10,12 +10,12 @@ use eggs_machine::{Command, Fault, StoreRead};
 use eggs_obs::Metrics;
 use eggs_proto::registry::SpaceLevel;
 use eggs_proto::settings::ClusterSettings;
-use eggs_proto::sign_in::{DashboardGrant, TokenHash};
+use eggs_proto::sign_in::{TokenHash, TokenRecord};
 use eggs_proto::{CallError, CallResult, Epoch, NodeId, Refusal, RequestId, decode, encode};
 use eggs_raft::{Group, ReadPoint};
 use eggs_registry_state::{
     ClusterView, HeardProcesses, RegistryCommand, RegistryOutcome, SlowRules, address_of,
-    dashboard_grant, map_version,
+    map_version, token_record,
 };
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -168,8 +168,8 @@ impl Replica {
     }
 
     /// What a dashboard token grants in the state that this replica has applied.
-    pub(crate) fn applied_grant(&self, token: TokenHash) -> Option<DashboardGrant> {
-        let grant = self.read_local(|store| dashboard_grant(store, token, eggs_rpc::clock::date()));
+    pub(crate) fn applied_token(&self, token: TokenHash) -> Option<TokenRecord> {
+        let grant = self.read_local(|store| token_record(store, token, eggs_rpc::clock::date()));
         grant.ok().flatten()
     }
 }

@@ -285,7 +285,7 @@ fn build_dashboard(config: &Config, replica: &Arc<Replica>) -> Arc<DashboardApi>
     let client = ClientConfig::new(registry, config.credentials.clone(), "dashboard");
     // A running job keeps the dashboard, but must not keep the store open.
     let replica = Arc::downgrade(replica);
-    let lookup = move |token| replica.upgrade()?.applied_grant(token);
+    let lookup = move |token| replica.upgrade()?.applied_token(token);
     DashboardApi::new(Box::new(lookup), client)
 }
 

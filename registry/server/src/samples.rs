@@ -13,7 +13,7 @@ use std::time::Duration;
 use eggs_durable::WholeFile;
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::registry::Latency;
-use eggs_proto::{BlockServiceId, ServiceState, Time, decode, encode};
+use eggs_proto::{DiskId, DiskState, Time, decode, encode};
 use eggs_registry_state::{ClusterActivity, ClusterTotals, ClusterView};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -126,7 +126,7 @@ pub(crate) struct SampleHistory {
 /// Takes samples, and knows which disks have reported since the last one.
 #[derive(Default)]
 struct SampleTaker {
-    heard_ms: BTreeMap<BlockServiceId, u64>,
+    heard_ms: BTreeMap<DiskId, u64>,
 }
 
 impl SampleTaker {
@@ -136,14 +136,14 @@ impl SampleTaker {
         activity: Option<&ClusterActivity>,
     ) -> SampleValues {
         let totals = ClusterTotals::from_map(&view.map);
-        let stale = totals.states.get(&ServiceState::Stale).copied();
+        let stale = totals.states.get(&DiskState::Stale).copied();
         let (mut slowest_read, mut slowest_write) = (None, None);
         let mut heard_ms = BTreeMap::new();
-        for (info, condition) in view.map.services.iter().zip(&view.services) {
+        for (info, condition) in view.map.disks.iter().zip(&view.disks) {
             let latency = &condition.latency;
-            heard_ms.insert(info.service, latency.heard_ms);
+            heard_ms.insert(info.disk_id, latency.heard_ms);
             // An idle disk sends no report. Its last one was counted before.
-            let before = self.heard_ms.get(&info.service);
+            let before = self.heard_ms.get(&info.disk_id);
             if before.is_some_and(|before| *before != latency.heard_ms) {
                 let p99 = |of: Latency| (of.count > 0).then_some(of.p99_us);
                 slowest_read = slowest_read.max(p99(latency.reads));

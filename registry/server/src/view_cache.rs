@@ -46,7 +46,7 @@ impl Replica {
             map_reply: OnceLock::new(),
             status_page: OnceLock::new(),
         });
-        let kept = KEPT_MAX.min(KEPT_PER_DISK * shared.view.map.services.len() as u32);
+        let kept = KEPT_MAX.min(KEPT_PER_DISK * shared.view.map.disks.len() as u32);
         *cached = Some((shared.clone(), Instant::now() + kept));
         Ok(shared)
     }

@@ -4,10 +4,10 @@ import { badge, byId, element } from "./dom.js";
 import { manage } from "./manage.js";
 import { pageQuery, request } from "./request.js";
 import { fillBar, hostLink, list } from "./table.js";
-import { SERVICE_STATES, ago, latency, number } from "./words.js";
+import { DISK_STATES, ago, latency, number } from "./words.js";
 
 function state(disk) {
-  const [kind, words] = SERVICE_STATES[disk.state];
+  const [kind, words] = DISK_STATES[disk.state];
   if (disk.state === "stale") return badge(kind, `${words}, ${ago(disk.seen_ago_ms)}`);
   if (disk.state === "active") return disk.fill === "full" && disk.capacity_bytes > 0 ? badge("warn", "full") : badge(kind, words);
   const why = disk.set_by_hand ? "by hand" : disk.fenced ? "I/O errors" : "slow";
@@ -15,7 +15,7 @@ function state(disk) {
 }
 
 function manageButton(disk) {
-  const button = element("button", { type: "button", class: "operator", "aria-label": `Manage disk ${disk.service}` }, "Manage");
+  const button = element("button", { type: "button", class: "operator", "aria-label": `Manage disk ${disk.disk_id}` }, "Manage");
   button.addEventListener("click", () => manage(disk));
   return button;
 }
@@ -34,12 +34,12 @@ export function diskList(section, scope) {
     title: "Disks",
     hint: "Serial, device, id, class or state",
     empty: "No disk matches.",
-    keyOf: (disk) => disk.service,
+    keyOf: (disk) => disk.disk_id,
     columns: [
       ["Device", "mono", (disk) => titled(disk.directory, tail(disk.device || disk.directory))],
       place,
       ["Serial", "mono serial", (disk) => titled(disk.model, disk.serial)],
-      ["Block service", "mono wide", (disk) => titled(`${disk.node} in ${disk.failure_domain}`, disk.service)],
+      ["Disk", "mono wide", (disk) => titled(`${disk.node} in ${disk.failure_domain}`, disk.disk_id)],
       ["Class", "wide", (disk) => disk.class],
       ["State", "", state],
       ["Space taken", "space wide", fillBar],

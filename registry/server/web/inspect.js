@@ -3,7 +3,7 @@
 import { ask } from "./dashboard.js";
 import { badge, byId, element, setText } from "./dom.js";
 import { describe, policyEditor } from "./policies.js";
-import { SERVICE_STATES, bytes, moment, number } from "./words.js";
+import { DISK_STATES, bytes, moment, number } from "./words.js";
 
 const dialog = byId("inspector");
 
@@ -63,8 +63,8 @@ function table(caption, heads, rows) {
 
 function disks(placement) {
   const row = (disk) => [
-    element("code", {}, disk.service), disk.failure_domain, disk.node,
-    badge(...(SERVICE_STATES[disk.service_state] ?? ["bad", disk.service_state])), number(disk.blocks),
+    element("code", {}, disk.disk_id), disk.failure_domain, disk.node,
+    badge(...(DISK_STATES[disk.disk_state] ?? ["bad", disk.disk_state])), number(disk.blocks),
   ];
   return table("Disks that hold it", ["Disk", "Failure domain", "Process", "State", "Blocks"], placement.disks.map(row));
 }

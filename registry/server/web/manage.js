@@ -2,7 +2,7 @@
 
 import { ask } from "./dashboard.js";
 import { byId, element, setText } from "./dom.js";
-import { SERVICE_STATES, bytes, number } from "./words.js";
+import { DISK_STATES, bytes, number } from "./words.js";
 
 const dialog = byId("manager");
 const CHANGES = [
@@ -15,7 +15,7 @@ const CHANGES = [
 function show(disk) {
   const enough = disk.objection ? `No: ${disk.objection}.` : "Yes.";
   const facts = [
-    ["State", SERVICE_STATES[disk.state][1]],
+    ["State", DISK_STATES[disk.state][1]],
     ["To move", `${number(disk.blocks)} ${disk.blocks === 1 ? "block" : "blocks"}, ${bytes(disk.moving_bytes)}`],
     ["Room on other disks of this class", bytes(disk.room_bytes)],
     ["Failure domains left", `${disk.domains_left}, new files need ${disk.domains_needed}`],
@@ -25,15 +25,15 @@ function show(disk) {
   const buttons = CHANGES.filter(([state]) => state !== disk.state).map(([state, words, effect]) => {
     const button = element("button", { type: "button" }, words);
     button.disabled = state === "decommissioned" && disk.objection !== null;
-    button.addEventListener("click", () => change(disk.service, state, words));
+    button.addEventListener("click", () => change(disk.disk_id, state, words));
     return element("li", {}, button, " ", effect);
   });
   byId("manager-content").replaceChildren(list, element("ul", { class: "changes" }, ...buttons));
 }
 
-async function change(service, state, words) {
-  if (state === "decommissioned" && !window.confirm(`${words}: disk ${service}?`)) return;
-  await answer(ask(`disks/${service}`, "POST", { state }));
+async function change(disk_id, state, words) {
+  if (state === "decommissioned" && !window.confirm(`${words}: disk ${disk_id}?`)) return;
+  await answer(ask(`disks/${disk_id}`, "POST", { state }));
 }
 
 async function answer(asked) {
@@ -45,11 +45,11 @@ async function answer(asked) {
   }
 }
 
-export function manage({ service, host, device, serial }) {
-  setText(byId("manager-title"), [`Disk ${service}`, host.name, device, serial].filter(Boolean).join(" · "));
+export function manage({ disk_id, host, device, serial }) {
+  setText(byId("manager-title"), [`Disk ${disk_id}`, host.name, device, serial].filter(Boolean).join(" · "));
   byId("manager-content").replaceChildren("…");
   dialog.showModal();
-  answer(ask(`disks/${service}`));
+  answer(ask(`disks/${disk_id}`));
 }
 
 byId("manager-close").addEventListener("click", () => dialog.close());

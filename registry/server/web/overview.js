@@ -17,7 +17,7 @@ const sum = (counts) => Object.values(counts).reduce((total, count) => total + c
 const tell = (counts) => Object.entries(counts).filter(([, count]) => count > 0).map(([state, count]) => `${number(count)} ${state.replace("_", "-")}`).join(", ");
 
 function tiles({ totals, host_states, groups_served, groups, clients, data, health }) {
-  const { active, decommissioned, ...troubled } = totals.services;
+  const { active, decommissioned, ...troubled } = totals.disks;
   const { ok, ...unwell } = host_states;
   const classes = totals.classes.map((of) => `${of.class} ${bytes(of.available_bytes)}`).join(", ");
   const { damage, backup, scrub } = safetyTiles({ data, health });

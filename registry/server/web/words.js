@@ -50,7 +50,7 @@ export function moment(milliseconds) {
 // [kind of badge, words]
 export const SEVERITIES = { ok: ["ok", "ok"], degraded: ["warn", "degraded"], down: ["bad", "down"] };
 
-export const SERVICE_STATES = {
+export const DISK_STATES = {
   active: ["ok", "active"],
   no_read: ["warn", "no-read"],
   no_write: ["warn", "no-write"],

@@ -1,22 +1,22 @@
 //! Commands of the registry's Raft log. Most of them are requests, logged as they arrived.
 
 use eggs_proto::authority::CertificateChange;
-use eggs_proto::damage::DataNews;
+use eggs_proto::damage::DataEvent;
 use eggs_proto::location::{LocationClaim, ReviewProgress};
 use eggs_proto::meta::GroupMembers;
 use eggs_proto::recovery::RecoveryPlan;
 use eggs_proto::registry::{
     ClaimName, DescribeNode, IssueIdentity, NameSuccessor, ProcessLatencies, RegisterNode,
     RegistryReply, RegistryRequest, RenewIdentity, ReplaceSchemes, ReportMetricsAddress,
-    ReportProgram, ReportReplicas, ReportSchemes, ReportSnapshotDuty, ReportSpace, RetireNode,
-    RevokeIdentity, SetQuota, SetServiceState,
+    ReportProgram, ReportReplicas, ReportScheduledJob, ReportSchemes, ReportSpace, RetireNode,
+    RevokeIdentity, SetDiskState, SetQuota,
 };
 use eggs_proto::settings::SettingChange;
 use eggs_proto::{FeatureLevel, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
-use crate::{ClusterActivity, GrantChange, NewEvent, Observation, SlowRules, ops};
+use crate::{ClusterActivity, NewEvent, Observation, SlowRules, TokenChange, ops};
 
 macro_rules! define_changes {
     ($($kind:ident($request:ty),)*) => {
@@ -68,8 +68,8 @@ define_changes! {
     ReportSpace(ReportSpace),
     ReportSchemes(ReportSchemes),
     ReplaceSchemes(ReplaceSchemes),
-    NoteData(DataNews),
-    SetServiceState(SetServiceState),
+    NoteData(DataEvent),
+    SetDiskState(SetDiskState),
     NoteReview(ReviewProgress),
     ChangeSetting(SettingChange),
     SetQuota(SetQuota),
@@ -78,7 +78,7 @@ define_changes! {
     RenewIdentity(RenewIdentity),
     RevokeIdentity(RevokeIdentity),
     ChangeCertificates(CertificateChange),
-    ReportSnapshotDuty(ReportSnapshotDuty),
+    ReportScheduledJob(ReportScheduledJob),
 }
 
 /// A command. The position of a variant is its number in the log: append only.
@@ -109,7 +109,7 @@ pub enum RegistryCommand {
     /// New entries for the event log.
     NoteEvents(Vec<NewEvent>),
     /// Issues or revokes a token for the dashboard.
-    ChangeGrants(GrantChange),
+    ChangeTokens(TokenChange),
 }
 
 impl RegistryCommand {
@@ -133,7 +133,7 @@ impl RegistryCommand {
                 | RegistryChange::ReportSchemes(_)
                 | RegistryChange::ReplaceSchemes(_)
                 | RegistryChange::NoteData(_)
-                | RegistryChange::SetServiceState(_)
+                | RegistryChange::SetDiskState(_)
                 | RegistryChange::NoteReview(_)
                 | RegistryChange::ChangeSetting(_)
                 | RegistryChange::SetQuota(_)
@@ -142,7 +142,7 @@ impl RegistryCommand {
                 | RegistryChange::RenewIdentity(_)
                 | RegistryChange::RevokeIdentity(_)
                 | RegistryChange::ChangeCertificates(_)
-                | RegistryChange::ReportSnapshotDuty(_),
+                | RegistryChange::ReportScheduledJob(_),
             )
             | Self::Observe(_)
             | Self::NoteMembers(_)
@@ -150,14 +150,14 @@ impl RegistryCommand {
             | Self::RaiseLevel { .. }
             | Self::NoteActivity(_)
             | Self::NoteEvents(_)
-            | Self::ChangeGrants(_) => None,
+            | Self::ChangeTokens(_) => None,
         }
     }
 
     pub(crate) fn apply(self, tx: &mut Transaction<'_>) -> Result<RegistryReply, CommandError> {
         match self {
             Self::Change(change) => return change.apply(tx),
-            Self::ChangeGrants(change) => return ops::change_grants(tx, change),
+            Self::ChangeTokens(change) => return ops::change_tokens(tx, change),
             Self::Observe(observation) => ops::observe_heartbeats(tx, &observation)?,
             Self::NoteMembers(groups) => ops::note_members(tx, groups)?,
             Self::NoteLatencies { rules, timed } => ops::note_latencies(tx, &rules, &timed)?,

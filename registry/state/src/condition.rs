@@ -1,7 +1,7 @@
 //! The condition of a disk: set by the operator, observed by the registry, and the state that
 //! follows.
 
-use eggs_proto::ServiceState;
+use eggs_proto::DiskState;
 use eggs_proto::registry::StateReason;
 use serde::{Deserialize, Serialize};
 
@@ -12,9 +12,9 @@ use crate::disk_latency::DiskLatency;
 /// **Invariant:** an observation never changes the operator's setting, and the operator's setting
 /// never changes an observation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServiceCondition {
+pub struct DiskStanding {
     /// Set by the operator: `NoRead`, `NoWrite` or `Decommissioned`.
-    pub manual: Option<ServiceState>,
+    pub manual: Option<DiskState>,
     /// The disk has not reported for too long.
     pub stale: bool,
     /// The disk's process refuses writes because of I/O errors.
@@ -23,54 +23,54 @@ pub struct ServiceCondition {
     pub fenced: bool,
     /// I/O errors since its process started.
     pub io_errors: u64,
-    /// Latencies of the disk; stored apart, see [`crate::services`].
+    /// Latencies of the disk; stored apart, see [`crate::disks`].
     #[serde(skip)]
     pub latency: DiskLatency,
 }
 
-impl ServiceCondition {
+impl DiskStanding {
     /// The state that clients see.
-    pub const fn effective_state(&self) -> ServiceState {
+    pub const fn effective_state(&self) -> DiskState {
         match self.manual {
-            Some(ServiceState::Decommissioned) => ServiceState::Decommissioned,
-            _ if self.stale => ServiceState::Stale,
+            Some(DiskState::Decommissioned) => DiskState::Decommissioned,
+            _ if self.stale => DiskState::Stale,
             // `Stale` is the only state that allows neither reads nor writes.
-            Some(ServiceState::NoRead) if self.fenced => ServiceState::Stale,
-            Some(ServiceState::NoRead) => ServiceState::NoRead,
-            Some(ServiceState::NoWrite) => ServiceState::NoWrite,
-            Some(ServiceState::Active | ServiceState::Stale) | None
+            Some(DiskState::NoRead) if self.fenced => DiskState::Stale,
+            Some(DiskState::NoRead) => DiskState::NoRead,
+            Some(DiskState::NoWrite) => DiskState::NoWrite,
+            Some(DiskState::Active | DiskState::Stale) | None
                 if self.fenced || self.latency.set_aside =>
             {
-                ServiceState::NoWrite
+                DiskState::NoWrite
             }
-            Some(ServiceState::Active | ServiceState::Stale) | None => ServiceState::Active,
+            Some(DiskState::Active | DiskState::Stale) | None => DiskState::Active,
         }
     }
 
     /// Why the disk is not active; `None` if it is.
     pub const fn reason(&self) -> Option<StateReason> {
         match self.effective_state() {
-            ServiceState::Active => None,
-            ServiceState::Stale if self.stale => Some(StateReason::Silent),
-            ServiceState::NoRead
-            | ServiceState::NoWrite
-            | ServiceState::Stale
-            | ServiceState::Decommissioned
+            DiskState::Active => None,
+            DiskState::Stale if self.stale => Some(StateReason::Silent),
+            DiskState::NoRead
+            | DiskState::NoWrite
+            | DiskState::Stale
+            | DiskState::Decommissioned
                 if self.manual.is_some() =>
             {
                 Some(StateReason::ByHand)
             }
-            ServiceState::NoWrite if !self.fenced => Some(StateReason::Slow),
-            ServiceState::NoRead
-            | ServiceState::NoWrite
-            | ServiceState::Stale
-            | ServiceState::Decommissioned => Some(StateReason::Errors),
+            DiskState::NoWrite if !self.fenced => Some(StateReason::Slow),
+            DiskState::NoRead
+            | DiskState::NoWrite
+            | DiskState::Stale
+            | DiskState::Decommissioned => Some(StateReason::Errors),
         }
     }
 
     /// Returns true if the operator has given up the disk.
     pub const fn is_decommissioned(&self) -> bool {
-        matches!(self.manual, Some(ServiceState::Decommissioned))
+        matches!(self.manual, Some(DiskState::Decommissioned))
     }
 }
 
@@ -80,38 +80,38 @@ mod tests {
 
     #[test]
     fn slow_disk_takes_no_writes_unless_overridden() {
-        let slow = |manual| ServiceCondition {
+        let slow = |manual| DiskStanding {
             manual,
             latency: DiskLatency {
                 set_aside: true,
                 ..DiskLatency::default()
             },
-            ..ServiceCondition::default()
+            ..DiskStanding::default()
         };
         let of = |manual| (slow(manual).effective_state(), slow(manual).reason());
         let (by_hand, is_slow) = (Some(StateReason::ByHand), Some(StateReason::Slow));
-        assert_eq!(of(None), (ServiceState::NoWrite, is_slow));
-        let no_read = ServiceState::NoRead;
+        assert_eq!(of(None), (DiskState::NoWrite, is_slow));
+        let no_read = DiskState::NoRead;
         assert_eq!(of(Some(no_read)), (no_read, by_hand));
-        let given_up = ServiceState::Decommissioned;
+        let given_up = DiskState::Decommissioned;
         assert_eq!(of(Some(given_up)), (given_up, by_hand));
-        let no_write = ServiceState::NoWrite;
+        let no_write = DiskState::NoWrite;
         assert_eq!(of(Some(no_write)), (no_write, by_hand));
     }
 
     #[test]
     fn manual_states_override_observations() {
         let effective = |manual, stale, fenced| {
-            ServiceCondition {
+            DiskStanding {
                 manual,
                 stale,
                 fence_reported: fenced,
                 fenced,
-                ..ServiceCondition::default()
+                ..DiskStanding::default()
             }
             .effective_state()
         };
-        use ServiceState::{Active, Decommissioned, NoRead, NoWrite, Stale};
+        use DiskState::{Active, Decommissioned, NoRead, NoWrite, Stale};
         let table = [
             (None, false, false, Active),
             (None, true, false, Stale),

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use eggs_machine::{Fault, StoreRead, Stored};
 use eggs_proto::damage::{
-    DataNews, DataStatus, EXAMPLES_MAX, LostDisks, RefusedWrite, ShardDamage,
+    DataEvent, DataStatus, EXAMPLES_MAX, LostDisks, RefusedWrite, ShardDamage,
 };
 use eggs_proto::registry::SchemeInUse;
 use eggs_proto::work::WorkKind;
@@ -36,7 +36,7 @@ const FIRST_COLLECTOR_MS: u64 = 120_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DamageRecord(pub ShardDamage);
 
-/// The other news about the data; stored once.
+/// The other events about the data; stored once.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DataRecord {
     /// When the scrub last reached the end of each shard. Empty before the first report.
@@ -167,17 +167,17 @@ pub fn data_status(store: &dyn StoreRead) -> Result<DataStatus, Fault> {
     ))
 }
 
-/// Returns false for what the registry knows already. Collectors repeat their news often.
-pub fn is_news(store: &dyn StoreRead, news: &DataNews) -> Result<bool, Fault> {
-    if let DataNews::BlockAbsent(service) = news {
+/// Returns false for what the registry knows already. Collectors repeat their events often.
+pub fn is_news(store: &dyn StoreRead, event: &DataEvent) -> Result<bool, Fault> {
+    if let DataEvent::BlockAbsent(disk_id) = event {
         let mut reviews = crate::read_reviews(store)?.into_iter();
-        return Ok(!reviews.any(|review| review.service == *service && review.is_behind));
+        return Ok(!reviews.any(|review| review.disk_id == *disk_id && review.is_behind));
     }
     // Any client may say this, so it costs at most one entry for each observation.
-    if *news == DataNews::Refused(RefusedWrite::ChangesLost) {
+    if *event == DataEvent::Refused(RefusedWrite::ChangesLost) {
         return Ok(DataRecord::read(store)?.changes_lost_ms != Some(crate::observed_time(store)?.0));
     }
-    let DataNews::Counted(shards) = news else {
+    let DataEvent::Counted(shards) = event else {
         return Ok(true);
     };
     for (shard, damage) in shards {

@@ -17,10 +17,10 @@ use std::collections::BTreeMap;
 
 use eggs_machine::Stored;
 use eggs_proto::registry::{DiskLatencies, Latency};
-use eggs_proto::{BlockServiceId, StorageClass};
+use eggs_proto::{DiskId, StorageClass};
 use serde::{Deserialize, Serialize};
 
-use crate::record::ServiceRecord;
+use crate::record::DiskRecord;
 
 /// Fewest peers to compare a disk with.
 pub const PEERS_MIN: usize = 3;
@@ -176,13 +176,13 @@ pub(crate) struct PeerLatencies<'a> {
 
 impl<'a> PeerLatencies<'a> {
     /// Collects recent latencies of disks in use.
-    pub(crate) fn from_services(
-        services: &BTreeMap<BlockServiceId, ServiceRecord>,
+    pub(crate) fn from_disks(
+        disks: &BTreeMap<DiskId, DiskRecord>,
         rules: &'a SlowRules,
         observed_ms: u64,
     ) -> Self {
         let mut p95s_us: BTreeMap<_, Vec<u32>> = BTreeMap::new();
-        for record in services.values() {
+        for record in disks.values() {
             let (condition, latency) = (&record.condition, &record.condition.latency);
             let is_old = observed_ms.saturating_sub(latency.heard_ms) > LATENCY_AGE_MS_MAX;
             if is_old || condition.stale || condition.is_decommissioned() {
@@ -201,7 +201,7 @@ impl<'a> PeerLatencies<'a> {
     }
 
     /// Compares a disk with its peers.
-    pub(crate) fn verdict_for(&self, record: &ServiceRecord) -> LatencyVerdict {
+    pub(crate) fn verdict_for(&self, record: &DiskRecord) -> LatencyVerdict {
         let latency = &record.condition.latency;
         let is_bad = KINDS.into_iter().any(|kind| {
             let of_disk = latency_of(latency, kind);

@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 
 use eggs_machine::{Fault, StoreRead};
-use eggs_proto::registry::{Heartbeat, ProcessReport, ServiceReport};
+use eggs_proto::registry::{DiskFigures, Heartbeat, ProcessReport};
 use eggs_proto::{Checksum, NodeId, Refusal, encode};
 
 use crate::Observation;
 use crate::fill_level::FillChange;
-use crate::record::{NodeRecord, ServiceRecord};
-use crate::tables::{self, NODES, SERVICES};
+use crate::record::{DiskRecord, NodeRecord};
+use crate::tables::{self, DISKS, NODES};
 
 /// Most items in one observation: about a megabyte, well within a log entry.
 const ITEMS_MAX: usize = 16_000;
@@ -63,9 +63,9 @@ impl HeardProcesses {
         let Some(report) = self.complete_report(heartbeat) else {
             return Ok(Err(Refusal::Changed));
         };
-        let disks = report.services.iter().map(|disk| disk.service);
+        let disks = report.disks.iter().map(|disk| disk.disk_id);
         for new in disks.filter(|disk| process.reported.binary_search(disk).is_err()) {
-            let record: Option<ServiceRecord> = tables::get(store, SERVICES, new)?;
+            let record: Option<DiskRecord> = tables::get(store, DISKS, new)?;
             if record.is_none_or(|record| record.node != node) {
                 return Ok(Err(Refusal::NotFound));
             }
@@ -97,11 +97,11 @@ impl HeardProcesses {
         };
         let known = self.0.get(&heartbeat.report.node);
         let mut report = known.filter(|it| it.version == since)?.report.clone();
-        for changed in &heartbeat.report.services {
+        for changed in &heartbeat.report.disks {
             *report
-                .services
+                .disks
                 .iter_mut()
-                .find(|it| it.service == changed.service)? = *changed;
+                .find(|it| it.disk_id == changed.disk_id)? = *changed;
         }
         Some(report)
     }
@@ -121,7 +121,7 @@ impl HeardProcesses {
             heartbeats: Vec::new(),
             unchanged: Vec::new(),
         };
-        let disks: usize = self.0.values().map(|it| it.report.services.len()).sum();
+        let disks: usize = self.0.values().map(|it| it.report.disks.len()).sum();
         let (mut all, mut last, mut items) = (Vec::new(), empty(elapsed_ms), 0);
         for (node, heard) in &mut self.0 {
             heard.logged_ago_ms = heard.logged_ago_ms.saturating_add(elapsed_ms);
@@ -141,7 +141,7 @@ impl HeardProcesses {
                 ReportUrgency::NextObservation | ReportUrgency::AtOnce => true,
             };
             if is_due {
-                items += heard.report.leads.len() + heard.report.services.len();
+                items += heard.report.leads.len() + heard.report.disks.len();
                 heard.logged = Some((heard.report.clone(), checksum_of(&heard.report)));
                 heard.logged_ago_ms = 0;
                 last.heartbeats.push(heard.report.clone());
@@ -158,7 +158,7 @@ impl HeardProcess {
     fn urgency(&self) -> ReportUrgency {
         match &self.logged {
             Some((logged, _)) if logged.has_same_parts(&self.report) => {
-                let disks = logged.services.iter().zip(&self.report.services);
+                let disks = logged.disks.iter().zip(&self.report.disks);
                 disks
                     .map(disk_urgency)
                     .max()
@@ -169,7 +169,7 @@ impl HeardProcess {
     }
 }
 
-fn disk_urgency((old, new): (&ServiceReport, &ServiceReport)) -> ReportUrgency {
+fn disk_urgency((old, new): (&DiskFigures, &DiskFigures)) -> ReportUrgency {
     let fill = FillChange {
         published_capacity_bytes: old.capacity_bytes,
         published_bytes: old.available_bytes,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use eggs_machine::{Fault, StoreRead, Stored};
 use eggs_proto::activity::DiskDevice;
-use eggs_proto::{BlockServiceId, NodeId, Time};
+use eggs_proto::{DiskId, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::tables::{self, DEVICES, HOSTS};
@@ -39,7 +39,7 @@ pub fn read_hosts(store: &dyn StoreRead) -> Result<BTreeMap<NodeId, HostRecord>,
 }
 
 /// The hardware of all disks that were described.
-pub fn read_devices(store: &dyn StoreRead) -> Result<BTreeMap<BlockServiceId, DiskDevice>, Fault> {
-    let all = tables::list::<BlockServiceId, DeviceRecord>(store, DEVICES)?;
+pub fn read_devices(store: &dyn StoreRead) -> Result<BTreeMap<DiskId, DiskDevice>, Fault> {
+    let all = tables::list::<DiskId, DeviceRecord>(store, DEVICES)?;
     Ok(all.into_iter().map(|(id, found)| (id, found.0)).collect())
 }

@@ -9,7 +9,7 @@
 //! clock therefore makes no process stale.
 //!
 //! The state that an operator sets and the state that the registry observes are stored apart.
-//! Clients see the state that follows from both, see [`ServiceCondition::effective_state`].
+//! Clients see the state that follows from both, see [`DiskStanding::effective_state`].
 //!
 //! **Invariant:** the epoch never decreases. It grows with every change that clients act upon. A
 //! heartbeat without news leaves it unchanged.
@@ -18,7 +18,7 @@
 //! is a fact, not a decision.
 //! **Invariant:** slow disks are set aside last. They count against the same limit, and enough
 //! failure domains for a write always remain.
-//! **Invariant:** keys of block services have a table of their own and are never part of a
+//! **Invariant:** keys of disks have a table of their own and are never part of a
 //! [`eggs_proto::ClusterMap`].
 //!
 //! Read `command.rs` first.
@@ -28,6 +28,7 @@ mod command;
 mod condition;
 mod data;
 mod disk_latency;
+mod disks;
 mod events;
 mod fill_level;
 mod health;
@@ -41,7 +42,6 @@ mod record;
 mod redundancy_guard;
 mod replicas;
 mod schemes;
-mod services;
 mod tables;
 mod totals;
 mod transaction;
@@ -49,7 +49,7 @@ mod view;
 
 pub use activity::{ClusterActivity, LISTED_CLIENTS_MAX};
 pub use command::{RegistryChange, RegistryCommand};
-pub use condition::ServiceCondition;
+pub use condition::DiskStanding;
 pub use data::{DataView, data_status, is_news};
 pub use disk_latency::{DiskLatency, LATENCY_AGE_MS_MAX, PARDON_MS, PEERS_MIN, SlowRules};
 pub use events::{
@@ -63,22 +63,23 @@ pub use health::{
 pub use heard_processes::{HeardProcesses, ReportUrgency};
 pub use inventory::{HostRecord, read_devices, read_hosts};
 pub use limits::{
-    ADDRESS_BYTES_MAX, BACKUP_AGE_MS_MAX, ELAPSED_MS_MAX, GROUPS_MAX, NODES_MAX, REPLICAS_MAX,
-    SCHEME_AGAIN_MS, SCHEME_KEPT_MS, SERVICES_MAX, SERVICES_PER_NODE_MAX, STALE_MS,
+    ADDRESS_BYTES_MAX, BACKUP_AGE_MS_MAX, DISKS_MAX, DISKS_PER_NODE_MAX, ELAPSED_MS_MAX,
+    GROUPS_MAX, NODES_MAX, REPLICAS_MAX, SCHEME_AGAIN_MS, SCHEME_KEPT_MS, STALE_MS,
     SUCCESSION_PAUSE_MS,
 };
 pub use machine::{RegistryMachine, RegistryOutcome};
 pub use map_log::{map_changes, named_entries};
-pub use ops::{ClaimNews, NameContender, compare_claim, read_reviews};
-pub use ops::{GrantChange, dashboard_grant, metrics_tokens};
-pub use ops::{Observation, read_duties, read_settings};
-pub use ops::{known_certificate, lost_processes, read_certificates, read_revocations};
+pub use ops::{
+    ClaimNews, NameContender, Observation, TokenChange, compare_claim, known_certificate,
+    lost_processes, metrics_tokens, read_certificates, read_jobs, read_reviews, read_revocations,
+    read_settings, token_record,
+};
 pub use replicas::{HANDOVER_MS, ReplicaFacts, replica_report};
 pub use schemes::{ClassNeeds, SchemeNeeds};
 pub use tables::TABLES;
 pub use totals::{ClassTotals, ClusterTotals};
 pub use view::{
-    ClusterView, NodeCondition, address_of, client_identities, client_identity, is_bound,
-    map_epochs, map_version, observed_time, read_members, schemes_need_note, service_keys,
-    space_of, upgrade_status,
+    ClusterView, NodeCondition, address_of, client_identities, client_identity, disk_keys,
+    is_bound, map_epochs, map_version, observed_time, read_members, schemes_need_note, space_of,
+    upgrade_status,
 };

@@ -20,9 +20,9 @@ pub const BACKUP_AGE_MS_MAX: u64 = 50 * 3600 * 1000;
 /// Most processes.
 pub const NODES_MAX: u32 = 100_000;
 /// Most disks: a million in use, and as many that were replaced.
-pub const SERVICES_MAX: u32 = 2_000_000;
+pub const DISKS_MAX: u32 = 2_000_000;
 /// Most disks of one process.
-pub const SERVICES_PER_NODE_MAX: usize = 256;
+pub const DISKS_PER_NODE_MAX: usize = 256;
 /// Number of groups: the shards, the CDC and the registry.
 pub const GROUPS_MAX: usize = eggs_proto::SHARD_COUNT + 2;
 /// Most replicas of a group.

@@ -8,12 +8,12 @@
 use std::collections::BTreeSet;
 
 use eggs_machine::{Fault, Store, StoreRead, Stored, Table};
-use eggs_proto::{BlockServiceId, Epoch, GroupId, GroupInfo, MapChanges, NodeId};
+use eggs_proto::{DiskId, Epoch, GroupId, GroupInfo, MapChanges, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::record::{ClusterRecord, GroupRecord, LevelRecord, NodeRecord};
 use crate::tables::{self, CLUSTER, FILL_LOG, GROUPS, LEVEL, MAP_LOG, NODES};
-use crate::{services, view};
+use crate::{disks, view};
 
 /// A log keeps so many epochs. A peer that is further behind gets the whole map.
 const EPOCHS_KEPT: u64 = 1024;
@@ -24,7 +24,7 @@ const ENTRIES_MAX: usize = 1024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum MapEntry {
     Node(NodeId),
-    Service(BlockServiceId),
+    Disk(DiskId),
     Group(GroupId),
     Quotas,
     /// The level, or something that servers fetch at each epoch, such as settings and revocations.
@@ -105,11 +105,11 @@ pub fn map_changes(
 pub fn named_entries(
     store: &dyn StoreRead,
     nodes: &[NodeId],
-    services: &[BlockServiceId],
+    disks: &[DiskId],
 ) -> Result<MapChanges, Fault> {
     let nodes = nodes.iter().copied().map(MapEntry::Node);
-    let services = services.iter().copied().map(MapEntry::Service);
-    read_entries(store, nodes.chain(services).collect())
+    let disks = disks.iter().copied().map(MapEntry::Disk);
+    read_entries(store, nodes.chain(disks).collect())
 }
 
 fn read_entries(store: &dyn StoreRead, entries: BTreeSet<MapEntry>) -> Result<MapChanges, Fault> {
@@ -138,9 +138,9 @@ fn add_entry(
             Some(record) => changes.nodes.push(record.to_info(node, cluster)),
             None => changes.retired.push(node),
         },
-        MapEntry::Service(service) => {
-            let record = services::get(store, service)?;
-            (changes.services).extend(record.map(|it| it.to_info(service, cluster)));
+        MapEntry::Disk(disk_id) => {
+            let record = disks::get(store, disk_id)?;
+            (changes.disks).extend(record.map(|it| it.to_info(disk_id, cluster)));
         }
         MapEntry::Group(group) => {
             let record: Option<GroupRecord> = tables::get(store, GROUPS, group)?;

@@ -5,12 +5,12 @@ use eggs_proto::registry::SpaceReport;
 use eggs_proto::settings::ClusterSettings;
 use eggs_proto::upgrade::ProgramVersion;
 use eggs_proto::{
-    BlockServiceId, BlockServiceInfo, Checksum, Epoch, FailureDomainId, FeatureLevel, GroupId,
-    IssuedIdentity, NodeId, NodeInfo, QuotaLimits, ServiceKey, StorageClass, Time,
+    Checksum, DiskId, DiskInfo, DiskKey, Epoch, FailureDomainId, FeatureLevel, GroupId,
+    IssuedIdentity, NodeId, NodeInfo, QuotaLimits, StorageClass, Time,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::ServiceCondition;
+use crate::DiskStanding;
 
 /// Counters and clocks of the whole cluster; stored once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +30,7 @@ pub(crate) struct ClusterRecord {
     /// Number of processes.
     pub nodes: u32,
     /// Number of disks.
-    pub services: u32,
+    pub disks: u32,
     /// Version of the fill levels of disks.
     pub fill_epoch: Epoch,
     /// Observed time until which no disk can become stale. 0 after a change of a disk.
@@ -69,7 +69,7 @@ pub(crate) struct NodeRecord {
     /// Observed time of the last heartbeat.
     pub seen_ms: u64,
     /// Its disks in that heartbeat, in order. They were seen whenever the process was.
-    pub reported: Vec<BlockServiceId>,
+    pub reported: Vec<DiskId>,
     /// The groups that it led then.
     pub leads: Vec<GroupId>,
     /// The checksum of its last logged report. `None` makes the leader log the report again.
@@ -89,17 +89,17 @@ impl NodeRecord {
 
 /// A registered disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ServiceRecord {
+pub(crate) struct DiskRecord {
     pub node: NodeId,
     pub domain: FailureDomainId,
     pub class: StorageClass,
-    pub condition: ServiceCondition,
+    pub condition: DiskStanding,
     pub capacity_bytes: u64,
     pub available_bytes: u64,
     pub used_bytes: u64,
     pub blocks: u64,
     pub last_seen: Time,
-    /// Observed time of the last report. The stored value may be older: see [`crate::services`].
+    /// Observed time of the last report. The stored value may be older: see [`crate::disks`].
     pub seen_ms: u64,
     /// Available bytes when the fill level was last published.
     pub published_bytes: u64,
@@ -107,14 +107,10 @@ pub(crate) struct ServiceRecord {
     pub published_capacity_bytes: u64,
 }
 
-impl ServiceRecord {
-    pub(crate) fn to_info(
-        &self,
-        service: BlockServiceId,
-        cluster: &ClusterRecord,
-    ) -> BlockServiceInfo {
-        BlockServiceInfo {
-            service,
+impl DiskRecord {
+    pub(crate) fn to_info(&self, disk_id: DiskId, cluster: &ClusterRecord) -> DiskInfo {
+        DiskInfo {
+            disk_id,
             node: self.node,
             domain: self.domain,
             class: self.class,
@@ -137,7 +133,7 @@ pub(crate) struct GroupRecord {
 
 /// The key of one disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct KeyRecord(pub ServiceKey);
+pub(crate) struct KeyRecord(pub DiskKey);
 
 impl Stored for ClusterRecord {
     const WHAT: &'static str = "registry_cluster";
@@ -145,8 +141,8 @@ impl Stored for ClusterRecord {
 impl Stored for NodeRecord {
     const WHAT: &'static str = "registry_nodes";
 }
-impl Stored for ServiceRecord {
-    const WHAT: &'static str = "registry_services";
+impl Stored for DiskRecord {
+    const WHAT: &'static str = "registry_disks";
 }
 impl Stored for GroupRecord {
     const WHAT: &'static str = "registry_groups";
@@ -291,7 +287,7 @@ pub(crate) struct IncarnationRecord {
 mod tests {
     use eggs_machine::{from_bytes, to_bytes};
     use eggs_proto::registry::SpaceLevel;
-    use eggs_proto::{ClientIdentity, ProcessRole, RenewalRule, ServiceState};
+    use eggs_proto::{ClientIdentity, DiskState, ProcessRole, RenewalRule};
     use expect_test::{Expect, expect};
 
     use super::*;
@@ -322,12 +318,12 @@ mod tests {
             term: 5,
             stale_ms: 6,
             nodes: 7,
-            services: 8,
+            disks: 8,
             fill_epoch: Epoch(9),
         };
         check(&cluster, expect!["0101020304050607080909"]);
         let process = NodeRecord {
-            reported: vec![BlockServiceId(7)],
+            reported: vec![DiskId(7)],
             leads: vec![GroupId(8)],
             report_checksum: Some(Checksum(9)),
             address: "a".into(),
@@ -337,14 +333,14 @@ mod tests {
             seen_ms: 300,
         };
         check(&process, expect!["010161090102ac02010701080109"]);
-        let service = ServiceRecord {
+        let disk_id = DiskRecord {
             node,
             domain: FailureDomainId(1),
             class: StorageClass::Flash,
-            condition: ServiceCondition {
-                manual: Some(ServiceState::NoWrite),
+            condition: DiskStanding {
+                manual: Some(DiskState::NoWrite),
                 io_errors: 10,
-                ..ServiceCondition::default()
+                ..DiskStanding::default()
             },
             capacity_bytes: 2,
             available_bytes: 3,
@@ -356,7 +352,7 @@ mod tests {
             published_capacity_bytes: 9,
         };
         check(
-            &service,
+            &disk_id,
             expect!["018280808010010101020000000a0203040506070809"],
         );
         let group = GroupRecord {

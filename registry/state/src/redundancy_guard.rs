@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eggs_proto::{BlockServiceId, FailureDomainId, StorageClass};
+use eggs_proto::{DiskId, FailureDomainId, StorageClass};
 
-use crate::record::ServiceRecord;
+use crate::record::DiskRecord;
 use crate::schemes::{ClassNeeds, domains_spared};
 
 /// The disks of one class in one failure domain.
@@ -21,34 +21,34 @@ type ClassDomain = (StorageClass, FailureDomainId);
 /// slow disk may be the last of its domain only if enough other domains remain for a write of any
 /// scheme. A slow write is better than none.
 pub(crate) fn limit_disks_out_of_use(
-    services: &mut BTreeMap<BlockServiceId, ServiceRecord>,
+    disks: &mut BTreeMap<DiskId, DiskRecord>,
     demands: &ClassNeeds,
-) -> BTreeSet<BlockServiceId> {
+) -> BTreeSet<DiskId> {
     let mut set_aside = BTreeSet::new();
-    for (id, record) in services.iter_mut() {
+    for (id, record) in disks.iter_mut() {
         if std::mem::take(&mut record.condition.latency.set_aside) {
             set_aside.insert(*id);
         }
     }
-    let mut changed = fence_failing_disks(services, demands);
-    let now_aside = set_slow_disks_aside(services, &set_aside, demands);
+    let mut changed = fence_failing_disks(disks, demands);
+    let now_aside = set_slow_disks_aside(disks, &set_aside, demands);
     changed.extend(set_aside.symmetric_difference(&now_aside));
     changed
 }
 
 fn fence_failing_disks(
-    services: &mut BTreeMap<BlockServiceId, ServiceRecord>,
+    disks: &mut BTreeMap<DiskId, DiskRecord>,
     demands: &ClassNeeds,
-) -> BTreeSet<BlockServiceId> {
+) -> BTreeSet<DiskId> {
     let mut changed = BTreeSet::new();
-    for (id, record) in services.iter_mut() {
+    for (id, record) in disks.iter_mut() {
         if record.condition.fenced && !record.condition.fence_reported {
             record.condition.fenced = false;
             changed.insert(*id);
         }
     }
-    let mut writable = writable_disks(services);
-    for (id, record) in services.iter_mut() {
+    let mut writable = writable_disks(disks);
+    for (id, record) in disks.iter_mut() {
         let condition = &mut record.condition;
         if !condition.fence_reported || condition.fenced {
             continue;
@@ -72,11 +72,11 @@ fn fence_failing_disks(
 
 /// Considers disks first that are set aside already. Returns the disks that are set aside now.
 fn set_slow_disks_aside(
-    services: &mut BTreeMap<BlockServiceId, ServiceRecord>,
-    before: &BTreeSet<BlockServiceId>,
+    disks: &mut BTreeMap<DiskId, DiskRecord>,
+    before: &BTreeSet<DiskId>,
     demands: &ClassNeeds,
-) -> BTreeSet<BlockServiceId> {
-    let mut slow: Vec<BlockServiceId> = services
+) -> BTreeSet<DiskId> {
+    let mut slow: Vec<DiskId> = disks
         .iter()
         .filter(|(_, record)| record.condition.latency.found_slow)
         .map(|(id, _)| *id)
@@ -86,9 +86,9 @@ fn set_slow_disks_aside(
         return now_aside;
     }
     slow.sort_by_key(|id| !before.contains(id));
-    let mut writable = writable_disks(services);
+    let mut writable = writable_disks(disks);
     for id in slow {
-        let Some(record) = services.get_mut(&id) else {
+        let Some(record) = disks.get_mut(&id) else {
             continue;
         };
         // The disk takes no writes anyway, or the operator has decided.
@@ -113,11 +113,9 @@ fn set_slow_disks_aside(
 }
 
 /// The number of writable disks in each failure domain that has disks.
-fn writable_disks(
-    services: &BTreeMap<BlockServiceId, ServiceRecord>,
-) -> BTreeMap<ClassDomain, usize> {
+fn writable_disks(disks: &BTreeMap<DiskId, DiskRecord>) -> BTreeMap<ClassDomain, usize> {
     let mut writable = BTreeMap::new();
-    for record in services.values() {
+    for record in disks.values() {
         if record.condition.is_decommissioned() {
             continue;
         }
@@ -148,12 +146,12 @@ mod tests {
     use eggs_proto::registry::SchemeInUse;
     use eggs_proto::{NodeId, ProcessRole, Scheme, Time};
 
-    fn disk(domain: u32, reported: bool) -> ServiceRecord {
-        ServiceRecord {
+    fn disk(domain: u32, reported: bool) -> DiskRecord {
+        DiskRecord {
             node: NodeId::new(ProcessRole::Blocks, domain),
             domain: FailureDomainId(domain),
             class: StorageClass::Hdd,
-            condition: crate::ServiceCondition {
+            condition: crate::DiskStanding {
                 fence_reported: reported,
                 ..Default::default()
             },
@@ -168,12 +166,12 @@ mod tests {
         }
     }
 
-    fn honour(services: &mut BTreeMap<BlockServiceId, ServiceRecord>) -> BTreeSet<BlockServiceId> {
-        limit_disks_out_of_use(services, &schemes::needs_of(&BTreeSet::new()))
+    fn honour(disks: &mut BTreeMap<DiskId, DiskRecord>) -> BTreeSet<DiskId> {
+        limit_disks_out_of_use(disks, &schemes::needs_of(&BTreeSet::new()))
     }
 
-    fn fenced(services: &BTreeMap<BlockServiceId, ServiceRecord>) -> Vec<u64> {
-        services
+    fn fenced(disks: &BTreeMap<DiskId, DiskRecord>) -> Vec<u64> {
+        disks
             .iter()
             .filter(|(_, record)| record.condition.fenced)
             .map(|(id, _)| id.0)
@@ -182,19 +180,13 @@ mod tests {
 
     #[test]
     fn guard_fences_at_most_four_domains() {
-        let mut services: BTreeMap<_, _> = (0..8)
-            .map(|n| (BlockServiceId(n), disk(n as u32, true)))
-            .collect();
-        honour(&mut services);
-        assert_eq!(fenced(&services), [0, 1, 2, 3]);
+        let mut disks: BTreeMap<_, _> = (0..8).map(|n| (DiskId(n), disk(n as u32, true))).collect();
+        honour(&mut disks);
+        assert_eq!(fenced(&disks), [0, 1, 2, 3]);
         // One disk recovers, so another one can be fenced.
-        services
-            .get_mut(&BlockServiceId(1))
-            .unwrap()
-            .condition
-            .fence_reported = false;
-        let changed = honour(&mut services);
-        assert_eq!(fenced(&services), [0, 2, 3, 4]);
+        disks.get_mut(&DiskId(1)).unwrap().condition.fence_reported = false;
+        let changed = honour(&mut disks);
+        assert_eq!(fenced(&disks), [0, 2, 3, 4]);
         assert_eq!(
             changed.into_iter().map(|id| id.0).collect::<Vec<_>>(),
             [1, 4]
@@ -204,42 +196,37 @@ mod tests {
     #[test]
     fn guard_limit_follows_the_parity_in_use() {
         for (parity, expected) in [(0, 1), (1, 1), (2, 2), (6, 6)] {
-            let mut services: BTreeMap<_, _> = (0..8)
-                .map(|n| (BlockServiceId(n), disk(n as u32, true)))
-                .collect();
+            let mut disks: BTreeMap<_, _> =
+                (0..8).map(|n| (DiskId(n), disk(n as u32, true))).collect();
             let used = |parity| SchemeInUse {
                 class: StorageClass::Hdd,
                 scheme: Scheme { data: 4, parity },
             };
             let demands = schemes::needs_of(&[used(parity), used(8)].into());
-            limit_disks_out_of_use(&mut services, &demands);
-            assert_eq!(fenced(&services).len(), expected, "{parity}");
+            limit_disks_out_of_use(&mut disks, &demands);
+            assert_eq!(fenced(&disks).len(), expected, "{parity}");
         }
     }
 
     #[test]
     fn dead_domains_count_against_the_limit() {
-        let mut services: BTreeMap<_, _> = (0..8)
-            .map(|n| (BlockServiceId(n), disk(n as u32, n >= 4)))
+        let mut disks: BTreeMap<_, _> = (0..8)
+            .map(|n| (DiskId(n), disk(n as u32, n >= 4)))
             .collect();
         for n in 0..3 {
-            let record = services.get_mut(&BlockServiceId(n)).unwrap();
+            let record = disks.get_mut(&DiskId(n)).unwrap();
             record.condition.stale = true;
         }
-        honour(&mut services);
-        assert_eq!(fenced(&services), [4]);
+        honour(&mut disks);
+        assert_eq!(fenced(&disks), [4]);
     }
 
     #[test]
     fn one_disk_of_several_is_no_domain() {
-        let mut services: BTreeMap<_, _> = (0..20)
-            .map(|n| (BlockServiceId(n), disk(n as u32 / 2, n % 2 == 0)))
+        let mut disks: BTreeMap<_, _> = (0..20)
+            .map(|n| (DiskId(n), disk(n as u32 / 2, n % 2 == 0)))
             .collect();
-        honour(&mut services);
-        assert_eq!(
-            fenced(&services).len(),
-            10,
-            "each domain keeps its other disk"
-        );
+        honour(&mut disks);
+        assert_eq!(fenced(&disks).len(), 10, "each domain keeps its other disk");
     }
 }

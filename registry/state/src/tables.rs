@@ -9,7 +9,7 @@ use eggs_machine::{
 };
 use eggs_proto::registry::SchemeInUse;
 use eggs_proto::sign_in::TokenHash;
-use eggs_proto::{BlockServiceId, Checksum, Epoch, GroupId, InodeId, NodeId, Scheme, StorageClass};
+use eggs_proto::{Checksum, DiskId, Epoch, GroupId, InodeId, NodeId, Scheme, StorageClass};
 
 macro_rules! declare_tables {
     ($($(#[$doc:meta])* $table:ident = $number:literal, $name:literal;)*) => {
@@ -26,8 +26,8 @@ declare_tables! {
     CLUSTER = 16, "registry_cluster";
     /// Process → [`crate::record::NodeRecord`].
     NODES = 17, "registry_nodes";
-    /// Disk → [`crate::record::ServiceRecord`].
-    SERVICES = 18, "registry_services";
+    /// Disk → [`crate::record::DiskRecord`].
+    DISKS = 18, "registry_disks";
     /// Group → [`crate::record::GroupRecord`].
     GROUPS = 19, "registry_groups";
     /// Disk → [`crate::record::KeyRecord`].
@@ -93,13 +93,13 @@ declare_tables! {
     /// One record of the processes that recoveries have left out, under the empty key.
     RECOVERY = 60, "registry_recovery";
     /// Hash of a token → what it grants on the dashboard.
-    GRANTS = 62, "registry_grants";
+    TOKENS = 62, "registry_tokens";
     /// Recent epoch → the [`crate::map_log::MapEntries`] that it has changed.
     MAP_LOG = 63, "registry_map_log";
     /// The same for recent versions of the fill levels.
     FILL_LOG = 64, "registry_fill_log";
     /// Checksum of a schedule or mirror → its last report.
-    DUTIES = 65, "registry_duties";
+    JOBS = 65, "registry_jobs";
 }
 
 /// An id that is the key of a table.
@@ -141,7 +141,7 @@ macro_rules! integer_keys {
     )*};
 }
 
-integer_keys!(BlockServiceId(u64), Checksum(u64), Epoch(u64), GroupId(u16));
+integer_keys!(DiskId(u64), Checksum(u64), Epoch(u64), GroupId(u16));
 
 impl TableKey for InodeId {
     fn bytes(self) -> Vec<u8> {
@@ -255,7 +255,7 @@ mod tests {
             NodeId::new(ProcessRole::Blocks, 2).bytes(),
             [0, 0, 0, 3, 0, 0, 0, 2]
         );
-        assert_eq!(BlockServiceId(258).bytes(), [0, 0, 0, 0, 0, 0, 1, 2]);
+        assert_eq!(DiskId(258).bytes(), [0, 0, 0, 0, 0, 0, 1, 2]);
         assert_eq!(GroupId(256).bytes(), [1, 0]);
         assert_eq!(GroupId::parse(&[1, 0]), Some(GroupId(256)));
         assert_eq!(GroupId::parse(&[1]), None);

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use eggs_proto::{ClusterMap, FailureDomainId, PAGE_BYTES, ServiceState, StorageClass};
+use eggs_proto::{ClusterMap, DiskState, FailureDomainId, PAGE_BYTES, StorageClass};
 
-/// Sums over the block services of one class.
+/// Sums over the disks of one class.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct ClassTotals {
     /// Capacity of the disks in bytes, without decommissioned ones.
@@ -18,20 +18,20 @@ pub struct ClassTotals {
     /// Number of blocks.
     pub blocks: u64,
     /// Number of disks, without decommissioned ones.
-    pub services: usize,
+    pub disks: usize,
     /// Failure domains with a disk that takes writes.
     pub domains_writable: usize,
     /// Failure domains with a disk that takes writes and has room for the smallest block.
     pub domains_with_space: usize,
 }
 
-/// Sums over all block services.
+/// Sums over all disks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterTotals {
     /// By class; only classes that have a disk.
     pub classes: BTreeMap<StorageClass, ClassTotals>,
     /// Number of disks by state.
-    pub states: BTreeMap<ServiceState, usize>,
+    pub states: BTreeMap<DiskState, usize>,
 }
 
 impl ClusterTotals {
@@ -40,13 +40,13 @@ impl ClusterTotals {
         let mut totals = Self::default();
         // (class, domain) → whether a disk there has space
         let mut writable: BTreeMap<(StorageClass, FailureDomainId), bool> = BTreeMap::new();
-        for info in &map.services {
+        for info in &map.disks {
             *totals.states.entry(info.state).or_default() += 1;
-            if info.state == ServiceState::Decommissioned {
+            if info.state == DiskState::Decommissioned {
                 continue;
             }
             let class = totals.classes.entry(info.class).or_default();
-            class.services += 1;
+            class.disks += 1;
             class.capacity_bytes = class.capacity_bytes.saturating_add(info.capacity_bytes);
             class.used_bytes = class.used_bytes.saturating_add(info.used_bytes);
             class.blocks = class.blocks.saturating_add(info.blocks);

@@ -2,7 +2,7 @@
 
 use eggs_machine::{ApplyContext, Fault, Store};
 use eggs_proto::registry::TypedRequest;
-use eggs_proto::{BlockServiceId, NodeId, Refusal, Time};
+use eggs_proto::{DiskId, NodeId, Refusal, Time};
 
 use crate::map_log::{self, MapEntries, MapEntry};
 use crate::record::{ClusterRecord, NodeRecord};
@@ -68,15 +68,15 @@ impl<'a> Transaction<'a> {
 
     /// Marks an entry of the map as changed, so that all peers fetch it.
     pub(crate) fn advance_epoch(&mut self, entry: MapEntry) {
-        if let MapEntry::Service(_) = entry {
+        if let MapEntry::Disk(_) = entry {
             self.cluster.states_valid_ms = 0;
         }
         self.changed.0.insert(entry);
     }
 
     /// Marks the fill level of a disk as changed, so that the peers that place blocks fetch it.
-    pub(crate) fn advance_fill_epoch(&mut self, service: BlockServiceId) {
-        self.filled.0.insert(MapEntry::Service(service));
+    pub(crate) fn advance_fill_epoch(&mut self, disk_id: DiskId) {
+        self.filled.0.insert(MapEntry::Disk(disk_id));
     }
 
     /// Stores the cluster's record. Each epoch grows by one if its part of the map has changed.

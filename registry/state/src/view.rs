@@ -7,8 +7,8 @@ use eggs_proto::recovery::LostProcess;
 use eggs_proto::registry::{DiskCondition, DiskLatencies, SchemeInUse, SpaceReport};
 use eggs_proto::upgrade::{ProcessVersion, ProgramVersion, UpgradeStatus};
 use eggs_proto::{
-    BlockServiceId, Checksum, ClusterMap, Epoch, GroupId, GroupInfo, InodeId, IssuedIdentity,
-    NodeId, Quota, ServiceKey, Time,
+    Checksum, ClusterMap, DiskId, DiskKey, Epoch, GroupId, GroupInfo, InodeId, IssuedIdentity,
+    NodeId, Quota, Time,
 };
 
 use crate::ops::known_identity;
@@ -21,7 +21,7 @@ use crate::tables::{
     self, CLIENT_IDENTITIES, CLUSTER, GROUPS, INCARNATIONS, KEYS, LEVEL, MEMBERS, METRICS, NODES,
     PROGRAMS, QUOTAS, SCHEMES, SPACE, SUCCESSORS,
 };
-use crate::{ClassNeeds, GROUPS_MAX, SCHEME_AGAIN_MS, ServiceCondition, schemes, services};
+use crate::{ClassNeeds, DiskStanding, GROUPS_MAX, SCHEME_AGAIN_MS, disks, schemes};
 
 /// Liveness of a process, which the map does not contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,12 +35,11 @@ pub struct NodeCondition {
 /// The cluster map, and the facts behind it that only the registry knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterView {
-    /// The map.
     pub map: ClusterMap,
     /// Liveness of each of the map's processes, in the same order.
     pub nodes: Vec<NodeCondition>,
     /// Condition of each of the map's disks, in the same order.
-    pub services: Vec<ServiceCondition>,
+    pub disks: Vec<DiskStanding>,
     /// Processes with little space for metadata.
     pub short: Vec<(NodeId, SpaceReport)>,
     /// Processes that lost their data directories, each with its successor.
@@ -66,7 +65,7 @@ pub struct ClusterView {
     /// Milliseconds since then. Without a backup, for how long the cluster has run.
     pub backup_age_ms: u64,
     /// Schedules of snapshots, and continuous mirrors.
-    pub duties: Vec<eggs_proto::registry::DutyStatus>,
+    pub jobs: Vec<eggs_proto::registry::ScheduledJobStatus>,
 }
 
 impl ClusterView {
@@ -84,9 +83,9 @@ impl ClusterView {
                 down: cluster.is_stale(record.seen_ms),
             });
         }
-        for (service, record) in services::list(store)? {
-            view.map.services.push(record.to_info(service, &cluster));
-            view.services.push(record.condition);
+        for (disk_id, record) in disks::list(store)? {
+            view.map.disks.push(record.to_info(disk_id, &cluster));
+            view.disks.push(record.condition);
         }
         view.map.groups = read_groups(store)?;
         view.contenders = crate::ops::read_contenders(store, &cluster)?;
@@ -98,7 +97,7 @@ impl ClusterView {
         view.last_backup = crate::read_settings(store)?.last_backup;
         let backup_age_ms = view.last_backup.map(|last| view.map.time.ms_since(last));
         view.backup_age_ms = backup_age_ms.unwrap_or(cluster.observed_ms);
-        view.duties = crate::read_duties(store)?;
+        view.jobs = crate::read_jobs(store)?;
         view.demands = schemes::read_demands(store)?;
         view.left_out = crate::lost_processes(store)?;
         let short = tables::list::<NodeId, SpaceRecord>(store, SPACE)?;
@@ -122,15 +121,12 @@ impl ClusterView {
     }
 
     /// Latencies, errors and reasons of the disks after this one, in order.
-    pub fn disks_after(
-        &self,
-        after: Option<BlockServiceId>,
-    ) -> impl Iterator<Item = DiskCondition> {
-        let known = (self.map.services).partition_point(|info| Some(info.service) <= after);
-        let all = self.map.services.iter().zip(&self.services);
+    pub fn disks_after(&self, after: Option<DiskId>) -> impl Iterator<Item = DiskCondition> {
+        let known = (self.map.disks).partition_point(|info| Some(info.disk_id) <= after);
+        let all = self.map.disks.iter().zip(&self.disks);
         all.skip(known).map(|(info, condition)| DiskCondition {
             latencies: DiskLatencies {
-                service: info.service,
+                disk_id: info.disk_id,
                 reads: condition.latency.reads,
                 writes: condition.latency.writes,
             },
@@ -236,15 +232,15 @@ pub fn observed_time(store: &dyn StoreRead) -> Result<Time, Fault> {
     Ok(Time(cluster.observed_ms))
 }
 
-/// The keys of those block services that are registered, for servers only.
-pub fn service_keys(
+/// The keys of those disks that are registered, for servers only.
+pub fn disk_keys(
     store: &dyn StoreRead,
-    services: impl IntoIterator<Item = BlockServiceId>,
-) -> Result<Vec<(BlockServiceId, ServiceKey)>, Fault> {
+    disks: impl IntoIterator<Item = DiskId>,
+) -> Result<Vec<(DiskId, DiskKey)>, Fault> {
     let mut keys = Vec::new();
-    for service in services {
-        let known: Option<KeyRecord> = tables::get(store, KEYS, service)?;
-        keys.extend(known.map(|KeyRecord(key)| (service, key)));
+    for disk_id in disks {
+        let known: Option<KeyRecord> = tables::get(store, KEYS, disk_id)?;
+        keys.extend(known.map(|KeyRecord(key)| (disk_id, key)));
     }
     Ok(keys)
 }

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use eggs_proto::MessageKind;
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
-use eggs_proto::{decode, encode};
+use eggs_proto::{MessageKind, decode, encode};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 

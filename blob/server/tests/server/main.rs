@@ -1,4 +1,4 @@
-//! Block services in this process, and the program.
+//! Disks in this process, and the program.
 
 #![allow(clippy::unwrap_used)] // helpers of tests are not seen as tests
 

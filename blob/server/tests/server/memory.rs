@@ -8,8 +8,8 @@ use bytes::Bytes;
 use eggs_block_store::{Disk, DiskOptions};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::{
-    BlockFacts, BlockId, BlockServiceId, Checksum, FailureDomainId, MessageKind, ServiceKey,
-    Statement, StorageClass, Time, decode, encode,
+    BlockFacts, BlockId, Checksum, DiskId, DiskKey, FailureDomainId, MessageKind, Statement,
+    StorageClass, Time, decode, encode,
 };
 use eggs_rpc::{Client, ClientLimits, test_cluster};
 use tokio::task::JoinSet;
@@ -26,8 +26,8 @@ const AT_ONCE: u64 = 300;
 struct Asking {
     client: Client,
     address: SocketAddr,
-    service: BlockServiceId,
-    key: ServiceKey,
+    disk_id: DiskId,
+    key: DiskKey,
     block: Bytes,
 }
 
@@ -42,25 +42,25 @@ impl Asking {
 
     async fn write(&self, number: u64) -> Result<BlockReply, BlockRefusal> {
         let facts = BlockFacts {
-            service: self.service,
+            disk_id: self.disk_id,
             block: BlockId(number << 8),
             size: self.block.len() as u64,
             checksum: Checksum::of_block(&self.block),
         };
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
         let expiry = Time(since.as_millis() as u64).plus_ms(60_000);
-        let certificate = self.key.sign(Statement::MayWrite(expiry), &facts);
+        let capability = self.key.sign(Statement::MayWrite(expiry), &facts);
         let request = BlockRequest::Write {
             facts,
             expiry,
-            certificate,
+            capability,
         };
         self.ask(request, self.block.clone()).await
     }
 
     async fn read(&self, number: u64) -> Result<BlockReply, BlockRefusal> {
         let request = BlockRequest::Read {
-            service: self.service,
+            disk_id: self.disk_id,
             block: BlockId(number << 8),
             page: 0,
             pages: (self.block.len() / 4096) as u32,
@@ -97,7 +97,7 @@ async fn memory_under_load_is_bounded() {
                 ClientLimits::default(),
             ),
             address,
-            service: label.service,
+            disk_id: label.disk_id,
             key: label.key.clone(),
             block: vec![7; BLOCK_BYTES].into(),
         })

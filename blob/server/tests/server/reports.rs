@@ -1,4 +1,4 @@
-//! Reports of damage: a reader's word makes the service look for itself.
+//! Reports of damage: a reader's word makes the disk look for itself.
 
 use std::os::unix::fs::FileExt as _;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ fn content() -> Vec<u8> {
 
 fn report(f: &Fixture, block: BlockId) -> BlockRequest {
     BlockRequest::Report {
-        service: f.services[0].0,
+        disk_id: f.keys[0].0,
         block,
         file: InodeId::ROOT,
         offset: 8192,
@@ -23,8 +23,8 @@ fn report(f: &Fixture, block: BlockId) -> BlockRequest {
 
 async fn damaged(f: &Fixture) -> Vec<DamagedBlock> {
     // Asked of the other disk: the answer is for the whole process.
-    let service = f.services[1].0;
-    let request = BlockRequest::Damaged { service };
+    let disk_id = f.keys[1].0;
+    let request = BlockRequest::Damaged { disk_id };
     match f.ask_as(&f.server, request, "").await {
         Ok((BlockReply::Damaged { blocks }, _)) => blocks,
         other => panic!("{other:?}"),
@@ -67,7 +67,7 @@ async fn damaged_block_is_listed_until_erased() {
     assert_eq!(heard, BlockReply::Noted);
     looked(&f, "found").await;
     let told = DamagedBlock {
-        service: f.services[0].0,
+        disk_id: f.keys[0].0,
         block: BLOCK,
         file: InodeId::ROOT,
         offset: 8192,
@@ -101,8 +101,8 @@ async fn missing_block_is_listed_as_damaged_to_servers_only() {
     looked(&f, "found").await;
     let blocks: Vec<_> = damaged(&f).await.iter().map(|told| told.block).collect();
     assert_eq!(blocks, [BlockId(99)]);
-    let service = f.services[0].0;
-    let asked = f.ask(BlockRequest::Damaged { service }, "").await;
+    let disk_id = f.keys[0].0;
+    let asked = f.ask(BlockRequest::Damaged { disk_id }, "").await;
     assert_eq!(asked, Err(BlockRefusal::Forbidden));
     f.finish().await;
 }

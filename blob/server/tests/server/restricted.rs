@@ -27,7 +27,7 @@ fn thief() -> Client {
 
 fn read_known(f: &Fixture, checksum: Checksum) -> BlockRequest {
     BlockRequest::Read {
-        service: f.services[0].0,
+        disk_id: f.keys[0].0,
         block: BLOCK,
         page: 1,
         pages: 1,
@@ -41,29 +41,29 @@ async fn read_with_a_guessed_block_id_is_refused() {
     let thief = thief();
     let bytes = vec![7; 3 * 4096];
     f.ask(f.write(0, &bytes), bytes.clone()).await.unwrap();
-    let (service, block) = (f.services[0].0, BLOCK);
+    let (disk_id, block) = (f.keys[0].0, BLOCK);
     let checksum = f.facts(0, &bytes).checksum;
     let (after, limit) = (None, 10);
     for request in [
         f.read(0, 0, 1),
-        BlockRequest::Check { service, block },
+        BlockRequest::Check { disk_id, block },
         BlockRequest::List {
-            service,
+            disk_id,
             after,
             limit,
         },
-        BlockRequest::Damaged { service },
+        BlockRequest::Damaged { disk_id },
         BlockRequest::Describe {
-            service,
+            disk_id,
             blocks: Vec::new(),
         },
         BlockRequest::StoreForwards {
-            service,
+            disk_id,
             forwards: Vec::new(),
         },
-        BlockRequest::ReadForwards { service, from: 0 },
+        BlockRequest::ReadForwards { disk_id, from: 0 },
         BlockRequest::Locate {
-            service,
+            disk_id,
             blocks: Vec::new(),
         },
         read_known(&f, Checksum(checksum.0 ^ 1)),
@@ -74,11 +74,11 @@ async fn read_with_a_guessed_block_id_is_refused() {
         assert_eq!(answer, Err(BlockRefusal::Denied("thief".into())), "{text}");
     }
     let mut erase = f.erase(0, &bytes);
-    if let BlockRequest::Erase { certificate, .. } = &mut erase {
-        *certificate = MacTag([0; 16]);
+    if let BlockRequest::Erase { capability, .. } = &mut erase {
+        *capability = MacTag([0; 16]);
     }
     let erased = f.ask_as(&thief, erase, "").await;
-    assert_eq!(erased, Err(BlockRefusal::BadCertificate));
+    assert_eq!(erased, Err(BlockRefusal::BadCapability));
     f.finish().await;
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::{
-    BLOCK_BYTES_MAX, BlockServiceId, Checksum, MacTag, MessageKind, Statement, decode, encode,
+    BLOCK_BYTES_MAX, Checksum, DiskId, MacTag, MessageKind, Statement, decode, encode,
 };
 
 use crate::support::{BLOCK, LONG, fixture};
@@ -19,7 +19,7 @@ async fn a_block_is_written_read_checked_listed_and_erased() {
     let f = fixture();
     let bytes = content();
     let facts = f.facts(1, &bytes);
-    let key = &f.services[1].1;
+    let key = &f.keys[1].1;
     let (written, _) = f.ask(f.write(1, &bytes), bytes.clone()).await.unwrap();
     let proof = key.sign(Statement::Written, &facts);
     assert_eq!(written, BlockReply::Written { proof });
@@ -32,11 +32,11 @@ async fn a_block_is_written_read_checked_listed_and_erased() {
     ];
     assert_eq!(pages, BlockReply::Pages { checksums });
 
-    let service = facts.service;
+    let disk_id = facts.disk_id;
     let (checked, _) = f
         .ask(
             BlockRequest::Check {
-                service,
+                disk_id,
                 block: BLOCK,
             },
             "",
@@ -47,7 +47,7 @@ async fn a_block_is_written_read_checked_listed_and_erased() {
     assert_eq!(checked, BlockReply::Checked { checksum, size });
 
     let list = BlockRequest::List {
-        service,
+        disk_id,
         after: None,
         limit: 10,
     };
@@ -91,31 +91,31 @@ async fn uncertified_requests_are_refused_without_effect() {
     let f = fixture();
     let bytes = content();
     let mut forged = f.write(0, &bytes);
-    if let BlockRequest::Write { certificate, .. } = &mut forged {
-        *certificate = MacTag([1; 16]);
+    if let BlockRequest::Write { capability, .. } = &mut forged {
+        *capability = MacTag([1; 16]);
     }
     assert_eq!(
         f.ask(forged, bytes.clone()).await,
-        Err(BlockRefusal::BadCertificate)
+        Err(BlockRefusal::BadCapability)
     );
-    // The certificate of one disk, with the facts changed to name the other.
+    // The capability of one disk, with the facts changed to name the other.
     let mut elsewhere = f.write(0, &bytes);
     if let BlockRequest::Write { facts, .. } = &mut elsewhere {
-        facts.service = f.services[1].0;
+        facts.disk_id = f.keys[1].0;
     }
     assert_eq!(
         f.ask(elsewhere, bytes.clone()).await,
-        Err(BlockRefusal::BadCertificate)
+        Err(BlockRefusal::BadCapability)
     );
     let other = f.ask(f.write(0, &bytes), vec![0; bytes.len()]).await;
     assert_eq!(other, Err(BlockRefusal::BadPayload));
     let shorter = f.ask(f.write(0, &bytes), bytes[..4096].to_vec()).await;
     assert_eq!(shorter, Err(BlockRefusal::BadPayload));
     let nowhere = BlockRequest::Check {
-        service: BlockServiceId(7),
+        disk_id: DiskId(7),
         block: BLOCK,
     };
-    assert_eq!(f.ask(nowhere, "").await, Err(BlockRefusal::WrongService));
+    assert_eq!(f.ask(nowhere, "").await, Err(BlockRefusal::WrongDisk));
     for disk in 0..2 {
         assert_eq!(
             f.ask(f.read(disk, 0, 1), "").await,
@@ -178,20 +178,20 @@ async fn largest_block_round_trips() {
 #[tokio::test]
 async fn reports_and_registrations_name_every_disk() {
     let f = fixture();
-    let mut expected: Vec<_> = f.services.iter().map(|(service, _)| *service).collect();
+    let mut expected: Vec<_> = f.keys.iter().map(|(disk_id, _)| *disk_id).collect();
     expected.sort();
     let reported: Vec<_> = f
         .disks
         .reports()
         .iter()
-        .map(|report| report.service)
+        .map(|report| report.disk_id)
         .collect();
     assert_eq!(reported, expected);
     for registration in f.disks.registrations() {
         let key = f
-            .services
+            .keys
             .iter()
-            .find(|(service, _)| *service == registration.service);
+            .find(|(disk_id, _)| *disk_id == registration.disk_id);
         assert_eq!(key.unwrap().1, registration.key);
     }
     f.finish().await;
@@ -235,5 +235,5 @@ async fn write_stores_a_small_block_in_a_pack() {
     let disk = f.path(0);
     assert_eq!(std::fs::read_dir(disk.join("packs")).unwrap().count(), 1);
     let label = std::fs::read_to_string(disk.join("label")).unwrap();
-    assert!(label.contains("\"format_version\": 2"));
+    assert!(label.contains("\"format_version\": 4"));
 }

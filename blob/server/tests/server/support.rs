@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use eggs_blob_server::{BlockMetrics, BlockService, ServedDisks, ServiceLimits};
+use eggs_blob_server::{BlockMetrics, BlockServer, DiskLimits, ServedDisks};
 use eggs_block_store::{Disk, DiskOptions};
 use eggs_obs::Metrics;
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::{
-    AdmissionVerdict, BlockFacts, BlockId, BlockServiceId, Checksum, FailureDomainId, MessageKind,
-    ServiceKey, Statement, StorageClass, Time, decode, encode,
+    AdmissionVerdict, BlockFacts, BlockId, Checksum, DiskId, DiskKey, FailureDomainId, MessageKind,
+    Statement, StorageClass, Time, decode, encode,
 };
 use eggs_rpc::{Client, ClientLimits, Server, ServerLimits, test_cluster};
 use tokio::task::JoinHandle;
@@ -23,7 +23,7 @@ pub const BLOCK: BlockId = BlockId(0x0102);
 
 pub struct Fixture {
     dirs: Vec<tempfile::TempDir>,
-    pub services: Vec<(BlockServiceId, ServiceKey)>,
+    pub keys: Vec<(DiskId, DiskKey)>,
     pub disks: ServedDisks,
     pub metrics: Metrics,
     pub address: SocketAddr,
@@ -48,19 +48,19 @@ pub fn fixture_with_packs(packed_blocks_max: usize) -> Fixture {
         .iter()
         .map(|dir| Disk::create(dir.path(), &options).unwrap())
         .collect();
-    let services = disks
+    let keys = disks
         .iter()
-        .map(|disk| (disk.service(), disk.label().key.clone()))
+        .map(|disk| (disk.id(), disk.label().key.clone()))
         .collect();
     let disks = ServedDisks::new(disks).unwrap();
     let metrics = Metrics::new("test");
     let table = BlockMetrics::register(&metrics);
-    let service = BlockService::new(disks.clone(), table, ServiceLimits::default());
+    let service = BlockServer::new(disks.clone(), table, DiskLimits::default());
     service.admit_restricted(|_| (AdmissionVerdict::Accepted, Default::default()));
     let listen = SocketAddr::from(([127, 0, 0, 1], 0));
     let credentials = test_cluster::named("gc0");
     let limits = ServerLimits {
-        payload_bytes_in_flight: ServiceLimits::default().request_bytes_max, // as in the program
+        payload_bytes_in_flight: DiskLimits::default().request_bytes_max, // as in the program
         ..ServerLimits::default()
     };
     let server = Server::bind(
@@ -74,7 +74,7 @@ pub fn fixture_with_packs(packed_blocks_max: usize) -> Fixture {
     let client = test_cluster::named("client");
     Fixture {
         dirs,
-        services,
+        keys,
         disks,
         metrics,
         address,
@@ -118,7 +118,7 @@ impl Fixture {
 
     pub fn facts(&self, disk: usize, bytes: &[u8]) -> BlockFacts {
         BlockFacts {
-            service: self.services[disk].0,
+            disk_id: self.keys[disk].0,
             block: BLOCK,
             size: bytes.len() as u64,
             checksum: Checksum::of_block(bytes),
@@ -128,9 +128,7 @@ impl Fixture {
     pub fn write(&self, disk: usize, bytes: &[u8]) -> BlockRequest {
         let (facts, expiry) = (self.facts(disk, bytes), now().plus_ms(60_000));
         BlockRequest::Write {
-            certificate: self.services[disk]
-                .1
-                .sign(Statement::MayWrite(expiry), &facts),
+            capability: self.keys[disk].1.sign(Statement::MayWrite(expiry), &facts),
             facts,
             expiry,
         }
@@ -139,7 +137,7 @@ impl Fixture {
     pub fn erase(&self, disk: usize, bytes: &[u8]) -> BlockRequest {
         let (facts, write_expiry) = (self.facts(disk, bytes), now().plus_ms(60_000));
         BlockRequest::Erase {
-            certificate: self.services[disk]
+            capability: self.keys[disk]
                 .1
                 .sign(Statement::MayErase(write_expiry), &facts),
             facts,
@@ -149,7 +147,7 @@ impl Fixture {
 
     pub fn read(&self, disk: usize, page: u32, pages: u32) -> BlockRequest {
         BlockRequest::Read {
-            service: self.services[disk].0,
+            disk_id: self.keys[disk].0,
             block: BLOCK,
             page,
             pages,

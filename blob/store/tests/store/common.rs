@@ -1,4 +1,4 @@
-//! A disk in a temporary directory, and certificates for it.
+//! A disk in a temporary directory, and capabilities for it.
 
 use std::path::{Path, PathBuf};
 
@@ -71,7 +71,7 @@ impl std::ops::Deref for Aligned {
 
 pub fn facts(disk: &Disk, block: BlockId, bytes: &[u8]) -> BlockFacts {
     BlockFacts {
-        service: disk.service(),
+        disk_id: disk.id(),
         block,
         size: bytes.len() as u64,
         checksum: Checksum::of_block(bytes),
@@ -81,11 +81,11 @@ pub fn facts(disk: &Disk, block: BlockId, bytes: &[u8]) -> BlockFacts {
 pub fn may_write(disk: &Disk, block: BlockId, bytes: &[u8]) -> WriteOrder {
     let facts = facts(disk, block, bytes);
     let expiry = NOW.plus_ms(60_000);
-    let certificate = disk.label().key.sign(Statement::MayWrite(expiry), &facts);
+    let capability = disk.label().key.sign(Statement::MayWrite(expiry), &facts);
     WriteOrder {
         facts,
         expiry,
-        certificate,
+        capability,
     }
 }
 
@@ -94,7 +94,7 @@ pub fn may_erase(disk: &Disk, write: &WriteOrder) -> EraseOrder {
     EraseOrder {
         facts: write.facts,
         write_expiry: write.expiry,
-        certificate: disk.label().key.sign(statement, &write.facts),
+        capability: disk.label().key.sign(statement, &write.facts),
     }
 }
 

@@ -8,8 +8,10 @@ use eggs_crashfs::forget;
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockId, PAGE_BYTES};
 
-use crate::common::{Aligned, DIRECT, NOW, content, files_below, may_erase, may_write, refusal};
-use crate::common::{LAYOUTS, open_as, volume, write};
+use crate::common::{
+    Aligned, DIRECT, LAYOUTS, NOW, content, files_below, may_erase, may_write, open_as, refusal,
+    volume, write,
+};
 
 const PAGES: usize = 16;
 /// Pages of the bad block in front of the place from which nothing can be read. The kernel may give

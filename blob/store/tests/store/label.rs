@@ -14,7 +14,7 @@ fn a_moved_disk_keeps_its_name_and_key() {
     let (old, new) = (home.path().join("old"), home.path().join("new"));
     let disk = Disk::open_or_create(&old, &OPTIONS).unwrap();
     let label = disk.label().clone();
-    assert_ne!(label.service.0, 0);
+    assert_ne!(label.disk_id.0, 0);
     drop(disk);
     fs::rename(&old, &new).unwrap();
     let moved = DiskOptions {
@@ -22,10 +22,7 @@ fn a_moved_disk_keeps_its_name_and_key() {
         ..OPTIONS
     };
     let disk = Disk::open_or_create(&new, &moved).unwrap();
-    assert_eq!(
-        (disk.service(), &disk.label().key),
-        (label.service, &label.key)
-    );
+    assert_eq!((disk.id(), &disk.label().key), (label.disk_id, &label.key));
     assert_eq!(disk.domain(), FailureDomainId(8));
 }
 
@@ -62,7 +59,7 @@ fn other_directories_are_refused_with_a_sentence() {
         fs::write(&label, text).unwrap();
         Disk::open(&path, &OPTIONS).unwrap_err().to_string()
     };
-    let version = sentence(&good.replace("\"format_version\": 1", "\"format_version\": 3"));
+    let version = sentence(&good.replace("\"format_version\": 3", "\"format_version\": 5"));
     assert!(
         version.contains("has format version 3, but this program knows only those up to 2"),
         "{version}"

@@ -4,7 +4,7 @@
 
 mod common;
 
-mod certificates;
+mod capabilities;
 mod damage;
 mod failing_disk;
 mod format;

@@ -173,7 +173,7 @@ fn a_disk_gets_packs_only_when_allowed_and_while_its_index_has_room() {
     assert_eq!(files.len(), 2, "the first and the last block");
     assert_eq!(disk.usage().unwrap().blocks, 4);
     let label = fs::read_to_string(path.join("label")).unwrap();
-    assert!(label.contains("\"format_version\": 2"), "{label}");
+    assert!(label.contains("\"format_version\": 4"), "{label}");
 }
 
 #[test]

@@ -163,7 +163,7 @@ fn event<A>(call: &RecordedCall, action: A) -> ObjectEvent<A> {
 
 /// Whether a change took effect, may have, or why it was refused. `None` if the answer reveals
 /// nothing.
-fn fate(call: &RecordedCall) -> Option<Result<(), RefusalKind>> {
+fn ending(call: &RecordedCall) -> Option<Result<(), RefusalKind>> {
     match &call.answer {
         CallAnswer::Done | CallAnswer::Unknown { .. } => Some(Ok(())),
         CallAnswer::Refused { why } => Some(Err(*why)),
@@ -183,15 +183,14 @@ fn register_action(call: &RecordedCall) -> Option<register::RegisterAction> {
         RefusalKind::NotFound | RefusalKind::Loop => RegisterAction::WasNotThere,
     };
     match &call.operation {
-        ClientOperation::Create { value, .. } => {
-            fate(call).map(|fate| fate.map_or_else(refused, |()| RegisterAction::Create(*value)))
-        }
+        ClientOperation::Create { value, .. } => ending(call)
+            .map(|ending| ending.map_or_else(refused, |()| RegisterAction::Create(*value))),
         ClientOperation::Replace { value, .. } | ClientOperation::RenameOver { value, .. } => {
-            fate(call)?.ok().map(|()| RegisterAction::Replace(*value))
+            ending(call)?.ok().map(|()| RegisterAction::Replace(*value))
         }
-        ClientOperation::Clear { .. } => fate(call)?.ok().map(|()| RegisterAction::Clear),
+        ClientOperation::Clear { .. } => ending(call)?.ok().map(|()| RegisterAction::Clear),
         ClientOperation::Delete { .. } => {
-            fate(call).map(|fate| fate.map_or_else(refused, |()| RegisterAction::Delete))
+            ending(call).map(|ending| ending.map_or_else(refused, |()| RegisterAction::Delete))
         }
         _read => match &call.answer {
             CallAnswer::Value { value } => Some(RegisterAction::Read(*value)),
@@ -202,7 +201,7 @@ fn register_action(call: &RecordedCall) -> Option<register::RegisterAction> {
 
 fn element_action(call: &RecordedCall) -> Option<element::ElementAction> {
     use element::ElementAction;
-    match (&call.operation, fate(call)?) {
+    match (&call.operation, ending(call)?) {
         (ClientOperation::Remove { .. }, Ok(())) => Some(ElementAction::Remove),
         (ClientOperation::Remove { .. }, Err(_)) => Some(ElementAction::Seen(false)),
         (_add, Ok(())) => Some(ElementAction::Add),
@@ -213,8 +212,8 @@ fn element_action(call: &RecordedCall) -> Option<element::ElementAction> {
 fn token_action(call: &RecordedCall) -> Option<token::TokenAction> {
     use token::TokenAction;
     match &call.operation {
-        ClientOperation::Place { at, .. } => fate(call)?.ok().map(|()| TokenAction::Place(*at)),
-        ClientOperation::Move { from, to, .. } => Some(match fate(call)? {
+        ClientOperation::Place { at, .. } => ending(call)?.ok().map(|()| TokenAction::Place(*at)),
+        ClientOperation::Move { from, to, .. } => Some(match ending(call)? {
             Ok(()) => TokenAction::Move {
                 from: *from,
                 to: *to,
@@ -242,13 +241,13 @@ fn token_action(call: &RecordedCall) -> Option<token::TokenAction> {
 fn tree_action(call: &RecordedCall) -> Option<tree::TreeAction> {
     use tree::TreeAction;
     match &call.operation {
-        ClientOperation::Plant { parents, .. } => fate(call)?
+        ClientOperation::Plant { parents, .. } => ending(call)?
             .ok()
             .map(|()| TreeAction::Plant(parents.clone())),
         ClientOperation::Graft { dir, from, to, .. } => {
             let (dir, from, to) = (*dir, *from, *to);
             let seen = |at, found| TreeAction::Seen { dir, at, found };
-            Some(match fate(call)? {
+            Some(match ending(call)? {
                 Ok(()) => TreeAction::Graft { dir, from, to },
                 Err(RefusalKind::Loop) => TreeAction::WouldLoop { dir, from, to },
                 Err(RefusalKind::Exists) => seen(to, true),

@@ -336,10 +336,12 @@ mod tests {
 
     fn any_event() -> impl Strategy<Value = ObjectEvent<Act>> {
         let action = prop_oneof![(1..4u8).prop_map(Act::Write), (0..4u8).prop_map(Act::Read)];
-        (0..12u64, 1..8u64, 0..8u8, action).prop_map(|(called, takes, fate, action)| ObjectEvent {
-            called,
-            answered: (fate > 0).then_some(called + takes),
-            action,
+        (0..12u64, 1..8u64, 0..8u8, action).prop_map(|(called, takes, ending, action)| {
+            ObjectEvent {
+                called,
+                answered: (ending > 0).then_some(called + takes),
+                action,
+            }
         })
     }
 

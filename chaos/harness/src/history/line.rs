@@ -63,7 +63,6 @@ pub enum HistoryLine {
         id: u64,
         /// Number of the worker.
         worker: u64,
-        /// The operation.
         operation: ClientOperation,
     },
     /// The answer to a call. Without it, the program ended first.
@@ -72,7 +71,6 @@ pub enum HistoryLine {
         at: u64,
         /// Number of the call.
         id: u64,
-        /// The answer.
         answer: CallAnswer,
     },
     /// A fault begins or ends.

@@ -63,27 +63,17 @@ pub enum ClientOperation {
         set: u64,
     },
     /// Creates the name of the next number of a counter. The name must not exist.
-    Take {
-        /// Counter.
-        counter: u64,
-        /// Number.
-        number: u64,
-    },
+    Take { counter: u64, number: u64 },
     /// Lists the numbers of a counter.
-    Count {
-        /// Counter.
-        counter: u64,
-    },
+    Count { counter: u64 },
     /// Creates a token in a directory. This is the first operation on the token.
     Place {
-        /// Token.
         token: u64,
         /// Directory.
         at: u64,
     },
     /// Renames a token from one directory to another.
     Move {
-        /// Token.
         token: u64,
         /// The expected current directory.
         from: u64,
@@ -92,21 +82,18 @@ pub enum ClientOperation {
     },
     /// Looks up a token in one directory.
     Look {
-        /// Token.
         token: u64,
         /// Directory.
         at: u64,
     },
     /// Makes a tree of directories. Directory 0 is its root and never moves.
     Plant {
-        /// Tree.
         tree: u64,
         /// Parent of each directory. The root is its own parent.
         parents: Vec<u8>,
     },
     /// Renames a directory of a tree below another one.
     Graft {
-        /// Tree.
         tree: u64,
         /// Directory that is renamed.
         dir: u8,
@@ -117,18 +104,13 @@ pub enum ClientOperation {
     },
     /// Looks up a directory of a tree in another one.
     Peek {
-        /// Tree.
         tree: u64,
-        /// Directory.
         dir: u8,
         /// The possible parent.
         at: u8,
     },
     /// Walks a whole tree after the load.
-    Survey {
-        /// Tree.
-        tree: u64,
-    },
+    Survey { tree: u64 },
 }
 
 impl ClientOperation {

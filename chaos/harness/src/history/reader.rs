@@ -18,11 +18,9 @@ pub struct RecordedCall {
     pub worker: u64,
     /// Time of the call, in nanoseconds since the start of the run.
     pub called: u64,
-    /// The operation.
     pub operation: ClientOperation,
     /// Time of the answer. `u64::MAX` without an answer.
     pub answered: u64,
-    /// The answer.
     pub answer: CallAnswer,
 }
 

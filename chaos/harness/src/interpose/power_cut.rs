@@ -1,8 +1,8 @@
 //! Simulates a power cut of one process: undoes its unsynced writes.
 //!
 //! `shim/faults.c` logs each write to a regular file with the bytes that it overwrites, and each
-//! sync. Undoing the log backwards restores each file to its last sync. `make test STAGES=raft-crash` covers
-//! the other case, in which a part of the writes survives.
+//! sync. Undoing the log backwards restores each file to its last sync. `make test
+//! STAGES=raft-crash` covers the other case, in which a part of the writes survives.
 //!
 //! Not simulated: lost creates, renames and removals. Truncation counts as synced.
 //!

@@ -24,7 +24,6 @@ pub struct PacketRule {
     pub from: Option<String>,
     /// The receiving process. `None` means all.
     pub to: Option<String>,
-    /// The fault.
     pub matter: PacketFault,
 }
 

@@ -32,9 +32,9 @@ fn empty(cluster: &TestCluster, hosts @ [_, lost]: [&str; 2], life: Duration) ->
         disks
             .filter(|disk| hosts.iter().any(|host| disk["node"] == *host))
             .try_for_each(|disk| {
-                let service = disk["service"].as_str().context("the name of a disk")?;
+                let disk_id = disk["disk_id"].as_str().context("the name of a disk")?;
                 cluster
-                    .operate(&format!("disk set {service} {state}"))
+                    .operate(&format!("disk set {disk_id} {state}"))
                     .map(drop)
             })
     };

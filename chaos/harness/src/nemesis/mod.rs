@@ -144,7 +144,7 @@ pub const NEMESES: [(&str, &str); 30] = [
         "drain",
         "one host is drained and another one is lost and rebuilt, while the collector is killed",
     ),
-    ("still", "one process of block services is paused"),
+    ("still", "one process of disks is paused"),
     (
         "filled",
         "no disk of blocks has space, until all have it again",

@@ -67,7 +67,7 @@ fn move_content(cluster: &TestCluster, scheme: &str, drained: &str) -> Result<()
     let disks = json(cluster, "disk list")?;
     let disks = disks.as_array().context("a list of disks")?.iter();
     let ours = disks.filter(|disk| disk["node"] == drained);
-    let ours: Vec<&str> = ours.filter_map(|disk| disk["service"].as_str()).collect();
+    let ours: Vec<&str> = ours.filter_map(|disk| disk["disk_id"].as_str()).collect();
     let drain = format!("disk drain --force --wait {}", ours.join(" "));
     cluster.operate(&drain).map(drop)
 }

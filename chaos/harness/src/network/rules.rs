@@ -57,7 +57,6 @@ pub struct NetworkRule {
     pub from: ProcessSet,
     /// The receivers.
     pub to: ProcessSet,
-    /// The effect.
     pub effect: RuleEffect,
 }
 

@@ -41,7 +41,7 @@ fn balancing_and_repair_obey_the_operator() -> Result<()> {
     let set = |at: usize, state: &str| {
         cluster.operate(&format!(
             "disk set {} {state}",
-            disks()[at]["service"].as_str().unwrap_or_default()
+            disks()[at]["disk_id"].as_str().unwrap_or_default()
         ))
     };
     let blocks = |at: usize| disks()[at]["blocks"].as_u64().unwrap_or(0);

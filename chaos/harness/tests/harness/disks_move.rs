@@ -21,7 +21,7 @@ fn disks(cluster: &TestCluster) -> Result<Vec<(String, String)>> {
     let disks = listed.as_array().context("a list of disks")?;
     Ok(disks
         .iter()
-        .map(|disk| (text(disk, "service"), text(disk, "failure_domain")))
+        .map(|disk| (text(disk, "disk_id"), text(disk, "failure_domain")))
         .collect())
 }
 

@@ -1,5 +1,5 @@
-//! A restricted client that is root on its host: what `eggscli access identity` promises, through the
-//! command line, a mount, and requests that no program of ours sends.
+//! A restricted client that is root on its host: what `eggscli access identity` promises, through
+//! the command line, a mount, and requests that no program of ours sends.
 
 use std::fs;
 use std::io::Read as _;
@@ -191,11 +191,7 @@ async fn raw_requests(cluster: &TestCluster, credential: &Path) -> Result<()> {
     };
     denied(thief.shard_change(dir.shard(), unlink).await, "unlink")?;
     denied(thief.cdc_status().await, "the coordinator")?;
-    let keys = thief
-        .call_registry(GetKeys {
-            services: Vec::new(),
-        })
-        .await;
+    let keys = thief.call_registry(GetKeys { disks: Vec::new() }).await;
     denied(keys, "keys of disks")?;
 
     let extents = operator.extents(file).await?;
@@ -204,25 +200,25 @@ async fn raw_requests(cluster: &TestCluster, credential: &Path) -> Result<()> {
         ExtentBody::Inline(_) | ExtentBody::Hole => None,
     });
     let block = *blocks.context("a file of 300 kB has blocks")?;
-    let (service, name) = (block.service, block.block);
+    let (disk_id, name) = (block.disk_id, block.block);
     let (page, pages) = (0, 1);
     let read = BlockRequest::Read {
-        service,
+        disk_id,
         block: name,
         page,
         pages,
         checksum: None,
     };
     denied(
-        thief.block_request(service, read, Bytes::new()).await,
+        thief.block_request(disk_id, read, Bytes::new()).await,
         "a block",
     )?;
     let check = BlockRequest::Check {
-        service,
+        disk_id,
         block: name,
     };
     denied(
-        thief.block_request(service, check, Bytes::new()).await,
+        thief.block_request(disk_id, check, Bytes::new()).await,
         "its checksum",
     )?;
     let guess = read_known(&thief, &block, Checksum(block.checksum.0 ^ 1)).await;
@@ -241,14 +237,14 @@ async fn read_known(
     checksum: Checksum,
 ) -> Result<(BlockReply, Bytes), ClientError> {
     let request = BlockRequest::Read {
-        service: block.service,
+        disk_id: block.disk_id,
         block: block.block,
         page: 0,
         pages: 1,
         checksum: Some(checksum),
     };
     client
-        .block_request(block.service, request, Bytes::new())
+        .block_request(block.disk_id, request, Bytes::new())
         .await
 }
 

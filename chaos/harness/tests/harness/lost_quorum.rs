@@ -95,7 +95,7 @@ fn await_whole_logs(cluster: &HandCluster) -> Result<()> {
 /// Kills the command, and a survivor, as soon as the registry has passed the commit point.
 fn interrupt_recovery(cluster: &mut HandCluster) -> Result<()> {
     let line = "eggscli meta recover --yes & \
-        until [ -e /srv/eggsfs/shuckle0/founding ]; do kill -0 $!; sleep 0.01; done; kill -9 $!";
+        until [ -e /srv/eggsfs/shuckle0/generation ]; do kill -0 $!; sleep 0.01; done; kill -9 $!";
     cluster.run(line)?.ok()?;
     cluster.start("shard0", "")
 }

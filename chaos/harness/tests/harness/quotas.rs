@@ -1,8 +1,7 @@
 //! A quota through the command line and the mount, as a part of the tour.
 
-use std::fs;
-use std::io;
 use std::time::Duration;
+use std::{fs, io};
 
 use anyhow::{Context, Result, ensure};
 use eggs_harness::{TestCluster, until};

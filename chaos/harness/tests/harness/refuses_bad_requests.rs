@@ -45,7 +45,7 @@ fn bad_requests_are_refused_without_effect() -> Result<()> {
         let client = cluster.client().await?;
         transient_files(&client).await?;
         proofs(&client).await?;
-        certificates(&client).await?;
+        capabilities(&client).await?;
         anyhow::Ok(())
     })?;
     runtime.block_on(raw_messages(&cluster))?;
@@ -181,13 +181,13 @@ async fn proofs(client: &Client) -> Result<()> {
     Ok(())
 }
 
-/// Writing and erasing with certificates that nobody signed.
-async fn certificates(client: &Client) -> Result<()> {
+/// Writing and erasing with capabilities that nobody signed.
+async fn capabilities(client: &Client) -> Result<()> {
     let dentry = client.lookup(InodeId::ROOT, &Name::new("file")?).await?;
     let extents = client.extents(dentry.inode).await?;
     let facts = extents.iter().find_map(|extent| match &extent.body {
         ExtentBody::Blocks { layout, blocks, .. } => blocks.first().map(|block| BlockFacts {
-            service: block.service,
+            disk_id: block.disk_id,
             block: block.block,
             size: layout.block_bytes(),
             checksum: block.checksum,
@@ -198,7 +198,7 @@ async fn certificates(client: &Client) -> Result<()> {
     let erase = BlockRequest::Erase {
         facts,
         write_expiry: eggs_proto::Time(0),
-        certificate: MacTag([0; 16]),
+        capability: MacTag([0; 16]),
     };
     let refused_with = |result: Result<_, ClientError>, expected: BlockRefusal| match result {
         Err(ClientError::Block { refusal, .. }) if refusal == expected => Ok(()),
@@ -206,26 +206,26 @@ async fn certificates(client: &Client) -> Result<()> {
         Ok::<(eggs_proto::block::BlockReply, Bytes), _>(reply) => Err(anyhow::anyhow!("{reply:?}")),
     };
     let answer = client
-        .block_request(facts.service, erase, Bytes::new())
+        .block_request(facts.disk_id, erase, Bytes::new())
         .await;
-    refused_with(answer, BlockRefusal::BadCertificate)?;
+    refused_with(answer, BlockRefusal::BadCapability)?;
     let write = BlockRequest::Write {
         facts,
         expiry: eggs_proto::Time(u64::MAX),
-        certificate: MacTag([0; 16]),
+        capability: MacTag([0; 16]),
     };
     let payload = Bytes::from(vec![0; facts.size as usize]);
-    let answer = client.block_request(facts.service, write, payload).await;
-    refused_with(answer, BlockRefusal::BadCertificate)?;
+    let answer = client.block_request(facts.disk_id, write, payload).await;
+    refused_with(answer, BlockRefusal::BadCapability)?;
     let read = BlockRequest::Read {
-        service: facts.service,
+        disk_id: facts.disk_id,
         block: facts.block,
         page: u32::MAX,
         pages: u32::MAX,
         checksum: None,
     };
     let answer = client
-        .block_request(facts.service, read, Bytes::new())
+        .block_request(facts.disk_id, read, Bytes::new())
         .await;
     refused_with(answer, BlockRefusal::BadRange)
 }

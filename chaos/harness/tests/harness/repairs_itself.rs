@@ -26,7 +26,7 @@ fn disks_of_domain(cluster: &TestCluster, domain: &str) -> Result<Vec<String>> {
     let disks = listed.as_array().context("a list of disks")?;
     let ours = disks.iter().filter(|disk| disk["node"] == domain);
     Ok(ours
-        .filter_map(|disk| disk["service"].as_str().map(String::from))
+        .filter_map(|disk| disk["disk_id"].as_str().map(String::from))
         .collect())
 }
 

@@ -9,7 +9,8 @@ use eggs_proto::shard::{
 };
 use eggs_proto::snapshot::{SnapshotOrigin, SnapshotRange};
 use eggs_proto::{Name, Refusal, ShardId};
-use rand::{SeedableRng as _, rngs::StdRng};
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
 
 use crate::mirror_fixture::{BOUND, draw_changes, run_bash, start_cluster};
 

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use eggs_client::{Client, FollowLast};
 use eggs_harness::{ClusterOptions, ImpatientCollector, TestCluster, eventually, get};
 use eggs_proto::registry::{
-    DutyKind, DutyProgress, ListSnapshotDuties, ReportSnapshotDuty, SnapshotDuty,
+    ListScheduledJobs, ReportScheduledJob, ScheduledJob, ScheduledJobKind, ScheduledJobProgress,
 };
 use eggs_proto::shard::BeginSnapshot;
 use eggs_proto::snapshot::{SnapshotOrigin, SnapshotSchedule};
@@ -21,13 +21,13 @@ const SCHEDULE: SnapshotSchedule = SnapshotSchedule {
     keep: 2,
 };
 
-/// Waits until the registry has duties for exactly these paths.
-fn wait_for_duties(runtime: &Runtime, client: &Client, paths: &[&str]) -> Result<()> {
+/// Waits until the registry has scheduled jobs for exactly these paths.
+fn wait_for_jobs(runtime: &Runtime, client: &Client, paths: &[&str]) -> Result<()> {
     eventually(BOUND, || {
-        let duties = runtime.block_on(client.call_registry(ListSnapshotDuties))?;
-        let mut found: Vec<&str> = duties.iter().map(|status| &*status.path).collect();
+        let jobs = runtime.block_on(client.call_registry(ListScheduledJobs))?;
+        let mut found: Vec<&str> = jobs.iter().map(|status| &*status.path).collect();
         found.sort_unstable();
-        ensure!(found == paths, "{duties:?}");
+        ensure!(found == paths, "{jobs:?}");
         Ok(())
     })
 }
@@ -58,11 +58,11 @@ fn silent_mirror_degrades_health(cluster: &TestCluster, runtime: &Runtime) -> Re
     let client = runtime.block_on(cluster.client())?;
     let report = |progress| {
         let (tree, target) = (InodeId::ROOT, "s3://offsite".into());
-        let kind = DutyKind::Mirror { target };
-        let duty = SnapshotDuty { tree, kind };
-        runtime.block_on(client.call_registry(ReportSnapshotDuty { duty, progress }))
+        let kind = ScheduledJobKind::Mirror { target };
+        let job = ScheduledJob { tree, kind };
+        runtime.block_on(client.call_registry(ReportScheduledJob { job, progress }))
     };
-    report(Some(DutyProgress {
+    report(Some(ScheduledJobProgress {
         path: "/".into(),
         allowed_lag_ms: 101_000,
         lag_ms: Some(100_000),
@@ -114,10 +114,10 @@ fn schedule_takes_digests_and_prunes_snapshots() -> Result<()> {
     };
     runtime.block_on(client.schedule_snapshots(removed, Some(slower)))?;
     wait_for_rotation(&runtime, &client, tree)?;
-    wait_for_duties(&runtime, &client, &["/removed", "/tree"])?;
+    wait_for_jobs(&runtime, &client, &["/removed", "/tree"])?;
 
     runtime.block_on(client.schedule_snapshots(tree, None))?;
-    wait_for_duties(&runtime, &client, &["/removed"])?;
+    wait_for_jobs(&runtime, &client, &["/removed"])?;
     eventually(BOUND, || {
         for info in runtime
             .block_on(client.snapshot_catalog(removed))?
@@ -127,6 +127,6 @@ fn schedule_takes_digests_and_prunes_snapshots() -> Result<()> {
         }
         Ok(fs::remove_dir(cluster.mount().join("removed"))?)
     })?;
-    wait_for_duties(&runtime, &client, &[])?;
+    wait_for_jobs(&runtime, &client, &[])?;
     silent_mirror_degrades_health(&cluster, &runtime)
 }

@@ -204,10 +204,10 @@ fn convert_and_drain(bench: &SnapshotBench) -> Result<()> {
         Ok(())
     })?;
     ensure!(bench.blocks_of("a/b/converted")?.len() == 4);
-    let disk = bench.blocks_of("a/deleted")?[0].service;
+    let disk = bench.blocks_of("a/deleted")?[0].disk_id;
     cluster.operate(&format!("disk drain --wait {disk}"))?;
     let blocks = bench.blocks_of("a/deleted")?;
-    ensure!(blocks.iter().all(|block| block.service != disk));
+    ensure!(blocks.iter().all(|block| block.disk_id != disk));
     Ok(())
 }
 

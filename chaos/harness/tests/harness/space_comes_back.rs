@@ -120,7 +120,7 @@ fn a_file_whose_host_has_died_is_removed_after_ten_minutes() -> Result<()> {
     until("the file is gone", BOUND, || {
         transient_files().is_ok_and(|files| files.trim() == "[]")
     })?;
-    // Blocks are erased only when the certificates to write them have expired.
+    // Blocks are erased only when the capabilities to write them have expired.
     let_time_pass(2 * TRANSIENT_MS)?;
     until("its blocks are gone", BOUND, || {
         cluster.blocks().is_ok_and(|blocks| blocks.is_empty())

@@ -120,7 +120,7 @@ fn lost_single_registry_is_refounded_only_on_request() -> Result<()> {
     destroy(&cluster, "shuckle0")?;
     let _ = cluster.eggsrun(&["start", "shuckle0"])?; // it lives for a moment only
     let log = cluster.dir().join("log/shuckle0.log");
-    until("it says that it founds nothing", BOUND, || {
+    until("it says that it bootstraps nothing", BOUND, || {
         let said = fs::read_to_string(&log).unwrap_or_default();
         said.contains("this cluster had a registry")
     })?;
@@ -135,7 +135,7 @@ fn lost_single_registry_is_refounded_only_on_request() -> Result<()> {
     destroy(&cluster, "shuckle0")?;
     let before = fs::read_to_string(&log)?.len();
     let _ = cluster.eggsrun(&["start", "shuckle0"])?;
-    until("it founds nothing again", BOUND, || {
+    until("it bootstraps nothing again", BOUND, || {
         let said = fs::read_to_string(&log).unwrap_or_default();
         let new = said.get(before..).unwrap_or_default();
         new.contains("this cluster had a registry")

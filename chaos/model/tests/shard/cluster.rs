@@ -1,4 +1,4 @@
-//! One shard, driven as its server drives it, and the block services it knows.
+//! One shard, driven as its server drives it, and the disks it knows.
 
 use std::collections::BTreeMap;
 
@@ -24,9 +24,9 @@ pub use eggs_fixture::key_of;
 
 /// The proof that a block was written.
 pub fn proof_of(block: &PlacedBlock) -> MacTag {
-    let key = key_of(block.facts.service);
+    let key = key_of(block.facts.disk_id);
     let may_write = Statement::MayWrite(block.expiry);
-    assert!(key.verify(may_write, &block.facts, &block.certificate));
+    assert!(key.verify(may_write, &block.facts, &block.capability));
     key.sign(Statement::Written, &block.facts)
 }
 

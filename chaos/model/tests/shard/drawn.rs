@@ -25,12 +25,15 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("ScheduleSnapshots", "only collectors read a schedule: gc"),
     ("SetLocks", "locks.rs"),
     ("TraceAncestors", "only before a directory moves: chaos/sim"),
-    ("Borrow", "only leaders read its records: chaos/mount-sim"),
+    ("Delegate", "only leaders read its records: chaos/mount-sim"),
     (
-        "Grant",
+        "Preallocate",
         "only files that a publish consumes: meta/shard/src/fuzz",
     ),
-    ("Loan", "only batches of other changes: chaos/mount-sim"),
+    (
+        "Delegation",
+        "only batches of other changes: chaos/mount-sim",
+    ),
     ("AllowLongLeases", "only leaders read its record: chaos/sim"),
     ("WatchFiles", "only for files of other shards: chaos/sim"),
     (

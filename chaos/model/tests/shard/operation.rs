@@ -1,7 +1,7 @@
 //! Random operations on few names, so that they conflict often.
 
 use eggs_model::Mode;
-use eggs_proto::shard::{DraftFate, Replace};
+use eggs_proto::shard::{DraftEnding, Replace};
 use eggs_proto::{
     InlinePolicy, Name, Policy, PolicyKind, RetentionPolicy, StripePolicy, XattrMode, XattrName,
 };
@@ -227,7 +227,7 @@ pub enum ContentWay {
     /// Saves, renews and ends a draft.
     Draft {
         replaces: bool,
-        fate: DraftFate,
+        ending: DraftEnding,
     },
 }
 
@@ -396,7 +396,7 @@ impl Operation {
                     32 => ContentWay::Replace,
                     _ => ContentWay::Draft {
                         replaces: way == 33,
-                        fate: [DraftFate::Show, DraftFate::SetAside][usize::from(a / 4 % 2)],
+                        ending: [DraftEnding::Show, DraftEnding::SetAside][usize::from(a / 4 % 2)],
                     },
                 },
             },

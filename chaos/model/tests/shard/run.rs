@@ -491,10 +491,10 @@ impl Run {
         }
         compare(&self.cluster, &self.model, &self.dropped);
         let erased = self.cluster.garbage().into_iter().map(|block| {
-            let key = key_of(block.facts.service);
-            let certificate = block.certificate.unwrap();
+            let key = key_of(block.facts.disk_id);
+            let capability = block.capability.unwrap();
             let may_erase = Statement::MayErase(block.write_expiry);
-            assert!(key.verify(may_erase, &block.facts, &certificate));
+            assert!(key.verify(may_erase, &block.facts, &capability));
             ErasedBlock {
                 block: block.facts.block,
                 proof: key.sign(Statement::Erased, &block.facts),

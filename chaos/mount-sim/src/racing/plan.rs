@@ -47,7 +47,8 @@ pub struct RunPlan {
 
 impl RunPlan {
     pub fn draw() -> Self {
-        use {EditPolicy as P, Workload as W};
+        use EditPolicy as P;
+        use Workload as W;
         let narrow = dice::pick(&[W::Logs, W::Slots, W::Replacements, W::Counters]);
         let workload = dice::pick(&[narrow, narrow, W::Mixed]);
         let mut plan = Self {

@@ -1,7 +1,8 @@
 //! Programs that write, sync, fork, lock and get killed. Each has descriptors of one open file.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use eggs_fuse::{Errno, FsResult, ProcessFacts};
 use eggs_open_file::{HeldLock, LockRequest};

@@ -442,7 +442,7 @@ impl Act {
             cookie: writing.cookie,
             offset,
             indexes: failed.iter().map(|block| block.index).collect(),
-            exclude: failed.iter().map(|block| block.facts.service).collect(),
+            exclude: failed.iter().map(|block| block.facts.disk_id).collect(),
         };
         if let Ok(ShardReply::Placed(again)) = self.change_file(writing, replace).await {
             for block in again {

@@ -8,8 +8,8 @@ use std::task::Poll;
 
 use eggs_proto::Refusal;
 use eggs_proto::shard::{
-    DraftAccess, DraftFate, DraftTerms, EndDraft, RecallRequest, RenewDraft, SaveDraft, ShardQuery,
-    ShardReply, ShardRequest,
+    DraftAccess, DraftEnding, DraftTerms, EndDraft, RecallRequest, RenewDraft, SaveDraft,
+    ShardQuery, ShardReply, ShardRequest,
 };
 
 use super::edits::EditedFile;
@@ -51,7 +51,7 @@ impl Act {
             owner: self.client.number(),
             place: place.clone(),
             replaces,
-            at_deadline: any_fate(random),
+            at_deadline: any_ending(random),
         };
         let save = SaveDraft {
             file,
@@ -69,7 +69,7 @@ impl Act {
         };
         let draft = Some(DraftAccess {
             cookie,
-            at_deadline: any_fate(random),
+            at_deadline: any_ending(random),
         });
         let draft = EditedFile { file, place, draft };
         if random.permille(250) {
@@ -113,18 +113,18 @@ impl Act {
                 answered = recall.map(|it| it.id);
             }
         }
-        let end = |fate| {
+        let end = |ending| {
             let end = EndDraft {
                 file,
                 cookie,
-                fate,
+                ending,
                 new_name: new_name.clone(),
                 is_unrecalled: false,
             };
             self.client.change(shard, end, deadline_us)
         };
-        let reply = match end(any_fate(random)).await {
-            Err(Failure::Refused(Refusal::Exists)) => end(DraftFate::SetAside).await?,
+        let reply = match end(any_ending(random)).await {
+            Err(Failure::Refused(Refusal::Exists)) => end(DraftEnding::SetAside).await?,
             answer => answer?,
         };
         self.set_aside(reply, &place, random).await.map(drop)
@@ -143,8 +143,8 @@ impl Act {
     }
 }
 
-fn any_fate(random: &mut Random) -> DraftFate {
-    [DraftFate::Show, DraftFate::SetAside][random.weighted(&[3, 1])]
+fn any_ending(random: &mut Random) -> DraftEnding {
+    [DraftEnding::Show, DraftEnding::SetAside][random.weighted(&[3, 1])]
 }
 
 /// Runs two futures at the same time, and returns the result of the first.

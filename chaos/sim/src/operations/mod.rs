@@ -91,7 +91,7 @@ impl Act {
             Operation::Read => self.read(random).await,
             Operation::SetAttributes => self.set_attributes(random).await,
             Operation::SetPolicy => self.set_policy(random).await,
-            Operation::SetService => self.set_service(random).await,
+            Operation::SetDisk => self.set_disk(random).await,
             Operation::Meddle => self.meddle(random).await,
             Operation::Undelete => self.undelete(random).await,
             Operation::JuggleOver => self.juggle_over(random).await,

@@ -1,17 +1,15 @@
 //! Operations on names.
 
-use eggs_proto::Refusal;
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    CreateFile, CreateSymlink, HardLink, LastContent, Publish, PublishTarget, RenameDentry,
-    Replace, ReserveFiles, ReserveName, SetAttributes, ShardChange, ShardReply, UnlinkFile,
+    CreateFile, CreateSymlink, HardLink, LastContent, MakeSubdirectory, MoveFile, Publish,
+    PublishTarget, RemoveSubdirectory, RenameDentry, Replace, ReserveFiles, ReserveName,
+    SetAttributes, ShardChange, ShardReply, UnlinkFile,
 };
-use eggs_proto::shard::{MakeSubdirectory, MoveFile, RemoveSubdirectory};
-use eggs_proto::{AttributeChange, BlockServiceId, InodeId, ServiceState};
+use eggs_proto::{AttributeChange, DiskId, DiskState, InodeId, Refusal};
 
 use super::{ATTRIBUTES, Act, any_name};
-use crate::client::Failure;
-use crate::client::Outcome;
+use crate::client::{Failure, Outcome};
 use crate::cluster::DISKS;
 use crate::random::Random;
 
@@ -291,17 +289,17 @@ impl Act {
         self.change(inode, change).await
     }
 
-    pub(super) async fn set_service(&self, random: &mut Random) -> Outcome<()> {
-        let service = BlockServiceId(random.between(1, u64::from(DISKS) + 1));
+    pub(super) async fn set_disk(&self, random: &mut Random) -> Outcome<()> {
+        let disk_id = DiskId(random.between(1, u64::from(DISKS) + 1));
         let state = random.pick(&[
-            ServiceState::Active,
-            ServiceState::Active,
-            ServiceState::NoWrite,
-            ServiceState::NoRead,
+            DiskState::Active,
+            DiskState::Active,
+            DiskState::NoWrite,
+            DiskState::NoRead,
         ]);
-        let state = state.unwrap_or(ServiceState::Active);
+        let state = state.unwrap_or(DiskState::Active);
         let deadline_us = self.deadline_us;
-        self.client.set_service(service, state, deadline_us).await?;
+        self.client.set_disk(disk_id, state, deadline_us).await?;
         Ok(())
     }
 }

@@ -2,9 +2,9 @@
 
 use eggs_proto::block::{BlockReply, BlockRequest};
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::RecallRequest;
 use eggs_proto::shard::{
-    DirectoryCursor, LeaseDetail, LeaseRequest, LeasedNames, ShardQuery, ShardReply, ShardRequest,
+    DirectoryCursor, LeaseDetail, LeaseRequest, LeasedNames, RecallRequest, ShardQuery, ShardReply,
+    ShardRequest,
 };
 use eggs_proto::{BlockState, ExtentBlock, ExtentBody, GroupId, InodeId, LEASE_MS, ShardId};
 
@@ -178,9 +178,9 @@ impl Act {
             .iter()
             .filter(|block| block.state == BlockState::Stored)
         {
-            let (service, id) = (block.service, block.block);
-            let request = BlockRequest::Check { service, block: id };
-            match self.client.block(service, request).await {
+            let (disk_id, id) = (block.disk_id, block.block);
+            let request = BlockRequest::Check { disk_id, block: id };
+            match self.client.block(disk_id, request).await {
                 Ok(BlockReply::Checked { checksum, .. }) if checksum == block.checksum => {
                     found += 1;
                 }

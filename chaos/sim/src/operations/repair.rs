@@ -47,7 +47,7 @@ impl Act {
     fn to_be_repaired(&self, blocks: &[ExtentBlock], random: &mut Random) -> Vec<u8> {
         self.client.sim.with(|world| {
             let is_lost = |block: &ExtentBlock| {
-                let disk = world.disks.get(&block.service);
+                let disk = world.disks.get(&block.disk_id);
                 block.state == BlockState::Missing
                     || disk.is_some_and(|disk| disk.lost.contains(&block.block))
             };

@@ -12,7 +12,7 @@ use eggs_proto::{AttributeChange, InodeId, InodeKind, Name, ShardId};
 
 use super::{Act, TIMEOUT_S, any_name};
 use crate::client::{Client, Failure, Outcome};
-use crate::pins::PinHolders;
+use crate::pins::PinServers;
 use crate::random::Random;
 use crate::run::RESTRICTED;
 
@@ -27,7 +27,7 @@ const RENEW_US: u64 = RECORDING_MS * 1000 / 3;
 struct Recorder<'a> {
     client: &'a Client,
     snapshot: SnapshotId,
-    pins: PinHolders,
+    pins: PinServers,
     renewed_us: Cell<u64>,
     random: RefCell<Random>,
     /// Fraction of requests before which the client hangs for so long that its snapshot expires.
@@ -63,7 +63,7 @@ impl Act {
         let mut recorder = Recorder {
             client,
             snapshot: info.id,
-            pins: PinHolders::new(),
+            pins: PinServers::new(),
             renewed_us: Cell::new(sim.now_us()),
             hang_permille: if random.permille(200) { 100 } else { 0 },
             random: RefCell::new(random.fork()),

@@ -76,7 +76,7 @@ fn unsigned(mut reply: ShardReply) -> ShardReply {
     if let ShardReply::Placed(blocks) | ShardReply::Started(StartedFile { blocks, .. }) = &mut reply
     {
         for block in blocks {
-            block.certificate = MacTag([0; 16]);
+            block.capability = MacTag([0; 16]);
         }
     }
     reply

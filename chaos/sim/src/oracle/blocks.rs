@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use eggs_model::BlockOwners;
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{
-    BlockFacts, BlockId, BlockServiceId, BlockState, ExtentBlock, ExtentBody, ExtentLayout,
-    InodeId, ShardId,
+    BlockFacts, BlockId, BlockState, DiskId, ExtentBlock, ExtentBody, ExtentLayout, InodeId,
+    ShardId,
 };
 
 use crate::world::World;
@@ -32,15 +32,15 @@ impl World {
         for disk in self.disks.values() {
             for (block, facts) in &disk.blocks {
                 if !blocks.known.contains(block) {
-                    let service = disk.service;
+                    let disk_id = disk.disk_id;
                     self.wrong.get_or_insert_with(|| {
-                        format!("block {block} on {service} is leaked: {facts:?}")
+                        format!("block {block} on {disk_id} is leaked: {facts:?}")
                     });
                 }
             }
         }
         for (block, facts) in &blocks.stored {
-            let disk = self.disks.get(&facts.service);
+            let disk = self.disks.get(&facts.disk_id);
             let found = disk.and_then(|disk| disk.blocks.get(block));
             let lost = disk.is_some_and(|disk| disk.lost.contains(block));
             if found != Some(facts) && !lost {
@@ -83,7 +83,7 @@ impl World {
         if let Ok(ShardReply::Garbage { blocks: found, .. }) = self.look(shard, &query) {
             for block in found {
                 blocks.known.insert(block.facts.block);
-                if self.is_dead(block.facts.service) {
+                if self.is_dead(block.facts.disk_id) {
                     self.coverage.hit("garbage on a dead disk");
                 } else {
                     blocks.garbage += 1;
@@ -92,8 +92,8 @@ impl World {
         }
     }
 
-    fn is_dead(&self, service: BlockServiceId) -> bool {
-        self.disks.get(&service).is_some_and(|disk| disk.dead)
+    fn is_dead(&self, disk_id: DiskId) -> bool {
+        self.disks.get(&disk_id).is_some_and(|disk| disk.dead)
     }
 
     fn gather_file(&mut self, shard: ShardId, file: InodeId, blocks: &mut Blocks) {
@@ -121,7 +121,7 @@ impl World {
                 blocks.known.insert(block.block);
                 if block.state == BlockState::Stored {
                     let facts = BlockFacts {
-                        service: block.service,
+                        disk_id: block.disk_id,
                         block: block.block,
                         size: layout.block_bytes(),
                         checksum: block.checksum,
@@ -142,19 +142,18 @@ impl World {
         let stored = placed
             .iter()
             .filter(|block| block.state == BlockState::Stored);
-        let stored: Vec<(BlockServiceId, BlockId)> =
-            stored.map(|block| (block.service, block.block)).collect();
-        let services: BTreeSet<BlockServiceId> =
-            stored.iter().map(|(service, _)| *service).collect();
-        let holds = |service: &BlockServiceId, block: &BlockId| {
-            let disk = self.disks.get(service);
+        let stored: Vec<(DiskId, BlockId)> =
+            stored.map(|block| (block.disk_id, block.block)).collect();
+        let disks: BTreeSet<DiskId> = stored.iter().map(|(disk_id, _)| *disk_id).collect();
+        let holds = |disk_id: &DiskId, block: &BlockId| {
+            let disk = self.disks.get(disk_id);
             disk.is_some_and(|disk| disk.blocks.contains_key(block))
         };
         let left = stored
             .iter()
-            .filter(|(service, block)| holds(service, block))
+            .filter(|(disk_id, block)| holds(disk_id, block))
             .count();
-        if stored.len() < scheme.blocks_min() || services.len() != stored.len() {
+        if stored.len() < scheme.blocks_min() || disks.len() != stored.len() {
             self.violate(|| format!("{file} is published with the blocks {stored:?} of {scheme}"));
         }
         let faulty = self.disks.values().filter(|disk| disk.was_hit).count();

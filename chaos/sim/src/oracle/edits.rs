@@ -2,8 +2,8 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    CommitContent, ContentChange, DraftFate, DraftTerms, KeepOld, LastContent, LockKind, LockRange,
-    LockSpace, NewContent, PageEdit, SaveDraft, SetLocks, ShardQuery, ShardReply,
+    CommitContent, ContentChange, DraftEnding, DraftTerms, KeepOld, LastContent, LockKind,
+    LockRange, LockSpace, NewContent, PageEdit, SaveDraft, SetLocks, ShardQuery, ShardReply,
 };
 use eggs_proto::{
     ContentStamp, DRAFT_MS, InodeId, InodeKind, LIST_ENTRIES_MAX, LOCK_LEASE_MS, TURN_MS, Time,
@@ -133,8 +133,8 @@ impl World {
         Ok(draft)
     }
 
-    /// A draft has ended, with the wish for a fate. Its content must not be lost.
-    pub(super) fn see_ended(&mut self, file: InodeId, fate: DraftFate) -> Result<(), String> {
+    /// A draft has ended, with the wish for an ending. Its content must not be lost.
+    pub(super) fn see_ended(&mut self, file: InodeId, ending: DraftEnding) -> Result<(), String> {
         let draft = self.oracle.drafts.remove(&file);
         let DraftTerms {
             place, replaces, ..
@@ -156,18 +156,18 @@ impl World {
         };
         let outcome = if is_shown { "shown" } else { "set aside" };
         self.coverage.hit(format!("a draft was {outcome}"));
-        match (is_shown, fate, replaces) {
-            (true, DraftFate::Show, None) => self.oracle.names.enter(&place, file),
-            (true, DraftFate::Show, Some(replaced)) => {
+        match (is_shown, ending, replaces) {
+            (true, DraftEnding::Show, None) => self.oracle.names.enter(&place, file),
+            (true, DraftEnding::Show, Some(replaced)) => {
                 let parts = self.oracle.contents.remove(&file).unwrap_or_default();
                 let old = self.replace(replaced, file, parts)?;
                 self.outdate_drafts(replaced);
                 self.require_kept(old, &place)
             }
-            (false, DraftFate::SetAside, _) => self.require_kept(file, &place),
-            (false, DraftFate::Show, _) if may_fail => self.require_kept(file, &place),
-            (false, DraftFate::Show, _) | (true, DraftFate::SetAside, _) => {
-                Err(format!("{file} is {outcome} instead of {fate:?}"))
+            (false, DraftEnding::SetAside, _) => self.require_kept(file, &place),
+            (false, DraftEnding::Show, _) if may_fail => self.require_kept(file, &place),
+            (false, DraftEnding::Show, _) | (true, DraftEnding::SetAside, _) => {
+                Err(format!("{file} is {outcome} instead of {ending:?}"))
             }
         }
     }
@@ -176,7 +176,7 @@ impl World {
     fn outdate_drafts(&mut self, changed: InodeId) {
         for draft in self.oracle.drafts.values_mut() {
             if draft.terms.replaces == Some(changed) {
-                draft.terms.at_deadline = DraftFate::SetAside;
+                draft.terms.at_deadline = DraftEnding::SetAside;
             }
         }
     }
@@ -217,7 +217,7 @@ impl World {
         let written = self.oracle.contents.remove(&new.file).unwrap_or_default();
         Ok(match &new.last {
             LastContent::Inline(bytes) => vec![Part::Inline(bytes.clone())],
-            LastContent::Proofs(_) | LastContent::Granted(_) => written,
+            LastContent::Proofs(_) | LastContent::Preallocated(_) => written,
         })
     }
 

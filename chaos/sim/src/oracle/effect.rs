@@ -134,7 +134,7 @@ fn finishes(publish: &Publish) -> OnInodes<'_> {
     let file = publish.file;
     let parts = match &publish.content {
         LastContent::Inline(content) => Some(inline(content)),
-        LastContent::Proofs(_) | LastContent::Granted(_) => None,
+        LastContent::Proofs(_) | LastContent::Preallocated(_) => None,
     };
     OnInodes::Finishes(file, parts)
 }
@@ -269,8 +269,8 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | snapshot_change!()
         | C::FinishRepair { .. } => OnNames::Nothing,
         C::Fix(_) => return Err("nobody fixes anything here".into()),
-        C::Borrow(_) | C::Loan(_) | C::Grant(_) => {
-            return Err("only the simulator of mounts has loans and grants".into());
+        C::Delegate(_) | C::Delegation(_) | C::Preallocate(_) => {
+            return Err("only the simulator of mounts has delegations and preallocations".into());
         }
         C::MarkDeleted(_) | C::DiscardVersion(_) => {
             return Err("no simulated client has versioned buckets".into());
@@ -350,9 +350,9 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::Undelete { .. }
         | C::MarkDeleted(_)
         | C::DiscardVersion(_)
-        | C::Loan(_)
-        | C::Borrow(_)
-        | C::Grant(_)
+        | C::Delegation(_)
+        | C::Delegate(_)
+        | C::Preallocate(_)
         | eggs_proto::local_transaction!()
         | C::ReviveDirectory { .. }
         | C::LockVersion { .. }

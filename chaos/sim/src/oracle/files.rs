@@ -67,7 +67,7 @@ impl World {
                 self.renew(renew.file, now)?.terms = renew.terms.clone();
                 Ok(())
             }
-            OnInodes::Ends(end) => self.see_ended(end.file, end.fate),
+            OnInodes::Ends(end) => self.see_ended(end.file, end.ending),
             OnInodes::Locks(wanted) => self.see_locks(wanted, reply, now),
             OnInodes::GivesUp(file) => {
                 if let Some(deadline) = self.oracle.deadlines.get_mut(&file) {

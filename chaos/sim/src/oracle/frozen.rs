@@ -114,7 +114,7 @@ impl World {
                 continue;
             };
             for block in blocks.iter().filter(|of| of.state == BlockState::Stored) {
-                let (id, disk) = (&block.block, self.disks.get(&block.service));
+                let (id, disk) = (&block.block, self.disks.get(&block.disk_id));
                 if !disk.is_some_and(|disk| disk.blocks.contains_key(id) || disk.lost.contains(id))
                 {
                     return Err(format!("block {id} of a frozen file was erased"));

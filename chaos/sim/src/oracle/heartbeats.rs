@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use eggs_proto::registry::RegisterNode;
-use eggs_proto::{BlockServiceId, NodeId, ServiceState};
+use eggs_proto::{DiskId, DiskState, NodeId};
 use eggs_registry_state::{ELAPSED_MS_MAX, Observation};
 
 /// A disk.
@@ -18,7 +18,7 @@ pub(crate) struct KnownDisk {
     pub stale: bool,
     /// The last report of its process names it.
     pub is_reported: bool,
-    pub by_hand: ServiceState,
+    pub by_hand: DiskState,
 }
 
 /// Who was heard of when.
@@ -26,7 +26,7 @@ pub(crate) struct KnownDisk {
 pub(crate) struct Heard {
     pub term: u64,
     pub processes: BTreeMap<NodeId, u64>,
-    pub disks: BTreeMap<BlockServiceId, KnownDisk>,
+    pub disks: BTreeMap<DiskId, KnownDisk>,
 }
 
 impl Heard {
@@ -39,9 +39,9 @@ impl Heard {
     pub fn register(&mut self, registration: &RegisterNode) {
         self.forget_report(registration.node);
         self.processes.insert(registration.node, 0);
-        for service in &registration.services {
-            let known = self.disks.get(&service.service);
-            let by_hand = known.map_or(ServiceState::Active, |disk| disk.by_hand);
+        for announced in &registration.disks {
+            let known = self.disks.get(&announced.disk_id);
+            let by_hand = known.map_or(DiskState::Active, |disk| disk.by_hand);
             let disk = KnownDisk {
                 home: registration.node,
                 silent_ms: 0,
@@ -49,7 +49,7 @@ impl Heard {
                 is_reported: false,
                 by_hand,
             };
-            self.disks.insert(service.service, disk);
+            self.disks.insert(announced.disk_id, disk);
         }
     }
 
@@ -68,8 +68,8 @@ impl Heard {
         let mut elsewhere = 0;
         for beat in &observation.heartbeats {
             self.forget_report(beat.node);
-            for report in &beat.services {
-                match self.disks.get_mut(&report.service) {
+            for report in &beat.disks {
+                match self.disks.get_mut(&report.disk_id) {
                     Some(disk) if disk.home == beat.node => disk.is_reported = true,
                     Some(_) | None => elsewhere += 1,
                 }
@@ -94,10 +94,10 @@ impl Heard {
         elsewhere
     }
 
-    pub fn state(disk: &KnownDisk) -> ServiceState {
+    pub fn state(disk: &KnownDisk) -> DiskState {
         match (disk.by_hand, disk.stale) {
-            (ServiceState::Decommissioned, _) => ServiceState::Decommissioned,
-            (_, true) => ServiceState::Stale,
+            (DiskState::Decommissioned, _) => DiskState::Decommissioned,
+            (_, true) => DiskState::Stale,
             (by_hand, false) => by_hand,
         }
     }

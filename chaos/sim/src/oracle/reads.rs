@@ -63,7 +63,7 @@ impl World {
             | ShardQuery::VisitFiles { .. }
             | ShardQuery::VisitGarbage { .. }
             | ShardQuery::Owners { .. }
-            | ShardQuery::FilesOnService { .. }
+            | ShardQuery::FilesOnDisk { .. }
             | ShardQuery::Usage
             | ShardQuery::TestLock { .. }
             | ShardQuery::Fsck { .. }

@@ -1,7 +1,7 @@
 //! Compares the state of the registry with the heartbeats that were committed.
 
-use eggs_proto::registry::SetServiceState;
-use eggs_proto::{ServiceState, decode};
+use eggs_proto::registry::SetDiskState;
+use eggs_proto::{DiskState, decode};
 use eggs_registry_state::{ClusterView, RegistryChange, RegistryCommand, RegistryOutcome};
 
 use super::heartbeats::Heard;
@@ -28,11 +28,11 @@ impl World {
             RegistryCommand::Change(RegistryChange::RegisterNode(registration)) => {
                 heard.register(registration)
             }
-            RegistryCommand::Change(RegistryChange::SetServiceState(SetServiceState {
-                service,
+            RegistryCommand::Change(RegistryChange::SetDiskState(SetDiskState {
+                disk_id,
                 state,
             })) => {
-                if let Some(disk) = heard.disks.get_mut(service) {
+                if let Some(disk) = heard.disks.get_mut(disk_id) {
                     disk.by_hand = *state;
                 }
             }
@@ -40,7 +40,7 @@ impl World {
             RegistryCommand::Change(RegistryChange::SetQuota(_)) => {}
             RegistryCommand::Change(_)
             | RegistryCommand::NoteMembers(_)
-            | RegistryCommand::ChangeGrants(_)
+            | RegistryCommand::ChangeTokens(_)
             | RegistryCommand::NoteActivity(_)
             | RegistryCommand::NoteEvents(_)
             | RegistryCommand::RaiseLevel { .. }
@@ -65,15 +65,15 @@ impl World {
             Err(fault) => return self.violate(|| format!("the registry is damaged: {fault}")),
         };
         let mut wrong = None;
-        for info in &view.map.services {
-            let known = self.oracle.heard.disks.get(&info.service);
+        for info in &view.map.disks {
+            let known = self.oracle.heard.disks.get(&info.disk_id);
             let expected = known.map(|disk| (Heard::state(disk), disk.home));
             self.coverage
                 .hit(format!("registry: {:?} disks", info.state));
             if expected != Some((info.state, info.node)) {
                 wrong = Some(format!(
                     "{} on {} is {:?}, and what was heard is {known:?}",
-                    info.service, info.node, info.state
+                    info.disk_id, info.node, info.state
                 ));
             }
         }
@@ -101,10 +101,10 @@ impl World {
         let Ok(view) = ClusterView::read(state) else {
             return false;
         };
-        let disks = view.map.services.iter().filter(|info| {
-            let disk = self.disks.get(&info.service);
+        let disks = view.map.disks.iter().filter(|info| {
+            let disk = self.disks.get(&info.disk_id);
             disk.is_some_and(|disk| {
-                let stale = info.state == ServiceState::Stale;
+                let stale = info.state == DiskState::Stale;
                 disk.dead == stale && (disk.dead || disk.node == info.node)
             })
         });

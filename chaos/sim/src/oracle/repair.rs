@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{
-    BlockServiceInfo, ClusterMap, Extent, ExtentBlock, ExtentBody, GroupId, InodeId, ServiceState,
-    ShardId,
+    ClusterMap, DiskInfo, DiskState, Extent, ExtentBlock, ExtentBody, GroupId, InodeId, ShardId,
 };
 use eggs_registry_state::ClusterView;
 
@@ -69,30 +68,30 @@ fn can_be_repaired(map: &ClusterMap, extent: &Extent) -> bool {
     else {
         return false;
     };
-    let all = map.services.iter();
-    let silent = all.clone().filter(|of| of.state == ServiceState::Stale);
+    let all = map.disks.iter();
+    let silent = all.clone().filter(|of| of.state == DiskState::Stale);
     let used = all
         .clone()
-        .filter(|of| of.state != ServiceState::Decommissioned);
+        .filter(|of| of.state != DiskState::Decommissioned);
     let gives_up = silent.count() * SILENT_SHARE_MAX <= used.count();
     let is_lost = |block: &&ExtentBlock| {
-        let info = map.service(block.location());
+        let info = map.disk(block.location());
         info.is_none_or(|info| match info.state {
-            ServiceState::Decommissioned => true,
-            ServiceState::Stale => gives_up,
-            ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => false,
+            DiskState::Decommissioned => true,
+            DiskState::Stale => gives_up,
+            DiskState::Active | DiskState::NoRead | DiskState::NoWrite => false,
         })
     };
     let (lost, kept): (Vec<&ExtentBlock>, Vec<&ExtentBlock>) = blocks.iter().partition(is_lost);
     let taken: BTreeSet<_> = kept
         .iter()
-        .filter_map(|block| Some(map.service(block.service)?.domain))
+        .filter_map(|block| Some(map.disk(block.disk_id)?.domain))
         .collect();
-    let takes = |info: &BlockServiceInfo| {
+    let takes = |info: &DiskInfo| {
         info.class == *class
             && info.state.takes_writes()
             && info.available_bytes >= layout.block_bytes()
             && !taken.contains(&info.domain)
     };
-    !lost.is_empty() && map.services.iter().any(takes)
+    !lost.is_empty() && map.disks.iter().any(takes)
 }

@@ -309,9 +309,9 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::Undelete { .. }
         | ShardChange::MarkDeleted(_)
         | ShardChange::DiscardVersion(_)
-        | ShardChange::Loan(_)
-        | ShardChange::Borrow(_)
-        | ShardChange::Grant(_)
+        | ShardChange::Delegation(_)
+        | ShardChange::Delegate(_)
+        | ShardChange::Preallocate(_)
         | eggs_proto::local_transaction!()
         | ShardChange::Reserve { .. }
         | ShardChange::ReserveName { .. }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use eggs_client::Client;
 use eggs_proto::authority::{AuthorityRequest, CertificateChange, CertificateList};
-use eggs_proto::credential::{CertificateClaims, CertificateHolder, JoinToken, TrustBundle};
+use eggs_proto::credential::{CertificateClaims, CertificateSubject, JoinToken, TrustBundle};
 use eggs_proto::registry::{ListCertificates, ListIdentities};
 use eggs_proto::{IssuedIdentity, NodeInfo, ProcessRole, Time};
 use eggs_rpc::clock;
@@ -24,10 +24,10 @@ use crate::session::{AdminSession, ProgressStep};
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A server counts as stopped after this time without a heartbeat.
 const SILENT_MS: u64 = 30_000;
-/// An error names at most this many holders.
-const NAMED_HOLDERS_MAX: usize = 10;
+/// An error names at most this many subjects.
+const NAMED_SUBJECTS_MAX: usize = 10;
 
-/// The newest certificate of each holder, sorted by name.
+/// The newest certificate of each subject, sorted by name.
 #[derive(Debug, Serialize)]
 pub struct AuthorityReport {
     authority: u32,
@@ -54,16 +54,16 @@ pub(super) enum CertificateState {
     Revoked,
     /// Its authority is no longer trusted.
     Outdated,
-    /// Its holder has not connected since the registry was created or restored.
+    /// Its subject has not connected since the registry was created or restored.
     Unseen,
 }
 
-/// The holders that must have a new certificate before a replacement is finished.
+/// The subjects that must have a new certificate before a replacement is finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AwaitedHolders {
-    /// All holders of a valid certificate.
+pub enum AwaitedSubjects {
+    /// All subjects of a valid certificate.
     All,
-    /// Only running servers. Other holders need new credentials afterwards.
+    /// Only running servers. Other subjects need new credentials afterwards.
     RunningServers,
 }
 
@@ -76,23 +76,23 @@ pub async fn list_certificates(client: &Client) -> AdminResult<AuthorityReport> 
     fetch_certificates(client).await
 }
 
-/// Writes a token with which a new host obtains the credentials of `holders`, once.
+/// Writes a token with which a new host obtains the credentials of `subjects`, once.
 ///
 /// # Errors
 /// Fails if the registry is unreachable, or the file exists.
 pub async fn invite_host(
     client: &Client,
     file: PathBuf,
-    holders: &[CertificateHolder],
+    subjects: &[CertificateSubject],
 ) -> AdminResult<SecretList> {
     list_certificates(client).await?; // to learn the revocations
     let own = client.cluster().rpc().credentials().current();
-    let names = Vec::from_iter(BTreeSet::from_iter(to_strings(holders)));
+    let names = Vec::from_iter(BTreeSet::from_iter(to_strings(subjects)));
     let revoked = names.iter().filter_map(|it| own.trust().revoked.get(it));
     let enrolled = revoked.copied().fold(clock::wall(), Ord::max);
     let id = getrandom::u64().expect("the system has random numbers");
-    let holder = CertificateHolder::Token(JoinToken { id, names });
-    let mut claims = CertificateClaims::new(holder, own.trust(), clock::wall());
+    let subject = CertificateSubject::Token(JoinToken { id, names });
+    let mut claims = CertificateClaims::new(subject, own.trust(), clock::wall());
     claims.serial.enrolled = enrolled;
     write_secrets([(file, own.issue_claims(claims)?)])
 }
@@ -101,7 +101,7 @@ pub async fn invite_host(
 ///
 /// # Errors
 /// Fails if the registry is unreachable or refuses a name. The names before it stay revoked.
-pub async fn revoke_holders(client: &Client, names: &[String]) -> AdminResult<ChangeReceipt> {
+pub async fn revoke_subjects(client: &Client, names: &[String]) -> AdminResult<ChangeReceipt> {
     refresh_trust(client).await?;
     for name in names.iter().cloned() {
         let (action, now) = (format!("revoke {name}"), clock::wall());
@@ -112,11 +112,11 @@ pub async fn revoke_holders(client: &Client, names: &[String]) -> AdminResult<Ch
     // The revocations hold even if the file cannot be replaced.
     let _ = store_own_secret(client).await;
     let lines = Vec::from_iter(names.iter().map(|name| {
-        let holder = name.parse::<CertificateHolder>();
-        let remark = if holder.is_ok_and(|holder| holder.is_authority()) {
+        let subject = name.parse::<CertificateSubject>();
+        let remark = if subject.is_ok_and(|subject| subject.is_authority()) {
             "; it has the key of the authority, so next: eggscli access authority replace"
         } else if known.state_of(name) == CertificateState::Unseen {
-            "; no holder of this name has ever connected, so check its spelling"
+            "; no subject of this name has ever connected, so check its spelling"
         } else {
             ""
         };
@@ -143,24 +143,24 @@ pub async fn replace_authority(client: &Client) -> AdminResult<ChangeReceipt> {
     Ok(ChangeReceipt::new(message).with_value("authority", new))
 }
 
-/// Waits for the holders to renew their certificates, then stops trusting the previous authority.
+/// Waits for the subjects to renew their certificates, then stops trusting the previous authority.
 ///
 /// # Errors
 /// `Rejected` after `timeout`. `Degraded` if a registry process did not confirm. A retry is safe.
 pub async fn finish_replacement(
     session: &AdminSession,
-    awaited: AwaitedHolders,
+    awaited: AwaitedSubjects,
     timeout: Duration,
 ) -> AdminResult<ChangeReceipt> {
     let client = &session.client;
     refresh_trust(client).await?;
-    await_holders(session, awaited, timeout).await?;
+    await_subjects(session, awaited, timeout).await?;
     let (cluster, generation) = (client.cluster(), own_trust(client).generation);
     let finish = AuthorityRequest::Finish { generation };
     // Without its new key, the operator would be locked out.
     store_own_secret(client).await?;
     change_authority(client, &finish).await?;
-    // Each process that still trusts the old authority would hand its holder the new key.
+    // Each process that still trusts the old authority would hand its subject the new key.
     let mut unconfirmed = Vec::new();
     for info in &client.map().nodes {
         if info.node.role() == ProcessRole::Registry
@@ -186,14 +186,14 @@ pub async fn finish_replacement(
     Ok(ChangeReceipt::new(message).with_value("authority", generation))
 }
 
-/// Waits until no holder is known to depend on the previous authority.
-async fn await_holders(
+/// Waits until no subject is known to depend on the previous authority.
+async fn await_subjects(
     session: &AdminSession,
-    awaited: AwaitedHolders,
+    awaited: AwaitedSubjects,
     timeout: Duration,
 ) -> AdminResult<()> {
     use CertificateState::{Expired, Outdated, Pending, Revoked, Unseen, Valid};
-    let (client, awaits_all) = (&session.client, awaited == AwaitedHolders::All);
+    let (client, awaits_all) = (&session.client, awaited == AwaitedSubjects::All);
     let (begin, progress) = (Instant::now(), (session.begin_step)(ProgressStep::Wait));
     while own_trust(client).previous.is_some() {
         let known = fetch_certificates(client).await?;
@@ -211,8 +211,8 @@ async fn await_holders(
             };
         }
         let count @ 1.. = pending.len() else { break };
-        let names = show_list(pending.iter().take(NAMED_HOLDERS_MAX));
-        let waiting = format!("holders without the new authority ({count}): {names}");
+        let names = show_list(pending.iter().take(NAMED_SUBJECTS_MAX));
+        let waiting = format!("subjects without the new authority ({count}): {names}");
         if begin.elapsed() >= timeout {
             reject!(
                 "{waiting}; connect once with each credential while its file is writable, or \
@@ -258,7 +258,7 @@ pub(super) async fn fetch_certificates(client: &Client) -> AdminResult<Authority
     let identities = fetch_identities(client).await?.into_iter();
     let ended: BTreeSet<_> = identities
         .filter(IssuedIdentity::is_revoked)
-        .map(|issued| CertificateHolder::name_of_identity(&issued.identity.name))
+        .map(|issued| CertificateSubject::name_of_identity(&issued.identity.name))
         .collect();
     let mut trust = own_trust(client);
     trust.add_revocations(&revoked);
@@ -293,9 +293,9 @@ pub(super) async fn fetch_certificates(client: &Client) -> AdminResult<Authority
 }
 
 impl AuthorityReport {
-    pub(super) fn state_of(&self, holder: &str) -> CertificateState {
+    pub(super) fn state_of(&self, subject: &str) -> CertificateState {
         let all = &self.certificates;
-        let found = all.binary_search_by_key(&holder, |certificate| &certificate.name);
+        let found = all.binary_search_by_key(&subject, |certificate| &certificate.name);
         found.map_or(CertificateState::Unseen, |at| all[at].state)
     }
 }

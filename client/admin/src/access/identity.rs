@@ -7,7 +7,7 @@ use std::path::Path;
 
 use eggs_client::Client;
 use eggs_proto::authority::CertificateChange;
-use eggs_proto::credential::{CertificateHolder, IdentityGrant};
+use eggs_proto::credential::{CertificateSubject, IdentityClaims};
 use eggs_proto::registry::{IssueIdentity, RevokeIdentity};
 use eggs_proto::settings::{RateLimits, SettingChange};
 use eggs_proto::{AccessRight, ClientIdentity, IdentityRoot, IssuedIdentity, Time};
@@ -196,7 +196,7 @@ async fn write_credential(
     let action = format!("issue a credential of identity {name}");
     let recorded = client.call_registry(IssueIdentity { identity }).await;
     let authority = client.cluster().rpc().credentials().current();
-    let credential = authority.issue(CertificateHolder::Identity(IdentityGrant {
+    let credential = authority.issue(CertificateSubject::Identity(IdentityClaims {
         identity: recorded.context(&action)?,
         root_names,
     }))?;
@@ -236,7 +236,7 @@ async fn describe_identities(
         state: if known.is_revoked() {
             CertificateState::Revoked
         } else {
-            certificates.state_of(&CertificateHolder::name_of_identity(&known.identity.name))
+            certificates.state_of(&CertificateSubject::name_of_identity(&known.identity.name))
         },
         limits_per_second: settings.limits_of(&known.identity.name),
     });

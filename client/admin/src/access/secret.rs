@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, GroupError};
-use eggs_proto::credential::CertificateHolder;
+use eggs_proto::credential::CertificateSubject;
 use eggs_proto::{Refusal, Time};
 use eggs_rpc::{CertifiedKey, ClientLimits, ExistingFile};
 use serde::Serialize;
@@ -35,8 +35,8 @@ pub fn describe_secret(file: &Path, key: &CertifiedKey) -> SecretList {
     let claims = key.claims();
     SecretList(vec![SecretReport {
         file: file.display().to_string(),
-        name: claims.holder.to_string(),
-        role: claims.holder.role_name(),
+        name: claims.subject.to_string(),
+        role: claims.subject.role_name(),
         cluster: format!("{:016x}", key.trust().cluster),
         authority: claims.serial.generation,
         expires_ms: claims.expires,
@@ -59,18 +59,20 @@ pub fn write_secrets(
     Ok(SecretList(reports))
 }
 
-/// Writes a credential for each holder into `dir`, without a running cluster.
+/// Writes a credential for each subject into `dir`, without a running cluster.
 ///
 /// # Errors
 /// `Rejected` if `authority` cannot sign certificates, and `Io` if a file exists.
 pub fn issue_secrets(
     authority: &CertifiedKey,
     dir: &Path,
-    holders: &[CertificateHolder],
+    subjects: &[CertificateSubject],
 ) -> AdminResult<SecretList> {
-    let keys = holders.iter().map(|holder| authority.issue(holder.clone()));
+    let keys = subjects
+        .iter()
+        .map(|subject| authority.issue(subject.clone()));
     let keys: Vec<_> = keys.collect::<Result<_, _>>()?;
-    write_secrets(prepare_files(dir, holders)?.into_iter().zip(keys))
+    write_secrets(prepare_files(dir, subjects)?.into_iter().zip(keys))
 }
 
 /// Generates keys in `dir`, and redeems a join token to have the registry certify them.
@@ -88,7 +90,7 @@ pub async fn join_cluster(
         AdminError::Rejected(format!("{} {why}; {remedy}", token_file.display()))
     };
     let key = CertifiedKey::read_file(token_file)?;
-    let CertificateHolder::Token(token) = &key.claims().holder else {
+    let CertificateSubject::Token(token) = &key.claims().subject else {
         return Err(refuse("is not a join token"));
     };
     let names: Result<Vec<_>, _> = token.names.iter().map(|name| name.parse()).collect();
@@ -105,11 +107,11 @@ pub async fn join_cluster(
     }
 }
 
-/// Returns the path for each holder, after checking that it can create them all.
-fn prepare_files(dir: &Path, holders: &[CertificateHolder]) -> AdminResult<Vec<PathBuf>> {
+/// Returns the path for each subject, after checking that it can create them all.
+fn prepare_files(dir: &Path, subjects: &[CertificateSubject]) -> AdminResult<Vec<PathBuf>> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
     created.map_err(|error| AdminError::for_file("create", dir, error))?;
-    let files = Vec::from_iter(holders.iter().map(|holder| dir.join(holder.to_string())));
+    let files = Vec::from_iter(subjects.iter().map(|subject| dir.join(subject.to_string())));
     for file in &files {
         let tried = File::create_new(file).and_then(|_| fs::remove_file(file));
         tried.map_err(|error| AdminError::for_file("write", file, error))?;

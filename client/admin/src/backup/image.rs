@@ -3,7 +3,7 @@
 
 use eggs_client::Client;
 use eggs_proto::image::{PieceId, StateKey, TableDigest};
-use eggs_proto::{FeatureLevel, GroupId, InodeId, ServiceState};
+use eggs_proto::{DiskState, FeatureLevel, GroupId, InodeId};
 use serde::{Deserialize, Serialize};
 
 /// Version of images and pieces. Other versions are refused.
@@ -67,7 +67,7 @@ pub(super) struct StoredPiece {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct DiskImage {
     pub(super) disk: String,
-    pub(super) state: ServiceState,
+    pub(super) state: DiskState,
 }
 
 impl BackupImage {

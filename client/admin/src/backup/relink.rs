@@ -57,12 +57,12 @@ struct RelinkPass {
 /// # Errors
 /// `Rejected` if repair keeps changing the files. Collection stays paused, and a retry is safe.
 pub async fn relink_files(session: &AdminSession) -> AdminResult<RelinkReport> {
-    hold_collection(&session.client).await?;
+    suspend_collection(&session.client).await?;
     relink_while_paused(session).await
 }
 
 /// Pauses collection until a relink has ended, or for as long as a pause can last.
-pub(crate) async fn hold_collection(client: &Client) -> AdminResult<()> {
+pub(crate) async fn suspend_collection(client: &Client) -> AdminResult<()> {
     pause_collection(client, PAUSE_MS_MAX).await?;
     tokio::time::sleep(PAUSE_ARRIVES).await;
     Ok(())
@@ -74,7 +74,7 @@ async fn pause_collection(client: &Client, ms: u64) -> AdminResult<()> {
     paused.await.context("pause garbage collection")
 }
 
-/// Finds the content of all files. The caller has called [`hold_collection`].
+/// Finds the content of all files. The caller has called [`suspend_collection`].
 pub(crate) async fn relink_while_paused(session: &AdminSession) -> AdminResult<RelinkReport> {
     let (client, mut relinked_extents) = (&session.client, 0);
     for _ in 0..SEARCHES_MAX {

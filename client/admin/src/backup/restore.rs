@@ -21,19 +21,19 @@ use eggs_proto::authority::CertificateChange;
 use eggs_proto::meta::{MetaReply, MetaRequest, RestoreState, RestoreStep};
 use eggs_proto::registry::SetQuota;
 use eggs_proto::settings::SettingChange;
-use eggs_proto::{GroupId, Refusal, ServiceState};
+use eggs_proto::{DiskState, GroupId, Refusal};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 
 use super::cut::{GROUPS_AT_ONCE, RETRY_PAUSE};
 use super::image::{BackupImage, GroupImage, cluster_name};
-use super::relink::{RelinkReport, hold_collection, relink_while_paused};
+use super::relink::{RelinkReport, relink_while_paused, suspend_collection};
 use super::space::check_free_space;
 use super::store::BackupStore;
 use super::verify::find_damage;
 use crate::disks::set_disk_state;
 use crate::error::{AdminError, AdminResult, ErrorContext as _, reject};
-use crate::format::disk::parse_service;
+use crate::format::disk::parse_disk;
 use crate::format::time::elapsed_ms;
 use crate::outcome::ReportVerdict;
 use crate::requests::{ask_server, find_leader};
@@ -107,7 +107,7 @@ pub async fn restore_backup(
     if !options.skip_space_check {
         check_free_space(client, &groups).await?;
     }
-    hold_collection(client).await?;
+    suspend_collection(client).await?;
     writer.restore_groups(session, groups).await?;
     restore_settings(client, &image).await?;
     let (disks_not_restored, disk_errors) = restore_disk_states(client, &image).await;
@@ -292,10 +292,10 @@ async fn restore_settings(client: &Client, image: &BackupImage) -> AdminResult<(
 async fn restore_disk_states(client: &Client, image: &BackupImage) -> (Vec<String>, Vec<String>) {
     let mut failures = Vec::new();
     for disk in &image.disks {
-        let result = match parse_service(&disk.disk) {
+        let result = match parse_disk(&disk.disk) {
             // The registry detects silent disks by itself.
-            _ if disk.state == ServiceState::Stale => continue,
-            Ok(service) => set_disk_state(client, service, disk.state).await,
+            _ if disk.state == DiskState::Stale => continue,
+            Ok(disk_id) => set_disk_state(client, disk_id, disk.state).await,
             Err(cause) => Err(AdminError::Rejected(cause)),
         };
         failures.extend(result.err().map(|why| (disk.disk.clone(), why.to_string())));

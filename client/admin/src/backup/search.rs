@@ -11,8 +11,8 @@ use eggs_client::{Client, ClientError, ConsistentCut};
 use eggs_proto::block::{BlockReply, BlockRequest};
 use eggs_proto::image::{PieceId, StateKey, for_each_row};
 use eggs_proto::{
-    BlockFacts, BlockId, BlockServiceId, Checksum, DESCRIBE_BLOCKS_MAX, GroupId, LIST_BLOCKS_MAX,
-    PAGE_BYTES, ServiceState, ShardId,
+    BlockFacts, BlockId, Checksum, DESCRIBE_BLOCKS_MAX, DiskId, DiskState, GroupId,
+    LIST_BLOCKS_MAX, PAGE_BYTES, ShardId,
 };
 use eggs_shard::relink::{
     BlockPlace, ForwardIndex, KnownDisk, KnownDisks, RecordedChecksums, RelinkPlan, ShardSurvey,
@@ -38,22 +38,22 @@ pub(super) struct BlockSearch<'a> {
     disks: KnownDisks,
     rounds: Vec<Vec<ShardId>>,
     /// Disks that should answer but do not, and disks with blocks that the registry does not know.
-    pub(super) absent: BTreeSet<BlockServiceId>,
+    pub(super) absent: BTreeSet<DiskId>,
 }
 
 impl<'a> BlockSearch<'a> {
     pub(super) async fn new(session: &'a AdminSession) -> AdminResult<Self> {
         let map = session.client.reload_map().await;
         let map = map.context("ask the registry")?;
-        let disks = map.services.iter().map(|info| {
+        let disks = map.disks.iter().map(|info| {
             let disk = KnownDisk {
                 domain: info.domain,
                 class: info.class,
                 is_listed: false,
             };
-            (info.service, disk)
+            (info.disk_id, disk)
         });
-        let blocks: u64 = map.services.iter().map(|info| info.blocks).sum();
+        let blocks: u64 = map.disks.iter().map(|info| info.blocks).sum();
         let shards: Vec<ShardId> = ShardId::all().collect();
         let per_round = shards.len() / (1 + blocks / ROUND_BLOCKS) as usize;
         Ok(Self {
@@ -101,11 +101,11 @@ impl<'a> BlockSearch<'a> {
         let (client, map) = (&self.session.client, self.session.client.map());
         let progress = self.session.count_items("disks listed", self.disks.len());
         let (absent, all) = (Mutex::new(&mut self.absent), &surveys);
-        let list = async |(service, disk): (&BlockServiceId, &mut KnownDisk)| {
-            let state = map.service(*service).map(|info| info.state);
-            disk.is_listed = list_disk(client, *service, all).await.is_ok();
-            if !disk.is_listed && state != Some(ServiceState::Decommissioned) {
-                absent.lock().insert(*service);
+        let list = async |(disk_id, disk): (&DiskId, &mut KnownDisk)| {
+            let state = map.disk(*disk_id).map(|info| info.state);
+            disk.is_listed = list_disk(client, *disk_id, all).await.is_ok();
+            if !disk.is_listed && state != Some(DiskState::Decommissioned) {
+                absent.lock().insert(*disk_id);
             }
             progress.advance(1);
         };
@@ -121,14 +121,14 @@ impl<'a> BlockSearch<'a> {
             return Ok(index.into_inner());
         }
         let is_wanted = |shard| surveys.get(&shard).is_some_and(|one| !one.is_complete());
-        let read = async |service: BlockServiceId| {
+        let read = async |disk_id: DiskId| {
             let mut position = Some(0);
             while let Some(from) = position {
-                let request = BlockRequest::ReadForwards { service, from };
+                let request = BlockRequest::ReadForwards { disk_id, from };
                 let BlockReply::Forwards { forwards, next } =
-                    ask_disk(&self.session.client, service, request).await?
+                    ask_disk(&self.session.client, disk_id, request).await?
                 else {
-                    return Err(unexpected_reply(service));
+                    return Err(unexpected_reply(disk_id));
                 };
                 for forward in &forwards {
                     if forward.files.iter().any(|file| is_wanted(file.shard())) {
@@ -140,7 +140,7 @@ impl<'a> BlockSearch<'a> {
             Ok(())
         };
         let listed = self.disks.iter().filter(|(_, disk)| disk.is_listed);
-        let reads = stream::iter(listed).map(|(service, _)| read(*service));
+        let reads = stream::iter(listed).map(|(disk_id, _)| read(*disk_id));
         let read: Result<(), _> = reads.buffer_unordered(DISKS_AT_ONCE).try_collect().await;
         read.context("search the disks")?;
         Ok(std::mem::take(&mut *index.lock()))
@@ -152,12 +152,12 @@ impl<'a> BlockSearch<'a> {
         survey: &ShardSurvey,
         forwards: &ForwardIndex,
     ) -> AdminResult<RecordedChecksums> {
-        let mut by_disk: BTreeMap<BlockServiceId, Vec<BlockId>> = BTreeMap::new();
-        for (service, block) in survey.blocks_to_checksum(forwards) {
-            match self.disks.get(&service) {
-                Some(disk) if disk.is_listed => by_disk.entry(service).or_default().push(block),
+        let mut by_disk: BTreeMap<DiskId, Vec<BlockId>> = BTreeMap::new();
+        for (disk_id, block) in survey.blocks_to_checksum(forwards) {
+            match self.disks.get(&disk_id) {
+                Some(disk) if disk.is_listed => by_disk.entry(disk_id).or_default().push(block),
                 Some(_) => {}
-                None => drop(self.absent.insert(service)),
+                None => drop(self.absent.insert(disk_id)),
             }
         }
         let client = &self.session.client;
@@ -166,19 +166,19 @@ impl<'a> BlockSearch<'a> {
         let answers = answers.buffer_unordered(DISKS_AT_ONCE).try_concat().await;
         let answers = answers.context("search the disks")?;
         let mut checksums: RecordedChecksums = answers.into_iter().collect();
-        let is_listed = |service| self.disks.get(service).is_some_and(|disk| disk.is_listed);
+        let is_listed = |disk_id| self.disks.get(disk_id).is_some_and(|disk| disk.is_listed);
         let marked = survey.marked_as_damaged();
-        for &(service, block) in marked.iter().filter(|(service, _)| is_listed(service)) {
-            let request = BlockRequest::Check { service, block };
+        for &(disk_id, block) in marked.iter().filter(|(disk_id, _)| is_listed(disk_id)) {
+            let request = BlockRequest::Check { disk_id, block };
             if let Ok(BlockReply::Checked { checksum, .. }) =
-                ask_disk(client, service, request).await
+                ask_disk(client, disk_id, request).await
             {
-                checksums.insert((service, block), checksum);
+                checksums.insert((disk_id, block), checksum);
             }
         }
         for rivals in survey.rival_blocks(forwards, &checksums) {
             for facts in find_untrusted(client, rivals).await {
-                checksums.remove(&(facts.service, facts.block));
+                checksums.remove(&(facts.disk_id, facts.block));
             }
         }
         Ok(checksums)
@@ -187,23 +187,23 @@ impl<'a> BlockSearch<'a> {
 
 async fn list_disk(
     client: &Client,
-    service: BlockServiceId,
+    disk_id: DiskId,
     surveys: &Mutex<ShardSurveys>,
 ) -> Result<(), ClientError> {
     let (mut after, limit) = (None, LIST_BLOCKS_MAX);
     loop {
         let request = BlockRequest::List {
-            service,
+            disk_id,
             after,
             limit,
         };
-        let BlockReply::Blocks { blocks, more } = ask_disk(client, service, request).await? else {
-            return Err(unexpected_reply(service));
+        let BlockReply::Blocks { blocks, more } = ask_disk(client, disk_id, request).await? else {
+            return Err(unexpected_reply(disk_id));
         };
         after = blocks.last().map(|(block, _)| *block).or(after);
         for (block, size) in blocks {
             if let Some(survey) = surveys.lock().get_mut(&block.shard()) {
-                survey.add_block((service, block), size);
+                survey.add_block((disk_id, block), size);
             }
         }
         if !more {
@@ -249,18 +249,18 @@ async fn read_shard(
 
 async fn describe_blocks(
     client: &Client,
-    service: BlockServiceId,
+    disk_id: DiskId,
     all: &[BlockId],
 ) -> Result<Vec<(BlockPlace, Checksum)>, ClientError> {
     let mut found = Vec::new();
     for some in all.chunks(DESCRIBE_BLOCKS_MAX) {
         let blocks = some.to_vec();
-        let request = BlockRequest::Describe { service, blocks };
-        let BlockReply::Described { checksums } = ask_disk(client, service, request).await? else {
-            return Err(unexpected_reply(service));
+        let request = BlockRequest::Describe { disk_id, blocks };
+        let BlockReply::Described { checksums } = ask_disk(client, disk_id, request).await? else {
+            return Err(unexpected_reply(disk_id));
         };
         let known = some.iter().zip(checksums);
-        found.extend(known.filter_map(|(block, sum)| Some(((service, *block), sum?))));
+        found.extend(known.filter_map(|(block, sum)| Some(((disk_id, *block), sum?))));
     }
     Ok(found)
 }
@@ -270,13 +270,13 @@ async fn find_untrusted(client: &Client, rivals: Vec<BlockFacts>) -> Vec<BlockFa
     let (mut contents, mut unreadable) = (BTreeSet::new(), Vec::new());
     for facts in &rivals {
         let request = BlockRequest::Read {
-            service: facts.service,
+            disk_id: facts.disk_id,
             block: facts.block,
             page: 0,
             pages: (facts.size / PAGE_BYTES as u64) as u32,
             checksum: None,
         };
-        let read = client.block_request(facts.service, request, Default::default());
+        let read = client.block_request(facts.disk_id, request, Default::default());
         match read.await {
             Ok((_, bytes)) if Checksum::of_block(&bytes) == facts.checksum => {
                 contents.insert(PieceId::of_bytes(&bytes));
@@ -294,12 +294,12 @@ async fn find_untrusted(client: &Client, rivals: Vec<BlockFacts>) -> Vec<BlockFa
 /// Repeats a request while the disk is busy or its process starts.
 async fn ask_disk(
     client: &Client,
-    service: BlockServiceId,
+    disk_id: DiskId,
     request: BlockRequest,
 ) -> Result<BlockReply, ClientError> {
     let mut attempts = 1;
     loop {
-        let answer = client.block_request(service, request.clone(), Default::default());
+        let answer = client.block_request(disk_id, request.clone(), Default::default());
         match answer.await {
             Err(error) if error.is_retryable() && attempts < ATTEMPTS => attempts += 1,
             answer => return answer.map(|(reply, _)| reply),
@@ -308,7 +308,7 @@ async fn ask_disk(
     }
 }
 
-fn unexpected_reply(service: BlockServiceId) -> ClientError {
-    let what = format!("block service {service}");
+fn unexpected_reply(disk_id: DiskId) -> ClientError {
+    let what = format!("disk {disk_id}");
     ClientError::Protocol { what }
 }

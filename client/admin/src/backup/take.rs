@@ -10,7 +10,7 @@ use eggs_client::{Client, ConsistentCut};
 use eggs_proto::image::{Digester, PieceId, for_each_row};
 use eggs_proto::meta::PinnedGroup;
 use eggs_proto::settings::SettingChange;
-use eggs_proto::{GroupId, ServiceState};
+use eggs_proto::{DiskState, GroupId};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 
@@ -143,11 +143,11 @@ fn has_regressed(before: &[GroupImage], now: &[GroupImage]) -> bool {
 
 fn list_inactive_disks(client: &Client) -> Vec<DiskImage> {
     let map = client.map();
-    let all = map.services.iter().map(|info| DiskImage {
-        disk: info.service.to_string(),
+    let all = map.disks.iter().map(|info| DiskImage {
+        disk: info.disk_id.to_string(),
         state: info.state,
     });
-    all.filter(|it| it.state != ServiceState::Active).collect()
+    all.filter(|it| it.state != DiskState::Active).collect()
 }
 
 /// Copies one group. Also returns the size of each piece that it had to store.

@@ -1,16 +1,16 @@
 //! Reads and prints disks and their states.
 
 use eggs_proto::registry::{Latency, StateReason};
-use eggs_proto::{BlockServiceId, ServiceState};
+use eggs_proto::{DiskId, DiskState};
 
 /// Name of a state.
-pub const fn show_state(state: ServiceState) -> &'static str {
+pub const fn show_state(state: DiskState) -> &'static str {
     match state {
-        ServiceState::Active => "active",
-        ServiceState::NoRead => "no_read",
-        ServiceState::NoWrite => "no_write",
-        ServiceState::Stale => "stale",
-        ServiceState::Decommissioned => "decommissioned",
+        DiskState::Active => "active",
+        DiskState::NoRead => "no_read",
+        DiskState::NoWrite => "no_write",
+        DiskState::Stale => "stale",
+        DiskState::Decommissioned => "decommissioned",
     }
 }
 
@@ -33,20 +33,20 @@ pub fn show_p95(latency: Latency) -> String {
 }
 
 /// Reads the id of a disk, as `status` prints it.
-pub fn parse_service(text: &str) -> Result<BlockServiceId, String> {
+pub fn parse_disk(text: &str) -> Result<DiskId, String> {
     let parsed = u64::from_str_radix(text, 16).ok().filter(|id| *id != 0);
     let id =
         parsed.ok_or_else(|| format!("'{text}' is not a disk such as 00f3a2…; see `disk list`"))?;
-    Ok(BlockServiceId(id))
+    Ok(DiskId(id))
 }
 
 /// Reads a state that people may set.
-pub fn parse_state(text: &str) -> Result<ServiceState, String> {
+pub fn parse_state(text: &str) -> Result<DiskState, String> {
     let states = [
-        ServiceState::Active,
-        ServiceState::NoRead,
-        ServiceState::NoWrite,
-        ServiceState::Decommissioned,
+        DiskState::Active,
+        DiskState::NoRead,
+        DiskState::NoWrite,
+        DiskState::Decommissioned,
     ];
     let found = states
         .into_iter()
@@ -68,11 +68,11 @@ mod tests {
 
     #[test]
     fn disks_and_states_parse_as_printed() {
-        let id = BlockServiceId(0xf3a2_0000_0000_0001);
-        assert_eq!(parse_service(&id.to_string()), Ok(id));
-        assert!(parse_service("0000000000000000").is_err());
-        assert!(parse_service("disk1").is_err());
-        assert_eq!(parse_state("no-write"), Ok(ServiceState::NoWrite));
+        let id = DiskId(0xf3a2_0000_0000_0001);
+        assert_eq!(parse_disk(&id.to_string()), Ok(id));
+        assert!(parse_disk("0000000000000000").is_err());
+        assert!(parse_disk("disk1").is_err());
+        assert_eq!(parse_state("no-write"), Ok(DiskState::NoWrite));
         assert!(parse_state("stale").is_err(), "nobody wants that");
     }
 }

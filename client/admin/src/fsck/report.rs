@@ -46,7 +46,7 @@ pub(super) struct FindingReport {
     dir: Option<String>,
     name: Option<String>,
     block: Option<String>,
-    service: Option<String>,
+    disk_id: Option<String>,
     fixable: bool,
     fix: Vec<String>,
     fixed: bool,
@@ -77,12 +77,12 @@ impl FsckReport {
 impl FindingReport {
     fn new(finding: &Finding) -> Self {
         let ((code, affects), entry) = (finding.code.words(), finding.name.as_ref());
-        let (inode, block, service) = (finding.inode, finding.block, finding.service);
+        let (inode, block, disk_id) = (finding.inode, finding.block, finding.disk_id);
         let location = [
             entry.map(|entry| format!("{} in {}", show_name(&entry.name), entry.dir)),
             inode.map(|inode| format!("inode {inode} on shard {}", inode.shard())),
             block.map(|block| format!("block {block}")),
-            service.map(|service| format!("block service {service}")),
+            disk_id.map(|disk_id| format!("disk {disk_id}")),
         ];
         Self {
             code,
@@ -93,7 +93,7 @@ impl FindingReport {
             dir: entry.map(|entry| entry.dir.to_string()),
             name: entry.map(|entry| entry.name.to_string()),
             block: block.map(|block| block.to_string()),
-            service: service.map(|service| service.to_string()),
+            disk_id: disk_id.map(|disk_id| disk_id.to_string()),
             fixable: !finding.fix.is_empty(),
             fix: finding.fix.iter().map(show_step).collect(),
             fixed: false,
@@ -180,7 +180,7 @@ fn show_shard_step(step: &ShardFix) -> String {
     match step {
         ShardFix::Directory { dir } => format!("recount the entries of {dir}"),
         ShardFix::File { file } => format!("recount the extents of {file}"),
-        ShardFix::ServiceIndex { service, file } => format!("reindex {file} for disk {service}"),
+        ShardFix::DiskIndex { disk_id, file } => format!("reindex {file} for disk {disk_id}"),
         ShardFix::DeadlineIndex { file, .. } => format!("reindex the deadline of {file}"),
         ShardFix::Owners { file, owners } => format!("record {} names of {file}", owners.len()),
         ShardFix::Parent { dir, parent, .. } => format!("set the parent of {dir} to {parent}"),

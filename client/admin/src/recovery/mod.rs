@@ -15,7 +15,7 @@ use eggs_cluster::ClusterClient;
 use eggs_proto::ProcessRole;
 use eggs_proto::recovery::RecoveryStep;
 
-use crate::backup::relink::{hold_collection, relink_while_paused};
+use crate::backup::relink::{relink_while_paused, suspend_collection};
 use crate::error::{AdminError, AdminResult, ErrorContext as _, reject};
 use crate::format::{show_list, to_strings};
 use crate::fsck::fix_until_clean;
@@ -81,10 +81,12 @@ impl QuorumRecovery {
         }
         // The commit point. A survivor that misses it learns of it from the others.
         let addresses = survivors.addresses.clone();
-        survivors.announce_founding(plan.founding, addresses).await;
+        survivors
+            .announce_generation(plan.generation, addresses)
+            .await;
         report.result = Some(self.settle_cluster(&connect.await?, narrate).await?);
         report.applied = true;
-        let finish = RecoveryStep::Finish(plan.founding);
+        let finish = RecoveryStep::Finish(plan.generation);
         survivors.send_step(finish, &plan.lost).await?;
         Ok(report)
     }
@@ -98,7 +100,7 @@ impl QuorumRecovery {
         let (client, plan) = (&session.client, self.task.plan());
         let noted = client.call_registry(plan.clone());
         noted.await.context("record the recovery")?;
-        hold_collection(client).await?;
+        suspend_collection(client).await?;
 
         let map = fetch_map(client).await?;
         let block_servers = map
@@ -108,7 +110,7 @@ impl QuorumRecovery {
             .filter_map(|info| Some((info.node, info.address.parse().ok()?)));
         let announced = self
             .survivors
-            .announce_founding(plan.founding, block_servers.collect());
+            .announce_generation(plan.generation, block_servers.collect());
         let silent = announced.await;
         settle::await_leaders(session, plan).await?;
         narrate(&format!("{} groups are rebuilt", plan.groups.len()));

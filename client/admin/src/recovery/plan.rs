@@ -83,14 +83,14 @@ impl ClusterSurvey {
         tag: u32,
     ) -> Result<RecoveryTask, RecoveryObstacle> {
         let answers = || self.answers.values();
-        let founding = answers().map(|answer| answer.founding).max();
-        let founding = founding.unwrap_or_default();
+        let generation = answers().map(|answer| answer.generation).max();
+        let generation = generation.unwrap_or_default();
         let mut unfinished = answers().filter_map(|answer| answer.unfinished.as_ref());
-        let unfinished = unfinished.find(|plan| plan.founding == founding);
-        // An older founding marks a lost process that is back, or a survivor before its commit.
+        let unfinished = unfinished.find(|plan| plan.generation == generation);
+        // An older generation marks a lost process that is back, or a survivor before its commit.
         let is_survivor = |answer: &&ProcessSurvey| {
             let is_kept = |plan: &RecoveryPlan| plan.lost.iter().all(|l| l.node != answer.node);
-            answer.founding == founding || unfinished.is_some_and(is_kept)
+            answer.generation == generation || unfinished.is_some_and(is_kept)
         };
         let alive: BTreeSet<NodeId> = answers().filter(is_survivor).map(|a| a.node).collect();
         let (groups, mut lost) = self.groups_without_quorum(&alive)?;
@@ -124,7 +124,7 @@ impl ClusterSurvey {
             groups: groups.into_iter().collect(),
         });
         Ok(RecoveryTask::Begin(RecoveryPlan {
-            founding: founding.after_recovery(tag),
+            generation: generation.after_recovery(tag),
             time: now,
             groups,
             lost: lost.collect(),
@@ -174,7 +174,7 @@ type GroupsByProcess = BTreeMap<NodeId, BTreeSet<GroupId>>;
 #[cfg(test)]
 mod tests {
     use eggs_proto::ProcessRole::{self, Cdc, Registry, Shard};
-    use eggs_proto::founding::Founding;
+    use eggs_proto::generation::ClusterGeneration;
 
     use super::*;
 
@@ -198,7 +198,7 @@ mod tests {
             for host in alive {
                 let answer = ProcessSurvey {
                     node: node(role, *host),
-                    founding: Founding::default(),
+                    generation: ClusterGeneration::default(),
                     replicas: replicas.clone(),
                     heard: Vec::new(),
                     present: Vec::new(),
@@ -222,14 +222,14 @@ mod tests {
     }
 
     #[test]
-    fn one_host_of_three_founds_all_groups() {
+    fn one_host_of_three_bootstraps_all_groups() {
         let plan = begin(&cluster(3, &[1]));
         assert_eq!((plan.groups.len(), plan.lost.len()), (258, 6));
         let is_alone = |new: &NewGroup| new.voters == [new.founder] && new.founder.index() == 1;
         assert!(plan.groups.iter().all(is_alone));
         let lost = plan.lost.iter().find(|lost| lost.node == node(Shard, 2));
         assert_eq!(lost.unwrap().groups.len(), 256);
-        assert_eq!(plan.founding.recoveries, 1);
+        assert_eq!(plan.generation.recoveries, 1);
     }
 
     #[test]
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_log_founds_each_group() {
+    fn the_newest_log_bootstraps_each_group() {
         let mut survey = cluster(5, &[0, 1]);
         answer(&mut survey, Shard, 0).replicas[0].last_entry = (3, 51);
         answer(&mut survey, Shard, 0).replicas[1].last_entry = (3, 99);
@@ -289,7 +289,7 @@ mod tests {
             // Only one process has passed the commit point.
             let mut survey = cluster(3, alive);
             let first = answer(&mut survey, Registry, 0);
-            (first.founding, first.unfinished) = (plan.founding, Some(plan.clone()));
+            (first.generation, first.unfinished) = (plan.generation, Some(plan.clone()));
             let resumed = Ok(RecoveryTask::Resume(plan.clone()));
             assert_eq!(survey.decide_task(Time(2), 8), resumed);
         }
@@ -300,10 +300,10 @@ mod tests {
         let first = begin(&cluster(5, &[0, 1]));
         let mut survey = cluster(5, &[0]);
         for answer in survey.answers.values_mut() {
-            (answer.founding, answer.unfinished) = (first.founding, Some(first.clone()));
+            (answer.generation, answer.unfinished) = (first.generation, Some(first.clone()));
         }
         let second = begin(&survey);
-        assert!(second.founding > first.founding);
+        assert!(second.generation > first.generation);
         assert_eq!(second.lost.len(), 12);
     }
 }

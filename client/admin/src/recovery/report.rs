@@ -17,7 +17,7 @@ use crate::outcome::ReportVerdict;
 /// The plan of a recovery and, once it was applied, its result.
 #[derive(Debug, Serialize)]
 pub struct RecoveryReport {
-    founding: String,
+    generation: String,
     lost: Vec<String>,
     groups: Vec<RecoveredGroup>,
     /// Whether an earlier run was interrupted after its commit point.
@@ -68,7 +68,7 @@ impl RecoveryReport {
             last_change_ms: last_change(new),
         });
         Self {
-            founding: plan.founding.to_string(),
+            generation: plan.generation.to_string(),
             lost,
             groups: groups.collect(),
             resumed: matches!(task, RecoveryTask::Resume(_)),

@@ -5,13 +5,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use eggs_cluster::ClusterClient;
-use eggs_proto::founding::{Founding, FoundingRule};
+use eggs_proto::generation::{ClusterGeneration, GenerationRule};
 use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::recovery::{LostProcess, ProcessSurvey, RecoveryStep};
 use eggs_proto::{CallError, NodeId};
-use eggs_rpc::{ClientLimits, FoundingGate};
-use futures::StreamExt as _;
-use futures::stream;
+use eggs_rpc::{ClientLimits, GenerationGate};
+use futures::{StreamExt as _, stream};
 
 use super::plan::ClusterSurvey;
 use crate::error::{AdminError, AdminResult};
@@ -73,7 +72,7 @@ impl SurvivingServers {
         for (node, address) in self.addresses.iter().filter(|(node, _)| is_survivor(node)) {
             let mut answer = self.cluster.call_meta_at(*address, &request, TIMEOUT).await;
             if answer.is_err() {
-                // A survivor closes connections that are older than its founding.
+                // A survivor closes connections that are older than its generation.
                 answer = self.cluster.call_meta_at(*address, &request, TIMEOUT).await;
             }
             let why = match answer {
@@ -87,13 +86,13 @@ impl SurvivingServers {
         Ok(())
     }
 
-    /// Announces a founding in a handshake. Returns the servers that have not stored it.
-    pub(super) async fn announce_founding(
+    /// Announces a generation in a handshake. Returns the servers that have not stored it.
+    pub(super) async fn announce_generation(
         &self,
-        founding: Founding,
+        generation: ClusterGeneration,
         to: BTreeMap<NodeId, SocketAddr>,
     ) -> Vec<NodeId> {
-        let gate = FoundingGate::in_memory(founding, FoundingRule::Bound { invited: None });
+        let gate = GenerationGate::in_memory(generation, GenerationRule::Bound { invited: None });
         let credentials = self.cluster.rpc().credentials().clone().with_gate(&gate);
         let rpc = eggs_rpc::Client::new(credentials, "eggscli", ClientLimits::default());
         let handshakes = stream::iter(to).map(async |(node, address)| {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 
 use eggs_client::{Client, ClientError, OptionalResult as _};
-use eggs_proto::registry::{DutyKind, ListSnapshotDuties};
+use eggs_proto::registry::{ListScheduledJobs, ScheduledJobKind};
 use eggs_proto::shard::{HoldingFile, ShardQuery};
 use eggs_proto::snapshot::SnapshotSchedule;
 use eggs_proto::{InodeId, Name, ShardId, Time};
@@ -74,11 +74,11 @@ impl CopiesReport {
     /// The error of any request.
     pub async fn fetch(client: &Client) -> Result<Self, ClientError> {
         let (mut late, mut mirrors) = (BTreeSet::new(), Vec::new());
-        for status in client.call_registry(ListSnapshotDuties).await? {
+        for status in client.call_registry(ListScheduledJobs).await? {
             let is_behind = status.is_late();
-            match status.duty.kind {
-                DutyKind::Schedule => late.extend(is_behind.then_some(status.duty.tree)),
-                DutyKind::Mirror { target } => mirrors.push(WatchedMirror {
+            match status.job.kind {
+                ScheduledJobKind::Schedule => late.extend(is_behind.then_some(status.job.tree)),
+                ScheduledJobKind::Mirror { target } => mirrors.push(WatchedMirror {
                     path: status.path,
                     target,
                     lag_ms: status.lag_ms,

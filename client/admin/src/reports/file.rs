@@ -3,9 +3,7 @@
 use std::fmt::{self, Display};
 
 use eggs_client::{Client, ClientError, Resolved};
-use eggs_proto::{
-    BlockServiceId, BlockState, ClusterMap, Extent, ExtentBlock, ExtentBody, InodeKind,
-};
+use eggs_proto::{BlockState, ClusterMap, DiskId, Extent, ExtentBlock, ExtentBody, InodeKind};
 use serde::Serialize;
 
 use super::listing::InodeReport;
@@ -71,22 +69,22 @@ struct BlockReport {
 /// A disk that holds blocks.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub struct DiskLocation {
-    service: String,
+    disk_id: String,
     node: String,
     failure_domain: String,
     /// The state of the disk; `unknown` if the cluster map lacks it.
-    pub service_state: &'static str,
+    pub disk_state: &'static str,
 }
 
 impl DiskLocation {
     /// Looks a disk up in the cluster map.
-    pub fn new(service: BlockServiceId, map: &ClusterMap) -> Self {
-        let info = map.service(service);
+    pub fn new(disk_id: DiskId, map: &ClusterMap) -> Self {
+        let info = map.disk(disk_id);
         Self {
-            service: service.to_string(),
+            disk_id: disk_id.to_string(),
             node: info.map_or("?".into(), |info| info.node.to_string()),
             failure_domain: info.map_or("?".into(), |info| info.domain.to_string()),
-            service_state: info.map_or("unknown", |info| show_state(info.state)),
+            disk_state: info.map_or("unknown", |info| show_state(info.state)),
         }
     }
 }
@@ -129,7 +127,7 @@ impl ExtentReport {
                 BlockState::Missing => "missing",
                 BlockState::Damaged => "damaged",
             },
-            disk: DiskLocation::new(block.service, map),
+            disk: DiskLocation::new(block.disk_id, map),
         };
         let storage = match &extent.body {
             ExtentBody::Inline(_) => ExtentStorage::Inline,
@@ -142,7 +140,7 @@ impl ExtentReport {
                 class: class.to_string(),
                 is_moving: blocks
                     .iter()
-                    .filter_map(|block| map.service(block.location()))
+                    .filter_map(|block| map.disk(block.location()))
                     .any(|disk| disk.class != *class),
                 scheme: layout.scheme.to_string(),
                 stripes: layout.stripes.into(),
@@ -197,11 +195,11 @@ impl Display for BlockLayout {
         // The empty first column indents the table.
         let mut table = TextTable::new("|>|||||");
         for (at, BlockReport { block, state, disk }) in self.blocks.iter().enumerate() {
-            let id = format!("service {}", disk.service);
+            let id = format!("disk {}", disk.disk_id);
             let host = format!("{} {}", disk.node, disk.failure_domain);
             match *state {
                 "missing" => table.add_row(&[&"", &at, block, state]),
-                _ => table.add_row(&[&"", &at, block, state, &id, &host, &disk.service_state]),
+                _ => table.add_row(&[&"", &at, block, state, &id, &host, &disk.disk_state]),
             }
         }
         table.fmt(f)

@@ -8,11 +8,10 @@ use serde::Serialize;
 
 use super::rows::{ReportRow, TableReport};
 use crate::format::mode::show_kind;
-use crate::format::show_printable;
 use crate::format::size::show_size;
 use crate::format::table::TextTable;
 use crate::format::time::{show_log, show_log_ms};
-use crate::format::{as_text, show_optional};
+use crate::format::{as_text, show_optional, show_printable};
 
 /// Most concurrent requests for attributes.
 const IN_FLIGHT: usize = 16;

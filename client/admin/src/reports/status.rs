@@ -44,7 +44,7 @@ pub struct MapReport {
     epoch: u64,
     time_ms: u64,
     nodes: Vec<ProcessSummary>,
-    services: DiskList,
+    disks: DiskList,
     groups: Vec<GroupSummary>,
 }
 
@@ -170,7 +170,7 @@ impl MapReport {
             epoch: map.epoch.0,
             time_ms: map.time.0,
             nodes: nodes.collect(),
-            services: DiskList::new(map),
+            disks: DiskList::new(map),
             groups: groups.collect(),
         }
     }
@@ -237,7 +237,7 @@ impl Display for StatusReport {
                 show_span(*last_seen_ms_ago)
             )?;
         }
-        writeln!(f, "disks: {}", self.map.services.count_states())
+        writeln!(f, "disks: {}", self.map.disks.count_states())
     }
 }
 
@@ -294,6 +294,6 @@ mod tests {
         let json = serde_json::to_value(&report).unwrap();
         assert_eq!(json["health"]["severity"], "ok");
         assert_eq!(json["answered_by"], "shuckle1");
-        assert!(json["services"].is_array() && json["files"] == 0);
+        assert!(json["disks"].is_array() && json["files"] == 0);
     }
 }

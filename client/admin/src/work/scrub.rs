@@ -6,13 +6,13 @@ use std::path::Path;
 
 use eggs_client::{Client, ClientError};
 use eggs_proto::damage::DiskFacts;
-use eggs_proto::{BlockServiceId, Extent, ExtentBlock, ExtentBody, InodeId, InodeKind, ShardId};
+use eggs_proto::{DiskId, Extent, ExtentBlock, ExtentBody, InodeId, InodeKind, ShardId};
 use futures::stream::{self, LocalBoxStream, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use serde::Serialize;
 
 use crate::error::{AdminResult, ErrorContext as _};
-use crate::format::disk::parse_service;
+use crate::format::disk::parse_disk;
 use crate::format::size::show_size;
 use crate::outcome::ReportVerdict;
 use crate::reports::damage::{DamageReport, WorstFiles};
@@ -50,7 +50,7 @@ struct RunningScrub<'a> {
     client: &'a Client,
     facts: DiskFacts,
     /// The only disk to verify, if there is one.
-    disk: Option<BlockServiceId>,
+    disk: Option<DiskId>,
     progress: Box<dyn StepProgress>,
     totals: Mutex<ScrubTotals>,
     remaining: Mutex<WorstFiles>,
@@ -70,10 +70,10 @@ pub async fn scrub_files(
 ) -> AdminResult<ScrubReport> {
     let (client, action) = (&session.client, format!("scrub {}", target.display()));
     let facts = client.maintenance().disk_facts().await.context(&action)?;
-    let disk = target.to_str().and_then(|text| parse_service(text).ok());
-    let disk = disk.and_then(|disk| facts.map().service(disk));
+    let disk = target.to_str().and_then(|text| parse_disk(text).ok());
+    let disk = disk.and_then(|disk| facts.map().disk(disk));
     let (files, bytes) = match disk {
-        Some(disk) => (files_on(client, disk.service), Some(disk.used_bytes)),
+        Some(disk) => (files_on(client, disk.disk_id), Some(disk.used_bytes)),
         None => {
             let found = resolve_path(client, target, "scrub").await?;
             if found.inode.is_directory() {
@@ -89,7 +89,7 @@ pub async fn scrub_files(
     };
     let scrub = RunningScrub {
         client,
-        disk: disk.map(|disk| disk.service),
+        disk: disk.map(|disk| disk.disk_id),
         facts,
         progress: (session.begin_step)(ProgressStep::Bytes(bytes)),
         totals: Mutex::default(),
@@ -122,7 +122,7 @@ fn files_below(client: &Client, dir: InodeId) -> FileStream<'_> {
 }
 
 /// All files with blocks on a disk, old versions included.
-fn files_on(client: &Client, disk: BlockServiceId) -> FileStream<'_> {
+fn files_on(client: &Client, disk: DiskId) -> FileStream<'_> {
     let files_of = move |shard| list_files_on_disk(client, shard, disk);
     Box::pin(stream::iter(ShardId::all()).flat_map(files_of))
 }
@@ -167,8 +167,8 @@ impl RunningScrub<'_> {
         let ExtentBody::Blocks { blocks, .. } = &extent.body else {
             return Ok(0);
         };
-        let is_wanted = |block: &ExtentBlock| self.disk.is_none_or(|disk| block.service == disk);
-        let answers = |block: &ExtentBlock| self.facts.is_alive(block.service);
+        let is_wanted = |block: &ExtentBlock| self.disk.is_none_or(|disk| block.disk_id == disk);
+        let answers = |block: &ExtentBlock| self.facts.is_alive(block.disk_id);
         let silent = blocks.iter().filter(|block| block.state.was_stored());
         let silent = silent.filter(|block| is_wanted(block) && !answers(block));
         let chosen = |block: &ExtentBlock| is_wanted(block) && answers(block);

@@ -7,7 +7,7 @@ use eggs_client::{Client, ClientError};
 use eggs_proto::registry::ListWork;
 use eggs_proto::settings::SettingChange;
 use eggs_proto::work::{WorkKind, WorkStatus};
-use eggs_proto::{BlockServiceId, ClusterMap, ProcessRole, ServiceState, ShardId};
+use eggs_proto::{ClusterMap, DiskId, DiskState, ProcessRole, ShardId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::{Deserialize, Serialize};
 
@@ -104,10 +104,10 @@ pub async fn fetch_work_report(client: &Client) -> AdminResult<WorkReport> {
 }
 
 async fn count_losses(client: &Client, map: &ClusterMap) -> Result<FilesByLosses, ClientError> {
-    let mut lost = vec![BlockServiceId::NOWHERE];
-    lost.extend(map.services.iter().filter_map(|info| match info.state {
-        ServiceState::Stale | ServiceState::Decommissioned => Some(info.service),
-        ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => None,
+    let mut lost = vec![DiskId::NOWHERE];
+    lost.extend(map.disks.iter().filter_map(|info| match info.state {
+        DiskState::Stale | DiskState::Decommissioned => Some(info.disk_id),
+        DiskState::Active | DiskState::NoRead | DiskState::NoWrite => None,
     }));
     let shards = stream::iter(ShardId::all()).map(async |shard| {
         let mut files =

@@ -3,8 +3,7 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt as _;
 
-use eggs_admin::reports::history::NamedVersion;
-use eggs_admin::reports::history::fetch_history;
+use eggs_admin::reports::history::{NamedVersion, fetch_history};
 use eggs_admin::reports::rows::TableReport;
 use eggs_client::PathContext as _;
 use futures::TryStreamExt as _;

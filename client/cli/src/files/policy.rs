@@ -7,7 +7,7 @@ use eggs_admin::ErrorContext as _;
 use eggs_admin::format::time::show_span;
 use eggs_admin::reports::policy::{PolicyReport, SCHEDULE_POLICY, list_policies};
 use eggs_client::PathContext as _;
-use eggs_proto::registry::{DutyKind, ReportSnapshotDuty, SnapshotDuty};
+use eggs_proto::registry::{ReportScheduledJob, ScheduledJob, ScheduledJobKind};
 use eggs_proto::snapshot::{SCHEDULE_MS_MIN, SNAPSHOTS_MAX, SnapshotSchedule};
 use eggs_proto::units::{parse_size, parse_span};
 use eggs_proto::{
@@ -248,11 +248,11 @@ async fn set_schedule(
     let set = client.schedule_snapshots(tree, schedule).await;
     set.with_path(action, path)?;
     if schedule.is_none() {
-        let kind = DutyKind::Schedule;
-        let (duty, progress) = (SnapshotDuty { tree, kind }, None);
+        let kind = ScheduledJobKind::Schedule;
+        let (job, progress) = (ScheduledJob { tree, kind }, None);
         // Health stops expecting snapshots. If this request fails, the collector sends it later.
         let _ = client
-            .call_registry(ReportSnapshotDuty { duty, progress })
+            .call_registry(ReportScheduledJob { job, progress })
             .await;
     }
     Ok(ExitStatus::Fine)

@@ -8,8 +8,7 @@ use std::os::fd::AsRawFd as _;
 use std::time::{Duration, Instant};
 
 use eggs_client::Client;
-use eggs_proto::AdmissionVerdict;
-use eggs_proto::MessageKind;
+use eggs_proto::{AdmissionVerdict, MessageKind};
 use eggs_rpc::RpcError;
 use futures::{TryStreamExt as _, stream};
 use parking_lot::Mutex;

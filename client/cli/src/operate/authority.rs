@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use eggs_admin::AdminSession;
-use eggs_admin::access::authority::AwaitedHolders::{All, RunningServers};
+use eggs_admin::access::authority::AwaitedSubjects::{All, RunningServers};
 use eggs_admin::access::authority::{
-    finish_replacement, invite_host, list_certificates, replace_authority, revoke_holders,
+    finish_replacement, invite_host, list_certificates, replace_authority, revoke_subjects,
 };
-use eggs_proto::credential::{BadHolderName, CertificateHolder, TOKEN_NAMES_MAX};
+use eggs_proto::credential::{BadSubjectName, CertificateSubject, TOKEN_NAMES_MAX};
 use eggs_proto::units::parse_duration;
 
 use crate::output::{OutputFormat, VerbResult};
@@ -23,7 +23,7 @@ pub(crate) enum AuthorityVerb {
         file: PathBuf,
         /// Processes such as blocks7, or client secrets such as client-host7.
         #[arg(required = true, num_args = 1..=TOKEN_NAMES_MAX)]
-        names: Vec<CertificateHolder>,
+        names: Vec<CertificateSubject>,
     },
     /// Revoke all credentials and tokens that were issued for these names so far.
     Revoke {
@@ -53,7 +53,7 @@ impl AuthorityVerb {
         match self {
             Self::List => format.print(&list_certificates(client).await?),
             Self::Invite { file, names } => format.print(&invite_host(client, file, &names).await?),
-            Self::Revoke { names } => format.print(&revoke_holders(client, &names).await?),
+            Self::Revoke { names } => format.print(&revoke_subjects(client, &names).await?),
             Self::Replace => format.print(&replace_authority(client).await?),
             Self::Finish { wait, force } => {
                 let awaited = if force { RunningServers } else { All };
@@ -63,7 +63,7 @@ impl AuthorityVerb {
     }
 }
 
-fn parse_revocable(name: &str) -> Result<String, BadHolderName> {
-    let is_valid = CertificateHolder::is_revocable(name);
-    is_valid.then(|| name.to_owned()).ok_or(BadHolderName)
+fn parse_revocable(name: &str) -> Result<String, BadSubjectName> {
+    let is_valid = CertificateSubject::is_revocable(name);
+    is_valid.then(|| name.to_owned()).ok_or(BadSubjectName)
 }

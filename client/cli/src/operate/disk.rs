@@ -3,8 +3,8 @@
 use eggs_admin::AdminSession;
 use eggs_admin::disks::{list_disks, set_disk_state};
 use eggs_admin::drain::{DrainOptions, drain_disks};
-use eggs_admin::format::disk::{parse_service, parse_state};
-use eggs_proto::{BlockServiceId, ServiceState};
+use eggs_admin::format::disk::{parse_disk, parse_state};
+use eggs_proto::{DiskId, DiskState};
 
 use crate::output::{OutputFormat, VerbResult};
 
@@ -15,18 +15,18 @@ pub(crate) enum DiskVerb {
     /// Set the state of a disk. Needs the cluster secret.
     Set {
         /// The ID of the disk, from `disk list`.
-        #[arg(value_parser = parse_service)]
-        disk: BlockServiceId,
+        #[arg(value_parser = parse_disk)]
+        disk: DiskId,
         /// `active`, `no_read`, `no_write` or `decommissioned`.
         #[arg(value_parser = parse_state)]
-        state: ServiceState,
+        state: DiskState,
     },
     /// Decommission disks, and rebuild their blocks on other disks. Fails if those lack space or
     /// failure domains. Needs the cluster secret.
     Drain {
         /// The IDs of the disks, from `disk list`.
-        #[arg(required = true, value_parser = parse_service)]
-        disks: Vec<BlockServiceId>,
+        #[arg(required = true, value_parser = parse_disk)]
+        disks: Vec<DiskId>,
         /// Skip the check for space and failure domains.
         #[arg(long)]
         force: bool,

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use eggs_admin::access::secret::{describe_secret, issue_secrets, join_cluster, write_secrets};
-use eggs_proto::credential::{BadHolderName, CertificateHolder};
+use eggs_proto::credential::{BadSubjectName, CertificateSubject};
 use eggs_rpc::CertifiedKey;
 
 use crate::access::parse_addresses;
@@ -29,21 +29,21 @@ pub(crate) enum SecretVerb {
     Issue {
         /// The file with the cluster secret, or with the credential of a registry process.
         cluster: PathBuf,
-        /// The directory for the new files. Each file is named after its holder.
+        /// The directory for the new files. Each file is named after its subject.
         dir: PathBuf,
         /// Processes such as shuckle0, shard0, cdc0, blocks0 or gc0; client secrets such as
         /// client-host7; or `operator` for another cluster secret.
-        #[arg(required = true, value_parser = parse_holder)]
-        names: Vec<CertificateHolder>,
+        #[arg(required = true, value_parser = parse_subject)]
+        names: Vec<CertificateSubject>,
     },
     /// Generate keys on this host, and redeem a single-use token to have the cluster certify them.
     Join {
         /// The token file from `eggscli access authority invite`.
         token: PathBuf,
-        /// The directory for the new files. Each file is named after its holder.
+        /// The directory for the new files. Each file is named after its subject.
         dir: PathBuf,
     },
-    /// Show the holder, role and expiry of a secret file. The key is never printed.
+    /// Show the subject, role and expiry of a secret file. The key is never printed.
     Show {
         /// The secret file.
         file: PathBuf,
@@ -55,8 +55,8 @@ impl SecretVerb {
         options.format().print(&match self {
             Self::New { file } => write_secrets([(file, CertifiedKey::found_cluster()?)])?,
             Self::Client { cluster, file } => {
-                let holder = CertificateHolder::Client("client".into());
-                write_secrets([(file, CertifiedKey::read_file(&cluster)?.issue(holder)?)])?
+                let subject = CertificateSubject::Client("client".into());
+                write_secrets([(file, CertifiedKey::read_file(&cluster)?.issue(subject)?)])?
             }
             Self::Issue {
                 cluster,
@@ -72,9 +72,9 @@ impl SecretVerb {
     }
 }
 
-fn parse_holder(text: &str) -> Result<CertificateHolder, BadHolderName> {
+fn parse_subject(text: &str) -> Result<CertificateSubject, BadSubjectName> {
     match text {
-        "operator" => Ok(CertificateHolder::Operator),
+        "operator" => Ok(CertificateSubject::Operator),
         other => other.parse(),
     }
 }

@@ -12,9 +12,10 @@ use super::error::BlockingError;
 use super::process_bound::ProcessBound;
 use crate::client::Client;
 use crate::error::{ClientError, ClosedReason};
+use crate::own_attributes;
 use crate::path::FollowLast;
+use crate::tree::OptionalResult as _;
 use crate::write::{FileWriter, Publication};
-use crate::{own_attributes, tree::OptionalResult as _};
 
 /// A writer appends when it has this many bytes.
 const APPEND_BYTES: usize = 16 << 20;

@@ -53,8 +53,7 @@ impl ContentKey {
 #[cfg(test)]
 mod tests {
     use eggs_proto::{
-        BlockId, BlockServiceId, BlockState, Checksum, ExtentBlock, ExtentLayout, Scheme,
-        StorageClass,
+        BlockId, BlockState, Checksum, DiskId, ExtentBlock, ExtentLayout, Scheme, StorageClass,
     };
 
     use super::*;
@@ -62,7 +61,7 @@ mod tests {
     fn extent() -> Extent {
         let block = |number: u64| ExtentBlock {
             block: BlockId(number),
-            service: BlockServiceId(number),
+            disk_id: DiskId(number),
             checksum: Checksum(number * 31),
             state: BlockState::Stored,
         };
@@ -94,7 +93,7 @@ mod tests {
         let mut repaired = extent();
         for block in blocks(&mut repaired) {
             block.block = BlockId(99);
-            block.service = BlockServiceId(98);
+            block.disk_id = DiskId(98);
         }
         assert_eq!(name(&repaired), first);
         let mut other = extent();

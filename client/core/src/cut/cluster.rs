@@ -7,7 +7,7 @@ use eggs_proto::{CallError, CallResult, NodeId, ProcessRole, Refusal};
 use futures::future::join_all;
 
 use super::{
-    Attempt, ConsistentCut, CutFailure, CutPurpose, CutRequests, HoldOrder, HoldingServers,
+    Attempt, BarrierOrder, BarrierServers, ConsistentCut, CutFailure, CutPurpose, CutRequests,
     PinnedGroups, REHEARSAL_TIMEOUT, TransactionCount, retry_because,
 };
 use crate::client::Client;
@@ -52,16 +52,20 @@ impl CutRequests for CutCluster<'_> {
         nodes.filter(has_replicas).collect()
     }
 
-    async fn hold_changes(&self, servers: &[NodeId], order: HoldOrder) -> Attempt<HoldingServers> {
-        let (pin, ms) = (order.pin, order.hold.as_millis() as u32); // seconds at most
-        let (request, mut holding) = (MetaRequest::Hold { pin, ms }, HoldingServers::new());
+    async fn set_barrier(
+        &self,
+        servers: &[NodeId],
+        order: BarrierOrder,
+    ) -> Attempt<BarrierServers> {
+        let (pin, ms) = (order.pin, order.barrier.as_millis() as u32); // seconds at most
+        let (request, mut holding) = (MetaRequest::Barrier { pin, ms }, BarrierServers::new());
         for (node, answer) in self.ask_all(servers, &request, order.timeout).await {
             let shards = match answer {
-                Ok(MetaReply::Holding(shards)) => shards,
+                Ok(MetaReply::BarrierSet(shards)) => shards,
                 Err(CallError::Forbidden) => {
                     return Err(CutFailure::Lasting(Refusal::Forbidden.into()));
                 }
-                // The registry holds no changes. The later checks show whether the others do.
+                // The registry delays no changes. The later checks show whether the others do.
                 Ok(_) | Err(_) => Vec::new(),
             };
             holding.insert(node, shards);

@@ -2,10 +2,10 @@
 //!
 //! Only transactions of the coordinator change several shards. So the coordinator is asked to start
 //! none, and to count finished ones. If none was in progress before and after, and the count did
-//! not change, there was none in between. This also holds if an answer was lost.
+//! not change, there was none in between. This is also true if an answer was lost.
 //!
-//! The shard servers hold all other changes from before the first pin until after the last one.
-//! That is certain if the pins were taken in time, and each by the leader that was holding.
+//! The shard servers delay all other changes from before the first pin until after the last one.
+//! That is certain if the pins were taken in time, and each by the leader with the barrier.
 //!
 //! **Invariant:** no transaction was in progress at any time between the first and the last pin.
 //!
@@ -39,7 +39,7 @@ pub enum CutPurpose {
 }
 
 impl CutPurpose {
-    /// How long one attempt may hold transactions, and how much of that the other changes.
+    /// How long one attempt may delay transactions, and how much of that the other changes.
     const fn patience(self) -> (Duration, Duration) {
         match self {
             Self::Snapshot => (Duration::from_secs(1), Duration::from_secs(1)),
@@ -73,14 +73,14 @@ struct TransactionCount {
     finished: u64,
 }
 
-/// The servers that have answered a hold, each with the shards that it leads and their terms.
-type HoldingServers = BTreeMap<NodeId, Vec<(GroupId, u64)>>;
+/// The servers that have answered a barrier, each with the shards that it leads and their terms.
+type BarrierServers = BTreeMap<NodeId, Vec<(GroupId, u64)>>;
 
-/// A request to hold changes.
+/// A request to delay changes.
 #[derive(Clone, Copy, Debug)]
-struct HoldOrder {
+struct BarrierOrder {
     pin: u64,
-    hold: Duration,
+    barrier: Duration,
     timeout: Duration,
 }
 
@@ -90,8 +90,9 @@ trait CutRequests {
     fn elapsed(&self) -> Duration;
     /// The processes with replicas.
     fn servers(&self) -> Vec<NodeId>;
-    /// Asks servers to hold changes.
-    async fn hold_changes(&self, servers: &[NodeId], order: HoldOrder) -> Attempt<HoldingServers>;
+    /// Asks servers to delay changes.
+    async fn set_barrier(&self, servers: &[NodeId], order: BarrierOrder)
+    -> Attempt<BarrierServers>;
     /// Returns the counts of the coordinator.
     async fn count_transactions(&self) -> Attempt<TransactionCount>;
     /// Pins the current state of the groups that these servers lead for certain.
@@ -168,8 +169,8 @@ impl ConsistentCut {
 impl<C: CutRequests> CutAttempt<'_, C> {
     async fn run(&mut self) -> Attempt<PinnedGroups> {
         self.rehearse().await?;
-        let pinned = self.hold_and_pin().await;
-        let ended = self.hold(&self.servers, Duration::ZERO, REHEARSAL_TIMEOUT);
+        let pinned = self.pause_and_pin().await;
+        let ended = self.barrier(&self.servers, Duration::ZERO, REHEARSAL_TIMEOUT);
         let _ends_by_itself = ended.await;
         let used = |node: &NodeId| match &pinned {
             Ok(groups) => groups.values().any(|(server, _)| server == node),
@@ -192,8 +193,8 @@ impl<C: CutRequests> CutAttempt<'_, C> {
         if self.purpose == CutPurpose::Snapshot {
             servers.retain(|node| node.role() != ProcessRole::Registry);
         }
-        let hold = Duration::from_millis(REHEARSAL_MS.into());
-        let holding = self.hold(&servers, hold, REHEARSAL_TIMEOUT).await?;
+        let barrier = Duration::from_millis(REHEARSAL_MS.into());
+        let holding = self.barrier(&servers, barrier, REHEARSAL_TIMEOUT).await?;
         let led = BTreeSet::from_iter(holding.values().flatten().map(|(group, _)| *group));
         let mut shards = ShardId::all().map(GroupId::of_shard);
         if let Some(group) = shards.find(|group| !led.contains(group)) {
@@ -204,12 +205,12 @@ impl<C: CutRequests> CutAttempt<'_, C> {
         Ok(())
     }
 
-    async fn hold_and_pin(&self) -> Attempt<PinnedGroups> {
+    async fn pause_and_pin(&self) -> Attempt<PinnedGroups> {
         let (cluster, (total, for_shards)) = (self.cluster, self.purpose.patience());
         let begin = cluster.elapsed();
         let left = || total.saturating_sub(cluster.elapsed() - begin);
         let coordinators = self.with_role(ProcessRole::Cdc);
-        self.hold(&coordinators, total, total / 4).await?;
+        self.barrier(&coordinators, total, total / 4).await?;
         let calm = loop {
             let count = cluster.count_transactions().await?;
             if left() < total / 3 {
@@ -219,16 +220,16 @@ impl<C: CutRequests> CutAttempt<'_, C> {
             }
             cluster.pause(POLL_PAUSE).await;
         };
-        let (shard_servers, hold) = (self.with_role(ProcessRole::Shard), for_shards.min(left()));
+        let (shard_servers, barrier) = (self.with_role(ProcessRole::Shard), for_shards.min(left()));
         // The servers count from later moments on. Their clocks may be a little faster.
-        let hold_ends = cluster.elapsed() + hold * 9 / 10;
-        let holding = self.hold(&shard_servers, hold, hold).await?;
+        let barrier_ends = cluster.elapsed() + barrier * 9 / 10;
+        let holding = self.barrier(&shard_servers, barrier, barrier).await?;
         let pinning = match self.purpose {
             CutPurpose::Snapshot => &shard_servers,
             CutPurpose::Backup => &self.servers,
         };
-        let groups = cluster.pin_all(pinning, self.pin, hold).await;
-        if cluster.elapsed() >= hold_ends {
+        let groups = cluster.pin_all(pinning, self.pin, barrier).await;
+        if cluster.elapsed() >= barrier_ends {
             return retry_because("the servers took too long to pin their states");
         }
         if cluster.count_transactions().await? != calm {
@@ -246,15 +247,19 @@ impl<C: CutRequests> CutAttempt<'_, C> {
         }
     }
 
-    async fn hold(
+    async fn barrier(
         &self,
         servers: &[NodeId],
-        hold: Duration,
+        barrier: Duration,
         timeout: Duration,
-    ) -> Attempt<HoldingServers> {
+    ) -> Attempt<BarrierServers> {
         let pin = self.pin;
-        let order = HoldOrder { pin, hold, timeout };
-        self.cluster.hold_changes(servers, order).await
+        let order = BarrierOrder {
+            pin,
+            barrier,
+            timeout,
+        };
+        self.cluster.set_barrier(servers, order).await
     }
 
     fn with_role(&self, role: ProcessRole) -> Vec<NodeId> {

@@ -101,7 +101,7 @@ impl World {
         }
     }
 
-    /// The time that a request takes on its way. A few take longer than a hold.
+    /// The time that a request takes on its way. A few take longer than a barrier.
     fn delay_request(&mut self) {
         let is_stalled = self.draw(12) == 0;
         self.pass_time(if is_stalled { 1_500 } else { self.slowness });
@@ -138,16 +138,20 @@ impl CutRequests for Fake {
     }
 
     /// Requests may get lost, and a new coordinator may not have had its request.
-    async fn hold_changes(&self, servers: &[NodeId], order: HoldOrder) -> Attempt<HoldingServers> {
-        let (world, mut holding) = (&mut *self.0.borrow_mut(), HoldingServers::new());
+    async fn set_barrier(
+        &self,
+        servers: &[NodeId],
+        order: BarrierOrder,
+    ) -> Attempt<BarrierServers> {
+        let (world, mut holding) = (&mut *self.0.borrow_mut(), BarrierServers::new());
         for node in servers {
             world.pass_time(world.slowness);
-            let fate = world.draw(20);
-            if fate == 0 {
+            let ending = world.draw(20);
+            if ending == 0 {
                 continue;
             }
-            if *node != COORDINATOR || fate > 4 {
-                let until = world.now + order.hold.as_millis() as u64;
+            if *node != COORDINATOR || ending > 4 {
+                let until = world.now + order.barrier.as_millis() as u64;
                 world.held_until.insert(*node, until);
             }
             let terms = shards_of(*node).map(|(at, group)| (group, world.shards[at].term));

@@ -1,7 +1,7 @@
-//! Failure detection: which block services the client avoids for a while.
+//! Failure detection: which disks the client avoids for a while.
 
+mod disks;
 mod probe;
-mod services;
 
-pub(crate) use probe::{NO_BLOCK, probe_service};
-pub(crate) use services::{AvoidedServices, ServiceFault, ServiceHealth, ServiceStatus};
+pub(crate) use disks::{AvoidedDisks, DiskFault, DiskHealth, DiskStatus};
+pub(crate) use probe::{NO_BLOCK, probe_disk};

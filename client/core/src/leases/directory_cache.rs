@@ -3,21 +3,21 @@
 //! Pure: the caller passes the time, from one clock that also runs while the machine sleeps.
 //!
 //! **Invariant:** the cache returns what the shard would answer. For names in unfinished changes of
-//! this client it returns nothing. Changes that a loan has queued count as finished.
+//! this client it returns nothing. Changes that a delegation has queued count as finished.
 
 mod own_changes;
 
 pub(crate) use own_changes::{CoveredFile, DirectoryEffect};
 
-use std::collections::HashMap;
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_proto::LEASES_MAX;
-use eggs_proto::ShardId;
 use eggs_proto::shard::{Dentry, Lease, LeaseDetail, LeasedFile, LeasedNames, ListEntry};
-use eggs_proto::{Attributes, Extent, FileTime, InodeId, LEASE_MS, LEASED_NAMES_MAX, Name, Time};
+use eggs_proto::{
+    Attributes, Extent, FileTime, InodeId, LEASE_MS, LEASED_NAMES_MAX, LEASES_MAX, Name, ShardId,
+    Time,
+};
 
 use super::file_cache::{CachedFile, FileCache, FileOrigin, UnfinishedChanges};
 
@@ -64,10 +64,10 @@ struct CachedDirectory {
     /// Id of the lease, and the logical time since which no other client changed the directory.
     lease: u64,
     since: u64,
-    /// End of a loan to this client; zero without one.
-    lent_until: Duration,
-    /// True once the cache has had all names during the loan. It then needs no lease for names and
-    /// for the attributes of the directory.
+    /// End of a delegation to this client; zero without one.
+    delegated_until: Duration,
+    /// True once the cache has had all names during the delegation. It then needs no lease for
+    /// names and for the attributes of the directory.
     is_held: bool,
     /// True if this client has made the directory, and is likely to fill it.
     is_own: bool,
@@ -175,7 +175,7 @@ impl CachedDirectory {
     /// Until when no other client changes names, or the attributes of the directory.
     fn names_until(&self) -> Duration {
         match self.is_held {
-            true => self.until.max(self.lent_until),
+            true => self.until.max(self.delegated_until),
             false => self.until,
         }
     }
@@ -184,15 +184,15 @@ impl CachedDirectory {
         now < self.names_until()
     }
 
-    /// Lets the loan take over from a lease that has told all names.
+    /// Lets the delegation take over from a lease that has told all names.
     fn try_hold(&mut self, now: Duration) {
-        self.is_held |= self.complete && now < self.until.min(self.lent_until);
+        self.is_held |= self.complete && now < self.until.min(self.delegated_until);
     }
 
-    /// Returns true if the loan alone answers for this use.
-    fn is_answered_by_loan(&self, now: Duration, used: DirectoryUse<'_>) -> bool {
+    /// Returns true if the delegation alone answers for this use.
+    fn is_answered_by_delegation(&self, now: Duration, used: DirectoryUse<'_>) -> bool {
         self.is_held
-            && now < self.lent_until
+            && now < self.delegated_until
             && match used {
                 DirectoryUse::Attributes => true,
                 DirectoryUse::Lookup(name) => {
@@ -293,7 +293,7 @@ impl DirectoryCache {
     ) -> Option<WantedLease> {
         self.make_room(now, dir);
         let directory = self.directories.entry(dir).or_default();
-        if directory.is_answered_by_loan(now, used) {
+        if directory.is_answered_by_delegation(now, used) {
             return None;
         }
         self.recent.retain(|(other, _)| *other != dir);
@@ -344,8 +344,8 @@ impl DirectoryCache {
         let renew = |&(dir, _): &(InodeId, Duration)| {
             let it = self.directories.get_mut(&dir)?;
             let is_due = it.lease != 0 && it.until < now + period / 2 && it.refused_until <= now;
-            // A borrowed directory would have to send its queued changes first.
-            (is_due && !it.asking && it.lent_until.is_zero()).then_some(())?;
+            // A delegated directory would have to send its queued changes first.
+            (is_due && !it.asking && it.delegated_until.is_zero()).then_some(())?;
             (it.asking, it.is_recalled) = (true, false);
             self.files.begin_request(dir);
             let wanted = WantedLease {

@@ -6,9 +6,9 @@
 //! takes a new client id. The servers treat the late change as that of another client, and delay it
 //! until the leases of this client have ended.
 
+mod delegations;
 mod directory_cache;
 mod file_cache;
-mod loans;
 mod pending;
 mod queries;
 mod recalls;
@@ -24,9 +24,9 @@ use parking_lot::Mutex;
 use rand::TryRng as _;
 use rand::rngs::SysRng;
 
+pub use delegations::{ChangeQueue, QueueNeed};
 use directory_cache::DirectoryCache;
 pub(crate) use directory_cache::KnownContent;
-pub use loans::{ChangeQueue, QueueNeed};
 
 /// The cached directories, and the client id of changes.
 #[derive(Debug)]

@@ -163,9 +163,8 @@ impl ChangeScope {
         let (mut file, mut source, mut gone) = (footprint.file, None, RemovedDirectory::None);
         let parts = match (change, footprint.touched, footprint.input) {
             // The cache has had the changes of a batch since they were queued.
-            (C::Borrow(_) | C::Loan(_) | C::RenewDraft(_), _, _) | (_, Touched::None, _) => {
-                Vec::new()
-            }
+            (C::Delegate(_) | C::Delegation(_) | C::RenewDraft(_), _, _)
+            | (_, Touched::None, _) => Vec::new(),
             (
                 C::SaveDraft(_)
                 | C::SetAttributes(_)

@@ -7,10 +7,10 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{Dentry, LeaseRequest, ListEntry, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{Attributes, InodeId, LEASE_MS, Name};
 
-use super::QueueNeed;
-use super::directory_cache::WantedLease;
-use super::directory_cache::{DirectoryUse, KnownContent, NameState, QueryStamp, SentLeaseRequest};
-use super::{DirectoryLeases, boot_time};
+use super::directory_cache::{
+    DirectoryUse, KnownContent, NameState, QueryStamp, SentLeaseRequest, WantedLease,
+};
+use super::{DirectoryLeases, QueueNeed, boot_time};
 use crate::client::{Client, Inner};
 use crate::raw::QUERY_ATTEMPT;
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::shard::{Lease, LeasedFile, LeasedName, LeasedNames, Touched};
 use eggs_proto::{Attributes, FileTime, InodeId, InodeKind, Name, ShardId, Time};
-use eggs_shard::leader::{Fate, Leases, Reign, Turn};
+use eggs_shard::leader::{ChangeOutcome, LeadershipWindow, Leases, Turn};
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -21,7 +21,7 @@ const NAMES: u64 = 7;
 /// Maximum number of names in a lease.
 const TOLD_MAX: usize = 5;
 /// How long a leader is certain of its role, in milliseconds.
-const REIGN_MS: u64 = 400;
+const WINDOW_MS: u64 = 400;
 const STEPS: usize = 3000;
 
 type Truth = BTreeMap<Name, (InodeId, Time)>;
@@ -227,10 +227,10 @@ impl World {
             Event::ChangeDue(epoch, change, turn) => {
                 let now = self.instant();
                 if epoch != self.epoch {
-                    self.leases.end_change(now, turn, Fate::Dropped);
+                    self.leases.end_change(now, turn, ChangeOutcome::Dropped);
                 } else if self.rng.random_ratio(1, 15) {
                     // The server stops waiting, but the log contains the entry.
-                    self.leases.end_change(now, turn, Fate::Unknown);
+                    self.leases.end_change(now, turn, ChangeOutcome::Unknown);
                     self.log.push_back(LogEntry { change, turn: None });
                 } else {
                     let turn = Some(turn);
@@ -271,7 +271,7 @@ impl World {
         let now = self.instant();
         for LogEntry { change, turn } in std::mem::take(&mut self.log) {
             if let Some(turn) = turn {
-                self.leases.end_change(now, turn, Fate::Unknown);
+                self.leases.end_change(now, turn, ChangeOutcome::Unknown);
             }
             if self.rng.random() {
                 self.log.push_back(LogEntry { change, turn: None });
@@ -292,16 +292,16 @@ impl World {
     }
 
     fn lease(&mut self, client: u64, known: u64) -> Option<Lease> {
-        let left = Duration::from_millis(self.rng.random_range(0..REIGN_MS));
+        let left = Duration::from_millis(self.rng.random_range(0..WINDOW_MS));
         self.promised = self.promised.max(self.now + left);
-        let reign = Reign {
+        let window = LeadershipWindow {
             epoch: (self.epoch, 0),
             until: self.instant() + left,
         };
         let new = self.number();
         let id = self
             .leases
-            .grant_lease(self.instant(), reign, client, DIR, new)?;
+            .grant_lease(self.instant(), window, client, DIR, new)?;
         let name = |(name, (inode, created)): (&Name, &(InodeId, Time))| LeasedName {
             name: name.clone(),
             inode: *inode,
@@ -334,7 +334,8 @@ impl World {
             None => self.truth.remove(&change.name),
         };
         if let Some(turn) = turn {
-            self.leases.end_change(self.instant(), turn, Fate::Applied);
+            self.leases
+                .end_change(self.instant(), turn, ChangeOutcome::Applied);
         }
         self.send(Event::ChangeTold(change, self.changed));
     }

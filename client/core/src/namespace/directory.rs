@@ -2,10 +2,12 @@
 
 use eggs_cluster::Deadline;
 use eggs_proto::cdc::{CdcOperation, EntryName, RemovalCondition};
-use eggs_proto::shard::{DirectoryInfo, ShardQuery};
-use eggs_proto::shard::{MakeSubdirectory, NewTransient, RemoveSubdirectory};
-use eggs_proto::{AclKind, EncodedAcl, InodeKind, Ownership, Refusal};
-use eggs_proto::{InodeId, Name, NewAttributes, ShardId};
+use eggs_proto::shard::{
+    DirectoryInfo, MakeSubdirectory, NewTransient, RemoveSubdirectory, ShardQuery,
+};
+use eggs_proto::{
+    AclKind, EncodedAcl, InodeId, InodeKind, Name, NewAttributes, Ownership, Refusal, ShardId,
+};
 
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
@@ -77,8 +79,8 @@ impl Client {
         made.inspect(|dir| self.inner.note_new_directory(parent, *dir))
     }
 
-    /// Reserves the number of a directory that the holder of a loan makes in its memory. Returns
-    /// `None` if the next directory in `parent` belongs on another shard.
+    /// Reserves the number of a directory that the holder of a delegation makes in its memory.
+    /// Returns `None` if the next directory in `parent` belongs on another shard.
     ///
     /// # Errors
     /// `MetadataFull`. Also the [common errors](crate#errors). A retry is safe.

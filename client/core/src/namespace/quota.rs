@@ -63,13 +63,13 @@ impl Client {
         })
     }
 
-    /// A directory with the same quotas. The holder of a loan asks for one further up, because its
-    /// shard may not have this one yet.
+    /// A directory with the same quotas. The holder of a delegation asks for one further up,
+    /// because its shard may not have this one yet.
     fn quota_source(&self, dir: InodeId) -> InodeId {
         let has_quota = |dir| self.map().quotas.iter().any(|quota| quota.dir == dir);
         let go_up = |at: &InodeId| {
             self.inner
-                .loan_holder(at.shard())
+                .delegation_holder(at.shard())
                 .filter(|_| at.is_subdirectory() && !has_quota(*at))?;
             self.inner.policies.recent_parent(*at)
         };

@@ -1,10 +1,8 @@
 //! Renaming.
 
-use eggs_proto::InodeId;
-use eggs_proto::Refusal;
 use eggs_proto::cdc::{CdcOperation, EntryName};
-use eggs_proto::shard::MoveFile;
-use eggs_proto::shard::{RenameDentry, Replace, ShardQuery, ShardReply};
+use eggs_proto::shard::{MoveFile, RenameDentry, Replace, ShardQuery, ShardReply};
+use eggs_proto::{InodeId, Refusal};
 
 use crate::client::Client;
 use crate::error::ClientError;

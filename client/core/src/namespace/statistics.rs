@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use eggs_cluster::Deadline;
 use eggs_proto::shard::{ShardQuery, Usage};
-use eggs_proto::{ClusterMap, SHARD_COUNT, ServiceState, ShardId, StorageClass};
+use eggs_proto::{ClusterMap, DiskState, SHARD_COUNT, ShardId, StorageClass};
 use futures::stream::{self, StreamExt as _};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -143,11 +143,11 @@ impl StatisticsCache {
 
 fn by_class(map: &ClusterMap) -> Vec<ClassStatistics> {
     let mut classes: BTreeMap<StorageClass, ClassStatistics> = BTreeMap::new();
-    let present = |info: &&eggs_proto::BlockServiceInfo| match info.state {
-        ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => true,
-        ServiceState::Stale | ServiceState::Decommissioned => false,
+    let present = |info: &&eggs_proto::DiskInfo| match info.state {
+        DiskState::Active | DiskState::NoRead | DiskState::NoWrite => true,
+        DiskState::Stale | DiskState::Decommissioned => false,
     };
-    for info in map.services.iter().filter(present) {
+    for info in map.disks.iter().filter(present) {
         let sum = classes.entry(info.class).or_insert(ClassStatistics {
             class: info.class,
             capacity_bytes: 0,

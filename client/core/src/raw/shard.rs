@@ -13,10 +13,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::lock_wait::LockWait;
 use super::{CHANGE_ATTEMPT, FSCK_ATTEMPT, QUERY_ATTEMPT};
-use crate::ReadFrom;
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
-use crate::places;
+use crate::{ReadFrom, places};
 
 impl Client {
     /// Returns the quiesced shards, with one request to each process that leads any shard.
@@ -116,7 +115,7 @@ impl Inner {
             ShardQuery::Fsck { .. } | ShardQuery::FsckTrees { .. }
         );
         let attempt = if is_fsck { FSCK_ATTEMPT } else { QUERY_ATTEMPT };
-        let holder = self.loan_holder(shard);
+        let holder = self.delegation_holder(shard);
         if let Some(dir) = holder.and(query.subject()).filter(|it| it.is_directory()) {
             self.await_queue_for_query(dir, &query).await;
         }
@@ -124,7 +123,7 @@ impl Inner {
         let (replica, route) = match (holder, self.config.read_from) {
             // Only the leader checks the place of a restricted client's file.
             _ if place.is_some() => (ReplicaChoice::Leader, QueryRoute::Leader),
-            (Some(holder), _) => (ReplicaChoice::Leader, QueryRoute::LoanHolder(holder)),
+            (Some(holder), _) => (ReplicaChoice::Leader, QueryRoute::DelegationHolder(holder)),
             (None, ReadFrom::Leader) => (ReplicaChoice::Leader, QueryRoute::Leader),
             (None, ReadFrom::Any) => {
                 let subject_id = query.subject().map_or(0, InodeId::get);

@@ -9,7 +9,7 @@ use super::fetch::{ExtentPart, ReadFailure, ReadPages, read_part};
 use crate::cache::ContentKey;
 use crate::client::Inner;
 
-/// Reads whole pages of an extent from the cache, or else from block services. Then it fills the
+/// Reads whole pages of an extent from the cache, or else from disks. Then it fills the
 /// cache.
 pub(super) async fn read_cached(
     inner: &Inner,

@@ -17,7 +17,7 @@ use super::plan::{SourceQuality, wanted_pages};
 use super::slots::ReadSlots;
 use crate::client::Inner;
 use crate::error::ClientError;
-use crate::health::{ServiceFault, ServiceStatus, probe_service};
+use crate::health::{DiskFault, DiskStatus, probe_disk};
 use crate::raw::BLOCK_ATTEMPT;
 use crate::reports::{ExtentPosition, RefusedRead};
 
@@ -38,7 +38,7 @@ pub(super) struct ExtentPart<'a> {
 pub(super) struct ReadFailure {
     /// Number of readable blocks.
     pub(super) usable: usize,
-    /// True if some services were unreachable, so that a retry may succeed.
+    /// True if some disks were unreachable, so that a retry may succeed.
     pub(super) may_recover: bool,
 }
 
@@ -157,8 +157,8 @@ pub(super) async fn fetch_pages(
     for index in hedged_read.late_blocks() {
         if let Some(block) = blocks.get(usize::from(index)) {
             inner
-                .service_health
-                .record_fault(block.service, ServiceFault::Slow);
+                .disk_health
+                .record_fault(block.disk_id, DiskFault::Slow);
         }
     }
     drop(fetches);
@@ -173,7 +173,7 @@ pub(super) fn source_quality(inner: &Inner, block: &ExtentBlock) -> SourceQualit
     }
     let map = inner.cluster.map();
     let takes_reads = map
-        .service(block.service)
+        .disk(block.disk_id)
         .is_some_and(|info| info.state.takes_reads());
     if !takes_reads {
         return SourceQuality::LastResort;
@@ -181,13 +181,13 @@ pub(super) fn source_quality(inner: &Inner, block: &ExtentBlock) -> SourceQualit
     rate_source(inner, block)
 }
 
-/// Rates a readable block by the health of its service.
+/// Rates a readable block by the health of its disk.
 pub(super) fn rate_source(inner: &Inner, block: &ExtentBlock) -> SourceQuality {
-    match inner.service_health.status(block.service) {
-        ServiceStatus::Trusted => SourceQuality::Good,
-        ServiceStatus::Suspected => SourceQuality::LastResort,
-        ServiceStatus::ProbeDue => {
-            probe_service(inner, block.service, block.block, block.checksum);
+    match inner.disk_health.status(block.disk_id) {
+        DiskStatus::Trusted => SourceQuality::Good,
+        DiskStatus::Suspected => SourceQuality::LastResort,
+        DiskStatus::ProbeDue => {
+            probe_disk(inner, block.disk_id, block.block, block.checksum);
             SourceQuality::LastResort
         }
     }
@@ -237,23 +237,23 @@ async fn read_pages(
     pieces: PageBuffers,
     deadline: Deadline,
 ) -> Result<(Vec<Checksum>, PageBuffers), ClientError> {
-    let service = block.service;
+    let disk_id = block.disk_id;
     let late = || ClientError::Deadline {
-        what: format!("block service {service}"),
+        what: format!("disk {disk_id}"),
     };
     let deadline = inner.cluster.with_grace(deadline);
     let timeout = deadline.attempt_timeout(BLOCK_ATTEMPT).ok_or_else(late)?;
     let pages = range.first..range.end;
-    let request = inner.read_request(service, block.block, block.checksum, pages);
+    let request = inner.read_request(disk_id, block.block, block.checksum, pages);
     let (parts, outline) = pieces.into_parts();
     let (reply, parts) = inner
-        .call_block_into(service, &request, parts, timeout)
+        .call_block_into(disk_id, &request, parts, timeout)
         .await?;
     match (reply, parts) {
         (BlockReply::Pages { checksums }, Some(parts)) => {
             Ok((checksums, outline.restore_buffers(parts)))
         }
-        _other => Err(crate::raw::block::unexpected_reply(service)),
+        _other => Err(crate::raw::block::unexpected_reply(disk_id)),
     }
 }
 
@@ -274,18 +274,18 @@ fn process_result(
         hedged_read.record_failure(fetch);
         return false;
     };
-    let (service, name) = (block.service, block.block);
+    let (disk_id, name) = (block.disk_id, block.block);
     match result {
         Ok((checksums, pages)) => {
             inner.latencies.record(began.elapsed());
             if hedged_read.record_reply(fetch, name, pages, &checksums) == PageVerdict::Corrupt {
-                tracing::warn!(%service, block = %name, "a block is damaged; decoding it from others");
+                tracing::warn!(%disk_id, block = %name, "a block is damaged; decoding it from others");
                 inner.report_block(place, block);
             }
             false
         }
         Err(error) => {
-            tracing::debug!(%service, block = %name, %error, "cannot read a block");
+            tracing::debug!(%disk_id, block = %name, %error, "cannot read a block");
             hedged_read.record_failure(fetch);
             match &error {
                 ClientError::Block { refusal, .. } => {

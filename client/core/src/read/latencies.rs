@@ -1,4 +1,4 @@
-//! Latency of block services, to decide when to hedge a read.
+//! Latency of disks, to decide when to hedge a read.
 //!
 //! Tracks the 95th percentile with stochastic approximation: a slower sample raises the estimate by
 //! 19 times as much as a faster one lowers it.
@@ -36,7 +36,7 @@ impl ReadLatency {
         }
     }
 
-    /// Returns how long to wait for a service before reading from others, too.
+    /// Returns how long to wait for a disk before reading from others, too.
     pub(crate) fn hedge_after(&self) -> Duration {
         let estimate = *self.0.lock();
         Duration::from_secs_f64(estimate * 1.5 / 1000.0).clamp(HEDGE_MIN, HEDGE_MAX)

@@ -1,4 +1,4 @@
-//! Reading files. The client fetches only the needed pages, from all block services concurrently,
+//! Reading files. The client fetches only the needed pages, from all disks concurrently,
 //! and verifies every page.
 //!
 //! If a page is missing, corrupt or late, the client decodes it from the same page of `D` other
@@ -7,7 +7,7 @@
 //! them.
 //!
 //! The client receives bytes directly into the reader's memory ([`slots`]), which it reuses
-//! ([`buffers`]). [`page_store`] verifies everything that comes from a block service.
+//! ([`buffers`]). [`page_store`] verifies everything that comes from a disk.
 
 mod assemble;
 mod buffers;

@@ -10,7 +10,7 @@ use eggs_proto::{BlockId, Checksum, PAGE_BYTES};
 use super::buffers::allocate_buffer;
 use super::page_range::PageRange;
 
-/// One reply of a block service.
+/// One reply of a disk.
 #[derive(Debug)]
 struct PageRun {
     range: PageRange,
@@ -117,7 +117,7 @@ fn allocate_pages(pages: u32) -> Option<BytesMut> {
 }
 
 impl PageStore {
-    /// Verifies a reply and stores it. Every page from a block service comes through here.
+    /// Verifies a reply and stores it. Every page from a disk comes through here.
     pub(super) fn add_verified(
         &mut self,
         index: u8,

@@ -14,9 +14,9 @@ pub(super) type PagesByBlock = BTreeMap<u8, PageRange>;
 /// How good a source a block is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SourceQuality {
-    /// Its service should answer quickly.
+    /// Its disk should answer quickly.
     Good,
-    /// Its service is slow, suspected or being drained.
+    /// Its disk is slow, suspected or being drained.
     LastResort,
     /// It cannot be read.
     Gone,

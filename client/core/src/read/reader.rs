@@ -30,7 +30,7 @@ const PIECES_IN_FLIGHT: usize = 3;
 const PIECE_BYTES: u64 = 10 << 20;
 const PAGE: u64 = PAGE_BYTES as u64;
 const _: () = assert!(PIECE_BYTES.is_multiple_of(PAGE));
-/// Pause before retrying because too few services were reachable.
+/// Pause before retrying because too few disks were reachable.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How often to fetch the layout again before reporting damage. Blocks may have moved.
 const RELOADS_MAX: u32 = 1;
@@ -40,7 +40,7 @@ const RELOADS_MAX: u32 = 1;
 /// fails with `NoVersion` rather than mix two versions. That needs a file with more than about 500
 /// fragments, or several minutes.
 ///
-/// The reader detects sequential access and reads ahead, up to 32 MiB. If a block service is slow
+/// The reader detects sequential access and reads ahead, up to 32 MiB. If a disk is slow
 /// or fails, it decodes the missing pages from other blocks.
 ///
 /// ```no_run
@@ -395,7 +395,7 @@ impl FileSource {
         Ok(whole)
     }
 
-    /// Reads whole pages of one extent. Retries with a new layout while services are unreachable.
+    /// Reads whole pages of one extent. Retries with a new layout while disks are unreachable.
     async fn read_extent(
         &self,
         pages: Range<u64>,

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use bytes::{Bytes, BytesMut};
 use eggs_cluster::Deadline;
 use eggs_proto::{
-    BlockState, Checksum, Extent, ExtentBlock, ExtentBody, ExtentLayout, InodeId, PAGE_BYTES,
-    ServiceState,
+    BlockState, Checksum, DiskState, Extent, ExtentBlock, ExtentBody, ExtentLayout, InodeId,
+    PAGE_BYTES,
 };
 
 use super::decode::decode_missing;
@@ -161,7 +161,7 @@ impl RebuildStep<'_> {
             return rate_source(inner, block);
         }
         match source_quality(inner, block) {
-            // The caller wants to replace this block, so its service is probably bad.
+            // The caller wants to replace this block, so its disk is probably bad.
             SourceQuality::Good | SourceQuality::LastResort => SourceQuality::LastResort,
             SourceQuality::Gone => SourceQuality::Gone,
         }
@@ -204,6 +204,6 @@ impl RebuildStep<'_> {
 
 fn is_on_drained_disk(inner: &Inner, block: &ExtentBlock) -> bool {
     let map = inner.cluster.map();
-    let state = map.service(block.service).map(|info| info.state);
-    block.state == BlockState::Stored && state == Some(ServiceState::Decommissioned)
+    let state = map.disk(block.disk_id).map(|info| info.state);
+    block.state == BlockState::Stored && state == Some(DiskState::Decommissioned)
 }

@@ -8,8 +8,7 @@ use std::fs::{self, File, Metadata};
 use std::io;
 use std::ops::Range;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::FileExt as _;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,8 +17,9 @@ use eggs_proto::snapshot::MerkleDigest;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use rustix::fs::{Mode, OFlags};
 
-use super::{CHUNK_BYTES, ContentHasher, DigestDetail};
-use super::{DirectoryHasher, SnapshotProgress, hash_bytes};
+use super::{
+    CHUNK_BYTES, ContentHasher, DigestDetail, DirectoryHasher, SnapshotProgress, hash_bytes,
+};
 use crate::tree::{PathContext as _, PathError};
 
 /// Most files that are read concurrently.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::block::{BlockReply, BlockRequest, WriteOrder};
-use eggs_proto::{BlockServiceId, MacTag, WRITE_BLOCKS_MAX};
+use eggs_proto::{DiskId, MacTag, WRITE_BLOCKS_MAX};
 use eggs_rpc::Payload;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -28,7 +28,7 @@ type WriteResult = Result<MacTag, ClientError>;
 /// The small blocks that wait for each disk. The memory of writers bounds them.
 #[derive(Default)]
 pub(crate) struct BlockQueues {
-    disks: Mutex<HashMap<BlockServiceId, Vec<QueuedBlock>>>,
+    disks: Mutex<HashMap<DiskId, Vec<QueuedBlock>>>,
     pub(super) groups: UploadGroups,
 }
 
@@ -43,21 +43,21 @@ struct QueuedBlock {
 
 impl BlockQueues {
     /// The blocks of the next request. After `None`, the task has to end.
-    async fn next_batch(&self, service: BlockServiceId) -> Option<Vec<QueuedBlock>> {
+    async fn next_batch(&self, disk_id: DiskId) -> Option<Vec<QueuedBlock>> {
         let start = self
             .disks
             .lock()
-            .get(&service)?
+            .get(&disk_id)?
             .first()
             .and_then(|it| it.start.clone());
         if let Some(start) = start {
             start.cancelled().await;
         }
         let mut all = self.disks.lock();
-        let queue = all.get_mut(&service)?;
+        let queue = all.get_mut(&disk_id)?;
         queue.retain(|block| !block.reply.is_closed());
         if queue.is_empty() {
-            all.remove(&service);
+            all.remove(&disk_id);
             return None;
         }
         Some(queue.drain(..queue.len().min(WRITE_BLOCKS_MAX)).collect())
@@ -72,7 +72,7 @@ impl Inner {
         bytes: Payload,
         timeout: Duration,
     ) -> WriteResult {
-        let service = order.facts.service;
+        let disk_id = order.facts.disk_id;
         let Some(inner) = self
             .shared_handle()
             .filter(|_| bytes.len() <= QUEUED_BYTES_MAX)
@@ -90,24 +90,24 @@ impl Inner {
             reply,
             start: self.block_queues.groups.start_signal(),
         };
-        match self.block_queues.disks.lock().entry(service) {
+        match self.block_queues.disks.lock().entry(disk_id) {
             Entry::Occupied(queue) => queue.into_mut().push(block),
             Entry::Vacant(none) => {
                 none.insert(vec![block]);
                 self.runtime
-                    .spawn(eggs_trace::inherit(inner.send_queue(service)));
+                    .spawn(eggs_trace::inherit(inner.send_queue(disk_id)));
             }
         }
         match tokio::time::timeout(timeout, replied).await {
             Ok(answer) => answer.unwrap_or_else(|_| Err(ClientError::shutting_down())),
             Err(_) => Err(ClientError::Deadline {
-                what: format!("block service {service}"),
+                what: format!("disk {disk_id}"),
             }),
         }
     }
 
-    async fn send_queue(self: Arc<Self>, service: BlockServiceId) {
-        while let Some(batch) = self.block_queues.next_batch(service).await {
+    async fn send_queue(self: Arc<Self>, disk_id: DiskId) {
+        while let Some(batch) = self.block_queues.next_batch(disk_id).await {
             let orders = batch.iter().map(|block| block.order).collect();
             let parts = Vec::from_iter(batch.iter().flat_map(|block| block.bytes.parts()).cloned());
             let timeout = batch
@@ -131,28 +131,28 @@ impl Inner {
         bytes: Payload,
         timeout: Duration,
     ) -> Result<Vec<WriteResult>, ClientError> {
-        let (service, count) = (orders[0].facts.service, orders.len());
+        let (disk_id, count) = (orders[0].facts.disk_id, orders.len());
         let request = match orders[..] {
             [
                 WriteOrder {
                     facts,
                     expiry,
-                    certificate,
+                    capability,
                 },
             ] => BlockRequest::Write {
                 facts,
                 expiry,
-                certificate,
+                capability,
             },
             _ => BlockRequest::WriteMany { orders },
         };
-        let refused = |refusal| ClientError::Block { service, refusal };
-        match self.call_block(service, &request, bytes, timeout).await?.0 {
+        let refused = |refusal| ClientError::Block { disk_id, refusal };
+        match self.call_block(disk_id, &request, bytes, timeout).await?.0 {
             BlockReply::Written { proof } if count == 1 => Ok(vec![Ok(proof)]),
             BlockReply::WrittenMany { proofs } if proofs.len() == count => {
                 Ok(proofs.into_iter().map(|it| it.map_err(refused)).collect())
             }
-            _other => Err(unexpected_reply(service)),
+            _other => Err(unexpected_reply(disk_id)),
         }
     }
 }

@@ -159,7 +159,7 @@ impl Client {
     ) -> Result<Attributes, ClientError> {
         if base.size() == 0 {
             let mut writer = self.create_content(target.dir, target.file);
-            writer.reserve_inode().await?; // so that a small file can use granted blocks
+            writer.reserve_inode().await?; // so that a small file can use preallocated blocks
             writer.write(bytes).await?;
             return writer.commit_end(target, base.content(), 0).await;
         }
@@ -286,15 +286,15 @@ impl FileWriter {
     /// As [`FileWriter::sync`]. A failed upload cannot be retried.
     pub async fn new_content(&mut self) -> Result<NewContent, ClientError> {
         self.check_open()?;
-        self.grant = None; // of an attempt that has failed
+        self.preallocation = None; // of an attempt that has failed
         let inline = self.fits_inline().await?;
         if self.uploader.is_none() && inline {
             self.reserve_inode().await?;
         }
         let last = if self.reserved && inline {
             LastContent::Inline(self.tail.to_vec())
-        } else if let Some(granted) = self.store_granted().await? {
-            LastContent::Granted(granted)
+        } else if let Some(preallocated) = self.store_preallocated().await? {
+            LastContent::Preallocated(preallocated)
         } else {
             self.push_tail().await?;
             LastContent::Proofs(self.ensure_uploader().wait_stored().await?)
@@ -313,8 +313,8 @@ impl FileWriter {
         if let Some(uploader) = self.uploader.take() {
             uploader.disarm_abort();
         }
-        if let Some(grant) = self.grant.take() {
-            grant.disarm_abort();
+        if let Some(preallocation) = self.preallocation.take() {
+            preallocation.disarm_abort();
         }
     }
 }

@@ -17,14 +17,13 @@ use eggs_proto::{
 use super::chunk_pool::CHUNK_BYTES;
 use super::commit::NO_ATTRIBUTES;
 use super::encode::{EncodedExtent, encode};
-use super::exclusions::avoided_services;
+use super::exclusions::avoided_disks;
 use super::rope::ChunkRope;
 use super::store_blocks::store_blocks;
 use super::transient::{NewFile, TransientFile};
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::maintenance::Maintenance;
-use crate::maintenance::OutdatedExtent;
+use crate::maintenance::{Maintenance, OutdatedExtent};
 use crate::namespace::ExtentSource;
 use crate::raw::shard::unexpected_reply;
 use crate::read::RebuildSource;
@@ -92,7 +91,7 @@ impl Client {
             attributes: NO_ATTRIBUTES,
             note: format!("{purpose} of {file}"),
         };
-        let extent = encoded.to_request(avoided_services(&self.inner).failed);
+        let extent = encoded.to_request(avoided_disks(&self.inner).failed);
         scratch.create_with(extent).await
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use eggs_cluster::GroupCall;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    Dentry, DraftFate, DraftTerms, EndDraft, QueryRoute, Recall, RecallRequest, RenewDraft,
+    Dentry, DraftEnding, DraftTerms, EndDraft, QueryRoute, Recall, RecallRequest, RenewDraft,
     SaveDraft, ShardCall, ShardQuery, ShardRequest,
 };
 use eggs_proto::{Attributes, Cookie, FileTime, InodeId, NewAttributes, RECALL_POLL_MS, ShardId};
@@ -109,7 +109,7 @@ impl Client {
     pub async fn end_draft(
         &self,
         draft: SavedDraft,
-        fate: DraftFate,
+        ending: DraftEnding,
         wanted: Option<&CancellationToken>,
     ) -> Result<Attributes, ClientError> {
         let DraftTerms {
@@ -118,7 +118,7 @@ impl Client {
         let request = EndDraft {
             file: draft.file,
             cookie: draft.cookie,
-            fate,
+            ending,
             new_name: replaces.is_none().then(|| place.clone()),
             is_unrecalled: wanted.is_some(),
         };

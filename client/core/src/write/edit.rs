@@ -56,7 +56,7 @@ impl Client {
         if plan.pages.len() > EDIT_RANGES_MAX {
             return Err(Refusal::Unsupported.into());
         }
-        writer.reserve_inode().await?; // so that a few pages can use granted blocks
+        writer.reserve_inode().await?; // so that a few pages can use preallocated blocks
         Ok(FileEditor {
             writer,
             plan,

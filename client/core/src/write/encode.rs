@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use eggs_erasure::{Codec, CodingError};
 use eggs_proto::shard::NewExtent;
-use eggs_proto::{BlockServiceId, BlockSum, Checksum, ExtentLayout, ExtentPlan, StorageClass};
+use eggs_proto::{BlockSum, Checksum, DiskId, ExtentLayout, ExtentPlan, StorageClass};
 use eggs_rpc::Payload;
 
 use super::chunk_pool::{CHUNK_BYTES, Chunk, ChunkPool};
@@ -31,7 +31,7 @@ pub(super) struct EncodedExtent {
 
 impl EncodedExtent {
     /// The request to place its blocks outside of `exclude`.
-    pub(super) fn to_request(&self, exclude: Vec<BlockServiceId>) -> NewExtent {
+    pub(super) fn to_request(&self, exclude: Vec<DiskId>) -> NewExtent {
         NewExtent {
             size: self.size,
             class: self.class,

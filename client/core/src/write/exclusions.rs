@@ -1,16 +1,15 @@
-//! Which block services new extents should avoid.
+//! Which disks new extents should avoid.
 //!
-//! **Invariant:** a slow service is never excluded at the cost of redundancy.
+//! **Invariant:** a slow disk is never excluded at the cost of redundancy.
 
 use std::collections::BTreeMap;
 
 use eggs_proto::{
-    BlockServiceId, Checksum, ClusterMap, EXCLUDE_MAX, FailureDomainId, PLACEMENT_SLACK_BYTES,
-    StorageClass,
+    Checksum, ClusterMap, DiskId, EXCLUDE_MAX, FailureDomainId, PLACEMENT_SLACK_BYTES, StorageClass,
 };
 
 use crate::client::Inner;
-use crate::health::{AvoidedServices, NO_BLOCK, probe_service};
+use crate::health::{AvoidedDisks, NO_BLOCK, probe_disk};
 
 /// Requirements of an extent.
 #[derive(Clone, Copy, Debug)]
@@ -21,43 +20,43 @@ pub(super) struct PlacementNeeds {
     pub(super) blocks: usize,
 }
 
-/// Returns the services to avoid, and starts probes that are due.
-pub(super) fn avoided_services(inner: &Inner) -> AvoidedServices {
-    let avoided = inner.service_health.avoided();
-    for service in &avoided.probes_due {
-        probe_service(inner, *service, NO_BLOCK, Checksum(0));
+/// Returns the disks to avoid, and starts probes that are due.
+pub(super) fn avoided_disks(inner: &Inner) -> AvoidedDisks {
+    let avoided = inner.disk_health.avoided();
+    for disk_id in &avoided.probes_due {
+        probe_disk(inner, *disk_id, NO_BLOCK, Checksum(0));
     }
     avoided
 }
 
-/// Returns the services to exclude for a new extent: all failed ones, and slow ones as long as
+/// Returns the disks to exclude for a new extent: all failed ones, and slow ones as long as
 /// enough failure domains remain.
 pub(super) fn choose_exclusions(
     map: &ClusterMap,
     needs: PlacementNeeds,
-    avoided: &AvoidedServices,
-) -> Vec<BlockServiceId> {
+    avoided: &AvoidedDisks,
+) -> Vec<DiskId> {
     let mut exclude = avoided.failed.clone();
     if avoided.slow.is_empty() {
         return exclude;
     }
     let mut domains: BTreeMap<FailureDomainId, usize> = BTreeMap::new();
     let space = needs.block_bytes.saturating_add(PLACEMENT_SLACK_BYTES);
-    let usable = map.services.iter().filter(|info| {
+    let usable = map.disks.iter().filter(|info| {
         info.class == needs.class
             && info.state.takes_writes()
             && info.available_bytes >= space
-            && avoided.failed.binary_search(&info.service).is_err()
+            && avoided.failed.binary_search(&info.disk_id).is_err()
     });
     for info in usable.clone() {
         *domains.entry(info.domain).or_default() += 1;
     }
     let mut left = domains.len();
-    for info in usable.filter(|info| avoided.slow.binary_search(&info.service).is_ok()) {
+    for info in usable.filter(|info| avoided.slow.binary_search(&info.disk_id).is_ok()) {
         let of_domain = domains.entry(info.domain).or_default();
         let takes_one = usize::from(*of_domain == 1);
         if exclude.len() < EXCLUDE_MAX && left >= needs.blocks + takes_one {
-            exclude.push(info.service);
+            exclude.push(info.disk_id);
             *of_domain -= 1;
             left -= takes_one;
         }
@@ -68,35 +67,35 @@ pub(super) fn choose_exclusions(
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{BlockServiceInfo, NodeId, ProcessRole, ServiceState, Time};
+    use eggs_proto::{DiskInfo, DiskState, NodeId, ProcessRole, Time};
 
     use super::*;
 
-    /// Returns a map with two services per domain: 10 and 11 in domain 1, 20 and 21 in domain 2,
+    /// Returns a map with two disks per domain: 10 and 11 in domain 1, 20 and 21 in domain 2,
     /// and so on.
     fn map(domains: u32) -> ClusterMap {
-        let service = |domain: u32, disk: u32| BlockServiceInfo {
-            service: BlockServiceId(u64::from(domain * 10 + disk)),
+        let make_disk = |domain: u32, disk: u32| DiskInfo {
+            disk_id: DiskId(u64::from(domain * 10 + disk)),
             node: NodeId::new(ProcessRole::Blocks, domain),
             domain: FailureDomainId(domain),
             class: StorageClass::Hdd,
-            state: ServiceState::Active,
+            state: DiskState::Active,
             capacity_bytes: 1 << 40,
             available_bytes: 1 << 40,
             used_bytes: 0,
             blocks: 0,
             last_seen: Time(0),
         };
-        let services = (1..=domains).flat_map(|domain| [service(domain, 0), service(domain, 1)]);
+        let disks = (1..=domains).flat_map(|domain| [make_disk(domain, 0), make_disk(domain, 1)]);
         ClusterMap {
-            services: services.collect(),
+            disks: disks.collect(),
             ..ClusterMap::default()
         }
     }
 
     fn excluded(map: &ClusterMap, failed: &[u64], slow: &[u64]) -> Vec<u64> {
-        let ids = |ids: &[u64]| ids.iter().map(|id| BlockServiceId(*id)).collect();
-        let avoided = AvoidedServices {
+        let ids = |ids: &[u64]| ids.iter().map(|id| DiskId(*id)).collect();
+        let avoided = AvoidedDisks {
             failed: ids(failed),
             slow: ids(slow),
             probes_due: Vec::new(),
@@ -107,21 +106,21 @@ mod tests {
             blocks: 3,
         };
         let excluded = choose_exclusions(map, needs, &avoided);
-        excluded.into_iter().map(|service| service.0).collect()
+        excluded.into_iter().map(|disk_id| disk_id.0).collect()
     }
 
     #[test]
-    fn slow_services_are_excluded_while_enough_domains_remain() {
+    fn slow_disks_are_excluded_while_enough_domains_remain() {
         let four = map(4);
         assert_eq!(excluded(&four, &[], &[]), [0; 0]);
         assert_eq!(excluded(&four, &[], &[20, 21]), [20, 21]);
-        // One service of the second domain must stay in use.
+        // One disk of the second domain must stay in use.
         assert_eq!(excluded(&four, &[], &[10, 11, 20, 21]), [10, 11, 20]);
         assert_eq!(excluded(&map(3), &[], &[10, 11, 20, 21]), [10, 20]);
     }
 
     #[test]
-    fn failed_services_are_always_excluded() {
+    fn failed_disks_are_always_excluded() {
         assert_eq!(excluded(&map(3), &[10, 11, 20, 21], &[]), [10, 11, 20, 21]);
         assert_eq!(excluded(&map(4), &[10, 11], &[20, 21]), [10, 11, 20]);
         assert_eq!(excluded(&map(4), &[10], &[11, 20, 21]), [10, 11, 20]);
@@ -131,13 +130,13 @@ mod tests {
     fn domains_that_are_full_closed_or_of_another_class_do_not_count() {
         let slow = [10, 11];
         for spoil in [
-            (|info| info.available_bytes = 1 << 20) as fn(&mut BlockServiceInfo),
-            |info| info.state = ServiceState::NoWrite,
+            (|info| info.available_bytes = 1 << 20) as fn(&mut DiskInfo),
+            |info| info.state = DiskState::NoWrite,
             |info| info.class = StorageClass::Flash,
         ] {
             let mut map = map(4);
             assert_eq!(excluded(&map, &[], &slow), [10, 11]);
-            let of_two = map.services.iter_mut().filter(|info| info.domain.0 == 2);
+            let of_two = map.disks.iter_mut().filter(|info| info.domain.0 == 2);
             of_two.for_each(spoil);
             assert_eq!(excluded(&map, &[], &slow), [10]);
         }
@@ -146,7 +145,7 @@ mod tests {
     #[test]
     fn the_list_is_bounded() {
         let many = map(1000);
-        let slow: Vec<u64> = many.services.iter().map(|info| info.service.0).collect();
+        let slow: Vec<u64> = many.disks.iter().map(|info| info.disk_id.0).collect();
         assert_eq!(excluded(&many, &[], &slow).len(), EXCLUDE_MAX);
     }
 }

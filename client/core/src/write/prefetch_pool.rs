@@ -1,4 +1,4 @@
-//! A pool of what a shard hands out ahead: reserved inodes, or granted blocks.
+//! A pool of what a shard hands out ahead: reserved inodes, or preallocated blocks.
 //!
 //! An item that stays unused costs commits. So a request asks for as many items as callers have
 //! recently taken. A busy pool is filled ahead, by a deferred request.

@@ -1,4 +1,4 @@
-//! Counts the failure domains that could take blocks of slow services.
+//! Counts the failure domains that could take blocks of slow disks.
 //!
 //! **Invariant:** no more blocks move than there are spare domains, because a block without a new
 //! place is lost.
@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use eggs_proto::shard::PlacedBlock;
-use eggs_proto::{BlockServiceId, ClusterMap, FailureDomainId, PLACEMENT_SLACK_BYTES};
+use eggs_proto::{ClusterMap, DiskId, FailureDomainId, PLACEMENT_SLACK_BYTES};
 
 /// Whether a spare domain was available.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,12 +23,8 @@ pub(super) struct SpareDomains(AtomicUsize);
 impl SpareDomains {
     /// Counts the spare domains, at most one per block. Such a domain has a writable disk of the
     /// same class with enough space that is not in `avoid`.
-    pub(super) fn count(
-        map: &ClusterMap,
-        placed: &[PlacedBlock],
-        exclusions: &[BlockServiceId],
-    ) -> Self {
-        let infos = || placed.iter().filter_map(|p| map.service(p.facts.service));
+    pub(super) fn count(map: &ClusterMap, placed: &[PlacedBlock], exclusions: &[DiskId]) -> Self {
+        let infos = || placed.iter().filter_map(|p| map.disk(p.facts.disk_id));
         let mut used: BTreeSet<FailureDomainId> = infos().map(|info| info.domain).collect();
         let Some(class) = infos().map(|info| info.class).next() else {
             return Self(AtomicUsize::new(0));
@@ -36,13 +32,13 @@ impl SpareDomains {
         let largest = placed.iter().map(|p| p.facts.size).max().unwrap_or(0);
         let space = largest.saturating_add(PLACEMENT_SLACK_BYTES);
         let count = map
-            .services
+            .disks
             .iter()
             .filter(|info| {
                 info.class == class
                     && info.state.takes_writes()
                     && info.available_bytes >= space
-                    && !exclusions.contains(&info.service)
+                    && !exclusions.contains(&info.disk_id)
                     && used.insert(info.domain)
             })
             .take(placed.len())
@@ -66,19 +62,19 @@ impl SpareDomains {
 #[cfg(test)]
 mod tests {
     use eggs_proto::{
-        BlockFacts, BlockId, BlockServiceInfo, Checksum, MacTag, NodeId, ProcessRole, ServiceState,
+        BlockFacts, BlockId, Checksum, DiskInfo, DiskState, MacTag, NodeId, ProcessRole,
         StorageClass, Time,
     };
 
     use super::*;
 
-    fn service(id: u64, domain: u32, available_bytes: u64) -> BlockServiceInfo {
-        BlockServiceInfo {
-            service: BlockServiceId(id),
+    fn make_disk(id: u64, domain: u32, available_bytes: u64) -> DiskInfo {
+        DiskInfo {
+            disk_id: DiskId(id),
             node: NodeId::new(ProcessRole::Blocks, domain),
             domain: FailureDomainId(domain),
             class: StorageClass::Hdd,
-            state: ServiceState::Active,
+            state: DiskState::Active,
             capacity_bytes: 1 << 40,
             available_bytes,
             used_bytes: 0,
@@ -87,47 +83,44 @@ mod tests {
         }
     }
 
-    fn placed(services: &[u64]) -> Vec<PlacedBlock> {
-        let place = |(index, service): (usize, &u64)| PlacedBlock {
+    fn placed(disks: &[u64]) -> Vec<PlacedBlock> {
+        let place = |(index, disk_id): (usize, &u64)| PlacedBlock {
             index: index as u8,
             facts: BlockFacts {
-                service: BlockServiceId(*service),
+                disk_id: DiskId(*disk_id),
                 block: BlockId(index as u64 + 1),
                 size: 1 << 20,
                 checksum: Checksum(0),
             },
             expiry: Time(0),
-            certificate: MacTag([0; 16]),
+            capability: MacTag([0; 16]),
         };
-        services.iter().enumerate().map(place).collect()
+        disks.iter().enumerate().map(place).collect()
     }
 
     #[test]
     fn each_free_domain_takes_one_block() {
         const ROOM: u64 = 1 << 40;
-        let services = [
-            service(10, 1, ROOM),
-            service(11, 1, ROOM), // of a domain that has a block
-            service(20, 2, ROOM),
-            service(30, 3, ROOM),
-            service(31, 3, ROOM), // counted already
-            service(40, 4, 1),    // full
-            service(50, 5, ROOM),
+        let disks = [
+            make_disk(10, 1, ROOM),
+            make_disk(11, 1, ROOM), // of a domain that has a block
+            make_disk(20, 2, ROOM),
+            make_disk(30, 3, ROOM),
+            make_disk(31, 3, ROOM), // counted already
+            make_disk(40, 4, 1),    // full
+            make_disk(50, 5, ROOM),
         ];
         let map = ClusterMap {
-            services: services.to_vec(),
+            disks: disks.to_vec(),
             ..ClusterMap::default()
         };
-        let count = |placed_on: &[u64], exclusions: &[BlockServiceId]| {
+        let count = |placed_on: &[u64], exclusions: &[DiskId]| {
             let spares = SpareDomains::count(&map, &placed(placed_on), exclusions);
             std::iter::from_fn(|| (spares.take_spare() == SpareDomain::Taken).then_some(())).count()
         };
         assert_eq!(count(&[10, 20], &[]), 2);
-        assert_eq!(count(&[10, 20], &[BlockServiceId(50)]), 1);
-        assert_eq!(
-            count(&[10, 20], &[BlockServiceId(30), BlockServiceId(50)]),
-            1
-        );
+        assert_eq!(count(&[10, 20], &[DiskId(50)]), 1);
+        assert_eq!(count(&[10, 20], &[DiskId(30), DiskId(50)]), 1);
         assert_eq!(count(&[10, 20, 30, 50], &[]), 0);
         assert_eq!(count(&[10], &[]), 1, "no more than there are blocks");
         assert_eq!(count(&[], &[]), 0);

@@ -1,4 +1,4 @@
-//! Stores the blocks of one extent concurrently. A block moves to another service if its service
+//! Stores the blocks of one extent concurrently. A block moves to another disk if its disk
 //! fails or is much slower than the others.
 //!
 //! **Invariant:** the writer passes on proofs of an extent only if at least `Scheme::blocks_min` of
@@ -8,24 +8,24 @@ use std::time::Duration;
 
 use eggs_cluster::Deadline;
 use eggs_proto::shard::{ExtentProofs, PlacedBlock, ReplaceBlocks};
-use eggs_proto::{BlockServiceId, Checksum, EXCLUDE_MAX, MacTag, Refusal};
+use eggs_proto::{Checksum, DiskId, EXCLUDE_MAX, MacTag, Refusal};
 use eggs_rpc::Payload;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::encode::EncodedExtent;
-use super::exclusions::avoided_services;
+use super::exclusions::avoided_disks;
 use super::spare_domains::{SpareDomain, SpareDomains};
 use super::stragglers::{StragglerAction, StragglerDetector};
 use super::transient::TransientFile;
 use super::write_block::write_block;
 use crate::error::ClientError;
-use crate::health::ServiceFault;
+use crate::health::DiskFault;
 
-/// Maximum number of services to try per block.
+/// Maximum number of disks to try per block.
 const TRIES_MAX: usize = 6;
-/// Pause before the next attempt on a service that cannot be reached and that no other can replace.
+/// Pause before the next attempt on a disk that cannot be reached and that no other can replace.
 const RESTART_PAUSE: Duration = Duration::from_millis(500);
 
 /// Stores all blocks. Returns their proofs, which the next request takes to the shard.
@@ -103,13 +103,13 @@ struct ExtentStore<'a> {
     spares: SpareDomains,
 }
 
-/// The error of a block that no service can take.
+/// The error of a block that no disk can take.
 const NOWHERE: Refusal = Refusal::NoSpace {
     healthy: 0,
     needed: 1,
 };
 
-/// Result of writing a block to one service.
+/// Result of writing a block to one disk.
 enum WriteOutcome {
     Proved(MacTag),
     Failed(ClientError),
@@ -121,9 +121,9 @@ enum WriteOutcome {
 }
 
 impl ExtentStore<'_> {
-    /// Stores one block, on another service if the first one fails.
+    /// Stores one block, on another disk if the first one fails.
     ///
-    /// If no other service can take the block, and the extent needs it, this waits for the first
+    /// If no other disk can take the block, and the extent needs it, this waits for the first
     /// one: its server may be restarting.
     async fn store_block(
         &self,
@@ -133,33 +133,33 @@ impl ExtentStore<'_> {
     ) -> Result<(u8, MacTag), ClientError> {
         let mut tried = Vec::new();
         loop {
-            // The shard does not know these for a granted block.
+            // The shard does not know these for a preallocated block.
             (place.facts.size, place.facts.checksum) = (block.len() as u64, checksum);
-            let service = place.facts.service;
-            if !tried.contains(&service) {
-                tried.push(service);
+            let disk_id = place.facts.disk_id;
+            if !tried.contains(&disk_id) {
+                tried.push(disk_id);
             }
             let last = tried.len() >= TRIES_MAX || self.deadline.remaining().is_none();
             let (file, offset) = (self.transient.file, self.offset);
-            let service_health = &self.transient.client.inner.service_health;
+            let disk_health = &self.transient.client.inner.disk_health;
             let mut is_unreachable = false;
             let spare_domains = match self.write_or_overtake(&place, block.clone(), last).await {
                 WriteOutcome::Proved(proof) => return Ok((place.index, proof)),
                 WriteOutcome::Overtaken => {
-                    service_health.record_fault(service, ServiceFault::WriteSlow);
-                    tracing::info!(%service, %file, offset, "a block write is slow; moving the block to another service");
+                    disk_health.record_fault(disk_id, DiskFault::WriteSlow);
+                    tracing::info!(%disk_id, %file, offset, "a block write is slow; moving the block to another disk");
                     SpareDomain::Taken
                 }
                 WriteOutcome::GivenUp => {
-                    service_health.record_fault(service, ServiceFault::WriteSlow);
-                    service_health.record_fault(service, ServiceFault::Failed);
-                    tracing::info!(%service, %file, offset, "a block write is slow; storing the extent without this block");
-                    let what = format!("block service {service}");
+                    disk_health.record_fault(disk_id, DiskFault::WriteSlow);
+                    disk_health.record_fault(disk_id, DiskFault::Failed);
+                    tracing::info!(%disk_id, %file, offset, "a block write is slow; storing the extent without this block");
+                    let what = format!("disk {disk_id}");
                     return Err(ClientError::Deadline { what });
                 }
                 WriteOutcome::Failed(error) => {
-                    service_health.record_fault(service, ServiceFault::WriteRefused);
-                    tracing::info!(%service, %file, offset, %error, "a block write failed; moving the block to another service");
+                    disk_health.record_fault(disk_id, DiskFault::WriteRefused);
+                    tracing::info!(%disk_id, %file, offset, %error, "a block write failed; moving the block to another disk");
                     if last {
                         return Err(error);
                     }
@@ -167,9 +167,7 @@ impl ExtentStore<'_> {
                     self.spares.take_spare()
                 }
             };
-            let replaced = self
-                .replace_service(place.index, &tried, spare_domains)
-                .await;
+            let replaced = self.replace_disk(place.index, &tried, spare_domains).await;
             place = match replaced {
                 Ok(Some(new)) => new,
                 Ok(None) => return Err(NOWHERE.into()),
@@ -186,7 +184,7 @@ impl ExtentStore<'_> {
         }
     }
 
-    /// Writes to one service until the block counts as a straggler.
+    /// Writes to one disk until the block counts as a straggler.
     async fn write_or_overtake(
         &self,
         place: &PlacedBlock,
@@ -217,16 +215,16 @@ impl ExtentStore<'_> {
         }
     }
 
-    /// Asks the shard for another service for one block.
+    /// Asks the shard for another disk for one block.
     ///
-    /// This invalidates proofs of the old placement. If no service remains, the extent does without
+    /// This invalidates proofs of the old placement. If no disk remains, the extent does without
     /// the block, and this returns `None`. So without a spare domain the client excludes only
-    /// failed services, not slow ones. If the extent needs the block, the shard refuses with
+    /// failed disks, not slow ones. If the extent needs the block, the shard refuses with
     /// `NoSpace` and changes nothing.
-    async fn replace_service(
+    async fn replace_disk(
         &self,
         index: u8,
-        tried: &[BlockServiceId],
+        tried: &[DiskId],
         spare_domains: SpareDomain,
     ) -> Result<Option<PlacedBlock>, ClientError> {
         let _alone = self.replacing.lock().await;
@@ -234,9 +232,9 @@ impl ExtentStore<'_> {
         let inner = &transient.client.inner;
         let mut exclude = match spare_domains {
             SpareDomain::Taken => to_avoid(transient),
-            SpareDomain::None => avoided_services(inner).failed,
+            SpareDomain::None => avoided_disks(inner).failed,
         };
-        exclude.retain(|service| !tried.contains(service));
+        exclude.retain(|disk_id| !tried.contains(disk_id));
         exclude.truncate(EXCLUDE_MAX.saturating_sub(tried.len()));
         exclude.extend_from_slice(tried);
         let change = ReplaceBlocks {
@@ -252,8 +250,8 @@ impl ExtentStore<'_> {
     }
 }
 
-/// Returns the services that blocks should not move to; failed ones come first.
-fn to_avoid(transient: &TransientFile) -> Vec<BlockServiceId> {
-    let avoided = avoided_services(&transient.client.inner);
+/// Returns the disks that blocks should not move to; failed ones come first.
+fn to_avoid(transient: &TransientFile) -> Vec<DiskId> {
+    let avoided = avoided_disks(&transient.client.inner);
     [avoided.failed, avoided.slow].concat()
 }

@@ -4,7 +4,7 @@ use super::writer::FileWriter;
 use crate::error::ClientError;
 
 impl FileWriter {
-    /// Waits until all full extents are durable on their block services. Reports failed uploads.
+    /// Waits until all full extents are durable on their disks. Reports failed uploads.
     ///
     /// Bytes that do not fill an extent stay in memory. Uploading them now would create a small
     /// extent for good, and no reader could find it before the file is published.

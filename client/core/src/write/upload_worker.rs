@@ -14,7 +14,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
 
 use super::encode::{EncodedExtent, encode};
-use super::exclusions::{PlacementNeeds, avoided_services, choose_exclusions};
+use super::exclusions::{PlacementNeeds, avoided_disks, choose_exclusions};
 use super::piece::PieceContent;
 use super::rope::ChunkRope;
 use super::store_blocks::store_blocks;
@@ -192,7 +192,7 @@ impl UploadWorker {
         encoded.map_err(|_| Refusal::BadPolicy(BadPolicy::Scheme).into())
     }
 
-    /// Asks the shard to place the blocks. Avoids unhealthy services if possible.
+    /// Asks the shard to place the blocks. Avoids unhealthy disks if possible.
     async fn place_extent(
         &mut self,
         offset: u64,
@@ -204,7 +204,7 @@ impl UploadWorker {
             block_bytes: encoded.layout.block_bytes(),
             blocks: encoded.layout.scheme.blocks(),
         };
-        let exclude = choose_exclusions(&inner.cluster.map(), needs, &avoided_services(inner));
+        let exclude = choose_exclusions(&inner.cluster.map(), needs, &avoided_disks(inner));
         let all_welcome = exclude.is_empty();
         let mut extent = encoded.to_request(exclude);
         match self.place_at(offset, extent.clone()).await {

@@ -1,11 +1,10 @@
-//! Writing one block to the service that the shard chose.
+//! Writing one block to the disk that the shard chose.
 
 use std::time::Duration;
 
 use eggs_cluster::{Backoff, Deadline};
 use eggs_proto::MacTag;
-use eggs_proto::block::BlockRefusal;
-use eggs_proto::block::WriteOrder;
+use eggs_proto::block::{BlockRefusal, WriteOrder};
 use eggs_proto::shard::PlacedBlock;
 use eggs_rpc::Payload;
 
@@ -15,24 +14,24 @@ use crate::error::ClientError;
 /// Time-out of a write, plus one second per MiB.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Writes a block and returns its proof. Retries while the service is overloaded.
+/// Writes a block and returns its proof. Retries while the disk is overloaded.
 pub(crate) async fn write_block(
     inner: &Inner,
     place: &PlacedBlock,
     block: Payload,
     deadline: Deadline,
 ) -> Result<MacTag, ClientError> {
-    let service = place.facts.service;
+    let disk_id = place.facts.disk_id;
     let wait_max = TIMEOUT + Duration::from_secs((block.len() >> 20) as u64);
     let too_late = || ClientError::Deadline {
-        what: format!("block service {service}"),
+        what: format!("disk {disk_id}"),
     };
     let deadline = inner.cluster.with_grace(deadline);
     let until = Deadline::after(deadline.attempt_timeout(wait_max).ok_or_else(too_late)?);
     let order = WriteOrder {
         facts: place.facts,
         expiry: place.expiry,
-        certificate: place.certificate,
+        capability: place.capability,
     };
     let mut backoff = Backoff::new();
     loop {

@@ -26,7 +26,8 @@ const ZEROS: [u8; 4096] = [0; 4096];
 /// Writes a new file. Bytes are appended, and the file becomes visible when it is published.
 ///
 /// ```no_run
-/// # async fn copy(client: eggs_client::Client, dir: eggs_client::InodeId, attributes: eggs_client::NewAttributes)
+/// # async fn copy(client: eggs_client::Client, dir: eggs_client::InodeId, attributes:
+/// eggs_client::NewAttributes)
 /// # -> Result<(), Box<dyn std::error::Error>> {
 /// let mut writer = client.create(dir, attributes, "copy");
 /// writer.write(b"head").await?;
@@ -49,8 +50,8 @@ pub struct FileWriter {
     pub(super) uploader: Option<ExtentUploader>,
     /// True if the inode was reserved. It gets its attributes only when the file is published.
     pub(super) reserved: bool,
-    /// The grant whose blocks have a copy of the tail, until the shard has taken them over.
-    pub(super) grant: Option<Arc<TransientFile>>,
+    /// The preallocation whose blocks have a copy of the tail, until the shard has taken them over.
+    pub(super) preallocation: Option<Arc<TransientFile>>,
     /// Bytes that were not handed to the uploader yet.
     pub(super) tail: UnsentTail,
     /// Position of the tail in the file.
@@ -76,7 +77,7 @@ impl Client {
             note: note.to_owned(),
             uploader: None,
             reserved: false,
-            grant: None,
+            preallocation: None,
             tail: UnsentTail::default(),
             tail_offset: 0,
             policies: None,

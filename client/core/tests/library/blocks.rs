@@ -1,4 +1,4 @@
-//! Block services and their injected faults.
+//! Disks and their injected faults.
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -9,24 +9,22 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_block_store::{Disk, DiskOptions, WriteOrder};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult, DamagedBlock};
-use eggs_proto::{
-    BlockId, BlockServiceId, BlockServiceInfo, FailureDomainId, NodeId, StorageClass,
-};
+use eggs_proto::{BlockId, DiskId, DiskInfo, FailureDomainId, NodeId, StorageClass};
 use parking_lot::Mutex;
 
 use eggs_rpc::clock::wall;
 
 #[derive(Default)]
 pub struct Blocks {
-    pub disks: HashMap<BlockServiceId, (Arc<Disk>, PathBuf)>,
-    /// Delay of each request to these services.
-    pub delays: Mutex<HashMap<BlockServiceId, Duration>>,
-    /// These services answer reads with `Overloaded`.
-    pub overloaded: Mutex<HashSet<BlockServiceId>>,
+    pub disks: HashMap<DiskId, (Arc<Disk>, PathBuf)>,
+    /// Delay of each request to these disks.
+    pub delays: Mutex<HashMap<DiskId, Duration>>,
+    /// These disks answer reads with `Overloaded`.
+    pub overloaded: Mutex<HashSet<DiskId>>,
     /// Number of pages of each read request, whether it was answered or not.
-    pub reads: Mutex<HashMap<BlockServiceId, Vec<u32>>>,
-    /// Number of write requests per service, whether they succeeded or not.
-    pub writes: Mutex<HashMap<BlockServiceId, usize>>,
+    pub reads: Mutex<HashMap<DiskId, Vec<u32>>>,
+    /// Number of write requests per disk, whether they succeeded or not.
+    pub writes: Mutex<HashMap<DiskId, usize>>,
     /// Reads do not find these blocks.
     pub erased: Mutex<HashSet<BlockId>>,
     /// Received damage reports.
@@ -37,37 +35,32 @@ pub struct Blocks {
 
 impl Blocks {
     /// Adds an HDD and a flash disk.
-    pub fn add(
-        &mut self,
-        dir: &Path,
-        node: NodeId,
-        domain: FailureDomainId,
-    ) -> Vec<BlockServiceInfo> {
+    pub fn add(&mut self, dir: &Path, node: NodeId, domain: FailureDomainId) -> Vec<DiskInfo> {
         let classes = [StorageClass::Hdd, StorageClass::Flash];
         let mut infos = Vec::new();
         for class in classes {
             let path = dir.join(format!("{domain}-{class}"));
             let disk = Disk::create(&path, &DiskOptions::new(class, domain)).unwrap();
-            let service = disk.label().service;
-            self.disks.insert(service, (Arc::new(disk), path));
-            infos.push(eggs_fixture::describe_disk(service, node.index(), class));
+            let disk_id = disk.label().disk_id;
+            self.disks.insert(disk_id, (Arc::new(disk), path));
+            infos.push(eggs_fixture::describe_disk(disk_id, node.index(), class));
         }
         infos
     }
 
     pub async fn answer(&self, request: BlockRequest, payload: Bytes) -> (BlockResult, Bytes) {
-        let service = match &request {
-            BlockRequest::Write { facts, .. } => facts.service,
-            BlockRequest::WriteMany { orders } => orders[0].facts.service,
-            BlockRequest::Read { service, .. } | BlockRequest::Report { service, .. } => *service,
+        let disk_id = match &request {
+            BlockRequest::Write { facts, .. } => facts.disk_id,
+            BlockRequest::WriteMany { orders } => orders[0].facts.disk_id,
+            BlockRequest::Read { disk_id, .. } | BlockRequest::Report { disk_id, .. } => *disk_id,
             other => panic!("{other:?}"),
         };
         if let BlockRequest::Read { pages, .. } = &request {
             let mut reads = self.reads.lock();
-            reads.entry(service).or_default().push(*pages);
+            reads.entry(disk_id).or_default().push(*pages);
         }
         if let BlockRequest::Read { .. } = &request
-            && self.overloaded.lock().contains(&service)
+            && self.overloaded.lock().contains(&disk_id)
         {
             return (Err(BlockRefusal::Overloaded), Bytes::new());
         }
@@ -78,17 +71,17 @@ impl Blocks {
         }
         if let BlockRequest::Write { .. } | BlockRequest::WriteMany { .. } = &request {
             let mut writes = self.writes.lock();
-            *writes.entry(service).or_default() += 1;
+            *writes.entry(disk_id).or_default() += 1;
         }
         if let BlockRequest::Report {
-            service,
+            disk_id,
             block,
             file,
             offset,
         } = request
         {
             let told = DamagedBlock {
-                service,
+                disk_id,
                 block,
                 file,
                 offset,
@@ -100,11 +93,11 @@ impl Blocks {
                 (Ok(BlockReply::Noted), Bytes::new())
             };
         }
-        let delay = self.delays.lock().get(&service).copied();
+        let delay = self.delays.lock().get(&disk_id).copied();
         if let Some(delay) = delay {
             tokio::time::sleep(delay).await;
         }
-        let disk = self.disks[&service].0.clone();
+        let disk = self.disks[&disk_id].0.clone();
         let work = tokio::task::spawn_blocking(move || run(&disk, request, &payload));
         match work.await.unwrap() {
             Ok((reply, pages)) => (Ok(reply), pages),
@@ -119,8 +112,8 @@ impl Blocks {
     }
 
     /// Returns the file that contains a block.
-    pub fn file(&self, service: BlockServiceId, block: BlockId) -> PathBuf {
-        let mut open = vec![self.disks[&service].1.clone()];
+    pub fn file(&self, disk_id: DiskId, block: BlockId) -> PathBuf {
+        let mut open = vec![self.disks[&disk_id].1.clone()];
         while let Some(dir) = open.pop() {
             for entry in std::fs::read_dir(dir).unwrap() {
                 let path = entry.unwrap().path();
@@ -135,7 +128,7 @@ impl Blocks {
                 }
             }
         }
-        panic!("block {block} is not on {service}");
+        panic!("block {block} is not on {disk_id}");
     }
 }
 
@@ -148,12 +141,12 @@ fn run(
         BlockRequest::Write {
             facts,
             expiry,
-            certificate,
+            capability,
         } => {
             let order = WriteOrder {
                 facts,
                 expiry,
-                certificate,
+                capability,
             };
             let proof = disk.write(&order, payload, wall())?;
             Ok((BlockReply::Written { proof }, Bytes::new()))

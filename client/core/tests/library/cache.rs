@@ -28,14 +28,14 @@ async fn settle(client: &Client) {
     cache.wait_for_writes(Duration::from_secs(20)).await;
 }
 
-/// Returns the number of requests to block services since the last call.
+/// Returns the number of requests to disks since the last call.
 fn reads(cluster: &Cluster) -> usize {
     let reads = std::mem::take(&mut *cluster.world.blocks.reads.lock());
     reads.values().map(Vec::len).sum()
 }
 
 #[tokio::test]
-async fn cached_reads_need_no_block_services() {
+async fn cached_reads_need_no_disks() {
     let mut cluster = Cluster::start();
     let dir = tempfile::tempdir().unwrap();
     let first = client(&cluster, dir.path()).await;

@@ -83,10 +83,10 @@ impl Cluster {
         for domain in 0..domains {
             let process = node(ProcessRole::Blocks, domain);
             nodes.push(process);
-            let services = blocks.add(dir.path(), process, FailureDomainId(domain));
-            map.services.extend(services);
+            let disks = blocks.add(dir.path(), process, FailureDomainId(domain));
+            map.disks.extend(disks);
         }
-        map.services.sort_by_key(|info| info.service);
+        map.disks.sort_by_key(|info| info.disk_id);
         let disks = blocks.disks.iter();
         let keys = disks
             .map(|(id, (disk, _))| (*id, disk.label().key.clone()))

@@ -1,7 +1,6 @@
 //! Written bytes can be read back.
 
-use eggs_proto::{ExtentBody, InodeId, Policy};
-use eggs_proto::{ExtentPolicy, ExtentRow, Scheme};
+use eggs_proto::{ExtentBody, ExtentPolicy, ExtentRow, InodeId, Policy, Scheme};
 
 use crate::cluster::{Cluster, get, noise, put, within};
 

@@ -114,7 +114,7 @@ async fn conversion_decodes_around_damage_and_refuses_other_bytes() {
     let first = cluster
         .world
         .blocks
-        .file(blocks[0].service, blocks[0].block);
+        .file(blocks[0].disk_id, blocks[0].block);
     let refused = within(
         20,
         server

@@ -49,9 +49,9 @@ async fn four_dead_failure_domains_stop_neither_reading_nor_writing() {
     }
 }
 
-/// There are as many failure domains as blocks, so no other service can replace a restarting one.
+/// There are as many failure domains as blocks, so no other disk can replace a restarting one.
 #[tokio::test]
-async fn a_write_waits_for_the_only_service_that_can_take_a_block() {
+async fn a_write_waits_for_the_only_disk_that_can_take_a_block() {
     let mut cluster = Cluster::with_domains(3);
     let client = cluster.client().await;
     let rows = vec![ExtentRow {
@@ -86,7 +86,7 @@ async fn damaged_and_missing_block_files_are_decoded_around() {
             cluster
                 .world
                 .blocks
-                .file(blocks[i].service, blocks[i].block)
+                .file(blocks[i].disk_id, blocks[i].block)
         };
         for index in [0, 2] {
             let file = std::fs::File::options()
@@ -117,7 +117,7 @@ async fn unrecoverable_read_fails_without_returning_wrong_bytes() {
     let bytes = noise(50_000, 3);
     let published = put(&client, InodeId::ROOT, "f", &bytes).await;
     for block in blocks(&client, published.inode).await {
-        let path = cluster.world.blocks.file(block.service, block.block);
+        let path = cluster.world.blocks.file(block.disk_id, block.block);
         let file = std::fs::File::options().write(true).open(path).unwrap();
         file.write_all_at(b"rotten", 20_000).unwrap();
     }

@@ -4,22 +4,22 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_client::{Client, FileReader};
-use eggs_proto::{BlockServiceId, ExtentBody, InodeId, StorageClass};
+use eggs_proto::{DiskId, ExtentBody, InodeId, StorageClass};
 
 use crate::cluster::{Cluster, get, noise, put, within};
 
-fn slow(cluster: &Cluster, services: &[BlockServiceId]) {
-    slow_by(Duration::from_secs(30), cluster, services);
+fn slow(cluster: &Cluster, disks: &[DiskId]) {
+    slow_by(Duration::from_secs(30), cluster, disks);
 }
 
-fn slow_by(delay: Duration, cluster: &Cluster, services: &[BlockServiceId]) {
+fn slow_by(delay: Duration, cluster: &Cluster, disks: &[DiskId]) {
     let mut delays = cluster.world.blocks.delays.lock();
     delays.clear();
-    delays.extend(services.iter().map(|service| (*service, delay)));
+    delays.extend(disks.iter().map(|disk_id| (*disk_id, delay)));
 }
 
 #[tokio::test]
-async fn a_read_does_not_wait_for_slow_services() {
+async fn a_read_does_not_wait_for_slow_disks() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(10 << 20, 2);
@@ -28,8 +28,8 @@ async fn a_read_does_not_wait_for_slow_services() {
     let ExtentBody::Blocks { blocks, .. } = &extents[0].body else {
         panic!("{extents:?}");
     };
-    let services: Vec<_> = blocks.iter().map(|block| block.service).collect();
-    slow(&cluster, &services[2..6]);
+    let disks: Vec<_> = blocks.iter().map(|block| block.disk_id).collect();
+    slow(&cluster, &disks[2..6]);
     let began = Instant::now();
     let reader = client.open(published.inode).await.unwrap();
     let read = within(10, reader.read_at(0, bytes.len())).await.unwrap();
@@ -39,7 +39,7 @@ async fn a_read_does_not_wait_for_slow_services() {
         "{:?}",
         began.elapsed()
     );
-    // The client remembers slow services. So the next read does not even wait for the hedge delay.
+    // The client remembers slow disks. So the next read does not even wait for the hedge delay.
     let again = Instant::now();
     assert!(within(10, get(&client, published.inode)).await == bytes);
     assert!(
@@ -49,12 +49,12 @@ async fn a_read_does_not_wait_for_slow_services() {
     );
 }
 
-/// A file that is read repeatedly, and a service with data of it.
+/// A file that is read repeatedly, and a disk with data of it.
 struct Reading {
     cluster: Cluster,
     bytes: Vec<u8>,
     reader: Arc<FileReader>,
-    service: BlockServiceId,
+    disk_id: DiskId,
 }
 
 impl Reading {
@@ -67,13 +67,13 @@ impl Reading {
         let ExtentBody::Blocks { blocks, .. } = &extents[0].body else {
             panic!("{extents:?}");
         };
-        let service = blocks[2].service;
+        let disk_id = blocks[2].disk_id;
         let reader = client.open(published.inode).await.unwrap();
         Self {
             cluster,
             bytes,
             reader,
-            service,
+            disk_id,
         }
     }
 
@@ -82,13 +82,13 @@ impl Reading {
         assert!(read.unwrap()[..] == self.bytes[..]);
     }
 
-    /// Returns the number of pages of each request to the service since the last call.
+    /// Returns the number of pages of each request to the disk since the last call.
     fn asked(&self) -> Vec<u32> {
         let mut reads = self.cluster.world.blocks.reads.lock();
-        reads.remove(&self.service).unwrap_or_default()
+        reads.remove(&self.disk_id).unwrap_or_default()
     }
 
-    /// Reads until the service has received this many requests. Returns their numbers of pages.
+    /// Reads until the disk has received this many requests. Returns their numbers of pages.
     async fn until_asked(&self, times: usize) -> Vec<u32> {
         let mut asked = Vec::new();
         while asked.len() < times {
@@ -98,7 +98,7 @@ impl Reading {
         asked
     }
 
-    /// Reads until the service receives a request for more than one page.
+    /// Reads until the disk receives a request for more than one page.
     async fn until_trusted(&self) {
         within(60, async {
             while self.asked().iter().all(|pages| *pages == 1) {
@@ -109,9 +109,9 @@ impl Reading {
     }
 }
 
-/// Requires that the service received only requests for single pages, in one of three attempts.
+/// Requires that the disk received only requests for single pages, in one of three attempts.
 ///
-/// If this machine stalls, all services are late, and the client also asks the suspected one. That
+/// If this machine stalls, all disks are late, and the client also asks the suspected one. That
 /// says nothing about the client.
 async fn only_probed(attempt: impl AsyncFn() -> Vec<u32>) {
     let mut asked = Vec::new();
@@ -124,11 +124,11 @@ async fn only_probed(attempt: impl AsyncFn() -> Vec<u32>) {
     panic!("it was trusted each time: {asked:?}");
 }
 
-/// After a time-out, a service receives only probes of one page until it answers one of them.
+/// After a time-out, a disk receives only probes of one page until it answers one of them.
 #[tokio::test]
-async fn silent_service_is_avoided_until_a_probe_succeeds() {
+async fn silent_disk_is_avoided_until_a_probe_succeeds() {
     let reading = Reading::begin().await;
-    slow(&reading.cluster, &[reading.service]);
+    slow(&reading.cluster, &[reading.disk_id]);
     reading.whole().await;
     assert!(
         !reading.asked().is_empty(),
@@ -141,32 +141,32 @@ async fn silent_service_is_avoided_until_a_probe_succeeds() {
     reading.until_trusted().await;
 }
 
-/// A service that answers slower than a read expects receives only probes.
+/// A disk that answers slower than a read expects receives only probes.
 #[tokio::test]
 async fn late_answer_fails_a_probe() {
     only_probed(async || {
         let reading = Reading::begin().await;
         let late = Duration::from_millis(1500);
-        slow_by(late, &reading.cluster, &[reading.service]);
+        slow_by(late, &reading.cluster, &[reading.disk_id]);
         reading.whole().await;
         reading.asked();
-        // The service answers the first probe before the third one is due.
+        // The disk answers the first probe before the third one is due.
         reading.until_asked(3).await
     })
     .await;
 }
 
-/// An overloaded service is treated like a silent one.
+/// An overloaded disk is treated like a silent one.
 #[tokio::test]
 async fn temporary_refusal_fails_a_probe() {
     only_probed(async || {
         let reading = Reading::begin().await;
         let overloaded = || reading.cluster.world.blocks.overloaded.lock();
-        slow(&reading.cluster, &[reading.service]);
+        slow(&reading.cluster, &[reading.disk_id]);
         reading.whole().await;
         reading.asked();
-        // The order matters: the service would answer a probe in between.
-        overloaded().insert(reading.service);
+        // The order matters: the disk would answer a probe in between.
+        overloaded().insert(reading.disk_id);
         slow(&reading.cluster, &[]);
         let asked = reading.until_asked(3).await;
         overloaded().clear();
@@ -183,10 +183,10 @@ async fn a_block_that_cannot_be_written_in_time_goes_elsewhere() {
     let hdds: Vec<_> = {
         let map = cluster.world.map();
         let hdds = map
-            .services
+            .disks
             .iter()
             .filter(|info| info.class == StorageClass::Hdd);
-        hdds.map(|info| info.service).take(2).collect()
+        hdds.map(|info| info.disk_id).take(2).collect()
     };
     slow(&cluster, &hdds);
     let bytes = noise(8 << 20, 4);
@@ -203,7 +203,7 @@ async fn a_block_that_cannot_be_written_in_time_goes_elsewhere() {
         let ExtentBody::Blocks { blocks, .. } = extent.body else {
             panic!("{:?}", extent.body);
         };
-        assert!(blocks.iter().all(|block| !hdds.contains(&block.service)));
+        assert!(blocks.iter().all(|block| !hdds.contains(&block.disk_id)));
     }
     assert!(get(&client, published.inode).await == bytes);
 }
@@ -216,8 +216,8 @@ async fn a_slow_block_that_can_go_nowhere_is_waited_for() {
     let late = Duration::from_millis(1500);
     let hdd = {
         let map = cluster.world.map();
-        let hdd = |info: &&eggs_proto::BlockServiceInfo| info.class == StorageClass::Hdd;
-        map.services.iter().find(hdd).unwrap().service
+        let hdd = |info: &&eggs_proto::DiskInfo| info.class == StorageClass::Hdd;
+        map.disks.iter().find(hdd).unwrap().disk_id
     };
     cluster.world.blocks.delays.lock().insert(hdd, late);
     let bytes = noise(8 << 20, 4);
@@ -226,29 +226,29 @@ async fn a_slow_block_that_can_go_nowhere_is_waited_for() {
     let ExtentBody::Blocks { blocks, .. } = &extents[0].body else {
         panic!("{extents:?}");
     };
-    assert!(blocks.iter().any(|block| block.service == hdd));
+    assert!(blocks.iter().any(|block| block.disk_id == hdd));
     let stored = |block: &eggs_proto::ExtentBlock| block.state == eggs_proto::BlockState::Stored;
     assert!(blocks.iter().all(stored), "{blocks:?}");
 }
 
-/// Returns the services that received write requests for large blocks.
-fn written(cluster: &Cluster) -> Vec<BlockServiceId> {
+/// Returns the disks that received write requests for large blocks.
+fn written(cluster: &Cluster) -> Vec<DiskId> {
     let mut writes = cluster.world.blocks.writes.lock();
-    writes.drain().map(|(service, _)| service).collect()
+    writes.drain().map(|(disk_id, _)| disk_id).collect()
 }
 
-fn some_hdd(cluster: &Cluster) -> BlockServiceId {
+fn some_hdd(cluster: &Cluster) -> DiskId {
     let map = cluster.world.map();
-    let hdd = |info: &&eggs_proto::BlockServiceInfo| info.class == StorageClass::Hdd;
-    map.services.iter().find(hdd).unwrap().service
+    let hdd = |info: &&eggs_proto::DiskInfo| info.class == StorageClass::Hdd;
+    map.disks.iter().find(hdd).unwrap().disk_id
 }
 
-/// Writes large files until one has a block on this service.
-async fn put_until_on(cluster: &Cluster, client: &Client, service: BlockServiceId) {
+/// Writes large files until one has a block on this disk.
+async fn put_until_on(cluster: &Cluster, client: &Client, disk_id: DiskId) {
     let bytes = noise(2 << 20, 7);
     let mut number = 0;
     within(60, async {
-        while !written(cluster).contains(&service) {
+        while !written(cluster).contains(&disk_id) {
             put(client, InodeId::ROOT, &format!("until{number}"), &bytes).await;
             number += 1;
         }
@@ -257,7 +257,7 @@ async fn put_until_on(cluster: &Cluster, client: &Client, service: BlockServiceI
 }
 
 #[tokio::test]
-async fn writes_avoid_a_slow_service_until_a_probe_succeeds() {
+async fn writes_avoid_a_slow_disk_until_a_probe_succeeds() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let hdd = some_hdd(&cluster);
@@ -274,9 +274,9 @@ async fn writes_avoid_a_slow_service_until_a_probe_succeeds() {
     put_until_on(&cluster, &client, hdd).await;
 }
 
-/// Writers avoid a service that readers found to be slow.
+/// Writers avoid a disk that readers found to be slow.
 #[tokio::test]
-async fn writes_avoid_a_service_after_a_slow_read() {
+async fn writes_avoid_a_disk_after_a_slow_read() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(10 << 20, 2);
@@ -285,7 +285,7 @@ async fn writes_avoid_a_service_after_a_slow_read() {
     let ExtentBody::Blocks { blocks, .. } = &extents[0].body else {
         panic!("{extents:?}");
     };
-    let silent = blocks[2].service;
+    let silent = blocks[2].disk_id;
     slow(&cluster, &[silent]);
     assert!(within(10, get(&client, published.inode)).await == bytes);
     written(&cluster);
@@ -317,7 +317,7 @@ async fn a_block_that_hangs_and_can_go_nowhere_costs_redundancy_and_little_time(
         let stored =
             |block: &&eggs_proto::ExtentBlock| block.state == eggs_proto::BlockState::Stored;
         let stored: Vec<_> = blocks.iter().filter(stored).collect();
-        assert!(stored.iter().all(|block| block.service != hdd));
+        assert!(stored.iter().all(|block| block.disk_id != hdd));
         // The next files use the other storage class, which has enough failure domains.
         assert_eq!(stored.len(), if n == 0 { 13 } else { 14 }, "{blocks:?}");
     }

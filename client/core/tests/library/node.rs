@@ -11,13 +11,13 @@ use eggs_proto::cdc::CdcRequest;
 use eggs_proto::registry::{
     GetHealth, GetMap, HealthReport, RegistryCall, RegistryReply, RegistryRequest, Severity,
 };
-use eggs_proto::shard::{QueryRoute, ShardCall, ShardReply, ShardRequest};
-use eggs_proto::shard::{ShardChange, ShardQuery};
-use eggs_proto::{CallError, CallResult, MessageKind, NodeId, ProcessRole, decode, encode};
-use eggs_proto::{ClusterMap, RequestId, ShardId};
+use eggs_proto::shard::{QueryRoute, ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest};
+use eggs_proto::{
+    CallError, CallResult, ClusterMap, MessageKind, NodeId, ProcessRole, RequestId, ShardId,
+    decode, encode,
+};
 use eggs_rpc::{Answer, Credentials, Handler, Peer, PeerRole, Request, Server, ServerLimits};
-use parking_lot::Mutex;
-use parking_lot::{MappedMutexGuard, MutexGuard};
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 

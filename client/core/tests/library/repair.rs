@@ -6,8 +6,7 @@ use std::time::Instant;
 
 use eggs_client::{Client, ClientError};
 use eggs_proto::{
-    BlockServiceId, BlockState, Extent, ExtentBlock, ExtentBody, InodeId, ProcessRole, Refusal,
-    ServiceState,
+    BlockState, DiskId, DiskState, Extent, ExtentBlock, ExtentBody, InodeId, ProcessRole, Refusal,
 };
 
 use crate::cluster::{Cluster, get, noise, put, within};
@@ -46,19 +45,19 @@ async fn repair_all(repairer: &Client, file: InodeId, bad: impl Fn(&ExtentBlock)
     repaired
 }
 
-fn services_of(cluster: &Cluster, domains: &[u32]) -> BTreeSet<BlockServiceId> {
+fn disks_of(cluster: &Cluster, domains: &[u32]) -> BTreeSet<DiskId> {
     let map = cluster.world.map();
     let lost = map
-        .services
+        .disks
         .iter()
         .filter(|info| domains.contains(&info.domain.0));
-    lost.map(|info| info.service).collect()
+    lost.map(|info| info.disk_id).collect()
 }
 
-fn set_state(cluster: &Cluster, services: &BTreeSet<BlockServiceId>, state: ServiceState) {
+fn set_state(cluster: &Cluster, disks: &BTreeSet<DiskId>, state: DiskState) {
     let mut map = cluster.world.map();
-    for info in &mut map.services {
-        if services.contains(&info.service) {
+    for info in &mut map.disks {
+        if disks.contains(&info.disk_id) {
             info.state = state;
         }
     }
@@ -84,11 +83,11 @@ async fn repair_restores_full_fault_tolerance() {
         }
     };
     lose(&mut cluster, &[2, 3]).await;
-    let lost = services_of(&cluster, &[2, 3]);
-    set_state(&cluster, &lost, ServiceState::Decommissioned);
+    let lost = disks_of(&cluster, &[2, 3]);
+    set_state(&cluster, &lost, DiskState::Decommissioned);
     repairer.refresh_map().await.unwrap();
     for (inode, ..) in &files {
-        let is_lost = |block: &ExtentBlock| lost.contains(&block.service);
+        let is_lost = |block: &ExtentBlock| lost.contains(&block.disk_id);
         within(60, repair_all(&repairer, *inode, is_lost)).await;
         for extent in client.extents(*inode).await.unwrap() {
             assert!(positions(&extent, is_lost).is_empty());
@@ -113,7 +112,7 @@ async fn repair_rebuilds_damaged_and_removed_blocks_elsewhere() {
     let before = client.extents(file).await.unwrap().remove(0);
     let path = |i: usize| {
         let block = blocks(&before)[i];
-        cluster.world.blocks.file(block.service, block.block)
+        cluster.world.blocks.file(block.disk_id, block.block)
     };
     let rotten = std::fs::File::options().write(true).open(path(0)).unwrap();
     rotten.write_all_at(b"rotten", 5000).unwrap();
@@ -134,7 +133,7 @@ async fn repair_rebuilds_damaged_and_removed_blocks_elsewhere() {
         assert_eq!(new.checksum, old.checksum);
     }
     for new in &blocks(&after)[..2] {
-        let disk = &cluster.world.blocks.disks[&new.service].0;
+        let disk = &cluster.world.blocks.disks[&new.disk_id].0;
         assert_eq!(disk.check_block(new.block).unwrap().checksum, new.checksum);
     }
     assert!(within(20, get(&client, file)).await == bytes);
@@ -158,7 +157,7 @@ async fn open_reader_follows_repaired_blocks() {
     let before = client.extents(file).await.unwrap().remove(0);
     let old = blocks(&before)[1];
     // Do this before the first read. The disk would keep the file open otherwise.
-    std::fs::remove_file(cluster.world.blocks.file(old.service, old.block)).unwrap();
+    std::fs::remove_file(cluster.world.blocks.file(old.disk_id, old.block)).unwrap();
     let repairer = cluster.server().await;
     let repaired = within(
         20,
@@ -168,21 +167,21 @@ async fn open_reader_follows_repaired_blocks() {
     assert_eq!(repaired.unwrap().blocks, 1);
     let after = client.extents(file).await.unwrap().remove(0);
     let new = blocks(&after)[1];
-    assert_ne!(old.service, new.service);
-    let reads = |service| {
+    assert_ne!(old.disk_id, new.disk_id);
+    let reads = |disk_id| {
         let mut reads = cluster.world.blocks.reads.lock();
-        reads.remove(&service).unwrap_or_default().len()
+        reads.remove(&disk_id).unwrap_or_default().len()
     };
-    reads(new.service);
+    reads(new.disk_id);
     within(20, async {
-        while reads(new.service) == 0 {
+        while reads(new.disk_id) == 0 {
             assert!(whole().await.unwrap()[..] == bytes[..]);
         }
     })
     .await;
-    reads(old.service);
+    reads(old.disk_id);
     assert!(whole().await.unwrap()[..] == bytes[..]);
-    assert_eq!((reads(old.service), reads(new.service)), (0, 1));
+    assert_eq!((reads(old.disk_id), reads(new.disk_id)), (0, 1));
 }
 
 /// Until a lost block is repaired, refreshing the layout is useless. So readers must do that
@@ -196,7 +195,7 @@ async fn missing_block_costs_readers_few_requests() {
     let reader = client.open(file).await.unwrap();
     let before = client.extents(file).await.unwrap().remove(0);
     let gone = blocks(&before)[1];
-    std::fs::remove_file(cluster.world.blocks.file(gone.service, gone.block)).unwrap();
+    std::fs::remove_file(cluster.world.blocks.file(gone.disk_id, gone.block)).unwrap();
     let read_from = || {
         let mut reads = cluster.world.blocks.reads.lock();
         reads.drain().map(|(_, reads)| reads.len()).sum::<usize>()
@@ -212,15 +211,15 @@ async fn missing_block_costs_readers_few_requests() {
     assert!(others <= 4, "{others} requests besides those for pages");
 }
 
-/// Returns a file with a block on a decommissioned service, and the position of that block.
+/// Returns a file with a block on a decommissioned disk, and the position of that block.
 async fn drained(cluster: &Cluster, client: &Client) -> (InodeId, Extent, u8, ExtentBlock) {
     let file = put(client, InodeId::ROOT, "f", &noise(500_000, 5))
         .await
         .inode;
     let extent = client.extents(file).await.unwrap().remove(0);
     let (index, block) = (1, blocks(&extent)[1]);
-    let services = BTreeSet::from([block.service]);
-    set_state(cluster, &services, ServiceState::Decommissioned);
+    let disks = BTreeSet::from([block.disk_id]);
+    set_state(cluster, &disks, DiskState::Decommissioned);
     (file, extent, index, block)
 }
 
@@ -247,12 +246,12 @@ async fn repair_and_count(
     .await;
     assert_eq!(repaired.unwrap().blocks, 1);
     let new = blocks(&repairer.extents(file).await.unwrap()[0])[usize::from(index)];
-    assert!(new.service != old.service && new.checksum == old.checksum);
-    let disk = &cluster.world.blocks.disks[&new.service].0;
+    assert!(new.disk_id != old.disk_id && new.checksum == old.checksum);
+    let disk = &cluster.world.blocks.disks[&new.disk_id].0;
     assert_eq!(disk.check_block(new.block).unwrap().checksum, new.checksum);
     let reads = std::mem::take(&mut *cluster.world.blocks.reads.lock());
     let pages = |own: bool| {
-        let of = reads.iter().filter(|(id, _)| (**id == old.service) == own);
+        let of = reads.iter().filter(|(id, _)| (**id == old.disk_id) == own);
         of.map(|(_, pages)| pages.iter().sum::<u32>()).sum()
     };
     (pages(true), pages(false))
@@ -274,7 +273,7 @@ async fn drain_rebuilds_unreadable_blocks_from_other_disks() {
     let repairer = cluster.server().await;
     // A corrupt block.
     let (file, extent, index, block) = drained(&cluster, &client).await;
-    let path = cluster.world.blocks.file(block.service, block.block);
+    let path = cluster.world.blocks.file(block.disk_id, block.block);
     let rotten = std::fs::File::options().write(true).open(path).unwrap();
     rotten.write_all_at(b"rotten", 5000).unwrap();
     let place = (index, block);
@@ -282,7 +281,7 @@ async fn drain_rebuilds_unreadable_blocks_from_other_disks() {
     assert!(others > 0);
     // Another block with valid page checksums.
     let (file, extent, index, block) = drained(&cluster, &client).await;
-    let path = cluster.world.blocks.file(block.service, block.block);
+    let path = cluster.world.blocks.file(block.disk_id, block.block);
     let length = std::fs::metadata(&path).unwrap().len();
     let mut other = vec![7; eggs_block_store::data_bytes(length).unwrap() as usize];
     let (trailer, _) = eggs_block_store::build_trailer(block.block, &other);
@@ -291,10 +290,10 @@ async fn drain_rebuilds_unreadable_blocks_from_other_disks() {
     let place = (index, block);
     let (own, others) = repair_and_count(&cluster, &repairer, (file, extent), place).await;
     assert!(own > 0 && others > 0);
-    // A service that is down.
+    // A disk that is down.
     let (file, extent, index, block) = drained(&cluster, &client).await;
     let map = repairer.refresh_map().await.unwrap();
-    let node = map.service(block.service).unwrap().node;
+    let node = map.disk(block.disk_id).unwrap().node;
     cluster.kill(ProcessRole::Blocks, node.index()).await;
     let place = (index, block);
     repair_and_count(&cluster, &repairer, (file, extent), place).await;
@@ -303,8 +302,8 @@ async fn drain_rebuilds_unreadable_blocks_from_other_disks() {
 #[tokio::test]
 async fn degraded_files_become_whole_when_there_is_room() {
     let mut cluster = Cluster::start();
-    let spare = services_of(&cluster, &[12, 13, 14, 15]);
-    set_state(&cluster, &spare, ServiceState::NoWrite);
+    let spare = disks_of(&cluster, &[12, 13, 14, 15]);
+    set_state(&cluster, &spare, DiskState::NoWrite);
     let client = cluster.client().await;
     let repairer = cluster.server().await;
     let bytes = noise(3 * MIB, 5);
@@ -320,18 +319,10 @@ async fn degraded_files_become_whole_when_there_is_room() {
         full,
         Err(ClientError::Refused(Refusal::NoSpace { .. }))
     ));
-    set_state(
-        &cluster,
-        &services_of(&cluster, &[12]),
-        ServiceState::Active,
-    );
+    set_state(&cluster, &disks_of(&cluster, &[12]), DiskState::Active);
     repairer.refresh_map().await.unwrap();
     assert_eq!(within(20, repair_all(&repairer, file, missing)).await, 1);
-    set_state(
-        &cluster,
-        &services_of(&cluster, &[13]),
-        ServiceState::Active,
-    );
+    set_state(&cluster, &disks_of(&cluster, &[13]), DiskState::Active);
     repairer.refresh_map().await.unwrap();
     assert_eq!(within(20, repair_all(&repairer, file, missing)).await, 1);
     let extent = client.extents(file).await.unwrap().remove(0);
@@ -342,21 +333,21 @@ async fn degraded_files_become_whole_when_there_is_room() {
     assert!(within(20, get(&client, file)).await == bytes);
 }
 
-/// Breaks writes of a service of the same class that has no block of the extent.
-fn break_one(cluster: &Cluster, extent: &Extent) -> BlockServiceId {
-    let used: BTreeSet<_> = blocks(extent).iter().map(|block| block.service).collect();
+/// Breaks writes of a disk of the same class that has no block of the extent.
+fn break_one(cluster: &Cluster, extent: &Extent) -> DiskId {
+    let used: BTreeSet<_> = blocks(extent).iter().map(|block| block.disk_id).collect();
     let map = cluster.world.map();
-    let class = map.service(blocks(extent)[0].service).unwrap().class;
-    let of_class = map.services.iter().filter(|info| info.class == class);
-    let mut free = of_class.filter(|info| !used.contains(&info.service));
-    let broken = free.next().unwrap().service;
+    let class = map.disk(blocks(extent)[0].disk_id).unwrap().class;
+    let of_class = map.disks.iter().filter(|info| info.class == class);
+    let mut free = of_class.filter(|info| !used.contains(&info.disk_id));
+    let broken = free.next().unwrap().disk_id;
     let path = &cluster.world.blocks.disks[&broken].1;
     std::fs::remove_dir(path.join("tmp")).unwrap();
     broken
 }
 
 /// One of two new blocks cannot be written. The other one must be repaired, and the next attempt
-/// must avoid the failed service.
+/// must avoid the failed disk.
 #[tokio::test]
 async fn repair_keeps_partial_progress_and_avoids_failed_targets() {
     let cluster = Cluster::start();
@@ -384,7 +375,7 @@ async fn repair_keeps_partial_progress_and_avoids_failed_targets() {
         assert_eq!(changed.count() as u64, repaired);
     }
     let tried = cluster.world.blocks.writes.lock()[&broken];
-    // The client may try the service again after ten seconds.
+    // The client may try the disk again after ten seconds.
     let may_fail = 1 + began.elapsed().as_secs() / 10;
     assert!(
         tried as u64 == failed && failed <= may_fail,
@@ -392,7 +383,7 @@ async fn repair_keeps_partial_progress_and_avoids_failed_targets() {
     );
     let last = client.extents(file).await.unwrap().remove(0);
     for (old, new) in blocks(&first).iter().zip(blocks(&last)) {
-        let disk = &cluster.world.blocks.disks[&new.service].0;
+        let disk = &cluster.world.blocks.disks[&new.disk_id].0;
         assert_eq!(disk.check_block(new.block).unwrap().checksum, old.checksum);
     }
     assert!(within(20, get(&client, file)).await == bytes);
@@ -408,7 +399,7 @@ async fn repair_leaves_an_unrecoverable_extent_unchanged() {
         .inode;
     let extent = client.extents(file).await.unwrap().remove(0);
     for block in blocks(&extent) {
-        let path = cluster.world.blocks.file(block.service, block.block);
+        let path = cluster.world.blocks.file(block.disk_id, block.block);
         let file = std::fs::File::options().write(true).open(path).unwrap();
         file.write_all_at(b"rotten", 100).unwrap();
     }

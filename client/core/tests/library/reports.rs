@@ -1,4 +1,4 @@
-//! Readers report damage to block services.
+//! Readers report damage to disks.
 
 use std::os::unix::fs::FileExt as _;
 use std::sync::atomic::Ordering;
@@ -27,7 +27,7 @@ fn block(extent: &Extent, index: usize) -> ExtentBlock {
 fn report(file: InodeId, extent: &Extent, index: usize) -> DamagedBlock {
     let block = block(extent, index);
     DamagedBlock {
-        service: block.service,
+        disk_id: block.disk_id,
         block: block.block,
         file,
         offset: extent.offset,
@@ -36,7 +36,7 @@ fn report(file: InodeId, extent: &Extent, index: usize) -> DamagedBlock {
 
 fn spoil(cluster: &Cluster, extent: &Extent, index: usize) {
     let block = block(extent, index);
-    let path = cluster.world.blocks.file(block.service, block.block);
+    let path = cluster.world.blocks.file(block.disk_id, block.block);
     let file = std::fs::File::options().write(true).open(path).unwrap();
     file.write_all_at(b"rotten", 5000).unwrap();
 }
@@ -66,7 +66,7 @@ async fn repeated_reads_report_a_bad_block_once() {
     let (file, extent) = file(&client).await;
     spoil(&cluster, &extent, 0);
     let gone = block(&extent, 1);
-    let path = cluster.world.blocks.file(gone.service, gone.block);
+    let path = cluster.world.blocks.file(gone.disk_id, gone.block);
     std::fs::remove_file(path).unwrap();
     for _ in 0..5 {
         assert!(within(20, get(&client, file)).await == noise(3 << 20, 5));
@@ -103,7 +103,7 @@ async fn refused_report_is_retried_and_delays_no_read() {
 }
 
 #[tokio::test]
-async fn a_service_that_is_away_is_not_reported() {
+async fn a_disk_that_is_away_is_not_reported() {
     let mut cluster = Cluster::start();
     let client = cluster.client().await;
     let (file, _) = file(&client).await;

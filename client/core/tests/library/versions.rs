@@ -4,7 +4,7 @@ use eggs_client::{
     Client, ClientError, CommitTarget, ReplacedContent, RunMode, TreeOptions, was_shown,
 };
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{DraftFate, DraftTerms, KeepOld, Replace};
+use eggs_proto::shard::{DraftEnding, DraftTerms, KeepOld, Replace};
 use eggs_proto::{Attributes, ContentStamp, InodeId, Refusal};
 
 use crate::cluster::{Cluster, NEW, get, name, noise, put};
@@ -45,11 +45,11 @@ async fn set_aside(client: &Client, file: &str, replaces: Option<InodeId>, bytes
         owner: client.id(),
         place: place(file),
         replaces,
-        at_deadline: DraftFate::SetAside,
+        at_deadline: DraftEnding::SetAside,
     };
     let (draft, _) = writer.save_draft(None, NEW, None, terms).await.unwrap();
     client
-        .end_draft(draft, DraftFate::SetAside, None)
+        .end_draft(draft, DraftEnding::SetAside, None)
         .await
         .unwrap();
 }

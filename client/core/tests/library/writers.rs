@@ -78,7 +78,7 @@ async fn sync_waits_for_full_extents_and_reports_their_failure() {
                 .blocks
                 .disks
                 .keys()
-                .map(|service| (*service, late)),
+                .map(|disk_id| (*disk_id, late)),
         );
     }
     let mut writer = client.create(ROOT, NEW, "f");
@@ -194,11 +194,11 @@ async fn refused_publish_can_retry_another_name_and_replace_is_atomic() {
 }
 
 #[tokio::test]
-async fn a_run_of_small_files_uses_granted_blocks_and_survives_refusals() {
+async fn a_run_of_small_files_uses_preallocated_blocks_and_survives_refusals() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     put(&client, ROOT, "taken", b"").await;
-    let mut granted = 0;
+    let mut preallocated = 0;
     for number in 0..60 {
         let (text, mut bytes) = (
             number.to_string(),
@@ -208,10 +208,10 @@ async fn a_run_of_small_files_uses_granted_blocks_and_survives_refusals() {
         writer.reserve_inode().await.unwrap();
         writer.write(&bytes).await.unwrap();
         let last = writer.new_content().await.unwrap().last;
-        let is_granted = matches!(last, LastContent::Granted(_));
-        granted += usize::from(is_granted);
+        let is_preallocated = matches!(last, LastContent::Preallocated(_));
+        preallocated += usize::from(is_preallocated);
         let none = AttributeChange::default();
-        if is_granted && number % 5 == 0 {
+        if is_preallocated && number % 5 == 0 {
             let refused = writer
                 .publish_as(&name("taken"), Replace::Never, none)
                 .await;
@@ -222,7 +222,7 @@ async fn a_run_of_small_files_uses_granted_blocks_and_survives_refusals() {
             if number % 2 == 0
                 && matches!(
                     writer.new_content().await.unwrap().last,
-                    LastContent::Granted(_)
+                    LastContent::Preallocated(_)
                 )
             {
                 writer.write(b"more").await.unwrap();
@@ -235,5 +235,8 @@ async fn a_run_of_small_files_uses_granted_blocks_and_survives_refusals() {
             .unwrap();
         assert!(get(&client, published.inode).await == bytes, "{text}");
     }
-    assert!(granted > 10, "{granted} files used granted blocks");
+    assert!(
+        preallocated > 10,
+        "{preallocated} files used preallocated blocks"
+    );
 }

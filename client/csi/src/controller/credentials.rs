@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use eggs_client::{InodeId, OptionalResult as _};
 use eggs_proto::authority::CertificateChange;
-use eggs_proto::credential::{CertificateHolder, IdentityGrant};
+use eggs_proto::credential::{CertificateSubject, IdentityClaims};
 use eggs_proto::registry::{IssueIdentity, RenewIdentity, RevokeIdentity};
 use eggs_proto::{AccessRight, ClientIdentity, IdentityRoot, RenewalRule};
 use eggs_rpc::{CertifiedKey, clock};
@@ -62,11 +62,11 @@ impl VolumeStore {
 
     async fn store_credential(&self, id: &VolumeId, identity: ClientIdentity) -> CallResult<()> {
         let action = format!("store the credential of volume {id}");
-        let holder = CertificateHolder::Identity(IdentityGrant {
+        let keeper = CertificateSubject::Identity(IdentityClaims {
             identity,
             root_names: vec![id.to_string()],
         });
-        let key = self.authority_key().issue(holder);
+        let key = self.authority_key().issue(keeper);
         let key = key.map_err(|error| Status::internal(format!("cannot {action}: {error}")))?;
         self.write_credential(id, &key.to_text()).await?;
         // From now on, a replacement of the authority waits for this file.
@@ -134,10 +134,10 @@ impl VolumeStore {
         }
         let _claim = self.claim_volume(id, ClaimKind::Shared)?;
         let (_, dir) = self.find_ready(id).await?;
-        let holder = key.as_ref().map(|key| &key.claims().holder);
-        let mut identity = match holder {
+        let keeper = key.as_ref().map(|key| &key.claims().subject);
+        let mut identity = match keeper {
             // The controller signs no rights that it has only read from a file.
-            Some(CertificateHolder::Identity(grant))
+            Some(CertificateSubject::Identity(grant))
                 if is_identity_of(id, dir, &grant.identity) =>
             {
                 grant.identity.clone()

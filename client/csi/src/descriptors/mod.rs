@@ -1,13 +1,13 @@
 //! The descriptor store of a host. A mount lives as long as one process holds its `/dev/fuse`.
 //!
-//! Each process of the roles `node` and `mounts` is a *holder*, and has copies of all descriptors.
+//! Each process of the roles `node` and `mounts` is a *keeper*, and has copies of all descriptors.
 //! Only the active process of `mounts` changes a set. The set with the higher version wins.
 //!
-//! **Invariant:** a holder listens before it fetches, and a writer stores before it sends. So no
-//! holder misses a change.
+//! **Invariant:** a keeper listens before it fetches, and a writer stores before it sends. So no
+//! keeper misses a change.
 //!
-//! **Invariant:** a holder says that it is stopping before it looks for one that is not. So two
-//! holders never leave the descriptors to each other.
+//! **Invariant:** a keeper says that it is stopping before it looks for one that is not. So two
+//! keepers never leave the descriptors to each other.
 
 mod wire;
 
@@ -27,15 +27,15 @@ use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::wire::receive_datagram;
-use self::wire::{HolderConnection, HolderPacket, packet_socket};
+use self::wire::{KeeperConnection, KeeperPacket, packet_socket};
 use crate::endpoint::SocketFile;
 use crate::host::{HostDirectory, POLL_PAUSE, StageKey};
 
 /// Most descriptors of one volume.
 pub(crate) const DESCRIPTORS_MAX: usize = 32;
-/// Time between two comparisons with the other holders, which make up for a lost packet.
+/// Time between two comparisons with the other keepers, which make up for a lost packet.
 const COMPARE_PERIOD: Duration = Duration::from_secs(2);
-/// How long a new process waits for a holder that does not answer.
+/// How long a new process waits for a keeper that does not answer.
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The descriptors of one volume, with the names that its `eggsfuse` has given them.
@@ -43,14 +43,14 @@ pub(crate) type DescriptorSet = Vec<(String, Arc<OwnedFd>)>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum HolderRole {
+pub(crate) enum KeeperRole {
     Node,
     Mounts,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct HolderState {
-    pub(crate) role: HolderRole,
+pub(crate) struct KeeperState {
+    pub(crate) role: KeeperRole,
     pub(crate) is_stopping: bool,
 }
 
@@ -60,20 +60,20 @@ type VersionedSets = BTreeMap<StageKey, (u64, DescriptorSet)>;
 pub(crate) struct DescriptorStore {
     host: HostDirectory,
     socket: PathBuf,
-    state: Mutex<HolderState>,
+    state: Mutex<KeeperState>,
     sets: Mutex<VersionedSets>,
     held_volumes: Gauge,
 }
 
 impl DescriptorStore {
-    /// Makes this process a holder, and fetches all descriptors.
-    pub(crate) async fn join_holders(
+    /// Makes this process a keeper, and fetches all descriptors.
+    pub(crate) async fn join_keepers(
         host: &HostDirectory,
-        role: HolderRole,
+        role: KeeperRole,
         held_volumes: Gauge,
     ) -> Result<(Arc<Self>, SocketFile)> {
         let name = format!("{:016x}", rand::random::<u64>());
-        let socket = host.state_path("holders").join(name);
+        let socket = host.state_path("keepers").join(name);
         let listener = listen_atomically(&socket);
         let listener = listener.with_context(|| format!("listen on {}", socket.display()))?;
         let file = SocketFile(socket.clone());
@@ -81,13 +81,13 @@ impl DescriptorStore {
         let store = Arc::new(Self {
             host: host.clone(),
             socket,
-            state: Mutex::new(HolderState { role, is_stopping }),
+            state: Mutex::new(KeeperState { role, is_stopping }),
             sets: Mutex::default(),
             held_volumes,
         });
         let server = store.clone();
-        let thread = thread::Builder::new().name("holder".into());
-        thread.spawn(move || server.answer_holders(&listener))?;
+        let thread = thread::Builder::new().name("keeper".into());
+        thread.spawn(move || server.answer_keepers(&listener))?;
         store.fetch_sets().await;
         Ok((store, file))
     }
@@ -103,7 +103,7 @@ impl DescriptorStore {
         held.map(|(key, _)| key.clone()).collect()
     }
 
-    /// Replaces the descriptors of a volume in all holders.
+    /// Replaces the descriptors of a volume in all keepers.
     pub(crate) async fn replace_set(self: &Arc<Self>, key: &StageKey, set: DescriptorSet) {
         // All processes of a host share this clock, and no descriptor outlives a boot.
         let now = Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default();
@@ -111,14 +111,14 @@ impl DescriptorStore {
         let version = (now.as_micros() as u64).max(known + 1);
         self.merge_set(key.clone(), version, set.clone());
         let sets = VersionedSets::from([(key.clone(), (version, set))]);
-        self.ask_holders(sets, HolderPacket::Confirm).await;
+        self.ask_keepers(sets, KeeperPacket::Confirm).await;
     }
 
-    /// Fetches the sets of all holders. Without one of them, its volumes would be mounted afresh.
+    /// Fetches the sets of all keepers. Without one of them, its volumes would be mounted afresh.
     pub(crate) async fn fetch_sets(self: &Arc<Self>) {
         let start = Instant::now();
         loop {
-            let answers = self.ask_holders(VersionedSets::new(), HolderPacket::Fetch);
+            let answers = self.ask_keepers(VersionedSets::new(), KeeperPacket::Fetch);
             let Some(error) = answers.await.into_iter().find_map(Result::err) else {
                 return;
             };
@@ -134,10 +134,10 @@ impl DescriptorStore {
         let mut last_served = Instant::now();
         loop {
             tokio::time::sleep(COMPARE_PERIOD).await;
-            let answers = self.ask_holders(VersionedSets::new(), HolderPacket::Fetch);
-            let mut holders = answers.await.into_iter().flatten();
+            let answers = self.ask_keepers(VersionedSets::new(), KeeperPacket::Fetch);
+            let mut keepers = answers.await.into_iter().flatten();
             let own = *self.state.lock();
-            if own.role == HolderRole::Mounts || holders.any(|it| it.role == HolderRole::Mounts) {
+            if own.role == KeeperRole::Mounts || keepers.any(|it| it.role == KeeperRole::Mounts) {
                 last_served = Instant::now();
             } else if last_served.elapsed() > outage {
                 for key in self.held_keys() {
@@ -150,20 +150,20 @@ impl DescriptorStore {
         }
     }
 
-    /// Marks this process as stopping. Waits until a holder of one of these roles that is not
+    /// Marks this process as stopping. Waits until a keeper of one of these roles that is not
     /// stopping has all copies, or until there are none. Returns false after `limit`.
     pub(crate) async fn await_heir(
         self: &Arc<Self>,
-        roles: &[HolderRole],
+        roles: &[KeeperRole],
         limit: Duration,
     ) -> bool {
         self.state.lock().is_stopping = true;
         let start = Instant::now();
         while !self.held_keys().is_empty() {
             let sets = self.sets.lock().clone();
-            let answers = self.ask_holders(sets, HolderPacket::Confirm).await;
-            let mut holders = answers.into_iter().flatten();
-            if holders.any(|holder| !holder.is_stopping && roles.contains(&holder.role)) {
+            let answers = self.ask_keepers(sets, KeeperPacket::Confirm).await;
+            let mut keepers = answers.into_iter().flatten();
+            if keepers.any(|keeper| !keeper.is_stopping && roles.contains(&keeper.role)) {
                 break;
             }
             if start.elapsed() >= limit {
@@ -183,24 +183,24 @@ impl DescriptorStore {
         self.held_volumes.set(self.held_keys().len() as i64);
     }
 
-    /// Sends sets and a question to each other holder. Removes the sockets of dead ones.
-    async fn ask_holders(
+    /// Sends sets and a question to each other keeper. Removes the sockets of dead ones.
+    async fn ask_keepers(
         self: &Arc<Self>,
         sets: VersionedSets,
-        question: HolderPacket,
-    ) -> Vec<io::Result<HolderState>> {
+        question: KeeperPacket,
+    ) -> Vec<io::Result<KeeperState>> {
         let store = self.clone();
         let asking = tokio::task::spawn_blocking(move || {
             let mut answers = Vec::new();
-            for entry in fs::read_dir(store.host.state_path("holders"))? {
+            for entry in fs::read_dir(store.host.state_path("keepers"))? {
                 let path = entry?.path();
                 if path == store.socket || path.extension().is_some() {
                     continue;
                 }
-                match store.ask_holder(&path, &sets, &question) {
+                match store.ask_keeper(&path, &sets, &question) {
                     Err(error) if error.kind() == ErrorKind::NotFound => {}
                     Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
-                        fs::remove_file(path).ok(); // another holder was faster
+                        fs::remove_file(path).ok(); // another keeper was faster
                     }
                     answer => answers.push(answer),
                 }
@@ -213,47 +213,47 @@ impl DescriptorStore {
         answers.unwrap_or_else(|error| vec![Err(error)])
     }
 
-    fn ask_holder(
+    fn ask_keeper(
         &self,
         path: &Path,
         sets: &VersionedSets,
-        question: &HolderPacket,
-    ) -> io::Result<HolderState> {
-        let connection = HolderConnection::connect_to(path)?;
+        question: &KeeperPacket,
+    ) -> io::Result<KeeperState> {
+        let connection = KeeperConnection::connect_to(path)?;
         send_sets(&connection, sets)?;
         connection.send_packet(question, &[])?;
         match self.receive_sets(&connection)? {
-            HolderPacket::Done(state) => Ok(state),
-            HolderPacket::Set { .. } | HolderPacket::Fetch | HolderPacket::Confirm => {
+            KeeperPacket::Done(state) => Ok(state),
+            KeeperPacket::Set { .. } | KeeperPacket::Fetch | KeeperPacket::Confirm => {
                 Err(ErrorKind::InvalidData.into())
             }
         }
     }
 
-    fn answer_holders(&self, listener: &OwnedFd) {
+    fn answer_keepers(&self, listener: &OwnedFd) {
         let answer_next = || {
             let accepted = accept_with(listener, SocketFlags::CLOEXEC)?;
-            let connection = HolderConnection::with_timeouts(accepted)?;
-            if self.receive_sets(&connection)? == HolderPacket::Fetch {
+            let connection = KeeperConnection::with_timeouts(accepted)?;
+            if self.receive_sets(&connection)? == KeeperPacket::Fetch {
                 let sets = self.sets.lock().clone();
                 send_sets(&connection, &sets)?;
             }
             let state = *self.state.lock();
-            connection.send_packet(&HolderPacket::Done(state), &[])
+            connection.send_packet(&KeeperPacket::Done(state), &[])
         };
         loop {
             if let Err(error) = answer_next() {
-                tracing::debug!(%error, "cannot answer another holder, which asks again");
+                tracing::debug!(%error, "cannot answer another keeper, which asks again");
                 thread::sleep(POLL_PAUSE);
             }
         }
     }
 
     /// Stores the sets that arrive, and returns the first other packet.
-    fn receive_sets(&self, connection: &HolderConnection) -> io::Result<HolderPacket> {
+    fn receive_sets(&self, connection: &KeeperConnection) -> io::Result<KeeperPacket> {
         loop {
             let (packet, fds) = connection.receive_packet()?;
-            let HolderPacket::Set {
+            let KeeperPacket::Set {
                 key,
                 version,
                 names,
@@ -270,9 +270,9 @@ impl DescriptorStore {
     }
 }
 
-fn send_sets(connection: &HolderConnection, sets: &VersionedSets) -> io::Result<()> {
+fn send_sets(connection: &KeeperConnection, sets: &VersionedSets) -> io::Result<()> {
     sets.iter().try_for_each(|(key, (version, set))| {
-        let packet = HolderPacket::Set {
+        let packet = KeeperPacket::Set {
             key: key.clone(),
             version: *version,
             names: set.iter().map(|(name, _)| name.clone()).collect(),

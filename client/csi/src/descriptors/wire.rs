@@ -1,4 +1,4 @@
-//! Datagrams with descriptors, and the packets that holders exchange.
+//! Datagrams with descriptors, and the packets that keepers exchange.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -15,7 +15,7 @@ use rustix::net::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{DESCRIPTORS_MAX, HolderState};
+use super::{DESCRIPTORS_MAX, KeeperState};
 use crate::host::StageKey;
 
 const PACKET_BYTES_MAX: usize = 16 << 10;
@@ -29,7 +29,7 @@ const PACKET_WAIT_MAX: Duration = Duration::from_secs(5);
 /// **Invariant:** an upgrade depends on the exchange between two releases, so the bytes stay.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum HolderPacket {
+pub(super) enum KeeperPacket {
     /// All descriptors of a volume. The packet carries one for each name.
     Set {
         key: StageKey,
@@ -38,7 +38,7 @@ pub(super) enum HolderPacket {
     },
     Fetch,
     Confirm,
-    Done(HolderState),
+    Done(KeeperState),
 }
 
 /// Receives one datagram with its descriptors. A truncated one is an error.
@@ -70,10 +70,10 @@ pub(super) fn packet_socket() -> io::Result<OwnedFd> {
     Ok(socket_with(family, kind, SocketFlags::CLOEXEC, None)?)
 }
 
-/// A blocking connection between two holders.
-pub(super) struct HolderConnection(OwnedFd);
+/// A blocking connection between two keepers.
+pub(super) struct KeeperConnection(OwnedFd);
 
-impl HolderConnection {
+impl KeeperConnection {
     pub(super) fn with_timeouts(socket: OwnedFd) -> io::Result<Self> {
         for direction in [Timeout::Recv, Timeout::Send] {
             set_socket_timeout(&socket, direction, Some(PACKET_WAIT_MAX))?;
@@ -87,7 +87,7 @@ impl HolderConnection {
         Ok(connection)
     }
 
-    pub(super) fn send_packet(&self, packet: &HolderPacket, fds: &[BorrowedFd]) -> io::Result<()> {
+    pub(super) fn send_packet(&self, packet: &KeeperPacket, fds: &[BorrowedFd]) -> io::Result<()> {
         let bytes = serde_json::to_vec(packet)?;
         let mut space = [MaybeUninit::uninit(); CONTROL_BYTES];
         let mut control = SendAncillaryBuffer::new(&mut space);
@@ -99,7 +99,7 @@ impl HolderConnection {
         Ok(())
     }
 
-    pub(super) fn receive_packet(&self) -> io::Result<(HolderPacket, Vec<OwnedFd>)> {
+    pub(super) fn receive_packet(&self) -> io::Result<(KeeperPacket, Vec<OwnedFd>)> {
         let (bytes, descriptors) = receive_datagram(&self.0)?;
         Ok((serde_json::from_slice(&bytes)?, descriptors))
     }
@@ -108,20 +108,20 @@ impl HolderConnection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::descriptors::HolderRole;
+    use crate::descriptors::KeeperRole;
 
     #[test]
     fn packets_keep_their_bytes() {
         let packets = [
-            HolderPacket::Set {
+            KeeperPacket::Set {
                 key: StageKey::for_path(Path::new("")),
                 version: 7,
                 names: vec!["fuse".into()],
             },
-            HolderPacket::Fetch,
-            HolderPacket::Confirm,
-            HolderPacket::Done(HolderState {
-                role: HolderRole::Mounts,
+            KeeperPacket::Fetch,
+            KeeperPacket::Confirm,
+            KeeperPacket::Done(KeeperState {
+                role: KeeperRole::Mounts,
                 is_stopping: true,
             }),
         ];

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `csi.sock`, `mounts.sock` | gRPC of the two roles |
 //! | `node.lock`, `mounts.lock` | locked by the active process of the role |
-//! | `holders/*` | a socket of each process that holds [descriptors](crate::descriptors) |
+//! | `keepers/*` | a socket of each process that holds [descriptors](crate::descriptors) |
 //! | `volumes/KEY` | the [`StagedVolume`], its credential, and the socket and lock of its daemon |
 
 mod staged;
@@ -43,7 +43,7 @@ impl HostDirectory {
         let real_kubelet = real.with_context(|| format!("--kubelet-dir {}", kubelet.display()))?;
         let kubelet = std::path::absolute(kubelet)?;
         let state = kubelet.join("plugins").join(driver_name);
-        for dir in ["holders", "volumes"].map(|name| state.join(name)) {
+        for dir in ["keepers", "volumes"].map(|name| state.join(name)) {
             create_private(&dir).with_context(|| format!("create {}", dir.display()))?;
         }
         Ok(Self {

@@ -15,7 +15,7 @@ use crate::ids::VolumeId;
 /// Refuses the cluster secret, which must not reach the disk of a node.
 pub(super) fn parse_credential(text: &str) -> CallResult<CertifiedKey> {
     let key = CertifiedKey::from_text(text).ok();
-    key.filter(|key| !key.claims().holder.is_authority())
+    key.filter(|key| !key.claims().subject.is_authority())
         .ok_or_else(|| {
             let text = "the credential is not a file of `eggscli access identity issue`";
             Status::invalid_argument(text)

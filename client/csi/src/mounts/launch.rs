@@ -41,7 +41,7 @@ pub(super) async fn check_options(options: &[OsString]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The daemon keeps `lock` as its standard input, and dies with this process. So the next holder of
+/// The daemon keeps `lock` as its standard input, and dies with this process. So the next keeper of
 /// that lock knows that no daemon serves the volume.
 pub(super) fn launch_daemon(
     command_line: &[OsString],

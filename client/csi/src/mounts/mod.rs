@@ -20,7 +20,7 @@ use self::staging::StagingArea;
 use crate::RoleContext;
 use crate::arguments::MountsOptions;
 use crate::calls::{CallReply, CallRunner};
-use crate::descriptors::{DescriptorStore, HolderRole};
+use crate::descriptors::{DescriptorStore, KeeperRole};
 use crate::endpoint::{identity_routes, listen_at, serve_until};
 use crate::host::{HostDirectory, await_lock};
 use crate::metrics::DriverMetrics;
@@ -30,7 +30,7 @@ use crate::spec::{
     NodeUnstageVolumeResponse,
 };
 
-const ALL_ROLES: [HolderRole; 2] = [HolderRole::Node, HolderRole::Mounts];
+const ALL_ROLES: [KeeperRole; 2] = [KeeperRole::Node, KeeperRole::Mounts];
 
 /// What all volumes of the process share.
 struct MountsContext {
@@ -49,7 +49,7 @@ pub(crate) async fn run_mounts(options: MountsOptions, role: RoleContext) -> Res
     HostAddress::resolve_any(&options.cluster.registry)?;
     let host = HostDirectory::create_below(&options.host.kubelet_dir, &role.driver_name)?;
     let (held, linger) = (role.metrics.held_volumes.clone(), options.host.linger);
-    let (store, _holder) = DescriptorStore::join_holders(&host, HolderRole::Mounts, held).await?;
+    let (store, _keeper) = DescriptorStore::join_keepers(&host, KeeperRole::Mounts, held).await?;
     tokio::spawn(store.clone().keep_copies(options.host.outage));
     role.health.set_ready();
     let lock = host.state_path("mounts.lock");
@@ -89,7 +89,7 @@ async fn serve_volumes(context: Arc<MountsContext>, role: &RoleContext) -> Resul
 /// Waits for the next process while the daemons still serve, so that programs pause only briefly.
 async fn choose_order(context: &MountsContext) -> DaemonOrder {
     let (store, linger) = (&context.store, context.options.host.linger);
-    if store.await_heir(&[HolderRole::Mounts], linger).await
+    if store.await_heir(&[KeeperRole::Mounts], linger).await
         || store.await_heir(&ALL_ROLES, Duration::ZERO).await
     {
         return DaemonOrder::HandOver;

@@ -19,7 +19,7 @@ use self::targets::PodTargets;
 use crate::RoleContext;
 use crate::arguments::NodeOptions;
 use crate::calls::{CallReply, CallResult, CallRunner, PendingCalls};
-use crate::descriptors::{DescriptorStore, HolderRole};
+use crate::descriptors::{DescriptorStore, KeeperRole};
 use crate::endpoint::{identity_routes, listen_at, serve_until};
 use crate::host::{HostDirectory, POLL_PAUSE, await_lock};
 use crate::spec::node_client::NodeClient;
@@ -46,13 +46,13 @@ const ANSWER_WAIT_MAX: Duration = Duration::from_secs(300);
 pub(crate) async fn run_node(options: NodeOptions, role: RoleContext) -> Result<()> {
     let host = HostDirectory::create_below(&options.host.kubelet_dir, &role.driver_name)?;
     let held = role.metrics.held_volumes.clone();
-    let (store, _holder) = DescriptorStore::join_holders(&host, HolderRole::Node, held).await?;
+    let (store, _keeper) = DescriptorStore::join_keepers(&host, KeeperRole::Node, held).await?;
     tokio::spawn(store.clone().keep_copies(options.host.outage));
     // Kubernetes stops the previous pod only when this one is ready.
     role.health.set_ready();
     let leaving = async {
         role.stop.cancelled().await;
-        let heirs = [HolderRole::Node, HolderRole::Mounts];
+        let heirs = [KeeperRole::Node, KeeperRole::Mounts];
         if !store.await_heir(&heirs, options.host.linger).await {
             tracing::warn!("no other process has come to keep the volumes of this node");
         }

@@ -83,7 +83,7 @@ pub async fn pods_share_a_volume(driver: &TestController<'_>, node: &TestNode) {
     assert!(
         key.unwrap()
             .claims()
-            .holder
+            .subject
             .to_string()
             .starts_with("identity:v.")
     );
@@ -137,7 +137,7 @@ pub async fn hostile_paths_are_refused(driver: &TestController<'_>, node: &TestN
         kubelet.join("link/dir"),
         kubelet.join("a\0b"),
         volume.join("dir"),
-        node.state_path("holders"),
+        node.state_path("keepers"),
     ] {
         let path = path.to_str().unwrap();
         let mut stage = node.stage_request("h", WRITER);

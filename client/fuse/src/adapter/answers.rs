@@ -6,15 +6,13 @@ use std::time::{Duration, SystemTime};
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::{AclKind, Attributes, InodeId, InodeKind, Name};
-use fuser::ReplyDirectoryPlus;
 use fuser::{
-    FileAttr, FileHandle, FileType, Generation, INodeNo, ReplyAttr, ReplyCreate, ReplyEmpty,
-    ReplyEntry, ReplyXattr,
+    FileAttr, FileHandle, FileType, Generation, INodeNo, ReplyAttr, ReplyCreate,
+    ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyXattr,
 };
 
 use crate::file_system::FileSystem;
-use crate::kernel::attr::file_type;
-use crate::kernel::attr::{SeenAttributes, file_attr, to_inode, to_node};
+use crate::kernel::attr::{SeenAttributes, file_attr, file_type, to_inode, to_node};
 use crate::kernel::errno::{Errno, FsResult};
 use crate::ops::OpenedFile;
 use crate::tables::directory::ListedEntry;

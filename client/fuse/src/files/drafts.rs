@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError, SavedDraft};
-use eggs_proto::shard::{DraftFate, RecallRequest};
+use eggs_proto::shard::{DraftEnding, RecallRequest};
 use eggs_proto::{Attributes, DRAFT_RENEW_MS, ShardId};
 use parking_lot::Mutex;
 use tokio::time::sleep;
@@ -34,7 +34,7 @@ pub(crate) struct KeptDraft {
     /// As it was first saved.
     pub(crate) saved: SavedDraft,
     client: Client,
-    /// Held during a renewal, so that an older fate never overtakes a newer one.
+    /// Held during a renewal, so that an older ending never overtakes a newer one.
     renewed: Arc<tokio::sync::Mutex<SavedDraft>>,
     /// When its content was last saved, and the number of answered recalls then.
     last_save: (Instant, u64),
@@ -43,8 +43,8 @@ pub(crate) struct KeptDraft {
     _keeper: AbortOnDropHandle<()>,
 }
 
-/// The tasks that wait for recalls, by shard and owner. Each lives as long as a draft or loan needs
-/// it.
+/// The tasks that wait for recalls, by shard and owner. Each lives as long as a draft or delegation
+/// needs it.
 #[derive(Default)]
 pub(crate) struct RecallListeners {
     tasks: Mutex<HashMap<(ShardId, u64), Weak<RecallListener>>>,
@@ -86,22 +86,22 @@ impl KeptDraft {
     /// Ends the draft, after a renewal that is under way. See [`Client::end_draft`].
     pub(crate) async fn end_with(
         &self,
-        fate: DraftFate,
+        ending: DraftEnding,
         wanted: Option<&CancellationToken>,
     ) -> Result<Attributes, ClientError> {
         let draft = self.renewed.lock().await.clone();
-        self.client.end_draft(draft, fate, wanted).await
+        self.client.end_draft(draft, ending, wanted).await
     }
 
     /// Sets what the shard does when the draft expires. The next renewal sends it.
-    pub(crate) async fn set_fate(&self, fate: DraftFate) {
-        self.renewed.lock().await.terms.at_deadline = fate;
+    pub(crate) async fn set_ending(&self, ending: DraftEnding) {
+        self.renewed.lock().await.terms.at_deadline = ending;
     }
 
-    /// Like [`KeptDraft::set_fate`], and renews the draft at once.
-    pub(crate) async fn renew_with(&self, fate: DraftFate) -> Result<(), ClientError> {
+    /// Like [`KeptDraft::set_ending`], and renews the draft at once.
+    pub(crate) async fn renew_with(&self, ending: DraftEnding) -> Result<(), ClientError> {
         let mut saved = self.renewed.lock().await;
-        saved.terms.at_deadline = fate;
+        saved.terms.at_deadline = ending;
         self.client.renew_draft(saved.clone()).await
     }
 }
@@ -164,7 +164,7 @@ impl FileSystem {
                         self.read_kernel_queue().await;
                     }
                     self.gates.all_pending().await;
-                    self.loans.answer_recall(shard, &recall).await;
+                    self.delegations.answer_recall(shard, &recall).await;
                     self.recalls.answered.fetch_add(1, Ordering::AcqRel);
                     answered = Some(recall.id);
                 }

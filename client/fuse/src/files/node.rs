@@ -18,6 +18,7 @@ use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
 
 use crate::bugs::{MountBug, planted};
+use crate::delegations::{DelegatedFile, HeldDelegation};
 use crate::files::content::FileContent;
 use crate::files::drafts::KeptDraft;
 use crate::files::publish_barrier::ClosedGate;
@@ -25,7 +26,6 @@ use crate::files::quota_claims::QuotaClaim;
 use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
 use crate::kernel::xattrs::Xattrs;
-use crate::loans::{HeldLoan, LentFile};
 use crate::ops::FileWatch;
 use crate::takeover::{Ledger, LedgerKey, LedgerRecord, NodeRecord};
 
@@ -83,9 +83,9 @@ pub(crate) struct NodeView {
     pub(crate) is_outdated: bool,
     /// Whether a crashed daemon may have left pages. Each open drops them, until the first read.
     pub(crate) has_foreign_pages: bool,
-    /// The loan that a new file relies on.
-    pub(crate) loan: Option<Arc<HeldLoan>>,
-    /// Whether the file is closed, and waits for a batch of that loan.
+    /// The delegation that a new file relies on.
+    pub(crate) delegation: Option<Arc<HeldDelegation>>,
+    /// Whether the file is closed, and waits for a batch of that delegation.
     pub(crate) is_queued: bool,
     /// The inode, if its content here was lost with an earlier daemon. The node then has no state.
     pub(crate) lost: Option<InodeId>,
@@ -134,9 +134,9 @@ pub(crate) struct FileState {
     /// The cookie of the transient file that has reserved the name, for the next daemon.
     #[serde(skip)]
     pub(crate) reservation: Option<eggs_proto::Cookie>,
-    /// Set while a new file relies on the loan of its directory.
+    /// Set while a new file relies on the delegation of its directory.
     #[serde(skip)]
-    pub(crate) lent: Option<LentFile>,
+    pub(crate) delegated: Option<DelegatedFile>,
     /// The thread that has created or truncated it; 0 if the mount cannot see it.
     pub(crate) began_by: u32,
     /// The users who have opened it for writing while it was new, with one thread for each.
@@ -168,10 +168,10 @@ impl FileNode {
     pub(crate) async fn lock_slot(&self) -> OwnedMutexGuard<Option<FileState>> {
         let queued_in = {
             let view = self.view.lock();
-            view.loan.clone().filter(|_| view.is_queued)
+            view.delegation.clone().filter(|_| view.is_queued)
         };
-        if let Some(loan) = queued_in {
-            loan.flush_now(); // the state stays locked until the batch is answered
+        if let Some(delegation) = queued_in {
+            delegation.flush_now(); // the state stays locked until the batch is answered
         }
         if let Ok(state) = self.state.clone().try_lock_owned() {
             return state;
@@ -243,7 +243,10 @@ impl FileNode {
         // In one step with the view, so that the kernel drops its pages neither early nor late.
         view.is_outdated |= std::mem::take(&mut state.outdates_pages);
         view.attributes = Some(state.attributes);
-        view.loan = state.lent.as_ref().map(|lent| lent.loan.clone());
+        view.delegation = state
+            .delegated
+            .as_ref()
+            .map(|delegated| delegated.delegation.clone());
         (view.dir, view.opened) = (Some(state.place.dir), state.opened);
         view.following = state.core.following_base();
         let base = state.content.base.as_ref();
@@ -274,7 +277,7 @@ impl FileState {
             xattrs: Xattrs::new(),
             is_exclusive: false,
             reservation: None,
-            lent: None,
+            delegated: None,
             began_by: 0,
             creators: Vec::new(),
             is_retention_locked: false,
@@ -289,10 +292,10 @@ impl FileState {
         file
     }
 
-    /// The draft, with its present fate.
+    /// The draft, with its present ending.
     pub(crate) fn saved_draft(&self) -> Option<SavedDraft> {
         let mut draft = self.draft.as_ref()?.saved.clone();
-        draft.terms.at_deadline = self.core.draft_fate()?;
+        draft.terms.at_deadline = self.core.draft_ending()?;
         Some(draft)
     }
 

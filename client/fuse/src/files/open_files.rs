@@ -8,9 +8,9 @@ use eggs_proto::{FileTime, InodeId, Name};
 use fuser::INodeNo;
 use parking_lot::Mutex;
 
+use crate::delegations::HeldDelegation;
 use crate::files::node::FileNode;
 use crate::kernel::attr::{NODES_MAX, further_node};
-use crate::loans::HeldLoan;
 use crate::takeover::Ledger;
 
 /// The open files.
@@ -137,14 +137,14 @@ impl OpenFiles {
         self.0.lock().new_files.get(&dir).map_or(0, BTreeMap::len)
     }
 
-    /// The new files that rely on a loan, and are not queued yet.
-    pub(crate) fn lent_nodes(&self, loan: &Arc<HeldLoan>) -> Vec<Arc<FileNode>> {
+    /// The new files that rely on a delegation, and are not queued yet.
+    pub(crate) fn delegated_nodes(&self, delegation: &Arc<HeldDelegation>) -> Vec<Arc<FileNode>> {
         let relies = |node: &&Arc<FileNode>| {
             node.view
                 .lock()
-                .loan
+                .delegation
                 .as_ref()
-                .is_some_and(|it| Arc::ptr_eq(it, loan))
+                .is_some_and(|it| Arc::ptr_eq(it, delegation))
         };
         let tables = self.0.lock();
         tables

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use eggs_client::{ClientError, CommitTarget, CommitTurn, ReplacedContent};
 use eggs_open_file::{FileStep, OpenFile, StepOutcome};
-use eggs_proto::shard::{DraftAccess, DraftFate, DraftTerms, KeepOld};
+use eggs_proto::shard::{DraftAccess, DraftEnding, DraftTerms, KeepOld};
 use eggs_proto::{
     AclKind, Attributes, ContentStamp, Cookie, InodeId, NewAttributes, NewTime, Ownership,
     QuotaCharge, REPLY_MS, Refusal,
@@ -96,9 +96,9 @@ impl FileSystem {
         let _storing = file.claim.begin_store();
         while let Some(step) = next {
             if step != FileStep::Publish {
-                self.leave_loan(&mut file).await;
-                node.view.lock().loan = None;
-                self.loans.drain_directory(file.place.dir).await;
+                self.leave_delegation(&mut file).await;
+                node.view.lock().delegation = None;
+                self.delegations.drain_directory(file.place.dir).await;
             }
             let executed = self.execute_step(node, &mut file, &step, &mut turn).await;
             let (outcome, errno) = classify_result(executed, &step, file.draft.is_some());
@@ -114,7 +114,7 @@ impl FileSystem {
             next = file.core.next_step();
         }
         if let Some(draft) = outrun {
-            let _ends_by_its_deadline = draft.end_with(DraftFate::SetAside, None).await;
+            let _ends_by_its_deadline = draft.end_with(DraftEnding::SetAside, None).await;
         }
         self.note_state(node, &mut file);
         if node.view.lock().is_outdated {
@@ -164,14 +164,14 @@ impl FileSystem {
             mtime: node.chosen_time(file),
         };
         let stored = match *step {
-            FileStep::SaveDraft(fate) => return self.save_draft(node, file, fate).await,
-            FileStep::Publish => return Ok(self.publish_lent(node, file).await?),
-            FileStep::RenewDraft(fate) => {
+            FileStep::SaveDraft(ending) => return self.save_draft(node, file, ending).await,
+            FileStep::Publish => return Ok(self.publish_delegated(node, file).await?),
+            FileStep::RenewDraft(ending) => {
                 let draft = file.draft.as_ref().ok_or(Errno::IO)?;
-                draft.renew_with(fate).await?;
+                draft.renew_with(ending).await?;
                 return Ok(file.attributes.content());
             }
-            FileStep::EndDraft(fate) => return self.end_draft(node, file, fate).await,
+            FileStep::EndDraft(ending) => return self.end_draft(node, file, ending).await,
             FileStep::FindDraft => {
                 let saved = file.content.base.as_ref().ok_or(Errno::IO)?;
                 let (mut holder, mut saved) = (saved.inode(), saved.content());
@@ -183,17 +183,21 @@ impl FileSystem {
                 file.content.base = Some(client.reader_for(holder, None, saved));
                 return Ok(saved);
             }
-            FileStep::Append(_, Some(fate)) | FileStep::ReplaceDraft(fate) => {
+            FileStep::Append(_, Some(ending)) | FileStep::ReplaceDraft(ending) => {
                 let draft = file.draft.as_ref().ok_or(Errno::IO)?;
-                let (at_deadline, cookie) = (fate, draft.saved.cookie);
+                let (at_deadline, cookie) = (ending, draft.saved.cookie);
                 target.file = draft.saved.file;
                 target.draft = Some(DraftAccess {
                     cookie,
                     at_deadline,
                 });
-                draft.set_fate(DraftFate::SetAside).await;
+                draft.set_ending(DraftEnding::SetAside).await;
                 let saved = self.commit_content(file, step, target).await?;
-                file.draft.as_ref().ok_or(Errno::IO)?.set_fate(fate).await;
+                file.draft
+                    .as_ref()
+                    .ok_or(Errno::IO)?
+                    .set_ending(ending)
+                    .await;
                 return Ok(self.rebase_on_draft(file, &saved, cookie));
             }
             FileStep::Append(_, None)
@@ -346,7 +350,7 @@ impl FileSystem {
         self: &Arc<Self>,
         node: &Arc<FileNode>,
         file: &mut FileState,
-        at_deadline: DraftFate,
+        at_deadline: DraftEnding,
     ) -> StepResult<ContentStamp> {
         let (client, place) = (&self.client, file.place.clone());
         let mut replaces = (!file.core.is_new()).then_some(file.attributes.inode);
@@ -426,29 +430,29 @@ impl FileSystem {
         &self,
         node: &Arc<FileNode>,
         file: &mut FileState,
-        fate: DraftFate,
+        ending: DraftEnding,
     ) -> StepResult<ContentStamp> {
         let draft = file.draft.as_ref().ok_or(Errno::IO)?;
-        let is_late = fate == DraftFate::Show && draft.is_shown_late(&self.recalls);
+        let is_late = ending == DraftEnding::Show && draft.is_shown_late(&self.recalls);
         if is_late && node.chosen_time(file).is_none() {
             let touch = mtime_change(NewTime::Now);
             // The next request finds out what is wrong.
             let _ = self.client.set_attributes(draft.saved.file, touch).await;
         }
         // No program waits for the last close, so it can share the commit of the next change.
-        let may_defer = fate == DraftFate::Show && draft.is_unrecalled(&self.recalls);
+        let may_defer = ending == DraftEnding::Show && draft.is_unrecalled(&self.recalls);
         let wanted = file
             .closing
             .as_ref()
             .filter(|_| may_defer)
             .map(|gate| gate.defer_rest());
-        let ended = draft.end_with(fate, wanted).await?;
-        match fate {
-            DraftFate::Show => {
+        let ended = draft.end_with(ending, wanted).await?;
+        match ending {
+            DraftEnding::Show => {
                 self.become_inode(node, file, ended.inode);
                 file.attributes = ended;
             }
-            DraftFate::SetAside if file.core.is_abandoning_draft() && ended.size > 0 => {
+            DraftEnding::SetAside if file.core.is_abandoning_draft() && ended.size > 0 => {
                 metrics::add_to(|all| &all.set_aside, 1);
                 let path = format!("{}/{}", self.path_of(file.place.dir), file.place.name);
                 let replace = if file.core.is_new() { "" } else { " --replace" };
@@ -458,7 +462,7 @@ impl FileSystem {
                      `eggscli undelete{replace} {path}` brings it back"
                 );
             }
-            DraftFate::SetAside => {}
+            DraftEnding::SetAside => {}
         }
         Ok(self.rebase_content(file, &ended, None))
     }

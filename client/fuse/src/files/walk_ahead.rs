@@ -8,8 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use eggs_client::FileReader;
-use eggs_client::{InodeId, ListEntry};
+use eggs_client::{FileReader, InodeId, ListEntry};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;

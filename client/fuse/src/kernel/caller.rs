@@ -22,7 +22,6 @@ pub struct Caller {
     pub pid: u32,
     /// Its user.
     pub uid: u32,
-    /// Its group.
     pub gid: u32,
     /// Its umask, if it creates an inode.
     #[serde(skip)]

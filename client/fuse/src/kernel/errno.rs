@@ -68,7 +68,7 @@ impl From<ClientError> for Errno {
             | ClientError::Unreachable { .. }
             | ClientError::Deadline { .. }
             | ClientError::Unauthorized { .. }
-            | ClientError::UnknownService(_)
+            | ClientError::UnknownDisk(_)
             | ClientError::Protocol { .. }
             | ClientError::Damaged { .. }
             | ClientError::SnapshotDamaged { .. }

@@ -1,6 +1,5 @@
 //! The place of a mount in the directory tree: what is there, and how it is removed.
 
-use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::Command;
 use std::sync::mpsc;

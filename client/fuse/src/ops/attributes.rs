@@ -108,7 +108,12 @@ impl FileSystem {
         let inode = to_inode(id)?;
         // The kernel next asks the shard for the ACL, whose mask follows the mode.
         let may_wait = change.attributes.mode.is_none() || self.lacks_acl(id, AclKind::Access);
-        if may_wait && self.setattr_lent(inode, change.attributes).await.is_some() {
+        if may_wait
+            && self
+                .setattr_delegated(inode, change.attributes)
+                .await
+                .is_some()
+        {
             return self.getattr(id).await;
         }
         let changed = self.client.set_attributes(inode, change.attributes).await?;

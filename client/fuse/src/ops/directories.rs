@@ -22,11 +22,11 @@ impl FileSystem {
         let new = self
             .plan_inode(who, place.dir, InodeKind::Directory, mode)
             .await?;
-        let lent = match new.acls.is_empty() && self.may_borrow(place.dir).await? {
-            true => self.mkdir_lent(&place, new.exact).await,
+        let delegated = match new.acls.is_empty() && self.may_acquire(place.dir).await? {
+            true => self.mkdir_delegated(&place, new.exact).await,
             false => None,
         };
-        let made = match lent {
+        let made = match delegated {
             Some(made) => made,
             None => {
                 self.client
@@ -42,15 +42,17 @@ impl FileSystem {
         self.check_removable(&place)?;
         self.wait_until_empty(&place).await?;
         let removed = self.names.lock().inode_at(&place);
-        let lent = match removed.filter(|dir| self.loans.borrowed(*dir).is_some()) {
-            Some(dir) if self.may_borrow(place.dir).await? => self.rmdir_lent(&place, dir).await,
+        let delegated = match removed.filter(|dir| self.delegations.acquired(*dir).is_some()) {
+            Some(dir) if self.may_acquire(place.dir).await? => {
+                self.rmdir_delegated(&place, dir).await
+            }
             Some(_) | None => None,
         };
-        if lent.is_none() {
+        if delegated.is_none() {
             self.hand_to_cluster(&place).await;
             self.client.remove_directory(place.dir, &place.name).await?;
         }
-        let _no_fsync_follows = removed.and_then(|dir| self.loans.take_loss(dir));
+        let _no_fsync_follows = removed.and_then(|dir| self.delegations.take_loss(dir));
         self.names.lock().record_unlink(&place);
         Ok(())
     }
@@ -70,17 +72,17 @@ impl FileSystem {
     pub(super) async fn hand_to_cluster(&self, place: &EntryName) {
         let known = self.names.lock().inode_at(place);
         if let Some(dir) = known.filter(|inode| inode.is_directory()) {
-            self.loans.hand_to_cluster(dir).await;
+            self.delegations.hand_to_cluster(dir).await;
         }
     }
 
     /// Waits for the batches of a directory, and reports once that it has lost changes.
     pub async fn sync_directory(&self, dir: InodeId) -> FsResult<()> {
-        self.loans.drain_directory(dir).await;
-        match self.loans.take_loss(dir) {
+        self.delegations.drain_directory(dir).await;
+        match self.delegations.take_loss(dir) {
             Some(_) if planted(MountBug::LossUnreported) => Ok(()),
             Some(errno) => Err(errno),
-            None if self.loans.has_further_losses() && self.may_borrow(dir).await? => {
+            None if self.delegations.has_further_losses() && self.may_acquire(dir).await? => {
                 Err(Errno::IO)
             }
             None => Ok(()),

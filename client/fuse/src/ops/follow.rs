@@ -17,8 +17,7 @@ use eggs_proto::{Attributes, InodeId, LOCK_LEASE_MS, OPEN_NOTICE_MS};
 use crate::bugs::{MountBug, planted};
 use crate::file_system::FileSystem;
 use crate::files::node::{FileNode, FileState, NodeView};
-use crate::kernel::attr::SeenAttributes;
-use crate::kernel::attr::to_node;
+use crate::kernel::attr::{SeenAttributes, to_node};
 use crate::kernel::errno::{Errno, FsResult};
 
 /// The time between two looks at an open file.

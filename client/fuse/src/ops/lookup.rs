@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use eggs_proto::FileTime;
 use eggs_proto::cdc::EntryName;
-use eggs_proto::{Attributes, InodeId, InodeKind};
+use eggs_proto::{Attributes, FileTime, InodeId, InodeKind};
 use fuser::INodeNo;
 
 use crate::bugs::{MountBug, planted};
@@ -25,7 +24,7 @@ impl FileSystem {
         let new = self.files.new_file_at(&place);
         let new =
             new.and_then(|new| Some(SeenAttributes::open(new.id, new.view.lock().attributes?)));
-        let seen = match (new, self.loans.lookup_name(&place).await) {
+        let seen = match (new, self.delegations.lookup_name(&place).await) {
             (Some(seen), _) => seen,
             (None, Some(None)) => return Err(Errno::NOENT),
             (None, Some(Some(inode))) => match self.queued_file(inode) {

@@ -2,11 +2,11 @@
 
 mod attributes;
 pub(crate) mod cluster;
+mod delegated;
 mod directories;
 mod edit_policy;
 mod follow;
 mod gateway;
-mod lent;
 mod locks;
 mod lookup;
 mod names;

@@ -95,7 +95,9 @@ impl FileSystem {
             None => {
                 let known = self.names.lock().inode_at(&place);
                 self.gates.pending_for(known.as_slice()).await;
-                if !self.may_borrow(place.dir).await? || self.unlink_lent(&place).await.is_none() {
+                if !self.may_acquire(place.dir).await?
+                    || self.unlink_delegated(&place).await.is_none()
+                {
                     self.client.unlink(place.dir, &place.name, None).await?;
                     self.count_links(known).await;
                 }
@@ -125,8 +127,8 @@ impl FileSystem {
         self.check_removable(source)?;
         self.check_changeable(target.dir)?;
         self.gates.pending_for(&[source.dir, target.dir]).await;
-        let may_borrow = source.dir == target.dir && self.may_borrow(source.dir).await?;
-        if may_borrow && self.rename_lent(&rename, replace).await.is_some() {
+        let may_acquire = source.dir == target.dir && self.may_acquire(source.dir).await?;
+        if may_acquire && self.rename_delegated(&rename, replace).await.is_some() {
             self.names.lock().record_rename(source, target.clone());
             return Ok(());
         }

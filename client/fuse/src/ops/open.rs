@@ -12,13 +12,13 @@ use futures::future::OptionFuture;
 
 use super::write::NewSize;
 use crate::bugs::{MountBug, planted};
+use crate::delegations::DelegatedFile;
 use crate::file_system::FileSystem;
 use crate::files::node::{FileNode, FileState, LockedFile, require_loaded};
 use crate::files::quota_claims::QuotaClaim;
 use crate::kernel::attr::{SeenAttributes, created_attributes, to_inode, to_node};
 use crate::kernel::caller::Caller;
 use crate::kernel::errno::{Errno, FsResult};
-use crate::loans::LentFile;
 use crate::tables::handles::FileHandle;
 use crate::takeover::HandleStanding;
 
@@ -344,13 +344,16 @@ impl FileSystem {
             .create(place.dir, new.exact, &place.name.to_string());
         let may_defer = how != NewFile::Nameless
             && access.mode != WriteMode::Append
-            && self.may_borrow(place.dir).await?;
-        let borrowing = OptionFuture::from(may_defer.then(|| self.borrow_name(&place)));
-        let (reserved, lent) = tokio::join!(writer.reserve_inode(), borrowing);
-        let (attributes, lent) = (created_attributes(reserved?, 0, new.exact), lent.flatten());
+            && self.may_acquire(place.dir).await?;
+        let acquiring = OptionFuture::from(may_defer.then(|| self.acquire_name(&place)));
+        let (reserved, delegated) = tokio::join!(writer.reserve_inode(), acquiring);
+        let (attributes, delegated) = (
+            created_attributes(reserved?, 0, new.exact),
+            delegated.flatten(),
+        );
         let is_exclusive = flags & libc::O_EXCL != 0;
         let owes_reservation = is_exclusive
-            && lent
+            && delegated
                 .as_ref()
                 .is_some_and(|it| !it.directory.has_reservations);
         let is_exclusive = is_exclusive && !owes_reservation;
@@ -370,10 +373,10 @@ impl FileSystem {
             .extend(new.acls.into_iter().map(|it| (it.name, it.value)));
         node.touch(&mut state, who.pid);
         node.note_time_seen(who.pid); // the kernel keeps the attributes of this answer
-        if let Some(loan) = lent.as_ref().map(|used| used.loan.clone()) {
+        if let Some(delegation) = delegated.as_ref().map(|used| used.delegation.clone()) {
             state.core.defer_store();
-            state.lent = Some(LentFile {
-                loan,
+            state.delegated = Some(DelegatedFile {
+                delegation,
                 owes_reservation,
             });
         }
@@ -389,7 +392,7 @@ impl FileSystem {
             Ok(self.settle_file(&node, file).await?.attributes)
         };
         let created = created.await;
-        drop(lent);
+        drop(delegated);
         let opened = self.finish_open(handle, created.map(|_| UNCACHED)).await?;
         let seen = SeenAttributes::open(node.id, created?);
         if how == NewFile::Nameless {

@@ -69,11 +69,11 @@ impl FileSystem {
             false => file.core.make_visible(),
         }
         let dir = self.last_dir(node.id).unwrap_or(file.place.dir);
-        if file.core.has_left_loan() && file.core.is_nameless() {
-            return Err(Errno::IO); // it was lost with its loan
+        if file.core.has_left_delegation() && file.core.is_nameless() {
+            return Err(Errno::IO); // it was lost with its delegation
         }
         drop(self.settle_file(node, file).await?);
-        self.loans.drain_directory(dir).await;
+        self.delegations.drain_directory(dir).await;
         Ok(())
     }
 
@@ -96,8 +96,8 @@ impl FileSystem {
                 file.defer_only_if_small();
                 file.core.on_release(handle);
                 file.closing = Some(gate);
-                // The loan itself reports a file that it loses.
-                let unreported = file.core.has_left_loan().then_some(file.place.dir);
+                // The delegation itself reports a file that it loses.
+                let unreported = file.core.has_left_delegation().then_some(file.place.dir);
                 match self.settle_file(node, file).await {
                     Ok(mut file) => {
                         // An open that is under way must not take the old number for the file.
@@ -131,7 +131,7 @@ impl FileSystem {
 
     /// Stores what programs have written, because the mount ends. They cannot close it any more.
     pub(crate) async fn store_open_files(self: &Arc<Self>) {
-        self.loans.return_loans().await;
+        self.delegations.return_delegations().await;
         let stores = self.files.all_nodes().into_iter().map(async |node| {
             let _is_logged = self.settle_after(&node, OpenFile::make_durable).await;
         });

@@ -17,8 +17,7 @@ use futures::future::OptionFuture;
 use futures::{StreamExt as _, stream};
 
 use crate::file_system::FileSystem;
-use crate::kernel::attr::SeenAttributes;
-use crate::kernel::attr::to_node;
+use crate::kernel::attr::{SeenAttributes, to_node};
 use crate::kernel::errno::FsResult;
 
 /// Entries fetched at once.

@@ -7,12 +7,12 @@ use eggs_client::SavedDraft;
 use eggs_open_file::{
     HeldLock, NewFile, OpenFile, TableOwner, WriteAccess, WriteMode, WritePosition,
 };
-use eggs_proto::shard::{DraftFate, DraftTerms, FilePlace, LockKind, LockRange, LockSpace};
+use eggs_proto::shard::{DraftEnding, DraftTerms, FilePlace, LockKind, LockRange, LockSpace};
 use eggs_proto::{Attributes, Cookie, EditPolicy, FileTime, InodeId, InodeKind, ShardId};
 use serde::Serialize;
 use xxhash_rust::xxh64::xxh64;
 
-use super::records::{LEDGER_FORMAT, StoredContent, WritersFate};
+use super::records::{LEDGER_FORMAT, StoredContent, WritersEnding};
 use super::state::{HandedFile, MountState, STATE_FORMAT};
 use super::{
     HandleRecord, HandleStanding, KernelOffer, LedgerRecord, LockWaiter, MountHeader, NodeRecord,
@@ -38,7 +38,7 @@ fn draft() -> SavedDraft {
         owner: 1,
         place: place("a"),
         replaces: Some(FILE),
-        at_deadline: DraftFate::SetAside,
+        at_deadline: DraftEnding::SetAside,
     };
     SavedDraft {
         file: FILE,
@@ -74,11 +74,11 @@ fn ledger_keeps_its_format() {
     };
     let records = [
         LedgerRecord::Header(header),
-        LedgerRecord::Node(1, NodeRecord::Stored(stored, WritersFate::Lose)),
+        LedgerRecord::Node(1, NodeRecord::Stored(stored, WritersEnding::Lose)),
         LedgerRecord::Node(1, NodeRecord::Unsaved(FILE, Some(draft()))),
         LedgerRecord::Handle(1, handle),
         LedgerRecord::Lock(FILE, LOCK),
-        LedgerRecord::Loan(FILE),
+        LedgerRecord::Delegation(FILE),
         LedgerRecord::Loss(FILE, 5),
         LedgerRecord::FurtherLosses,
     ];

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_open_file::OpenFile;
-use eggs_proto::shard::DraftFate;
+use eggs_proto::shard::DraftEnding;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
 
@@ -29,9 +29,9 @@ impl FileSystem {
         state_file: &mut StateFile,
     ) -> Result<(), String> {
         // Returning a directory needs the thread that reads requests.
-        self.loans.stop_borrowing();
+        self.delegations.stop_acquiring();
         let drained = async {
-            self.loans.return_loans().await;
+            self.delegations.return_delegations().await;
             self.finish_requests(tasks).await;
         };
         if timeout(2 * WAIT_MAX, drained).await.is_err() {
@@ -100,7 +100,7 @@ impl FileSystem {
         };
         // However long the pause is, the deadline of the draft must not show half a file.
         if let Some(draft) = &file.draft {
-            let _expires_anyway = draft.renew_with(DraftFate::SetAside).await;
+            let _expires_anyway = draft.renew_with(DraftEnding::SetAside).await;
         }
         if file.core.is_new() && file.draft.is_none() && std::mem::take(&mut file.is_exclusive) {
             // The reservation of its name cannot be handed over, and would be in its way.

@@ -140,7 +140,7 @@ impl LedgerFile {
 mod tests {
     use eggs_proto::{InodeId, NAME_BYTES_MAX};
 
-    use super::super::records::{NodeRecord, StoredContent, WritersFate};
+    use super::super::records::{NodeRecord, StoredContent, WritersEnding};
     use super::*;
 
     fn reload(ledger: &Ledger) -> io::Result<Ledger> {
@@ -154,7 +154,7 @@ mod tests {
             place: crate::samples::place(&"n".repeat(NAME_BYTES_MAX)),
             base: (attributes.inode, attributes.content()),
         };
-        LedgerRecord::Node(node, NodeRecord::Stored(content, WritersFate::Lose))
+        LedgerRecord::Node(node, NodeRecord::Stored(content, WritersEnding::Lose))
     }
 
     #[test]

@@ -24,7 +24,8 @@ pub(crate) use descriptor_store::DescriptorStore;
 pub use earlier_mount::{EarlierMount, Inheritance};
 pub use ledger::Ledger;
 pub(crate) use pause::MountPause;
-pub(crate) use records::{HandleRecord, KernelOffer, LedgerKey, LedgerRecord, MountHeader};
-pub(crate) use records::{HandleStanding, NodeRecord};
+pub(crate) use records::{
+    HandleRecord, HandleStanding, KernelOffer, LedgerKey, LedgerRecord, MountHeader, NodeRecord,
+};
 pub(crate) use replay::serve_device;
 pub(crate) use state::{LockWaiter, StateFile};

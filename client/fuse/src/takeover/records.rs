@@ -42,8 +42,8 @@ pub(crate) enum LedgerRecord {
     Node(u64, NodeRecord),
     Handle(u64, HandleRecord),
     Lock(InodeId, HeldLock),
-    /// The mount has borrowed this directory, and may have changes of it in memory.
-    Loan(InodeId),
+    /// The mount has acquired this directory, and may have changes of it in memory.
+    Delegation(InodeId),
     /// The next `fsync` of this directory fails with this errno.
     Loss(InodeId, i32),
     /// More directories have lost changes than the mount remembers.
@@ -57,7 +57,7 @@ pub(crate) enum LedgerKey {
     Node(u64),
     Handle(u64),
     Lock(InodeId, HeldLock),
-    Loan(InodeId),
+    Delegation(InodeId),
     Loss(InodeId),
     FurtherLosses,
 }
@@ -69,7 +69,7 @@ impl LedgerRecord {
             Self::Node(id, _) => LedgerKey::Node(id),
             Self::Handle(number, _) => LedgerKey::Handle(number),
             Self::Lock(file, lock) => LedgerKey::Lock(file, lock),
-            Self::Loan(dir) => LedgerKey::Loan(dir),
+            Self::Delegation(dir) => LedgerKey::Delegation(dir),
             Self::Loss(dir, _) => LedgerKey::Loss(dir),
             Self::FurtherLosses => LedgerKey::FurtherLosses,
         }
@@ -101,7 +101,7 @@ pub(crate) enum HandleStanding {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum NodeRecord {
     /// The cluster has all that readers have seen.
-    Stored(StoredContent, WritersFate),
+    Stored(StoredContent, WritersEnding),
     /// Readers may have seen content that only the daemon had. The next one ends the draft.
     Unsaved(InodeId, Option<SavedDraft>),
     /// The same for a new file without a draft, whose transient file has reserved its name.
@@ -119,7 +119,7 @@ pub(crate) struct StoredContent {
 
 /// What a crash does to the writers of stored content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum WritersFate {
+pub(crate) enum WritersEnding {
     Continue,
     /// They have begun to replace an empty file. They can close it, but not write.
     Stop,
@@ -132,11 +132,12 @@ impl NodeRecord {
     pub(crate) fn of_file(file: &FileState) -> Self {
         let core = &file.core;
         let writers = if !core.differs_from_cluster() {
-            Some(WritersFate::Continue)
+            Some(WritersEnding::Continue)
         } else if core.has_unsaved_appends() && !core.is_replacement() && !core.has_draft() {
-            Some(WritersFate::Lose) // a read stores them first
+            Some(WritersEnding::Lose) // a read stores them first
         } else {
-            core.is_empty_here_and_there().then_some(WritersFate::Stop)
+            core.is_empty_here_and_there()
+                .then_some(WritersEnding::Stop)
         };
         let Some((writers, base)) = writers.zip(file.content.base.as_ref()) else {
             return match file.reservation {

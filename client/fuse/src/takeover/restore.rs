@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use eggs_client::SavedDraft;
 use eggs_open_file::HeldLock;
-use eggs_proto::shard::{AbortTransient, DraftFate, FilePlace};
+use eggs_proto::shard::{AbortTransient, DraftEnding, FilePlace};
 use eggs_proto::{InodeId, LONG_LEASE_MS};
 use fuser::INodeNo;
 use futures::future::join_all;
 
-use super::records::WritersFate;
+use super::records::WritersEnding;
 use super::state::{HandedFile, MountState};
 use super::{HandleRecord, HandleStanding, LedgerKey, LedgerRecord, NodeRecord, StateFile};
 use crate::file_system::FileSystem;
@@ -44,12 +44,12 @@ impl FileSystem {
                     handles.entry(open.node).or_default().push((number, open));
                 }
                 LedgerRecord::Lock(file, lock) => locks.entry(file).or_default().push(lock),
-                LedgerRecord::Loan(dir) => {
-                    self.loans.record_loss(dir, Errno::IO);
-                    self.ledger.remove(LedgerKey::Loan(dir));
+                LedgerRecord::Delegation(dir) => {
+                    self.delegations.record_loss(dir, Errno::IO);
+                    self.ledger.remove(LedgerKey::Delegation(dir));
                 }
-                LedgerRecord::Loss(dir, errno) => self.loans.record_loss(dir, Errno(errno)),
-                LedgerRecord::FurtherLosses => self.loans.record_further_losses(),
+                LedgerRecord::Loss(dir, errno) => self.delegations.record_loss(dir, Errno(errno)),
+                LedgerRecord::FurtherLosses => self.delegations.record_further_losses(),
             }
         }
         // These were still being opened.
@@ -169,7 +169,7 @@ impl FileSystem {
             self.names.lock().renew_pages(id, None);
         }
         let (inode, file, writers) = match (handed, record) {
-            (Some(file), _) => (file.attributes.inode, Some(file), WritersFate::Continue),
+            (Some(file), _) => (file.attributes.inode, Some(file), WritersEnding::Continue),
             (None, NodeRecord::Stored(stored, writers)) => {
                 let base = self.client.reader_for(stored.base.0, None, stored.base.1);
                 let mut file = FileState::of_stored(base, stored.attributes, stored.place);
@@ -178,15 +178,15 @@ impl FileSystem {
                 (stored.attributes.inode, Some(file), writers)
             }
             (None, NodeRecord::Unsaved(inode, _) | NodeRecord::Reserved(inode, _)) => {
-                (inode, None, WritersFate::Lose)
+                (inode, None, WritersEnding::Lose)
             }
         };
         let (mut node, mut has_lost) = (None, false);
         for (number, handle) in handles {
             let standing = match (handle.standing, writers) {
                 _ if file.is_none() => HandleStanding::Lost,
-                (HandleStanding::Dormant(_), WritersFate::Lose) => HandleStanding::Lost,
-                (HandleStanding::Dormant(_), WritersFate::Stop) => HandleStanding::Usable,
+                (HandleStanding::Dormant(_), WritersEnding::Lose) => HandleStanding::Lost,
+                (HandleStanding::Dormant(_), WritersEnding::Stop) => HandleStanding::Usable,
                 (standing, _) => standing,
             };
             has_lost |= standing == HandleStanding::Lost && standing != handle.standing;
@@ -240,7 +240,7 @@ impl FileSystem {
                 tokio::spawn(async move {
                     fs.read_kernel_queue().await;
                     if writers.iter().any(|it| fs.handles.any_file(*it).is_ok()) {
-                        left.terms.at_deadline = DraftFate::SetAside;
+                        left.terms.at_deadline = DraftEnding::SetAside;
                     }
                     fs.end_left_draft(left).await;
                 });
@@ -250,8 +250,8 @@ impl FileSystem {
 
     /// A file that was closed appears now, and no other host waits for the recall of a draft.
     async fn end_left_draft(&self, left: SavedDraft) {
-        let (file, fate) = (left.file, left.terms.at_deadline);
-        if let Err(error) = self.client.end_draft(left, fate, None).await {
+        let (file, ending) = (left.file, left.terms.at_deadline);
+        if let Err(error) = self.client.end_draft(left, ending, None).await {
             tracing::debug!(%file, %error, "a draft ends by its deadline");
         }
     }

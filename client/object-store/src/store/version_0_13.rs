@@ -218,7 +218,8 @@ fn old_meta(meta: new::ObjectMeta) -> Result<old::ObjectMeta> {
 }
 
 fn old_error(error: new::Error) -> old::Error {
-    use {new::Error as New, old::Error as Old};
+    use new::Error as New;
+    use old::Error as Old;
     match error {
         New::NotFound { path, source } => Old::NotFound { path, source },
         New::AlreadyExists { path, source } => Old::AlreadyExists { path, source },

@@ -38,7 +38,6 @@ pub struct UploadId {
 pub struct ListedUpload {
     /// The key of its object.
     pub key: String,
-    /// The upload.
     pub id: UploadId,
     /// When it began.
     pub began: Time,

@@ -1,12 +1,11 @@
 //! Access lists. They show what the file of access keys says, and cannot be changed.
 
-use s3s::S3Result;
 use s3s::dto::{
     BucketCannedACL, GetBucketAclInput, GetBucketAclOutput, GetObjectAclInput, GetObjectAclOutput,
     Grant, Grantee, ObjectCannedACL, Permission, PutBucketAclInput, PutBucketAclOutput,
     PutObjectAclInput, PutObjectAclOutput, Type,
 };
-use s3s::s3_error as answer;
+use s3s::{S3Result, s3_error as answer};
 
 use super::get::find_object;
 use crate::object_service::S3Call;

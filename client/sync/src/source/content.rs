@@ -35,7 +35,6 @@ enum ReaderBody {
 
 /// A range of a file that crosses no multiple of [`CHUNK_BYTES`].
 pub struct ContentChunk {
-    /// The range.
     pub range: Range<u64>,
     /// Its runs of data, each after its offset in the file. Holes lie between them.
     pub runs: Vec<(u64, Bytes)>,

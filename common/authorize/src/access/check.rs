@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{FilePlace, HeldInode, InodeHolder, ShardQuery, ShardReply, VersionKey};
+use eggs_proto::shard::{FilePlace, HeldInode, InodeOwner, ShardQuery, ShardReply, VersionKey};
 use eggs_proto::{
     AccessProblem, AccessRight, ClientIdentity, Cookie, DEPTH_MAX, DirectoryUse, InodeId,
     InvalidArgument, LIST_ENTRIES_MAX, Refusal, Time,
@@ -169,22 +169,22 @@ impl<'a> AccessCheck<'a> {
             modes.check_directory(dir, DirectoryUse::Search)
         };
         match (held.holder, self.place) {
-            (InodeHolder::Writer, _) => return Ok(()),
+            (InodeOwner::Writer, _) => return Ok(()),
             // No right is missing. A mount looks the name up again, which `Denied` would prevent.
-            (InodeHolder::Nameless, _) => return Err(Refusal::NotFound.into()),
+            (InodeOwner::Nameless, _) => return Err(Refusal::NotFound.into()),
             // Several snapshots may share a file, and their directories may have different modes.
-            (InodeHolder::Directory(dir), Some(FilePlace::Name(entry)))
+            (InodeOwner::Directory(dir), Some(FilePlace::Name(entry)))
                 if inode.is_frozen() && matches!(reach(dir), Err(AccessStop::Refuse(_))) =>
             {
                 reach(entry.dir)?;
                 self.check_place(view, entry, inode, used.right())?;
             }
-            (InodeHolder::Directory(dir), _) => reach(dir)?,
-            (InodeHolder::Unknown, Some(FilePlace::Name(entry))) => {
+            (InodeOwner::Directory(dir), _) => reach(dir)?,
+            (InodeOwner::Unknown, Some(FilePlace::Name(entry))) => {
                 reach(entry.dir)?;
                 self.check_place(view, entry, inode, used.right())?;
             }
-            (InodeHolder::Unknown, Some(FilePlace::Writer(_)) | None) => {
+            (InodeOwner::Unknown, Some(FilePlace::Writer(_)) | None) => {
                 return Err(modes.denied(AccessProblem::Outside, Some(inode)));
             }
         }

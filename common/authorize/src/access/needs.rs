@@ -6,11 +6,11 @@ use eggs_proto::block::BlockRequest;
 use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::shard::{
     CommitContent, CreateSymlink, CreateTransient, CreateWithExtent, DiscardVersion, DraftTerms,
-    HardLink, LeaseRequest, LockKind, LockRange, LockSpace, MarkDeleted, Publish, PublishTarget,
-    QueryRoute, RemoveXattr, RenewDraft, ReserveFiles, ReserveName, SaveDraft, SetAttributes,
-    SetLocks, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest, UnlinkFile,
+    HardLink, LeaseRequest, LockKind, LockRange, LockSpace, MarkDeleted, PreallocateExtents,
+    Publish, PublishTarget, QueryRoute, RemoveXattr, RenewDraft, ReserveFiles, ReserveName,
+    SaveDraft, SetAttributes, SetLocks, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest,
+    SnapshotUpdate, UnlinkFile, UpdateSnapshot,
 };
-use eggs_proto::shard::{GrantExtents, SnapshotUpdate, UpdateSnapshot};
 use eggs_proto::{
     AccessRight, AclKind, Cookie, InodeId, Name, NewAttributes, Ownership, SpecialKind,
     server_change,
@@ -137,7 +137,7 @@ pub fn of_shard(request: &ShardRequest) -> Vec<AccessNeed> {
             client: Some(_), ..
         }
         | ShardRequest::Query {
-            route: QueryRoute::LoanHolder(_),
+            route: QueryRoute::DelegationHolder(_),
             ..
         } => vec![Unrestricted],
         ShardRequest::Query { query, .. } => of_query(query),
@@ -190,7 +190,7 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::Owners { .. }
-        | Q::FilesOnService { .. }
+        | Q::FilesOnDisk { .. }
         | Q::VisitCatalogs { .. }
         | Q::VisitSnapshots { .. }
         | Q::HeldSpace { .. }
@@ -207,7 +207,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         // The file gets its owner when it is published.
         C::CreateTransient(CreateTransient { dir, .. })
         | C::CreateWithExtent(CreateWithExtent { dir, .. })
-        | C::Grant(GrantExtents { dir, .. })
+        | C::Preallocate(PreallocateExtents { dir, .. })
         | C::Reserve(ReserveFiles { dir, .. }) => writes_below(*dir),
         C::CreateFile(file) => to_publish(file.dir, &file.name, &file.attributes),
         C::Symlink(CreateSymlink {
@@ -303,7 +303,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         // Snapshots must survive a theft, too. And making one delays all writers of the cluster.
         eggs_proto::snapshot_change!() => vec![Unrestricted],
         // One denied change would lose all later ones, which programs take for done.
-        C::Borrow(_) | C::Loan(_) => vec![Unrestricted],
+        C::Delegate(_) | C::Delegation(_) => vec![Unrestricted],
         eggs_proto::local_transaction!() => change
             .to_transaction()
             .as_ref()
@@ -347,15 +347,15 @@ fn of_transaction(operation: &CdcOperation) -> Vec<AccessNeed> {
     }
 }
 
-/// Returns true if restricted clients may send this request to a block service.
+/// Returns true if restricted clients may send this request to a disk.
 pub const fn permits_block(request: &BlockRequest) -> bool {
     match request {
-        // They need a certificate of a shard, or the checksum that only a shard tells.
+        // They need a capability of a shard, or the checksum that only a shard tells.
         BlockRequest::Write { .. }
         | BlockRequest::WriteMany { .. }
         | BlockRequest::Erase { .. } => true,
         BlockRequest::Read { checksum, .. } => checksum.is_some(),
-        // The service checks the block itself, and answers the same in any case.
+        // The disk checks the block itself, and answers the same in any case.
         BlockRequest::Report { .. } => true,
         // It returns the checksum.
         BlockRequest::Check { .. }

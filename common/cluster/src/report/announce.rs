@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use eggs_proto::activity::{ActivityReport, DiskDevice, ProcessDescription, to_label};
 use eggs_proto::registry::{
-    DescribeNode, DiskLatencies, Heartbeat, ProcessReport, RegisterNode, ReportDamage,
-    ReportMetricsAddress, ReportProgram, ServiceRegistration, ServiceReport,
+    DescribeNode, DiskFigures, DiskLatencies, DiskRegistration, Heartbeat, ProcessReport,
+    RegisterNode, ReportDamage, ReportMetricsAddress, ReportProgram,
 };
 use eggs_proto::upgrade::{Admission, ProgramVersion};
-use eggs_proto::{BlockServiceId, FeatureLevel, GroupId, NodeId, Refusal};
+use eggs_proto::{DiskId, FeatureLevel, GroupId, NodeId, Refusal};
 use eggs_rpc::next_tick;
 use tokio_util::sync::CancellationToken;
 
@@ -28,16 +28,15 @@ const CLAIM_TIMEOUT: Duration = Duration::from_millis(1500);
 /// What a process registers when it starts.
 #[derive(Clone, Debug)]
 pub struct Member {
-    /// The process.
     pub node: NodeId,
     /// Address at which it serves, `host:port`.
     pub address: String,
     /// Groups that it replicates, with all their members.
     pub groups: Vec<(GroupId, Vec<NodeId>)>,
     /// Disks that it serves.
-    pub services: Vec<ServiceRegistration>,
+    pub disks: Vec<DiskRegistration>,
     /// The drives under these disks.
-    pub devices: Vec<(BlockServiceId, DiskDevice)>,
+    pub devices: Vec<(DiskId, DiskDevice)>,
     /// Address at which it serves metrics.
     pub http: Option<SocketAddr>,
     /// Where it runs, which tells it from its copies.
@@ -64,7 +63,7 @@ pub struct Condition {
     /// Groups that it leads.
     pub leads: Vec<GroupId>,
     /// Space and errors of its disks.
-    pub services: Vec<ServiceReport>,
+    pub disks: Vec<DiskFigures>,
     /// Its load since the last such report. Only for [`HeartbeatExtra::Statistics`].
     pub activity: Option<ActivityReport>,
     /// Recent latencies of its disks. Only for [`HeartbeatExtra::Statistics`].
@@ -141,18 +140,18 @@ pub async fn announce_process(
                     claimer.expire_claim();
                     registered = member.clone();
                     registered
-                        .services
-                        .retain(|disk| claimer.can_serve(disk.service));
+                        .disks
+                        .retain(|disk| claimer.can_serve(disk.disk_id));
                     register_process(&registry, &registered, &mut complained).await?
                 }
                 AnnounceAction::Heartbeat(extra) => {
                     let mut condition = condition(extra);
                     condition
-                        .services
-                        .retain(|disk| claimer.can_serve(disk.service));
+                        .disks
+                        .retain(|disk| claimer.can_serve(disk.disk_id));
                     condition
                         .latencies
-                        .retain(|disk| claimer.can_serve(disk.service));
+                        .retain(|disk| claimer.can_serve(disk.disk_id));
                     let heartbeat =
                         send_heartbeat(&registry, &mut sender, member.node, condition).await;
                     if heartbeat.is_ok() && !is_described {
@@ -194,9 +193,9 @@ async fn claim_again(
     registered: &Member,
 ) -> Result<bool, CopyRefused> {
     let outcome = claimer.claim_location(registry, CLAIM_TIMEOUT).await?;
-    let is_registered = |service: BlockServiceId| {
-        let mut disks = registered.services.iter();
-        disks.any(|disk| disk.service == service)
+    let is_registered = |disk_id: DiskId| {
+        let mut disks = registered.disks.iter();
+        disks.any(|disk| disk.disk_id == disk_id)
     };
     Ok(!matches!(outcome, ClaimOutcome::Waits) && claimer.granted().all(is_registered))
 }
@@ -227,7 +226,7 @@ async fn register_process(
                 node,
                 address: member.address.clone(),
                 groups: member.groups.clone(),
-                services: member.services.clone(),
+                disks: member.disks.clone(),
             };
             registry.call_registry(request, ANNOUNCE_TIMEOUT).await
         }
@@ -257,7 +256,7 @@ async fn send_heartbeat(
     let report = ProcessReport {
         node,
         leads: condition.leads,
-        services: condition.services,
+        disks: condition.disks,
     };
     let mut send = || {
         let heartbeat = Heartbeat {
@@ -292,7 +291,7 @@ async fn report_metrics_address(registry: &ClusterClient, member: &Member) -> bo
 /// false if the next heartbeat has to repeat it.
 async fn describe_process(registry: &ClusterClient, registered: &Member, run: u64) -> bool {
     let mut disks = registered.devices.clone();
-    disks.retain(|(id, _)| registered.services.iter().any(|disk| disk.service == *id));
+    disks.retain(|(id, _)| registered.disks.iter().any(|disk| disk.disk_id == *id));
     let host = host_name();
     let request = DescribeNode {
         node: registered.node,
@@ -346,7 +345,7 @@ mod tests {
             node: NodeId::new(ProcessRole::Blocks, 3),
             address: "10.0.0.3:7003".into(),
             groups: vec![],
-            services: vec![],
+            disks: vec![],
             location: ProcessLocation::default(),
             devices: Vec::new(),
             http: http.map(|http| http.parse().unwrap()),

@@ -136,10 +136,10 @@ impl HeartbeatSender {
     pub fn next_heartbeat(&mut self, report: &ProcessReport) -> Heartbeat {
         let mut heartbeat = Heartbeat::from(report.clone());
         if let Some(accepted) = self.accepted.take().filter(|it| it.has_same_parts(report)) {
-            let mut known = accepted.services.iter();
+            let mut known = accepted.disks.iter();
             heartbeat
                 .report
-                .services
+                .disks
                 .retain(|disk| known.next() != Some(disk));
             heartbeat.report.leads.clear();
             heartbeat.since = Some(self.version);

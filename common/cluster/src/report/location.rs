@@ -9,9 +9,9 @@ use std::time::Duration;
 use std::{fmt, fs, io};
 
 use eggs_proto::location::{
-    ClaimVerdicts, DiskClaim, LocationClaim, LocationId, LocationVerdict, NameHolder,
+    ClaimVerdicts, DiskClaim, LocationClaim, LocationId, LocationVerdict, NameOwner,
 };
-use eggs_proto::{BlockServiceId, Checksum, NodeId, ProcessRole, encode};
+use eggs_proto::{Checksum, DiskId, NodeId, ProcessRole, encode};
 use tokio::time::Instant;
 
 use crate::{ClusterClient, GroupError};
@@ -44,7 +44,6 @@ pub struct ProcessLocation {
     pub directory: LocationId,
     /// The address that it has bound for requests.
     pub listen: Option<SocketAddr>,
-    /// Its disks.
     pub disks: Option<Arc<dyn ClaimedDisks>>,
 }
 
@@ -68,7 +67,7 @@ impl ProcessLocation {
 )]
 pub struct CopyRefused {
     node: NodeId,
-    holder: NameHolder,
+    holder: NameOwner,
 }
 
 fn advice_for(node: NodeId) -> &'static str {
@@ -101,7 +100,7 @@ pub struct LocationClaimer {
     claim: LocationClaim,
     /// When the registry last granted `claim`.
     granted_at: Option<Instant>,
-    granted: BTreeSet<BlockServiceId>,
+    granted: BTreeSet<DiskId>,
     has_waited: bool,
 }
 
@@ -124,11 +123,11 @@ impl LocationClaimer {
     }
 
     /// Returns true if the process may register a disk and report on it.
-    pub(crate) fn can_serve(&self, service: BlockServiceId) -> bool {
-        self.location.disks.is_none() || self.granted.contains(&service)
+    pub(crate) fn can_serve(&self, disk_id: DiskId) -> bool {
+        self.location.disks.is_none() || self.granted.contains(&disk_id)
     }
 
-    pub(crate) fn granted(&self) -> impl Iterator<Item = BlockServiceId> {
+    pub(crate) fn granted(&self) -> impl Iterator<Item = DiskId> {
         self.granted.iter().copied()
     }
 
@@ -158,7 +157,7 @@ impl LocationClaimer {
             Ok(verdicts) => self.record_verdicts(&verdicts),
             // The registration fails for the same cause, and reports it.
             Err(GroupError::Refused(_) | GroupError::Forbidden | GroupError::Protocol { .. }) => {
-                self.granted = self.claim.disks.iter().map(|disk| disk.service).collect();
+                self.granted = self.claim.disks.iter().map(|disk| disk.disk_id).collect();
                 Ok(ClaimOutcome::Acts)
             }
             Err(
@@ -175,7 +174,7 @@ impl LocationClaimer {
         self.granted.clear();
         for (disk, verdict) in self.claim.disks.iter().zip(&verdicts.disks) {
             if *verdict == LocationVerdict::Granted {
-                self.granted.insert(disk.service);
+                self.granted.insert(disk.disk_id);
             }
             if let Some(disks) = &self.location.disks {
                 disks.note_verdict(disk, verdict);
@@ -242,12 +241,12 @@ mod tests {
         use LocationVerdict::{Granted, Waits};
         let node = NodeId::new(ProcessRole::Blocks, 0);
         let address = String::new();
-        let copy = LocationVerdict::Copy(NameHolder { node, address });
+        let copy = LocationVerdict::Copy(NameOwner { node, address });
         let outcome = |disks: &[LocationVerdict]| {
             let mut claimer = LocationClaimer::new(node, String::new(), ProcessLocation::default());
             let claim = |number| DiskClaim {
-                key: eggs_proto::ServiceKey::new([1; 32]),
-                service: BlockServiceId(number),
+                key: eggs_proto::DiskKey::new([1; 32]),
+                disk_id: DiskId(number),
                 location: LocationId(number),
                 mark: DiskMark::default(),
                 was_refused: false,

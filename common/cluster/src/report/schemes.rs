@@ -62,7 +62,7 @@ pub async fn report_schemes(
     while stop.run_until_cancelled(next_tick(PERIOD)).await.is_some() {
         untold.extend(take());
         let Some(answer) = stop
-            .run_until_cancelled(send_news(&registry, node, &mut untold))
+            .run_until_cancelled(send_event(&registry, node, &mut untold))
             .await
         else {
             return;
@@ -74,7 +74,7 @@ pub async fn report_schemes(
 }
 
 /// Reports the news, and removes what the registry has accepted.
-async fn send_news(
+async fn send_event(
     registry: &ClusterClient,
     node: NodeId,
     untold: &mut SchemeNews,

@@ -1,6 +1,7 @@
 //! Both in-memory views behave as every store must.
 
-use eggs_machine::{MemoryStore, Overlay, Store, Table, conformance::check_store};
+use eggs_machine::conformance::check_store;
+use eggs_machine::{MemoryStore, Overlay, Store, Table};
 use proptest::prelude::*;
 use std::ops::ControlFlow;
 

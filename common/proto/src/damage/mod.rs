@@ -5,6 +5,6 @@ mod report;
 mod risk;
 
 pub use report::{
-    DataNews, DataStatus, EXAMPLES_MAX, RefusedWrite, SHARD_EXAMPLES_MAX, ShardDamage,
+    DataEvent, DataStatus, EXAMPLES_MAX, RefusedWrite, SHARD_EXAMPLES_MAX, ShardDamage,
 };
 pub use risk::{DiskFacts, ExtentRisk, LostDisks};

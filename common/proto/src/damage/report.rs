@@ -7,18 +7,16 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::LostDisks;
-use crate::{
-    BlockServiceId, ClusterMap, InodeId, NodeId, Policy, Scheme, ShardId, StorageClass, Time,
-};
+use crate::{ClusterMap, DiskId, InodeId, NodeId, Policy, Scheme, ShardId, StorageClass, Time};
 
 /// Most files that the report of one shard names.
 pub const SHARD_EXAMPLES_MAX: usize = 3;
 /// Most files that a [`DataStatus`] names.
 pub const EXAMPLES_MAX: usize = 16;
 
-/// News about the data, for the registry.
+/// Events about the data, for the registry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DataNews {
+pub enum DataEvent {
     /// The damaged files of these shards were counted. Each count replaces the one before.
     Counted(Vec<(ShardId, ShardDamage)>),
     /// The scrub has reached the end of these shards.
@@ -30,7 +28,7 @@ pub enum DataNews {
     /// The extent or class policy of another directory has changed.
     OtherPolicy,
     /// A disk no longer has a block that it had stored. It may have lost others, too.
-    BlockAbsent(BlockServiceId),
+    BlockAbsent(DiskId),
     /// These block servers have not answered a collector for a while. At most [`EXAMPLES_MAX`].
     Unreachable(Vec<NodeId>),
     /// `eggscli clock fix` has left no dates in the future.
@@ -104,7 +102,7 @@ impl RefusedWrite {
     /// Explains the refusal of a new extent with the cluster map.
     pub fn of_extent(map: &ClusterMap, scheme: Scheme, block_bytes: u64) -> Self {
         let has_room = |class| {
-            let disks = map.services.iter().filter(|info| info.class == class);
+            let disks = map.disks.iter().filter(|info| info.class == class);
             let fitting = disks.filter(|info| info.has_room_for(block_bytes));
             let domains: BTreeSet<_> = fitting.map(|info| info.domain).collect();
             domains.len() >= scheme.blocks_min()

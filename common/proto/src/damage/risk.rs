@@ -9,8 +9,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BlockServiceId, BlockServiceInfo, BlockState, ClusterMap, Extent, ExtentBody, FailureDomainId,
-    Scheme, ServiceState, StorageClass,
+    BlockState, ClusterMap, DiskId, DiskInfo, DiskState, Extent, ExtentBody, FailureDomainId,
+    Scheme, StorageClass,
 };
 
 /// A decommissioned disk is silent after so many milliseconds. Its state does not show that.
@@ -21,7 +21,6 @@ const SILENT_MS: u64 = 10_000;
 pub struct ExtentRisk {
     /// How many more failure domains the extent can lose. `None` if it has lost too many blocks.
     pub spare: Option<u8>,
-    /// Its scheme.
     pub scheme: Scheme,
     /// Blocks that a check found corrupt or absent.
     pub damaged: u8,
@@ -44,19 +43,19 @@ pub struct LostDisks(u64);
 impl LostDisks {
     /// The set in a cluster map with current times.
     pub fn from_map(map: &ClusterMap) -> Self {
-        let lost = map.services.iter().filter(|info| {
-            info.state == ServiceState::Decommissioned && info.blocks > 0 && is_silent(map, info)
+        let lost = map.disks.iter().filter(|info| {
+            info.state == DiskState::Decommissioned && info.blocks > 0 && is_silent(map, info)
         });
         // Disks have random ids, so their sum is a good hash.
-        Self(lost.fold(0, |sum, info| sum.wrapping_add(info.service.0)))
+        Self(lost.fold(0, |sum, info| sum.wrapping_add(info.disk_id.0)))
     }
 }
 
-fn is_silent(map: &ClusterMap, info: &BlockServiceInfo) -> bool {
+fn is_silent(map: &ClusterMap, info: &DiskInfo) -> bool {
     match info.state {
-        ServiceState::Stale => true,
-        ServiceState::Decommissioned => map.time.ms_since(info.last_seen) >= SILENT_MS,
-        ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => false,
+        DiskState::Stale => true,
+        DiskState::Decommissioned => map.time.ms_since(info.last_seen) >= SILENT_MS,
+        DiskState::Active | DiskState::NoRead | DiskState::NoWrite => false,
     }
 }
 
@@ -64,7 +63,7 @@ fn is_silent(map: &ClusterMap, info: &BlockServiceInfo) -> bool {
 #[derive(Debug)]
 pub struct DiskFacts {
     map: Arc<ClusterMap>,
-    suspects: Vec<BlockServiceId>,
+    suspects: Vec<DiskId>,
     has_moved_disks: bool,
     lost_disks: LostDisks,
     /// Failure domains that take blocks.
@@ -74,11 +73,11 @@ pub struct DiskFacts {
 impl DiskFacts {
     /// The facts of a cluster map with current times.
     pub fn from_map(map: Arc<ClusterMap>) -> Self {
-        let silent = map.services.iter().filter(|info| is_silent(&map, info));
-        let nowhere = std::iter::once(BlockServiceId::NOWHERE);
-        let suspects = nowhere.chain(silent.map(|info| info.service)).collect();
+        let silent = map.disks.iter().filter(|info| is_silent(&map, info));
+        let nowhere = std::iter::once(DiskId::NOWHERE);
+        let suspects = nowhere.chain(silent.map(|info| info.disk_id)).collect();
         let mut writable: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-        for info in map.services.iter().filter(|info| info.state.takes_writes()) {
+        for info in map.disks.iter().filter(|info| info.state.takes_writes()) {
             writable.entry(info.class).or_default().insert(info.domain);
         }
         Self {
@@ -91,10 +90,10 @@ impl DiskFacts {
     }
 
     /// Adds a disk whose blocks may share a failure domain with others, because it has moved.
-    pub fn add_moved_disk(&mut self, service: BlockServiceId) {
+    pub fn add_moved_disk(&mut self, disk_id: DiskId) {
         self.has_moved_disks = true;
-        if !self.suspects.contains(&service) {
-            self.suspects.push(service);
+        if !self.suspects.contains(&disk_id) {
+            self.suspects.push(disk_id);
         }
     }
 
@@ -108,9 +107,9 @@ impl DiskFacts {
         &self.map
     }
 
-    /// The services under which shards list all files at risk. The first is
-    /// [`BlockServiceId::NOWHERE`].
-    pub fn suspects(&self) -> &[BlockServiceId] {
+    /// The disks under which shards list all files at risk. The first is
+    /// [`DiskId::NOWHERE`].
+    pub fn suspects(&self) -> &[DiskId] {
         &self.suspects
     }
 
@@ -120,12 +119,12 @@ impl DiskFacts {
     }
 
     /// Returns true if a disk is known and sends heartbeats.
-    pub fn is_alive(&self, service: BlockServiceId) -> bool {
-        self.live_service(service).is_some()
+    pub fn is_alive(&self, disk_id: DiskId) -> bool {
+        self.live_disk(disk_id).is_some()
     }
 
-    fn live_service(&self, service: BlockServiceId) -> Option<&BlockServiceInfo> {
-        let info = self.map.service(service)?;
+    fn live_disk(&self, disk_id: DiskId) -> Option<&DiskInfo> {
+        let info = self.map.disk(disk_id)?;
         (!is_silent(&self.map, info)).then_some(info)
     }
 
@@ -142,7 +141,7 @@ impl DiskFacts {
         let (mut damaged, mut missing, mut silent) = (0u8, 0u8, 0u8);
         let mut domains: BTreeMap<FailureDomainId, u8> = BTreeMap::new();
         for block in blocks {
-            let count = match (block.state, self.live_service(block.service)) {
+            let count = match (block.state, self.live_disk(block.disk_id)) {
                 (BlockState::Damaged, _) => &mut damaged,
                 (BlockState::Missing | BlockState::Pending, _) => &mut missing,
                 (BlockState::Stored, None) => &mut silent,
@@ -186,12 +185,12 @@ mod tests {
 
     /// Disk `n` is in the failure domain `domains[n - 1]`.
     fn map_of(domains: &[u32]) -> ClusterMap {
-        let disk = |(id, domain): (u64, &u32)| BlockServiceInfo {
-            service: BlockServiceId(id),
+        let disk = |(id, domain): (u64, &u32)| DiskInfo {
+            disk_id: DiskId(id),
             node: NodeId::new(ProcessRole::Blocks, *domain),
             domain: FailureDomainId(*domain),
             class: StorageClass::Hdd,
-            state: ServiceState::Active,
+            state: DiskState::Active,
             capacity_bytes: 2 << 40,
             available_bytes: 1 << 40,
             used_bytes: 1,
@@ -199,7 +198,7 @@ mod tests {
             last_seen: Time(0),
         };
         ClusterMap {
-            services: (1..).zip(domains).map(disk).collect(),
+            disks: (1..).zip(domains).map(disk).collect(),
             ..ClusterMap::default()
         }
     }
@@ -208,7 +207,7 @@ mod tests {
     fn extent(data: u8, states: &str) -> Extent {
         let block = |(id, letter)| ExtentBlock {
             block: BlockId(id),
-            service: BlockServiceId(id),
+            disk_id: DiskId(id),
             checksum: Checksum(0),
             state: match letter {
                 'd' => BlockState::Damaged,
@@ -263,7 +262,7 @@ mod tests {
     #[test]
     fn decommissioned_disk_counts_until_silent() {
         let mut map = map_of(&[1, 2, 3, 4]);
-        map.services[0].state = ServiceState::Decommissioned;
+        map.disks[0].state = DiskState::Decommissioned;
         assert_eq!(spare(&map, 1, "..."), None);
         assert_eq!(LostDisks::from_map(&map), LostDisks::default());
         map.time = Time(SILENT_MS);
@@ -271,7 +270,7 @@ mod tests {
         let risk = facts.assess_risk(&extent(1, "...")).unwrap();
         assert_eq!((risk.spare, risk.silent), (Some(1), 1));
         assert!(risk.is_repairable);
-        assert_eq!(facts.suspects(), [0, 1].map(BlockServiceId));
+        assert_eq!(facts.suspects(), [0, 1].map(DiskId));
         assert_ne!(facts.lost_disks(), LostDisks::default());
     }
 }

@@ -65,7 +65,7 @@ pub enum AuthorityReply {
 pub struct SignedCertificate {
     /// X.509 in DER, signed by the current authority of `trust`.
     pub certificate: Vec<u8>,
-    /// The authorities and revocations by which the holder judges its peers.
+    /// The authorities and revocations by which the subject judges its peers.
     pub trust: TrustBundle,
     /// Only for the operator and the registry.
     pub authority_key: Option<PrivateKey>,
@@ -81,10 +81,10 @@ impl fmt::Debug for PrivateKey {
     }
 }
 
-/// The newest certificate that the holder of a name is known to have stored.
+/// The newest certificate that the subject of a name is known to have stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownCertificate {
-    /// The name of the holder.
+    /// The name of the subject.
     pub name: String,
     /// Which certificate it is.
     pub serial: CertificateSerial,
@@ -107,7 +107,7 @@ impl KnownCertificate {
 impl From<&CertificateClaims> for KnownCertificate {
     fn from(claims: &CertificateClaims) -> Self {
         Self {
-            name: claims.holder.to_string(),
+            name: claims.subject.to_string(),
             serial: claims.serial,
             authority: claims.authority,
             expires: claims.expires,
@@ -127,18 +127,17 @@ pub struct CertificateList {
 /// A change of what the registry replicates about certificates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CertificateChange {
-    /// A holder has stored this certificate. The registry keeps the newest of each name.
+    /// A subject has stored this certificate. The registry keeps the newest of each name.
     Note(KnownCertificate),
     /// Revokes all credentials of a name that were issued so far.
     Revoke {
-        /// The name of the holder.
+        /// The name of the subject.
         name: String,
         /// The wall clock of the operator, which has dated the credentials.
         now: Time,
     },
     /// Uses a join token. `Exists` if another attempt has used it.
     UseToken {
-        /// The token.
         token: u64,
         /// See [`AuthorityRequest::Join`].
         attempt: u64,

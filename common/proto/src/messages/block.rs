@@ -1,9 +1,9 @@
-//! Messages of a block service.
+//! Messages of a disk.
 
 use serde::{Deserialize, Serialize};
 
 use crate::forward::ExtentForward;
-use crate::{BlockFacts, BlockId, BlockServiceId, Checksum, InodeId, MacTag, Time};
+use crate::{BlockFacts, BlockId, Checksum, DiskId, InodeId, MacTag, Time};
 
 /// A request to an `eggsblocks` process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,16 +13,13 @@ pub enum BlockRequest {
     Write {
         /// Facts about the block.
         facts: BlockFacts,
-        /// Expiry of the certificate.
+        /// Expiry of the capability.
         expiry: Time,
-        /// The certificate.
-        certificate: MacTag,
+        capability: MacTag,
     },
     /// Reads whole pages. → `Pages`, the payload is their bytes
     Read {
-        /// The service.
-        service: BlockServiceId,
-        /// The block.
+        disk_id: DiskId,
         block: BlockId,
         /// First page.
         page: u32,
@@ -36,35 +33,26 @@ pub enum BlockRequest {
     Erase {
         /// Facts about the block. A block that was never written gets a proof, too.
         facts: BlockFacts,
-        /// Expiry of the last write certificate. Until then, the service refuses to write the
+        /// Expiry of the last write capability. Until then, the disk refuses to write the
         /// block.
         write_expiry: Time,
-        /// The certificate.
-        certificate: MacTag,
+        capability: MacTag,
     },
     /// Reads a block from the disk and verifies it. → `Checked`
-    Check {
-        /// The service.
-        service: BlockServiceId,
-        /// The block.
-        block: BlockId,
-    },
-    /// Blocks of a service, in order of their ids. Servers only. → `Blocks`
+    Check { disk_id: DiskId, block: BlockId },
+    /// Blocks of a disk, in order of their ids. Servers only. → `Blocks`
     List {
-        /// The service.
-        service: BlockServiceId,
+        disk_id: DiskId,
         /// The last entry of the previous page.
         after: Option<BlockId>,
         /// Maximum number of entries to return.
         limit: u32,
     },
-    /// Reports a block that a reader found damaged, missing or unreadable. The service checks it
+    /// Reports a block that a reader found damaged, missing or unreadable. The disk checks it
     /// when its disk has time, and remembers it if the report is true. Refused with `Overloaded` if
-    /// the service has too many reports. → `Noted`
+    /// the disk has too many reports. → `Noted`
     Report {
-        /// The service.
-        service: BlockServiceId,
-        /// The block.
+        disk_id: DiskId,
         block: BlockId,
         /// The file that was read. It is only a hint, which the garbage collector checks.
         file: InodeId,
@@ -74,34 +62,30 @@ pub enum BlockRequest {
     /// Reported blocks that are really damaged, on all disks of the process. Servers only. →
     /// `Damaged`
     Damaged {
-        /// One of its services.
-        service: BlockServiceId,
+        /// One of its disks.
+        disk_id: DiskId,
     },
     /// Returns the physical positions of blocks. Servers only. → `Positions`
     Locate {
-        /// The service.
-        service: BlockServiceId,
+        disk_id: DiskId,
         /// At most [`LOCATE_BLOCKS_MAX`](crate::LOCATE_BLOCKS_MAX).
         blocks: Vec<BlockId>,
     },
     /// The checksums that blocks were written with, unverified. Servers only. → `Described`
     Describe {
-        /// The service.
-        service: BlockServiceId,
+        disk_id: DiskId,
         /// At most [`DESCRIBE_BLOCKS_MAX`](crate::DESCRIBE_BLOCKS_MAX).
         blocks: Vec<BlockId>,
     },
     /// Stores forwards durably. Servers only. → `Noted`
     StoreForwards {
-        /// The service.
-        service: BlockServiceId,
+        disk_id: DiskId,
         /// At most 4 MiB of them.
         forwards: Vec<ExtentForward>,
     },
     /// Reads a part of the stored forwards. Servers only. → `Forwards`
     ReadForwards {
-        /// The service.
-        service: BlockServiceId,
+        disk_id: DiskId,
         /// 0 at first, and then what the last reply says.
         from: u64,
     },
@@ -118,18 +102,16 @@ pub enum BlockRequest {
 pub struct WriteOrder {
     /// The block to store.
     pub facts: BlockFacts,
-    /// When the certificate expires.
+    /// When the capability expires.
     pub expiry: Time,
     /// The permission to write it.
-    pub certificate: MacTag,
+    pub capability: MacTag,
 }
 
-/// A block that is damaged, missing or unreadable, according to a reader and the service.
+/// A block that is damaged, missing or unreadable, according to a reader and the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct DamagedBlock {
-    /// The service.
-    pub service: BlockServiceId,
-    /// The block.
+    pub disk_id: DiskId,
     pub block: BlockId,
     /// The file, according to the reader.
     pub file: InodeId,
@@ -137,24 +119,24 @@ pub struct DamagedBlock {
     pub offset: u64,
 }
 
-/// Why a block service refuses a request. The position of a variant is its number, so new ones go
+/// Why a disk refuses a request. The position of a variant is its number, so new ones go
 /// to the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum BlockRefusal {
     /// No such block.
     #[error("no such block")]
     NotFound,
-    /// The service is not in this process.
+    /// The disk is not in this process.
     #[error("this block server does not serve the disk")]
-    WrongService,
-    /// The certificate is not valid for this request.
-    #[error("the certificate does not match the block")]
-    BadCertificate,
-    /// The certificate has expired, or its expiry is too far in the future.
-    #[error("the block certificate has expired or is dated in the future; check the clocks")]
+    WrongDisk,
+    /// The capability is not valid for this request.
+    #[error("the capability does not match the block")]
+    BadCapability,
+    /// The capability has expired, or its expiry is too far in the future.
+    #[error("the block capability has expired or is dated in the future; check the clocks")]
     Expired,
-    /// The payload does not match the certificate.
-    #[error("the data does not match the size or checksum in its certificate")]
+    /// The payload does not match the capability.
+    #[error("the data does not match the size or checksum in its capability")]
     BadPayload,
     /// The block was erased and cannot come back.
     #[error("the block was erased")]
@@ -183,8 +165,8 @@ pub enum BlockRefusal {
     /// The disk reports that it cannot read the block. Only for `Check`.
     #[error("the disk cannot read the block")]
     Unreadable,
-    /// The program of the service is too old for this request.
-    #[error("the program of the block service is too old for this request")]
+    /// The program of the disk is too old for this request.
+    #[error("the program of the disk is too old for this request")]
     Unsupported,
     /// The identity of the client has no right to this.
     #[error("permission denied: identity {0} may not use this block")]
@@ -195,13 +177,13 @@ impl BlockRefusal {
     /// Whether only a faulty or hostile client can get this refusal.
     pub const fn is_suspicious(&self) -> bool {
         match self {
-            Self::BadCertificate
+            Self::BadCapability
             | Self::BadPayload
             | Self::BadRange
             | Self::Forbidden
             | Self::Malformed => true,
             Self::NotFound
-            | Self::WrongService
+            | Self::WrongDisk
             | Self::Expired
             | Self::WasErased
             | Self::NoSpace
@@ -215,24 +197,18 @@ impl BlockRefusal {
     }
 }
 
-/// Answers of a block service.
+/// Answers of a disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BlockReply {
     /// Stored durably.
-    Written {
-        /// The proof.
-        proof: MacTag,
-    },
-    /// Pages. The reader must verify them, because the service does not.
+    Written { proof: MacTag },
+    /// Pages. The reader must verify them, because the disk does not.
     Pages {
         /// One for each page of the payload.
         checksums: Vec<Checksum>,
     },
     /// Gone.
-    Erased {
-        /// The proof.
-        proof: MacTag,
-    },
+    Erased { proof: MacTag },
     /// The block matches its checksums.
     Checked {
         /// Checksum over all of it.
@@ -240,14 +216,14 @@ pub enum BlockReply {
         /// Its size in bytes.
         size: u64,
     },
-    /// Blocks of a service.
+    /// Blocks of a disk.
     Blocks {
         /// In order: id and size in bytes.
         blocks: Vec<(BlockId, u64)>,
         /// Whether there may be more.
         more: bool,
     },
-    /// The service received the report, or has stored the forwards.
+    /// The disk received the report, or has stored the forwards.
     Noted,
     /// Blocks to repair, at most [`LIST_ENTRIES_MAX`](crate::LIST_ENTRIES_MAX). More may follow
     /// when these are repaired.
@@ -257,12 +233,12 @@ pub enum BlockReply {
     },
     /// The physical order of blocks: positions ascend from the start of the disk.
     Positions {
-        /// One for each block of the request; 0 if the service cannot open the block.
+        /// One for each block of the request; 0 if the disk cannot open the block.
         positions: Vec<u64>,
     },
     /// Checksums over whole blocks.
     Described {
-        /// One for each block of the request; `None` if the service cannot read its footer.
+        /// One for each block of the request; `None` if the disk cannot read its footer.
         checksums: Vec<Option<Checksum>>,
     },
     /// A part of the stored forwards.

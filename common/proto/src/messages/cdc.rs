@@ -16,7 +16,6 @@ pub enum CdcRequest {
     Run {
         /// Identifies the transaction across retries.
         id: RequestId,
-        /// The operation.
         operation: CdcOperation,
     },
     /// Lists the running transactions. → `Status`
@@ -32,11 +31,9 @@ pub enum CdcRequest {
     /// Refused with `Changed` if the stored parent is not `known`, and with `Loop` if the new
     /// parent is below the directory. → `Done`
     FixParent {
-        /// The directory.
         dir: InodeId,
         /// The parent that the caller expects to be stored.
         known: Option<InodeId>,
-        /// Its parent.
         parent: Option<InodeId>,
     },
 }
@@ -44,7 +41,6 @@ pub enum CdcRequest {
 /// A directory entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct EntryName {
-    /// The directory.
     pub dir: InodeId,
     /// The name in it.
     pub name: Name,
@@ -64,9 +60,7 @@ pub struct RemovalCondition {
 pub enum CdcOperation {
     /// → `Made`
     MakeDirectory {
-        /// Where.
         entry: EntryName,
-        /// Its attributes.
         attributes: NewAttributes,
         /// Its shard; `None` lets the coordinator choose. Files share extents only within a shard,
         /// so a clone puts each directory on the shard of its original.
@@ -77,7 +71,6 @@ pub enum CdcOperation {
     },
     /// → `Done`
     RemoveDirectory {
-        /// Which.
         entry: EntryName,
         /// Refused with `Changed` unless it holds.
         condition: Option<RemovalCondition>,
@@ -103,7 +96,6 @@ pub enum CdcOperation {
     },
     /// Gives a file or symlink another name, in any directory. → `Done`
     Link {
-        /// The file.
         file: InodeId,
         /// A name that it has. Refused with `Changed` if the name refers to another file.
         source: EntryName,

@@ -51,14 +51,14 @@ finding_codes! {
     FileCounts("file-counts") => "usage is wrong, and publishing the file may fail",
     /// A published file has an extent that is not certified.
     PublishedUncertified("published-uncertified") => "a part of the file may be missing",
-    /// Sizes, checksums or services of an extent do not match.
+    /// Sizes, checksums or disks of an extent do not match.
     ExtentMalformed("extent-malformed") => "a part of the file may be unreadable",
     /// A block is in two places.
     BlockTwice("block-twice") => "erasing the block of one owner destroys data of the other",
     /// Garbage is stored under the id of another block.
     GarbageMisfiled("garbage-misfiled") => "its space is never freed",
-    /// The index from block services to files is wrong.
-    ServiceIndex("service-index") => "repair and drain may miss this file",
+    /// The index from disks to files is wrong.
+    DiskIndex("disk-index") => "repair and drain may miss this file",
     /// The index of deadlines is wrong.
     DeadlineIndex("deadline-index") => "an expired file may never be collected",
     /// The usage counters of a shard are wrong.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::cdc::EntryName;
 use crate::shard::VersionKey;
 use crate::tree::{TreeReport, TreeTotals};
-use crate::{BlockId, BlockServiceId, InodeId, Name, ReferenceId, ShardId, Time, TransactionId};
+use crate::{BlockId, DiskId, InodeId, Name, ReferenceId, ShardId, Time, TransactionId};
 
 pub use super::finding_code::FindingCode;
 
@@ -23,8 +23,8 @@ pub struct Finding {
     pub name: Option<EntryName>,
     /// The damaged block.
     pub block: Option<BlockId>,
-    /// The damaged block service.
-    pub service: Option<BlockServiceId>,
+    /// The damaged disk.
+    pub disk_id: Option<DiskId>,
     /// Description for people.
     pub detail: String,
     /// Steps of the fix, in order. Empty if only a person can fix it.
@@ -39,7 +39,7 @@ impl Finding {
             inode: None,
             name: None,
             block: None,
-            service: None,
+            disk_id: None,
             detail: detail.into(),
             fix: Vec::new(),
         }
@@ -66,10 +66,10 @@ impl Finding {
         self
     }
 
-    /// Adds a service.
+    /// Adds a disk.
     #[must_use]
-    pub fn with_service(mut self, service: BlockServiceId) -> Self {
-        self.service = Some(service);
+    pub fn with_disk(mut self, disk_id: DiskId) -> Self {
+        self.disk_id = Some(disk_id);
         self
     }
 
@@ -88,7 +88,6 @@ pub enum FixStep {
     Shard(ShardFix),
     /// Sets or removes the parent that the coordinator stores.
     Parent {
-        /// The directory.
         dir: InodeId,
         /// The stored parent. The step has no effect if it has changed.
         known: Option<InodeId>,
@@ -97,7 +96,6 @@ pub enum FixStep {
     },
     /// Gives an inode without a name one in `/lost+found`.
     Adopt {
-        /// The inode.
         inode: InodeId,
         /// The parent that the directory stores.
         parent: Option<InodeId>,
@@ -106,23 +104,16 @@ pub enum FixStep {
     },
     /// Releases a lock of a transaction that has ended.
     Unlock {
-        /// The name.
         name: EntryName,
-        /// The transaction.
         transaction: TransactionId,
     },
     /// Releases a bar of a transaction that has ended.
     Unbar {
-        /// The directory.
         dir: InodeId,
-        /// The transaction.
         transaction: TransactionId,
     },
     /// Takes back the removal of a directory that has neither a name nor an old version.
-    Revive {
-        /// The directory.
-        dir: InodeId,
-    },
+    Revive { dir: InodeId },
 }
 
 /// Rebuilds derived data of one shard, or adds a missing name.
@@ -130,35 +121,22 @@ pub enum FixStep {
 pub enum ShardFix {
     /// Starts to recount the entries of a directory, and drops placeholders without a lock.
     /// [`Self::GoOn`] continues until the end. Concurrent changes are included. → `Progress`
-    Directory {
-        /// The directory.
-        dir: InodeId,
-    },
+    Directory { dir: InodeId },
     /// Starts to recount the extents and references of a file, and rewrites its entry in the index
     /// of deadlines. Continues like [`Self::Directory`]. → `Progress`
-    File {
-        /// The file.
-        file: InodeId,
-    },
-    /// Starts to recount the blocks of a file on a service, for the index. Continues like
+    File { file: InodeId },
+    /// Starts to recount the blocks of a file on a disk, for the index. Continues like
     /// [`Self::Directory`]. → `Progress`
-    ServiceIndex {
-        /// The service.
-        service: BlockServiceId,
-        /// The file.
-        file: InodeId,
-    },
+    DiskIndex { disk_id: DiskId, file: InodeId },
     /// Rewrites one entry of the index of deadlines. → `Done`
     DeadlineIndex {
         /// The deadline in the index.
         deadline: Time,
-        /// The file.
         file: InodeId,
     },
     /// Sets the number of names that own a file. `owners` are all of them on this shard. Refused
     /// with `Changed` if one of them does not own it. → `Done`
     Owners {
-        /// The file.
         file: InodeId,
         /// Dentries and old versions of the same shard that own it.
         owners: Vec<OwnerKey>,
@@ -166,7 +144,6 @@ pub enum ShardFix {
     /// Sets the parent that a directory stores. Refused with `Changed` if it stores another one
     /// than `known`. → `Done`
     Parent {
-        /// The directory.
         dir: InodeId,
         /// The stored parent.
         known: InodeId,
@@ -179,13 +156,11 @@ pub enum ShardFix {
         dir: InodeId,
         /// The new name. It must be free, or belong to the inode.
         name: Name,
-        /// The inode.
         inode: InodeId,
     },
     /// Recounts the whole shard, one part per request. The last part replaces the usage counters.
     /// Concurrent changes are included. → `Progress`
     Recount {
-        /// The shard.
         shard: ShardId,
         /// Whether to start again.
         from: RecountFrom,
@@ -204,13 +179,9 @@ pub enum ShardFix {
         child: InodeId,
     },
     /// Makes a directory report to its parent again. → `Done`
-    ReportAgain {
-        /// The directory.
-        dir: InodeId,
-    },
+    ReportAgain { dir: InodeId },
     /// Copies attributes of a file to its name, if both are on the same shard. → `Done`
     Carry {
-        /// The directory.
         dir: InodeId,
         /// The name in it.
         name: Name,
@@ -219,27 +190,21 @@ pub enum ShardFix {
     EndName {
         /// The name or old version.
         owner: OwnerKey,
-        /// Its inode.
         inode: InodeId,
         /// What has happened to the inode.
         end: NameEnd,
     },
     /// Sets the [future dates](crate::clock::FutureDates) of an inode to the present. → `Done`
-    InodeDates {
-        /// The inode.
-        inode: InodeId,
-    },
+    InodeDates { inode: InodeId },
     /// Moves the future dates of a name and its old versions to the present, and keeps their order.
     /// A name with many versions takes several requests. → `Progress`
     NameDates {
-        /// The directory.
         dir: InodeId,
         /// The name in it.
         name: Name,
     },
     /// Replaces the references to a file with names in several directories. → `Done`
     References {
-        /// The file.
         file: InodeId,
         /// The number of its references. Refused with `Changed` if it has another number.
         known: u32,
@@ -248,7 +213,6 @@ pub enum ShardFix {
     },
     /// Adds or removes one row of the index of names, as dentries and old versions demand. → `Done`
     NameIndex {
-        /// The shard.
         shard: ShardId,
         /// The key of the row, from a finding. At most `SORT_BOUND_BYTES_MAX` bytes.
         key: Vec<u8>,
@@ -269,7 +233,7 @@ impl ShardFix {
             Self::GoOn { inode } | Self::InodeDates { inode } => inode.shard(),
             Self::EndName { owner, .. } => owner.dir().shard(),
             Self::File { file }
-            | Self::ServiceIndex { file, .. }
+            | Self::DiskIndex { file, .. }
             | Self::DeadlineIndex { file, .. }
             | Self::References { file, .. }
             | Self::Owners { file, .. } => file.shard(),
@@ -283,9 +247,7 @@ impl ShardFix {
     pub const fn continuation(&self) -> Option<Self> {
         match self {
             Self::Directory { dir } => Some(Self::GoOn { inode: *dir }),
-            Self::File { file } | Self::ServiceIndex { file, .. } => {
-                Some(Self::GoOn { inode: *file })
-            }
+            Self::File { file } | Self::DiskIndex { file, .. } => Some(Self::GoOn { inode: *file }),
             Self::GoOn { inode } => Some(Self::GoOn { inode: *inode }),
             Self::Recount { shard, .. } => Some(Self::Recount {
                 shard: *shard,
@@ -310,7 +272,6 @@ impl ShardFix {
 /// A name or old version on another shard than its file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ForeignName {
-    /// Its reference.
     pub reference: ReferenceId,
     /// False for an old version.
     pub is_current: bool,
@@ -339,14 +300,12 @@ pub enum RecountFrom {
 pub enum OwnerKey {
     /// A current dentry.
     Current {
-        /// The name.
         name: EntryName,
         /// Creation time of the name.
         created: Time,
     },
     /// An old version.
     OldVersion {
-        /// The directory.
         dir: InodeId,
         /// The old version.
         key: VersionKey,
@@ -374,7 +333,6 @@ impl OwnerKey {
 /// The ownership of an inode by a dentry or old version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Claim {
-    /// The inode.
     pub inode: InodeId,
     /// The dentry or old version.
     pub owner: OwnerKey,
@@ -401,7 +359,6 @@ impl Claim {
 /// A locked name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HeldLock {
-    /// The name.
     pub name: EntryName,
     /// The transaction that holds the lock.
     pub transaction: TransactionId,
@@ -412,7 +369,6 @@ pub struct HeldLock {
 pub enum PresentInode {
     /// A published file or symlink.
     Published {
-        /// Which.
         inode: InodeId,
         /// Number of owning names on its shard, according to its counter.
         owners: u32,
@@ -421,21 +377,15 @@ pub enum PresentInode {
     },
     /// A directory that is part of the tree, or barred.
     Directory {
-        /// Which.
         inode: InodeId,
-        /// Its parent.
         parent: InodeId,
         /// The transaction that bars it.
         barred: Option<TransactionId>,
     },
     /// A directory that was removed.
-    Removed {
-        /// Which.
-        inode: InodeId,
-    },
+    Removed { inode: InodeId },
     /// A file or symlink with names in several directories.
     CrossLinked {
-        /// Which.
         inode: InodeId,
         /// Number of owning names on its shard, according to its counter.
         owners: u32,
@@ -455,9 +405,7 @@ pub struct FsckPage {
     pub findings: Vec<Finding>,
     /// Dentries and old versions.
     pub claims: Vec<Claim>,
-    /// Inodes.
     pub inodes: Vec<PresentInode>,
-    /// Locks.
     pub locks: Vec<HeldLock>,
     /// Blocks of files.
     pub blocks: Vec<(BlockId, InodeId)>,
@@ -480,7 +428,6 @@ pub enum TreeCursor {
 /// A directory without unreported changes. Its parent has its current totals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedTree {
-    /// Which.
     pub dir: InodeId,
     /// The parent that received the report.
     pub parent: InodeId,
@@ -502,7 +449,6 @@ pub struct TreeFsckPage {
 /// A transaction in progress, with the inodes that it changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunningTransaction {
-    /// Which.
     pub transaction: TransactionId,
     /// Inodes that it creates, moves, removes or replaces.
     pub inodes: Vec<InodeId>,

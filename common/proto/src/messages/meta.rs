@@ -21,28 +21,22 @@ pub enum MetaRequest {
     },
     /// Asks the leader to transfer leadership. `Replicas` shows whether it has. → `Done`
     Transfer {
-        /// Which group.
         group: GroupId,
         /// To whom.
         to: NodeId,
     },
     /// Asks the leader for one step of a membership change. Idempotent. → `Done` or `Waits`
-    Change {
-        /// Which group.
-        group: GroupId,
-        /// The step.
-        change: MemberStep,
-    },
+    Change { group: GroupId, change: MemberStep },
     /// Returns whether a replica has ever run in the process's data directory. A registry process
     /// answers even before its replica has started. → `Standing`
     Standing,
     /// Delays the changes of clients that arrive within `ms`. Zero ends this delay. The coordinator
     /// completes its running transactions meanwhile. A shard server first recalls all drafts and
-    /// loans. → `Holding`
-    Hold {
-        /// The pin that the caller is about to take. Holds of several pins are independent.
+    /// delegations. → `BarrierSet`
+    Barrier {
+        /// The pin that the caller is about to take. Barriers of several pins are independent.
         pin: u64,
-        /// Milliseconds, at most [`HOLD_MS_MAX`].
+        /// Milliseconds, at most [`BARRIER_MS_MAX`].
         ms: u32,
     },
     /// Pins a consistent view of each group that this process leads. The pin lasts until `Unpin`,
@@ -53,9 +47,7 @@ pub enum MetaRequest {
     },
     /// Reads the next piece of a pinned state. → `Piece`
     Piece {
-        /// Which.
         pin: u64,
-        /// The group.
         group: GroupId,
         /// The last row of the piece before; `None` for the first piece.
         after: Option<StateKey>,
@@ -63,43 +55,30 @@ pub enum MetaRequest {
         known: Option<PieceId>,
     },
     /// Releases a pin. → `Done`
-    Unpin {
-        /// Which.
-        pin: u64,
-    },
+    Unpin { pin: u64 },
     /// Asks the leader to propose one step of restoring an empty group from a backup. Idempotent.
     /// → `Restoring`
     Restore {
-        /// Which group.
         group: GroupId,
         /// The id of the restore, which is the same for all groups.
         restore: u64,
-        /// The step.
         step: RestoreStep,
     },
     /// Asks the leader to make all replicas hash their state at the same log index. → `Done`
     Digest {
-        /// Which group.
         group: GroupId,
         /// A random id that the caller chooses.
         id: u64,
     },
     /// Returns the digest of this process's replica, or `None` if it is not ready. → `Digest`
-    DigestOf {
-        /// Which group.
-        group: GroupId,
-        /// Which.
-        id: u64,
-    },
+    DigestOf { group: GroupId, id: u64 },
     /// Returns the free space on the metadata disk. → `Space`
     Space,
     /// A step of a recovery from the loss of a quorum.
     Recovery(RecoveryStep),
     /// Reads the pinned state of a shard for a snapshot. → `Captured`
     Capture {
-        /// The pin.
         pin: u64,
-        /// The shard.
         shard: ShardId,
         /// The read.
         query: CaptureQuery,
@@ -114,17 +93,17 @@ impl MetaRequest {
     pub const fn serves_snapshots(&self) -> bool {
         matches!(
             self,
-            Self::Hold { .. } | Self::Pin { .. } | Self::Capture { .. } | Self::Unpin { .. }
+            Self::Barrier { .. } | Self::Pin { .. } | Self::Capture { .. } | Self::Unpin { .. }
         )
     }
 }
 
-/// A hold of this many milliseconds only rehearses a cut: the server recalls drafts and loans, but
-/// delays no writer.
+/// A barrier of this many milliseconds only rehearses a cut: the server recalls drafts and
+/// delegations, but delays no writer.
 pub const REHEARSAL_MS: u32 = 1;
 
 /// Longest time for which changes may be held, in milliseconds.
-pub const HOLD_MS_MAX: u32 = 30_000;
+pub const BARRIER_MS_MAX: u32 = 30_000;
 
 /// A step of restoring an empty group from a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,7 +152,6 @@ pub enum RestoreState {
 /// A group whose state is pinned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PinnedGroup {
-    /// Which.
     pub group: GroupId,
     /// Term of the last applied entry.
     pub term: u64,
@@ -237,7 +215,6 @@ pub enum MemberStep {
 /// The status of one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaInfo {
-    /// Which group.
     pub group: GroupId,
     /// The term of Raft.
     pub term: u64,
@@ -262,7 +239,6 @@ pub struct ReplicaInfo {
 /// The replication progress of a member, as the leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaProgress {
-    /// Who.
     pub node: NodeId,
     /// Index of the last entry it is known to have.
     pub matched: Option<u64>,
@@ -293,8 +269,8 @@ pub enum MetaReply {
     Space(SpaceReport),
     /// The replicas that a process can contribute to a recovery.
     Survey(ProcessSurvey),
-    /// The shards that the process leads while it holds changes, each with its term.
-    Holding(Vec<(GroupId, u64)>),
+    /// The shards that the process leads while it delays changes, each with its term.
+    BarrierSet(Vec<(GroupId, u64)>),
     /// What a pinned state has.
     Captured(CaptureReply),
 }
@@ -322,7 +298,6 @@ pub enum Wait {
 /// One version of a group's membership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupMembers {
-    /// Which group.
     pub group: GroupId,
     /// Log index of this membership. A larger one is newer.
     pub version: u64,

@@ -16,7 +16,8 @@ pub mod shard;
 pub mod sign_in;
 pub mod tree;
 
-use serde::{Serialize, de::DeserializeOwned};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 /// Room that is made for a message or stored value before it is written.
 const USUAL_BYTES: usize = 120;

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::founding::Founding;
+use crate::generation::ClusterGeneration;
 use crate::registry::HealthReport;
 use crate::{ClusterMap, GroupId, NodeId, Time};
 
@@ -15,24 +15,21 @@ pub enum RecoveryStep {
     Present {
         /// The sender.
         node: NodeId,
-        /// Its address.
         address: String,
     },
     /// Returns the replicas and reachable peers of the process. → `Survey`
     Survey,
-    /// Stores the plan. The process executes it when it learns of the new founding. → `Done`
+    /// Stores the plan. The process executes it when it learns of the new generation. → `Done`
     Prepare(RecoveryPlan),
-    /// The recovery with this founding is complete, so the process forgets its plan. → `Done`
-    Finish(Founding),
+    /// The recovery with this generation is complete, so the process forgets its plan. → `Done`
+    Finish(ClusterGeneration),
 }
 
 /// The replicas and reachable peers of one process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessSurvey {
-    /// The process.
     pub node: NodeId,
-    /// Its founding.
-    pub founding: Founding,
+    pub generation: ClusterGeneration,
     /// Its replicas, in order of their groups.
     pub replicas: Vec<ReplicaSurvey>,
     /// Other members of its groups that have answered it in the last seconds.
@@ -46,7 +43,6 @@ pub struct ProcessSurvey {
 /// What one replica has in its log, committed or not.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaSurvey {
-    /// The group.
     pub group: GroupId,
     /// Term and index of the last entry. The greater pair belongs to the newer log.
     pub last_entry: (u64, u64),
@@ -59,8 +55,8 @@ pub struct ReplicaSurvey {
 /// What a recovery does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryPlan {
-    /// The new founding of the cluster.
-    pub founding: Founding,
+    /// The new generation of the cluster.
+    pub generation: ClusterGeneration,
     /// When the plan was made. The new groups skip all ids that were possible until then.
     pub time: Time,
     /// The groups that are re-created from a survivor, in order.
@@ -72,7 +68,6 @@ pub struct RecoveryPlan {
 /// A group that is re-created from a survivor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewGroup {
-    /// The group.
     pub group: GroupId,
     /// The survivor whose log becomes that of the group.
     pub founder: NodeId,
@@ -85,7 +80,6 @@ pub struct NewGroup {
 /// A process that a recovery has left out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostProcess {
-    /// The process.
     pub node: NodeId,
     /// The groups that lack its replica until another process replaces it. Ascending.
     pub groups: Vec<GroupId>,
@@ -94,7 +88,6 @@ pub struct LostProcess {
 /// What one process of the registry knows without a leader. It may be old.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastKnown {
-    /// The process.
     pub node: NodeId,
     /// The map that it has applied. After a restart it may be empty.
     pub map: ClusterMap,

@@ -36,9 +36,7 @@ pub enum TroubleKind {
 /// A replica that needs attention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ReplicaTrouble {
-    /// Its group.
     pub group: GroupId,
-    /// Its process.
     pub node: NodeId,
     /// What is wrong.
     pub kind: TroubleKind,

@@ -77,7 +77,7 @@ pub enum TokenKind {
 
 /// What the registry knows about a token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DashboardGrant {
+pub struct TokenRecord {
     /// What the token is good for.
     pub kind: TokenKind,
     /// The name of the credential that asked for the token, or for the code of this session.
@@ -86,7 +86,7 @@ pub struct DashboardGrant {
     pub issued: Time,
 }
 
-impl DashboardGrant {
+impl TokenRecord {
     /// The time from which the token is refused, if there is one.
     pub const fn expires_at(&self) -> Option<Time> {
         match self.kind {
@@ -100,7 +100,6 @@ impl DashboardGrant {
 /// Exchanges a sign-in code for a session. Refused with `NotFound` unless the code is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CodeExchange {
-    /// The code.
     pub code: TokenHash,
     /// The new session.
     pub session: TokenHash,

@@ -12,7 +12,6 @@ use crate::{Attributes, InodeId, InodeKind, Time};
 pub struct TreeSums {
     /// Files and symlinks.
     pub files: u64,
-    /// Directories.
     pub directories: u64,
     /// Bytes of files.
     pub bytes: u128,
@@ -120,9 +119,7 @@ pub struct TreeReport {
 /// A directory and a file in it that is on another shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileWatch {
-    /// The directory.
     pub dir: InodeId,
-    /// The file.
     pub file: InodeId,
     /// Log time of the pending work that this is about.
     pub version: Time,

@@ -1,6 +1,6 @@
 //! Files, policies and connections.
 
-use eggs_proto::hello::{FoundingSeal, Hello, PeerRole, ToldFounding, Welcome, WireProtection};
+use eggs_proto::hello::{GenerationSeal, Hello, PeerRole, ToldGeneration, Welcome, WireProtection};
 use eggs_proto::shard::ShardChange;
 use eggs_proto::*;
 use expect_test::expect;
@@ -120,14 +120,14 @@ fn connection_messages_are_pinned() {
         version_min: 1,
         version_max: 2,
         program: "x".into(),
-        founding: None,
+        generation: None,
     };
     let welcome = Welcome {
         version: 1,
         verdict: eggs_proto::AdmissionVerdict::Revoked,
-        founding: Some(ToldFounding {
-            founding: Default::default(),
-            seal: Some(FoundingSeal([3; 32])),
+        generation: Some(ToldGeneration {
+            generation: Default::default(),
+            seal: Some(GenerationSeal([3; 32])),
         }),
         protection: WireProtection::Clear,
     };

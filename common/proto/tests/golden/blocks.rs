@@ -1,31 +1,30 @@
-//! Messages of block services.
+//! Messages of disks.
 
-use eggs_proto::block::WriteOrder;
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, DamagedBlock};
+use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, DamagedBlock, WriteOrder};
 use eggs_proto::*;
 use expect_test::expect;
 
-use crate::values::{BLOCK, FACTS, FILE, SERVICE, TAG};
+use crate::values::{BLOCK, DISK, FACTS, FILE, TAG};
 use crate::{bytes_of, golden_file, hex};
 
 #[test]
 fn block_messages_are_pinned() {
-    let (service, block) = (SERVICE, BLOCK);
+    let (disk_id, block) = (DISK, BLOCK);
     pin!(
         BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, Locate, Describe, StoreForwards, ReadForwards, WriteMany],
         [
-            BlockRequest::Write { facts: FACTS, expiry: Time(1), certificate: TAG },
-            BlockRequest::Read { service, block, page: 1, pages: 2, checksum: Some(Checksum(11)) },
-            BlockRequest::Erase { facts: FACTS, write_expiry: Time(1), certificate: TAG },
-            BlockRequest::Check { service, block },
-            BlockRequest::List { service, after: Some(BLOCK), limit: 1 },
-            BlockRequest::Report { service, block, file: FILE, offset: 1 },
-            BlockRequest::Damaged { service },
-            BlockRequest::Locate { service, blocks: vec![block] },
-            BlockRequest::Describe { service, blocks: vec![block] },
-            BlockRequest::StoreForwards { service, forwards: vec![crate::values::forward()] },
-            BlockRequest::ReadForwards { service, from: 1 },
-            BlockRequest::WriteMany { orders: vec![WriteOrder { facts: FACTS, expiry: Time(1), certificate: TAG }] },
+            BlockRequest::Write { facts: FACTS, expiry: Time(1), capability: TAG },
+            BlockRequest::Read { disk_id, block, page: 1, pages: 2, checksum: Some(Checksum(11)) },
+            BlockRequest::Erase { facts: FACTS, write_expiry: Time(1), capability: TAG },
+            BlockRequest::Check { disk_id, block },
+            BlockRequest::List { disk_id, after: Some(BLOCK), limit: 1 },
+            BlockRequest::Report { disk_id, block, file: FILE, offset: 1 },
+            BlockRequest::Damaged { disk_id },
+            BlockRequest::Locate { disk_id, blocks: vec![block] },
+            BlockRequest::Describe { disk_id, blocks: vec![block] },
+            BlockRequest::StoreForwards { disk_id, forwards: vec![crate::values::forward()] },
+            BlockRequest::ReadForwards { disk_id, from: 1 },
+            BlockRequest::WriteMany { orders: vec![WriteOrder { facts: FACTS, expiry: Time(1), capability: TAG }] },
         ],
         golden_file("BlockRequest")
     );
@@ -38,7 +37,7 @@ fn block_messages_are_pinned() {
             BlockReply::Checked { checksum: Checksum(1), size: 2 },
             BlockReply::Blocks { blocks: vec![(BLOCK, 1)], more: true },
             BlockReply::Noted,
-            BlockReply::Damaged { blocks: vec![DamagedBlock { service, block, file: FILE, offset: 1 }] },
+            BlockReply::Damaged { blocks: vec![DamagedBlock { disk_id, block, file: FILE, offset: 1 }] },
             BlockReply::Positions { positions: vec![1] },
             BlockReply::Described { checksums: vec![Some(Checksum(1)), None] },
             BlockReply::Forwards { forwards: vec![crate::values::forward()], next: Some(1) },
@@ -48,14 +47,14 @@ fn block_messages_are_pinned() {
     );
     pin!(
         BlockRefusal[
-            NotFound, WrongService, BadCertificate, Expired, BadPayload, WasErased, BadRange,
+            NotFound, WrongDisk, BadCapability, Expired, BadPayload, WasErased, BadRange,
             NoSpace, DiskFailed, Damaged, Overloaded, Forbidden, Malformed, Unreadable, Unsupported,
             Denied,
         ],
         [
             BlockRefusal::NotFound,
-            BlockRefusal::WrongService,
-            BlockRefusal::BadCertificate,
+            BlockRefusal::WrongDisk,
+            BlockRefusal::BadCapability,
             BlockRefusal::Expired,
             BlockRefusal::BadPayload,
             BlockRefusal::WasErased,
@@ -72,8 +71,8 @@ fn block_messages_are_pinned() {
         ],
         expect![[r#"
             NotFound 00
-            WrongService 01
-            BadCertificate 02
+            WrongDisk 01
+            BadCapability 02
             Expired 03
             BadPayload 04
             WasErased 05

@@ -4,7 +4,7 @@ use eggs_proto::authority::{
     AuthorityReply, AuthorityRequest, CertificateChange, CertificateList, PrivateKey,
     SignedCertificate,
 };
-use eggs_proto::credential::{CertificateClaims, CertificateHolder, JoinToken, TrustBundle};
+use eggs_proto::credential::{CertificateClaims, CertificateSubject, JoinToken, TrustBundle};
 use eggs_proto::{Checksum, Time, encode};
 use expect_test::expect;
 
@@ -24,13 +24,13 @@ fn trust() -> TrustBundle {
     }
 }
 
-fn claims(holder: CertificateHolder) -> CertificateClaims {
-    CertificateClaims::new(holder, &trust(), Time(7))
+fn claims(subject: CertificateSubject) -> CertificateClaims {
+    CertificateClaims::new(subject, &trust(), Time(7))
 }
 
 pub fn list() -> CertificateList {
     CertificateList {
-        known: vec![(&claims(CertificateHolder::Operator)).into()],
+        known: vec![(&claims(CertificateSubject::Operator)).into()],
         revoked: trust().revoked,
     }
 }
@@ -47,10 +47,10 @@ fn claims_and_messages_keep_their_bytes() {
         authority_key: Some(PrivateKey(vec![2])),
     };
     let all = [
-        encode(&claims(CertificateHolder::Operator)),
+        encode(&claims(CertificateSubject::Operator)),
         encode(&claims("gc1".parse().unwrap())),
         encode(&claims("client".parse().unwrap())),
-        encode(&claims(CertificateHolder::Token(token))),
+        encode(&claims(CertificateSubject::Token(token))),
         encode(&AuthorityRequest::CheckIn {
             known: Checksum(2),
             is_stored: true,

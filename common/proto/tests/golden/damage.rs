@@ -1,9 +1,9 @@
-//! News about the data, and the owners of a file.
+//! Events about the data, and the owners of a file.
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::damage::{DataNews, DataStatus, RefusedWrite, ShardDamage};
+use eggs_proto::damage::{DataEvent, DataStatus, RefusedWrite, ShardDamage};
 use eggs_proto::shard::FileStage;
-use eggs_proto::{BlockServiceId, Scheme, ShardId, Time};
+use eggs_proto::{DiskId, Scheme, ShardId, Time};
 use expect_test::expect;
 
 use crate::values::{DIR, FILE, name};
@@ -21,7 +21,7 @@ pub fn status() -> DataStatus {
 }
 
 #[test]
-fn data_news_is_pinned() {
+fn data_events_is_pinned() {
     let damage = ShardDamage {
         unreadable: 1,
         endangered: 2,
@@ -31,19 +31,19 @@ fn data_news_is_pinned() {
         ..ShardDamage::default()
     };
     pin!(
-        DataNews[Counted, Scrubbed, Refused, RootPolicies, OtherPolicy, BlockAbsent, Unreachable, DatesFixed, DegradedWrite, ScrubPeriod, SnapshotDeleted],
+        DataEvent[Counted, Scrubbed, Refused, RootPolicies, OtherPolicy, BlockAbsent, Unreachable, DatesFixed, DegradedWrite, ScrubPeriod, SnapshotDeleted],
         [
-            DataNews::Counted(vec![(ShardId(7), damage)]),
-            DataNews::Scrubbed(vec![ShardId(7)]),
-            DataNews::Refused(RefusedWrite::DisksFailed),
-            DataNews::RootPolicies(Vec::new()),
-            DataNews::OtherPolicy,
-            DataNews::BlockAbsent(BlockServiceId(7)),
-            DataNews::Unreachable(Vec::new()),
-            DataNews::DatesFixed,
-            DataNews::DegradedWrite,
-            DataNews::ScrubPeriod(Some(7)),
-            DataNews::SnapshotDeleted { tree: crate::values::DIR, name: crate::values::name(), by: eggs_proto::hello::PeerRole::Client },
+            DataEvent::Counted(vec![(ShardId(7), damage)]),
+            DataEvent::Scrubbed(vec![ShardId(7)]),
+            DataEvent::Refused(RefusedWrite::DisksFailed),
+            DataEvent::RootPolicies(Vec::new()),
+            DataEvent::OtherPolicy,
+            DataEvent::BlockAbsent(DiskId(7)),
+            DataEvent::Unreachable(Vec::new()),
+            DataEvent::DatesFixed,
+            DataEvent::DegradedWrite,
+            DataEvent::ScrubPeriod(Some(7)),
+            DataEvent::SnapshotDeleted { tree: crate::values::DIR, name: crate::values::name(), by: eggs_proto::hello::PeerRole::Client },
         ],
         expect![[r#"
             Counted 0001070102030101818680808080800800

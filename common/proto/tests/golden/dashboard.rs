@@ -1,13 +1,13 @@
 //! Messages about access to the dashboard.
 
 use eggs_proto::Time;
-use eggs_proto::sign_in::{DashboardGrant, DashboardRole, TokenKind};
+use eggs_proto::sign_in::{DashboardRole, TokenKind, TokenRecord};
 use expect_test::expect;
 
 use crate::{bytes_of, hex};
 
-pub fn grant() -> DashboardGrant {
-    DashboardGrant {
+pub fn grant() -> TokenRecord {
+    TokenRecord {
         kind: TokenKind::Session(DashboardRole::Operator),
         holder: "x".into(),
         issued: Time(2),

@@ -8,7 +8,7 @@ use eggs_proto::fsck::{
 use eggs_proto::*;
 use expect_test::expect;
 
-use crate::values::{BLOCK, DIR, FILE, SERVICE, TRANSACTION, name, version_key};
+use crate::values::{BLOCK, DIR, DISK, FILE, TRANSACTION, name, version_key};
 use crate::{bytes_of, hex};
 
 fn entry() -> EntryName {
@@ -42,7 +42,7 @@ fn finding_codes_are_pinned() {
         13 extent-malformed
         14 block-twice
         15 garbage-misfiled
-        16 service-index
+        16 disk-index
         17 deadline-index
         18 usage-counters
         19 number-reused
@@ -76,7 +76,7 @@ fn fixes_are_pinned() {
     let (shard, from) = (ShardId(1), RecountFrom::Here);
     pin!(
         ShardFix[
-            Directory, File, ServiceIndex, DeadlineIndex, Owners, Parent, Adopt, Recount, GoOn,
+            Directory, File, DiskIndex, DeadlineIndex, Owners, Parent, Adopt, Recount, GoOn,
             ForgetReport, ReportAgain, Carry,
             EndName,
             InodeDates, NameDates,
@@ -85,7 +85,7 @@ fn fixes_are_pinned() {
         [
             ShardFix::Directory { dir: DIR },
             ShardFix::File { file: FILE },
-            ShardFix::ServiceIndex { service: SERVICE, file: FILE },
+            ShardFix::DiskIndex { disk_id: DISK, file: FILE },
             ShardFix::DeadlineIndex { deadline: Time(1), file: FILE },
             ShardFix::Owners {
                 file: FILE,
@@ -118,7 +118,7 @@ fn fixes_are_pinned() {
         expect![[r#"
             Directory 008184808080808004
             File 018186808080808008
-            ServiceIndex 02098186808080808008
+            DiskIndex 02098186808080808008
             DeadlineIndex 03018186808080808008
             Owners 04818680808080800801008184808080808004016e01
             Parent 05818480808080800481848080808080048080808080808004
@@ -209,7 +209,7 @@ fn pages_are_pinned() {
     let finding = Finding::new(FindingCode::BlockTwice, "x").with_inode(FILE);
     let finding = finding
         .with_block(BLOCK)
-        .with_service(SERVICE)
+        .with_disk(DISK)
         .with_name(DIR, name());
     let page = FsckPage {
         findings: vec![finding],

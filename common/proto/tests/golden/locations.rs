@@ -2,9 +2,9 @@
 
 use eggs_proto::location::{
     ClaimVerdicts, DiskClaim, DiskMark, DiskReview, LocationClaim, LocationId, LocationVerdict,
-    NameHolder, ReviewProgress,
+    NameOwner, ReviewProgress,
 };
-use eggs_proto::{BlockServiceId, Epoch, NodeId, ShardId};
+use eggs_proto::{DiskId, Epoch, NodeId, ShardId};
 
 pub fn claim(node: NodeId) -> LocationClaim {
     let (confirmed, next) = (3, 4);
@@ -14,8 +14,8 @@ pub fn claim(node: NodeId) -> LocationClaim {
         address: "a:1".into(),
         has_bound_address: true,
         disks: vec![DiskClaim {
-            key: eggs_proto::ServiceKey::new([1; 32]),
-            service: BlockServiceId(9),
+            key: eggs_proto::DiskKey::new([1; 32]),
+            disk_id: DiskId(9),
             location: LocationId(2),
             mark: DiskMark { confirmed, next },
             was_refused: false,
@@ -25,7 +25,7 @@ pub fn claim(node: NodeId) -> LocationClaim {
 
 pub fn verdicts(node: NodeId) -> ClaimVerdicts {
     let address = "a:1".into();
-    let copy = LocationVerdict::Copy(NameHolder { node, address });
+    let copy = LocationVerdict::Copy(NameOwner { node, address });
     ClaimVerdicts {
         process: LocationVerdict::Granted,
         disks: vec![LocationVerdict::Waits, copy],
@@ -34,7 +34,7 @@ pub fn verdicts(node: NodeId) -> ClaimVerdicts {
 
 pub fn review() -> DiskReview {
     DiskReview {
-        service: BlockServiceId(9),
+        disk_id: DiskId(9),
         began: Epoch(2),
         is_moved: true,
         is_behind: false,
@@ -44,7 +44,7 @@ pub fn review() -> DiskReview {
 
 pub fn progress() -> ReviewProgress {
     ReviewProgress {
-        service: BlockServiceId(9),
+        disk_id: DiskId(9),
         began: Epoch(2),
         shards: vec![ShardId(3)],
     }

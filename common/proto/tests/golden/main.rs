@@ -6,7 +6,8 @@
 //! changes.
 
 use eggs_proto::{Malformed, decode, encode};
-use serde::{Serialize, de::DeserializeOwned};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 /// Pins one value of every variant.
 macro_rules! pin {
@@ -33,9 +34,9 @@ mod blocks;
 mod certificates;
 mod damage;
 mod dashboard;
-mod duties;
 mod fsck;
 mod identities;
+mod jobs;
 mod kernel_codec;
 mod locations;
 mod recovery;

@@ -1,6 +1,6 @@
 //! The messages of a recovery.
 
-use eggs_proto::founding::Founding;
+use eggs_proto::generation::ClusterGeneration;
 use eggs_proto::recovery::{
     LastKnown, LostProcess, NewGroup, ProcessSurvey, RecoveryPlan, RecoveryStep, ReplicaSurvey,
 };
@@ -11,7 +11,7 @@ use expect_test::expect;
 use crate::{bytes_of, hex};
 
 const NODE: NodeId = NodeId::new(ProcessRole::Registry, 1);
-const FOUNDING: Founding = Founding {
+const GENERATION: ClusterGeneration = ClusterGeneration {
     era: 2,
     recoveries: 3,
     tag: 4,
@@ -19,7 +19,7 @@ const FOUNDING: Founding = Founding {
 
 pub fn plan() -> RecoveryPlan {
     RecoveryPlan {
-        founding: FOUNDING,
+        generation: GENERATION,
         time: Time(5),
         groups: vec![NewGroup {
             group: GroupId(6),
@@ -37,7 +37,7 @@ pub fn plan() -> RecoveryPlan {
 pub fn survey() -> ProcessSurvey {
     ProcessSurvey {
         node: NODE,
-        founding: FOUNDING,
+        generation: GENERATION,
         replicas: vec![ReplicaSurvey {
             group: GroupId(5),
             last_entry: (6, 7),
@@ -67,7 +67,7 @@ fn recovery_steps_are_pinned() {
             RecoveryStep::Present { node, address },
             RecoveryStep::Survey,
             RecoveryStep::Prepare(plan()),
-            RecoveryStep::Finish(FOUNDING),
+            RecoveryStep::Finish(GENERATION),
         ],
         expect![[r#"
             Present 000103613a31

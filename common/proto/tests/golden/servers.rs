@@ -15,10 +15,9 @@ use eggs_proto::upgrade::{Admission, ProcessVersion, ProgramVersion, UpgradeStat
 use eggs_proto::*;
 use expect_test::expect;
 
-use crate::locations;
 use crate::settings::{RATES, WORK, all_settings};
-use crate::values::{DIR, FILE, ID, NEW, SERVICE, TRANSACTION, name, version_key};
-use crate::{bytes_of, golden_file, hex};
+use crate::values::{DIR, DISK, FILE, ID, NEW, TRANSACTION, name, version_key};
+use crate::{bytes_of, golden_file, hex, locations};
 use eggs_proto::settings::{AuditScope, SettingChange};
 
 #[test]
@@ -115,7 +114,7 @@ fn replica_messages_are_pinned() {
     let group = GroupId(1);
     pin!(
         MetaRequest[
-            Replicas, Transfer, Change, Standing, Hold, Pin, Piece, Unpin, Restore, Digest, DigestOf,
+            Replicas, Transfer, Change, Standing, Barrier, Pin, Piece, Unpin, Restore, Digest, DigestOf,
             Space,
             Recovery, Capture, Refresh,
         ],
@@ -124,7 +123,7 @@ fn replica_messages_are_pinned() {
             MetaRequest::Transfer { group, to: node },
             MetaRequest::Change { group, change: MemberStep::Settle },
             MetaRequest::Standing,
-            MetaRequest::Hold { pin: 1, ms: 300 },
+            MetaRequest::Barrier { pin: 1, ms: 300 },
             MetaRequest::Pin { pin: 300 },
             MetaRequest::Piece {
                 pin: 1,
@@ -146,7 +145,7 @@ fn replica_messages_are_pinned() {
             Transfer 01018380808010
             Change 020103
             Standing 03
-            Hold 0401ac02
+            Barrier 0401ac02
             Pin 05ac02
             Piece 0601010111020102010707070707070707070707070707070707070707070707070707070707070707
             Unpin 0701
@@ -224,7 +223,7 @@ fn replica_messages_are_pinned() {
     };
     pin!(
         MetaReply[Done, Replicas, Waits, Standing, Pinned, Piece, Restoring, Digest, Space,
-            Survey, Holding, Captured,
+            Survey, BarrierSet, Captured,
         ],
         [
             MetaReply::Done,
@@ -244,7 +243,7 @@ fn replica_messages_are_pinned() {
             })),
             MetaReply::Space(SpaceReport::default()),
             MetaReply::Survey(crate::recovery::survey()),
-            MetaReply::Holding(vec![(group, 2)]),
+            MetaReply::BarrierSet(vec![(group, 2)]),
             MetaReply::Captured(shard::CaptureReply::Images(Vec::new())),
         ],
         expect![[r#"
@@ -258,7 +257,7 @@ fn replica_messages_are_pinned() {
             Digest 07010401110201
             Space 08000000
             Survey 09010203040105060701080101010101010103613a3100
-            Holding 0a010102
+            BarrierSet 0a010102
             Captured 0b0000
         "#]]
     );
@@ -300,7 +299,7 @@ fn latencies() -> DiskLatencies {
         p99_us: 300,
     };
     DiskLatencies {
-        service: SERVICE,
+        disk_id: DISK,
         reads: latency(1),
         writes: latency(7),
     }
@@ -330,7 +329,7 @@ fn description() -> ProcessDescription {
     ProcessDescription {
         host: "h".into(),
         run: 1,
-        disks: vec![(SERVICE, device)],
+        disks: vec![(DISK, device)],
     }
 }
 
@@ -362,14 +361,14 @@ fn activity() -> ActivityReport {
 #[test]
 fn registry_messages_are_pinned() {
     let node = NodeId::new(ProcessRole::Blocks, 1);
-    let registration = ServiceRegistration {
-        service: SERVICE,
-        key: ServiceKey::new([1; 32]),
+    let registration = DiskRegistration {
+        disk_id: DISK,
+        key: DiskKey::new([1; 32]),
         domain: FailureDomainId(2),
         class: StorageClass::Flash,
     };
-    let report = ServiceReport {
-        service: SERVICE,
+    let report = DiskFigures {
+        disk_id: DISK,
         capacity_bytes: 1,
         available_bytes: 2,
         used_bytes: 3,
@@ -394,7 +393,7 @@ fn registry_messages_are_pinned() {
         files_max: None,
         counts_old: false,
     };
-    let (address, state) = ("a:1".to_string(), ServiceState::Stale);
+    let (address, state) = ("a:1".to_string(), DiskState::Stale);
     let groups = vec![(GroupId(1), vec![node])];
     let (code, session) = (TokenHash([1; 32]), TokenHash([2; 32]));
     assert_eq!(hex(&bytes_of(&GetHealth.into_call(Some(ID)))), "03010607");
@@ -405,16 +404,16 @@ fn registry_messages_are_pinned() {
             Heartbeat, ClaimLocation, ClaimName, ConfirmName, NameSuccessor, RetireNode,
             ReportMembers, ReportReplicas, GetStorePosition, ReportSpace, ReportSchemes,
             ReplaceSchemes, ReportWork, NoteData, GetClock, ReportClock, GetKeys,
-            SetServiceState, ListDisks, ListReviews, NoteReview, ReportDamage,
+            SetDiskState, ListDisks, ListReviews, NoteReview, ReportDamage,
             ListDamageReporters, GetSettings, ChangeSetting, SetQuota, RaiseLevel, NoteRecovery,
             ListIdentities, IssueIdentity, RenewIdentity, RevokeIdentity, GetRateAllowance,
             ListCertificates, ChangeCertificates, IssueSignInCode, SignIn, SignOut, VerifyToken,
-            IssueMetricsToken, RevokeMetricsToken, ListMetricsTokens, ReportSnapshotDuty,
-            ListSnapshotDuties, GetLoadSources,
+            IssueMetricsToken, RevokeMetricsToken, ListMetricsTokens, ReportScheduledJob,
+            ListScheduledJobs, GetLoadSources,
         ],
         [
             GetMap { known: Some(Epoch(1)), known_fills: None, is_poll: false }.into(),
-            eggs_proto::MapPart::Named { nodes: vec![node], services: vec![SERVICE] }.into(),
+            eggs_proto::MapPart::Named { nodes: vec![node], disks: vec![DISK] }.into(),
             GetLastKnown.into(),
             GetHealth.into(),
             GetDataStatus.into(),
@@ -422,11 +421,11 @@ fn registry_messages_are_pinned() {
             GetUpgradeStatus.into(),
             ListLostProcesses.into(),
             ReportProgram { node, program: program() }.into(),
-            RegisterNode { node, address: address.clone(), groups, services: vec![registration] }.into(),
+            RegisterNode { node, address: address.clone(), groups, disks: vec![registration] }.into(),
             DescribeNode { node, description: description() }.into(),
             ReportMetricsAddress { node, address: Some(address.clone()) }.into(),
             Heartbeat {
-                report: ProcessReport { node, leads: vec![GroupId(1)], services: vec![report] },
+                report: ProcessReport { node, leads: vec![GroupId(1)], disks: vec![report] },
                 version: 3,
                 since: Some(2),
                 latencies: vec![latencies()],
@@ -445,12 +444,12 @@ fn registry_messages_are_pinned() {
             ReportSchemes { node, in_use: vec![in_use] }.into(),
             ReplaceSchemes(ReportSchemes { node, in_use: vec![in_use] }).into(),
             ReportWork { node, progress: vec![(WORK.kind, WORK.progress)] }.into(),
-            damage::DataNews::OtherPolicy.into(),
+            damage::DataEvent::OtherPolicy.into(),
             GetClock.into(),
             ReportClock { node, skew: Some(SKEW) }.into(),
-            GetKeys { services: vec![SERVICE] }.into(),
-            SetServiceState { service: SERVICE, state }.into(),
-            ListDisks { after: Some(SERVICE) }.into(),
+            GetKeys { disks: vec![DISK] }.into(),
+            SetDiskState { disk_id: DISK, state }.into(),
+            ListDisks { after: Some(DISK) }.into(),
             ListReviews.into(),
             locations::progress().into(),
             ReportDamage(node).into(),
@@ -474,14 +473,14 @@ fn registry_messages_are_pinned() {
             IssueMetricsToken { name: "x".into(), token: code }.into(),
             RevokeMetricsToken("x".into()).into(),
             ListMetricsTokens.into(),
-            crate::duties::report().into(),
-            ListSnapshotDuties.into(),
+            crate::jobs::report().into(),
+            ListScheduledJobs.into(),
             GetLoadSources.into(),
         ],
         golden_file("RegistryRequest")
     );
-    let info = BlockServiceInfo {
-        service: SERVICE,
+    let info = DiskInfo {
+        disk_id: DISK,
         node,
         domain: FailureDomainId(1),
         class: StorageClass::Hdd,
@@ -502,7 +501,7 @@ fn registry_messages_are_pinned() {
             last_seen,
             started,
         }],
-        services: vec![info],
+        disks: vec![info],
         groups: vec![GroupInfo {
             replicas: vec![node],
             leader: None,
@@ -537,7 +536,7 @@ fn registry_messages_are_pinned() {
         affects: text(),
         remedy: text(),
     };
-    let keys = vec![(SERVICE, ServiceKey::new([1; 32]))];
+    let keys = vec![(DISK, DiskKey::new([1; 32]))];
     pin!(
         RegistryReply[
             Done, Unchanged, Map, Keys, Health, Members, Disks, Succession, Admission, Upgrade,
@@ -547,7 +546,7 @@ fn registry_messages_are_pinned() {
             LastKnown, LostProcesses,
             Data,
             Clock,
-            Grant, Grants, Heard, MapChanges, Nodes, Duties, Load,
+            TokenRecord, TokenRecords, Heard, MapChanges, Nodes, ScheduledJobs, Load,
         ],
         [
             RegistryReply::Done,
@@ -576,12 +575,12 @@ fn registry_messages_are_pinned() {
                 sample: clock::ClockSample { node, wall: Time(1), recorded: Time(2), voters: 3 },
                 skewed: vec![(node, SKEW)],
             }),
-            RegistryReply::Grant(crate::dashboard::grant()),
-            RegistryReply::Grants(vec![crate::dashboard::grant()]),
+            RegistryReply::TokenRecord(crate::dashboard::grant()),
+            RegistryReply::TokenRecords(vec![crate::dashboard::grant()]),
             RegistryReply::Heard(Some(HeartbeatAck { trust: eggs_proto::Checksum(5), epoch: Epoch(1), fill_epoch: Epoch(3), date: eggs_proto::Time(2) })),
             RegistryReply::MapChanges(eggs_proto::MapChanges { epoch: Epoch(1), fill_epoch: Some(Epoch(2)), quotas: Some(Vec::new()), ..Default::default() }),
             RegistryReply::Nodes(vec![node]),
-            RegistryReply::Duties(vec![crate::duties::status()]),
+            RegistryReply::ScheduledJobs(vec![crate::jobs::status()]),
             RegistryReply::Load(Some(eggs_proto::activity::LoadSources { clients: activity().clients, directories: vec![(DIR, activity().traffic)] })),
         ],
         expect![[r#"
@@ -608,12 +607,12 @@ fn registry_messages_are_pinned() {
             LostProcesses 1401010108
             Data 15010203010181868080808080080104
             Clock 16818080803001020301818080803001
-            Grant 170101017802
-            Grants 18010101017802
+            TokenRecord 170101017802
+            TokenRecords 18010101017802
             Heard 190101030205
             MapChanges 1a0101020000000000010001
             Nodes 1b018180808030
-            Duties 1c018080808080808004010178022f6102030400
+            ScheduledJobs 1c018080808080808004010178022f6102030400
             Load 1d010101610170000001020304050181848080808080040102030405
         "#]]
     );
@@ -664,13 +663,13 @@ fn registry_messages_are_pinned() {
         "#]]
     );
     pin!(
-        ServiceState[Active, NoRead, NoWrite, Stale, Decommissioned],
+        DiskState[Active, NoRead, NoWrite, Stale, Decommissioned],
         [
-            ServiceState::Active,
-            ServiceState::NoRead,
-            ServiceState::NoWrite,
-            ServiceState::Stale,
-            ServiceState::Decommissioned,
+            DiskState::Active,
+            DiskState::NoRead,
+            DiskState::NoWrite,
+            DiskState::Stale,
+            DiskState::Decommissioned,
         ],
         expect![[r#"
             Active 00

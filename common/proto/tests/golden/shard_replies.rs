@@ -2,13 +2,12 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::fsck::{FsckPage, ReportedTree, TreeCursor, TreeFsckPage};
-use eggs_proto::shard::Urgency;
 use eggs_proto::shard::{
     CommittedFile, DirectoryInfo, DirectoryOutcome, FilePlace, GarbageBlock, JobProgress,
     LeaseRequest, ListEntry, LockPurpose, LockedDentry, NewDentry, NewTransient, OldVersion,
     PlacedBlock, QueryRoute, RecallId, RecallRequest, ReleaseAction, RemoveDirectory, Replace,
     ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest, SharedExtents, StartedFile,
-    TransientInfo, Usage,
+    TransientInfo, Urgency, Usage,
 };
 use eggs_proto::tree::TreeTotals;
 use eggs_proto::*;
@@ -56,13 +55,13 @@ fn shard_replies_are_pinned() {
     let garbage = GarbageBlock {
         facts: FACTS,
         write_expiry: Time(1),
-        certificate: None,
+        capability: None,
     };
     let placed = PlacedBlock {
         index: 1,
         facts: FACTS,
         expiry: Time(2),
-        certificate: TAG,
+        capability: TAG,
     };
     let usage = Usage {
         files: 1,
@@ -93,9 +92,9 @@ fn shard_replies_are_pinned() {
             Inodes, Garbage, Usage, Transient, Placed, Published, Progress, DentryLocked, Walked,
             Started, Reserved, Xattr, Xattrs, Fsck, Tree, TreesTaken, TreeFsck, Shared, Leased,
             Committed, LockConflict, Recall, Watched,
-            Owners, Sorted, Lent,
+            Owners, Sorted, Delegated,
             Snapshot, Frozen, Catalog, Snapshots, FrozenInodes, FrozenEntries, HeldSpace, Quotas,
-            Removed, Renamed, Ancestors, Granted, ManyLeased, Quiet, Images, HoldingFiles, Settled,
+            Removed, Renamed, Ancestors, Preallocated, ManyLeased, Quiet, Images, HoldingFiles, Settled,
         ],
         [
             ShardReply::Done,
@@ -149,7 +148,7 @@ fn shard_replies_are_pinned() {
                 }],
                 more,
             }),
-            ShardReply::Lent(vec![shard::BorrowedDirectory { dir: DIR, has_reservations: true, is_removable: false }]),
+            ShardReply::Delegated(vec![shard::DelegatedDirectory { dir: DIR, has_reservations: true, is_removable: false }]),
             ShardReply::Snapshot(snapshot_info().into()),
             ShardReply::Frozen(vec![FILE]),
             ShardReply::Catalog(snapshot::SnapshotCatalog { snapshots: vec![snapshot_info()], schedule: Some(SCHEDULE), history: vec![LINEAGE.identity], newest: Some(LINEAGE), last_root: Some(SNAPSHOT.root) }),
@@ -165,7 +164,7 @@ fn shard_replies_are_pinned() {
             ShardReply::Removed(Time(1)),
             ShardReply::Renamed(Some(shard::NewDentry { inode: FILE, created: Time(1) })),
             ShardReply::Ancestors(shard::Ancestors(vec![DIR])),
-            ShardReply::Granted(vec![shard::StartedFile { file: FILE, cookie: COOKIE, blocks: Vec::new() }]),
+            ShardReply::Preallocated(vec![shard::StartedFile { file: FILE, cookie: COOKIE, blocks: Vec::new() }]),
             ShardReply::ManyLeased(vec![None]),
             ShardReply::Quiet(vec![shard::QuietShard { shard: eggs_proto::ShardId(3), applied: 4 }]),
             ShardReply::Images(Default::default()),
@@ -207,7 +206,7 @@ fn shard_replies_are_pinned() {
             Watched 1f00
             Owners 200201818680808080800801008186808080808008018184808080808004
             Sorted 2181868080808080081112021314152c2e303281868080808080080001010101016e0181868080808080081a0001010201
-            Lent 220181848080808080040100
+            Delegated 220181848080808080040100
             Snapshot 2381848080808080048184808080808006016e020001020301001112010909090909090909090909090909090909090909090909090909090909090909048184808080808004818480808080800601048184808080808004818480808080800605010607
             Frozen 24018186808080808008
             Catalog 250181848080808080048184808080808006016e02000102030100111201090909090909090909090909090909090909090909090909090909090909090904818480808080800481848080808080060104818480808080800481848080808080060501060701010201048184808080808004818480808080800601048184808080808004818480808080800601048184808080808004818480808080800605018184808080808006
@@ -219,7 +218,7 @@ fn shard_replies_are_pinned() {
             Removed 2b01
             Renamed 2c01818680808080800801
             Ancestors 2d018184808080808004
-            Granted 2e0181868080808080080400
+            Preallocated 2e0181868080808080080400
             ManyLeased 2f0100
             Quiet 30010304
             Images 31000000000000
@@ -260,12 +259,12 @@ fn shard_message_parts_are_pinned() {
         "#]]
     );
     pin!(
-        QueryRoute[Leader, AnyReplica, LoanHolder, Unrecalled],
-        [QueryRoute::Leader, QueryRoute::AnyReplica, QueryRoute::LoanHolder(8), QueryRoute::Unrecalled],
+        QueryRoute[Leader, AnyReplica, DelegationHolder, Unrecalled],
+        [QueryRoute::Leader, QueryRoute::AnyReplica, QueryRoute::DelegationHolder(8), QueryRoute::Unrecalled],
         expect![[r#"
             Leader 00
             AnyReplica 01
-            LoanHolder 0208
+            DelegationHolder 0208
             Unrecalled 03
         "#]]
     );

@@ -1,15 +1,13 @@
 //! What is asked of a shard.
 
-use eggs_proto::QuotaRule;
 use eggs_proto::cdc::EntryName;
-use eggs_proto::fsck::TreeCursor;
-use eggs_proto::fsck::{FsckCursor, ShardFix};
+use eggs_proto::fsck::{FsckCursor, ShardFix, TreeCursor};
 use eggs_proto::shard::{
     AbandonDirectory, AbandonedStep, AbortForeign, AbortTransient, AddExtent, AddHole, AddInline,
     AddReference, AdvanceTime, AssignToHdd, AttachDirectory, BeginCollect, BeginRepair,
     CertifyExtent, ClearPolicy, CollectVersion, CommitContent, ContentChange, ConvertExtent,
     CreateDirectory, CreateFile, CreateSymlink, CreateTransient, CreateWithExtent,
-    DestroyTransient, DetachDirectory, DirectoryCursor, DirectoryOutcome, DraftAccess, DraftFate,
+    DestroyTransient, DetachDirectory, DirectoryCursor, DirectoryOutcome, DraftAccess, DraftEnding,
     DraftTerms, DropReference, EndDraft, ErasedBlock, ExtentProofs, FinishRepair, GarbageErased,
     HardLink, KeepAlive, KeepOld, LastContent, LockDentry, LockKind, LockPurpose, LockSpace,
     LockVersion, NewContent, NewExtent, PageEdit, Publish, PublishTarget, ReferenceReport,
@@ -20,13 +18,13 @@ use eggs_proto::shard::{
     ShareExtents, UndeleteFile, UnlinkFile, WatchFiles,
 };
 use eggs_proto::tree::{FileWatch, TreeReport, TreeSums, TreeTotals};
-use eggs_proto::*;
+use eggs_proto::{QuotaRule, *};
 use expect_test::expect;
 
 use crate::snapshots::{DIGEST, SCHEDULE, SNAPSHOT, image};
 use crate::values::{
-    ATTRIBUTES, BLOCK, CHANGE, COOKIE, DIR, FILE, LAYOUT, LOCK, NEW, SERVICE, TAG, TRANSACTION,
-    name, version_key, xattr_name,
+    ATTRIBUTES, BLOCK, CHANGE, COOKIE, DIR, DISK, FILE, LAYOUT, LOCK, NEW, TAG, TRANSACTION, name,
+    version_key, xattr_name,
 };
 use crate::{bytes_of, golden_file, hex};
 
@@ -40,7 +38,7 @@ fn shard_queries_are_pinned() {
     pin!(
         ShardQuery[
             Lookup, Stat, List, ReadLink, Extents, Directory, Versions, VisitTransients,
-            VisitDirectories, VisitFiles, VisitGarbage, FilesOnService, Usage, Walk, GetXattr, ListXattrs,
+            VisitDirectories, VisitFiles, VisitGarbage, FilesOnDisk, Usage, Walk, GetXattr, ListXattrs,
             Fsck, Tree, FsckTrees, TestLock,
             Owners, ListSorted, VisitVersionDirectories,
             Catalog, VisitCatalogs, VisitSnapshots, DescribeFrozen, ListFrozen, HeldSpace,
@@ -58,7 +56,7 @@ fn shard_queries_are_pinned() {
             ShardQuery::VisitDirectories { after, limit },
             ShardQuery::VisitFiles { after, limit },
             ShardQuery::VisitGarbage { after: Some(BLOCK), limit },
-            ShardQuery::FilesOnService { service: SERVICE, after, limit },
+            ShardQuery::FilesOnDisk { disk_id: DISK, after, limit },
             ShardQuery::Usage,
             ShardQuery::Walk { dir: DIR, names: vec![name()] },
             ShardQuery::GetXattr { inode: FILE, name: xattr_name() },
@@ -100,12 +98,12 @@ fn publications_are_pinned() {
         proofs: vec![Some(TAG), None],
     };
     pin!(
-        LastContent[Inline, Proofs, Granted],
+        LastContent[Inline, Proofs, Preallocated],
         [
             LastContent::Inline(vec![1]),
             LastContent::Proofs(vec![proofs]),
-            LastContent::Granted(eggs_proto::shard::GrantedExtent {
-                grant: FILE,
+            LastContent::Preallocated(eggs_proto::shard::PreallocatedExtent {
+                preallocation: FILE,
                 cookie: eggs_proto::Cookie(1),
                 size: 2,
                 layout: eggs_proto::ExtentLayout::for_size(2, eggs_proto::Scheme { data: 1, parity: 1 }, 1),
@@ -116,7 +114,7 @@ fn publications_are_pinned() {
         expect![[r#"
             Inline 000101
             Proofs 01010102010808080808080808080808080808080800
-            Granted 0281868080808080080102010102802002030302010808080808080808080808080808080800
+            Preallocated 0281868080808080080102010102802002030302010808080808080808080808080808080800
         "#]]
     );
     pin!(
@@ -141,7 +139,7 @@ fn shard_changes_are_pinned() {
         class: StorageClass::Flash,
         layout: LAYOUT,
         checksums: vec![Checksum(3)],
-        exclude: vec![SERVICE],
+        exclude: vec![DISK],
     };
     let add = AddExtent {
         file,
@@ -197,11 +195,11 @@ fn shard_changes_are_pinned() {
             SetLocks, Commit, SaveDraft, RenewDraft, EndDraft, WatchFiles, SettleAbandoned,
             ConvertExtent,
             MarkBlocks,
-            RelinkExtent, DiscardUnnamed, MarkDeleted, DiscardVersion, Loan,
+            RelinkExtent, DiscardUnnamed, MarkDeleted, DiscardVersion, Delegation,
             AllowLongLeases,
             BeginSnapshot, UpdateSnapshot, ScheduleSnapshots, FreezeInodes, RecordEntries,
             StoreDigests, ReleaseSnapshot,
-            MakeSubdirectory, RemoveSubdirectory, MoveFile, TraceAncestors, Borrow, Grant,
+            MakeSubdirectory, RemoveSubdirectory, MoveFile, TraceAncestors, Delegate, Preallocate,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -209,7 +207,7 @@ fn shard_changes_are_pinned() {
             ShardChange::AddHole(AddHole { file, cookie, offset: 1, size: 2 }),
             ShardChange::AddExtent(add),
             ShardChange::ReplaceBlocks(ReplaceBlocks {
-                file, cookie, offset: 1, indexes: vec![2], exclude: vec![SERVICE],
+                file, cookie, offset: 1, indexes: vec![2], exclude: vec![DISK],
             }),
             ShardChange::CertifyExtent(CertifyExtent { file, cookie, offset: 1, proofs: vec![Some(TAG)] }),
             ShardChange::Publish(Publish {
@@ -268,7 +266,7 @@ fn shard_changes_are_pinned() {
                 left: vec![FileWatch { dir, file, version: Time(2) }],
                 watched: vec![(Time(3), report)], local: Vec::new() }),
             ShardChange::AdvanceTime(AdvanceTime),
-            ShardChange::BeginRepair(BeginRepair { target: target.clone(), exclude: vec![SERVICE] }),
+            ShardChange::BeginRepair(BeginRepair { target: target.clone(), exclude: vec![DISK] }),
             ShardChange::FinishRepair(FinishRepair { scratch: DIR, cookie, target, proofs: vec![Some(TAG), None] }),
             ShardChange::ShareExtents(ShareExtents {
                 file, cookie, offset: 1, from: FILE, version: FILE, from_cookie: Some(COOKIE),
@@ -291,7 +289,7 @@ fn shard_changes_are_pinned() {
             }),
             ShardChange::RenewDraft(RenewDraft { file, cookie, terms: terms() }),
             ShardChange::EndDraft(EndDraft {
-                file, cookie, fate: DraftFate::SetAside, new_name: Some(place()), is_unrecalled: false }),
+                file, cookie, ending: DraftEnding::SetAside, new_name: Some(place()), is_unrecalled: false }),
             ShardChange::WatchFiles(WatchFiles { files: vec![(DIR, FILE)] }),
             ShardChange::SettleAbandoned(SettleAbandoned {
                 file, place: place(), step: AbandonedStep::Adopt,
@@ -315,11 +313,11 @@ fn shard_changes_are_pinned() {
             ShardChange::DiscardVersion(eggs_proto::shard::DiscardVersion {
                 dir, name: name(), inode: FILE, since: Time(1),
             }),
-            ShardChange::Loan(eggs_proto::shard::LoanBatch {
-                directories: vec![dir], holder: 8, stage: eggs_proto::shard::LoanStage::End,
-                changes: vec![shard::LentChange {
+            ShardChange::Delegation(eggs_proto::shard::DelegationBatch {
+                directories: vec![dir], holder: 8, stage: eggs_proto::shard::DelegationStage::End,
+                changes: vec![shard::DelegatedChange {
                     dir, time: eggs_proto::FileTime(1),
-                    action: shard::LentAction::Rename { source: name(), target: name(), inode: FILE },
+                    action: shard::DelegatedAction::Rename { source: name(), target: name(), inode: FILE },
                 }],
             }),
             ShardChange::AllowLongLeases(eggs_proto::shard::AllowLongLeases { dir }),
@@ -337,8 +335,8 @@ fn shard_changes_are_pinned() {
             shard::RemoveSubdirectory { entry: place(), dir, condition: None }.into(),
             shard::MoveFile { source: place(), target: place(), replace: Replace::Files }.into(),
             shard::TraceAncestors { dir }.into(),
-            shard::BorrowDirectories { holder: 8, directories: vec![dir] }.into(),
-            shard::GrantExtents { dir, extent: shard::NewExtent::for_grant(eggs_proto::StorageClass::Flash, eggs_proto::Scheme::new(1, 1).unwrap(), Vec::new()), count: 2 }.into(),
+            shard::DelegateDirectories { holder: 8, directories: vec![dir] }.into(),
+            shard::PreallocateExtents { dir, extent: shard::NewExtent::for_preallocation(eggs_proto::StorageClass::Flash, eggs_proto::Scheme::new(1, 1).unwrap(), Vec::new()), count: 2 }.into(),
         ],
         golden_file("ShardChange")
     );
@@ -364,7 +362,7 @@ fn terms() -> DraftTerms {
         owner: 2,
         place: place(),
         replaces: Some(FILE),
-        at_deadline: DraftFate::SetAside,
+        at_deadline: DraftEnding::SetAside,
     }
 }
 
@@ -410,8 +408,8 @@ fn commit_draft_and_lock_parts_are_pinned() {
         "#]]
     );
     pin!(
-        DraftFate[Show, SetAside],
-        [DraftFate::Show, DraftFate::SetAside],
+        DraftEnding[Show, SetAside],
+        [DraftEnding::Show, DraftEnding::SetAside],
         expect![[r#"
             Show 00
             SetAside 01
@@ -419,7 +417,7 @@ fn commit_draft_and_lock_parts_are_pinned() {
     );
     let access = DraftAccess {
         cookie: Cookie(4),
-        at_deadline: DraftFate::SetAside,
+        at_deadline: DraftEnding::SetAside,
     };
     assert_eq!(hex(&bytes_of(&access)), "0401");
     pin!(

@@ -12,10 +12,10 @@ pub const ID: RequestId = RequestId {
     sequence: 7,
 };
 pub const TAG: MacTag = MacTag([8; 16]);
-pub const SERVICE: BlockServiceId = BlockServiceId(9);
+pub const DISK: DiskId = DiskId(9);
 pub const BLOCK: BlockId = BlockId(10);
 pub const FACTS: BlockFacts = BlockFacts {
-    service: SERVICE,
+    disk_id: DISK,
     block: BLOCK,
     size: 4096,
     checksum: Checksum(11),
@@ -82,7 +82,7 @@ pub fn version_key() -> VersionKey {
 pub fn extent() -> Extent {
     let block = ExtentBlock {
         block: BLOCK,
-        service: SERVICE,
+        disk_id: DISK,
         checksum: Checksum(11),
         state: BlockState::Stored,
     };

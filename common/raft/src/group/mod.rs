@@ -21,7 +21,6 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
 use tokio::time::Instant;
 
-use crate::LeaderLease;
 use crate::counters::EntryCause;
 use crate::group::lease_read::LeaseReader;
 use crate::group::members::{Members, Progress};
@@ -36,7 +35,7 @@ use crate::storage::kv::{Bug, planted};
 use crate::storage::log::GroupLog;
 use crate::storage::state::{GroupReader, Raft, ReclaimState, RestoreStatus, StateDb};
 use crate::types::TypeConfig;
-use crate::{ProposeError, ReadError, Timing};
+use crate::{LeaderLease, ProposeError, ReadError, Timing};
 
 /// Delay before the leader asks a quorum again to confirm its leadership.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
@@ -122,7 +121,6 @@ pub struct Leadership {
 /// Status of a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupStatus {
-    /// The group.
     pub group: GroupId,
     /// The current Raft term.
     pub term: u64,

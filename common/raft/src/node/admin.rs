@@ -40,7 +40,7 @@ impl Node {
             }
             MetaRequest::Space => Ok(MetaReply::Space(self.space())),
             // The server around the node answers these.
-            MetaRequest::Hold { .. }
+            MetaRequest::Barrier { .. }
             | MetaRequest::Capture { .. }
             | MetaRequest::Refresh
             | MetaRequest::Recovery(_) => Err(CallError::NotHosted),

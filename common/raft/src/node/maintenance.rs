@@ -16,10 +16,9 @@ use tokio::time::Instant;
 
 use crate::Limits;
 use crate::group::Group;
-use crate::node::NodeInner;
 use crate::node::catch_up::{self, LogBudget};
-use crate::node::reclaim;
 use crate::node::scan_throttle::{ScanRounds, next_scan};
+use crate::node::{NodeInner, reclaim};
 use crate::storage::state::CompactionPolicy;
 
 const ROUND: Duration = Duration::from_secs(1);

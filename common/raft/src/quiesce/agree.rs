@@ -8,8 +8,7 @@ use openraft::async_runtime::WatchReceiver;
 
 use super::failure_detector::PeerStatus;
 use super::peer_monitor::PeerMonitor;
-use crate::group::Group;
-use crate::group::Replica;
+use crate::group::{Group, Replica};
 use crate::net::{PeerRequest, PeerResponse, QuiesceRequest};
 use crate::node::NodeInner;
 use crate::published::PublishedState as _;

@@ -45,7 +45,7 @@ pub(crate) enum SystemEntry {
     },
     /// The restore is complete.
     RestoreEnd { restore: u64, parts: u32 },
-    /// The group is founded anew: skip the ids that its lost majority may have given out.
+    /// The group is bootstrapped anew: skip the ids that its lost majority may have given out.
     SkipIds { now: Time },
 }
 

@@ -16,8 +16,8 @@ mod memory_network;
 mod one_way;
 mod power_cut;
 mod quiesce;
+mod rebootstrap;
 mod reclaim;
-mod refound;
 mod reset;
 mod scrub;
 

@@ -12,8 +12,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::pending::PendingCalls;
 use crate::filled_reply::{ReceivedReply, spare_capacity};
-use crate::founding_gate::GatePass;
 use crate::frame_reader::{FrameReader, ReadError};
+use crate::generation_gate::GatePass;
 use crate::handshake::{HandshakeConnection, PeerCertificate};
 use crate::limits::ms;
 use crate::send_queue::{OutFrame, SendQueue};
@@ -80,7 +80,7 @@ impl ClientConnection {
         connection
     }
 
-    /// Returns true if no request may use the connection. A new founding closes it here.
+    /// Returns true if no request may use the connection. A new generation closes it here.
     pub(super) fn is_closed(&self) -> bool {
         if self.pass.as_ref().is_some_and(GatePass::has_expired) {
             self.close();

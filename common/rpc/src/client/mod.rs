@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
-use eggs_proto::credential::CertificateHolder;
+use eggs_proto::credential::CertificateSubject;
 use eggs_proto::{
     BODY_BYTES_MAX, DEADLINE_MS_MAX, MessageKind, NodeId, PAYLOAD_BYTES_MAX, TraceField, take_steps,
 };
@@ -71,7 +71,7 @@ impl From<SocketAddr> for Target {
 
 impl Target {
     /// The error can be retried, because the caller's map may be outdated.
-    fn check_server(self, server: &CertificateHolder, kind: MessageKind) -> Result<(), RpcError> {
+    fn check_server(self, server: &CertificateSubject, kind: MessageKind) -> Result<(), RpcError> {
         let problem = match self.process {
             Some(process) if !server.is_process(process) => {
                 format!("{server} listens there, not {process}")
@@ -132,7 +132,7 @@ impl Client {
     ) -> Result<DetachedConnection, RpcError> {
         let (config, address) = (&self.pool.config, target.address);
         let session = config.open_session(address).await?;
-        target.check_server(&session.peer.claims.holder, kind)?;
+        target.check_server(&session.peer.claims.subject, kind)?;
         session
             .detach()
             .map_err(|error| config.explain_failure(address, error.into()))
@@ -218,7 +218,7 @@ impl Client {
                 fallible_step(|| format!("connect to {address}"), connecting).await?
             }
         };
-        target.check_server(&connection.server.claims.holder, request.kind)?;
+        target.check_server(&connection.server.claims.subject, request.kind)?;
         let step = OpenStep::begin(|| address.to_string());
         request.trace = TracePrefix::of_request(&step).limited_to(BODY_BYTES_MAX as usize - body);
         let result = connection.call(request).await;

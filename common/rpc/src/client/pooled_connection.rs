@@ -174,7 +174,7 @@ impl ConnectionConfig {
 
     pub(super) fn explain_failure(&self, address: SocketAddr, error: HandshakeError) -> RpcError {
         // A process renews its expired certificate within seconds.
-        let will_renew = self.credentials.holder().process_role().is_some();
+        let will_renew = self.credentials.subject().process_role().is_some();
         let passes = |verdict| {
             verdict == AdmissionVerdict::NotReady
                 || (verdict == AdmissionVerdict::Expired && will_renew)
@@ -195,7 +195,7 @@ impl ConnectionConfig {
             HandshakeError::Tls(_)
             | HandshakeError::NotAdmitted(_)
             | HandshakeError::InvalidServer { .. }
-            | HandshakeError::OtherFounding => {
+            | HandshakeError::OtherGeneration => {
                 std::io::Error::new(std::io::ErrorKind::ConnectionReset, error.to_string())
             }
         };

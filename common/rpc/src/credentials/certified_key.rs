@@ -1,9 +1,9 @@
 //! The content of one secret file, and what the authority does with its key.
 
 use eggs_proto::authority::{PrivateKey, SignedCertificate};
-use eggs_proto::credential::{CertificateClaims, CertificateHolder, Revocations, TrustBundle};
-use eggs_proto::founding::Founding;
-use eggs_proto::hello::FoundingSeal;
+use eggs_proto::credential::{CertificateClaims, CertificateSubject, Revocations, TrustBundle};
+use eggs_proto::generation::ClusterGeneration;
+use eggs_proto::hello::GenerationSeal;
 use eggs_proto::{Checksum, encode};
 
 use super::BadCredential;
@@ -11,7 +11,7 @@ use super::x509::{CertificateSigner, NewKey, read_claims};
 use crate::clock;
 use crate::tls::TlsConfigs;
 
-/// A private key, its certificate, and the authorities that its holder trusts. It never changes.
+/// A private key, its certificate, and the authorities that its subject trusts. It never changes.
 #[derive(Debug)]
 pub struct CertifiedKey {
     pub(super) key: PrivateKey,
@@ -35,7 +35,7 @@ impl CertifiedKey {
             cross_certificate: None,
             revoked: Revocations::new(),
         };
-        let claims = CertificateClaims::new(CertificateHolder::Operator, &trust, clock::date());
+        let claims = CertificateClaims::new(CertificateSubject::Operator, &trust, clock::date());
         let key = NewKey::generate();
         let signed = sign_with(&authority.private, trust, claims, &key.public)?;
         Self::new(key, signed)
@@ -64,19 +64,19 @@ impl CertifiedKey {
         &self.claims
     }
 
-    /// Which certificates the holder accepts.
+    /// Which certificates the subject accepts.
     pub const fn trust(&self) -> &TrustBundle {
         &self.signed.trust
     }
 
-    /// Tells whether two holders have the same [`TrustBundle`].
+    /// Tells whether two subjects have the same [`TrustBundle`].
     pub const fn trust_checksum(&self) -> Checksum {
         self.trust_checksum
     }
 
     /// Makes a new credential. Like all signing, it needs the key of the authority.
-    pub fn issue(&self, holder: CertificateHolder) -> Result<Self, BadCredential> {
-        self.issue_claims(CertificateClaims::new(holder, self.trust(), clock::date()))
+    pub fn issue(&self, subject: CertificateSubject) -> Result<Self, BadCredential> {
+        self.issue_claims(CertificateClaims::new(subject, self.trust(), clock::date()))
     }
 
     /// Makes a new key, and certifies these claims for it.
@@ -86,7 +86,7 @@ impl CertifiedKey {
         Self::new(key, signed)
     }
 
-    /// Certifies the key of another holder. The generation in the claims becomes the current one.
+    /// Certifies the key of another subject. The generation in the claims becomes the current one.
     pub fn sign_claims(
         &self,
         claims: CertificateClaims,
@@ -100,8 +100,8 @@ impl CertifiedKey {
         )
     }
 
-    /// Makes the next authority, and returns this holder's credential under it. The two authorities
-    /// accept each other's certificates.
+    /// Makes the next authority, and returns this subject's credential under it. The two
+    /// authorities accept each other's certificates.
     pub fn replace_authority(&self) -> Result<Self, BadCredential> {
         let old = self.trust();
         let (authority, generation) = (NewKey::generate(), old.generation.saturating_add(1));
@@ -122,7 +122,7 @@ impl CertifiedKey {
     }
 
     /// Returns this credential with what `heard` adds. Another authority is left out, because the
-    /// holder learns of it only together with a new certificate.
+    /// subject learns of it only together with a new certificate.
     pub(super) fn merge_trust(&self, heard: &TrustBundle) -> Result<Self, BadCredential> {
         let mut signed = self.signed.clone();
         if heard.current == signed.trust.current {
@@ -139,8 +139,8 @@ impl CertifiedKey {
     }
 
     /// Returns `None` without the key of the authority.
-    pub(crate) fn seal_founding(&self, founding: Founding) -> Option<FoundingSeal> {
-        Some(FoundingSeal::new(self.authority_key().ok()?, founding))
+    pub(crate) fn seal_generation(&self, generation: ClusterGeneration) -> Option<GenerationSeal> {
+        Some(GenerationSeal::new(self.authority_key().ok()?, generation))
     }
 
     fn authority_key(&self) -> Result<&PrivateKey, BadCredential> {
@@ -162,7 +162,7 @@ fn sign_with(
     let signer = CertificateSigner::new(trust.cluster, trust.generation, authority_key)?;
     Ok(SignedCertificate {
         certificate: signer.sign_claims(&claims, public_key)?,
-        authority_key: claims.holder.is_authority().then(|| authority_key.clone()),
+        authority_key: claims.subject.is_authority().then(|| authority_key.clone()),
         trust,
     })
 }

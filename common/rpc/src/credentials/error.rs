@@ -27,7 +27,6 @@ pub enum CredentialsError {
     Malformed {
         /// The file.
         path: PathBuf,
-        /// The problem.
         problem: BadCredential,
     },
 }
@@ -41,9 +40,9 @@ pub enum BadCredential {
     /// It cannot sign.
     #[error("only the cluster secret can issue credentials")]
     NoAuthority,
-    /// It belongs to another holder.
+    /// It belongs to another subject.
     #[error("this is the credential of {found}, but {needed} is needed")]
-    OtherHolder {
+    OtherSubject {
         /// The name in the certificate.
         found: String,
         /// What the program needs.

@@ -13,13 +13,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
-use eggs_proto::credential::{CertificateClaims, CertificateHolder, IdentityGrant, TrustBundle};
+use eggs_proto::credential::{CertificateClaims, CertificateSubject, IdentityClaims, TrustBundle};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::{AdmissionVerdict, NodeId, Time};
 use parking_lot::Mutex;
 
 use crate::clock;
-use crate::founding_gate::FoundingGate;
+use crate::generation_gate::GenerationGate;
 pub use certified_key::CertifiedKey;
 pub use error::{BadCredential, CredentialsError};
 pub use secret_file::ExistingFile;
@@ -31,7 +31,7 @@ pub use x509::NewKey;
 pub struct Credentials {
     shared: Arc<SharedCredentials>,
     /// Of a server.
-    pub(crate) gate: Option<FoundingGate>,
+    pub(crate) gate: Option<GenerationGate>,
 }
 
 struct SharedCredentials {
@@ -69,11 +69,11 @@ impl Credentials {
     /// Reads a client secret or an identity for [`PeerRole::Client`], and the cluster secret for
     /// [`PeerRole::Server`]. Renewals replace the file.
     ///
-    /// Fails if users other than its owner may access the file, or if it has another holder.
+    /// Fails if users other than its owner may access the file, or if it has another subject.
     pub fn from_file(path: &Path, role: PeerRole) -> Result<Self, CredentialsError> {
-        use CertificateHolder::{Client, Identity, Operator};
+        use CertificateSubject::{Client, Identity, Operator};
         let read = Self::open_file(path)?;
-        match (role, read.holder()) {
+        match (role, read.subject()) {
             (PeerRole::Client, Client(_) | Identity(_)) | (PeerRole::Server, Operator) => Ok(read),
             (PeerRole::Client, _) => Err(read
                 .refuse_for("a client secret or an identity")
@@ -86,10 +86,10 @@ impl Credentials {
     /// certifies a key for this run and logs a warning.
     pub fn of_process(path: &Path, node: NodeId) -> Result<Self, CredentialsError> {
         let read = Self::open_file(path)?;
-        if read.holder().is_process(node) {
+        if read.subject().is_process(node) {
             return Ok(read);
         }
-        if *read.holder() != CertificateHolder::Operator {
+        if *read.subject() != CertificateSubject::Operator {
             return Err(read.refuse_for(&format!("that of {node}")).in_file(path));
         }
         tracing::warn!(
@@ -99,7 +99,7 @@ impl Credentials {
         // No date enters the claims, because the clock of this host may be wrong.
         let operator = read.current();
         let issued = operator.issue_claims(CertificateClaims {
-            holder: CertificateHolder::Process(node.place()),
+            subject: CertificateSubject::Process(node.place()),
             ..operator.claims().clone()
         });
         issued
@@ -118,27 +118,27 @@ impl Credentials {
     }
 
     fn refuse_for(&self, needed: &str) -> BadCredential {
-        BadCredential::OtherHolder {
-            found: self.holder().to_string(),
+        BadCredential::OtherSubject {
+            found: self.subject().to_string(),
             needed: needed.to_owned(),
         }
     }
 
     /// Makes all connections with these credentials pass the gate.
     #[must_use]
-    pub fn with_gate(mut self, gate: &FoundingGate) -> Self {
+    pub fn with_gate(mut self, gate: &GenerationGate) -> Self {
         self.gate = Some(gate.clone());
         self
     }
 
     /// Returns the name and the role that these credentials prove.
-    pub fn holder(&self) -> &CertificateHolder {
-        &self.shared.initial.holder
+    pub fn subject(&self) -> &CertificateSubject {
+        &self.shared.initial.subject
     }
 
     /// Returns the identity of a restricted client; `None` for all others.
-    pub fn identity(&self) -> Option<&IdentityGrant> {
-        self.holder().identity()
+    pub fn identity(&self) -> Option<&IdentityClaims> {
+        self.subject().identity()
     }
 
     /// Returns the key that new connections use.
@@ -158,7 +158,7 @@ impl Credentials {
     /// Checks a verified certificate of a peer for revocation and expiry.
     pub fn check_peer(&self, peer: &CertificateClaims) -> AdmissionVerdict {
         // A host with a wrong clock must still reach the servers, which tell it the date.
-        let date = match peer.holder.peer_role() {
+        let date = match peer.subject.peer_role() {
             PeerRole::Server => match self.shared.date.load(Ordering::Relaxed) {
                 0 => clock::agreed_date().unwrap_or(Time(0)),
                 heard => Time(heard),
@@ -168,7 +168,7 @@ impl Credentials {
         let own = self.shared.current.load();
         if own
             .trust()
-            .has_revoked(&peer.holder.to_string(), peer.serial)
+            .has_revoked(&peer.subject.to_string(), peer.serial)
         {
             AdmissionVerdict::Revoked
         } else if peer.has_expired(date) {
@@ -198,13 +198,13 @@ impl Credentials {
     fn adopt_locked(&self, key: &CertifiedKey) -> Result<(), BadCredential> {
         let current = self.current();
         let describe = |key: &CertifiedKey| {
-            let holder = &key.claims().holder;
-            let roots = holder.identity().map(|grant| grant.identity.roots.clone());
-            (key.trust().cluster, holder.to_string(), roots)
+            let subject = &key.claims().subject;
+            let roots = subject.identity().map(|grant| grant.identity.roots.clone());
+            (key.trust().cluster, subject.to_string(), roots)
         };
         if describe(key) != describe(&current) {
-            return Err(BadCredential::OtherHolder {
-                found: key.claims().holder.to_string(),
+            return Err(BadCredential::OtherSubject {
+                found: key.claims().subject.to_string(),
                 needed: "a renewal of the one in use".to_owned(),
             });
         }
@@ -267,6 +267,6 @@ impl Credentials {
 
 impl std::fmt::Debug for Credentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Credentials({})", self.holder())
+        write!(f, "Credentials({})", self.subject())
     }
 }

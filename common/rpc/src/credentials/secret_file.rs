@@ -94,7 +94,7 @@ impl CertifiedKey {
             authority_key: find(AUTHORITY_KEY).ok().map(PrivateKey),
         };
         let read = Self::from_parts(PrivateKey(find(KEY)?), signed)?;
-        let is_whole = read.claims().holder.is_authority() == read.signed.authority_key.is_some();
+        let is_whole = read.claims().subject.is_authority() == read.signed.authority_key.is_some();
         is_whole.then_some(read).ok_or(BadCredential::Damaged)
     }
 }

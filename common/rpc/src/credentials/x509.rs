@@ -89,8 +89,8 @@ impl CertificateSigner {
         claims: &CertificateClaims,
         public_key: &[u8],
     ) -> Result<Vec<u8>, BadCredential> {
-        let holder = &claims.holder;
-        let mut params = describe_subject(self.cluster, holder.role_name(), &holder.to_string());
+        let subject = &claims.subject;
+        let mut params = describe_subject(self.cluster, subject.role_name(), &subject.to_string());
         if let Some(expires) = claims.expires {
             params.not_after =
                 params.not_before + Duration::from_secs((expires.0 / 1000).min(NEVER_S));
@@ -101,7 +101,7 @@ impl CertificateSigner {
         let uri = CLAIMS_SCHEME.to_owned()
             + &base64_simd::URL_SAFE_NO_PAD.encode_to_string(encode(claims));
         params.subject_alt_names = vec![SanType::URI(uri.try_into()?)];
-        if holder.process_role().is_some() {
+        if subject.process_role().is_some() {
             params
                 .extended_key_usages
                 .push(ExtendedKeyUsagePurpose::ServerAuth);
@@ -155,7 +155,7 @@ pub(crate) fn read_claims(certificate: &CertificateDer<'_>) -> Option<Certificat
         .find_map(|uri| uri.strip_prefix(CLAIMS_SCHEME))?;
     let claims: CertificateClaims =
         decode(&base64_simd::URL_SAFE_NO_PAD.decode_to_vec(text).ok()?).ok()?;
-    let is_sound = claims.holder.identity().is_none_or(|grant| {
+    let is_sound = claims.subject.identity().is_none_or(|grant| {
         grant.identity.check().is_ok() && grant.identity.roots.len() == grant.root_names.len()
     });
     is_sound.then_some(claims)

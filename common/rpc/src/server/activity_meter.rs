@@ -236,11 +236,11 @@ mod tests {
         let key = crate::test_cluster::named(name).current();
         let claims = key.claims().clone();
         Peer {
-            role: claims.holder.peer_role(),
+            role: claims.subject.peer_role(),
             identity: None,
             address: "10.0.0.9:4000".parse().unwrap(),
             program: name.to_owned(),
-            is_client: claims.holder.process_role().is_none(),
+            is_client: claims.subject.process_role().is_none(),
             certificate: Arc::new(PeerCertificate {
                 claims,
                 chain: Vec::new(),

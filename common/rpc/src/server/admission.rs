@@ -18,15 +18,15 @@ const CHECK: Duration = Duration::from_secs(5);
 impl<H: Handler> ServerState<H> {
     /// Decides about a verified certificate.
     pub(super) fn check_admission(&self, claims: &CertificateClaims) -> AdmissionVerdict {
-        let (own, holder) = (self.credentials.holder(), &claims.holder);
-        if !holder.may_connect_to(own) {
+        let (own, subject) = (self.credentials.subject(), &claims.subject);
+        if !subject.may_connect_to(own) {
             return AdmissionVerdict::Unsupported;
         }
-        match (self.credentials.check_peer(claims), holder.identity()) {
+        match (self.credentials.check_peer(claims), subject.identity()) {
             (AdmissionVerdict::Accepted, Some(grant)) => self.handler.admit_client(&grant.identity),
             // The registry lets such a process ask for a renewal, and for nothing else.
             (AdmissionVerdict::Expired, _)
-                if own.is_authority() && holder.process_role().is_some() =>
+                if own.is_authority() && subject.process_role().is_some() =>
             {
                 AdmissionVerdict::Accepted
             }
@@ -60,7 +60,7 @@ impl<H: Handler> ServerState<H> {
                 verdict => break verdict.to_string(),
             }
         };
-        let line = format!("{} is no longer admitted: {reason}", peer.holder());
+        let line = format!("{} is no longer admitted: {reason}", peer.subject());
         self.log.log_close(peer.address, &line);
     }
 }

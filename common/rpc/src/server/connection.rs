@@ -23,10 +23,10 @@ use tokio_util::sync::CancellationToken;
 use super::activity_meter::{ConnectionMeter, PayloadBytes};
 use super::inline_policy::InlinePolicy;
 use super::policing::IdentityBuckets;
-use super::request_memory::{ClientAllowance, MemoryGrant};
+use super::request_memory::{ClientAllowance, MemoryPermit};
 use super::{AuthenticatedPeer, ServerState};
-use crate::founding_gate::GatePass;
 use crate::frame_reader::{FrameReader, ReadError, payload_buffer};
+use crate::generation_gate::GatePass;
 use crate::handshake::HandshakeConnection;
 use crate::limits::ms;
 use crate::send_queue::{OutFrame, ReplySlot, SendQueue};
@@ -94,8 +94,8 @@ pub(super) async fn serve<H: Handler>(
     let stall = ms(shared.limits.frame_ms);
     // Only metadata servers, collectors and the operator may use the reserve.
     let is_trusted =
-        peer.role == PeerRole::Server && peer.holder().process_role() != Some(ProcessRole::Blocks);
-    let owner = (!is_trusted).then(|| super::owner_of(peer.holder(), peer.address));
+        peer.role == PeerRole::Server && peer.subject().process_role() != Some(ProcessRole::Blocks);
+    let owner = (!is_trusted).then(|| super::owner_of(peer.subject(), peer.address));
     let connection = Arc::new(ServerConnection {
         allowance: owner.map(|owner| shared.memory.allowance_of(owner)),
         buckets: peer
@@ -216,18 +216,22 @@ impl<H: Handler> ServerConnection<H> {
         reader: &mut FrameReader,
         header: &Header,
         deadline: Instant,
-    ) -> std::io::Result<(Request, MemoryGrant)> {
+    ) -> std::io::Result<(Request, MemoryPermit)> {
         let lengths = [header.body_bytes as usize, header.payload_bytes as usize];
         let total = lengths.iter().sum();
         // A peer that stalls within the buffer of its connection holds nothing.
         reader.prefetch(total).await?;
-        let (mut grant, mut credit) = (MemoryGrant::new(total), 0);
+        let (mut permit, mut credit) = (MemoryPermit::new(total), 0);
         let mut parts = [BytesMut::new(), BytesMut::new()];
         for (part, length) in parts.iter_mut().zip(lengths) {
             while part.len() < length {
                 if credit == 0 {
                     let allowance = self.allowance.as_deref();
-                    credit = self.shared.memory.extend_grant(allowance, &mut grant).await;
+                    credit = self
+                        .shared
+                        .memory
+                        .extend_permit(allowance, &mut permit)
+                        .await;
                 }
                 if part.is_empty() {
                     // This is only address space: the kernel supplies pages as bytes arrive.
@@ -246,7 +250,7 @@ impl<H: Handler> ServerConnection<H> {
                 payload,
                 deadline,
             },
-            grant,
+            permit,
         ))
     }
 
@@ -255,7 +259,7 @@ impl<H: Handler> ServerConnection<H> {
         self: Arc<Self>,
         received: ReceivedRequest,
         slot: OwnedSemaphorePermit,
-        memory: MemoryGrant,
+        memory: MemoryPermit,
     ) {
         let ReceivedRequest {
             request,

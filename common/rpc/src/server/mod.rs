@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::AdmissionVerdict;
-use eggs_proto::credential::CertificateHolder;
+use eggs_proto::credential::CertificateSubject;
 use eggs_proto::hello::{PeerRole, WireProtection};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -71,7 +71,7 @@ impl<H: Handler> Server<H> {
         limits: ServerLimits,
         handler: Arc<H>,
     ) -> io::Result<Self> {
-        if credentials.holder().process_role().is_none() {
+        if credentials.subject().process_role().is_none() {
             let kind = io::ErrorKind::InvalidInput;
             return Err(io::Error::new(
                 kind,
@@ -215,36 +215,36 @@ impl<H: Handler> ServerState<H> {
         socket::configure(&stream)?;
         let (mut session, hello) = TlsSession::accept(stream, &self.credentials).await?;
         let certificate = session.peer.clone();
-        let holder = &certificate.claims.holder;
-        // A peer that is refused must neither displace another one nor tell a founding.
+        let subject = &certificate.claims.subject;
+        // A peer that is refused must neither displace another one nor tell a generation.
         let verdict = self.check_admission(&certificate.claims);
         if verdict != AdmissionVerdict::Accepted {
             session.send_welcome(verdict, None).await?;
             self.log
-                .log_close(address, &format!("{holder} is not admitted: {verdict}"));
+                .log_close(address, &format!("{subject} is not admitted: {verdict}"));
             return Ok(None);
         }
-        let founding = session.pass_gate(&self.credentials, &hello).await?;
-        let (table, protection) = match holder.peer_role() {
+        let generation = session.pass_gate(&self.credentials, &hello).await?;
+        let (table, protection) = match subject.peer_role() {
             PeerRole::Client => (&self.clients, self.protection),
             PeerRole::Server => (&self.servers, WireProtection::Encrypted),
         };
-        let Some(place) = table.admit_connection(owner_of(holder, address), stop.clone()) else {
+        let Some(place) = table.admit_connection(owner_of(subject, address), stop.clone()) else {
             self.log.log_close(address, &"too many connections");
             return Ok(None);
         };
         let busy = place.begin_work();
         session.protection = protection;
-        session.send_welcome(verdict, founding).await?;
+        session.send_welcome(verdict, generation).await?;
         Ok(Some(AuthenticatedPeer {
             connection: session.split()?,
             peer: Peer {
-                role: holder.peer_role(),
-                identity: holder
+                role: subject.peer_role(),
+                identity: subject
                     .identity()
                     .map(|grant| Arc::new(grant.identity.clone())),
                 address,
-                is_client: holder.process_role().is_none(),
+                is_client: subject.process_role().is_none(),
                 program: hello.program,
                 certificate,
                 log: self.log.clone(),
@@ -255,9 +255,9 @@ impl<H: Handler> ServerState<H> {
 }
 
 /// Connections of one owner share their limits. Many hosts may have the same client secret.
-fn owner_of(holder: &CertificateHolder, address: SocketAddr) -> ConnectionOwner {
-    match holder {
-        CertificateHolder::Client(_) => ConnectionOwner::host(address.ip()),
+fn owner_of(subject: &CertificateSubject, address: SocketAddr) -> ConnectionOwner {
+    match subject {
+        CertificateSubject::Client(_) => ConnectionOwner::host(address.ip()),
         named => ConnectionOwner::Identity(named.to_string()),
     }
 }

@@ -111,7 +111,7 @@ impl MemoryHalf {
     async fn reserve(
         &self,
         allowance: Option<&AllowanceLimit>,
-        request: &MemoryGrant,
+        request: &MemoryPermit,
         bytes: usize,
     ) -> StepPermits {
         // More than that would have to wait for identities that stall.
@@ -150,18 +150,18 @@ pub(super) struct ClientAllowance {
 
 /// The memory of one request. Dropping it frees the memory.
 #[derive(Debug)]
-pub(super) struct MemoryGrant {
+pub(super) struct MemoryPermit {
     length: usize,
-    granted: usize,
+    permitted: usize,
     permits: Vec<StepPermits>,
 }
 
-impl MemoryGrant {
-    /// An empty grant for a request of `length` bytes.
+impl MemoryPermit {
+    /// An empty permit for a request of `length` bytes.
     pub(super) const fn new(length: usize) -> Self {
         Self {
             length,
-            granted: 0,
+            permitted: 0,
             permits: Vec::new(),
         }
     }
@@ -202,15 +202,15 @@ impl RequestMemory {
         allowance
     }
 
-    /// Waits for more memory for a request that has filled its grant. Returns how many more bytes
+    /// Waits for more memory for a request that has filled its permit. Returns how many more bytes
     /// the caller may receive. A server has no `allowance`.
-    pub(super) async fn extend_grant(
+    pub(super) async fn extend_permit(
         &self,
         allowance: Option<&ClientAllowance>,
-        grant: &mut MemoryGrant,
+        permit: &mut MemoryPermit,
     ) -> usize {
-        let rest = grant.length - grant.granted;
-        let step = (3 * grant.granted)
+        let rest = permit.length - permit.permitted;
+        let step = (3 * permit.permitted)
             .clamp(STEP_BYTES_MIN, STEP_BYTES_MAX)
             .min(rest);
         let (arriving, finishing) = allowance
@@ -218,11 +218,11 @@ impl RequestMemory {
             .unzip();
         let (permits, bytes) = tokio::select! {
             biased;
-            permits = self.arriving.reserve(arriving, grant, step) => (permits, step),
-            permits = self.finishing.reserve(finishing, grant, rest) => (permits, rest),
+            permits = self.arriving.reserve(arriving, permit, step) => (permits, step),
+            permits = self.finishing.reserve(finishing, permit, rest) => (permits, rest),
         };
-        grant.permits.push(permits);
-        grant.granted += bytes;
+        permit.permits.push(permits);
+        permit.permitted += bytes;
         bytes
     }
 }
@@ -243,21 +243,23 @@ mod tests {
         memory.allowance_of(ConnectionOwner::host([10, 0, 0, number].into()))
     }
 
-    /// The grant of a whole request; `None` if it would have to wait.
+    /// The permit of a whole request; `None` if it would have to wait.
     fn receive(
         memory: &RequestMemory,
         allowance: Option<&ClientAllowance>,
         length: usize,
-    ) -> Option<MemoryGrant> {
-        let mut grant = MemoryGrant::new(length);
-        while grant.granted < length {
-            memory.extend_grant(allowance, &mut grant).now_or_never()?;
+    ) -> Option<MemoryPermit> {
+        let mut permit = MemoryPermit::new(length);
+        while permit.permitted < length {
+            memory
+                .extend_permit(allowance, &mut permit)
+                .now_or_never()?;
         }
-        Some(grant)
+        Some(permit)
     }
 
     /// Takes all that a peer can get.
-    fn exhaust(memory: &RequestMemory, allowance: Option<&ClientAllowance>) -> Vec<MemoryGrant> {
+    fn exhaust(memory: &RequestMemory, allowance: Option<&ClientAllowance>) -> Vec<MemoryPermit> {
         std::iter::from_fn(|| receive(memory, allowance, POOL / 64)).collect()
     }
 
@@ -284,16 +286,16 @@ mod tests {
     fn half_received_requests_that_exceed_the_memory_all_finish() {
         let memory = RequestMemory::new(POOL);
         let allowances = [Some(identity(&memory, 0)), Some(host(&memory, 0)), None];
-        let grants = (1..100).map(|megabytes| MemoryGrant::new(megabytes << 20));
-        let mut open: Vec<_> = grants.zip(allowances.iter().cycle()).collect();
+        let permits = (1..100).map(|megabytes| MemoryPermit::new(megabytes << 20));
+        let mut open: Vec<_> = permits.zip(allowances.iter().cycle()).collect();
         while !open.is_empty() {
-            let steps = open.iter_mut().filter_map(|(grant, allowance)| {
+            let steps = open.iter_mut().filter_map(|(permit, allowance)| {
                 memory
-                    .extend_grant(allowance.as_deref(), grant)
+                    .extend_permit(allowance.as_deref(), permit)
                     .now_or_never()
             });
             assert!(steps.count() > 0, "deadlock");
-            open.retain(|(grant, _)| grant.granted < grant.length);
+            open.retain(|(permit, _)| permit.permitted < permit.length);
         }
     }
 }

@@ -159,7 +159,7 @@ async fn a_refused_client_goes_on_with_the_newer_credential_in_its_file() {
     own.learn_trust(&finished).unwrap();
     let server = serve_as(own);
 
-    // Neither the same credential nor that of another holder helps.
+    // Neither the same credential nor that of another subject helps.
     for (authority, name) in [(&*AUTHORITY, "client"), (&next, "client-other")] {
         put(authority, name);
         assert!(matches!(
@@ -204,7 +204,7 @@ fn updates_reach_the_file_but_overwrite_no_other_credential() {
     hear_revocation(&one, "gc3");
     assert!(one.sync_file().is_err());
     let kept = CertifiedKey::read_file(&path).unwrap();
-    assert_eq!(kept.claims().holder.to_string(), "client-other");
+    assert_eq!(kept.claims().subject.to_string(), "client-other");
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
 }
 

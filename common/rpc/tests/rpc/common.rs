@@ -9,10 +9,9 @@ use bytes::Bytes;
 use eggs_proto::hello::{PeerRole, WireProtection};
 use eggs_proto::{AdmissionVerdict, ClientIdentity, MessageKind};
 use eggs_rpc::{
-    Answer, Client, ClientLimits, Credentials, Handler, Peer, Reply, Request, RpcError,
-    test_cluster,
+    Answer, Client, ClientLimits, Credentials, Handler, Peer, Reply, Request, RpcError, Server,
+    ServerLimits, test_cluster,
 };
-use eggs_rpc::{Server, ServerLimits};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;

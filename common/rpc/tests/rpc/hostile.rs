@@ -39,7 +39,7 @@ fn hello() -> Vec<u8> {
     let hello = Hello {
         version_min: eggs_proto::PROTOCOL_VERSION,
         version_max: eggs_proto::PROTOCOL_VERSION,
-        founding: None,
+        generation: None,
         program: "raw".into(),
     };
     frame(MessageKind::Hello, 0, &postcard::to_stdvec(&hello).unwrap())

@@ -8,7 +8,7 @@ mod breakage;
 mod calls;
 mod certificates;
 mod encrypted;
-mod foundings;
+mod generations;
 mod hostile;
 mod identities;
 mod inline_requests;

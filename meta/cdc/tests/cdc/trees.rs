@@ -154,16 +154,16 @@ impl Forest {
         let busy = !work.is_empty();
         let (mut round, mut event) = (ReportRound::new(shard, work), RoundEvent::Begun);
         while let RoundAction::Change(target, change) = round.next_action(event) {
-            let fate = if lossy { self.random.below(8) } else { 7 };
-            if fate <= 1 {
+            let ending = if lossy { self.random.below(8) } else { 7 };
+            if ending <= 1 {
                 self.late.push((target, change.clone()));
             }
-            if fate == 3 {
+            if ending == 3 {
                 self.act();
                 self.change_file();
             }
-            let reply = (fate > 0).then(|| self.world.change(target, change).unwrap());
-            event = RoundEvent::Changed(reply.filter(|_| fate != 2));
+            let reply = (ending > 0).then(|| self.world.change(target, change).unwrap());
+            event = RoundEvent::Changed(reply.filter(|_| ending != 2));
         }
         if lossy && !self.late.is_empty() {
             let (target, change) = self.late[self.random.below(self.late.len())].clone();

@@ -18,7 +18,7 @@ use eggs_cdc::{CDC_TABLES, CdcMachine};
 use eggs_proto::{GroupId, ProcessRole};
 use eggs_raft::GroupSpec;
 
-use crate::holds::ChangeHolds;
+use crate::barriers::WriteBarriers;
 use crate::launch::{ProcessParts, ProgramSpec};
 use crate::metrics::CdcMetrics;
 use crate::router::RequestRouter;
@@ -44,7 +44,7 @@ pub async fn start_cdc(config: ServerConfig) -> anyhow::Result<RunningServer> {
         driver: driver.clone(),
         metrics,
         fault: parts.fault.clone(),
-        holds: ChangeHolds::default(),
+        barriers: WriteBarriers::default(),
         quotas: QuotaWatch::new(parts.host.cluster.clone()),
         retention: RetentionWatch::new(parts.host.cluster.clone()),
         access: AccessWatch::new(parts.host.cluster.clone()),

@@ -23,9 +23,9 @@ use eggs_trace::name_request;
 
 use super::driver::TransactionService;
 use crate::audited_change::AuditedChange;
+use crate::barriers::WriteBarriers;
 use crate::errors::{self, require_leader};
 use crate::fault::FaultBox;
-use crate::holds::ChangeHolds;
 use crate::metrics::CdcMetrics;
 use crate::router::MessageService;
 
@@ -35,7 +35,7 @@ pub(super) struct CdcService {
     pub metrics: CdcMetrics,
     pub meter: ActivityMeter,
     pub fault: FaultBox,
-    pub holds: ChangeHolds,
+    pub barriers: WriteBarriers,
     pub quotas: QuotaWatch,
     pub retention: RetentionWatch,
     pub access: AccessWatch,
@@ -79,11 +79,11 @@ impl MessageService for CdcService {
         request: MetaRequest,
         deadline: Instant,
     ) -> CallResult<MetaReply> {
-        let MetaRequest::Hold { pin, ms } = request else {
+        let MetaRequest::Barrier { pin, ms } = request else {
             return node.handle_meta(request, deadline).await;
         };
-        self.holds.set_hold(pin, ms)?;
-        Ok(MetaReply::Holding(Vec::new()))
+        self.barriers.set_barrier(pin, ms)?;
+        Ok(MetaReply::BarrierSet(Vec::new()))
     }
 }
 
@@ -176,7 +176,7 @@ impl CdcService {
             }
             None => None,
         };
-        self.holds.wait_for_end(deadline).await?;
+        self.barriers.wait_for_end(deadline).await?;
         let quota = match QuotaDemand::of_transaction(&operation) {
             Some(demand) => self.quotas.check_demand(demand).await,
             None => QuotaVerdict::Fits,

@@ -132,7 +132,7 @@ impl ShardService {
         let point = point.map_err(read_error)?;
         let find = |inode, cookie| {
             let read =
-                |store: &dyn StoreRead| eggs_shard::inode_holder(call.shard, store, inode, cookie);
+                |store: &dyn StoreRead| eggs_shard::inode_owner(call.shard, store, inode, cookie);
             let held = group.read_at(point, read).ok_or(CallError::Forbidden)?;
             held.map(Some)
                 .map_err(|fault| self.fault.report_fault(&fault))
@@ -159,7 +159,7 @@ pub(super) fn read_holder(
     inode: InodeId,
     cookie: Option<Cookie>,
 ) -> CallResult<HeldInode> {
-    call.read_state(|store| eggs_shard::inode_holder(call.shard, store, inode, cookie))
+    call.read_state(|store| eggs_shard::inode_owner(call.shard, store, inode, cookie))
 }
 
 /// Removes the extended attributes of files that the identity may not read. An identity that may

@@ -5,7 +5,7 @@
 
 use eggs_authorize::AuditLog;
 use eggs_proto::settings::AuditScope;
-use eggs_proto::shard::{InodeHolder, ShardChange, ShardQuery as Q, ShardRequest};
+use eggs_proto::shard::{InodeOwner, ShardChange, ShardQuery as Q, ShardRequest};
 use eggs_proto::{CallResult, InodeId};
 use eggs_rpc::Peer;
 use serde_json::json;
@@ -25,12 +25,12 @@ impl ShardService {
     ) -> CallResult<()> {
         let shard = call.shard;
         let found = call.read_state(|store| {
-            let holder = eggs_shard::inode_holder(shard, store, inode, None)?.holder;
+            let holder = eggs_shard::inode_owner(shard, store, inode, None)?.holder;
             eggs_shard::file_name(shard, store, inode).map(|name| (holder, name))
         });
         let (dir, name) = match found? {
-            (InodeHolder::Directory(dir), name) => (Some(dir), name.as_ref().map(escape_name)),
-            (InodeHolder::Writer | InodeHolder::Unknown | InodeHolder::Nameless, _) => (None, None),
+            (InodeOwner::Directory(dir), name) => (Some(dir), name.as_ref().map(escape_name)),
+            (InodeOwner::Writer | InodeOwner::Unknown | InodeOwner::Nameless, _) => (None, None),
         };
         if let Some(dir) = dir
             && !self.access.is_audited(dir, AuditScope::Reads).await
@@ -88,7 +88,7 @@ pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeI
         | Q::VisitVersionDirectories { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
-        | Q::FilesOnService { .. }
+        | Q::FilesOnDisk { .. }
         | Q::Catalog { .. }
         | Q::VisitCatalogs { .. }
         | Q::VisitSnapshots { .. }

@@ -1,5 +1,5 @@
 //! Changes of a shard. The leader prepares each change, proposes it to Raft, and signs the
-//! certificates in the reply.
+//! capabilities in the reply.
 
 use std::time::Duration;
 
@@ -7,11 +7,10 @@ use eggs_authorize::{QuotaDemand, QuotaVerdict, check_recording};
 use eggs_cluster::Deadline;
 use eggs_host::propose_error;
 use eggs_machine::{Command, StoreRead};
-use eggs_proto::damage::DataNews;
+use eggs_proto::damage::DataEvent;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::retention::RetentionDemand;
-use eggs_proto::shard::{ReportTrees, ShardChange, ShardReply, Touched};
-use eggs_proto::shard::{ShardQuery, Urgency};
+use eggs_proto::shard::{ReportTrees, ShardChange, ShardQuery, ShardReply, Touched, Urgency};
 use eggs_proto::{
     CallError, CallResult, InodeId, PolicyKind, Refusal, RequestId, Time, decode, encode,
 };
@@ -21,7 +20,7 @@ use eggs_shard::trees::{GATHER, GATHER_QUOTA};
 use eggs_shard::{PrepareContext, ShardCommand, deleted_snapshot, lock_demand, quota_charges};
 
 use super::context::RequestContext;
-use super::data_news::WatchedChange;
+use super::data_events::WatchedChange;
 use super::schemes::{of_root, sets_root_policy, stored_by};
 use super::service::ShardService;
 
@@ -88,14 +87,14 @@ impl ShardService {
         if let (Some(used), Ok(_) | Err(Refusal::NoSpace { .. })) = (used, &reply) {
             self.schemes.record_scheme(used);
         }
-        if let Some(news) = watched.and_then(|it| it.to_news(reply.as_ref().err(), &view.map)) {
-            self.news.queue_news(news);
+        if let Some(event) = watched.and_then(|it| it.to_event(reply.as_ref().err(), &view.map)) {
+            self.events.queue_event(event);
         }
         let mut reply = reply?;
         if let Some((tree, name)) = deleted {
             let by = call.origin;
-            self.news
-                .queue_news(DataNews::SnapshotDeleted { tree, name, by });
+            self.events
+                .queue_event(DataEvent::SnapshotDeleted { tree, name, by });
         }
         self.changed.record_change(shard, gather);
         eggs_shard::sign_reply(&mut reply, &keys);
@@ -179,7 +178,7 @@ impl ShardService {
                 (ShardChange::EndDraft(_), Touched::None) => true,
                 // A look before the directory exists would be remembered as "no quota".
                 (ShardChange::CreateDirectory(new), _) => is_covered(new.parent),
-                (ShardChange::Loan(batch), _) => {
+                (ShardChange::Delegation(batch), _) => {
                     let made =
                         Vec::from_iter(batch.changes.iter().flat_map(|it| it.made_directory()));
                     batch
@@ -187,7 +186,7 @@ impl ShardService {
                         .iter()
                         .any(|it| !made.contains(&it.dir) && is_covered(it.dir))
                 }
-                (ShardChange::Borrow(_), _) => false,
+                (ShardChange::Delegate(_), _) => false,
                 (_, Touched::Many(dirs)) => dirs.into_iter().any(is_covered),
                 (_, Touched::One(dir)) => is_covered(dir),
                 (_, Touched::None | Touched::Any) => charged.is_some_and(is_covered),
@@ -202,7 +201,7 @@ impl ShardService {
         if let Ok(ShardReply::Directory(info)) = call.group.read_local(read) {
             let mut placing = info.policies.clone();
             placing.retain(|one| matches!(one.kind(), PolicyKind::Extent | PolicyKind::Class));
-            self.news.queue_news(DataNews::RootPolicies(placing));
+            self.events.queue_event(DataEvent::RootPolicies(placing));
             let schemes = of_root(info.policies, &self.cluster.map());
             self.schemes.note_root(schemes);
         }

@@ -1,5 +1,5 @@
-//! The part of a shard server in a cut: it holds changes, recalls drafts and loans, and answers
-//! reads of the pinned state (ADR 93).
+//! The part of a shard server in a cut: it delays changes, recalls drafts and delegations, and
+//! answers reads of the pinned state (ADR 93).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -10,14 +10,14 @@ use eggs_proto::meta::MetaReply;
 use eggs_proto::shard::{CaptureQuery, ShardChange};
 use eggs_proto::{CallError, CallResult, GroupId, Refusal, ShardId, Time};
 use eggs_raft::Node;
-use eggs_shard::leader::{DuringHold, PendingRequest, during_hold};
+use eggs_shard::leader::{DuringBarrier, PendingRequest, during_barrier};
 use eggs_shard::{CaptureStates, answer_capture, has_expired_since};
 use futures::future::join_all;
 use tokio::sync::{RwLock, RwLockReadGuard};
 
 use super::context::RequestContext;
 use super::service::ShardService;
-use crate::holds::ChangeHolds;
+use crate::barriers::WriteBarriers;
 
 /// How long a leader takes at most to confirm that it leads. One that cannot must not keep the
 /// others from answering.
@@ -28,10 +28,11 @@ const STAMP_SLACK_MS: u64 = 5_000;
 /// Delays the changes of a shard server for cuts.
 #[derive(Default)]
 pub(super) struct CutGate {
-    holds: ChangeHolds,
-    /// Edits, and changes that begin a draft or a loan, share this lock.
+    barriers: WriteBarriers,
+    /// Edits, and changes that begin a draft or a delegation, share this lock.
     beginning: RwLock<()>,
-    /// The number of holds so far. It grows after a hold is set, and before the lock is taken.
+    /// The number of barriers so far. It grows after a barrier is set, and before the lock is
+    /// taken.
     cuts: AtomicU64,
 }
 
@@ -49,15 +50,15 @@ impl CutGate {
         change: &ShardChange,
         deadline: Instant,
     ) -> CallResult<CutAdmission<'_>> {
-        let (rule, at_arrival) = (during_hold(change), self.cuts.load(Ordering::SeqCst));
-        if rule != DuringHold::Proceeds {
-            self.holds.wait_for_end(deadline).await?;
+        let (rule, at_arrival) = (during_barrier(change), self.cuts.load(Ordering::SeqCst));
+        if rule != DuringBarrier::Proceeds {
+            self.barriers.wait_for_end(deadline).await?;
         }
         let _is_awaited = match rule {
-            DuringHold::WaitsOrEndsFirst => Some(self.beginning.read().await),
-            DuringHold::Waits | DuringHold::Proceeds => None,
+            DuringBarrier::WaitsOrEndsFirst => Some(self.beginning.read().await),
+            DuringBarrier::Waits | DuringBarrier::Proceeds => None,
         };
-        // The change has not waited for a later hold, so it may come before or after that pin.
+        // The change has not waited for a later barrier, so it may come before or after that pin.
         let is_uncertain = self.cuts.load(Ordering::SeqCst) != at_arrival;
         Ok(CutAdmission {
             _is_awaited,
@@ -71,24 +72,24 @@ impl CutGate {
 }
 
 impl ShardService {
-    /// Answers `Hold`.
-    pub(super) async fn hold_shards(
+    /// Answers `Barrier`.
+    pub(super) async fn pause_shards(
         &self,
         node: &Node,
         pin: u64,
         ms: u32,
         deadline: Instant,
     ) -> CallResult<MetaReply> {
-        self.gate.holds.set_hold(pin, ms)?;
+        self.gate.barriers.set_barrier(pin, ms)?;
         if ms == 0 {
-            return Ok(MetaReply::Holding(Vec::new()));
+            return Ok(MetaReply::BarrierSet(Vec::new()));
         }
         if ms > eggs_proto::meta::REHEARSAL_MS {
             self.gate.cuts.fetch_add(1, Ordering::SeqCst);
         }
-        // A waiting writer of the lock keeps new readers out, so it must not outlast the hold.
-        let hold = Duration::from_millis(ms.into());
-        let has_begun = tokio::time::timeout(hold, self.gate.beginning.write());
+        // A waiting writer of the lock keeps new readers out, so it must not outlast the barrier.
+        let barrier = Duration::from_millis(ms.into());
+        let has_begun = tokio::time::timeout(barrier, self.gate.beginning.write());
         if has_begun.await.is_err() && ms > eggs_proto::meta::REHEARSAL_MS {
             return Err(CallError::Deadline);
         }
@@ -105,10 +106,11 @@ impl ShardService {
         });
         let recalls = led.map(|call| async move { self.recall_all(&call).await.ok().flatten() });
         let held = join_all(recalls).await.into_iter().flatten();
-        Ok(MetaReply::Holding(held.collect()))
+        Ok(MetaReply::BarrierSet(held.collect()))
     }
 
-    /// Recalls all drafts and loans of a shard. Returns its term, if this replica still leads.
+    /// Recalls all drafts and delegations of a shard. Returns its term, if this replica still
+    /// leads.
     async fn recall_all(&self, call: &RequestContext<'_>) -> CallResult<Option<(GroupId, u64)>> {
         let group = &call.group;
         let soon = call.deadline.min(Instant::now() + CONFIRM_TIMEOUT);

@@ -11,16 +11,19 @@ use eggs_host::read_error;
 use eggs_machine::Command;
 use eggs_proto::registry::SpaceLevel;
 use eggs_proto::settings::AuditScope;
-use eggs_proto::shard::Urgency;
-use eggs_proto::shard::{AllowLongLeases, LeaseRequest, RecallRequest, ShardChange, ShardReply};
-use eggs_proto::shard::{LeaseDetail, LeasedNames};
-use eggs_proto::{CallError, CallResult, LEASE_MS, RequestId, ShardId, encode};
-use eggs_proto::{LEASED_NAMES_MAX, LEASES_MAX};
+use eggs_proto::shard::{
+    AllowLongLeases, LeaseDetail, LeaseRequest, LeasedNames, RecallRequest, ShardChange,
+    ShardReply, Urgency,
+};
+use eggs_proto::{
+    CallError, CallResult, LEASE_MS, LEASED_NAMES_MAX, LEASES_MAX, RequestId, ShardId, encode,
+};
 use eggs_raft::Group;
 use eggs_rpc::clock;
 use eggs_shard::ShardCommand;
 use eggs_shard::leader::{
-    Fate, LEASE_MAX, LeaderStep, PendingRequest, Reign, RequestTicket, ShardLeader,
+    ChangeOutcome, LEASE_MAX, LeaderStep, LeadershipWindow, PendingRequest, RequestTicket,
+    ShardLeader,
 };
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
@@ -75,7 +78,7 @@ pub(super) struct RequestUnderWay<'a> {
     pending: Option<PendingRequest>,
     /// Set once it has waited.
     ticket: Option<RequestTicket>,
-    fate: Fate,
+    ending: ChangeOutcome,
 }
 
 impl Drop for RequestUnderWay<'_> {
@@ -87,7 +90,7 @@ impl Drop for RequestUnderWay<'_> {
         if let Some(pending) = self.pending.take() {
             leader
                 .rules
-                .finish_request(Instant::now(), pending, self.fate);
+                .finish_request(Instant::now(), pending, self.ending);
         }
         leader.wake_waiters();
     }
@@ -109,7 +112,7 @@ impl ShardService {
             shard,
             pending: Some(pending),
             ticket: None,
-            fate: Fate::Dropped,
+            ending: ChangeOutcome::Dropped,
         };
         loop {
             let (until, woken) = {
@@ -155,15 +158,15 @@ impl ShardService {
             Box::pin(call.ready_to_read()).await?;
         }
         // The log has one line for each change of an audited directory, with its user.
-        if let ShardChange::Borrow(borrow) = &mut change
+        if let ShardChange::Delegate(acquire) = &mut change
             && self.access.is_auditing()
         {
-            for dir in std::mem::take(&mut borrow.directories)
+            for dir in std::mem::take(&mut acquire.directories)
                 .into_iter()
-                .take(eggs_proto::LOAN_DIRECTORIES_MAX)
+                .take(eggs_proto::DELEGATION_DIRECTORIES_MAX)
             {
                 let is_audited = Box::pin(self.access.is_audited(dir, AuditScope::Changes)).await;
-                borrow.directories.extend((!is_audited).then_some(dir));
+                acquire.directories.extend((!is_audited).then_some(dir));
             }
         }
         check_unpinned(call, &change)?;
@@ -172,14 +175,14 @@ impl ShardService {
             PendingRequest::for_change(call.shard_view(store, steady), since, client, &change)
         })?;
         let (_, mut request) = self.await_turn(call, pending).await?;
-        request.fate = Fate::Unknown; // if this task is dropped
+        request.ending = ChangeOutcome::Unknown; // if this task is dropped
         // A leader knows nothing of the cuts that earlier ones have served.
         let term = group.leader_epoch().map_or(0, |(term, _)| term);
         let cut_epoch = admitted.cut_epoch.wrapping_add(term << 32);
         let answer = self
             .handle_change(call, client, id, change, cut_epoch, urgency)
             .await;
-        request.fate = Fate::from_answer(&answer);
+        request.ending = ChangeOutcome::from_answer(&answer);
         answer
     }
 
@@ -213,22 +216,22 @@ impl ShardService {
             return Ok(ShardReply::Leased(None));
         }
         let group = &call.group;
-        let reign = group
+        let window = group
             .leader_lease(call.deadline, LEASE_MAX)
             .await
             .map_err(read_error)?;
-        let Some(reign) = reign else {
+        let Some(window) = window else {
             return Ok(ShardReply::Leased(None));
         };
-        let reign = Reign {
-            epoch: reign.epoch,
-            until: reign.until,
+        let window = LeadershipWindow {
+            epoch: window.epoch,
+            until: window.until,
         };
         let steady = group.clock().steady;
         let rules = &mut self.leaders.lock_shard(call.shard).rules;
         let granted = call.read_state(|store| {
             let view = call.shard_view(store, steady);
-            let reply = rules.grant_lease(Instant::now(), view, reign, wanted)?;
+            let reply = rules.grant_lease(Instant::now(), view, window, wanted)?;
             if let (Ok(ShardReply::Leased(Some(lease))), Some(_)) = (&reply, wanted.recall_owner)
                 && u64::from(lease.ms) <= LEASE_MS
                 && let Some(record) = rules.wanted_record(view, clock::date(), wanted.dir)?

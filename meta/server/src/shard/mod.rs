@@ -6,7 +6,7 @@ mod audited_read;
 mod change;
 mod context;
 mod cut;
-mod data_news;
+mod data_events;
 mod disk_weights;
 mod leader;
 mod query;
@@ -28,7 +28,7 @@ use crate::metrics::ShardMetrics;
 use crate::router::RequestRouter;
 use crate::{RunningServer, ServerConfig};
 use cut::CutGate;
-use data_news::DataReporter;
+use data_events::DataReporter;
 use disk_weights::CurrentWeights;
 use leader::ShardLeaders;
 use schemes::SchemesInUse;
@@ -46,7 +46,7 @@ pub async fn start_shard(config: ServerConfig) -> anyhow::Result<RunningServer> 
         changed: ChangedShards::default(),
         weights: CurrentWeights::default(),
         schemes: SchemesInUse::default(),
-        news: DataReporter::default(),
+        events: DataReporter::default(),
         quotas: QuotaWatch::new(parts.host.cluster.clone()),
         retention: RetentionWatch::new(parts.host.cluster.clone()),
         access: AccessWatch::new(parts.host.cluster.clone()),
@@ -68,7 +68,7 @@ pub async fn start_shard(config: ServerConfig) -> anyhow::Result<RunningServer> 
     let running = parts.launch_server(program).await?;
     let weights = router.service.weights.clone().run(cluster.clone());
     tokio::spawn(stop.clone().run_until_cancelled_owned(weights));
-    let reporting = router.service.news.clone().run(cluster.clone());
+    let reporting = router.service.events.clone().run(cluster.clone());
     tokio::spawn(stop.clone().run_until_cancelled_owned(reporting));
     if let Some(node) = router.node.get().cloned() {
         let schemes = router.service.schemes.clone();

@@ -17,7 +17,7 @@ use crate::errors::require_leader;
 /// What the first look at the state gives.
 enum QueryOutcome {
     Answer(ShardReply),
-    /// The query has met a draft or a loan.
+    /// The query has met a draft or a delegation.
     Recall(Box<PendingRequest>),
 }
 
@@ -90,8 +90,8 @@ impl ShardService {
     ) -> CallResult<ShardReply> {
         let group = &call.group;
         let found = match found {
-            // The first look did not know the time, and the loan may have expired.
-            QueryOutcome::Recall(met) if met.has_met_loan() => {
+            // The first look did not know the time, and the delegation may have expired.
+            QueryOutcome::Recall(met) if met.has_met_delegation() => {
                 let now = group.clock().steady;
                 group.read_local(|store| self.evaluate_query(call, store, now, sender, query))?
             }
@@ -112,7 +112,9 @@ impl ShardService {
         group.read_local(
             |store| match self.evaluate_query(call, store, now, sender, query)? {
                 QueryOutcome::Answer(reply) => Ok(reply),
-                QueryOutcome::Recall(met) if met.has_met_loan() => Err(Refusal::Locked.into()),
+                QueryOutcome::Recall(met) if met.has_met_delegation() => {
+                    Err(Refusal::Locked.into())
+                }
                 QueryOutcome::Recall(_) => self.answer_from(call, store, now, query),
             },
         )
@@ -150,7 +152,7 @@ impl ShardService {
         let (group, shard, origin) = (call.group.clone(), call.shard, call.origin);
         let read = tokio::task::spawn_blocking(move || {
             let context = QueryContext {
-                keys: &|_| None, // only certificates need them
+                keys: &|_| None, // only capabilities need them
                 origin,
                 now: Time(0), // fsck checks no deadline
             };

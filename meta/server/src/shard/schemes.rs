@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use eggs_cluster::SchemeNews;
 use eggs_proto::registry::SchemeInUse;
-use eggs_proto::shard::GrantExtents;
-use eggs_proto::shard::{AddExtent, ClearPolicy, CreateWithExtent, SetPolicy, ShardChange};
-use eggs_proto::{ClusterMap, InodeId, Policy, PolicyKind, PolicySet, ServiceState, StorageClass};
+use eggs_proto::shard::{
+    AddExtent, ClearPolicy, CreateWithExtent, PreallocateExtents, SetPolicy, ShardChange,
+};
+use eggs_proto::{ClusterMap, DiskState, InodeId, Policy, PolicyKind, PolicySet, StorageClass};
 use parking_lot::Mutex;
 
 /// Erasure schemes in use since the last report to the registry.
@@ -18,7 +19,7 @@ pub(super) struct SchemesInUse(Arc<Mutex<SchemeNews>>);
 /// return `None`.
 pub(super) fn stored_by(change: &ShardChange) -> Option<SchemeInUse> {
     let (ShardChange::AddExtent(AddExtent { extent, .. })
-    | ShardChange::Grant(GrantExtents { extent, .. })
+    | ShardChange::Preallocate(PreallocateExtents { extent, .. })
     | ShardChange::CreateWithExtent(CreateWithExtent { extent, .. })) = change
     else {
         return None;
@@ -42,9 +43,9 @@ pub(super) fn sets_root_policy(change: &ShardChange) -> bool {
 /// The schemes that files will use by the policies of the root directory, on the disks that the
 /// cluster has.
 pub(super) fn of_root(policies: Vec<Policy>, map: &ClusterMap) -> BTreeSet<SchemeInUse> {
-    let services = map.services.iter();
-    let present: BTreeSet<StorageClass> = services
-        .filter(|info| info.state != ServiceState::Decommissioned)
+    let disks = map.disks.iter();
+    let present: BTreeSet<StorageClass> = disks
+        .filter(|info| info.state != DiskState::Decommissioned)
         .map(|info| info.class)
         .collect();
     let mut set = PolicySet::default();
@@ -87,19 +88,19 @@ impl SchemesInUse {
 #[cfg(test)]
 mod tests {
     use eggs_proto::{
-        BlockServiceId, BlockServiceInfo, ClassPolicy, ExtentPolicy, ExtentRow, FailureDomainId,
-        InodeKind, NodeId, ProcessRole, Scheme, ShardId, Time,
+        ClassPolicy, DiskId, DiskInfo, ExtentPolicy, ExtentRow, FailureDomainId, InodeKind, NodeId,
+        ProcessRole, Scheme, ShardId, Time,
     };
 
     use super::*;
 
     fn map(classes: &[StorageClass]) -> ClusterMap {
-        let disk = |class: &StorageClass| BlockServiceInfo {
-            service: BlockServiceId(1),
+        let disk = |class: &StorageClass| DiskInfo {
+            disk_id: DiskId(1),
             node: NodeId::new(ProcessRole::Blocks, 0),
             domain: FailureDomainId(0),
             class: *class,
-            state: ServiceState::Active,
+            state: DiskState::Active,
             capacity_bytes: 1,
             available_bytes: 1,
             used_bytes: 0,
@@ -107,7 +108,7 @@ mod tests {
             last_seen: Time(0),
         };
         ClusterMap {
-            services: classes.iter().map(disk).collect(),
+            disks: classes.iter().map(disk).collect(),
             ..ClusterMap::default()
         }
     }

@@ -18,7 +18,7 @@ use eggs_trace::name_request;
 
 use super::context::RequestContext;
 use super::cut::CutGate;
-use super::data_news::DataReporter;
+use super::data_events::DataReporter;
 use super::disk_weights::CurrentWeights;
 use super::leader::ShardLeaders;
 use super::schemes::SchemesInUse;
@@ -39,7 +39,7 @@ pub(super) struct ShardService {
     /// Erasure schemes in recent use.
     pub schemes: SchemesInUse,
     /// Refused writes and changed policies, for the health report.
-    pub news: DataReporter,
+    pub events: DataReporter,
     /// Shards that may have totals to report.
     pub changed: ChangedShards,
     /// Quotas of directories.
@@ -50,7 +50,7 @@ pub(super) struct ShardService {
     pub access: AccessWatch,
     /// Directory leases and recalls of drafts.
     pub leaders: ShardLeaders,
-    /// Holds changes while a client takes a cut.
+    /// Delays changes while a client takes a cut.
     pub gate: CutGate,
 }
 
@@ -78,7 +78,7 @@ impl MessageService for ShardService {
         deadline: Instant,
     ) -> CallResult<MetaReply> {
         match request {
-            MetaRequest::Hold { pin, ms } => self.hold_shards(node, pin, ms, deadline).await,
+            MetaRequest::Barrier { pin, ms } => self.pause_shards(node, pin, ms, deadline).await,
             MetaRequest::Capture { pin, shard, query } => {
                 self.read_capture(node, pin, (shard, query), deadline).await
             }

@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 
 use eggs_cluster::{Deadline, GroupCall};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::Urgency;
-use eggs_proto::shard::{ShardCall, ShardChange, ShardReply, ShardRequest};
+use eggs_proto::shard::{ShardCall, ShardChange, ShardReply, ShardRequest, Urgency};
 use eggs_proto::{GroupId, ShardId};
 use eggs_raft::{Group, Node};
 use eggs_shard::trees::{

@@ -386,7 +386,7 @@ fn map(shards: &BTreeMap<u32, SocketAddr>, cdcs: &BTreeMap<u32, SocketAddr>) -> 
         epoch: Epoch(1),
         time: Time(0),
         nodes: [shards, cdcs].concat(),
-        services: Vec::new(),
+        disks: Vec::new(),
         groups,
         quotas: Vec::new(),
         level: FeatureLevel::FIRST,

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use eggs_proto::meta::{HOLD_MS_MAX, MetaReply, MetaRequest, REHEARSAL_MS};
+use eggs_proto::meta::{BARRIER_MS_MAX, MetaReply, MetaRequest, REHEARSAL_MS};
 use eggs_proto::shard::{
     CollectVersion, DestroyTransient, QueryRoute, ShardCall, ShardQuery, ShardReply, ShardRequest,
     UnlinkFile,
@@ -31,11 +31,11 @@ async fn ask_server(c: &Cluster, request: MetaRequest) -> MetaReply {
 }
 
 #[tokio::test]
-async fn a_hold_delays_changes_and_no_queries() {
+async fn a_barrier_delays_changes_and_no_queries() {
     let mut c = Cluster::start(1, 0).await;
     c.change(ROOT, create_file("before")).await.unwrap();
-    let hold = |ms| MetaRequest::Hold { pin: PIN, ms };
-    ask_server(&c, hold(HOLD_MS_MAX)).await;
+    let barrier = |ms| MetaRequest::Barrier { pin: PIN, ms };
+    ask_server(&c, barrier(BARRIER_MS_MAX)).await;
     let request = ShardRequest::change(c.next_id(), create_file("during"));
     let shard = ROOT.shard();
     let body = encode(&ShardCall { shard, request });
@@ -46,21 +46,21 @@ async fn a_hold_delays_changes_and_no_queries() {
         "{answer:?}"
     );
     assert_eq!(c.lookup(&at(ROOT, "during")).await, Err(Refusal::NotFound));
-    ask_server(&c, hold(0)).await;
+    ask_server(&c, barrier(0)).await;
     c.change(ROOT, create_file("after")).await.unwrap();
     c.stop_all().await;
 }
 
 #[tokio::test]
-async fn a_hold_recalls_drafts() {
+async fn a_barrier_recalls_drafts() {
     let mut c = Cluster::start(1, 0).await;
     let began = Instant::now();
     // On a loaded machine the recall may end before the owner asks, so it has several tries.
     for round in 0.. {
         save_new(&mut c, &at(ROOT, &format!("f{round}"))).await;
         let (pin, ms) = (PIN, REHEARSAL_MS);
-        let hold = ask_server(&c, MetaRequest::Hold { pin, ms });
-        if tokio::join!(poll(&c, None), hold).0.is_some() {
+        let barrier = ask_server(&c, MetaRequest::Barrier { pin, ms });
+        if tokio::join!(poll(&c, None), barrier).0.is_some() {
             break;
         }
         assert!(began.elapsed() < BOUND, "the owner gets no recall");

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    CreateTransient, DraftFate, DraftTerms, EndDraft, LastContent, LeaseDetail, LeaseRequest,
+    CreateTransient, DraftEnding, DraftTerms, EndDraft, LastContent, LeaseDetail, LeaseRequest,
     NewContent, NewTransient, QueryRoute, RecallId, RecallRequest, SaveDraft, ShardCall,
     ShardQuery, ShardReply, ShardRequest,
 };
@@ -31,7 +31,7 @@ pub const fn terms(place: EntryName, replaces: Option<InodeId>) -> DraftTerms {
         owner: CLIENT,
         place,
         replaces,
-        at_deadline: DraftFate::Show,
+        at_deadline: DraftEnding::Show,
     }
 }
 
@@ -55,7 +55,7 @@ pub async fn save_new(c: &mut Cluster, place: &EntryName) -> EndDraft {
     EndDraft {
         file: content.file,
         cookie: content.cookie,
-        fate: DraftFate::Show,
+        ending: DraftEnding::Show,
         new_name: Some(place.clone()),
         is_unrecalled: false,
     }

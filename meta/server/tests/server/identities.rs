@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::{CdcOperation, CdcRequest};
-use eggs_proto::shard::Urgency;
 use eggs_proto::shard::{
     ClearPolicy, CommitContent, ContentChange, CreateFile, CreateSymlink, CreateTransient,
     DirectoryInfo, FilePlace, LeaseDetail, LeaseRequest, LockKind, LockRange, LockSpace, NewDentry,
     QueryRoute, RenameDentry, Replace, ReserveFiles, SetAttributes, SetLocks, SetXattr,
-    ShardChange, ShardQuery as Q, ShardReply, ShardRequest, ShareExtents, UnlinkFile,
+    ShardChange, ShardQuery as Q, ShardReply, ShardRequest, ShareExtents, UnlinkFile, Urgency,
 };
 use eggs_proto::{
     AccessRight, AttributeChange, CallError, ClientIdentity, Cookie, IdentityRoot, InodeId,

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::{CdcOperation, CdcReply};
 use eggs_proto::shard::{
-    CommitContent, ContentChange, DraftAccess, DraftFate, EndDraft, KeepOld, LeaseDetail,
+    CommitContent, ContentChange, DraftAccess, DraftEnding, EndDraft, KeepOld, LeaseDetail,
     LeaseRequest, LockKind, LockSpace, RenameDentry, RenewDraft, Replace, SetAttributes, SetXattr,
     ShardChange, ShardQuery as Q, ShardReply, ShardRequest, UnlinkFile,
 };
@@ -402,7 +402,7 @@ async fn a_draft_needs_the_rights_to_its_file_and_place_and_then_only_its_cookie
     let append = |file| CommitContent {
         draft: Some(DraftAccess {
             cookie,
-            at_deadline: DraftFate::Show,
+            at_deadline: DraftEnding::Show,
         }),
         ..commit(file, ContentChange::Append(b"!".to_vec()))
     };
@@ -412,7 +412,7 @@ async fn a_draft_needs_the_rights_to_its_file_and_place_and_then_only_its_cookie
     let end = EndDraft {
         file: draft,
         cookie,
-        fate: DraftFate::Show,
+        ending: DraftEnding::Show,
         new_name: None,
         is_unrecalled: false,
     };

@@ -17,17 +17,17 @@ use eggs_proto::shard::{
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
-    AttributeChange, BlockFacts, BlockId, BlockServiceId, Checksum, Cookie, ExtentBlock,
-    ExtentBody, FileTime, InodeId, InodeKind, MacTag, Name, NameHash, NewAttributes, NewTime,
-    Policy, PolicyKind, ReferenceId, ShardId, StorageClass, StripePolicy, Time, TransactionId,
-    XattrMode, XattrName,
+    AttributeChange, BlockFacts, BlockId, Checksum, Cookie, DiskId, ExtentBlock, ExtentBody,
+    FileTime, InodeId, InodeKind, MacTag, Name, NameHash, NewAttributes, NewTime, Policy,
+    PolicyKind, ReferenceId, ShardId, StorageClass, StripePolicy, Time, TransactionId, XattrMode,
+    XattrName,
 };
 
 use crate::random::PlacementRandom;
 use crate::testing::{Bench, NEW, extent_request, key_of, name, new_extent};
 use crate::{
-    CheckedProof, ChosenServices, FirstServices, LeaderDecision, ProofVerdict, RepairServices,
-    ReplacementServices,
+    CheckedProof, ChosenDisks, FirstDisks, LeaderDecision, ProofVerdict, RepairDisks,
+    ReplacementDisks,
 };
 
 /// Generates random changes with few names and inodes, so that many changes affect the same ones.
@@ -185,7 +185,7 @@ impl ChangeGenerator {
         for block in blocks {
             let facts = crate::state::block_facts(layout, block);
             let tag =
-                key_of(block.service).map(|key| key.sign(eggs_proto::Statement::Written, &facts));
+                key_of(block.disk_id).map(|key| key.sign(eggs_proto::Statement::Written, &facts));
             proofs.push(tag.filter(|_| self.below(20) > 0));
         }
         proofs
@@ -261,7 +261,7 @@ impl ChangeGenerator {
         if self.below(2) == 0 {
             return C::BeginRepair(BeginRepair {
                 target,
-                exclude: vec![BlockServiceId(self.below(17))],
+                exclude: vec![DiskId(self.below(17))],
             });
         }
         let ours = |file: &NewTransient| {
@@ -371,7 +371,7 @@ impl ChangeGenerator {
                 cookie,
                 offset,
                 indexes: (0..self.below(4)).map(|n| (n * 2) as u8).collect(),
-                exclude: vec![BlockServiceId(self.below(17))],
+                exclude: vec![DiskId(self.below(17))],
             }),
             6..=8 => C::CertifyExtent(CertifyExtent {
                 file,
@@ -697,8 +697,8 @@ impl ChangeGenerator {
         match self.below(14) {
             0 => ShardFix::Directory { dir },
             1 => ShardFix::File { file },
-            2 => ShardFix::ServiceIndex {
-                service: BlockServiceId(self.below(20)),
+            2 => ShardFix::DiskIndex {
+                disk_id: DiskId(self.below(20)),
                 file,
             },
             3 => ShardFix::DeadlineIndex {
@@ -746,7 +746,7 @@ impl ChangeGenerator {
                 proof: MacTag([0; 16]),
             }];
         };
-        let key = key_of(facts.service).expect("all garbage is on known services");
+        let key = key_of(facts.disk_id).expect("all garbage is on known disks");
         vec![ErasedBlock {
             block: facts.block,
             proof: key.sign(eggs_proto::Statement::Erased, &facts),
@@ -755,34 +755,36 @@ impl ChangeGenerator {
 
     /// A decision that no correct leader makes.
     pub(super) fn decision(&mut self) -> LeaderDecision {
-        let service = |n: u64| Some(BlockServiceId(n % 20)).filter(|_| !n.is_multiple_of(7));
-        let services: Vec<_> = (0..self.below(8)).map(|_| service(self.number())).collect();
+        let make_disk = |n: u64| Some(DiskId(n % 20)).filter(|_| !n.is_multiple_of(7));
+        let disks: Vec<_> = (0..self.below(8))
+            .map(|_| make_disk(self.number()))
+            .collect();
         match self.below(8) {
-            7 => LeaderDecision::Repair(RepairServices {
+            7 => LeaderDecision::Repair(RepairDisks {
                 cookie: Cookie(self.below(3)),
-                services,
+                disks,
             }),
-            5 => LeaderDecision::Started(FirstServices {
+            5 => LeaderDecision::Started(FirstDisks {
                 cookie: Cookie(self.below(3)),
                 class: StorageClass::Hdd,
-                services,
+                disks,
             }),
             6 => LeaderDecision::ProvedAll(vec![Vec::new(); self.below(3) as usize]),
             0 => LeaderDecision::Nothing,
             1 => LeaderDecision::Cookie(Cookie(self.below(3))),
-            2 => LeaderDecision::Placed(ChosenServices {
+            2 => LeaderDecision::Placed(ChosenDisks {
                 class: StorageClass::Flash,
-                services,
+                disks,
                 certified: None,
             }),
-            3 => LeaderDecision::Replaced(ReplacementServices {
+            3 => LeaderDecision::Replaced(ReplacementDisks {
                 seen: (0..6).map(|_| BlockId(self.below(30) << 8)).collect(),
-                services,
+                disks,
             }),
             _ => LeaderDecision::Proved(vec![
                 CheckedProof {
                     facts: BlockFacts {
-                        service: BlockServiceId(1),
+                        disk_id: DiskId(1),
                         block: BlockId(1),
                         size: 1,
                         checksum: Checksum(1),

@@ -16,9 +16,7 @@ use eggs_proto::shard::{
     NewTransient, ShardChange as C, ShardQuery as Q, ShardReply, SortedListing, StartedFile,
     Touched,
 };
-use eggs_proto::{
-    BlockId, BlockServiceId, Cookie, InodeId, NameHash, ShardId, Time, decode, encode,
-};
+use eggs_proto::{BlockId, Cookie, DiskId, InodeId, NameHash, ShardId, Time, decode, encode};
 use proptest::prelude::{ProptestConfig, any, prop, proptest};
 
 use crate::leader::{grant, with_directory_of};
@@ -86,8 +84,8 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
             after: Some(BlockId(generator.number())),
             limit,
         },
-        Q::FilesOnService {
-            service: BlockServiceId(generator.number()),
+        Q::FilesOnDisk {
+            disk_id: DiskId(generator.number()),
             after: Some(inode),
             limit,
         },

@@ -25,7 +25,7 @@ pub(super) fn draw(dice: &mut ChangeGenerator, bench: &Bench, target: RepairTarg
         class,
         layout,
         blocks,
-        holders: (0..dice.number() % 2).map(|_| dice.inode()).collect(),
+        owners: (0..dice.number() % 2).map(|_| dice.inode()).collect(),
     };
     let relink = RelinkExtent {
         file: target.file,

@@ -2,15 +2,13 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    AbandonedStep, CommitContent, ContentChange, CreateTransient, DestroyTransient, DiscardVersion,
-    DraftAccess, DraftFate, DraftTerms, EndDraft, ExtentProofs, FinishedFile, KeepOld, LastContent,
-    LentChange, LoanBatch, LoanStage, LockKind, LockRange, LockSpace, MarkDeleted, MarkerKind,
-    NewContent, NewTransient, PageEdit, RenewDraft, SaveDraft, SetLocks, SettleAbandoned,
-    ShardChange as C, ShardQuery, ShardReply, TransientInfo, WatchFiles,
-};
-use eggs_proto::shard::{
-    BorrowDirectories, GrantExtents, LentAction, MakeSubdirectory, MoveFile, RemoveSubdirectory,
-    Replace, TraceAncestors,
+    AbandonedStep, CommitContent, ContentChange, CreateTransient, DelegateDirectories,
+    DelegatedAction, DelegatedChange, DelegationBatch, DelegationStage, DestroyTransient,
+    DiscardVersion, DraftAccess, DraftEnding, DraftTerms, EndDraft, ExtentProofs, FinishedFile,
+    KeepOld, LastContent, LockKind, LockRange, LockSpace, MakeSubdirectory, MarkDeleted,
+    MarkerKind, MoveFile, NewContent, NewTransient, PageEdit, PreallocateExtents,
+    RemoveSubdirectory, RenewDraft, Replace, SaveDraft, SetLocks, SettleAbandoned,
+    ShardChange as C, ShardQuery, ShardReply, TraceAncestors, TransientInfo, WatchFiles,
 };
 use eggs_proto::{ContentStamp, Cookie, InodeId, PAGE_BYTES, QuotaRule, ShardId, Time};
 
@@ -21,30 +19,30 @@ use crate::testing::{Bench, NEW};
 const FOREIGN: InodeId = InodeId::new(eggs_proto::InodeKind::Directory, ShardId(1), 1);
 
 impl ChangeGenerator {
-    /// Most loans end soon, because they keep all other changes out of their directory.
-    fn loan_batch(&mut self, bench: &Bench, dir: InodeId) -> C {
+    /// Most delegations end soon, because they keep all other changes out of their directory.
+    fn delegation_batch(&mut self, bench: &Bench, dir: InodeId) -> C {
         let (name, target) = (self.place().name, self.place().name);
         let (holder, directories) = (self.below(2), vec![dir]);
         if self.below(6) == 0 {
-            return BorrowDirectories {
+            return DelegateDirectories {
                 holder,
                 directories,
             }
             .into();
         }
         let action = match self.below(7) {
-            2 => LentAction::MakeDirectory {
+            2 => DelegatedAction::MakeDirectory {
                 name,
                 reserved: self.file(),
                 attributes: NEW,
             },
-            3 => LentAction::RemoveDirectory {
+            3 => DelegatedAction::RemoveDirectory {
                 inode: self.known(bench, dir, &name),
                 name,
             },
-            4 => LentAction::SetAttributes(Default::default()),
-            0 => LentAction::Unlink { name },
-            1 => LentAction::Rename {
+            4 => DelegatedAction::SetAttributes(Default::default()),
+            0 => DelegatedAction::Unlink { name },
+            1 => DelegatedAction::Rename {
                 source: name,
                 target,
                 inode: self.file().file,
@@ -56,17 +54,18 @@ impl ChangeGenerator {
                     attributes: NEW,
                     ctime,
                 };
-                LentAction::Publish {
+                DelegatedAction::Publish {
                     name,
                     file: file.into(),
                 }
             }
         };
-        let stage = [LoanStage::Continue, LoanStage::End][self.below(7).min(1) as usize];
+        let stage =
+            [DelegationStage::Continue, DelegationStage::End][self.below(7).min(1) as usize];
         let time = eggs_proto::FileTime(1);
-        C::Loan(LoanBatch {
+        C::Delegation(DelegationBatch {
             holder,
-            changes: Vec::from_iter((self.below(3) > 0).then_some(LentChange {
+            changes: Vec::from_iter((self.below(3) > 0).then_some(DelegatedChange {
                 dir,
                 time,
                 action,
@@ -87,7 +86,7 @@ impl ChangeGenerator {
             }
             .into(),
             1 => TraceAncestors { dir: entry.dir }.into(),
-            2 => GrantExtents {
+            2 => PreallocateExtents {
                 dir: entry.dir,
                 extent: crate::testing::new_extent(),
                 count: self.below(3) as u8,
@@ -116,7 +115,7 @@ impl ChangeGenerator {
             owner: self.below(2),
             place: place.clone(),
             replaces: Some(named).filter(|_| self.below(2) == 0),
-            at_deadline: self.fate(),
+            at_deadline: self.ending(),
         };
         let is_away = known
             .as_ref()
@@ -124,7 +123,7 @@ impl ChangeGenerator {
         let settles = is_away && self.below(3) == 0;
         match if settles { 13 } else { self.below(25) } {
             21.. => self.local_change(bench, place),
-            20 => self.loan_batch(bench, place.dir),
+            20 => self.delegation_batch(bench, place.dir),
             16..=19 => C::CreateTransient(CreateTransient {
                 dir: place.dir,
                 attributes: NEW,
@@ -153,7 +152,7 @@ impl ChangeGenerator {
             11 => C::EndDraft(EndDraft {
                 file,
                 cookie,
-                fate: self.fate(),
+                ending: self.ending(),
                 new_name: known
                     .filter(|terms| terms.replaces.is_none())
                     .map(|terms| terms.place),
@@ -225,7 +224,7 @@ impl ChangeGenerator {
                 let content = self.new_content(bench);
                 let bytes = match &content.last {
                     LastContent::Inline(bytes) => bytes.len() as u64,
-                    LastContent::Proofs(_) | LastContent::Granted(_) => {
+                    LastContent::Proofs(_) | LastContent::Preallocated(_) => {
                         bench.stat(content.file).map_or(0, |stat| stat.size)
                     }
                 };
@@ -255,7 +254,7 @@ impl ChangeGenerator {
                 keep: [KeepOld::Always, KeepOld::Sometimes][self.below(2) as usize],
             },
         };
-        let at_deadline = self.fate();
+        let at_deadline = self.ending();
         C::Commit(CommitContent {
             file,
             draft: cookie.map(|cookie| DraftAccess {
@@ -340,7 +339,7 @@ impl ChangeGenerator {
         }
     }
 
-    fn fate(&mut self) -> DraftFate {
-        [DraftFate::Show, DraftFate::SetAside][self.below(2) as usize]
+    fn ending(&mut self) -> DraftEnding {
+        [DraftEnding::Show, DraftEnding::SetAside][self.below(2) as usize]
     }
 }

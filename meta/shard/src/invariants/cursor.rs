@@ -33,8 +33,8 @@ pub(super) enum FsckStage {
     Deadlines { from: Vec<u8> },
     /// The garbage.
     Garbage { from: Vec<u8> },
-    /// The index of files by block service.
-    Services { from: Vec<u8> },
+    /// The index of files by disk.
+    Disks { from: Vec<u8> },
     /// The lists of extents that share blocks.
     Sharers { from: Vec<u8> },
     /// The lists of drafts.

@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::fsck::{Finding, FindingCode, FixStep, ShardFix};
-use eggs_proto::{
-    BlockServiceId, BlockState, Extent, ExtentBlock, ExtentBody, INLINE_BYTES_MAX, InodeId,
-};
+use eggs_proto::{BlockState, DiskId, Extent, ExtentBlock, ExtentBody, INLINE_BYTES_MAX, InodeId};
 
 use super::cursor::InodeStability;
 use super::tally::{InodeTally, blocks_on_disk};
@@ -141,12 +139,12 @@ impl FsckWalk<'_> {
         if tally.crowded {
             return Ok(()); // fsck checks the whole index later
         }
-        for (service, found) in &tally.services {
-            let key = keys::service_file(*service, id);
-            let kept: Option<BlockCount> = self.read.get(keys::SERVICE_FILES, &key)?;
+        for (disk_id, found) in &tally.disks {
+            let key = keys::disk_file(*disk_id, id);
+            let kept: Option<BlockCount> = self.read.get(keys::DISK_FILES, &key)?;
             let kept = kept.map_or(0, |count| count.0);
             if kept != *found {
-                self.find_service_index(*service, id, kept, *found);
+                self.find_disk_index(*disk_id, id, kept, *found);
             }
         }
         Ok(())
@@ -188,17 +186,17 @@ impl FsckWalk<'_> {
         }
     }
 
-    pub(super) fn find_service_index(
+    pub(super) fn find_disk_index(
         &mut self,
-        service: BlockServiceId,
+        disk_id: DiskId,
         file: InodeId,
         kept: u64,
         found: u64,
     ) {
         let detail = format!("{kept} blocks are indexed, {found} found");
-        let finding = Finding::new(FindingCode::ServiceIndex, detail);
-        let fix = FixStep::Shard(ShardFix::ServiceIndex { service, file });
-        self.add_finding(finding.with_inode(file).with_service(service).with_fix(fix));
+        let finding = Finding::new(FindingCode::DiskIndex, detail);
+        let fix = FixStep::Shard(ShardFix::DiskIndex { disk_id, file });
+        self.add_finding(finding.with_inode(file).with_disk(disk_id).with_fix(fix));
     }
 }
 
@@ -221,15 +219,14 @@ fn is_well_formed(record: &ExtentRecord) -> bool {
             content.len() as u64 == extent.size && (1..=INLINE_BYTES_MAX).contains(&content.len())
         }
         ExtentBody::Blocks { layout, blocks, .. } => {
-            let services: BTreeSet<BlockServiceId> =
-                present_blocks(extent).map(|b| b.service).collect();
+            let disks: BTreeSet<DiskId> = present_blocks(extent).map(|b| b.disk_id).collect();
             // An extent that was cut keeps its layout.
             layout.can_hold(extent.stored_bytes())
                 && (1..=extent.stored_bytes().saturating_sub(extent.skipped_bytes()))
                     .contains(&extent.size)
                 && blocks.len() == layout.scheme.blocks()
-                && services.len() == present_blocks(extent).count()
-                && services.len() >= layout.scheme.blocks_min()
+                && disks.len() == present_blocks(extent).count()
+                && disks.len() >= layout.scheme.blocks_min()
         }
     }
 }

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::fsck::{Finding, FindingCode, FixStep, ShardFix};
-use eggs_proto::{BlockServiceId, InodeId};
+use eggs_proto::{DiskId, InodeId};
 
 use super::cursor::FsckStage;
 use super::walk::FsckWalk;
@@ -12,7 +12,7 @@ use crate::keys;
 use crate::records::{BlockCount, ExtentRecord, GarbageRecord, InodeRecord};
 use crate::state::{KeyRange, StateReader, visit_range};
 
-/// The largest number of extents to search for a block on a service.
+/// The largest number of extents to search for a block on a disk.
 const EXTENTS_MAX: usize = 1 << 16;
 
 impl FsckWalk<'_> {
@@ -61,27 +61,27 @@ impl FsckWalk<'_> {
         )?;
         Ok(match rest {
             Some(from) => FsckStage::Garbage { from },
-            None => FsckStage::Services { from: Vec::new() },
+            None => FsckStage::Disks { from: Vec::new() },
         })
     }
 
-    /// Finds entries of files without blocks on the service. The check of the file covers the other
+    /// Finds entries of files without blocks on the disk. The check of the file covers the other
     /// entries.
-    pub(super) fn check_services(&mut self, from: Vec<u8>) -> Result<FsckStage, Fault> {
+    pub(super) fn check_disks(&mut self, from: Vec<u8>) -> Result<FsckStage, Fault> {
         let rest = self.scan_range(
-            &KeyRange::starting_at(keys::SERVICE_FILES, from),
+            &KeyRange::starting_at(keys::DISK_FILES, from),
             |walk, key, value| {
-                let (service, file) = keys::parse_service_file(key)?;
+                let (disk_id, file) = keys::parse_disk_file(key)?;
                 let kept: BlockCount = from_bytes(value)?;
                 walk.spend_budget(0);
-                if !has_block_on(walk.read, file, service)? {
-                    walk.find_service_index(service, file, kept.0, 0);
+                if !has_block_on(walk.read, file, disk_id)? {
+                    walk.find_disk_index(disk_id, file, kept.0, 0);
                 }
                 Ok(())
             },
         )?;
         Ok(match rest {
-            Some(from) => FsckStage::Services { from },
+            Some(from) => FsckStage::Disks { from },
             None => FsckStage::Sharers { from: Vec::new() },
         })
     }
@@ -112,20 +112,15 @@ impl FsckWalk<'_> {
     }
 }
 
-/// Returns true if a file has blocks on a service. Also returns true if the file has too many
+/// Returns true if a file has blocks on a disk. Also returns true if the file has too many
 /// extents to search.
-fn has_block_on(
-    read: StateReader<'_>,
-    file: InodeId,
-    service: BlockServiceId,
-) -> Result<bool, Fault> {
+fn has_block_on(read: StateReader<'_>, file: InodeId, disk_id: DiskId) -> Result<bool, Fault> {
     let (mut found, mut looked) = (false, 0);
     let range = KeyRange::under(keys::EXTENTS, &keys::inode(file));
     visit_range(read.store, &range, |_, value| {
         let record: ExtentRecord = from_bytes(value)?;
         looked += 1;
-        found = looked > EXTENTS_MAX
-            || crate::state::block_services(&record.extent).any(|s| s == service);
+        found = looked > EXTENTS_MAX || crate::state::disks(&record.extent).any(|s| s == disk_id);
         Ok::<_, Fault>(if found {
             ControlFlow::Break(())
         } else {

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use eggs_proto::tree::TreeTotals;
-use eggs_proto::{BlockServiceId, BlockState, Extent, ExtentBody};
+use eggs_proto::{BlockState, DiskId, Extent, ExtentBody};
 use serde::{Deserialize, Serialize};
 
 use crate::records::{DentryRecord, DentryTarget};
 
-/// The largest number of block services counted per file. Most files are on few.
-const SERVICES_MAX: usize = 4096;
+/// The largest number of disks counted per file. Most files are on few.
+const DISKS_MAX: usize = 4096;
 
 /// The counts for one inode.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,9 +26,9 @@ pub(crate) struct InodeTally {
     pub(crate) end: u64,
     pub(crate) physical_bytes: u64,
     pub(crate) pending: u32,
-    /// The number of blocks per service.
-    pub(crate) services: BTreeMap<BlockServiceId, u64>,
-    /// Set if the file is on more services than the limit.
+    /// The number of blocks per disk.
+    pub(crate) disks: BTreeMap<DiskId, u64>,
+    /// Set if the file is on more disks than the limit.
     pub(crate) crowded: bool,
     /// Sums of the inodes that names and owned versions refer to, as far as this shard knows.
     pub(crate) direct: TreeTotals,
@@ -69,11 +69,11 @@ impl InodeTally {
         self.pending = self
             .pending
             .saturating_add(u32::from(!extent.is_certified()));
-        for service in crate::state::block_services(extent) {
-            if self.services.len() >= SERVICES_MAX && !self.services.contains_key(&service) {
+        for disk_id in crate::state::disks(extent) {
+            if self.disks.len() >= DISKS_MAX && !self.disks.contains_key(&disk_id) {
                 self.crowded = true;
             } else {
-                *self.services.entry(service).or_default() += 1;
+                *self.disks.entry(disk_id).or_default() += 1;
             }
         }
     }

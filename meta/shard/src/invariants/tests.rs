@@ -10,8 +10,8 @@ use eggs_proto::shard::{
     ShardReply, ShareExtents, UnlinkFile,
 };
 use eggs_proto::{
-    BlockId, BlockServiceId, BlockState, Checksum, ExtentBody, FSCK_CURSOR_BYTES_MAX, InodeId,
-    InodeKind, InvalidArgument, Refusal, ShardId, Time, TransactionId,
+    BlockId, BlockState, Checksum, DiskId, ExtentBody, FSCK_CURSOR_BYTES_MAX, InodeId, InodeKind,
+    InvalidArgument, Refusal, ShardId, Time, TransactionId,
 };
 
 use super::{PageBudget, check, check_by_pages};
@@ -334,11 +334,11 @@ fn extents_are_well_formed_and_certified() {
 
     let mut sample = Sample::new();
     sample.edit_extent(big, |record| match &mut record.extent.body {
-        ExtentBody::Blocks { blocks, .. } => blocks[1].service = blocks[0].service,
+        ExtentBody::Blocks { blocks, .. } => blocks[1].disk_id = blocks[0].disk_id,
         ExtentBody::Inline(_) | ExtentBody::Hole => panic!("no blocks"),
     });
     let codes = sample.codes();
-    assert!(codes.contains(&Code::ExtentMalformed) && codes.contains(&Code::ServiceIndex));
+    assert!(codes.contains(&Code::ExtentMalformed) && codes.contains(&Code::DiskIndex));
 }
 
 #[test]
@@ -389,23 +389,23 @@ fn block_with_two_owners_is_found() {
 fn indexes_are_compared_with_files() {
     let mut sample = Sample::new();
     let big = sample.big;
-    let on = |service: u64| keys::service_file(BlockServiceId(service), big);
+    let on = |disk_id: u64| keys::disk_file(DiskId(disk_id), big);
     let used = (1..200).find(|s| {
         sample
             .bench
             .store
-            .get(keys::SERVICE_FILES, &on(*s))
+            .get(keys::DISK_FILES, &on(*s))
             .unwrap()
             .is_some()
     });
-    sample.delete(keys::SERVICE_FILES, &on(used.unwrap()));
-    assert_eq!(sample.codes(), [Code::ServiceIndex]);
+    sample.delete(keys::DISK_FILES, &on(used.unwrap()));
+    assert_eq!(sample.codes(), [Code::DiskIndex]);
     sample.fix();
     sample
         .bench
         .store
-        .put(keys::SERVICE_FILES, &on(999), &to_bytes(&BlockCount(1)));
-    assert_eq!(sample.codes(), [Code::ServiceIndex]);
+        .put(keys::DISK_FILES, &on(999), &to_bytes(&BlockCount(1)));
+    assert_eq!(sample.codes(), [Code::DiskIndex]);
     sample.fix();
 
     let stray = keys::transient(Time(5), big);

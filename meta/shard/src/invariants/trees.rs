@@ -32,7 +32,7 @@ impl FsckWalk<'_> {
         } else if let Some(record) = self.read.inode(inode)? {
             each = each.plus(bytes_of(&record));
             if let InodeRecord::File(file) = &record {
-                let holder = file.holders.in_directory(dir);
+                let holder = file.parents.in_directory(dir);
                 let names = match holding {
                     ReferenceKind::Current => holder.current,
                     ReferenceKind::Old => holder.old,

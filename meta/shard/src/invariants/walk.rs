@@ -58,7 +58,7 @@ impl<'a> FsckWalk<'a> {
                 FsckStage::LargeInode(within) => self.continue_inode(*within)?,
                 FsckStage::Deadlines { from } => self.check_deadlines(from)?,
                 FsckStage::Garbage { from } => self.check_garbage(from)?,
-                FsckStage::Services { from } => self.check_services(from)?,
+                FsckStage::Disks { from } => self.check_disks(from)?,
                 FsckStage::Sharers { from } => self.check_sharers(from)?,
                 FsckStage::Drafts { from } => self.check_drafts(from)?,
                 FsckStage::Names { from } => self.check_name_index(from)?,

@@ -46,24 +46,24 @@ pub fn admit_change(
 
 /// What a change does while its server holds changes for a cut (ADR 93).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DuringHold {
+pub enum DuringBarrier {
     /// It proceeds: no snapshot shows it, or it answers the recall with which the hold begins.
     Proceeds,
     /// It waits.
     Waits,
     /// It waits. If it began earlier, it ends before that recall, which has to find its draft or
-    /// loan. An edit that knows nothing of the cut must not change the pinned content.
+    /// delegation. An edit that knows nothing of the cut must not change the pinned content.
     WaitsOrEndsFirst,
 }
 
 /// Decides whether a change waits for a hold. Steps of transactions do not, because the cut has the
 /// coordinator idle.
-pub fn during_hold(change: &C) -> DuringHold {
+pub fn during_barrier(change: &C) -> DuringBarrier {
     match change {
-        C::SaveDraft(_) => DuringHold::WaitsOrEndsFirst,
-        C::Commit(commit) if commit.change.place().is_some() => DuringHold::WaitsOrEndsFirst,
-        C::Borrow(_) => DuringHold::WaitsOrEndsFirst,
-        C::Loan(_)
+        C::SaveDraft(_) => DuringBarrier::WaitsOrEndsFirst,
+        C::Commit(commit) if commit.change.place().is_some() => DuringBarrier::WaitsOrEndsFirst,
+        C::Delegate(_) => DuringBarrier::WaitsOrEndsFirst,
+        C::Delegation(_)
         | C::EndDraft(_)
         | C::RenewDraft(_)
         | C::SetLocks(_)
@@ -71,8 +71,8 @@ pub fn during_hold(change: &C) -> DuringHold {
         | C::CollectVersion(_)
         | server_change!()
         | transient_write!()
-        | snapshot_change!() => DuringHold::Proceeds,
-        _visible => DuringHold::Waits,
+        | snapshot_change!() => DuringBarrier::Proceeds,
+        _visible => DuringBarrier::Waits,
     }
 }
 

@@ -84,7 +84,7 @@ pub struct Turn {
 
 /// The outcome of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum ChangeOutcome {
     /// The change was applied.
     Applied,
     /// The change will never be in the log.
@@ -93,7 +93,7 @@ pub enum Fate {
     Unknown,
 }
 
-impl Fate {
+impl ChangeOutcome {
     /// Derives from the reply whether a change went through the log.
     pub const fn from_answer<T>(answer: &CallResult<T>) -> Self {
         match answer {
@@ -114,7 +114,7 @@ impl Fate {
 
 /// The leader lease: until when no other replica can become leader.
 #[derive(Clone, Copy, Debug)]
-pub struct Reign {
+pub struct LeadershipWindow {
     /// Differs if another replica may have led meanwhile, or if the state was replaced.
     pub epoch: (u64, u64),
     /// The end of the leader lease.
@@ -158,7 +158,7 @@ impl Leases {
     }
 
     /// Ends a change.
-    pub fn end_change(&mut self, now: Instant, pending: Turn, outcome: Fate) {
+    pub fn end_change(&mut self, now: Instant, pending: Turn, outcome: ChangeOutcome) {
         for &dir in pending.touched.named() {
             if let Some(directory) = self.directories.get_mut(&dir) {
                 let mut changing = directory.changing.iter();
@@ -174,11 +174,13 @@ impl Leases {
         match outcome {
             // The log is ordered. Each change that began earlier is applied by now, or never will
             // be.
-            Fate::Applied if self.undecided.is_some_and(|since| pending.number >= since) => {
+            ChangeOutcome::Applied
+                if self.undecided.is_some_and(|since| pending.number >= since) =>
+            {
                 self.undecided = None;
             }
-            Fate::Applied | Fate::Dropped => {}
-            Fate::Unknown => self.undecided = Some(self.begun + 1),
+            ChangeOutcome::Applied | ChangeOutcome::Dropped => {}
+            ChangeOutcome::Unknown => self.undecided = Some(self.begun + 1),
         }
     }
 
@@ -190,7 +192,7 @@ impl Leases {
     pub fn grant_lease(
         &mut self,
         now: Instant,
-        leader: Reign,
+        leader: LeadershipWindow,
         client: u64,
         dir: InodeId,
         id: u64,
@@ -355,7 +357,7 @@ mod tests {
         }
 
         fn grant(&mut self, client: u64, dir: InodeId) -> Option<u64> {
-            let leader = Reign {
+            let leader = LeadershipWindow {
                 epoch: (1, 0),
                 until: self.now + Duration::from_millis(400),
             };
@@ -370,14 +372,22 @@ mod tests {
         let mut table = Table::new();
         let (lost, _) = table.begin(1);
         let (beside, _) = table.begin(2);
-        table.leases.end_change(table.now, lost, Fate::Unknown);
-        table.leases.end_change(table.now, beside, Fate::Applied);
+        table
+            .leases
+            .end_change(table.now, lost, ChangeOutcome::Unknown);
+        table
+            .leases
+            .end_change(table.now, beside, ChangeOutcome::Applied);
         assert_eq!(table.grant(3, DIR), None, "the lost one may come after it");
         let (refused, _) = table.begin(1);
-        table.leases.end_change(table.now, refused, Fate::Dropped);
+        table
+            .leases
+            .end_change(table.now, refused, ChangeOutcome::Dropped);
         assert_eq!(table.grant(3, DIR), None, "that one never was in the log");
         let (later, _) = table.begin(1);
-        table.leases.end_change(table.now, later, Fate::Applied);
+        table
+            .leases
+            .end_change(table.now, later, ChangeOutcome::Applied);
         assert!(table.grant(3, DIR).is_some());
     }
 
@@ -389,7 +399,9 @@ mod tests {
             assert!(table.grant(1, DIR).is_some());
             let (pending, until) = table.begin(2);
             assert!(until.is_some_and(|until| until > table.now));
-            table.leases.end_change(table.now, pending, Fate::Applied);
+            table
+                .leases
+                .end_change(table.now, pending, ChangeOutcome::Applied);
             table.now += pause - Duration::from_millis(1);
             assert_eq!(table.grant(1, DIR), None);
             table.now += Duration::from_millis(1);
@@ -406,7 +418,9 @@ mod tests {
         assert!(until.is_some());
         let other = InodeId::new(eggs_proto::InodeKind::Directory, eggs_proto::ShardId(0), 9);
         assert_eq!(table.grant(1, other), None);
-        table.leases.end_change(table.now, pending, Fate::Applied);
+        table
+            .leases
+            .end_change(table.now, pending, ChangeOutcome::Applied);
         assert!(table.grant(1, other).is_some());
     }
 

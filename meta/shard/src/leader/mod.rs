@@ -23,7 +23,7 @@
 //! most [`LONG_LEASE_MS`].
 //! **Invariant:** a long lease ends before the time in the record of its directory.
 //! **Invariant:** no client gets a lease of a directory in which another client has a draft or
-//! a loan.
+//! a delegation.
 //! **Invariant:** a lease covers a file only while its dentry caches its attributes. A change of
 //! the file waits for the leases of the directory with that dentry.
 
@@ -41,16 +41,15 @@ use std::time::{Duration, Instant};
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, StoreRead};
-use eggs_proto::shard::Recall;
 use eggs_proto::shard::{
-    AllowLongLeases, LeaseRequest, RecallId, RecallRequest, ShardReply, Touched,
+    AllowLongLeases, LeaseRequest, Recall, RecallId, RecallRequest, ShardReply, Touched,
 };
 use eggs_proto::{FileTime, InodeId, LONG_LEASE_MS, RECALL_MS, Refusal, ShardId, Time};
 
-pub use admission::{Admission, DuringHold, admit_change, during_hold};
+pub use admission::{Admission, DuringBarrier, admit_change, during_barrier};
 pub use grant::LEASE_MAX;
 use grant::{LONG_LEASE, LONG_LEASE_TOLD};
-pub use leases::{Fate, Leases, Reign, Turn};
+pub use leases::{ChangeOutcome, LeadershipWindow, Leases, Turn};
 use pending::{BegunChange, DraftNews, PendingChange, RequestKind};
 pub use pending::{PendingRequest, QuerySender, ShardView};
 use recalls::{RecallTable, WaitReason};
@@ -164,8 +163,9 @@ impl ShardLeader {
         })
     }
 
-    /// Ends a request. `fate` only matters for a change that was served: see [`Fate::from_answer`].
-    pub fn finish_request(&mut self, now: Instant, request: PendingRequest, fate: Fate) {
+    /// Ends a request. `ending` only matters for a change that was served: see
+    /// [`ChangeOutcome::from_answer`].
+    pub fn finish_request(&mut self, now: Instant, request: PendingRequest, ending: ChangeOutcome) {
         if let Some((ticket, _)) = request.arrival {
             self.recalls.unpark_request(ticket, request.parked);
         }
@@ -173,7 +173,7 @@ impl ShardLeader {
             return;
         };
         if let Some(begun) = change.begun {
-            self.leases.end_change(now, begun.turn, fate);
+            self.leases.end_change(now, begun.turn, ending);
             if let Some(Entry::Occupied(mut count)) = change.file.map(|id| self.changing.entry(id))
             {
                 *count.get_mut() -= 1;
@@ -182,8 +182,8 @@ impl ShardLeader {
                 }
             }
         }
-        match (change.news, fate) {
-            (None, _) | (_, Fate::Dropped) => {}
+        match (change.news, ending) {
+            (None, _) | (_, ChangeOutcome::Dropped) => {}
             (Some(DraftNews::Saved(owner)), _) => self.recalls.end_silence(owner),
             (Some(DraftNews::Left(owner)), _) => {
                 self.recalls.wake_waiters(WaitReason::Answer(owner))
@@ -198,27 +198,27 @@ impl ShardLeader {
 
     /// Grants or extends a lease if it can, and returns the reply.
     ///
-    /// `reign` ends at most [`LEASE_MAX`] from now. `store` must contain all finished changes.
+    /// `window` ends at most [`LEASE_MAX`] from now. `store` must contain all finished changes.
     pub fn grant_lease(
         &mut self,
         now: Instant,
         ShardView { store, steady, .. }: ShardView<'_>,
-        reign: Reign,
+        window: LeadershipWindow,
         wanted: &LeaseRequest,
     ) -> Result<Result<ShardReply, Refusal>, Fault> {
         // The client would answer lookups itself, and so never recall the draft.
         let read = StateReader::new(self.shard, store);
         let mut owners = draft_owners(self.shard, store, &DraftSubject::Directory(wanted.dir))?;
-        let borrower = read.borrower(wanted.dir, steady)?;
-        owners.extend(borrower);
-        if borrower == Some(wanted.client) {
+        let delegate = read.delegate(wanted.dir, steady)?;
+        owners.extend(delegate);
+        if delegate == Some(wanted.client) {
             self.leases.end_quiet_time(wanted.dir); // other clients have to wait in any case
         }
         if wanted.dir.is_read_only() || owners.iter().any(|owner| *owner != wanted.client) {
             return Ok(Ok(ShardReply::Leased(None)));
         }
         let fresh = self.next_number();
-        let Some(id) = (self.leases).grant_lease(now, reign, wanted.client, wanted.dir, fresh)
+        let Some(id) = (self.leases).grant_lease(now, window, wanted.client, wanted.dir, fresh)
         else {
             return Ok(Ok(ShardReply::Leased(None)));
         };
@@ -229,7 +229,7 @@ impl ShardLeader {
             {
                 LONG_LEASE_TOLD
             }
-            Some(_) | None => reign.until - now,
+            Some(_) | None => window.until - now,
         };
         let is_changing = |file| self.changing.contains_key(&file);
         split_refusal(grant::lease_reply(read, wanted, id, left, is_changing))
@@ -268,7 +268,7 @@ impl ShardLeader {
             // Readers wait for the end of a draft only briefly, so its owner must not wait here.
             may_inherit |= change.steady < long_leases_until(read, dir)?
                 && !has_new_draft(read, dir, change.client)?
-                && read.borrower(dir, change.steady)? != Some(change.client);
+                && read.delegate(dir, change.steady)? != Some(change.client);
         }
         if let Some(file) = change.file {
             *self.changing.entry(file).or_default() += 1;
@@ -326,9 +326,9 @@ impl ShardLeader {
         }
         request.met.forget_ended(self.shard, store)?;
         // All owners are recalled at once. The request sleeps until one of them answers.
-        let (mut first, lent) = (None, Vec::from_iter(request.met.lent_directories()));
+        let (mut first, delegated) = (None, Vec::from_iter(request.met.delegated_directories()));
         request.met.owners.retain(|owner| {
-            let until = self.recalls.recall_owner(now, *owner, ticket, &lent);
+            let until = self.recalls.recall_owner(now, *owner, ticket, &delegated);
             first = first.or(until.map(|until| (WaitReason::Answer(*owner), until)));
             until.is_some()
         });

@@ -1,11 +1,11 @@
-//! A request on its way through the leader, and the drafts and loans that it has met.
+//! A request on its way through the leader, and the drafts and delegations that it has met.
 
 use std::time::{Duration, Instant};
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    ChangeInput, CommitContent, LoanStage, QueryRoute, RecallRequest, ShardChange as C,
+    ChangeInput, CommitContent, DelegationStage, QueryRoute, RecallRequest, ShardChange as C,
     ShardQuery as Q, ShardReply, Touched,
 };
 use eggs_proto::{InodeId, Name, ShardId, Time};
@@ -13,19 +13,18 @@ use eggs_proto::{InodeId, Name, ShardId, Time};
 use super::grant::LONG_LEASE;
 use super::recalls::WaitReason;
 use super::{RequestTicket, Turn};
-use crate::keys;
-use crate::loans::excluded_by;
+use crate::delegations::excluded_by;
 use crate::state::{KeyRange, StateReader};
-use crate::{DraftSubject, draft_owners, draft_terms};
+use crate::{DraftSubject, draft_owners, draft_terms, keys};
 
 /// The state of a shard at the moment when a request arrives.
 #[derive(Clone, Copy)]
 pub struct ShardView<'a> {
-    /// The shard.
     pub shard: ShardId,
     /// Its state.
     pub store: &'a dyn StoreRead,
-    /// Its steady time. An earlier time is safe: it only makes a request wait for an expired loan.
+    /// Its steady time. An earlier time is safe: it only makes a request wait for an expired
+    /// delegation.
     pub steady: Time,
 }
 
@@ -34,7 +33,7 @@ pub struct ShardView<'a> {
 pub enum QuerySender {
     /// A peer of this role.
     Peer(PeerRole),
-    /// The client that holds loans under this number.
+    /// The client that holds delegations under this number.
     Holder(u64),
     /// A client for which recalls may be waiting.
     Recalled,
@@ -45,7 +44,7 @@ impl QuerySender {
     pub const fn of_route(route: QueryRoute, origin: PeerRole) -> Self {
         match route {
             QueryRoute::Leader | QueryRoute::AnyReplica => Self::Peer(origin),
-            QueryRoute::LoanHolder(holder) => Self::Holder(holder),
+            QueryRoute::DelegationHolder(holder) => Self::Holder(holder),
             QueryRoute::Unrecalled => Self::Recalled,
         }
     }
@@ -98,7 +97,7 @@ pub(super) struct BegunChange {
 /// What a change does to the drafts of an owner.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum DraftNews {
-    /// The owner has closed a file or borrowed a directory.
+    /// The owner has closed a file or acquired a directory.
     Saved(u64),
     /// A draft ends, or may leave its subject.
     Left(u64),
@@ -134,12 +133,12 @@ impl PendingRequest {
             (_, Q::Stat { inode }) => Some(*inode).filter(|inode| inode.is_directory()),
             (_, _) => None,
         };
-        let subjects = [subject, loan_subject(view, dir, holder)?];
+        let subjects = [subject, delegation_subject(view, dir, holder)?];
         let met = MetDrafts::find(view.shard, view.store, subjects, None)?;
         Ok((!met.owners.is_empty()).then(|| Self::new(RequestKind::Query, met)))
     }
 
-    /// A wait for all drafts and loans of a shard before it is pinned. `None` if it has none.
+    /// A wait for all drafts and delegations of a shard before it is pinned. `None` if it has none.
     pub fn for_pin(view: ShardView<'_>) -> Result<Option<Self>, Fault> {
         let read = StateReader::new(view.shard, view.store);
         let list = |table| {
@@ -147,23 +146,23 @@ impl PendingRequest {
         };
         let with_drafts = list(keys::DRAFTS)?.into_iter();
         let mut subjects = Vec::from_iter(with_drafts.map(|id| Some(DraftSubject::File(id))));
-        for dir in list(keys::LOANS)? {
-            let is_lent = read.borrower(dir, view.steady)?.is_some();
-            subjects.push(is_lent.then_some(DraftSubject::Loan(dir)));
+        for dir in list(keys::DELEGATIONS)? {
+            let is_delegated = read.delegate(dir, view.steady)?.is_some();
+            subjects.push(is_delegated.then_some(DraftSubject::Delegation(dir)));
         }
         let met = MetDrafts::find(view.shard, view.store, subjects, None)?;
         Ok((!met.owners.is_empty()).then(|| Self::new(RequestKind::Query, met)))
     }
 
-    /// Returns true if the request waits for a draft or loan of another client.
+    /// Returns true if the request waits for a draft or delegation of another client.
     pub const fn has_met_draft(&self) -> bool {
         !self.met.owners.is_empty()
     }
 
-    /// Returns true if the request has met a loan. A query that still meets one after its wait is
-    /// refused with `Locked`, so that its client asks again.
-    pub fn has_met_loan(&self) -> bool {
-        self.met.lent_directories().next().is_some()
+    /// Returns true if the request has met a delegation. A query that still meets one after its
+    /// wait is refused with `Locked`, so that its client asks again.
+    pub fn has_met_delegation(&self) -> bool {
+        self.met.delegated_directories().next().is_some()
     }
 
     /// A change for `client`: the one in its request id, or the one for which the CDC acts.
@@ -176,7 +175,7 @@ impl PendingRequest {
         change: &C,
     ) -> Result<Self, Fault> {
         let ShardView { shard, store, .. } = view;
-        let mut lent = excluded_by(change);
+        let mut delegated = excluded_by(change);
         let footprint = change.footprint();
         let mut touched = footprint.touched;
         let mut news = None;
@@ -184,13 +183,13 @@ impl PendingRequest {
             news = Some(DraftNews::Saved(client));
         } else if let C::RenewDraft(_) | C::EndDraft(_) = change {
             news = Some(DraftNews::Left(client));
-        } else if let C::Borrow(borrow) = change {
-            lent = borrow.directories.iter().copied().take(1).collect();
-            news = Some(DraftNews::Saved(borrow.holder));
+        } else if let C::Delegate(request) = change {
+            delegated = request.directories.iter().copied().take(1).collect();
+            news = Some(DraftNews::Saved(request.holder));
         } else if let C::SettleDirectory(settle) = change {
-            lent = Touched::One(settle.dir); // the holder has to learn that it has moved
-        } else if let C::Loan(batch) = change {
-            news = (batch.stage == LoanStage::End).then_some(DraftNews::Left(batch.holder));
+            delegated = Touched::One(settle.dir); // the holder has to learn that it has moved
+        } else if let C::Delegation(batch) = change {
+            news = (batch.stage == DelegationStage::End).then_some(DraftNews::Left(batch.holder));
         } else if let C::DestroyTransient(expired) = change
             && let Some(terms) = draft_terms(shard, store, expired.file)?
         {
@@ -207,8 +206,8 @@ impl PendingRequest {
             ChangeInput::File(inode) => [file_subject(inode), None],
         };
         let mut subjects = vec![first, second];
-        for dir in lent.named() {
-            subjects.push(loan_subject(view, Some(*dir), Some(client))?);
+        for dir in delegated.named() {
+            subjects.push(delegation_subject(view, Some(*dir), Some(client))?);
         }
         let met = MetDrafts::find(shard, store, subjects, Some(client))?;
         let pending = PendingChange {
@@ -260,10 +259,10 @@ impl MetDrafts {
         Ok(met)
     }
 
-    /// The directories whose loans the request has met.
-    pub fn lent_directories(&self) -> impl Iterator<Item = InodeId> {
+    /// The directories whose delegations the request has met.
+    pub fn delegated_directories(&self) -> impl Iterator<Item = InodeId> {
         self.subjects.iter().filter_map(|subject| match subject {
-            DraftSubject::Loan(dir) => Some(*dir),
+            DraftSubject::Delegation(dir) => Some(*dir),
             DraftSubject::Name(..) | DraftSubject::Directory(_) | DraftSubject::File(_) => None,
         })
     }
@@ -284,15 +283,15 @@ impl MetDrafts {
     }
 }
 
-/// The loan of a directory, if it keeps this client out.
-fn loan_subject(
+/// The delegation of a directory, if it keeps this client out.
+fn delegation_subject(
     view: ShardView<'_>,
     dir: Option<InodeId>,
     client: Option<u64>,
 ) -> Result<Option<DraftSubject>, Fault> {
     let Some(dir) = dir else { return Ok(None) };
-    let holder = StateReader::new(view.shard, view.store).borrower(dir, view.steady)?;
-    Ok((holder.is_some() && holder != client).then_some(DraftSubject::Loan(dir)))
+    let holder = StateReader::new(view.shard, view.store).delegate(dir, view.steady)?;
+    Ok((holder.is_some() && holder != client).then_some(DraftSubject::Delegation(dir)))
 }
 
 fn name_subject(dir: InodeId, name: &Name) -> Option<DraftSubject> {
@@ -348,7 +347,7 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::Owners { .. }
-        | Q::FilesOnService { .. }
+        | Q::FilesOnDisk { .. }
         | Q::Catalog { .. }
         | Q::VisitCatalogs { .. }
         | Q::VisitSnapshots { .. }

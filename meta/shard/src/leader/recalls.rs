@@ -1,5 +1,5 @@
-//! Which owners of drafts, loans and long leases the leader has recalled, and which requests wait
-//! for them (ADR 67).
+//! Which owners of drafts, delegations and long leases the leader has recalled, and which requests
+//! wait for them (ADR 67).
 //!
 //! A recall gets its number when the leader sends it. Requests take their tickets from the same
 //! sequence. So an answer counts for exactly the requests with a lower number: they arrived before
@@ -12,9 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use eggs_proto::DRAFT_MS;
-use eggs_proto::InodeId;
 use eggs_proto::shard::RecallId;
+use eggs_proto::{DRAFT_MS, InodeId};
 
 use super::{RECALL, RequestTicket};
 
@@ -51,8 +50,8 @@ pub(super) struct RecallTable {
 struct RecalledOwner {
     /// The highest ticket of a request that has met its drafts.
     wanted: u64,
-    /// The directories whose loans and leases requests wait for, each with the highest ticket.
-    /// `None` stands for all directories.
+    /// The directories whose delegations and leases requests wait for, each with the highest
+    /// ticket. `None` stands for all directories.
     directories: BTreeMap<Option<InodeId>, u64>,
     /// The highest recall that it has answered.
     answered: u64,

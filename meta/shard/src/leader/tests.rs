@@ -2,7 +2,7 @@
 
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    ContentChange, DestroyTransient, DraftAccess, DraftFate, EndDraft, Lease, LeaseDetail,
+    ContentChange, DestroyTransient, DraftAccess, DraftEnding, EndDraft, Lease, LeaseDetail,
     LeasedFile, LeasedNames, NewContent, ShardChange, ShardQuery, UnlinkFile,
 };
 use eggs_proto::{DRAFT_MS, RECALL_POLL_MS};
@@ -77,7 +77,8 @@ impl DraftBench {
         let (pending, step) = self.change(OWNER, &change);
         assert_eq!(step, Serve);
         self.bench.change(change).unwrap();
-        self.leader.finish_request(self.now, pending, Fate::Applied);
+        self.leader
+            .finish_request(self.now, pending, ChangeOutcome::Applied);
     }
 
     fn poll(&mut self, answered: Option<RecallId>) -> (PendingRequest, LeaderStep) {
@@ -114,8 +115,8 @@ impl DraftBench {
             detail: LeaseDetail::Extents,
             recall_owner: self.recall_owner,
         };
-        let reign = Reign { epoch, until };
-        match (self.leader).grant_lease(self.now, view(&self.bench), reign, &wanted) {
+        let window = LeadershipWindow { epoch, until };
+        match (self.leader).grant_lease(self.now, view(&self.bench), window, &wanted) {
             Ok(Ok(ShardReply::Leased(lease))) => lease,
             other => panic!("{other:?}"),
         }
@@ -137,7 +138,7 @@ impl DraftBench {
         EndDraft {
             file: self.draft.file,
             cookie: self.draft.cookie,
-            fate: DraftFate::Show,
+            ending: DraftEnding::Show,
             new_name: Some(place("f")),
             is_unrecalled: false,
         }
@@ -256,7 +257,8 @@ fn silent_owner_causes_no_wait_until_its_next_poll_or_save() {
     let silent_at = b.now + RECALL;
     let (cancelled, _) = b.lookup();
     b.now += RECALL / 2;
-    b.leader.finish_request(b.now, cancelled, Fate::Dropped);
+    b.leader
+        .finish_request(b.now, cancelled, ChangeOutcome::Dropped);
     let (mut again, step) = b.lookup();
     assert!(matches!(step, Wait(_, until) if until == silent_at));
     b.now = silent_at;
@@ -269,7 +271,7 @@ fn silent_owner_causes_no_wait_until_its_next_poll_or_save() {
     let mut save = commit(b.draft.file, ContentChange::Append(b"more".to_vec()));
     save.draft = Some(DraftAccess {
         cookie: b.draft.cookie,
-        at_deadline: DraftFate::Show,
+        at_deadline: DraftEnding::Show,
     });
     b.change_as_owner(save);
     assert!(matches!(b.lookup().1, Wait(..)));
@@ -325,7 +327,8 @@ fn a_lease_leaves_out_files_with_a_draft_or_a_change_under_way() {
     let append = commit(file, ContentChange::Append(b"more".to_vec()));
     let (pending, _) = b.change(OWNER, &append.into());
     assert_eq!(b.covered(), []);
-    b.leader.finish_request(b.now, pending, Fate::Dropped);
+    b.leader
+        .finish_request(b.now, pending, ChangeOutcome::Dropped);
     assert_eq!(b.covered().len(), 1);
     let next = b.bench.inline_content(b"1");
     b.bench

@@ -1,10 +1,10 @@
-//! Chooses services from a large map without sorting it.
+//! Chooses disks from a large map without sorting it.
 //!
 //! The method is [rejection sampling](https://en.wikipedia.org/wiki/Rejection_sampling) (J. von
-//! Neumann, 1951). It picks a random service and accepts it with a probability proportional to its
-//! weight. It drops services that do not fit, and those in a failure domain that is already taken.
+//! Neumann, 1951). It picks a random disk and accepts it with a probability proportional to its
+//! weight. It drops disks that do not fit, and those in a failure domain that is already taken.
 //!
-//! The result has the same distribution as drawing domains by free space, then a service within
+//! The result has the same distribution as drawing domains by free space, then a disk within
 //! each. It takes a few tries per block. The largest free space comes with the map
 //! ([`eggs_proto::MostFree`]).
 //!
@@ -12,64 +12,64 @@
 
 use std::collections::BTreeSet;
 
-use eggs_proto::{BlockServiceId, ClusterMap, FailureDomainId};
+use eggs_proto::{ClusterMap, DiskId, FailureDomainId};
 
 use super::PlacementRequest;
 use crate::random::PlacementRandom;
 
 /// Smaller maps are sorted instead. That is cheap, and finds a place even if space is short.
-const SERVICES_MIN: usize = 512;
-/// The largest number of tries per block. If services have on average a tenth of the space of the
+const DISKS_MIN: usize = 512;
+/// The largest number of tries per block. If disks have on average a tenth of the space of the
 /// largest, a block needs ten tries.
 const TRIES_PER_BLOCK: usize = 64;
 
-/// Chooses `count` services of the requested class in different failure domains. Returns `None` if
+/// Chooses `count` disks of the requested class in different failure domains. Returns `None` if
 /// the tries do not suffice.
-pub(super) fn sample_services(
+pub(super) fn sample_disks(
     map: &ClusterMap,
     demand: &PlacementRequest<'_>,
     count: usize,
     random: &mut PlacementRandom,
-) -> Option<Vec<BlockServiceId>> {
-    if map.services.len() < SERVICES_MIN {
+) -> Option<Vec<DiskId>> {
+    if map.disks.len() < DISKS_MIN {
         return None;
     }
-    let mut drawn = DrawnServices::default();
+    let mut drawn = DrawnDisks::default();
     for sticky in demand.sticky {
-        if drawn.services.len() < count
-            && let Some(info) = map.service(*sticky)
+        if drawn.disks.len() < count
+            && let Some(info) = map.disk(*sticky)
             && demand.can_use(info, demand.class)
         {
-            drawn.add(info.service, info.domain);
+            drawn.add(info.disk_id, info.domain);
         }
     }
     let most = demand.most_free.of_class(demand.class).max(1);
     for _ in 0..count * TRIES_PER_BLOCK {
-        if drawn.services.len() >= count {
+        if drawn.disks.len() >= count {
             break;
         }
-        let at = random.below(map.services.len() as u128);
-        let info = map.services.get(usize::try_from(at).ok()?)?;
+        let at = random.below(map.disks.len() as u128);
+        let info = map.disks.get(usize::try_from(at).ok()?)?;
         // The cheap test comes first. Its random number is drawn for each candidate.
         let lucky = random.below(u128::from(most)) < demand.weight_of(info);
         if lucky && demand.can_use(info, demand.class) {
-            drawn.add(info.service, info.domain);
+            drawn.add(info.disk_id, info.domain);
         }
     }
-    (drawn.services.len() >= count).then_some(drawn.services)
+    (drawn.disks.len() >= count).then_some(drawn.disks)
 }
 
-/// The services chosen so far.
+/// The disks chosen so far.
 #[derive(Default)]
-struct DrawnServices {
-    services: Vec<BlockServiceId>,
+struct DrawnDisks {
+    disks: Vec<DiskId>,
     domains: BTreeSet<FailureDomainId>,
 }
 
-impl DrawnServices {
-    fn add(&mut self, service: BlockServiceId, domain: FailureDomainId) {
+impl DrawnDisks {
+    fn add(&mut self, disk_id: DiskId, domain: FailureDomainId) {
         if self.domains.insert(domain) {
-            self.services.push(service);
+            self.disks.push(disk_id);
         }
     }
 }
@@ -78,7 +78,7 @@ impl DrawnServices {
 mod tests {
     use std::collections::BTreeMap;
 
-    use eggs_proto::{MostFree, ServiceState, StorageClass};
+    use eggs_proto::{DiskState, MostFree, StorageClass};
 
     use super::*;
     use crate::placement::weight::DiskWeights;
@@ -102,11 +102,11 @@ mod tests {
         }
     }
 
-    /// A large map in which services are numbered as they come.
+    /// A large map in which disks are numbered as they come.
     fn large() -> ClusterMap {
         let mut map = map_of(400);
-        for (number, info) in (1u64..).zip(&mut map.services) {
-            info.service = BlockServiceId(number);
+        for (number, info) in (1u64..).zip(&mut map.disks) {
+            info.disk_id = DiskId(number);
         }
         map
     }
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn sampling_and_full_scan_draw_alike() {
         let mut map = large();
-        for info in &mut map.services {
+        for info in &mut map.disks {
             // Four of eight domains have a tenth of the free space. Two disks of each class are in
             // one domain.
             info.domain = FailureDomainId(info.domain.0 / 2);
@@ -126,15 +126,14 @@ mod tests {
         let mut random = PlacementRandom::new(&[3; 32]);
         let mut counts: BTreeMap<bool, [u32; 2]> = BTreeMap::new();
         for _ in 0..4000 {
-            let one = sample_services(&map, &demand(&map, &empty), 6, &mut random).unwrap();
+            let one = sample_disks(&map, &demand(&map, &empty), 6, &mut random).unwrap();
             let candidates =
                 super::super::eligible_domains(&map, &demand(&map, &empty), StorageClass::Hdd);
-            let other =
-                super::super::draw_services(candidates, &demand(&map, &empty), 6, &mut random);
-            for (way, services) in [one, other].into_iter().enumerate() {
-                assert_eq!(services.len(), 6);
-                for service in services {
-                    let info = map.service(service).unwrap();
+            let other = super::super::draw_disks(candidates, &demand(&map, &empty), 6, &mut random);
+            for (way, disks) in [one, other].into_iter().enumerate() {
+                assert_eq!(disks.len(), 6);
+                for disk_id in disks {
+                    let info = map.disk(disk_id).unwrap();
                     assert_eq!(info.class, StorageClass::Hdd);
                     counts.entry(info.domain.0.is_multiple_of(2)).or_default()[way] += 1;
                 }
@@ -147,32 +146,32 @@ mod tests {
     }
 
     #[test]
-    fn unfit_services_are_never_drawn() {
+    fn unfit_disks_are_never_drawn() {
         let mut map = large();
-        for info in &mut map.services {
+        for info in &mut map.disks {
             if info.domain.0.is_multiple_of(3) {
-                info.state = ServiceState::NoWrite;
+                info.state = DiskState::NoWrite;
             }
         }
         let occupied: BTreeSet<_> = (0..100).map(FailureDomainId).collect();
         let sticky: Vec<_> = map
-            .services
+            .disks
             .iter()
             .rev()
             .take(40)
-            .map(|info| info.service)
+            .map(|info| info.disk_id)
             .collect();
         let demand = PlacementRequest {
             sticky: &sticky,
             exclude: &[sticky[1], sticky[3]],
-            usable: &|service| !service.0.is_multiple_of(7),
+            usable: &|disk_id| !disk_id.0.is_multiple_of(7),
             ..demand(&map, &occupied)
         };
         let mut random = PlacementRandom::new(&[4; 32]);
         for count in [1, 14, 60] {
-            let chosen = sample_services(&map, &demand, count, &mut random).unwrap();
+            let chosen = sample_disks(&map, &demand, count, &mut random).unwrap();
             assert_eq!(chosen.len(), count);
-            let infos = chosen.iter().map(|service| map.service(*service).unwrap());
+            let infos = chosen.iter().map(|disk_id| map.disk(*disk_id).unwrap());
             assert!(
                 infos
                     .clone()
@@ -188,22 +187,22 @@ mod tests {
         let empty = BTreeSet::new();
         let mut random = PlacementRandom::new(&[5; 32]);
         assert_eq!(
-            sample_services(&map_of(16), &demand(&map_of(16), &empty), 6, &mut random),
+            sample_disks(&map_of(16), &demand(&map_of(16), &empty), 6, &mut random),
             None
         );
         let mut map = large();
-        for info in &mut map.services {
+        for info in &mut map.disks {
             if info.domain.0 >= 5 {
-                info.state = ServiceState::Stale;
+                info.state = DiskState::Stale;
             }
         }
         assert_eq!(
-            sample_services(&map, &demand(&map, &empty), 6, &mut random),
+            sample_disks(&map, &demand(&map, &empty), 6, &mut random),
             None
         );
         let none = ClusterMap::default();
         assert_eq!(
-            sample_services(&none, &demand(&none, &empty), 1, &mut random),
+            sample_disks(&none, &demand(&none, &empty), 1, &mut random),
             None
         );
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use eggs_proto::registry::{DiskCondition, DiskLatencies, Latency};
-use eggs_proto::{BlockServiceInfo, NodeId, ProcessRole, ServiceState, Time};
+use eggs_proto::{DiskInfo, DiskState, NodeId, ProcessRole, Time};
 
 use super::weight::DiskWatch;
 
@@ -25,7 +25,7 @@ const SCHEME: Scheme = Scheme {
 /// A mixed fleet. Old disks are small and nearly full, and new ones are large and empty. Each host
 /// has both.
 fn fleet() -> ClusterMap {
-    let services = (0..HOSTS * DISKS_PER_HOST).map(|number| {
+    let disks = (0..HOSTS * DISKS_PER_HOST).map(|number| {
         let (terabytes, used_percent) = match number % 4 {
             0 => (4, 85),
             1 => (8, 60),
@@ -35,12 +35,12 @@ fn fleet() -> ClusterMap {
         let capacity_bytes = terabytes * TERABYTE;
         let used_bytes = capacity_bytes / 100 * used_percent;
         let host = number / DISKS_PER_HOST;
-        BlockServiceInfo {
-            service: BlockServiceId(u64::from(number) + 1),
+        DiskInfo {
+            disk_id: DiskId(u64::from(number) + 1),
             node: NodeId::new(ProcessRole::Blocks, host),
             domain: FailureDomainId(host),
             class: StorageClass::Hdd,
-            state: ServiceState::Active,
+            state: DiskState::Active,
             capacity_bytes,
             available_bytes: capacity_bytes - used_bytes,
             used_bytes,
@@ -49,13 +49,13 @@ fn fleet() -> ClusterMap {
         }
     });
     ClusterMap {
-        services: services.collect(),
+        disks: disks.collect(),
         ..ClusterMap::default()
     }
 }
 
 /// Places many extents and updates the free space in the map.
-fn fill(map: &mut ClusterMap, weights: &DiskWeights) -> Vec<Vec<BlockServiceId>> {
+fn fill(map: &mut ClusterMap, weights: &DiskWeights) -> Vec<Vec<DiskId>> {
     let mut random = PlacementRandom::new(&[7; 32]);
     let empty = BTreeSet::new();
     let mut extents = Vec::with_capacity(EXTENTS);
@@ -72,8 +72,8 @@ fn fill(map: &mut ClusterMap, weights: &DiskWeights) -> Vec<Vec<BlockServiceId>>
         };
         let (_, placed) = place_extent(map, &demand, SCHEME, &mut random).unwrap();
         let placed: Vec<_> = placed.into_iter().flatten().collect();
-        for service in &placed {
-            let info = &mut map.services[service.0 as usize - 1];
+        for disk_id in &placed {
+            let info = &mut map.disks[disk_id.0 as usize - 1];
             info.available_bytes -= BLOCK;
             info.used_bytes += BLOCK;
         }
@@ -82,12 +82,12 @@ fn fill(map: &mut ClusterMap, weights: &DiskWeights) -> Vec<Vec<BlockServiceId>>
     extents
 }
 
-fn host(service: BlockServiceId) -> u32 {
-    (service.0 as u32 - 1) / DISKS_PER_HOST
+fn host(disk_id: DiskId) -> u32 {
+    (disk_id.0 as u32 - 1) / DISKS_PER_HOST
 }
 
-fn hosts_of(extent: &[BlockServiceId]) -> BTreeSet<u32> {
-    extent.iter().map(|service| host(*service)).collect()
+fn hosts_of(extent: &[DiskId]) -> BTreeSet<u32> {
+    extent.iter().map(|disk_id| host(*disk_id)).collect()
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn disks_of_all_sizes_and_ages_fill_evenly_and_a_lost_host_is_rebuilt_from_every
 /// All kinds of disks must have lost the same fraction of their free space.
 fn balanced(before: &ClusterMap, after: &ClusterMap) {
     let mut by_kind: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
-    for (old, new) in before.services.iter().zip(&after.services) {
+    for (old, new) in before.disks.iter().zip(&after.disks) {
         let taken = old.available_bytes - new.available_bytes;
         let kind = by_kind.entry(old.capacity_bytes).or_default();
         *kind = (kind.0 + taken, kind.1 + old.available_bytes);
@@ -117,7 +117,7 @@ fn balanced(before: &ClusterMap, after: &ClusterMap) {
         assert!(
             new.available_bytes > 0,
             "{} was filled to the brim",
-            new.service
+            new.disk_id
         );
     }
     let used_fraction = |(taken, free): &(u64, u64)| *taken as f64 / *free as f64;
@@ -134,7 +134,7 @@ fn balanced(before: &ClusterMap, after: &ClusterMap) {
     }
 }
 
-fn spread(extents: &[Vec<BlockServiceId>]) {
+fn spread(extents: &[Vec<DiskId>]) {
     let lost = 17;
     let hit: Vec<_> = extents
         .iter()
@@ -168,12 +168,12 @@ fn spread(extents: &[Vec<BlockServiceId>]) {
 }
 
 #[test]
-fn a_file_stays_on_few_services_and_another_one_goes_elsewhere() {
+fn a_file_stays_on_few_disks_and_another_one_goes_elsewhere() {
     let map = fleet();
     let empty = BTreeSet::new();
     let mut random = PlacementRandom::new(&[9; 32]);
     let mut file = |extents: usize| {
-        let mut used: Vec<BlockServiceId> = Vec::new();
+        let mut used: Vec<DiskId> = Vec::new();
         for _ in 0..extents {
             let sticky = used.clone();
             let demand = PlacementRequest {
@@ -195,8 +195,8 @@ fn a_file_stays_on_few_services_and_another_one_goes_elsewhere() {
     };
     let (one, other) = (file(20), file(20));
     assert_eq!((one.len(), other.len()), (14, 14));
-    let shared = one.iter().filter(|service| other.contains(service)).count();
-    assert!(shared <= 2, "{shared} services in common");
+    let shared = one.iter().filter(|disk_id| other.contains(disk_id)).count();
+    assert!(shared <= 2, "{shared} disks in common");
 }
 
 /// Conditions with some faulty disks: each 50th host has slow disks, and each 37th disk has errors.
@@ -206,28 +206,28 @@ fn conditions(map: &ClusterMap, errors: u64) -> Vec<DiskCondition> {
         p95_us,
         ..Latency::default()
     };
-    let status = |info: &BlockServiceInfo| DiskCondition {
+    let status = |info: &DiskInfo| DiskCondition {
         latencies: DiskLatencies {
-            service: info.service,
-            reads: took(if is_slow(info.service) {
+            disk_id: info.disk_id,
+            reads: took(if is_slow(info.disk_id) {
                 400_000
             } else {
                 20_000
             }),
             writes: took(40_000),
         },
-        io_errors: errors * u64::from(has_errors(info.service)),
+        io_errors: errors * u64::from(has_errors(info.disk_id)),
         reason: None,
     };
-    map.services.iter().map(status).collect()
+    map.disks.iter().map(status).collect()
 }
 
-fn is_slow(service: BlockServiceId) -> bool {
-    host(service).is_multiple_of(50)
+fn is_slow(disk_id: DiskId) -> bool {
+    host(disk_id).is_multiple_of(50)
 }
 
-fn has_errors(service: BlockServiceId) -> bool {
-    service.0.is_multiple_of(37)
+fn has_errors(disk_id: DiskId) -> bool {
+    disk_id.0.is_multiple_of(37)
 }
 
 #[test]
@@ -250,9 +250,9 @@ fn ailing_disks_get_less_and_the_others_stay_in_balance() {
     }
     // The fraction of free space that was used: on slow disks, on disks with errors, and on all
     // others.
-    let taken = |kind: &dyn Fn(BlockServiceId) -> bool| {
-        let both = before.services.iter().zip(&map.services);
-        let of_kind = both.filter(|(old, _)| kind(old.service));
+    let taken = |kind: &dyn Fn(DiskId) -> bool| {
+        let both = before.disks.iter().zip(&map.disks);
+        let of_kind = both.filter(|(old, _)| kind(old.disk_id));
         let sum = of_kind.fold((0, 0), |(taken, free), (old, new)| {
             (
                 taken + old.available_bytes - new.available_bytes,
@@ -261,7 +261,7 @@ fn ailing_disks_get_less_and_the_others_stay_in_balance() {
         });
         sum.0 as f64 / sum.1 as f64
     };
-    let well = taken(&|service| !is_slow(service) && !has_errors(service));
+    let well = taken(&|disk_id| !is_slow(disk_id) && !has_errors(disk_id));
     for (what, ailing, expected) in [
         ("slow", taken(&|s| is_slow(s) && !has_errors(s)), 0.1),
         ("errors", taken(&|s| has_errors(s) && !is_slow(s)), 0.125),
@@ -279,7 +279,7 @@ fn ailing_disks_get_less_and_the_others_stay_in_balance() {
 fn shards_draw_differently() {
     let map = fleet();
     let empty = BTreeSet::new();
-    let mut blocks: BTreeMap<BlockServiceId, u32> = BTreeMap::new();
+    let mut blocks: BTreeMap<DiskId, u32> = BTreeMap::new();
     for shard in 0..=255 {
         let mut random = PlacementRandom::new(&[shard; 32]);
         for _ in 0..20 {
@@ -294,8 +294,8 @@ fn shards_draw_differently() {
                 weights: &DiskWeights::ALL_FULL,
             };
             let (_, placed) = place_extent(&map, &demand, SCHEME, &mut random).unwrap();
-            for service in placed.into_iter().flatten() {
-                *blocks.entry(service).or_default() += 1;
+            for disk_id in placed.into_iter().flatten() {
+                *blocks.entry(disk_id).or_default() += 1;
             }
         }
     }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eggs_proto::registry::{DiskCondition, DiskLatencies, Latency};
-use eggs_proto::{BlockServiceId, ClusterMap, StorageClass};
+use eggs_proto::{ClusterMap, DiskId, StorageClass};
 
 /// Errors are forgotten after this time without a new one.
 const ERRORS_MATTER: Duration = Duration::from_secs(600);
@@ -73,7 +73,7 @@ impl DiskWeight {
 
 /// The weights of all disks. Disks that are not listed have their full weight.
 #[derive(Clone, Debug, Default)]
-pub struct DiskWeights(BTreeMap<BlockServiceId, DiskWeight>);
+pub struct DiskWeights(BTreeMap<DiskId, DiskWeight>);
 
 impl DiskWeights {
     /// All disks have their full weight.
@@ -81,25 +81,25 @@ impl DiskWeights {
 
     /// The listed disks have the smallest weight.
     #[cfg(test)]
-    pub(crate) fn least(services: &[BlockServiceId]) -> Self {
-        let reduced = services.iter().map(|service| (*service, DiskWeight::LEAST));
+    pub(crate) fn least(disks: &[DiskId]) -> Self {
+        let reduced = disks.iter().map(|disk_id| (*disk_id, DiskWeight::LEAST));
         Self(reduced.collect())
     }
 
     /// The weight of a disk. It is full for an unknown disk.
-    pub fn for_disk(&self, service: BlockServiceId) -> DiskWeight {
-        self.0.get(&service).copied().unwrap_or(DiskWeight::FULL)
+    pub fn for_disk(&self, disk_id: DiskId) -> DiskWeight {
+        self.0.get(&disk_id).copied().unwrap_or(DiskWeight::FULL)
     }
 
     /// The disks with less than their full weight.
-    pub fn reduced_disks(&self) -> impl Iterator<Item = (BlockServiceId, DiskWeight)> {
-        self.0.iter().map(|(service, weight)| (*service, *weight))
+    pub fn reduced_disks(&self) -> impl Iterator<Item = (DiskId, DiskWeight)> {
+        self.0.iter().map(|(disk_id, weight)| (*disk_id, *weight))
     }
 }
 
 /// Tracks errors and latency of the disks.
 #[derive(Debug, Default)]
-pub struct DiskWatch(BTreeMap<BlockServiceId, DiskHistory>);
+pub struct DiskWatch(BTreeMap<DiskId, DiskHistory>);
 
 #[derive(Clone, Copy, Debug)]
 struct DiskHistory {
@@ -121,11 +121,11 @@ impl DiskWatch {
         let peers = PeerLatencies::from_disks(map, disks);
         let mut seen = BTreeMap::new();
         for disk in disks {
-            let service = disk.latencies.service;
-            let Some(info) = map.service(service) else {
+            let disk_id = disk.latencies.disk_id;
+            let Some(info) = map.disk(disk_id) else {
                 continue;
             };
-            let before = self.0.get(&service).copied().unwrap_or(DiskHistory {
+            let before = self.0.get(&disk_id).copied().unwrap_or(DiskHistory {
                 io_errors: disk.io_errors, // their time is unknown
                 recent_errors: 0,
                 last_error: now,
@@ -135,7 +135,7 @@ impl DiskWatch {
             let latency = peers.weight_for(info.class, &disk.latencies);
             let target = DiskWeight::of_errors(known.recent_errors).combined_with(latency);
             known.weight = before.weight.step_towards(target);
-            seen.insert(service, known);
+            seen.insert(disk_id, known);
         }
         self.0 = seen;
         let reduced = self
@@ -144,7 +144,7 @@ impl DiskWatch {
             .filter(|(_, seen)| seen.weight < DiskWeight::FULL);
         DiskWeights(
             reduced
-                .map(|(service, seen)| (*service, seen.weight))
+                .map(|(disk_id, seen)| (*disk_id, seen.weight))
                 .collect(),
         )
     }
@@ -180,7 +180,7 @@ impl PeerLatencies {
     fn from_disks(map: &ClusterMap, disks: &[DiskCondition]) -> Self {
         let mut p95s: BTreeMap<StorageClass, [Vec<u32>; 2]> = BTreeMap::new();
         for disk in disks {
-            let Some(info) = map.service(disk.latencies.service) else {
+            let Some(info) = map.disk(disk.latencies.disk_id) else {
                 continue;
             };
             let of_class = p95s.entry(info.class).or_default();
@@ -236,16 +236,16 @@ mod tests {
 
     /// One for each disk of 16 hosts, all alike.
     fn disks(map: &ClusterMap) -> Vec<DiskCondition> {
-        let disk = |info: &eggs_proto::BlockServiceInfo| DiskCondition {
+        let disk = |info: &eggs_proto::DiskInfo| DiskCondition {
             latencies: DiskLatencies {
-                service: info.service,
+                disk_id: info.disk_id,
                 reads: took(20_000),
                 writes: took(30_000),
             },
             io_errors: 7,
             reason: None,
         };
-        map.services.iter().map(disk).collect()
+        map.disks.iter().map(disk).collect()
     }
 
     /// The weight of the first disk after so many looks.
@@ -253,10 +253,10 @@ mod tests {
         let (map, mut weight) = (map_of(16), DiskWeight::FULL);
         for look in 0..looks {
             let weights = watch.update_weights(&map, disks, LOOK * look);
-            weight = weights.for_disk(disks[0].latencies.service);
+            weight = weights.for_disk(disks[0].latencies.disk_id);
             let others = disks[1..]
                 .iter()
-                .map(|disk| weights.for_disk(disk.latencies.service));
+                .map(|disk| weights.for_disk(disk.latencies.disk_id));
             assert!(others.min() == Some(DiskWeight::FULL));
         }
         weight
@@ -304,7 +304,7 @@ mod tests {
         let map = map_of(16);
         let mut all = disks(&map);
         let flash = |disk: &DiskCondition| {
-            let info = map.service(disk.latencies.service).unwrap();
+            let info = map.disk(disk.latencies.disk_id).unwrap();
             info.class == StorageClass::Flash
         };
         let mut of_flash: Vec<_> = all.iter_mut().filter(|disk| flash(disk)).collect();
@@ -313,7 +313,7 @@ mod tests {
         }
         // Less than an HDD takes usually.
         of_flash[0].latencies.writes = took(20_000);
-        let slow = of_flash[0].latencies.service;
+        let slow = of_flash[0].latencies.disk_id;
         let mut watch = DiskWatch::default();
         (0..20).for_each(|_| drop(watch.update_weights(&map, &all, LOOK)));
         let reduced: Vec<_> = watch
@@ -337,11 +337,11 @@ mod tests {
         let map = map_of(16);
         let mut all = disks(&map);
         let mut watch = DiskWatch::default();
-        let service = all[0].latencies.service;
+        let disk_id = all[0].latencies.disk_id;
         let mut look = |errors: u64, at: Duration| {
             all[0].io_errors = errors;
             (0..20).for_each(|_| drop(watch.update_weights(&map, &all, at)));
-            watch.update_weights(&map, &all, at).for_disk(service)
+            watch.update_weights(&map, &all, at).for_disk(disk_id)
         };
         assert_eq!(look(7, LOOK), DiskWeight::FULL, "those are old");
         assert_eq!(look(8, LOOK * 2), DiskWeight(128));

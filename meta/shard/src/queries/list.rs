@@ -86,7 +86,7 @@ fn describe_all(read: StateReader<'_>, entries: &mut [ListEntry]) -> OpResult<()
     let inodes: Vec<InodeId> = here.iter().map(|entry| entry.dentry.inode).collect();
     for (entry, found) in here.into_iter().zip(read.inodes(&inodes)?) {
         let inode = entry.dentry.inode;
-        if !read.is_lent(inode)? {
+        if !read.is_delegated(inode)? {
             entry.dentry.attributes = found.map(|record| record.attributes(inode));
         }
     }

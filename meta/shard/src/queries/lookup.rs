@@ -39,7 +39,7 @@ pub(crate) fn describe_dentry(
 ) -> OpResult<Dentry> {
     let attributes = match record.cached {
         Some(cached) => Some(cached.to_attributes(inode)),
-        None if inode.shard() == read.shard && !read.is_lent(inode)? => {
+        None if inode.shard() == read.shard && !read.is_delegated(inode)? => {
             read.inode(inode)?.map(|found| found.attributes(inode))
         }
         None => None,

@@ -2,7 +2,7 @@
 
 pub(crate) mod directory;
 pub(crate) mod extents;
-pub(crate) mod files_on_service;
+pub(crate) mod files_on_disk;
 pub(crate) mod fsck;
 pub(crate) mod fsck_trees;
 pub(crate) mod list;

@@ -26,8 +26,8 @@ pub(crate) fn answer(read: StateReader<'_>, id: InodeId) -> OpReply {
         FileLifecycle::Published { .. } if file.is_removed() => FileStage::Removed,
         FileLifecycle::Published { .. } | FileLifecycle::CrossLinked { .. } => FileStage::Named,
     };
-    let local = file.holders.local.iter().map(|holder| holder.dir);
-    let dirs = local.chain(file.holders.watchers.iter().copied()).collect();
+    let local = file.parents.local.iter().map(|holder| holder.dir);
+    let dirs = local.chain(file.parents.watchers.iter().copied()).collect();
     let trees = BTreeSet::from_iter(read.holds(first)?.iter().map(|hold| hold.tree));
     Ok(ShardReply::Owners(FileOwners {
         stage,

@@ -7,8 +7,8 @@ use eggs_proto::shard::{
     ShardReply,
 };
 use eggs_proto::{
-    BlockServiceId, Cookie, Extent, ExtentBody, InodeId, InodeKind, InvalidArgument, NameHash,
-    Refusal, ShardId, Time,
+    Cookie, DiskId, Extent, ExtentBody, InodeId, InodeKind, InvalidArgument, NameHash, Refusal,
+    ShardId, Time,
 };
 
 use crate::keys;
@@ -268,7 +268,7 @@ fn extents_are_asked_of_files_only() {
 }
 
 #[test]
-fn files_are_visited_all_together_or_by_service() {
+fn files_are_visited_all_together_or_by_disk() {
     let mut bench = Bench::new();
     let big = bench.create_big_file("big");
     let small = bench.create_file("small");
@@ -280,18 +280,18 @@ fn files_are_visited_all_together_or_by_service() {
     assert_eq!(files(None, 10), (vec![big, small], false));
     assert_eq!(files(None, 1), (vec![big], true));
     assert_eq!(files(Some(big), 10), (vec![small], false));
-    let holders = (1..=16)
-        .map(BlockServiceId)
-        .filter(|service| {
-            let found = visit(ShardQuery::FilesOnService {
-                service: *service,
+    let parents = (1..=16)
+        .map(DiskId)
+        .filter(|disk_id| {
+            let found = visit(ShardQuery::FilesOnDisk {
+                disk_id: *disk_id,
                 after: None,
                 limit: 10,
             });
             found == (vec![big], false)
         })
         .count();
-    assert_eq!(holders, 6);
+    assert_eq!(parents, 6);
     let usage = bench.usage();
     assert_eq!((usage.files, usage.directories), (2, 1));
     assert_eq!(usage.physical_bytes, 6 * 28672);

@@ -1,14 +1,12 @@
 //! Returns the totals and the directories of the tree below a directory.
 
 use eggs_machine::from_bytes;
-use eggs_proto::InodeId;
-use eggs_proto::LOAN_DIRECTORIES_MAX;
 use eggs_proto::shard::ShardReply;
+use eggs_proto::{DELEGATION_DIRECTORIES_MAX, InodeId};
 
 use crate::keys;
 use crate::result::OpReply;
-use crate::state::StateReader;
-use crate::state::{KeyRange, TreeChild};
+use crate::state::{KeyRange, StateReader, TreeChild};
 
 pub(crate) fn answer(read: StateReader<'_>, dir: InodeId) -> OpReply {
     read.directory(dir)?;
@@ -19,7 +17,7 @@ pub(crate) fn answer(read: StateReader<'_>, dir: InodeId) -> OpReply {
 pub(crate) fn list_subdirectories(read: StateReader<'_>, dir: InodeId, limit: u32) -> OpReply {
     read.directory(dir)?;
     let (mut inodes, mut next) = (vec![dir], 0);
-    let mut rows = (limit as usize).min(LOAN_DIRECTORIES_MAX);
+    let mut rows = (limit as usize).min(DELEGATION_DIRECTORIES_MAX);
     while let Some(at) = inodes
         .get(next)
         .filter(|_| rows > 0)

@@ -1,9 +1,9 @@
-//! Lists blocks in the garbage, with certificates to erase them.
+//! Lists blocks in the garbage, with capabilities to erase them.
 //!
 //! **Invariant:** a reply with blocks has all forwards that are not yet on disks.
 
 use eggs_proto::shard::{GarbageBlock, ShardReply};
-use eggs_proto::{BlockId, BlockServiceId, LIST_ENTRIES_MAX, ServiceKey, Statement};
+use eggs_proto::{BlockId, DiskId, DiskKey, LIST_ENTRIES_MAX, Statement};
 
 use super::page::ReplyPage;
 use crate::keys;
@@ -19,7 +19,7 @@ pub(crate) fn answer(
     read: StateReader<'_>,
     after: Option<BlockId>,
     limit: u32,
-    service_keys: &dyn Fn(BlockServiceId) -> Option<ServiceKey>,
+    disk_keys: &dyn Fn(DiskId) -> Option<DiskKey>,
 ) -> OpReply {
     let mut forwards = ReplyPage::new(LIST_ENTRIES_MAX);
     let all = KeyRange::all(keys::FORWARDS);
@@ -49,7 +49,7 @@ pub(crate) fn answer(
         let block = GarbageBlock {
             facts,
             write_expiry,
-            certificate: service_keys(facts.service).map(|key| key.sign(statement, &facts)),
+            capability: disk_keys(facts.disk_id).map(|key| key.sign(statement, &facts)),
         };
         Ok::<_, OpError>(page.add_entry(block, ENTRY_BYTES))
     })?;

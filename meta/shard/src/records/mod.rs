@@ -11,16 +11,16 @@ use serde::{Deserialize, Serialize};
 use eggs_machine::Stored;
 
 mod cached_attributes;
-mod holders;
 mod lineage;
+mod parents;
 pub(crate) mod snapshot;
 mod version;
 
 pub use cached_attributes::CacheOwner;
 pub(crate) use cached_attributes::CachedAttributes;
 use cached_attributes::{CachedForm, CommonForm};
-pub use holders::{FileHolders, LocalHolder};
 pub use lineage::{FileLineage, KeptVersion};
+pub use parents::{CountingParents, LocalParent};
 pub use version::VersionRecord;
 
 /// The largest file whose content is stored in its inode record, in bytes. A file of this size
@@ -60,8 +60,8 @@ pub struct FileRecord {
     /// `None` unless the content has changed, or is the replaced content of another file.
     pub(crate) lineage: Option<FileLineage>,
     /// The directories that count the file. Writing the record keeps the stored ones, and a new
-    /// inode has none. Only `state::holders` changes them.
-    pub(crate) holders: FileHolders,
+    /// inode has none. Only `state::parents` changes them.
+    pub(crate) parents: CountingParents,
 }
 
 /// The content of a file or symlink.
@@ -289,7 +289,7 @@ pub enum LockedFor {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExtentRecord {
     pub(crate) extent: Extent,
-    /// When the last write certificate for one of its blocks expires.
+    /// When the last write capability for one of its blocks expires.
     pub(crate) write_expiry: Time,
     /// The group of extents with the same blocks, if other files may share them. Its number is that
     /// of the first block when the extent was first shared.
@@ -337,7 +337,7 @@ impl ShardCounters {
     }
 }
 
-/// The number of blocks that a file has on one block service.
+/// The number of blocks that a file has on one disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockCount(pub(crate) u64);
 
@@ -394,7 +394,7 @@ impl Stored for ShardCounters {
     const WHAT: &'static str = "counters";
 }
 impl Stored for BlockCount {
-    const WHAT: &'static str = "service_files";
+    const WHAT: &'static str = "disk_files";
 }
 impl Stored for ReferenceRecord {
     const WHAT: &'static str = "references";

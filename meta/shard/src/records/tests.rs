@@ -2,8 +2,8 @@
 
 use eggs_proto::shard::VersionKind;
 use eggs_proto::{
-    BlockFacts, BlockId, BlockServiceId, BlockState, Checksum, ExtentBlock, ExtentBody,
-    ExtentLayout, InlinePolicy, InodeKind, Scheme, ShardId, StorageClass,
+    BlockFacts, BlockId, BlockState, Checksum, DiskId, ExtentBlock, ExtentBody, ExtentLayout,
+    InlinePolicy, InodeKind, Scheme, ShardId, StorageClass,
 };
 use expect_test::{Expect, expect};
 
@@ -45,7 +45,7 @@ fn inode_records_are_pinned() {
             lifecycle,
             cache_owner: None,
             lineage: None,
-            holders: crate::records::FileHolders::default(),
+            parents: crate::records::CountingParents::default(),
         })
     };
     let extents = FileContent::Extents {
@@ -190,7 +190,7 @@ fn name_records_are_pinned() {
 #[test]
 fn block_records_are_pinned() {
     let facts = BlockFacts {
-        service: BlockServiceId(1),
+        disk_id: DiskId(1),
         block: BlockId(2),
         size: 4096,
         checksum: Checksum(3),
@@ -203,7 +203,7 @@ fn block_records_are_pinned() {
     check(&garbage, expect!["01010280200304"]);
     let block = ExtentBlock {
         block: facts.block,
-        service: facts.service,
+        disk_id: facts.disk_id,
         checksum: facts.checksum,
         state: BlockState::Missing,
     };

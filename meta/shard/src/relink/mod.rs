@@ -22,27 +22,26 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use eggs_proto::{BlockId, BlockServiceId, Checksum, FailureDomainId, StorageClass};
+use eggs_proto::{BlockId, Checksum, DiskId, FailureDomainId, StorageClass};
 
 pub use forward_index::ForwardIndex;
 pub use plan::{RelinkPlan, RelinkStep};
 pub use survey::ShardSurvey;
 
 /// A block on a disk.
-pub type BlockPlace = (BlockServiceId, BlockId);
+pub type BlockPlace = (DiskId, BlockId);
 
 /// The checksums that the disks have recorded for blocks.
 pub type RecordedChecksums = BTreeMap<BlockPlace, Checksum>;
 
 /// All disks that the registry knows.
-pub type KnownDisks = BTreeMap<BlockServiceId, KnownDisk>;
+pub type KnownDisks = BTreeMap<DiskId, KnownDisk>;
 
 /// A disk that the registry knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KnownDisk {
     /// Its failure domain.
     pub domain: FailureDomainId,
-    /// Its class.
     pub class: StorageClass,
     /// Whether it has listed its blocks.
     pub is_listed: bool,

@@ -8,8 +8,8 @@ use eggs_proto::forward::{
 };
 use eggs_proto::shard::{FoundContent, RelinkExtent};
 use eggs_proto::{
-    BlockFacts, BlockId, BlockServiceId, BlockState, Checksum, Extent, ExtentBlock, ExtentBody,
-    InodeId, StorageClass,
+    BlockFacts, BlockId, BlockState, Checksum, DiskId, Extent, ExtentBlock, ExtentBody, InodeId,
+    StorageClass,
 };
 
 use super::forward_index::FOLLOWED_MAX;
@@ -40,7 +40,6 @@ pub enum RelinkStep {
     Adopt(RelinkExtent),
     /// The extent gets new blocks, with a copy of its bytes.
     Copy {
-        /// The file.
         file: InodeId,
         /// The extent as it is.
         extent: Extent,
@@ -74,15 +73,15 @@ impl ShardSurvey {
         let (mut plan, wanted) = (planner.plan, self.wanted_blocks(forwards));
         plan.relinks = self.relinks;
         let sizes: BTreeSet<u64> = wanted.keys().map(|(size, _)| *size).collect();
-        for (&(service, block), &(size, owner)) in &self.listed {
-            let is_wanted = match checksums.get(&(service, block)) {
+        for (&(disk_id, block), &(size, owner)) in &self.listed {
+            let is_wanted = match checksums.get(&(disk_id, block)) {
                 Some(checksum) => wanted.contains_key(&(size, *checksum)),
                 None => sizes.contains(&size),
             };
             match owner {
                 BlockOwner::Unnamed if is_wanted || !self.has_issued(block) => plan.spared += 1,
                 BlockOwner::Unnamed => plan.unnamed.push(BlockFacts {
-                    service,
+                    disk_id,
                     block,
                     size,
                     checksum: Checksum(0),
@@ -101,12 +100,12 @@ fn present_blocks(
 ) -> Vec<Option<FoundBlock>> {
     let blocks = extent.blocks.iter().zip(&extent.is_present);
     let found = blocks.map(|(old, is_listed)| {
-        let ExtentBlock { block, service, .. } = *old;
-        let is_there = *is_listed || checksums.get(&(service, block)) == Some(&old.checksum);
+        let ExtentBlock { block, disk_id, .. } = *old;
+        let is_there = *is_listed || checksums.get(&(disk_id, block)) == Some(&old.checksum);
         is_there.then_some(FoundBlock {
             owner: BlockOwner::File,
             block,
-            service,
+            disk_id,
         })
     });
     found.collect()
@@ -187,7 +186,7 @@ impl RelinkPlanner<'_> {
         blocks: Vec<ExtentBlock>,
     ) {
         self.unclaimed.claim_blocks(new, found);
-        let holders = found
+        let owners = found
             .iter()
             .flatten()
             .filter_map(|found| match found.owner {
@@ -196,7 +195,7 @@ impl RelinkPlanner<'_> {
             });
         // The policy `hdd` has changed the class if it has moved a block.
         let is_on_hdd = |found: &FoundBlock| {
-            let disk = self.disks.get(&found.service);
+            let disk = self.disks.get(&found.disk_id);
             disk.is_some_and(|disk| disk.class == StorageClass::Hdd)
         };
         let has_aged = count_found(found) > 0 && found.iter().flatten().all(is_on_hdd);
@@ -208,7 +207,7 @@ impl RelinkPlanner<'_> {
                 class: if has_aged { StorageClass::Hdd } else { class },
                 layout: new.layout,
                 blocks,
-                holders: holders.collect(),
+                owners: owners.collect(),
             },
         }));
     }
@@ -217,29 +216,29 @@ impl RelinkPlanner<'_> {
     /// their disk is silent, so that the collector rebuilds them and health counts them.
     fn with_unfound(&self, old: &[ExtentBlock], found: &[Option<FoundBlock>]) -> Vec<ExtentBlock> {
         let pairs = || old.iter().zip(found);
-        let taken: BTreeSet<_> = found.iter().flatten().map(|found| found.service).collect();
+        let taken: BTreeSet<_> = found.iter().flatten().map(|found| found.disk_id).collect();
         // Each block needs a disk of its own, even one that is gone. Moved blocks have left some.
         let left =
             pairs().filter(|(old, found)| found.is_some() && old.state != BlockState::Missing);
         let mut left = left
-            .map(|(old, _)| old.service)
+            .map(|(old, _)| old.disk_id)
             .filter(|disk| !taken.contains(disk));
         let blocks = pairs().map(|(old, found)| {
             let is_silent = self
                 .disks
-                .get(&old.service)
+                .get(&old.disk_id)
                 .is_some_and(|disk| !disk.is_listed);
-            let (service, state) = match found {
+            let (disk_id, state) = match found {
                 Some(found) => return stored_block(*found, old.checksum),
                 None if old.state == BlockState::Missing || is_silent => return *old,
-                None if !taken.contains(&old.service) => (old.service, BlockState::Damaged),
+                None if !taken.contains(&old.disk_id) => (old.disk_id, BlockState::Damaged),
                 None => match left.next() {
-                    Some(service) => (service, BlockState::Damaged),
-                    None => (BlockServiceId(0), BlockState::Missing),
+                    Some(disk_id) => (disk_id, BlockState::Damaged),
+                    None => (DiskId(0), BlockState::Missing),
                 },
             };
             ExtentBlock {
-                service,
+                disk_id,
                 state,
                 ..*old
             }
@@ -350,7 +349,7 @@ fn is_readable(extent: &ExtentFingerprint, found: &[Option<FoundBlock>]) -> bool
 const fn stored_block(found: FoundBlock, checksum: Checksum) -> ExtentBlock {
     ExtentBlock {
         block: found.block,
-        service: found.service,
+        disk_id: found.disk_id,
         checksum,
         state: BlockState::Stored,
     }
@@ -362,7 +361,7 @@ fn blocks_of(extent: &ExtentFingerprint, found: &[Option<FoundBlock>]) -> Vec<Ex
         Some(found) => stored_block(*found, *checksum),
         None => ExtentBlock {
             block: BlockId(0),
-            service: BlockServiceId(0),
+            disk_id: DiskId(0),
             checksum: *checksum,
             state: BlockState::Missing,
         },

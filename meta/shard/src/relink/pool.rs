@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_proto::forward::ExtentFingerprint;
-use eggs_proto::{BlockFacts, BlockId, BlockServiceId};
+use eggs_proto::{BlockFacts, BlockId, DiskId};
 
 use super::KnownDisks;
 use super::survey::{BlockContent, BlockOwner};
@@ -16,23 +16,23 @@ const CHOICES_MAX: usize = 64;
 pub(super) struct FoundBlock {
     pub(super) owner: BlockOwner,
     pub(super) block: BlockId,
-    pub(super) service: BlockServiceId,
+    pub(super) disk_id: DiskId,
 }
 
 /// Blocks by their content and their disk.
 #[derive(Clone, Debug, Default)]
-pub(super) struct BlockPool(BTreeMap<BlockContent, BTreeMap<BlockServiceId, BTreeSet<FoundBlock>>>);
+pub(super) struct BlockPool(BTreeMap<BlockContent, BTreeMap<DiskId, BTreeSet<FoundBlock>>>);
 
 impl BlockPool {
     pub(super) fn add_block(&mut self, facts: BlockFacts, owner: BlockOwner) {
-        let BlockFacts { service, block, .. } = facts;
+        let BlockFacts { disk_id, block, .. } = facts;
         let disks = self.0.entry((facts.size, facts.checksum)).or_default();
         let found = FoundBlock {
             owner,
             block,
-            service,
+            disk_id,
         };
-        disks.entry(service).or_default().insert(found);
+        disks.entry(disk_id).or_default().insert(found);
     }
 
     /// Chooses as many blocks of an extent as possible, on distinct disks, and in distinct failure
@@ -53,9 +53,9 @@ impl BlockPool {
             own.into_iter().chain(equal).collect()
         });
         let choices: Vec<Vec<FoundBlock>> = choices.collect();
-        let domain = |service| disks.get(&service).map_or(0, |disk| disk.domain.0.into());
+        let domain = |disk_id| disks.get(&disk_id).map_or(0, |disk| disk.domain.0.into());
         let apart = assign_positions(&choices, &domain);
-        let any = assign_positions(&choices, &|service| service.0);
+        let any = assign_positions(&choices, &|disk_id| disk_id.0);
         if count_found(&apart) == count_found(&any) {
             apart
         } else {
@@ -72,7 +72,7 @@ impl BlockPool {
         for (checksum, found) in extent.checksums.iter().zip(blocks) {
             if let Some(found) = found
                 && let Some(disks) = self.0.get_mut(&(extent.layout.block_bytes(), *checksum))
-                && let Some(blocks) = disks.get_mut(&found.service)
+                && let Some(blocks) = disks.get_mut(&found.disk_id)
             {
                 blocks.remove(found);
             }
@@ -89,7 +89,7 @@ pub(super) fn count_found(blocks: &[Option<FoundBlock>]) -> usize {
 /// matching](https://en.wikipedia.org/wiki/Maximum_cardinality_matching), by augmenting paths.
 fn assign_positions(
     choices: &[Vec<FoundBlock>],
-    place: &dyn Fn(BlockServiceId) -> u64,
+    place: &dyn Fn(DiskId) -> u64,
 ) -> Vec<Option<FoundBlock>> {
     let mut matching = BlockMatching {
         choices,
@@ -115,7 +115,7 @@ fn assign_positions(
 
 struct BlockMatching<'a> {
     choices: &'a [Vec<FoundBlock>],
-    place: &'a dyn Fn(BlockServiceId) -> u64,
+    place: &'a dyn Fn(DiskId) -> u64,
     /// The position and the block in each place.
     taken: BTreeMap<u64, (usize, FoundBlock)>,
 }
@@ -124,9 +124,9 @@ impl BlockMatching<'_> {
     /// Finds a free place for a position, or frees one by moving another position.
     fn augment(&mut self, at: usize, tried: &mut BTreeSet<u64>) -> bool {
         let mut choices = self.choices[at].clone();
-        choices.sort_by_key(|block| self.taken.contains_key(&(self.place)(block.service)));
+        choices.sort_by_key(|block| self.taken.contains_key(&(self.place)(block.disk_id)));
         for block in choices {
-            let place = (self.place)(block.service);
+            let place = (self.place)(block.disk_id);
             let rival = self.taken.get(&place).map(|(rival, _)| *rival);
             if tried.insert(place) && rival.is_none_or(|rival| self.augment(rival, tried)) {
                 self.taken.insert(place, (at, block));

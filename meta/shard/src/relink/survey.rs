@@ -93,7 +93,7 @@ impl ShardSurvey {
             }
             (keys::GARBAGE, _) => {
                 let GarbageRecord { facts, .. } = from_bytes(value)?;
-                self.record_owner((facts.service, facts.block), BlockOwner::Garbage);
+                self.record_owner((facts.disk_id, facts.block), BlockOwner::Garbage);
             }
             _names_no_block => {}
         }
@@ -132,7 +132,7 @@ impl ShardSurvey {
             None => BlockOwner::File,
         };
         let is_present = blocks.iter().map(|block| {
-            self.record_owner((block.service, block.block), owner)
+            self.record_owner((block.disk_id, block.block), owner)
                 && block.state == BlockState::Stored
         });
         let is_present: Vec<bool> = is_present.collect();
@@ -206,7 +206,7 @@ impl ShardSurvey {
             let blocks = extent.blocks.iter().zip(&extent.is_present);
             let blocks =
                 blocks.filter(|(b, is_present)| b.state == BlockState::Stored && !**is_present);
-            blocks.map(|(block, _)| (block.service, block.block))
+            blocks.map(|(block, _)| (block.disk_id, block.block))
         });
         free.map(|(place, _)| *place).chain(lacking).collect()
     }
@@ -216,7 +216,7 @@ impl ShardSurvey {
     pub fn marked_as_damaged(&self) -> Vec<BlockPlace> {
         let blocks = self.incomplete.values().flat_map(|extent| &extent.blocks);
         let marked = blocks.filter(|block| block.state == BlockState::Damaged);
-        marked.map(|block| (block.service, block.block)).collect()
+        marked.map(|block| (block.disk_id, block.block)).collect()
     }
 
     /// Blocks with one checksum, of which there are more than the files lack. A client can write a
@@ -247,7 +247,7 @@ impl ShardSurvey {
         checksums.iter().filter_map(|(place, checksum)| {
             let (size, owner) = *self.listed.get(place)?;
             let facts = BlockFacts {
-                service: place.0,
+                disk_id: place.0,
                 block: place.1,
                 size,
                 checksum: *checksum,

@@ -70,7 +70,7 @@ impl RestoreBench {
     fn write(&mut self, placed: &[PlacedBlock]) -> Vec<Option<eggs_proto::MacTag>> {
         let stored = placed.iter().map(|placed| placed.facts);
         let stored =
-            stored.map(|facts| ((facts.service, facts.block), (facts.size, facts.checksum)));
+            stored.map(|facts| ((facts.disk_id, facts.block), (facts.size, facts.checksum)));
         self.disks.extend(stored);
         placed.iter().map(|placed| Some(proof(placed))).collect()
     }
@@ -232,7 +232,7 @@ impl RestoreBench {
             self.forwards.add(forward);
         }
         for facts in blocks.iter().map(|block| block.facts) {
-            self.disks.remove(&(facts.service, facts.block));
+            self.disks.remove(&(facts.disk_id, facts.block));
         }
     }
 
@@ -262,13 +262,13 @@ impl RestoreBench {
     }
 
     fn plan(&self) -> RelinkPlan {
-        let disks = self.bench.map.services.iter().map(|info| {
+        let disks = self.bench.map.disks.iter().map(|info| {
             let disk = KnownDisk {
                 domain: info.domain,
                 class: info.class,
                 is_listed: true,
             };
-            (info.service, disk)
+            (info.disk_id, disk)
         });
         let (survey, checksums) = self.survey();
         survey.plan_relink(&disks.collect(), &self.forwards, &checksums)
@@ -312,7 +312,7 @@ impl RestoreBench {
             let (fingerprint, blocks) = blocks(&piece.body);
             let stored = blocks.iter().filter(|b| b.state == BlockState::Stored);
             for block in stored.clone() {
-                assert_eq!(self.disks[&(block.service, block.block)].1, block.checksum);
+                assert_eq!(self.disks[&(block.disk_id, block.block)].1, block.checksum);
             }
             assert!(stored.count() >= fingerprint.layout.scheme.data.into());
             let ((stream, first), held) = self.encodings[&fingerprint];

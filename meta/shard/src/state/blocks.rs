@@ -11,10 +11,10 @@ use super::{ShardState, StateReader};
 use crate::keys;
 use crate::records::{ExtentRecord, GarbageRecord};
 
-/// The facts that certificates and proofs of a block sign.
+/// The facts that capabilities and proofs of a block sign.
 pub(crate) fn block_facts(layout: &ExtentLayout, block: &ExtentBlock) -> BlockFacts {
     BlockFacts {
-        service: block.service,
+        disk_id: block.disk_id,
         block: block.block,
         size: layout.block_bytes(),
         checksum: block.checksum,

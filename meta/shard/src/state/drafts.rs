@@ -5,8 +5,7 @@
 //! **Invariant:** the directory of a new file's draft is on this shard and part of the tree.
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::ShownName;
-use eggs_proto::shard::{CommittedFile, DraftFate, DraftTerms, Replace, VersionKey};
+use eggs_proto::shard::{CommittedFile, DraftEnding, DraftTerms, Replace, ShownName, VersionKey};
 use eggs_proto::{
     Cookie, DRAFT_MS, DRAFTS_MAX, InodeId, InodeKind, InvalidArgument, Refusal, TRANSIENT_MS,
 };
@@ -117,9 +116,9 @@ impl ShardState<'_> {
             let mut file = self.read().file(listed.draft)?;
             if let FileLifecycle::Transient(transient) = &mut file.lifecycle
                 && let Some(terms) = &mut transient.draft
-                && terms.at_deadline == DraftFate::Show
+                && terms.at_deadline == DraftEnding::Show
             {
-                terms.at_deadline = DraftFate::SetAside;
+                terms.at_deadline = DraftEnding::SetAside;
                 self.put_file(listed.draft, file)?;
             }
         }
@@ -156,15 +155,15 @@ impl ShardState<'_> {
         id: InodeId,
         mut file: FileRecord,
         terms: &DraftTerms,
-        fate: DraftFate,
+        ending: DraftEnding,
     ) -> OpResult<CommittedFile> {
         if let FileLifecycle::Transient(transient) = &mut file.lifecycle {
             self.free_reserved(id, transient)?;
         }
-        match (fate, terms.replaces) {
-            (DraftFate::SetAside, _) => self.set_draft_aside(id, file, &terms.place),
-            (DraftFate::Show, None) => self.name_draft(id, file, &terms.place),
-            (DraftFate::Show, Some(replaced)) => {
+        match (ending, terms.replaces) {
+            (DraftEnding::SetAside, _) => self.set_draft_aside(id, file, &terms.place),
+            (DraftEnding::Show, None) => self.name_draft(id, file, &terms.place),
+            (DraftEnding::Show, Some(replaced)) => {
                 let before = self.read().published_file(replaced)?;
                 let mut after = before.clone();
                 let lineage = after.lineage.get_or_insert_default();
@@ -301,7 +300,7 @@ impl ShardState<'_> {
                 owner: 0,
                 place: place.clone(),
                 replaces: None,
-                at_deadline: DraftFate::SetAside,
+                at_deadline: DraftEnding::SetAside,
             })),
         })
     }

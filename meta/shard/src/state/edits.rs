@@ -124,7 +124,7 @@ impl ShardState<'_> {
             extents,
             new_extents: self.read().all_extents(id)?,
             place: new.place,
-            fate: new.old,
+            ending: new.old,
         };
         self.retire_content(id, before, after, retired)
     }

@@ -1,11 +1,10 @@
-//! Extents, with the index of files by block service and the lists of extents that share blocks.
+//! Extents, with the index of files by disk and the lists of extents that share blocks.
 
 use std::collections::BTreeMap;
 
 use eggs_machine::{Fault, ScanDirection, from_bytes};
 use eggs_proto::{
-    BlockServiceId, BlockState, COMMIT_EXTENTS_MAX, Extent, ExtentBlock, ExtentBody, InodeId,
-    Refusal,
+    BlockState, COMMIT_EXTENTS_MAX, DiskId, Extent, ExtentBlock, ExtentBody, InodeId, Refusal,
 };
 
 use super::{KeyRange, ShardState, StateReader};
@@ -123,7 +122,7 @@ impl ShardState<'_> {
         FileOffset { file: to, start }: FileOffset,
     ) -> OpResult<Vec<ExtentRecord>> {
         let mut records = self.read().all_extents(from)?;
-        let mut blocks: BTreeMap<BlockServiceId, i64> = BTreeMap::new();
+        let mut blocks: BTreeMap<DiskId, i64> = BTreeMap::new();
         for record in &mut records {
             self.recount_extent(from, Some(record), None);
             self.list_sharer(from, Some(record), None);
@@ -134,7 +133,7 @@ impl ShardState<'_> {
         }
         self.count_blocks(
             from,
-            blocks.iter().map(|(service, count)| (*service, -count)),
+            blocks.iter().map(|(disk_id, count)| (*disk_id, -count)),
         )?;
         self.count_blocks(to, blocks)?;
         Ok(records)
@@ -146,7 +145,7 @@ impl ShardState<'_> {
         from: InodeId,
         to: InodeId,
     ) -> OpResult<Vec<ExtentRecord>> {
-        let mut blocks: BTreeMap<BlockServiceId, i64> = BTreeMap::new();
+        let mut blocks: BTreeMap<DiskId, i64> = BTreeMap::new();
         let mut copies = Vec::new();
         for record in self.read().all_extents(from)? {
             let record = self.share_extent(from, record)?;
@@ -162,10 +161,10 @@ impl ShardState<'_> {
         &mut self,
         file: InodeId,
         record: &ExtentRecord,
-        blocks: &mut BTreeMap<BlockServiceId, i64>,
+        blocks: &mut BTreeMap<DiskId, i64>,
     ) {
-        for service in block_services(&record.extent) {
-            *blocks.entry(service).or_default() += 1;
+        for disk_id in disks(&record.extent) {
+            *blocks.entry(disk_id).or_default() += 1;
         }
         self.recount_extent(file, None, Some(record));
         self.list_sharer(file, None, Some(record));
@@ -179,13 +178,10 @@ impl ShardState<'_> {
         old: Option<&ExtentRecord>,
         new: Option<&ExtentRecord>,
     ) -> Result<(), Fault> {
-        let mut difference: BTreeMap<BlockServiceId, i64> = BTreeMap::new();
+        let mut difference: BTreeMap<DiskId, i64> = BTreeMap::new();
         for (record, weight) in [(old, -1), (new, 1)] {
-            for service in record
-                .iter()
-                .flat_map(|record| block_services(&record.extent))
-            {
-                *difference.entry(service).or_default() += weight;
+            for disk_id in record.iter().flat_map(|record| disks(&record.extent)) {
+                *difference.entry(disk_id).or_default() += weight;
             }
         }
         self.count_blocks(file, difference)
@@ -194,36 +190,36 @@ impl ShardState<'_> {
     fn count_blocks(
         &mut self,
         file: InodeId,
-        difference: impl IntoIterator<Item = (BlockServiceId, i64)>,
+        difference: impl IntoIterator<Item = (DiskId, i64)>,
     ) -> Result<(), Fault> {
-        for (service, change) in difference {
+        for (disk_id, change) in difference {
             if change == 0 {
                 continue;
             }
-            let key = keys::service_file(service, file);
-            let before: Option<BlockCount> = self.read().get(keys::SERVICE_FILES, &key)?;
+            let key = keys::disk_file(disk_id, file);
+            let before: Option<BlockCount> = self.read().get(keys::DISK_FILES, &key)?;
             let before = before.map_or(0, |count| count.0);
             let count = match before.checked_add_signed(change) {
                 Some(count) => count,
                 None => {
                     return Err(Fault::Damaged(format!(
-                        "service {service} would have a negative number of blocks of {file}"
+                        "disk {disk_id} would have a negative number of blocks of {file}"
                     )));
                 }
             };
             if count == 0 {
-                self.store.delete(keys::SERVICE_FILES, &key);
+                self.store.delete(keys::DISK_FILES, &key);
             } else {
-                self.put(keys::SERVICE_FILES, &key, &BlockCount(count));
+                self.put(keys::DISK_FILES, &key, &BlockCount(count));
             }
         }
         Ok(())
     }
 }
 
-/// The block service of each block of an extent; [`BlockServiceId::NOWHERE`] for missing blocks.
+/// The disk of each block of an extent; [`DiskId::NOWHERE`] for missing blocks.
 /// A damaged block counts for both.
-pub(crate) fn block_services(extent: &Extent) -> impl Iterator<Item = BlockServiceId> {
+pub(crate) fn disks(extent: &Extent) -> impl Iterator<Item = DiskId> {
     let blocks = match &extent.body {
         ExtentBody::Blocks { blocks, .. } => blocks.as_slice(),
         ExtentBody::Inline(_) | ExtentBody::Hole => &[],

@@ -1,7 +1,7 @@
 //! Direct writes to derived data. Only fixes use them.
 
 use eggs_machine::Fault;
-use eggs_proto::{BlockServiceId, InodeId, Time};
+use eggs_proto::{DiskId, InodeId, Time};
 
 use super::ShardState;
 use crate::keys;
@@ -13,17 +13,12 @@ impl ShardState<'_> {
         self.store.delete(keys::DENTRIES, key);
     }
 
-    /// Sets how many blocks of a file are on a service.
-    pub(crate) fn set_service_index(
-        &mut self,
-        service: BlockServiceId,
-        file: InodeId,
-        blocks: u64,
-    ) {
-        let key = keys::service_file(service, file);
+    /// Sets how many blocks of a file are on a disk.
+    pub(crate) fn set_disk_index(&mut self, disk_id: DiskId, file: InodeId, blocks: u64) {
+        let key = keys::disk_file(disk_id, file);
         match blocks {
-            0 => self.store.delete(keys::SERVICE_FILES, &key),
-            blocks => self.put(keys::SERVICE_FILES, &key, &BlockCount(blocks)),
+            0 => self.store.delete(keys::DISK_FILES, &key),
+            blocks => self.put(keys::DISK_FILES, &key, &BlockCount(blocks)),
         }
     }
 

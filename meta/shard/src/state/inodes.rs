@@ -5,7 +5,7 @@ use eggs_machine::{Fault, from_bytes};
 use eggs_proto::snapshot::SnapshotCatalog;
 use eggs_proto::{InodeId, Refusal};
 
-use super::holders::with_stored_holders;
+use super::parents::with_stored_parents;
 use super::{ShardState, StateReader};
 use crate::keys;
 use crate::records::{DirectoryRecord, FileLifecycle, FileRecord, InodeRecord, ShardCounters};
@@ -108,7 +108,7 @@ impl ShardState<'_> {
         self.list_draft(id, old, Some(record))?;
         self.list_held(id, old, record);
         self.note_inheritance(old, record)?;
-        self.update_holders(id, old, record)?;
+        self.update_parents(id, old, record)?;
         self.update_cached(id, old, record)
     }
 
@@ -118,7 +118,7 @@ impl ShardState<'_> {
             assert!(matches!(&there, Ok(there) if there.as_ref() == old), "{id}");
         }
         self.account_inode(id, old, Some(record));
-        let record = with_stored_holders(old, record);
+        let record = with_stored_parents(old, record);
         self.put(keys::INODES, &keys::inode(id), &*record);
     }
 
@@ -136,14 +136,15 @@ impl ShardState<'_> {
         self.put_inode(id, &InodeRecord::Directory(record))
     }
 
-    /// Removes an inode and its extended attributes, and the loan and schedule of a directory.
+    /// Removes an inode and its extended attributes, and the delegation and schedule of a
+    /// directory.
     pub(crate) fn remove_inode(&mut self, id: InodeId) -> Result<(), Fault> {
         let old = self.read().inode(id)?;
         self.account_inode(id, old.as_ref(), None);
         self.list_draft(id, old.as_ref(), None)?;
         self.remove_xattrs(id)?;
-        if id.is_directory() && self.read().loan(id)?.is_some() {
-            self.put_loan(id, None);
+        if id.is_directory() && self.read().delegation(id)?.is_some() {
+            self.put_delegation(id, None);
         }
         if id.is_directory() && self.read().catalog(id)? != SnapshotCatalog::default() {
             self.put_catalog(id, SnapshotCatalog::default())?;

@@ -138,7 +138,7 @@ impl OpenTransient {
             lifecycle: FileLifecycle::Transient(self.transient),
             cache_owner: None,
             lineage: None,
-            holders: crate::records::FileHolders::default(),
+            parents: crate::records::CountingParents::default(),
         };
         Ok(state.put_over(self.id, self.stored.as_ref(), &InodeRecord::File(file))?)
     }
@@ -156,7 +156,7 @@ impl OpenTransient {
             lifecycle: FileLifecycle::NAMED,
             cache_owner: Some(cache_owner),
             lineage: None,
-            holders: crate::records::FileHolders::default(),
+            parents: crate::records::CountingParents::default(),
         };
         let cached = CachedAttributes::from_file(&file);
         state.put_over(self.id, self.stored.as_ref(), &InodeRecord::File(file))?;

@@ -18,16 +18,14 @@
 //! **Invariant:** once no inode is dirty and no file is wanted, each total equals that of the tree
 //! below.
 //!
-//! A file with several names counts once per name. [`super::holders`] follows changes of its size.
+//! A file with several names counts once per name. [`super::parents`] follows changes of its size.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, Stored};
-use eggs_proto::LIST_ENTRIES_MAX;
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
-use eggs_proto::{InodeId, Time};
+use eggs_proto::{InodeId, LIST_ENTRIES_MAX, Time};
 use serde::{Deserialize, Serialize};
 
 use super::recount::CountedNames;

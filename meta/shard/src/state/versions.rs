@@ -12,7 +12,7 @@ use eggs_proto::{ExpectedFile, InodeId, InodeKind, Refusal, TRANSIENT_MS, Time, 
 use super::{ArrivingContent, FileOffset, ShardState, StateReader, shorten_note};
 use crate::queries::extents::encoded_bytes;
 use crate::records::{
-    ExtentRecord, FileHolders, FileLineage, FileRecord, InodeRecord, KeptVersion,
+    CountingParents, ExtentRecord, FileLineage, FileRecord, InodeRecord, KeptVersion,
 };
 use crate::result::OpResult;
 
@@ -44,7 +44,7 @@ pub(super) struct RetiredContent<'a> {
     /// The extents that the file has now.
     pub(super) new_extents: Vec<ExtentRecord>,
     pub(super) place: &'a EntryName,
-    pub(super) fate: OldContent,
+    pub(super) ending: OldContent,
 }
 
 impl StateReader<'_> {
@@ -122,7 +122,7 @@ impl ShardState<'_> {
             extents,
             new_extents,
             place,
-            fate: old,
+            ending: old,
         };
         self.retire_content(id, before, after, retired)
     }
@@ -147,7 +147,7 @@ impl ShardState<'_> {
     ) -> OpResult<CommittedFile> {
         let (old_id, place) = (retired.id, retired.place);
         let mut is_kept = false;
-        if let OldContent::Kept { cut_epoch } = retired.fate
+        if let OldContent::Kept { cut_epoch } = retired.ending
             && before.size() > 0
             && self.read().is_in_tree(place.dir)?
         {
@@ -169,7 +169,7 @@ impl ShardState<'_> {
             content: before.content.clone(),
             lifecycle: before.lifecycle.clone(),
             cache_owner: None,
-            holders: FileHolders::default(),
+            parents: CountingParents::default(),
             lineage: Some(FileLineage {
                 origin: Some(id),
                 shared_bytes: self.omit_shared(old_id, &retired.extents, &retired.new_extents),

@@ -2,8 +2,8 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    CommitContent, CommittedFile, ContentChange, DraftFate, DraftTerms, EndDraft, ExtentProofs,
-    GrantedExtent, KeepOld, LastContent, NewContent, NewExtent, NewTransient, SaveDraft,
+    CommitContent, CommittedFile, ContentChange, DraftEnding, DraftTerms, EndDraft, ExtentProofs,
+    KeepOld, LastContent, NewContent, NewExtent, NewTransient, PreallocatedExtent, SaveDraft,
     ShardQuery, ShardReply,
 };
 use eggs_proto::{ExtentBody, ExtentLayout, InodeId, QuotaRule, Refusal, Scheme};
@@ -46,7 +46,7 @@ pub(crate) const fn terms(place: EntryName, replaces: Option<InodeId>) -> DraftT
         owner: 5,
         place,
         replaces,
-        at_deadline: DraftFate::Show,
+        at_deadline: DraftEnding::Show,
     }
 }
 
@@ -71,21 +71,21 @@ impl Bench {
         NewContent { file, cookie, last }
     }
 
-    /// The extent of [`extent_request`], written into the blocks of a new grant.
-    pub(crate) fn granted_extent(&mut self) -> GrantedExtent {
+    /// The extent of [`extent_request`], written into the blocks of a new preallocation.
+    pub(crate) fn preallocated_extent(&mut self) -> PreallocatedExtent {
         let NewTransient {
-            file: grant,
+            file: preallocation,
             cookie,
         } = self.create_transient();
         let mut request = extent_request(
             NewTransient {
-                file: grant,
+                file: preallocation,
                 cookie,
             },
             0,
         );
         let (class, scheme) = (request.extent.class, request.extent.layout.scheme);
-        let open = NewExtent::for_grant(class, scheme, Vec::new());
+        let open = NewExtent::for_preallocation(class, scheme, Vec::new());
         let real = std::mem::replace(&mut request.extent, open);
         let Ok(ShardReply::Placed(mut placed)) = self.change(request) else {
             panic!("there is space");
@@ -93,8 +93,8 @@ impl Bench {
         for (block, checksum) in placed.iter_mut().zip(&real.checksums) {
             (block.facts.size, block.facts.checksum) = (real.layout.block_bytes(), *checksum);
         }
-        GrantedExtent {
-            grant,
+        PreallocatedExtent {
+            preallocation,
             cookie,
             size: real.size,
             layout: real.layout,
@@ -150,13 +150,13 @@ impl Bench {
     pub(crate) fn end(
         &mut self,
         draft: &NewContent,
-        fate: DraftFate,
+        ending: DraftEnding,
         new_name: Option<EntryName>,
     ) -> Result<CommittedFile, Refusal> {
         let end = EndDraft {
             file: draft.file,
             cookie: draft.cookie,
-            fate,
+            ending,
             new_name,
             is_unrecalled: false,
         };

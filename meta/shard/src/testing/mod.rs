@@ -16,17 +16,15 @@ use eggs_proto::shard::{
     PublishTarget, ReleaseAction, ReleaseDentry, Replace, ShardChange, ShardQuery, ShardReply,
 };
 use eggs_proto::{
-    BlockServiceId, BlockServiceInfo, Checksum, ClusterMap, ExtentLayout, FailureDomainId, InodeId,
-    InodeKind, MacTag, Name, NewAttributes, NodeId, ProcessRole, Refusal, RequestId, Scheme,
-    ServiceKey, ServiceState, ShardId, Statement, StorageClass, Time, TransactionId, decode,
-    encode,
+    Checksum, ClusterMap, DiskId, DiskInfo, DiskKey, DiskState, ExtentLayout, FailureDomainId,
+    InodeId, InodeKind, MacTag, Name, NewAttributes, NodeId, ProcessRole, Refusal, RequestId,
+    Scheme, ShardId, Statement, StorageClass, Time, TransactionId, decode, encode,
 };
 
 use crate::invariants::check;
-use crate::keys;
 use crate::records::{FileRecord, InodeRecord};
 use crate::{
-    PrepareContext, QueryContext, ShardCommand, ShardMachine, answer_query, prepare_command,
+    PrepareContext, QueryContext, ShardCommand, ShardMachine, answer_query, keys, prepare_command,
     sign_reply,
 };
 pub(crate) use content::{commit, place, replace, terms};
@@ -64,25 +62,25 @@ pub(crate) fn name(text: &str) -> Name {
     Name::new(text.as_bytes()).expect("a good name")
 }
 
-pub(crate) fn key_of(service: BlockServiceId) -> Option<ServiceKey> {
-    (service.0 < 1000).then(|| ServiceKey::new([service.0 as u8; 32]))
+pub(crate) fn key_of(disk_id: DiskId) -> Option<DiskKey> {
+    (disk_id.0 < 1000).then(|| DiskKey::new([disk_id.0 as u8; 32]))
 }
 
 pub(crate) fn directory_id(shard: ShardId, counter: u64) -> InodeId {
     InodeId::new(InodeKind::Directory, shard, counter)
 }
 
-/// A map of `domains` failure domains with one HDD and one flash service each.
+/// A map of `domains` failure domains with one HDD and one flash disk each.
 pub(crate) fn map_of(domains: u32) -> ClusterMap {
-    let mut services = Vec::new();
+    let mut disks = Vec::new();
     for domain in 0..domains {
         for (class, offset) in [(StorageClass::Hdd, 1), (StorageClass::Flash, 101)] {
-            services.push(BlockServiceInfo {
-                service: BlockServiceId(u64::from(domain) + offset),
+            disks.push(DiskInfo {
+                disk_id: DiskId(u64::from(domain) + offset),
                 node: NodeId::new(ProcessRole::Blocks, domain),
                 domain: FailureDomainId(domain),
                 class,
-                state: ServiceState::Active,
+                state: DiskState::Active,
                 capacity_bytes: 2 << 40,
                 available_bytes: 1 << 40,
                 used_bytes: 1 << 40,
@@ -91,9 +89,9 @@ pub(crate) fn map_of(domains: u32) -> ClusterMap {
             });
         }
     }
-    services.sort_by_key(|info| info.service);
+    disks.sort_by_key(|info| info.disk_id);
     ClusterMap {
-        services,
+        disks,
         level: eggs_proto::LevelRange::SUPPORTED.newest,
         fill_epoch: eggs_proto::Epoch(0),
         ..ClusterMap::default()
@@ -578,8 +576,8 @@ pub(crate) fn new_extent() -> NewExtent {
 
 /// The proof that a placed block was written.
 pub(crate) fn proof(block: &PlacedBlock) -> MacTag {
-    let key = key_of(block.facts.service).expect("a known service");
-    let permission = key.verify_write(block.expiry, &block.facts, &block.certificate);
+    let key = key_of(block.facts.disk_id).expect("a known disk");
+    let permission = key.verify_write(block.expiry, &block.facts, &block.capability);
     assert!(permission.is_some());
     key.sign(Statement::Written, &block.facts)
 }

@@ -98,8 +98,8 @@ pub fn pending_work(
                 let totals = read.tree(child)?.total();
                 work.reports.push(report(directory.parent, totals));
             }
-            Some(record @ InodeRecord::File(file)) if !file.holders.watchers.is_empty() => {
-                let watchers = file.holders.watchers.iter();
+            Some(record @ InodeRecord::File(file)) if !file.parents.watchers.is_empty() => {
+                let watchers = file.parents.watchers.iter();
                 let reports = watchers.map(|dir| report(*dir, bytes_of(record)));
                 work.reports.extend(reports);
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use eggs_admin::format::disk::show_state;
 use eggs_admin::reports::status::severity_name;
 use eggs_proto::StorageClass;
-use eggs_proto::registry::{DutyKind, DutyStatus, Severity};
+use eggs_proto::registry::{ScheduledJobKind, ScheduledJobStatus, Severity};
 use eggs_registry_state::{ClusterTotals, GroupCondition, HEALTH_CODES};
 
 use crate::status::{AppliedState, group_state_name};
@@ -17,15 +17,15 @@ eggs_obs::metric_table! {
         age: FloatGauge = "eggs_registry_state_age_seconds", "For how long the applied state has been standing still";
         backup_age: FloatGauge = "eggs_registry_backup_age_seconds", "Time since the last backup of the metadata; without one, for how long the cluster has run";
         mirror_lag: FloatGauge = "eggs_registry_mirror_lag_seconds", "Age of the newest snapshot that a continuous mirror has sent, for the mirror that is furthest behind; 0 without mirrors";
-        duties: GaugeBy = "eggs_registry_snapshot_duties_count", "Continuous mirrors and schedules of snapshots by state: mirror_current, mirror_late, schedule_current or schedule_late";
+        jobs: GaugeBy = "eggs_registry_scheduled_jobs_count", "Continuous mirrors and schedules of snapshots by state: mirror_current, mirror_late, schedule_current or schedule_late";
         is_leader: Gauge = "eggs_registry_is_leader", "1 if this replica leads";
         severity: Gauge = "eggs_registry_health_severity", "0 ok, 1 degraded, 2 down";
         findings: GaugeBy = "eggs_registry_health_findings", "Findings by severity";
         codes: GaugeBy = "eggs_registry_finding_severity", "Severity of each health code: 0 not found, 1 degraded, 2 down";
         damaged: GaugeBy = "eggs_registry_damaged_files_count", "Files by state: unreadable, endangered, or old_unreadable for old versions";
         scrubbed: Gauge = "eggs_registry_scrub_timestamp_seconds", "All shards were scrubbed at this time or later, seconds since 1970; 0 if never";
-        services: GaugeBy = "eggs_registry_services_count", "Block services by state";
-        slow: Gauge = "eggs_registry_slow_services_count", "Block services found slow, set aside or not";
+        disks: GaugeBy = "eggs_registry_disks_count", "Disks by state";
+        slow: Gauge = "eggs_registry_slow_disks_count", "Disks found slow, set aside or not";
         groups: GaugeBy = "eggs_registry_groups_count", "Groups by condition; ok and at_risk have a leader";
         nodes: GaugeBy = "eggs_registry_nodes_count", "Server processes by whether they are heard from";
         capacity: GaugeBy = "eggs_registry_capacity_bytes", "Bytes of disks by class";
@@ -47,7 +47,7 @@ impl RegistryMetrics {
         self.is_leader.set(i64::from(seen.is_leader));
         self.update_health(seen);
         self.update_data(&seen.shared.view.data.status);
-        self.update_duties(&seen.shared.view.duties);
+        self.update_jobs(&seen.shared.view.jobs);
         self.update_groups(seen);
         let up = seen
             .shared
@@ -66,8 +66,8 @@ impl RegistryMetrics {
                 .set(to_gauge(count as u64));
         }
         self.update_totals(&ClusterTotals::from_map(map));
-        let services = seen.shared.view.services.iter();
-        let slow = services.filter(|condition| condition.latency.found_slow);
+        let disks = seen.shared.view.disks.iter();
+        let slow = disks.filter(|condition| condition.latency.found_slow);
         self.slow.set(to_gauge(slow.count() as u64));
     }
 
@@ -84,10 +84,10 @@ impl RegistryMetrics {
         self.scrubbed.set(to_gauge(scrubbed));
     }
 
-    fn update_duties(&self, duties: &[DutyStatus]) {
-        let (schedules, mirrors): (Vec<_>, Vec<_>) = duties
+    fn update_jobs(&self, jobs: &[ScheduledJobStatus]) {
+        let (schedules, mirrors): (Vec<_>, Vec<_>) = jobs
             .iter()
-            .partition(|status| status.duty.kind == DutyKind::Schedule);
+            .partition(|status| status.job.kind == ScheduledJobKind::Schedule);
         let lag_ms = mirrors.iter().map(|status| status.lag_ms).max();
         self.mirror_lag.set(lag_ms.unwrap_or(0) as f64 / 1000.0);
         for (all, current_state, late_state) in [
@@ -96,7 +96,7 @@ impl RegistryMetrics {
         ] {
             let late = all.iter().filter(|status| status.is_late()).count();
             for (state, count) in [(current_state, all.len() - late), (late_state, late)] {
-                let gauge = self.duties.get_or_create(&[("state", state)]);
+                let gauge = self.jobs.get_or_create(&[("state", state)]);
                 gauge.set(to_gauge(count as u64));
             }
         }
@@ -143,10 +143,10 @@ impl RegistryMetrics {
     }
 
     fn update_totals(&self, totals: &ClusterTotals) {
-        self.services.clear();
+        self.disks.clear();
         for (state, count) in &totals.states {
             let label = [("state", show_state(*state))];
-            self.services
+            self.disks
                 .get_or_create(&label)
                 .set(to_gauge(*count as u64));
         }

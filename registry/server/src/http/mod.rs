@@ -14,12 +14,11 @@ mod web;
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
-use axum::middleware;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::{Router, middleware};
 use eggs_admin::reports::status::MapReport;
 use eggs_dashboard::DashboardApi;
 use eggs_obs::http::{HttpServer, answer_probe, answer_scrape};

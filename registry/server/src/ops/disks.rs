@@ -6,10 +6,10 @@ use eggs_host::read_error;
 use eggs_proto::ProcessRole::{Blocks, Gc, Shard};
 use eggs_proto::location::{REVIEWS_MAX, ReviewProgress};
 use eggs_proto::registry::{
-    GetKeys, ListDamageReporters, ListDisks, ListReviews, ReportDamage, SetServiceState,
+    GetKeys, ListDamageReporters, ListDisks, ListReviews, ReportDamage, SetDiskState,
 };
 use eggs_proto::{CallResult, NAMED_ENTRIES_MAX, PAGE_DISKS_MAX, Refusal};
-use eggs_registry_state::{read_reviews, service_keys};
+use eggs_registry_state::{disk_keys, read_reviews};
 
 use crate::operation::{AuditEntry, Caller, Operation, RequestContext, check_length};
 use crate::view_cache::SharedView;
@@ -18,22 +18,21 @@ impl Operation for GetKeys {
     const CALLER: Caller<Self> = Caller::Role(&[Shard]);
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        check_length(&self.services, NAMED_ENTRIES_MAX)?;
-        cx.read_state(|store| service_keys(store, self.services))
-            .await
+        check_length(&self.disks, NAMED_ENTRIES_MAX)?;
+        cx.read_state(|store| disk_keys(store, self.disks)).await
     }
 }
 
-impl Operation for SetServiceState {
+impl Operation for SetDiskState {
     const CALLER: Caller<Self> = Caller::Authority;
 
     fn audit_entry(&self) -> Option<AuditEntry> {
-        let subject = format!("{} {:?}", self.service, self.state);
+        let subject = format!("{} {:?}", self.disk_id, self.state);
         Some(AuditEntry::new("set disk state", subject))
     }
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
-        tracing::info!(service = %self.service, state = ?self.state, "state of a disk is set by hand");
+        tracing::info!(disk_id = %self.disk_id, state = ?self.state, "state of a disk is set by hand");
         cx.propose(self).await
     }
 }

@@ -117,16 +117,15 @@ impl Operation for MapPart {
         let point = replica.group.wait_readable_anywhere(cx.deadline).await;
         let point = point.map_err(read_error)?;
         match self {
-            Self::After { node, service } => {
+            Self::After { node, disk_id } => {
                 let page =
-                    replica.answer_from_view(move |it| it.view.map.page_after(node, service));
+                    replica.answer_from_view(move |it| it.view.map.page_after(node, disk_id));
                 page.await
             }
-            Self::Named { nodes, services } => {
+            Self::Named { nodes, disks } => {
                 check_length(&nodes, NAMED_ENTRIES_MAX)?;
-                check_length(&services, NAMED_ENTRIES_MAX)?;
-                let read =
-                    (replica.group).read_at(point, |it| named_entries(it, &nodes, &services));
+                check_length(&disks, NAMED_ENTRIES_MAX)?;
+                let read = (replica.group).read_at(point, |it| named_entries(it, &nodes, &disks));
                 read.ok_or_else(being_replaced)?.map_err(unreadable_state)
             }
         }

@@ -8,7 +8,7 @@ mod reports;
 mod sign_in;
 mod status;
 
-use eggs_proto::credential::CertificateHolder;
+use eggs_proto::credential::CertificateSubject;
 use eggs_proto::registry::RegistryRequest;
 use eggs_proto::{CallResult, registry_requests};
 
@@ -21,10 +21,10 @@ pub(crate) struct PermittedRequest {
 }
 
 fn check_caller<R, T: Operation<R>>(
-    holder: &CertificateHolder,
+    subject: &CertificateSubject,
     request: &T,
 ) -> Option<PermittedRequest> {
-    let is_permitted = request.caller().permits(holder, request);
+    let is_permitted = request.caller().permits(subject, request);
     is_permitted.then(|| PermittedRequest {
         is_forwarded: T::IS_FORWARDED,
         audit_entry: request.audit_entry(),
@@ -33,13 +33,13 @@ fn check_caller<R, T: Operation<R>>(
 
 macro_rules! dispatch {
     ($($kind:ident($request:ty) -> $reply:ty,)*) => {
-        /// Returns `None` if the holder may not send the request.
+        /// Returns `None` if the subject may not send the request.
         pub(crate) fn authorize_request(
-            holder: &CertificateHolder,
+            subject: &CertificateSubject,
             request: &RegistryRequest,
         ) -> Option<PermittedRequest> {
             match request {
-                $(RegistryRequest::$kind(request) => check_caller(holder, request),)*
+                $(RegistryRequest::$kind(request) => check_caller(subject, request),)*
             }
         }
 

@@ -10,8 +10,7 @@ use eggs_proto::registry::{
 use eggs_proto::upgrade::Admission;
 use eggs_proto::{CallError, CallResult, InvalidArgument, NodeId, Refusal};
 use eggs_registry_state::{
-    ClaimNews, GROUPS_MAX, ReportUrgency, SERVICES_PER_NODE_MAX, compare_claim, is_bound,
-    map_epochs,
+    ClaimNews, DISKS_PER_NODE_MAX, GROUPS_MAX, ReportUrgency, compare_claim, is_bound, map_epochs,
 };
 
 use crate::config::UnknownProcess;
@@ -86,8 +85,8 @@ impl Operation for Heartbeat {
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
         check_length(&self.report.leads, GROUPS_MAX)?;
-        check_length(&self.report.services, SERVICES_PER_NODE_MAX)?;
-        check_length(&self.latencies, SERVICES_PER_NODE_MAX)?;
+        check_length(&self.report.disks, DISKS_PER_NODE_MAX)?;
+        check_length(&self.latencies, DISKS_PER_NODE_MAX)?;
         if self
             .activity
             .as_ref()

@@ -4,20 +4,19 @@ use std::time::Instant;
 
 use eggs_machine::LogClock;
 use eggs_proto::ProcessRole::{Gc, Shard};
-use eggs_proto::activity::LoadSources;
-use eggs_proto::activity::{LABEL_BYTES_MAX, to_label};
+use eggs_proto::activity::{LABEL_BYTES_MAX, LoadSources, to_label};
 use eggs_proto::clock::ClockSample;
-use eggs_proto::damage::{DataNews, RefusedWrite};
+use eggs_proto::damage::{DataEvent, RefusedWrite};
 use eggs_proto::registry::{
-    ClockReading, DutyKind, GetClock, GetLoadSources, GetStorePosition, ListSnapshotDuties,
-    ListWork, ReplaceSchemes, ReportClock, ReportMembers, ReportReplicas, ReportSchemes,
-    ReportSnapshotDuty, ReportSpace, ReportWork, SCHEMES_MAX, SpaceLevel,
+    ClockReading, GetClock, GetLoadSources, GetStorePosition, ListScheduledJobs, ListWork,
+    ReplaceSchemes, ReportClock, ReportMembers, ReportReplicas, ReportScheduledJob, ReportSchemes,
+    ReportSpace, ReportWork, SCHEMES_MAX, ScheduledJobKind, SpaceLevel,
 };
 use eggs_proto::replicas::TROUBLES_MAX;
 use eggs_proto::{CallError, CallResult, InvalidArgument, Refusal};
 use eggs_registry_state::{
-    ClusterActivity, GROUPS_MAX, RegistryCommand, is_news, read_duties, read_members,
-    replica_report, schemes_need_note, space_of,
+    ClusterActivity, GROUPS_MAX, RegistryCommand, is_news, read_jobs, read_members, replica_report,
+    schemes_need_note, space_of,
 };
 
 use crate::operation::{
@@ -31,20 +30,21 @@ impl Operation for ReportMembers {
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
         check_length(&self.groups, GROUPS_MAX)?;
         let compared = cx.read_state(|store| {
-            let (mut news, mut newer) = (Vec::new(), Vec::new());
+            let (mut event, mut newer) = (Vec::new(), Vec::new());
             for reported in self.groups {
                 match read_members(store, reported.group)? {
                     Some(known) if known.version == reported.version => {}
                     Some(known) if known.version > reported.version => newer.push(known),
-                    Some(_) | None => news.push(reported),
+                    Some(_) | None => event.push(reported),
                 }
             }
-            Ok((news, newer))
+            Ok((event, newer))
         });
-        let (news, newer) = compared.await?;
-        if !news.is_empty() {
-            tracing::info!(node = %self.node, groups = news.len(), "members of groups have changed");
-            cx.propose::<()>(RegistryCommand::NoteMembers(news)).await?;
+        let (event, newer) = compared.await?;
+        if !event.is_empty() {
+            tracing::info!(node = %self.node, groups = event.len(), "members of groups have changed");
+            cx.propose::<()>(RegistryCommand::NoteMembers(event))
+                .await?;
         }
         Ok(newer)
     }
@@ -135,7 +135,7 @@ impl Operation for ReportWork {
     }
 }
 
-impl Operation for DataNews {
+impl Operation for DataEvent {
     const CALLER: Caller<Self> = Caller::Role(&[Shard, Gc]);
 
     fn caller(&self) -> Caller<Self> {
@@ -153,13 +153,13 @@ impl Operation for DataNews {
     }
 }
 
-impl Operation for ReportSnapshotDuty {
+impl Operation for ReportScheduledJob {
     const CALLER: Caller<Self> = Caller::ClientSecretOr(eggs_proto::ProcessRole::Gc);
 
     fn caller(&self) -> Caller<Self> {
-        match self.duty.kind {
-            DutyKind::Schedule => Self::CALLER,
-            DutyKind::Mirror { .. } => Caller::ReaderOf(self.duty.tree),
+        match self.job.kind {
+            ScheduledJobKind::Schedule => Self::CALLER,
+            ScheduledJobKind::Mirror { .. } => Caller::ReaderOf(self.job.tree),
         }
     }
 
@@ -168,7 +168,7 @@ impl Operation for ReportSnapshotDuty {
         if let Some(progress) = &mut self.progress {
             progress.path = to_label(&progress.path);
         }
-        if let DutyKind::Mirror { target } = &self.duty.kind
+        if let ScheduledJobKind::Mirror { target } = &self.job.kind
             && target.len() > LABEL_BYTES_MAX
         {
             return Err(Refusal::Invalid(InvalidArgument::Range).into());
@@ -177,11 +177,11 @@ impl Operation for ReportSnapshotDuty {
     }
 }
 
-impl Operation for ListSnapshotDuties {
+impl Operation for ListScheduledJobs {
     const CALLER: Caller<Self> = Caller::Unrestricted;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        cx.read_state(read_duties).await
+        cx.read_state(read_jobs).await
     }
 }
 

@@ -10,8 +10,8 @@ use eggs_proto::registry::{
 };
 use eggs_proto::sign_in::{CodeExchange, DashboardRole, TokenHash, TokenKind};
 use eggs_proto::{CallResult, Refusal};
-use eggs_registry_state::RegistryCommand::ChangeGrants;
-use eggs_registry_state::{GrantChange, RegistryCommand, dashboard_grant, metrics_tokens};
+use eggs_registry_state::RegistryCommand::ChangeTokens;
+use eggs_registry_state::{RegistryCommand, TokenChange, metrics_tokens, token_record};
 use eggs_rpc::{Peer, PeerRole};
 
 use crate::operation::{AuditEntry, Caller, Operation, RequestContext};
@@ -34,7 +34,7 @@ impl Operation for CodeExchange {
     const IS_FORWARDED: bool = false;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        cx.propose(ChangeGrants(GrantChange::SignIn(self))).await
+        cx.propose(ChangeTokens(TokenChange::SignIn(self))).await
     }
 }
 
@@ -43,7 +43,7 @@ impl Operation for SignOut {
     const IS_FORWARDED: bool = false;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
-        cx.propose(ChangeGrants(GrantChange::SignOut(self.0))).await
+        cx.propose(ChangeTokens(TokenChange::SignOut(self.0))).await
     }
 }
 
@@ -52,7 +52,7 @@ impl Operation for VerifyToken {
     const IS_FORWARDED: bool = false;
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
-        let grant = cx.read_state(|store| dashboard_grant(store, self.0, eggs_rpc::clock::date()));
+        let grant = cx.read_state(|store| token_record(store, self.0, eggs_rpc::clock::date()));
         Ok(grant.await?.ok_or(Refusal::NotFound)?)
     }
 }
@@ -80,7 +80,7 @@ impl Operation for RevokeMetricsToken {
     }
 
     async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
-        cx.propose(ChangeGrants(GrantChange::RevokeMetricsToken(self.0)))
+        cx.propose(ChangeTokens(TokenChange::RevokeMetricsToken(self.0)))
             .await
     }
 }
@@ -95,10 +95,10 @@ impl Operation for ListMetricsTokens {
 }
 
 fn issue_token(peer: &Peer, token: TokenHash, kind: TokenKind) -> RegistryCommand {
-    ChangeGrants(GrantChange::Issue {
+    ChangeTokens(TokenChange::Issue {
         token,
         kind,
-        holder: peer.holder().to_string(),
+        holder: peer.subject().to_string(),
         enrolled: peer.claims().serial.enrolled,
     })
 }

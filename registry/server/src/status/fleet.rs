@@ -12,14 +12,14 @@ use eggs_admin::reports::status::severity_name;
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::activity::{DiskDevice, Traffic};
 use eggs_proto::registry::Severity;
-use eggs_proto::{BlockServiceId, BlockServiceInfo, NodeId, NodeInfo, ProcessRole, ServiceState};
+use eggs_proto::{DiskId, DiskInfo, DiskState, NodeId, NodeInfo, ProcessRole};
 use eggs_registry_state::{
-    ClusterActivity, ClusterView, FillLevel, HostRecord, ServiceCondition, read_devices, read_hosts,
+    ClusterActivity, ClusterView, DiskStanding, FillLevel, HostRecord, read_devices, read_hosts,
 };
 use serde::Serialize;
 
 use super::listing::{ListPage, ListQuery, natural_key};
-use super::parts::{NodeJson, ServiceJson};
+use super::parts::{DiskStatusJson, NodeJson};
 
 /// Most processes and failure domains that the row of a host names.
 const NAMES_MAX: usize = 4;
@@ -27,7 +27,7 @@ const NAMES_MAX: usize = 4;
 /// What the registry knows about hardware and load.
 pub(crate) struct HostInventory {
     hosts: BTreeMap<NodeId, HostRecord>,
-    devices: BTreeMap<BlockServiceId, DiskDevice>,
+    devices: BTreeMap<DiskId, DiskDevice>,
     pub(super) activity: Option<ClusterActivity>,
 }
 
@@ -46,7 +46,7 @@ impl HostInventory {
     }
 }
 
-type DiskEntry<'a> = (&'a BlockServiceInfo, &'a ServiceCondition);
+type DiskEntry<'a> = (&'a DiskInfo, &'a DiskStanding);
 
 #[derive(Default)]
 struct HostEntry<'a> {
@@ -119,7 +119,7 @@ struct ProcessJson {
 #[derive(Debug, Serialize)]
 pub(crate) struct DiskJson {
     #[serde(flatten)]
-    service: ServiceJson,
+    disk_id: DiskStatusJson,
     #[serde(flatten)]
     device: DiskDevice,
     host: HostLink,
@@ -135,11 +135,11 @@ impl RatesJson {
     }
 }
 
-fn is_troubled(disk: &BlockServiceInfo) -> bool {
+fn is_troubled(disk: &DiskInfo) -> bool {
     match disk.state {
-        ServiceState::Decommissioned => false,
-        ServiceState::NoRead | ServiceState::NoWrite | ServiceState::Stale => true,
-        ServiceState::Active => {
+        DiskState::Decommissioned => false,
+        DiskState::NoRead | DiskState::NoWrite | DiskState::Stale => true,
+        DiskState::Active => {
             let fill = FillLevel::from_space(disk.capacity_bytes, disk.available_bytes);
             disk.capacity_bytes > 0 && matches!(fill, FillLevel::Full)
         }
@@ -201,11 +201,11 @@ impl<'a> HostFleet<'a> {
         let mut hosts: BTreeMap<&str, HostEntry<'a>> = BTreeMap::new();
         let mut has_disks = BTreeSet::new();
         let skewed: BTreeSet<NodeId> = view.skewed.iter().map(|(node, _)| *node).collect();
-        for disk in view.map.services.iter().zip(&view.services) {
+        for disk in view.map.disks.iter().zip(&view.disks) {
             if let Some(id) = ids.get(&disk.0.node) {
                 hosts.entry(id).or_default().disks.push(disk);
             }
-            if disk.0.state != ServiceState::Decommissioned {
+            if disk.0.state != DiskState::Decommissioned {
                 has_disks.insert(disk.0.node);
             }
         }
@@ -305,16 +305,16 @@ impl<'a> HostFleet<'a> {
             found.extend(disks.map(|disk| (rank, host, *disk)));
         }
         found.sort_by_cached_key(|(rank, _, (disk, _))| {
-            let device = self.inventory.devices.get(&disk.service);
+            let device = self.inventory.devices.get(&disk.disk_id);
             let place = device.map(|device| natural_key(&device.directory));
-            let is_given_up = disk.state == ServiceState::Decommissioned;
+            let is_given_up = disk.state == DiskState::Decommissioned;
             (!is_troubled(disk), is_given_up, *rank, disk.node, place)
         });
         query.select_page(found, |(_, host, (disk, condition))| {
             let seen_ago_ms = self.view.map.time.ms_since(disk.last_seen);
-            let device = self.inventory.devices.get(&disk.service);
+            let device = self.inventory.devices.get(&disk.disk_id);
             DiskJson {
-                service: ServiceJson::new(disk, condition, seen_ago_ms),
+                disk_id: DiskStatusJson::new(disk, condition, seen_ago_ms),
                 device: device.cloned().unwrap_or_default(),
                 host: host.to_host_link(),
             }
@@ -322,12 +322,12 @@ impl<'a> HostFleet<'a> {
     }
 
     /// What a filter finds a disk by. Its state counts as the CLI spells it, too.
-    fn disk_words(&self, disk: &BlockServiceInfo) -> String {
-        let (service, node, domain, class) = (disk.service, disk.node, disk.domain, disk.class);
+    fn disk_words(&self, disk: &DiskInfo) -> String {
+        let (disk_id, node, domain, class) = (disk.disk_id, disk.node, disk.domain, disk.class);
         let state = show_state(disk.state);
         let spelled = state.replace('_', "-");
-        let mut words = format!(" {service} {node} {domain} {class} {state} {spelled}");
-        if let Some(of) = self.inventory.devices.get(&service) {
+        let mut words = format!(" {disk_id} {node} {domain} {class} {state} {spelled}");
+        if let Some(of) = self.inventory.devices.get(&disk_id) {
             words += &format!(" {} {} {} {}", of.directory, of.device, of.model, of.serial);
         }
         words
@@ -343,11 +343,10 @@ impl<'a> HostFleet<'a> {
 
     fn show_host(&self, host: &HostEntry<'_>) -> HostJson {
         let disks = host.disks.iter().map(|(disk, _)| *disk);
-        let disks = disks.filter(|disk| disk.state != ServiceState::Decommissioned);
-        let disks: Vec<&BlockServiceInfo> = disks.collect();
-        let sum = |of: fn(&BlockServiceInfo) -> u64| {
-            disks.iter().copied().map(of).fold(0, u64::saturating_add)
-        };
+        let disks = disks.filter(|disk| disk.state != DiskState::Decommissioned);
+        let disks: Vec<&DiskInfo> = disks.collect();
+        let sum =
+            |of: fn(&DiskInfo) -> u64| disks.iter().copied().map(of).fold(0, u64::saturating_add);
         let domains: BTreeSet<_> = disks.iter().map(|disk| disk.domain).collect();
         let domain_names = domains.iter().take(NAMES_MAX).map(ToString::to_string);
         let processes = host.processes.iter().take(NAMES_MAX);

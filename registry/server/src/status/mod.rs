@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eggs_proto::registry::{HealthFinding, HealthReport, Severity};
-use eggs_proto::{NodeId, ServiceState};
+use eggs_proto::{DiskState, NodeId};
 use eggs_registry_state::{ClassTotals, ClusterTotals, Remedy};
 use serde::Serialize;
 
@@ -70,7 +70,7 @@ pub(crate) struct StatusJson {
     totals: TotalsJson,
     /// The shards in order, the CDC, the registry.
     groups: Vec<GroupJson>,
-    /// Block services by failure domain.
+    /// Disks by failure domain.
     domains: Vec<DomainJson>,
     nodes: Vec<NodeJson>,
 }
@@ -90,7 +90,7 @@ struct TotalsJson {
     used_bytes: u64,
     blocks: u64,
     /// Number of disks by state; every state is there.
-    services: BTreeMap<ServiceState, usize>,
+    disks: BTreeMap<DiskState, usize>,
     classes: Vec<ClassJson>,
 }
 
@@ -197,11 +197,11 @@ impl AppliedState {
 impl TotalsJson {
     fn new(totals: &ClusterTotals) -> Self {
         let states = [
-            ServiceState::Active,
-            ServiceState::NoRead,
-            ServiceState::NoWrite,
-            ServiceState::Stale,
-            ServiceState::Decommissioned,
+            DiskState::Active,
+            DiskState::NoRead,
+            DiskState::NoWrite,
+            DiskState::Stale,
+            DiskState::Decommissioned,
         ];
         let classes = totals.classes.iter().map(|(class, totals)| ClassJson {
             class: class.to_string(),
@@ -213,7 +213,7 @@ impl TotalsJson {
             available_bytes: totals.available_bytes(),
             used_bytes: totals.used_bytes(),
             blocks: totals.blocks(),
-            services: states.map(|state| (state, count(state))).into(),
+            disks: states.map(|state| (state, count(state))).into(),
             classes: classes.collect(),
         }
     }

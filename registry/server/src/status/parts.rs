@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use eggs_admin::disks::DiskReport;
 use eggs_proto::registry::Latency;
-use eggs_proto::{BlockServiceInfo, FailureDomainId, GroupId, NodeId, NodeInfo, ProcessRole};
-use eggs_registry_state::{ClusterView, FillLevel, GroupCondition, ServiceCondition};
+use eggs_proto::{DiskInfo, FailureDomainId, GroupId, NodeId, NodeInfo, ProcessRole};
+use eggs_registry_state::{ClusterView, DiskStanding, FillLevel, GroupCondition};
 use serde::Serialize;
 
 #[derive(Debug, Serialize)]
@@ -44,29 +44,29 @@ impl GroupJson {
 #[derive(Debug, Serialize)]
 pub(super) struct DomainJson {
     domain: String,
-    services: Vec<ServiceJson>,
+    disks: Vec<DiskStatusJson>,
 }
 
 impl DomainJson {
     pub(super) fn all(view: &ClusterView, age_ms: u64) -> Vec<Self> {
-        let mut domains: BTreeMap<FailureDomainId, Vec<ServiceJson>> = BTreeMap::new();
-        let mut disks = Vec::from_iter(view.map.services.iter().zip(&view.services));
+        let mut domains: BTreeMap<FailureDomainId, Vec<DiskStatusJson>> = BTreeMap::new();
+        let mut disks = Vec::from_iter(view.map.disks.iter().zip(&view.disks));
         disks.sort_by_key(|(info, _)| info.class);
         for (info, condition) in disks {
             let silent_ms = view.map.time.ms_since(info.last_seen);
-            let service = ServiceJson::new(info, condition, silent_ms.saturating_add(age_ms));
-            domains.entry(info.domain).or_default().push(service);
+            let disk_id = DiskStatusJson::new(info, condition, silent_ms.saturating_add(age_ms));
+            domains.entry(info.domain).or_default().push(disk_id);
         }
-        let domain = |(domain, services): (FailureDomainId, _)| Self {
+        let domain = |(domain, disks): (FailureDomainId, _)| Self {
             domain: domain.to_string(),
-            services,
+            disks,
         };
         domains.into_iter().map(domain).collect()
     }
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct ServiceJson {
+pub(super) struct DiskStatusJson {
     #[serde(flatten)]
     disk: DiskReport,
     set_by_hand: bool,
@@ -82,12 +82,8 @@ pub(super) struct ServiceJson {
     seen_ago_ms: u64,
 }
 
-impl ServiceJson {
-    pub(super) fn new(
-        info: &BlockServiceInfo,
-        condition: &ServiceCondition,
-        seen_ago_ms: u64,
-    ) -> Self {
+impl DiskStatusJson {
+    pub(super) fn new(info: &DiskInfo, condition: &DiskStanding, seen_ago_ms: u64) -> Self {
         Self {
             disk: DiskReport::new(info),
             set_by_hand: condition.manual.is_some(),

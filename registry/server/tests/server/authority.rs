@@ -33,12 +33,12 @@ async fn block_server_gets_no_keys_and_cannot_change_other_servers() {
         }
     }
     allowed.sort_unstable();
-    let queries = "GetClock GetDataStatus GetHealth GetLastKnown GetSettings GetUpgradeStatus ListDisks ListIdentities ListLostProcesses ListReviews ListSnapshotDuties ListWork";
+    let queries = "GetClock GetDataStatus GetHealth GetLastKnown GetSettings GetUpgradeStatus ListDisks ListIdentities ListLostProcesses ListReviews ListScheduledJobs ListWork";
     assert_eq!(allowed.join(" "), queries);
     for name in ["blocks99", "gc0", "cdc0", "shard0", "client"] {
         let peer = replicas.client_as(named(name));
         assert_eq!(
-            peer.fetch_keys(&[eggs_proto::BlockServiceId(1)], CALL)
+            peer.fetch_keys(&[eggs_proto::DiskId(1)], CALL)
                 .await
                 .is_ok(),
             name == "shard0",

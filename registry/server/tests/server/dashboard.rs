@@ -104,14 +104,13 @@ async fn a_browser_shows_the_cluster() {
     replicas
         .status_when(0, "all is known", |status| {
             status["nodes"].as_array().unwrap().len() == 24
-                && status["totals"]["services"]["active"].as_u64() >= Some(30)
+                && status["totals"]["disks"]["active"].as_u64() >= Some(30)
         })
         .await;
     some.cancel();
     replicas
         .status_when(0, "the dead are noticed", |status| {
-            status["totals"]["services"]["stale"] == 2
-                && status["groups"][1]["state"] == "no_leader"
+            status["totals"]["disks"]["stale"] == 2 && status["groups"][1]["state"] == "no_leader"
         })
         .await;
 
@@ -121,7 +120,7 @@ async fn a_browser_shows_the_cluster() {
     assert!(page.contains("Live from shuckle0 (leader)"));
     assert!(page.contains("data-severity=\"down\""));
     assert!(page.contains("Something does not work: "));
-    assert!(page.contains("GROUP_WITHOUT_LEADER") && page.contains("BLOCK_SERVICE_STALE"));
+    assert!(page.contains("GROUP_WITHOUT_LEADER") && page.contains("DISK_STALE"));
     assert!(page.contains("2 processes silent"));
     assert!(page.contains("28 of 32 active") || page.contains("30 of 32 active"));
     assert_eq!(count(&page, ">0</text>"), 3, "three graphs with an axis");

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use eggs_cluster::{ClusterClient, program_version};
 use eggs_proto::activity::{ActivityReport, ClientName, DiskDevice, ProcessDescription, Traffic};
 use eggs_proto::registry::{
-    DescribeNode, GetMap, Heartbeat, ProcessReport, RegisterNode, RegistryReply, ReportProgram,
-    ServiceRegistration, ServiceReport, SetServiceState,
+    DescribeNode, DiskFigures, DiskRegistration, GetMap, Heartbeat, ProcessReport, RegisterNode,
+    RegistryReply, ReportProgram, SetDiskState,
 };
 use eggs_proto::sign_in::DashboardRole;
-use eggs_proto::{BlockServiceId, NodeId, ProcessRole, ServiceState, StorageClass};
+use eggs_proto::{DiskId, DiskState, NodeId, ProcessRole, StorageClass};
 use serde_json::Value;
 
 use crate::sign_in::start_session;
@@ -23,16 +23,16 @@ const DISKS_PER_HOST: u32 = 20;
 const ANSWER_BYTES_MAX: usize = 32 << 10;
 const CLIENT: &str = "10.30.0.7";
 
-fn disk(host: u32, bay: u32) -> BlockServiceId {
-    BlockServiceId(0xd15c_0000_0000_0000 + u64::from(host * 256 + bay))
+fn disk(host: u32, bay: u32) -> DiskId {
+    DiskId(0xd15c_0000_0000_0000 + u64::from(host * 256 + bay))
 }
 
 /// Registers and describes a storage host, and sends one heartbeat.
 async fn add_host(client: &ClusterClient, host: u32) {
     let node = NodeId::new(ProcessRole::Blocks, host);
     let bays = || (0..DISKS_PER_HOST).map(|bay| (bay, disk(host, bay)));
-    let services = bays().map(|(_, service)| ServiceRegistration {
-        service,
+    let disks = bays().map(|(_, disk_id)| DiskRegistration {
+        disk_id,
         ..registration(host, StorageClass::Hdd)
     });
     let program = client.call_registry(
@@ -49,20 +49,20 @@ async fn add_host(client: &ClusterClient, host: u32) {
             node,
             address,
             groups: vec![],
-            services: services.collect(),
+            disks: disks.collect(),
         },
         TIMEOUT,
     );
     registered.await.unwrap();
-    let reports = bays().map(|(_, service)| ServiceReport {
-        service,
+    let reports = bays().map(|(_, disk_id)| DiskFigures {
+        disk_id,
         ..report(host % 10, StorageClass::Hdd)
     });
     let heartbeat = client.send_heartbeat(
         ProcessReport {
             node,
             leads: vec![],
-            services: reports.collect(),
+            disks: reports.collect(),
         },
         TIMEOUT,
     );
@@ -107,7 +107,7 @@ async fn report_load(client: &ClusterClient, host: u32) {
     let mut request = Heartbeat::from(ProcessReport {
         node,
         leads: vec![],
-        services: vec![],
+        disks: vec![],
     });
     request.activity = Some(report.into());
     client.call_registry(request, TIMEOUT).await.unwrap();
@@ -165,9 +165,9 @@ async fn a_thousand_disks_make_small_answers_that_survive_a_restart() {
     })
     .await;
     let by_hand = client.call_registry(
-        SetServiceState {
-            service: disk(42, 7),
-            state: ServiceState::NoWrite,
+        SetDiskState {
+            disk_id: disk(42, 7),
+            state: DiskState::NoWrite,
         },
         TIMEOUT,
     );
@@ -258,23 +258,23 @@ async fn map_changes_are_small_and_fill_levels_are_sent_on_request() {
         };
         client.call_registry(request, TIMEOUT).await.unwrap()
     };
-    let state = ServiceState::NoWrite;
+    let state = DiskState::NoWrite;
     client.refresh_map(TIMEOUT).await.unwrap();
-    let set = SetServiceState {
-        service: changed,
+    let set = SetDiskState {
+        disk_id: changed,
         state,
     };
     client.call_registry(set, TIMEOUT).await.unwrap();
     client.refresh_map(TIMEOUT).await.unwrap();
-    assert_eq!(client.map().service(changed).unwrap().state, state);
-    assert_eq!(client.map().services.len(), 1020);
+    assert_eq!(client.map().disk(changed).unwrap().state, state);
+    assert_eq!(client.map().disks.len(), 1020);
 
     // Disks become stale meanwhile, because these hosts send no further heartbeats.
     let deadline = Instant::now() + TIMEOUT;
     for percent in (20..90).step_by(2).cycle() {
         let before = client.fetch_map(TIMEOUT).await.unwrap();
-        let mut filled = ServiceReport {
-            service: changed,
+        let mut filled = DiskFigures {
+            disk_id: changed,
             ..report(7, StorageClass::Hdd)
         };
         filled.available_bytes = filled.capacity_bytes / 100 * percent;
@@ -284,7 +284,7 @@ async fn map_changes_are_small_and_fill_levels_are_sent_on_request() {
                 ProcessReport {
                     node,
                     leads: vec![],
-                    services: vec![filled],
+                    disks: vec![filled],
                 },
                 TIMEOUT,
             )
@@ -296,7 +296,7 @@ async fn map_changes_are_small_and_fill_levels_are_sent_on_request() {
             && ask(Some(before.epoch), None).await == RegistryReply::Unchanged
         {
             assert_eq!(
-                Vec::from_iter(changes.services.iter().map(|it| it.service)),
+                Vec::from_iter(changes.disks.iter().map(|it| it.disk_id)),
                 [changed]
             );
             assert!(eggs_proto::encode(&changes).len() < 100);

@@ -19,9 +19,9 @@ async fn a_whole_cluster_is_shown() {
                 .iter()
                 .filter(|g| g["state"] == "ok");
             // The first heartbeat after the registration reports the capacity.
-            let capacity = &status["domains"][1]["services"][0]["capacity_bytes"];
+            let capacity = &status["domains"][1]["disks"][0]["capacity_bytes"];
             led.count() == 258
-                && status["totals"]["services"]["active"] == 30
+                && status["totals"]["disks"]["active"] == 30
                 && capacity.as_u64() != Some(0)
         })
         .await;
@@ -34,13 +34,10 @@ async fn a_whole_cluster_is_shown() {
     assert_eq!(status["groups"][256]["group"], "cdc");
     let domain = &status["domains"][1];
     assert_eq!(domain["domain"], "fd1");
-    assert_eq!(domain["services"][0]["class"], "HDD");
-    assert_eq!(domain["services"][0]["service"], "d15c000000000002");
-    assert_eq!(domain["services"][0]["state"], "active");
-    assert_eq!(
-        domain["services"][0]["capacity_bytes"],
-        8_000_000_000_000u64
-    );
+    assert_eq!(domain["disks"][0]["class"], "HDD");
+    assert_eq!(domain["disks"][0]["disk_id"], "d15c000000000002");
+    assert_eq!(domain["disks"][0]["state"], "active");
+    assert_eq!(domain["disks"][0]["capacity_bytes"], 8_000_000_000_000u64);
     assert_eq!(
         status["nodes"].as_array().unwrap().len(),
         3 + 3 + 15 + 1 + 1
@@ -49,7 +46,7 @@ async fn a_whole_cluster_is_shown() {
 
     let map = http::get(replicas.http(0), "/api/v1/map").await;
     let map: Value = serde_json::from_str(&map.body).unwrap();
-    assert_eq!(map["services"].as_array().unwrap().len(), 30);
+    assert_eq!(map["disks"].as_array().unwrap().len(), 30);
     assert!(!map.to_string().contains("key"));
 
     // Processes report these addresses after their first heartbeat.
@@ -81,7 +78,7 @@ async fn a_whole_cluster_is_shown() {
 
     let metrics = http::get(replicas.http(0), "/metrics").await;
     for line in [
-        "eggs_registry_services_count{state=\"active\"} 30",
+        "eggs_registry_disks_count{state=\"active\"} 30",
         "eggs_registry_groups_count{state=\"ok\"} 258",
         "eggs_registry_is_leader 1",
         "eggs_registry_health_severity 0",

@@ -222,7 +222,7 @@ async fn ends(config: Config) -> RunError {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_registry_without_its_only_directory_is_not_founded_again() {
+async fn a_registry_without_its_only_directory_is_not_bootstrapped_again() {
     let mut replicas = Replicas::start(1).await;
     let client = replicas.client();
     let shard = NodeId::new(ProcessRole::Shard, 0);
@@ -253,7 +253,8 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
         "{error}"
     );
     assert!(!dir.join("raft").exists(), "no replica has started");
-    // A process that does not know of it founds a new one, which refuses processes of the first.
+    // A process that does not know of it bootstraps a new one, which refuses processes of the
+    // first.
     replicas.start_one(0).await;
     assert_eq!(
         client
@@ -276,7 +277,7 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
             node: shard,
             address: address.clone(),
             groups: vec![],
-            services: vec![],
+            disks: vec![],
         },
         CALL,
     );
@@ -307,7 +308,7 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
             node: shard,
             address,
             groups: vec![],
-            services: vec![],
+            disks: vec![],
         },
         CALL,
     );
@@ -316,7 +317,7 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_registry_without_all_its_directories_is_not_founded_again() {
+async fn a_registry_without_all_its_directories_is_not_bootstrapped_again() {
     let mut replicas = Replicas::start(3).await;
     replicas.client().fetch_map(TIMEOUT).await.unwrap();
     for id in 0..3 {

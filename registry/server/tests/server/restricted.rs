@@ -14,14 +14,14 @@ use eggs_proto::registry::{
     ProcessReport, RaiseLevel, RegisterNode, RegistryRequest, RenewIdentity, ReplaceSchemes,
     ReportClock, ReportDamage, ReportMembers, ReportMetricsAddress, ReportProgram, ReportReplicas,
     ReportSchemes, ReportSpace, ReportWork, RetireNode, RevokeIdentity, RevokeMetricsToken,
-    SetQuota, SetServiceState, SignOut, SpaceLevel, SpaceReport, VerifyToken,
+    SetDiskState, SetQuota, SignOut, SpaceLevel, SpaceReport, VerifyToken,
 };
 use eggs_proto::settings::SettingChange;
 use eggs_proto::sign_in::{CodeExchange, TokenHash};
 use eggs_proto::upgrade::ProgramVersion;
 use eggs_proto::{
-    AccessRight, ClientIdentity, FeatureLevel, IdentityRoot, InodeId, InodeKind, LevelRange,
-    NodeId, QuotaLimits, Refusal, RenewalRule, ServiceState, ShardId, StorageClass, Time,
+    AccessRight, ClientIdentity, DiskState, FeatureLevel, IdentityRoot, InodeId, InodeKind,
+    LevelRange, NodeId, QuotaLimits, Refusal, RenewalRule, ShardId, StorageClass, Time,
 };
 use eggs_rpc::{Credentials, test_cluster};
 
@@ -76,10 +76,7 @@ pub fn requests_about(node: NodeId) -> Vec<RegistryRequest> {
         levels: LevelRange::SUPPORTED,
     };
     vec![
-        GetKeys {
-            services: Vec::new(),
-        }
-        .into(),
+        GetKeys { disks: Vec::new() }.into(),
         ReportDamage(node).into(),
         ListDamageReporters.into(),
         GetHealth.into(),
@@ -92,18 +89,18 @@ pub fn requests_about(node: NodeId) -> Vec<RegistryRequest> {
             node,
             address: member.address,
             groups: Vec::new(),
-            services: member.services,
+            disks: member.disks,
         }
         .into(),
         Heartbeat::from(ProcessReport {
             node,
             leads: Vec::new(),
-            services: condition.services,
+            disks: condition.disks,
         })
         .into(),
-        SetServiceState {
-            service: disk(1, StorageClass::Hdd),
-            state: ServiceState::Decommissioned,
+        SetDiskState {
+            disk_id: disk(1, StorageClass::Hdd),
+            state: DiskState::Decommissioned,
         }
         .into(),
         ClaimName {
@@ -195,18 +192,18 @@ pub fn requests_about(node: NodeId) -> Vec<RegistryRequest> {
         .into(),
         RevokeMetricsToken("x".into()).into(),
         ListMetricsTokens.into(),
-        eggs_proto::registry::ReportSnapshotDuty {
-            duty: eggs_proto::registry::SnapshotDuty {
+        eggs_proto::registry::ReportScheduledJob {
+            job: eggs_proto::registry::ScheduledJob {
                 tree: eggs_proto::InodeId::ROOT,
-                kind: eggs_proto::registry::DutyKind::Schedule,
+                kind: eggs_proto::registry::ScheduledJobKind::Schedule,
             },
             progress: None,
         }
         .into(),
-        eggs_proto::registry::ListSnapshotDuties.into(),
+        eggs_proto::registry::ListScheduledJobs.into(),
         eggs_proto::registry::GetLoadSources.into(),
         eggs_proto::recovery::RecoveryPlan {
-            founding: Default::default(),
+            generation: Default::default(),
             time: eggs_proto::Time(0),
             groups: Vec::new(),
             lost: Vec::new(),
@@ -215,7 +212,7 @@ pub fn requests_about(node: NodeId) -> Vec<RegistryRequest> {
         GetSettings.into(),
         ListWork.into(),
         GetDataStatus.into(),
-        eggs_proto::damage::DataNews::OtherPolicy.into(),
+        eggs_proto::damage::DataEvent::OtherPolicy.into(),
         ReportWork {
             node,
             progress: Vec::new(),
@@ -250,7 +247,7 @@ pub fn requests_about(node: NodeId) -> Vec<RegistryRequest> {
         .into(),
         ListReviews.into(),
         ReviewProgress {
-            service: disk(1, StorageClass::Hdd),
+            disk_id: disk(1, StorageClass::Hdd),
             began: eggs_proto::Epoch(1),
             shards: Vec::new(),
         }
@@ -304,7 +301,7 @@ async fn client_renews_its_credential_until_revoked() {
         let client = replicas.client_as(credentials(identity));
         client.check_in().await.unwrap();
         let key = client.rpc().credentials().current();
-        key.claims().holder.identity().unwrap().identity.clone()
+        key.claims().subject.identity().unwrap().identity.clone()
     };
     let new = renew(&old).await;
     assert!(new.serial > old.serial && new.expires > old.expires && new.roots == old.roots);

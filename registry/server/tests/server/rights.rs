@@ -19,9 +19,9 @@ const RIGHTS: &[(&str, &str)] = &[
     (
         "client, shard, cdc, blocks, gc",
         "GetMap GetMapPart GetLastKnown GetHealth GetDataStatus ListWork GetUpgradeStatus \
-         ListLostProcesses GetClock ListDisks ListReviews ListSnapshotDuties",
+         ListLostProcesses GetClock ListDisks ListReviews ListScheduledJobs",
     ),
-    ("client, gc", "ReportSnapshotDuty"),
+    ("client, gc", "ReportScheduledJob"),
     ("client", "IssueSignInCode"),
     ("shard, cdc, blocks, gc", "GetSettings ListIdentities"),
     (
@@ -44,7 +44,7 @@ const RIGHTS: &[(&str, &str)] = &[
     ),
     (
         "",
-        "SetServiceState ChangeSetting SetQuota RaiseLevel NoteRecovery IssueIdentity \
+        "SetDiskState ChangeSetting SetQuota RaiseLevel NoteRecovery IssueIdentity \
          RenewIdentity RevokeIdentity GetRateAllowance ListCertificates ChangeCertificates SignIn \
          SignOut VerifyToken IssueMetricsToken RevokeMetricsToken ListMetricsTokens \
          GetLoadSources Heartbeat/clock",
@@ -62,7 +62,7 @@ fn all_requests(about: &str) -> BTreeMap<&'static str, RegistryRequest> {
         .into(),
         MapPart::Named {
             nodes: vec![node],
-            services: Vec::new(),
+            disks: Vec::new(),
         }
         .into(),
         GetRateAllowance {
@@ -79,7 +79,7 @@ fn all_requests(about: &str) -> BTreeMap<&'static str, RegistryRequest> {
     let mut of_leader = Heartbeat::from(ProcessReport {
         node,
         leads: vec![GroupId::CDC],
-        services: Vec::new(),
+        disks: Vec::new(),
     });
     all.insert("Heartbeat/leads", of_leader.clone().into());
     of_leader.clock_and_trust = Some((Time(1), eggs_proto::Checksum(1)));

@@ -137,7 +137,7 @@ async fn a_follower_lends_no_role(replicas: &Replicas, id: u32) {
     let (rpc, address) = (client_of(replicas, User).rpc().clone(), replicas.peers[&id]);
     let reply = rpc.call(address, MessageKind::Registry, TIMEOUT, body, Bytes::new());
     let outcome: RegistryOutcome = decode(&reply.await.unwrap().body).unwrap();
-    if let Ok(RegistryReply::Grant(grant)) = outcome {
+    if let Ok(RegistryReply::TokenRecord(grant)) = outcome {
         assert_eq!(grant.kind, TokenKind::Code(User));
     }
 }

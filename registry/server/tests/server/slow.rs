@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use eggs_proto::registry::{
     DiskLatencies, GetHealth, Heartbeat, Latency, ProcessReport, StateReason,
 };
-use eggs_proto::{ServiceState, StorageClass};
+use eggs_proto::{DiskState, StorageClass};
 use tokio_util::sync::CancellationToken;
 
 use crate::support::cluster::{announce_all, disk, whole};
@@ -21,7 +21,7 @@ fn latencies(domain: u32, write_p95_us: u32) -> DiskLatencies {
         p99_us: p95_us,
     };
     DiskLatencies {
-        service: disk(domain, StorageClass::Hdd),
+        disk_id: disk(domain, StorageClass::Hdd),
         reads: latency(1_000),
         writes: latency(write_p95_us),
     }
@@ -35,19 +35,19 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
     let members = whole(&["blocks12"]);
     let nodes: Vec<_> = members
         .iter()
-        .filter(|(member, _)| !member.services.is_empty())
+        .filter(|(member, _)| !member.disks.is_empty())
         .map(|(member, condition)| ProcessReport {
             node: member.node,
             leads: vec![],
-            services: condition.services.clone(),
+            disks: condition.disks.clone(),
         })
         .collect();
     announce_all(&replicas.client(), members, &stop);
-    let registered = |status: &serde_json::Value| status["totals"]["services"]["active"] == 30;
+    let registered = |status: &serde_json::Value| status["totals"]["disks"]["active"] == 30;
     replicas.status_when(0, "all is known", registered).await;
     let client = replicas.client();
     let slow = disk(SLOW, StorageClass::Hdd);
-    let until = async |wanted: ServiceState, slow_us: u32| {
+    let until = async |wanted: DiskState, slow_us: u32| {
         let start = Instant::now();
         loop {
             for report @ ProcessReport { node, .. } in &nodes {
@@ -64,20 +64,20 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
                 told.unwrap();
             }
             let map = client.fetch_map(CALL).await.unwrap();
-            if map.service(slow).unwrap().state == wanted {
+            if map.disk(slow).unwrap().state == wanted {
                 return map.epoch;
             }
             assert!(start.elapsed() < TIMEOUT, "never {wanted:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    let before = until(ServiceState::Active, 900_000).await;
-    let after = until(ServiceState::NoWrite, 900_000).await;
+    let before = until(DiskState::Active, 900_000).await;
+    let after = until(DiskState::NoWrite, 900_000).await;
     assert!(after > before);
     let disks = client.fetch_disks(CALL).await.unwrap();
     let known = disks
         .iter()
-        .find(|disk| disk.latencies.service == slow)
+        .find(|disk| disk.latencies.disk_id == slow)
         .unwrap();
     assert_eq!(known.reason, Some(StateReason::Slow));
     assert_eq!(known.latencies, latencies(SLOW, 900_000));
@@ -86,7 +86,7 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
         .await
         .unwrap()
         .findings;
-    let finding = findings.iter().find(|f| f.code == "BLOCK_SERVICE_SLOW");
+    let finding = findings.iter().find(|f| f.code == "DISK_SLOW");
     assert!(finding.unwrap().what.contains("fd5"), "{finding:?}");
     let status = replicas
         .status_when(0, "the dashboard says so", |status| {
@@ -95,7 +95,7 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
         .await;
     assert!(status.to_string().contains(r#""p95_us":900000"#));
     let metrics = http::get(replicas.http(0), "/metrics").await;
-    assert!(metrics.body.contains("eggs_registry_slow_services_count 1"));
-    until(ServiceState::Active, 5_000).await;
+    assert!(metrics.body.contains("eggs_registry_slow_disks_count 1"));
+    until(DiskState::Active, 5_000).await;
     stop.cancel();
 }

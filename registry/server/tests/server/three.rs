@@ -1,7 +1,6 @@
 //! Three replicas: a client may ask any of them, and any one may stop.
 
-use eggs_proto::NodeId;
-use eggs_proto::ProcessRole;
+use eggs_proto::{NodeId, ProcessRole};
 use tokio_util::sync::CancellationToken;
 
 use crate::support::cluster::{announce_all, whole};
@@ -15,7 +14,7 @@ async fn cluster_map_survives_leader_changes() {
     let complete = |status: &serde_json::Value| {
         let groups = status["groups"].as_array().unwrap();
         let led = groups.iter().filter(|group| group["state"] == "ok").count();
-        led == 258 && status["totals"]["services"]["active"] == 30
+        led == 258 && status["totals"]["disks"]["active"] == 30
     };
     let mut leader = None;
     for id in 0..3 {
@@ -39,7 +38,7 @@ async fn cluster_map_survives_leader_changes() {
     replicas.stop_one(leader).await;
     let after = client.fetch_map(TIMEOUT).await.unwrap();
     assert!(after.epoch >= before.epoch);
-    assert_eq!(after.services.len(), before.services.len());
+    assert_eq!(after.disks.len(), before.disks.len());
     let follower = (0..3).find(|id| *id != leader).unwrap();
     let gone = format!("shuckle{leader}");
     let status = replicas
@@ -48,7 +47,7 @@ async fn cluster_map_survives_leader_changes() {
         })
         .await;
     assert_ne!(status["leader"], gone.as_str());
-    let disks = status["totals"]["services"]["active"].as_u64();
+    let disks = status["totals"]["disks"]["active"].as_u64();
     assert_eq!(
         disks,
         Some(30),

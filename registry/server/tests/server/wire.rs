@@ -2,10 +2,10 @@
 
 use eggs_cluster::GroupError;
 use eggs_proto::registry::{
-    GetHealth, GetMap, HealthReport, ProcessReport, RegisterNode, ReportProgram, SetServiceState,
+    GetHealth, GetMap, HealthReport, ProcessReport, RegisterNode, ReportProgram, SetDiskState,
     Severity,
 };
-use eggs_proto::{NodeId, ProcessRole, Refusal, ServiceState, StorageClass};
+use eggs_proto::{DiskState, NodeId, ProcessRole, Refusal, StorageClass};
 use eggs_rpc::test_cluster;
 
 use crate::support::cluster::{blocks, disk};
@@ -30,17 +30,17 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
             ProcessReport {
                 node: member.node,
                 leads: vec![],
-                services: condition.services.clone(),
+                disks: condition.disks.clone(),
             },
             CALL,
         )
     };
     let state = async || {
         let map = client.fetch_map(CALL).await.unwrap();
-        map.service(hdd)
+        map.disk(hdd)
             .map(|info| (info.state, info.capacity_bytes, map.epoch))
     };
-    let wait_for = async |wanted: ServiceState| {
+    let wait_for = async |wanted: DiskState| {
         let start = std::time::Instant::now();
         while state().await.unwrap().0 != wanted {
             assert!(start.elapsed() < support::TIMEOUT, "never {wanted:?}");
@@ -50,7 +50,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
 
     let unknown = refusal(heartbeat().await);
     assert_eq!(unknown, (Refusal::NotFound), "register first");
-    let services = member.services.clone();
+    let disks = member.disks.clone();
     client
         .call_registry(
             ReportProgram {
@@ -67,7 +67,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
                 node: member.node,
                 address: member.address.clone(),
                 groups: vec![],
-                services,
+                disks,
             },
             CALL,
         )
@@ -81,7 +81,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
         })
         .await;
     let (now, capacity, epoch) = state().await.unwrap();
-    assert_eq!((now, capacity), (ServiceState::Active, 8_000_000_000_000));
+    assert_eq!((now, capacity), (DiskState::Active, 8_000_000_000_000));
     assert_eq!(
         client
             .call_registry(
@@ -98,16 +98,12 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
         "unchanged"
     );
 
-    wait_for(ServiceState::Stale).await;
+    wait_for(DiskState::Stale).await;
     let HealthReport { severity, findings } = client.call_registry(GetHealth, CALL).await.unwrap();
     assert_eq!(severity, Severity::Down);
-    assert!(
-        findings
-            .iter()
-            .any(|finding| finding.code == "BLOCK_SERVICE_STALE")
-    );
+    assert!(findings.iter().any(|finding| finding.code == "DISK_STALE"));
     heartbeat().await.unwrap();
-    wait_for(ServiceState::Active).await;
+    wait_for(DiskState::Active).await;
     replicas.stop().await;
 }
 
@@ -120,7 +116,7 @@ async fn clients_see_the_map_and_never_a_key() {
         node: member.node,
         address: member.address.clone(),
         groups: vec![],
-        services: member.services.clone(),
+        disks: member.disks.clone(),
     };
     let client = replicas.client_as(test_cluster::named("client"));
     assert_eq!(
@@ -143,13 +139,13 @@ async fn clients_see_the_map_and_never_a_key() {
         ProcessReport {
             node: member.node,
             leads: vec![],
-            services: condition.services,
+            disks: condition.disks,
         },
         CALL,
     );
     assert_eq!(refusal(heartbeat.await), Refusal::Forbidden);
     let map = client.fetch_map(CALL).await.unwrap();
-    let disks: Vec<_> = map.services.iter().map(|info| info.service).collect();
+    let disks: Vec<_> = map.disks.iter().map(|info| info.disk_id).collect();
     assert_eq!(
         refusal(client.fetch_keys(&disks, CALL).await),
         Refusal::Forbidden
@@ -158,29 +154,29 @@ async fn clients_see_the_map_and_never_a_key() {
 
     let hdd = disk(1, StorageClass::Hdd);
     let by_client = client.call_registry(
-        SetServiceState {
-            service: hdd,
-            state: ServiceState::NoWrite,
+        SetDiskState {
+            disk_id: hdd,
+            state: DiskState::NoWrite,
         },
         CALL,
     );
     assert_eq!(refusal(by_client.await), Refusal::Forbidden);
     server
         .call_registry(
-            SetServiceState {
-                service: hdd,
-                state: ServiceState::NoWrite,
+            SetDiskState {
+                disk_id: hdd,
+                state: DiskState::NoWrite,
             },
             CALL,
         )
         .await
         .unwrap();
     let map = client.fetch_map(CALL).await.unwrap();
-    assert_eq!(map.service(hdd).unwrap().state, ServiceState::NoWrite);
+    assert_eq!(map.disk(hdd).unwrap().state, DiskState::NoWrite);
     let nonsense = server.call_registry(
-        SetServiceState {
-            service: hdd,
-            state: ServiceState::Stale,
+        SetDiskState {
+            disk_id: hdd,
+            state: DiskState::Stale,
         },
         CALL,
     );
@@ -216,7 +212,7 @@ async fn the_registry_registers_itself_and_remembers() {
                 node: member.node,
                 address: member.address,
                 groups: vec![],
-                services: member.services,
+                disks: member.disks,
             },
             CALL,
         )
@@ -227,7 +223,7 @@ async fn the_registry_registers_itself_and_remembers() {
     replicas.stop_one(0).await;
     replicas.start_one(0).await;
     let after = client.fetch_map(support::TIMEOUT).await.unwrap();
-    assert_eq!(after.services, before.services);
+    assert_eq!(after.disks, before.disks);
     assert!(after.epoch >= before.epoch);
     replicas.stop().await;
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::registry::{Severity, StateReason};
-use eggs_proto::{BlockServiceId, Checksum, NodeId, ServiceState};
+use eggs_proto::{Checksum, DiskId, DiskState, NodeId};
 
 use super::{ClusterEvent, EventKind, EventSubject, NEW_EVENTS_MAX, NewEvent, NotedCondition};
 use crate::ClusterView;
@@ -19,7 +19,7 @@ struct DiskChange {
     node: NodeId,
     /// `None` for new disks.
     former_node: Option<NodeId>,
-    state: ServiceState,
+    state: DiskState,
     why: &'static str,
 }
 
@@ -77,21 +77,21 @@ fn process_events(view: &ClusterView, unseen: &mut UnseenConditions) -> Vec<NewE
     events
 }
 
-type ChangedDisks = Vec<(BlockServiceId, NotedCondition)>;
+type ChangedDisks = Vec<(DiskId, NotedCondition)>;
 
 fn disk_changes(
     view: &ClusterView,
     unseen: &mut UnseenConditions,
 ) -> BTreeMap<DiskChange, ChangedDisks> {
     let mut changes: BTreeMap<DiskChange, ChangedDisks> = BTreeMap::new();
-    for (info, condition) in view.map.services.iter().zip(&view.services) {
+    for (info, condition) in view.map.disks.iter().zip(&view.disks) {
         let (node, state, reason) = (info.node, info.state, condition.reason());
         let now = NotedCondition::Disk {
             node,
             state,
             reason,
         };
-        let former_node = match unseen.take(EventSubject::Disk(info.service)) {
+        let former_node = match unseen.take(EventSubject::Disk(info.disk_id)) {
             Some(noted) if noted == now => continue,
             Some(NotedCondition::Disk { node, .. }) => Some(node),
             Some(NotedCondition::Process { .. } | NotedCondition::Finding { .. }) | None => None,
@@ -102,7 +102,7 @@ fn disk_changes(
             state,
             why: reason.map_or("", explain_reason),
         };
-        changes.entry(change).or_default().push((info.service, now));
+        changes.entry(change).or_default().push((info.disk_id, now));
     }
     changes
 }
@@ -122,10 +122,10 @@ fn disk_event(
     disks: ChangedDisks,
 ) -> Result<NewEvent, Fault> {
     let mut names = Vec::new();
-    for (service, _) in &disks {
-        let found: Option<DeviceRecord> = tables::get(store, DEVICES, *service)?;
+    for (disk_id, _) in &disks {
+        let found: Option<DeviceRecord> = tables::get(store, DEVICES, *disk_id)?;
         let found = found.map(|found| found.0).unwrap_or_default();
-        let mut parts = vec![service.to_string(), found.device, found.serial];
+        let mut parts = vec![disk_id.to_string(), found.device, found.serial];
         parts.retain(|part| !part.is_empty());
         names.push(parts.join(" "));
     }
@@ -134,11 +134,11 @@ fn disk_event(
         count => (format!("{count} disks"), "have", "are"),
     };
     let (state, severity) = match change.state {
-        ServiceState::Active => ("active", Severity::Ok),
-        ServiceState::Decommissioned => ("decommissioned", Severity::Ok),
-        ServiceState::NoRead => ("no-read", Severity::Degraded),
-        ServiceState::NoWrite => ("no-write", Severity::Degraded),
-        ServiceState::Stale => ("stale", Severity::Degraded),
+        DiskState::Active => ("active", Severity::Ok),
+        DiskState::Decommissioned => ("decommissioned", Severity::Ok),
+        DiskState::NoRead => ("no-read", Severity::Degraded),
+        DiskState::NoWrite => ("no-write", Severity::Degraded),
+        DiskState::Stale => ("stale", Severity::Degraded),
     };
     let DiskChange { node, why, .. } = change;
     let text = match change.former_node {
@@ -153,7 +153,7 @@ fn disk_event(
         text,
         detail: names.join(", "),
     };
-    let noted = |(service, now)| (EventSubject::Disk(service), Some(now));
+    let noted = |(disk_id, now)| (EventSubject::Disk(disk_id), Some(now));
     let conditions = disks.into_iter().map(noted).collect();
     Ok(NewEvent { event, conditions })
 }
@@ -189,7 +189,7 @@ fn finding_events(findings: &[HealthFinding], unseen: &mut UnseenConditions) -> 
 fn departure_event(subject: EventSubject, noted: NotedCondition) -> NewEvent {
     let (kind, name) = match subject {
         EventSubject::Process(node) => (EventKind::Process, node.to_string()),
-        EventSubject::Disk(service) => (EventKind::Disk, format!("disk {service}")),
+        EventSubject::Disk(disk_id) => (EventKind::Disk, format!("disk {disk_id}")),
         EventSubject::Finding(_) => (EventKind::Health, String::new()),
     };
     let text = match noted {

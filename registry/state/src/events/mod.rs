@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, Scan, ScanDirection, StoreRead, Stored};
 use eggs_proto::registry::{Severity, StateReason};
-use eggs_proto::{BlockServiceId, Checksum, NodeId, ServiceState, Time};
+use eggs_proto::{Checksum, DiskId, DiskState, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::tables::{self, EVENTS, TableKey};
@@ -84,7 +84,7 @@ pub enum EventSubject {
     /// A process.
     Process(NodeId),
     /// A disk.
-    Disk(BlockServiceId),
+    Disk(DiskId),
     /// The findings of one health code, by the checksum of the code.
     Finding(Checksum),
 }
@@ -101,14 +101,12 @@ pub enum NotedCondition {
     Disk {
         /// The process that serves it.
         node: NodeId,
-        /// Its state.
-        state: ServiceState,
+        state: DiskState,
         /// Why it is not active.
         reason: Option<StateReason>,
     },
     /// Of a health code.
     Finding {
-        /// The code.
         code: String,
         /// The severity of its worst finding.
         severity: Severity,
@@ -124,7 +122,7 @@ impl TableKey for EventSubject {
     fn bytes(self) -> Vec<u8> {
         let (kind, id) = match self {
             Self::Process(node) => (0, node.bytes()),
-            Self::Disk(service) => (1, service.bytes()),
+            Self::Disk(disk_id) => (1, disk_id.bytes()),
             Self::Finding(code) => (2, code.bytes()),
         };
         [vec![kind], id].concat()

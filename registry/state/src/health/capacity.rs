@@ -7,7 +7,7 @@ use eggs_proto::work::WorkKind;
 use eggs_proto::{NodeId, ProcessRole, Scheme, StorageClass};
 
 use super::data::resume_or;
-use super::services::{domains_of, silent_node};
+use super::disks::{domains_of, silent_node};
 use super::{HealthFinding, Remedy};
 use crate::{ClassTotals, ClusterTotals, ClusterView, FillLevel, SchemeNeeds};
 
@@ -18,7 +18,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let (totals, demands) = (&ClusterTotals::from_map(&view.map), &view.demands);
     if totals.classes.is_empty() {
         findings.push(HealthFinding {
-            code: "NO_BLOCK_SERVICES".into(),
+            code: "NO_DISKS".into(),
             severity: Severity::Down,
             what: "no disk has registered".into(),
             affects: "no file that is larger than a few KiB can be written".into(),

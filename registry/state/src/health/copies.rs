@@ -67,12 +67,12 @@ fn copies_finding(view: &ClusterView) -> Option<HealthFinding> {
 
 /// Disks that are silent although their process runs.
 fn missing_finding(view: &ClusterView) -> Option<HealthFinding> {
-    let disks = view.map.services.iter().zip(&view.services);
+    let disks = view.map.disks.iter().zip(&view.disks);
     let missing = disks
         .filter(|(info, state)| state.stale && !state.is_decommissioned() && view.is_up(info.node))
         .map(|(info, _)| info);
     let node = missing.clone().next()?.node;
-    let names = missing.map(|info| format!("{} of {}", info.service, info.node));
+    let names = missing.map(|info| format!("{} of {}", info.disk_id, info.node));
     let names: Vec<String> = names.collect();
     Some(HealthFinding {
         code: "DISK_MISSING".into(),
@@ -92,7 +92,7 @@ fn missing_finding(view: &ClusterView) -> Option<HealthFinding> {
 /// `2 disks (a, b); 40 % of the shards are reviewed`.
 fn describe_reviews(view: &ClusterView, is_meant: fn(&DiskReview) -> bool) -> Option<String> {
     let reviews = view.reviews.iter().filter(|review| is_meant(review));
-    let disks: Vec<_> = reviews.clone().map(|review| review.service).collect();
+    let disks: Vec<_> = reviews.clone().map(|review| review.disk_id).collect();
     let left: usize = reviews.map(|review| review.shards_left.len()).sum();
     let all = disks.len() * SHARD_COUNT;
     let percent = (all.saturating_sub(left) * 100).checked_div(all)?;

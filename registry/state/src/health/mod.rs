@@ -8,19 +8,18 @@ mod capacity;
 mod clocks;
 mod copies;
 mod data;
-mod duties;
+mod disks;
 mod groups;
+mod jobs;
 mod left_out;
 mod processes;
 mod rebuilding;
 mod remedy;
 mod replicas;
-mod services;
 mod space;
 mod words;
 
-pub use groups::GroupCondition;
-pub use groups::registry_without_quorum;
+pub use groups::{GroupCondition, registry_without_quorum};
 pub use remedy::Remedy;
 pub use replicas::replica_troubles;
 
@@ -33,21 +32,21 @@ use crate::ClusterView;
 /// The codes of all findings, those of the server included, in alphabetical order.
 pub const HEALTH_CODES: [&str; 42] = [
     "BACKUP_OLD",
-    "BLOCK_SERVICE_FENCED",
-    "BLOCK_SERVICE_SLOW",
-    "BLOCK_SERVICE_STALE",
     "CLOCK_SKEW",
     "CLUSTER_FULL",
     "CLUSTER_NEARLY_FULL",
     "COPY_REFUSED",
     "DATA_UNREADABLE",
     "DATES_IN_FUTURE",
+    "DISK_FENCED",
     "DISK_MISSING",
     "DISK_MOVED",
     "DISK_NEARLY_FULL",
     "DISK_ROLLED_BACK",
+    "DISK_SLOW",
+    "DISK_STALE",
+    "FAILING_DISKS_IN_USE",
     "FAILURE_DOMAINS_BELOW_SCHEME",
-    "FENCE_GUARD",
     "FILES_ENDANGERED",
     "FILES_UNREADABLE",
     "GC_DOWN",
@@ -61,7 +60,7 @@ pub const HEALTH_CODES: [&str; 42] = [
     "METADATA_DISK_FULL",
     "MIRROR_BEHIND",
     "NODE_DOWN",
-    "NO_BLOCK_SERVICES",
+    "NO_DISKS",
     "REGISTRY_OUT_OF_TOUCH",
     "REGISTRY_WITHOUT_LEADER",
     "REPLICA_DIFFERS",
@@ -70,7 +69,7 @@ pub const HEALTH_CODES: [&str; 42] = [
     "REPLICA_UNVERIFIED",
     "SCRUB_BEHIND",
     "SERVER_UNREACHABLE",
-    "SLOW_GUARD",
+    "SLOW_DISK_IN_USE",
     "SNAPSHOT_OVERDUE",
     "STORAGE_CLASS_MISSING",
     "WRITES_REFUSED",
@@ -84,13 +83,13 @@ pub fn check_health(view: &ClusterView) -> HealthReport<Remedy> {
     rebuilding::check(view, &mut findings);
     left_out::check(view, &mut findings);
     replicas::check(view, &mut findings);
-    services::check(view, &mut findings);
+    disks::check(view, &mut findings);
     copies::check(view, &mut findings);
     space::check(view, &mut findings);
     capacity::check(view, &mut findings);
     clocks::check(view, &mut findings);
     data::check(view, &mut findings);
     backup::check(view, &mut findings);
-    duties::check(view, &mut findings);
+    jobs::check(view, &mut findings);
     HealthReport::from_findings(findings)
 }

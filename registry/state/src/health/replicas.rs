@@ -6,10 +6,9 @@ use eggs_proto::registry::Severity;
 use eggs_proto::replicas::{ReplicaTrouble, TroubleKind};
 use eggs_proto::{GroupId, NodeId};
 
-use super::GroupCondition;
 use super::groups::{blocked_operations, name_groups};
 use super::words::{show_count, show_list};
-use super::{HealthFinding, Remedy};
+use super::{GroupCondition, HealthFinding, Remedy};
 use crate::ClusterView;
 
 /// The worst current trouble of each replica that has one.

@@ -3,18 +3,18 @@
 
 use eggs_machine::{Fault, StoreRead, Stored};
 use eggs_proto::authority::{CertificateChange, CertificateList, KnownCertificate};
-use eggs_proto::credential::{CertificateHolder, Revocations, TOKEN_LIFETIME_MS};
+use eggs_proto::credential::{CertificateSubject, Revocations, TOKEN_LIFETIME_MS};
 use eggs_proto::{Checksum, InvalidArgument, Refusal, Time};
 use serde::{Deserialize, Serialize};
 
-use super::change_grants::end_sessions;
+use super::change_tokens::end_sessions;
 use super::issue_identity::{key_of, restore_identity};
 use crate::tables::{self, CERTIFICATES, REVOCATIONS, USED_TOKENS};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// Most revoked names. Each secret file contains them all.
 const REVOKED_MAX: usize = 10_000;
-/// Longest name of a holder, in bytes.
+/// Longest name of a subject, in bytes.
 const NAME_BYTES_MAX: usize = 128;
 /// How long a used token is remembered, in milliseconds of steady time.
 const TOKEN_KEPT_MS: u64 = 30 * TOKEN_LIFETIME_MS;
@@ -72,7 +72,7 @@ fn note_certificate(tx: &mut Transaction<'_>, new: KnownCertificate) -> Result<(
 }
 
 fn revoke_name(tx: &mut Transaction<'_>, name: String, now: Time) -> Result<(), CommandError> {
-    if name.len() > NAME_BYTES_MAX || !CertificateHolder::is_revocable(&name) {
+    if name.len() > NAME_BYTES_MAX || !CertificateSubject::is_revocable(&name) {
         return Err(Refusal::Invalid(InvalidArgument::Range).into());
     }
     let mut revoked = read_revocations(tx.store)?;
@@ -86,7 +86,7 @@ fn revoke_name(tx: &mut Transaction<'_>, name: String, now: Time) -> Result<(), 
     if earlier.is_none() && revoked.len() >= REVOKED_MAX {
         return Err(Refusal::Invalid(InvalidArgument::List).into());
     }
-    end_sessions(tx.store, |holder| holder == name)?;
+    end_sessions(tx.store, |subject| subject == name)?;
     revoked.insert(name, latest.plus_ms(1));
     tables::put(tx.store, REVOCATIONS, (), &RevocationsRecord(revoked));
     Ok(())
@@ -110,7 +110,7 @@ fn use_token(tx: &mut Transaction<'_>, token: Checksum, attempt: u64) -> Result<
     Ok(())
 }
 
-/// The newest certificate that the holder of this name has stored.
+/// The newest certificate that the subject of this name has stored.
 pub fn known_certificate(
     store: &dyn StoreRead,
     name: &str,

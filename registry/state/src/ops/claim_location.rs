@@ -8,16 +8,16 @@
 
 use eggs_machine::{Fault, StoreRead, Stored};
 use eggs_proto::location::{
-    ClaimVerdicts, DiskClaim, LocationClaim, LocationId, LocationVerdict, NameHolder,
+    ClaimVerdicts, DiskClaim, LocationClaim, LocationId, LocationVerdict, NameOwner,
 };
-use eggs_proto::{BlockServiceId, InvalidArgument, NodeId, Refusal};
+use eggs_proto::{DiskId, InvalidArgument, NodeId, Refusal};
 use serde::{Deserialize, Serialize};
 
 use super::review_disk::{ReviewCause, begin_review};
 use crate::record::{ClusterRecord, KeyRecord, NodeRecord};
 use crate::tables::{self, CONTENDERS, DISK_LOCATIONS, NODES, PROCESS_LOCATIONS};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
-use crate::{ADDRESS_BYTES_MAX, SERVICES_PER_NODE_MAX};
+use crate::{ADDRESS_BYTES_MAX, DISKS_PER_NODE_MAX};
 
 /// A heartbeat may take so many milliseconds to reach the state. Only a later one proves life.
 const HEARTBEAT_DELAY_MS: u64 = 3_000;
@@ -49,11 +49,11 @@ struct DiskLocationRecord {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NameContender {
     /// The process that claims the name, with its address.
-    pub claimant: NameHolder,
+    pub claimant: NameOwner,
     /// The disk; `None` for the name of the process.
-    pub disk: Option<BlockServiceId>,
+    pub disk: Option<DiskId>,
     /// The process that has the name, once it was heard meanwhile. The contender is a copy then.
-    pub original: Option<NameHolder>,
+    pub original: Option<NameOwner>,
     location: LocationId,
     /// Observed time from which the registry listens for the holder. A refusal ends that.
     since_ms: Option<u64>,
@@ -99,13 +99,13 @@ pub enum ClaimNews {
 pub fn compare_claim(store: &dyn StoreRead, claim: &LocationClaim) -> Result<ClaimNews, Fault> {
     let known: Option<ProcessLocationRecord> = tables::get(store, PROCESS_LOCATIONS, claim.node)?;
     if known.is_none_or(|known| known.location != claim.location)
-        || claim.disks.len() > SERVICES_PER_NODE_MAX
+        || claim.disks.len() > DISKS_PER_NODE_MAX
     {
         return Ok(ClaimNews::Other);
     }
     let mut news = ClaimNews::Nothing;
     for disk in &claim.disks {
-        let known: Option<DiskLocationRecord> = tables::get(store, DISK_LOCATIONS, disk.service)?;
+        let known: Option<DiskLocationRecord> = tables::get(store, DISK_LOCATIONS, disk.disk_id)?;
         match known
             .filter(|it| (it.node, it.location) == (claim.node, disk.location) && !disk.was_refused)
         {
@@ -120,11 +120,11 @@ pub fn compare_claim(store: &dyn StoreRead, claim: &LocationClaim) -> Result<Cla
 /// Decides on a claim. Only registered processes and disks get a record, which limits the tables.
 impl ApplyRequest for LocationClaim {
     fn apply(self, tx: &mut Transaction<'_>) -> Result<ClaimVerdicts, CommandError> {
-        if self.disks.len() > SERVICES_PER_NODE_MAX || self.address.len() > ADDRESS_BYTES_MAX {
+        if self.disks.len() > DISKS_PER_NODE_MAX || self.address.len() > ADDRESS_BYTES_MAX {
             return Err(Refusal::Invalid(InvalidArgument::List).into());
         }
         for disk in &self.disks {
-            let key: Option<KeyRecord> = tables::get(tx.store, tables::KEYS, disk.service)?;
+            let key: Option<KeyRecord> = tables::get(tx.store, tables::KEYS, disk.disk_id)?;
             if key.is_some_and(|KeyRecord(key)| key != disk.key) {
                 return Err(Refusal::Exists.into()); // the id belongs to another disk
             }
@@ -150,7 +150,7 @@ impl ApplyRequest for LocationClaim {
 }
 
 /// The name of a process or of a disk, at the location that claims it.
-type ClaimedName = (Option<BlockServiceId>, LocationId);
+type ClaimedName = (Option<DiskId>, LocationId);
 
 struct NameContest<'a> {
     claim: &'a LocationClaim,
@@ -172,7 +172,7 @@ impl NameContest<'_> {
         let name = (None, claim.location);
         if may_live {
             let address = process.address;
-            let holder = NameHolder { node, address };
+            let holder = NameOwner { node, address };
             return Ok(self.contend_for_name(&tx.cluster, name, holder, process.seen_ms));
         }
         let record = ProcessLocationRecord {
@@ -188,13 +188,13 @@ impl NameContest<'_> {
         tx: &mut Transaction<'_>,
         disk: &DiskClaim,
     ) -> Result<LocationVerdict, Fault> {
-        let service = disk.service;
-        let Some(registered) = crate::services::get(tx.store, service)? else {
+        let disk_id = disk.disk_id;
+        let Some(registered) = crate::disks::get(tx.store, disk_id)? else {
             return Ok(LocationVerdict::Granted);
         };
-        let name = (Some(service), disk.location);
+        let name = (Some(disk_id), disk.location);
         if let Some(known) =
-            tables::get::<_, DiskLocationRecord>(tx.store, DISK_LOCATIONS, service)?
+            tables::get::<_, DiskLocationRecord>(tx.store, DISK_LOCATIONS, disk_id)?
         {
             // An open disk is locked, and only one location acts as a process.
             let has_ended = known.location == disk.location || known.node == self.claim.node;
@@ -203,14 +203,14 @@ impl NameContest<'_> {
                 .is_stale(registered.seen_ms.max(known.granted_ms));
             if disk.was_refused || !(has_ended || is_silent) {
                 let process: Option<NodeRecord> = tables::get(tx.store, NODES, known.node)?;
-                let holder = NameHolder {
+                let holder = NameOwner {
                     node: known.node,
                     address: process.map(|process| process.address).unwrap_or_default(),
                 };
                 return Ok(self.contend_for_name(&tx.cluster, name, holder, registered.seen_ms));
             }
             if ![disk.mark.confirmed, disk.mark.next].contains(&known.mark) {
-                begin_review(tx, service, ReviewCause::Behind)?;
+                begin_review(tx, disk_id, ReviewCause::Behind)?;
             }
         }
         let record = DiskLocationRecord {
@@ -219,7 +219,7 @@ impl NameContest<'_> {
             granted_ms: tx.cluster.observed_ms,
             mark: disk.mark.next,
         };
-        tables::put(tx.store, DISK_LOCATIONS, service, &record);
+        tables::put(tx.store, DISK_LOCATIONS, disk_id, &record);
         Ok(self.grant_name(name))
     }
 
@@ -240,14 +240,14 @@ impl NameContest<'_> {
         &mut self,
         cluster: &ClusterRecord,
         name: ClaimedName,
-        holder: NameHolder,
+        holder: NameOwner,
         heard_ms: u64,
     ) -> LocationVerdict {
         let now_ms = cluster.observed_ms;
         let Some(at) = self.position(name) else {
             let (node, address) = (self.claim.node, self.claim.address.clone());
             self.contenders.push(NameContender {
-                claimant: NameHolder { node, address },
+                claimant: NameOwner { node, address },
                 disk: name.0,
                 original: None,
                 location: name.1,

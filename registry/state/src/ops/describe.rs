@@ -4,11 +4,11 @@ use eggs_proto::activity::{DiskDevice, to_label};
 use eggs_proto::registry::{DescribeNode, Severity};
 use eggs_proto::{InvalidArgument, Refusal};
 
-use crate::SERVICES_PER_NODE_MAX;
+use crate::DISKS_PER_NODE_MAX;
 use crate::events::{self, ClusterEvent, EventKind};
 use crate::inventory::{DeviceRecord, HostRecord};
-use crate::record::ServiceRecord;
-use crate::tables::{self, DEVICES, HOSTS, SERVICES};
+use crate::record::DiskRecord;
+use crate::tables::{self, DEVICES, DISKS, HOSTS};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// Records the description, and logs a restart. Refuses it until the process has registered all
@@ -16,12 +16,12 @@ use crate::transaction::{ApplyRequest, CommandError, Transaction};
 impl ApplyRequest for DescribeNode {
     fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
         let Self { node, description } = self;
-        if description.disks.len() > SERVICES_PER_NODE_MAX {
+        if description.disks.len() > DISKS_PER_NODE_MAX {
             return Err(Refusal::Invalid(InvalidArgument::List).into());
         }
         tx.require_node(node)?;
-        for (service, device) in description.disks {
-            let known: Option<ServiceRecord> = tables::get(tx.store, SERVICES, service)?;
+        for (disk_id, device) in description.disks {
+            let known: Option<DiskRecord> = tables::get(tx.store, DISKS, disk_id)?;
             if known.is_none_or(|known| known.node != node) {
                 return Err(Refusal::NotFound.into());
             }
@@ -31,7 +31,7 @@ impl ApplyRequest for DescribeNode {
                 model: to_label(&device.model),
                 serial: to_label(&device.serial),
             };
-            tables::put(tx.store, DEVICES, service, &DeviceRecord(device));
+            tables::put(tx.store, DEVICES, disk_id, &DeviceRecord(device));
         }
         match tables::get::<_, HostRecord>(tx.store, HOSTS, node)? {
             Some(known) if known.run == description.run => return Ok(()),

@@ -12,12 +12,12 @@ use crate::{read_settings, schemes};
 
 /// The first leader of a new registry uses its own clock until a majority has answered. No file
 /// gets that date, so a step within this observed time does not count.
-const FOUNDING_MS: u64 = 10_000;
+const GENERATION_MS: u64 = 10_000;
 
 /// Notes a step back since the last command.
 pub(crate) fn note_step_back(tx: &mut Transaction<'_>) -> Result<(), Fault> {
     let before = tx.cluster.time;
-    if before.ms_since(tx.now) > CLOCK_SKEW_MS_MAX && tx.cluster.observed_ms > FOUNDING_MS {
+    if before.ms_since(tx.now) > CLOCK_SKEW_MS_MAX && tx.cluster.observed_ms > GENERATION_MS {
         let mut record = DataRecord::read(tx.store)?;
         record.stepped_back_from = record.stepped_back_from.max(before);
         tables::put(tx.store, DATA, (), &record);

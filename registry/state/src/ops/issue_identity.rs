@@ -1,7 +1,7 @@
 //! The operator issues a credential of a client identity.
 
 use eggs_machine::{Fault, StoreRead};
-use eggs_proto::credential::CertificateHolder;
+use eggs_proto::credential::CertificateSubject;
 use eggs_proto::registry::IssueIdentity;
 use eggs_proto::{
     Checksum, ClientIdentity, IDENTITIES_MAX, InvalidArgument, IssuedIdentity, Refusal, Time,
@@ -30,8 +30,8 @@ impl ApplyRequest for IssueIdentity {
             // By the date alone, a jump ahead and back would undo a revocation.
             if record.expires_max.plus_ms(KEPT_MS) < tx.now && record.expires_steady < tx.steady {
                 tables::remove(tx.store, CLIENT_IDENTITIES, key);
-                let holder = CertificateHolder::name_of_identity(&record.issued.identity.name);
-                tables::remove(tx.store, tables::CERTIFICATES, key_of(&holder));
+                let subject = CertificateSubject::name_of_identity(&record.issued.identity.name);
+                tables::remove(tx.store, tables::CERTIFICATES, key_of(&subject));
             } else {
                 count += 1;
             }

@@ -1,8 +1,8 @@
 //! One file per command.
 
 mod change_certificates;
-mod change_grants;
 mod change_setting;
+mod change_tokens;
 mod claim;
 mod claim_location;
 mod describe;
@@ -11,8 +11,8 @@ mod issue_identity;
 mod name_successor;
 mod note_activity;
 mod note_data;
-mod note_duty;
 mod note_events;
+mod note_job;
 mod note_latencies;
 mod note_members;
 mod note_metrics_address;
@@ -28,20 +28,20 @@ mod renew_identity;
 mod retire;
 mod review_disk;
 mod revoke_identity;
+mod set_disk_state;
 mod set_quota;
-mod set_service_state;
 
 pub use change_certificates::{known_certificate, read_certificates, read_revocations};
-pub(crate) use change_grants::change_grants;
-pub use change_grants::{GrantChange, dashboard_grant, metrics_tokens};
 pub use change_setting::read_settings;
+pub(crate) use change_tokens::change_tokens;
+pub use change_tokens::{TokenChange, metrics_tokens, token_record};
 pub(crate) use claim_location::read_contenders;
 pub use claim_location::{ClaimNews, NameContender, compare_claim};
 pub(crate) use future_dates::note_step_back;
 pub(crate) use issue_identity::find_record as known_identity;
 pub(crate) use note_activity::note_activity;
-pub use note_duty::read_duties;
 pub(crate) use note_events::note_events;
+pub use note_job::read_jobs;
 pub(crate) use note_latencies::note_latencies;
 pub(crate) use note_members::note_members;
 pub use note_recovery::lost_processes;

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use eggs_proto::damage::{DataNews, EXAMPLES_MAX, RefusedWrite, SHARD_EXAMPLES_MAX, ShardDamage};
+use eggs_proto::damage::{DataEvent, EXAMPLES_MAX, RefusedWrite, SHARD_EXAMPLES_MAX, ShardDamage};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::registry::SchemeInUse;
-use eggs_proto::registry::Severity;
+use eggs_proto::registry::{SchemeInUse, Severity};
 use eggs_proto::{GroupId, InvalidArgument, PolicyKind, Refusal, SHARD_COUNT, ShardId};
 
 use super::review_disk::{ReviewCause, begin_review};
@@ -14,9 +13,9 @@ use crate::events::{ClusterEvent, EventKind, append_event};
 use crate::record::SchemeRecord;
 use crate::tables::{self, DAMAGE, DATA, SCHEMES};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
-use crate::{schemes, services};
+use crate::{disks, schemes};
 
-impl ApplyRequest for DataNews {
+impl ApplyRequest for DataEvent {
     fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
         if !is_valid(&self) {
             return Err(Refusal::Invalid(InvalidArgument::List).into());
@@ -24,11 +23,11 @@ impl ApplyRequest for DataNews {
         let mut record = DataRecord::read(tx.store)?;
         let observed_ms = tx.cluster.observed_ms;
         match self {
-            DataNews::Counted(shards) => {
+            DataEvent::Counted(shards) => {
                 note_counts(tx, shards);
                 return Ok(());
             }
-            DataNews::SnapshotDeleted { tree, name, by } => {
+            DataEvent::SnapshotDeleted { tree, name, by } => {
                 let by = match by {
                     PeerRole::Client => "a client",
                     PeerRole::Server => "an operator or a schedule",
@@ -42,15 +41,15 @@ impl ApplyRequest for DataNews {
                 };
                 return Ok(append_event(tx, event)?);
             }
-            DataNews::OtherPolicy => return forget_unfit_schemes(tx, &record),
-            DataNews::BlockAbsent(service) => {
-                if is_news(tx.store, &self)? && services::get(tx.store, service)?.is_some() {
-                    begin_review(tx, service, ReviewCause::Behind)?;
+            DataEvent::OtherPolicy => return forget_unfit_schemes(tx, &record),
+            DataEvent::BlockAbsent(disk_id) => {
+                if is_news(tx.store, &self)? && disks::get(tx.store, disk_id)?.is_some() {
+                    begin_review(tx, disk_id, ReviewCause::Behind)?;
                 }
                 return Ok(());
             }
-            DataNews::Unreachable(nodes) => record.unreachable = (observed_ms, nodes),
-            DataNews::Scrubbed(shards) => {
+            DataEvent::Unreachable(nodes) => record.unreachable = (observed_ms, nodes),
+            DataEvent::Scrubbed(shards) => {
                 record.scrubbed.resize(SHARD_COUNT, None);
                 record.scrubbed_ms.resize(SHARD_COUNT, 0);
                 for shard in shards {
@@ -58,43 +57,43 @@ impl ApplyRequest for DataNews {
                     record.scrubbed[usize::from(shard.0)] = Some(tx.now);
                 }
             }
-            DataNews::Refused(RefusedWrite::NoRoom {
+            DataEvent::Refused(RefusedWrite::NoRoom {
                 scheme,
                 block_bytes,
             }) => record.no_room = Some((observed_ms, scheme, block_bytes)),
-            DataNews::Refused(RefusedWrite::DisksFailed) => {
+            DataEvent::Refused(RefusedWrite::DisksFailed) => {
                 record.disks_failed_ms = Some(observed_ms)
             }
-            DataNews::Refused(RefusedWrite::ChangesLost) => {
+            DataEvent::Refused(RefusedWrite::ChangesLost) => {
                 record.changes_lost_ms = Some(observed_ms)
             }
-            DataNews::DegradedWrite => record.degraded_write_ms = Some(observed_ms),
-            DataNews::ScrubPeriod(period_ms) => record.scrub_period_ms = period_ms,
-            DataNews::RootPolicies(policies) => record.root = policies,
-            DataNews::DatesFixed => super::future_dates::fix_dates(tx, &mut record)?,
+            DataEvent::DegradedWrite => record.degraded_write_ms = Some(observed_ms),
+            DataEvent::ScrubPeriod(period_ms) => record.scrub_period_ms = period_ms,
+            DataEvent::RootPolicies(policies) => record.root = policies,
+            DataEvent::DatesFixed => super::future_dates::fix_dates(tx, &mut record)?,
         }
         tables::put(tx.store, DATA, (), &record);
         Ok(())
     }
 }
 
-fn is_valid(news: &DataNews) -> bool {
+fn is_valid(news: &DataEvent) -> bool {
     match news {
-        DataNews::Counted(shards) => {
+        DataEvent::Counted(shards) => {
             let mut examples = shards.iter().map(|(_, damage)| damage.examples.len());
             shards.len() <= SHARD_COUNT && examples.all(|count| count <= SHARD_EXAMPLES_MAX)
         }
-        DataNews::Scrubbed(shards) => shards.len() <= SHARD_COUNT,
-        DataNews::Refused(RefusedWrite::NoRoom { scheme, .. }) => scheme.is_valid(),
-        DataNews::Unreachable(nodes) => nodes.len() <= EXAMPLES_MAX,
-        DataNews::Refused(RefusedWrite::DisksFailed | RefusedWrite::ChangesLost)
-        | DataNews::OtherPolicy
-        | DataNews::BlockAbsent(_)
-        | DataNews::DegradedWrite
-        | DataNews::ScrubPeriod(_)
-        | DataNews::SnapshotDeleted { .. }
-        | DataNews::DatesFixed => true,
-        DataNews::RootPolicies(policies) => {
+        DataEvent::Scrubbed(shards) => shards.len() <= SHARD_COUNT,
+        DataEvent::Refused(RefusedWrite::NoRoom { scheme, .. }) => scheme.is_valid(),
+        DataEvent::Unreachable(nodes) => nodes.len() <= EXAMPLES_MAX,
+        DataEvent::Refused(RefusedWrite::DisksFailed | RefusedWrite::ChangesLost)
+        | DataEvent::OtherPolicy
+        | DataEvent::BlockAbsent(_)
+        | DataEvent::DegradedWrite
+        | DataEvent::ScrubPeriod(_)
+        | DataEvent::SnapshotDeleted { .. }
+        | DataEvent::DatesFixed => true,
+        DataEvent::RootPolicies(policies) => {
             policies.len() <= 2
                 && policies.iter().all(|policy| {
                     matches!(policy.kind(), PolicyKind::Extent | PolicyKind::Class)
@@ -118,7 +117,7 @@ fn note_counts(tx: &mut Transaction<'_>, shards: Vec<(ShardId, ShardDamage)>) {
 /// Drops the schemes for which the cluster is too small, except those of the root directory. So a
 /// finding ends when the operator mends a policy. The next write of such a scheme raises it again.
 fn forget_unfit_schemes(tx: &mut Transaction<'_>, record: &DataRecord) -> Result<(), CommandError> {
-    let disks = services::list(tx.store)?.into_values();
+    let disks = disks::list(tx.store)?.into_values();
     let in_service = disks.filter(|disk| !disk.condition.is_decommissioned());
     let domains: BTreeSet<_> = in_service.map(|disk| (disk.class, disk.domain)).collect();
     let fits = |used: &SchemeInUse| {

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::Fault;
 use eggs_proto::registry::ProcessLatencies;
-use eggs_proto::{BlockServiceId, ServiceState};
+use eggs_proto::{DiskId, DiskState};
 
 use crate::disk_latency::{DiskLatency, PeerLatencies};
 use crate::map_log::MapEntry;
 use crate::transaction::Transaction;
-use crate::{SlowRules, redundancy_guard, schemes, services};
+use crate::{SlowRules, disks, redundancy_guard, schemes};
 
 /// Stores the latencies, compares each disk with its peers, and sets slow disks aside within the
 /// limits of [`crate::redundancy_guard`]. Ignores unknown disks; never refuses.
@@ -19,8 +19,8 @@ pub(crate) fn note_latencies(
     timed: &[ProcessLatencies],
 ) -> Result<(), Fault> {
     let observed_ms = tx.cluster.observed_ms;
-    let mut records = services::list(tx.store)?;
-    let before: BTreeMap<BlockServiceId, (DiskLatency, bool, ServiceState)> = records
+    let mut records = disks::list(tx.store)?;
+    let before: BTreeMap<DiskId, (DiskLatency, bool, DiskState)> = records
         .iter()
         .map(|(id, record)| {
             let condition = &record.condition;
@@ -31,16 +31,16 @@ pub(crate) fn note_latencies(
     let mut heard = BTreeSet::new();
     for from in timed {
         for reported in &from.disks {
-            let record = records.get_mut(&reported.service);
+            let record = records.get_mut(&reported.disk_id);
             if let Some(record) = record.filter(|record| record.node == from.node) {
                 record.condition.latency.store_report(reported, observed_ms);
-                heard.insert(reported.service);
+                heard.insert(reported.disk_id);
             }
         }
     }
-    let peers = PeerLatencies::from_services(&records, rules, observed_ms);
-    for service in &heard {
-        if let Some(record) = records.get_mut(service) {
+    let peers = PeerLatencies::from_disks(&records, rules, observed_ms);
+    for disk_id in &heard {
+        if let Some(record) = records.get_mut(disk_id) {
             let verdict = peers.verdict_for(record);
             record
                 .condition
@@ -55,13 +55,13 @@ pub(crate) fn note_latencies(
             continue;
         };
         if condition.latency != *latency {
-            services::put_latency(tx.store, *id, &condition.latency);
+            disks::put_latency(tx.store, *id, &condition.latency);
         }
         if condition.fenced != *fenced {
-            services::put(tx.store, *id, record);
+            disks::put(tx.store, *id, record);
         }
         if condition.effective_state() != *state {
-            tx.advance_epoch(MapEntry::Service(*id));
+            tx.advance_epoch(MapEntry::Disk(*id));
         }
     }
     Ok(())

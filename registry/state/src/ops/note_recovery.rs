@@ -1,9 +1,9 @@
-//! A recovery has founded groups anew, without the processes that are lost.
+//! A recovery has bootstrapped groups anew, without the processes that are lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::{Fault, Store, StoreRead, Stored};
-use eggs_proto::founding::Founding;
+use eggs_proto::generation::ClusterGeneration;
 use eggs_proto::meta::GroupMembers;
 use eggs_proto::recovery::{LostProcess, RecoveryPlan};
 use eggs_proto::{Epoch, GroupId, InvalidArgument, NodeId, Refusal};
@@ -24,7 +24,7 @@ const LOST_MAX: usize = GROUPS_MAX * REPLICAS_MAX;
 /// The last recovery, and what all recoveries have left to do.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct RecoveryRecord {
-    founding: Founding,
+    generation: ClusterGeneration,
     /// The lost processes that are not replaced yet, each with its groups.
     left_out: BTreeMap<NodeId, BTreeSet<GroupId>>,
 }
@@ -42,7 +42,7 @@ fn read_record(store: &dyn StoreRead) -> Result<RecoveryRecord, Fault> {
 impl ApplyRequest for RecoveryPlan {
     fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
         let mut record = read_record(tx.store)?;
-        if self.founding <= record.founding {
+        if self.generation <= record.generation {
             return Ok(());
         }
         let is_long = |lost: &LostProcess| lost.groups.len() > GROUPS_MAX;
@@ -77,7 +77,7 @@ impl ApplyRequest for RecoveryPlan {
                 record.left_out.entry(node).or_default().extend(groups);
             }
         }
-        record.founding = self.founding;
+        record.generation = self.generation;
         tables::put(tx.store, RECOVERY, (), &record);
         Ok(())
     }

@@ -7,19 +7,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::Fault;
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::registry::{ProcessReport, ServiceReport};
-use eggs_proto::{BlockServiceId, GroupId, NodeId, ServiceState};
+use eggs_proto::registry::{DiskFigures, ProcessReport};
+use eggs_proto::{DiskId, DiskState, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::disk_latency::DiskLatency;
 use crate::fill_level::FillChange;
 use crate::heard_processes::checksum_of;
 use crate::map_log::MapEntry;
-use crate::record::{GroupRecord, NodeRecord, ServiceRecord};
+use crate::record::{DiskRecord, GroupRecord, NodeRecord};
 use crate::replicas::HandoverRecord;
-use crate::tables::{self, GROUPS, NODES, SERVICES};
+use crate::tables::{self, DISKS, GROUPS, NODES};
 use crate::transaction::Transaction;
-use crate::{ELAPSED_MS_MAX, redundancy_guard, schemes, services};
+use crate::{ELAPSED_MS_MAX, disks, redundancy_guard, schemes};
 
 /// Heartbeats that the leader collected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,29 +92,25 @@ fn note_process(
     process: &mut NodeRecord,
     heartbeat: &ProcessReport,
 ) -> Result<(), Fault> {
-    let last_reports: BTreeMap<_, _> = heartbeat
-        .services
-        .iter()
-        .map(|it| (it.service, it))
-        .collect();
+    let last_reports: BTreeMap<_, _> = heartbeat.disks.iter().map(|it| (it.disk_id, it)).collect();
     let mut reported = Vec::new();
-    for (service, report) in last_reports {
-        let known: Option<ServiceRecord> = tables::get(tx.store, SERVICES, service)?;
+    for (disk_id, report) in last_reports {
+        let known: Option<DiskRecord> = tables::get(tx.store, DISKS, disk_id)?;
         let Some(known) = known.filter(|known| known.node == heartbeat.node) else {
             continue;
         };
-        reported.push(service);
+        reported.push(disk_id);
         let mut record = known.clone();
         note_report(tx, &mut record, report);
         if known.condition.stale || known.condition.fence_reported != report.fenced {
             tx.cluster.states_valid_ms = 0;
         }
         if record != known {
-            services::put(tx.store, service, &record);
+            disks::put(tx.store, disk_id, &record);
         }
     }
-    let is_missing = |service: &&BlockServiceId| reported.binary_search(service).is_err();
-    services::store_last_seen(tx.store, process.reported.iter().filter(is_missing))?;
+    let is_missing = |disk_id: &&DiskId| reported.binary_search(disk_id).is_err();
+    disks::store_last_seen(tx.store, process.reported.iter().filter(is_missing))?;
     (process.reported, process.leads) = (reported, heartbeat.leads.clone());
     process.report_checksum = Some(checksum_of(heartbeat));
     Ok(())
@@ -159,12 +155,12 @@ fn note_leaders(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats) -> Resu
 
 /// Marks silent disks stale, and decides which disks with errors are fenced.
 fn decide_states(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats) -> Result<(), Fault> {
-    let mut records = services::list(tx.store)?;
-    let latencies: BTreeMap<BlockServiceId, DiskLatency> = records
+    let mut records = disks::list(tx.store)?;
+    let latencies: BTreeMap<DiskId, DiskLatency> = records
         .iter()
         .map(|(id, record)| (*id, record.condition.latency))
         .collect();
-    let before: BTreeMap<BlockServiceId, ServiceState> = records
+    let before: BTreeMap<DiskId, DiskState> = records
         .iter()
         .map(|(id, record)| (*id, record.condition.effective_state()))
         .collect();
@@ -192,11 +188,11 @@ fn decide_states(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats) -> Res
             continue;
         };
         if before.get(&id) != Some(&record.condition.effective_state()) {
-            tx.advance_epoch(MapEntry::Service(id));
+            tx.advance_epoch(MapEntry::Disk(id));
         }
-        services::put(tx.store, id, record);
+        disks::put(tx.store, id, record);
         if latencies.get(&id) != Some(&record.condition.latency) {
-            services::put_latency(tx.store, id, &record.condition.latency);
+            disks::put_latency(tx.store, id, &record.condition.latency);
         }
     }
     let left_ms = tx.cluster.stale_ms.saturating_sub(silent_ms_max);
@@ -204,7 +200,7 @@ fn decide_states(tx: &mut Transaction<'_>, heartbeats: &LatestHeartbeats) -> Res
     Ok(())
 }
 
-fn note_report(tx: &mut Transaction<'_>, record: &mut ServiceRecord, report: &ServiceReport) {
+fn note_report(tx: &mut Transaction<'_>, record: &mut DiskRecord, report: &DiskFigures) {
     record.capacity_bytes = report.capacity_bytes;
     record.available_bytes = report.available_bytes.min(report.capacity_bytes);
     record.used_bytes = report.used_bytes;
@@ -220,9 +216,9 @@ fn note_report(tx: &mut Transaction<'_>, record: &mut ServiceRecord, report: &Se
     if change.is_significant() {
         record.published_bytes = record.available_bytes;
         record.published_capacity_bytes = record.capacity_bytes;
-        tx.advance_fill_epoch(report.service);
+        tx.advance_fill_epoch(report.disk_id);
     }
     if change.changes_level() {
-        tx.advance_epoch(MapEntry::Service(report.service));
+        tx.advance_epoch(MapEntry::Disk(report.disk_id));
     }
 }

@@ -2,25 +2,25 @@
 
 use std::net::SocketAddr;
 
-use eggs_proto::registry::{RegisterNode, ServiceRegistration};
+use eggs_proto::registry::{DiskRegistration, RegisterNode};
 use eggs_proto::{GroupId, InvalidArgument, NodeId, ProcessRole, Refusal};
 
 use super::note_program::check_program;
 use super::review_disk::{ReviewCause, begin_review};
 use crate::map_log::MapEntry;
 use crate::record::{
-    GroupRecord, IncarnationRecord, IncarnationState, KeyRecord, MembersRecord, NodeRecord,
-    ServiceRecord, SuccessorRecord,
+    DiskRecord, GroupRecord, IncarnationRecord, IncarnationState, KeyRecord, MembersRecord,
+    NodeRecord, SuccessorRecord,
 };
 use crate::tables::{self, GROUPS, INCARNATIONS, KEYS, MEMBERS, NODES, SUCCESSORS};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
 use crate::{
-    ADDRESS_BYTES_MAX, GROUPS_MAX, NODES_MAX, REPLICAS_MAX, SERVICES_MAX, SERVICES_PER_NODE_MAX,
-    ServiceCondition, services,
+    ADDRESS_BYTES_MAX, DISKS_MAX, DISKS_PER_NODE_MAX, DiskStanding, GROUPS_MAX, NODES_MAX,
+    REPLICAS_MAX, disks,
 };
 
 /// Most disks that one process ever adds. So a stolen key cannot fill the table of disks.
-const DISKS_ADDED_MAX: usize = 4 * SERVICES_PER_NODE_MAX;
+const DISKS_ADDED_MAX: usize = 4 * DISKS_PER_NODE_MAX;
 
 /// Adds a process, its groups and its disks to the map. If any part is invalid, the registry takes
 /// none of it.
@@ -29,15 +29,15 @@ impl ApplyRequest for RegisterNode {
         check_registration(&self)?;
         check_program(tx, self.node)?;
         let mut new_disks = 0;
-        for disk in &self.services {
-            new_disks += usize::from(services::get(tx.store, disk.service)?.is_none());
+        for disk in &self.disks {
+            new_disks += usize::from(disks::get(tx.store, disk.disk_id)?.is_none());
         }
         register_process(tx, self.node, &self.address, new_disks)?;
         for (group, replicas) in self.groups {
             register_group(tx, group, replicas)?;
         }
-        for service in self.services {
-            register_service(tx, self.node, service)?;
+        for disk_id in self.disks {
+            register_disk(tx, self.node, disk_id)?;
         }
         Ok(())
     }
@@ -46,7 +46,7 @@ impl ApplyRequest for RegisterNode {
 /// Checks that need no state.
 fn check_registration(new: &RegisterNode) -> Result<(), Refusal> {
     let range = Refusal::Invalid(InvalidArgument::Range);
-    if new.groups.len() > GROUPS_MAX || new.services.len() > SERVICES_PER_NODE_MAX {
+    if new.groups.len() > GROUPS_MAX || new.disks.len() > DISKS_PER_NODE_MAX {
         return Err(Refusal::Invalid(InvalidArgument::List));
     }
     let address = new.address.parse::<SocketAddr>();
@@ -58,7 +58,7 @@ fn check_registration(new: &RegisterNode) -> Result<(), Refusal> {
         ProcessRole::Registry | ProcessRole::Shard | ProcessRole::Cdc | ProcessRole::Gc => false,
         ProcessRole::Client => return Err(range), // not a server
     };
-    if !new.services.is_empty() && !may_serve_disks {
+    if !new.disks.is_empty() && !may_serve_disks {
         return Err(range);
     }
     for (group, replicas) in &new.groups {
@@ -119,7 +119,7 @@ fn register_process(
         Some(known) if known.address != address => tx.advance_epoch(MapEntry::Node(node)),
         Some(_) => {}
     }
-    services::store_last_seen(tx.store, known.iter().flat_map(|it| &it.reported))?;
+    disks::store_last_seen(tx.store, known.iter().flat_map(|it| &it.reported))?;
     let record = NodeRecord {
         reported: Vec::new(),
         leads: known.map(|known| known.leads).unwrap_or_default(),
@@ -151,21 +151,21 @@ fn register_group(
     Ok(())
 }
 
-fn register_service(
+fn register_disk(
     tx: &mut Transaction<'_>,
     node: NodeId,
-    new: ServiceRegistration,
+    new: DiskRegistration,
 ) -> Result<(), CommandError> {
-    let key: Option<KeyRecord> = tables::get(tx.store, KEYS, new.service)?;
+    let key: Option<KeyRecord> = tables::get(tx.store, KEYS, new.disk_id)?;
     if key.is_some_and(|KeyRecord(key)| key != new.key) {
         return Err(Refusal::Exists.into()); // the id belongs to another disk
     }
-    let known = services::get(tx.store, new.service)?;
+    let known = disks::get(tx.store, new.disk_id)?;
     if known
         .as_ref()
         .is_some_and(|known| known.domain != new.domain)
     {
-        begin_review(tx, new.service, ReviewCause::Moved)?;
+        begin_review(tx, new.disk_id, ReviewCause::Moved)?;
     }
     if let Some(former) = known
         .as_ref()
@@ -173,34 +173,34 @@ fn register_service(
         .filter(|it| *it != node)
         && let Some(mut process) = tables::get::<_, NodeRecord>(tx.store, NODES, former)?
     {
-        process.reported.retain(|service| *service != new.service);
+        process.reported.retain(|disk_id| *disk_id != new.disk_id);
         tables::put(tx.store, NODES, former, &process);
     }
     let record = match known {
-        Some(known) => move_service(tx, known, node, &new),
-        None if tx.cluster.services >= SERVICES_MAX => {
+        Some(known) => move_disk(tx, known, node, &new),
+        None if tx.cluster.disks >= DISKS_MAX => {
             return Err(Refusal::Invalid(InvalidArgument::List).into());
         }
         None => {
-            tx.cluster.services += 1;
-            tx.advance_epoch(MapEntry::Service(new.service));
-            add_service(tx, node, &new)
+            tx.cluster.disks += 1;
+            tx.advance_epoch(MapEntry::Disk(new.disk_id));
+            add_disk(tx, node, &new)
         }
     };
     let key = KeyRecord(new.key.clone());
-    tables::put(tx.store, KEYS, new.service, &key);
-    services::put(tx.store, new.service, &record);
+    tables::put(tx.store, KEYS, new.disk_id, &key);
+    disks::put(tx.store, new.disk_id, &record);
     Ok(())
 }
 
 /// Updates a known disk, which may have moved to another host.
-fn move_service(
+fn move_disk(
     tx: &mut Transaction<'_>,
-    known: ServiceRecord,
+    known: DiskRecord,
     node: NodeId,
-    new: &ServiceRegistration,
-) -> ServiceRecord {
-    let mut record = ServiceRecord {
+    new: &DiskRegistration,
+) -> DiskRecord {
+    let mut record = DiskRecord {
         node,
         domain: new.domain,
         class: new.class,
@@ -211,18 +211,18 @@ fn move_service(
     record.condition.stale = false;
     let moved = (known.node, known.domain, known.class) != (node, new.domain, new.class);
     if moved || known.condition.effective_state() != record.condition.effective_state() {
-        tx.advance_epoch(MapEntry::Service(new.service));
+        tx.advance_epoch(MapEntry::Disk(new.disk_id));
     }
     record
 }
 
 /// Adds a new disk. Clients place no block on it until its first report says that it has space.
-fn add_service(tx: &Transaction<'_>, node: NodeId, new: &ServiceRegistration) -> ServiceRecord {
-    ServiceRecord {
+fn add_disk(tx: &Transaction<'_>, node: NodeId, new: &DiskRegistration) -> DiskRecord {
+    DiskRecord {
         node,
         domain: new.domain,
         class: new.class,
-        condition: ServiceCondition::default(),
+        condition: DiskStanding::default(),
         capacity_bytes: 0,
         available_bytes: 0,
         used_bytes: 0,

@@ -17,8 +17,8 @@ fn claim(index: u32, location: u64) -> LocationClaim {
         address: blocks_registration(index).address,
         has_bound_address: false,
         disks: vec![DiskClaim {
-            service: hdd(1),
-            key: eggs_proto::ServiceKey::new([hdd(1).0 as u8; 32]),
+            disk_id: hdd(1),
+            key: eggs_proto::DiskKey::new([hdd(1).0 as u8; 32]),
             location: LocationId(location),
             mark: DiskMark::default(),
             was_refused: false,
@@ -137,13 +137,13 @@ fn a_moved_disk_degrades_health_until_all_shards_are_reviewed_after_its_last_mov
     let (mut registry, ..) = cluster();
     let move_to = |registry: &mut Registry, domain| {
         let mut registration = blocks_registration(1);
-        registration.services[0].domain = FailureDomainId(domain);
+        registration.disks[0].domain = FailureDomainId(domain);
         registry.register(registration);
         registry.view().reviews[0].began
     };
     let codes_after = |registry: &mut Registry, began, shards: std::ops::RangeInclusive<u8>| {
         let progress = ReviewProgress {
-            service: hdd(1),
+            disk_id: hdd(1),
             began,
             shards: shards.map(ShardId).collect(),
         };
@@ -162,7 +162,7 @@ fn a_moved_disk_degrades_health_until_all_shards_are_reviewed_after_its_last_mov
 fn a_silent_disk_of_a_running_process_is_missing() {
     let (mut registry, mut heartbeats, _) = cluster();
     for heartbeat in &mut heartbeats {
-        heartbeat.services.retain(|report| report.service != hdd(1));
+        heartbeat.disks.retain(|report| report.disk_id != hdd(1));
     }
     registry.seconds(9, &heartbeats);
     assert_eq!(registry.codes(), ["DISK_MISSING"]);
@@ -172,6 +172,6 @@ fn a_silent_disk_of_a_running_process_is_missing() {
 fn a_claim_of_a_disk_without_its_key_is_refused() {
     let (mut registry, ..) = cluster();
     let mut foreign = claim(2, 7);
-    foreign.disks[0].key = eggs_proto::ServiceKey::new([0xee; 32]);
+    foreign.disks[0].key = eggs_proto::DiskKey::new([0xee; 32]);
     assert!(registry.command(&RegistryCommand::from(foreign)).is_err());
 }

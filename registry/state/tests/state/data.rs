@@ -1,12 +1,12 @@
-//! News about the data reach the health report, and leave it again.
+//! Events about the data reach the health report, and leave it again.
 
-use eggs_proto::damage::{DataNews, LostDisks, RefusedWrite, ShardDamage};
-use eggs_proto::registry::{ProcessReport, ReportSchemes, SchemeInUse, SetServiceState};
+use eggs_proto::damage::{DataEvent, LostDisks, RefusedWrite, ShardDamage};
+use eggs_proto::registry::{ProcessReport, ReportSchemes, SchemeInUse, SetDiskState};
 use eggs_proto::settings::SettingChange;
 use eggs_proto::work::WorkKind;
 use eggs_proto::{
-    ExtentPolicy, ExtentRow, InodeId, InodeKind, InvalidArgument, Policy, Refusal, Scheme,
-    ServiceState, ShardId, StorageClass,
+    DiskState, ExtentPolicy, ExtentRow, InodeId, InodeKind, InvalidArgument, Policy, Refusal,
+    Scheme, ShardId, StorageClass,
 };
 use eggs_registry_state::{
     RegistryCommand, Remedy, check_health, is_news, observed_time, read_settings,
@@ -16,8 +16,8 @@ use crate::support::{Registry, blocks, hdd, shard_node};
 
 const NONE: [&str; 0] = [];
 
-fn note(registry: &mut Registry, news: DataNews) {
-    registry.command(&RegistryCommand::from(news)).unwrap();
+fn note(registry: &mut Registry, event: DataEvent) {
+    registry.command(&RegistryCommand::from(event)).unwrap();
 }
 
 fn uses(registry: &mut Registry, scheme: Scheme) {
@@ -31,14 +31,14 @@ fn file(shard: u8) -> InodeId {
     InodeId::new(InodeKind::File, ShardId(shard), 1)
 }
 
-fn counted(shard: u8, unreadable: u32, endangered: u32) -> DataNews {
+fn counted(shard: u8, unreadable: u32, endangered: u32) -> DataEvent {
     let damage = ShardDamage {
         unreadable,
         endangered,
         examples: Vec::from_iter((unreadable + endangered > 0).then(|| file(shard))),
         ..ShardDamage::default()
     };
-    DataNews::Counted(vec![(ShardId(shard), damage)])
+    DataEvent::Counted(vec![(ShardId(shard), damage)])
 }
 
 /// Heartbeats of disks of 1 GiB with so many MiB free.
@@ -46,7 +46,7 @@ fn with_free(heartbeats: &[ProcessReport], mib: u64) -> Vec<ProcessReport> {
     let mut heartbeats = heartbeats.to_vec();
     for disk in heartbeats
         .iter_mut()
-        .flat_map(|heartbeat| &mut heartbeat.services)
+        .flat_map(|heartbeat| &mut heartbeat.disks)
     {
         (disk.capacity_bytes, disk.available_bytes) = (1 << 30, mib << 20);
     }
@@ -77,7 +77,7 @@ fn a_count_lasts_through_terms_until_the_next_one_of_its_shard() {
         examples,
         ..ShardDamage::default()
     };
-    let too_long = RegistryCommand::from(DataNews::Counted(vec![(ShardId(1), damage)]));
+    let too_long = RegistryCommand::from(DataEvent::Counted(vec![(ShardId(1), damage)]));
     assert_eq!(
         registry.refusal(&too_long),
         Refusal::Invalid(InvalidArgument::List)
@@ -90,10 +90,10 @@ fn giving_up_a_silent_disk_does_not_end_the_alarm_before_its_files_are_counted()
     let gone = heartbeats
         .iter_mut()
         .find(|heartbeat| heartbeat.node == blocks(3));
-    gone.unwrap().services.remove(0);
+    gone.unwrap().disks.remove(0);
     registry.seconds(20, &heartbeats);
-    let (service, state) = (hdd(3), ServiceState::Decommissioned);
-    let give_up = RegistryCommand::from(SetServiceState { service, state });
+    let (disk_id, state) = (hdd(3), DiskState::Decommissioned);
+    let give_up = RegistryCommand::from(SetDiskState { disk_id, state });
     registry.command(&give_up).unwrap();
     let safe = ShardDamage {
         lost_disks: LostDisks::from_map(&registry.view().map),
@@ -101,8 +101,8 @@ fn giving_up_a_silent_disk_does_not_end_the_alarm_before_its_files_are_counted()
     };
     for shard in ShardId::all() {
         assert_eq!(registry.codes(), ["FILES_ENDANGERED"]);
-        let news = DataNews::Counted(vec![(shard, safe.clone())]);
-        note(&mut registry, news);
+        let event = DataEvent::Counted(vec![(shard, safe.clone())]);
+        note(&mut registry, event);
     }
     assert_eq!(registry.codes(), NONE);
 }
@@ -110,10 +110,10 @@ fn giving_up_a_silent_disk_does_not_end_the_alarm_before_its_files_are_counted()
 #[test]
 fn the_scrub_is_as_old_as_its_oldest_shard() {
     let (mut registry, heartbeats) = Registry::healthy();
-    let others = || DataNews::Scrubbed(ShardId::all().skip(1).collect());
+    let others = || DataEvent::Scrubbed(ShardId::all().skip(1).collect());
     note(&mut registry, others());
     assert_eq!(registry.view().data.status.scrubbed, None);
-    note(&mut registry, DataNews::Scrubbed(vec![ShardId(0)]));
+    note(&mut registry, DataEvent::Scrubbed(vec![ShardId(0)]));
     let then = registry.view().map.time;
     registry.seconds(5, &heartbeats);
     note(&mut registry, others());
@@ -124,16 +124,16 @@ fn the_scrub_is_as_old_as_its_oldest_shard() {
 fn a_shard_without_a_scrub_for_two_periods_is_a_finding() {
     let (mut registry, heartbeats) = Registry::healthy();
     let is_behind = |registry: &Registry| registry.view().data.scrub_overdue_ms.is_some();
-    note(&mut registry, DataNews::ScrubPeriod(Some(3_600_000)));
+    note(&mut registry, DataEvent::ScrubPeriod(Some(3_600_000)));
     registry.seconds(7000, &heartbeats);
     assert!(!is_behind(&registry));
     note(
         &mut registry,
-        DataNews::Scrubbed(ShardId::all().skip(1).collect()),
+        DataEvent::Scrubbed(ShardId::all().skip(1).collect()),
     );
     registry.seconds(300, &heartbeats);
     assert!(registry.codes().iter().any(|code| code == "SCRUB_BEHIND"));
-    note(&mut registry, DataNews::Scrubbed(vec![ShardId(0)]));
+    note(&mut registry, DataEvent::Scrubbed(vec![ShardId(0)]));
     assert!(!is_behind(&registry));
 }
 
@@ -155,13 +155,13 @@ fn a_refused_write_counts_until_room_appears_or_for_a_while() {
         scheme,
         block_bytes,
     };
-    note(&mut registry, DataNews::Refused(refused));
+    note(&mut registry, DataEvent::Refused(refused));
     registry.seconds(60, &with_free(&heartbeats, 83));
     assert_eq!(registry.codes(), ["WRITES_REFUSED"]);
     registry.seconds(1, &with_free(&heartbeats, 84));
     assert_eq!(registry.codes(), NONE);
 
-    note(&mut registry, DataNews::Refused(RefusedWrite::DisksFailed));
+    note(&mut registry, DataEvent::Refused(RefusedWrite::DisksFailed));
     registry.seconds(19, &heartbeats);
     assert_eq!(registry.codes(), ["WRITES_REFUSED"]);
     registry.seconds(1, &heartbeats);
@@ -177,19 +177,19 @@ fn the_remedy_does_not_set_a_root_policy_that_fits_already() {
             extent_bytes_max,
             scheme,
         }];
-        DataNews::RootPolicies(vec![Policy::Extent(ExtentPolicy { rows })])
+        DataEvent::RootPolicies(vec![Policy::Extent(ExtentPolicy { rows })])
     };
     let remedy = |registry: &Registry| check_health(&registry.view()).findings[0].remedy.clone();
     let wide = Scheme::new(14, 4).unwrap();
     uses(&mut registry, wide);
     note(&mut registry, root(wide));
-    note(&mut registry, DataNews::OtherPolicy);
+    note(&mut registry, DataEvent::OtherPolicy);
     assert!(
         matches!(remedy(&registry), Remedy::Command(it) if it.starts_with("policy set / extent"))
     );
     note(&mut registry, root(Scheme { data: 4, parity: 2 }));
     assert_eq!(remedy(&registry), Remedy::Command("policy list".into()));
-    note(&mut registry, DataNews::OtherPolicy);
+    note(&mut registry, DataEvent::OtherPolicy);
     assert_eq!(registry.codes(), NONE);
 }
 
@@ -211,7 +211,7 @@ fn step_back_of_the_date_asks_for_a_fix() {
     let backup = RegistryCommand::from(SettingChange::NoteBackup);
     registry.command(&backup).unwrap();
     assert_eq!(step(&mut registry, 6), ["DATES_IN_FUTURE"]);
-    note(&mut registry, DataNews::DatesFixed);
+    note(&mut registry, DataEvent::DatesFixed);
     assert_eq!(registry.codes(), NONE);
     assert_eq!(step(&mut registry, 9), ["BACKUP_OLD"]);
 }
@@ -234,17 +234,17 @@ fn a_jump_of_the_date_does_not_change_a_pause() {
 #[test]
 fn an_absent_block_begins_one_review_of_its_disk() {
     let (mut registry, _) = Registry::healthy();
-    note(&mut registry, DataNews::BlockAbsent(hdd(3)));
+    note(&mut registry, DataEvent::BlockAbsent(hdd(3)));
     assert_eq!(registry.codes(), ["DISK_ROLLED_BACK"]);
     let reviews = registry.view().reviews;
-    note(&mut registry, DataNews::BlockAbsent(hdd(3)));
+    note(&mut registry, DataEvent::BlockAbsent(hdd(3)));
     assert_eq!(registry.view().reviews, reviews);
 }
 
 #[test]
 fn a_server_that_does_not_answer_counts_while_collectors_say_so() {
     let (mut registry, heartbeats) = Registry::healthy();
-    note(&mut registry, DataNews::Unreachable(vec![blocks(3)]));
+    note(&mut registry, DataEvent::Unreachable(vec![blocks(3)]));
     registry.seconds(19, &heartbeats);
     assert_eq!(registry.codes(), ["SERVER_UNREACHABLE"]);
     registry.seconds(1, &heartbeats);
@@ -274,7 +274,7 @@ fn the_remedy_resumes_a_paused_repair() {
 #[test]
 fn a_degraded_write_counts_until_a_collector_has_looked() {
     let (mut registry, heartbeats) = Registry::healthy();
-    note(&mut registry, DataNews::DegradedWrite);
+    note(&mut registry, DataEvent::DegradedWrite);
     registry.seconds(19, &heartbeats);
     assert_eq!(registry.codes(), ["FILES_ENDANGERED"]);
     registry.seconds(1, &heartbeats);

@@ -3,8 +3,8 @@
 use eggs_proto::activity::{
     ActivityReport, ClientName, DiskDevice, ProcessDescription, Traffic, latency_bucket,
 };
-use eggs_proto::registry::{DescribeNode, ProcessReport, SetServiceState, Severity};
-use eggs_proto::{Refusal, ServiceState};
+use eggs_proto::registry::{DescribeNode, ProcessReport, SetDiskState, Severity};
+use eggs_proto::{DiskState, Refusal};
 use eggs_registry_state::{
     ClusterActivity, ClusterEvent, EVENTS_MAX, EventKind, EventNumber, NewEvent, RegistryCommand,
     check_health, detect_events, latest_events, read_devices,
@@ -68,7 +68,7 @@ fn a_host_that_fails_and_returns_makes_a_few_events() {
     expect![[r#"
         blocks3 has stopped reporting
         2 disks of blocks3 are now stale (silent)
-        BLOCK_SERVICE_STALE was raised"#]]
+        DISK_STALE was raised"#]]
     .assert_eq(&note_events(&mut registry));
     let of_disks = |event: &ClusterEvent| event.kind == EventKind::Disk;
     let last = latest_events(&registry.store, None, 1, of_disks).unwrap();
@@ -79,15 +79,15 @@ fn a_host_that_fails_and_returns_makes_a_few_events() {
     expect![[r#"
         blocks3 is back
         2 disks of blocks3 are now active
-        BLOCK_SERVICE_STALE was cleared"#]]
+        DISK_STALE was cleared"#]]
     .assert_eq(&note_events(&mut registry));
 }
 
 #[test]
 fn an_event_that_two_leaders_propose_is_logged_once() {
     let (mut registry, _) = noted_cluster();
-    let (service, state) = (hdd(1), ServiceState::NoWrite);
-    let by_hand = RegistryCommand::from(SetServiceState { service, state });
+    let (disk_id, state) = (hdd(1), DiskState::NoWrite);
+    let by_hand = RegistryCommand::from(SetDiskState { disk_id, state });
     registry.command(&by_hand).unwrap();
     let late = RegistryCommand::NoteEvents(detect(&registry));
     let texts = note_events(&mut registry);

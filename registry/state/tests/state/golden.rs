@@ -1,15 +1,15 @@
 //! Pins the stored form of the registry's state.
 
 use eggs_machine::golden::{dump, load};
-use eggs_proto::registry::{ReportSchemes, SchemeInUse, SetServiceState};
+use eggs_proto::registry::{ReportSchemes, SchemeInUse, SetDiskState};
 use eggs_proto::sign_in::{DashboardRole, TokenHash, TokenKind};
-use eggs_proto::{GroupId, ProcessRole, RequestId, Scheme, ServiceState, StorageClass};
-use eggs_registry_state::{GrantChange, RegistryCommand};
+use eggs_proto::{DiskState, GroupId, ProcessRole, RequestId, Scheme, StorageClass};
+use eggs_registry_state::{RegistryCommand, TokenChange};
 use expect_test::expect_file;
 
-use crate::support::replicas;
 use crate::support::{
     Registry, blocks_heartbeat, blocks_registration, hdd, replica_heartbeat, replica_registration,
+    replicas,
 };
 
 const REQUEST: RequestId = RequestId {
@@ -33,16 +33,16 @@ fn everything() -> Registry {
     }
     registry.observe(0, heartbeats.clone());
     registry.seconds(2, &heartbeats);
-    let set = RegistryCommand::from(SetServiceState {
-        service: hdd(1),
-        state: ServiceState::NoWrite,
+    let set = RegistryCommand::from(SetDiskState {
+        disk_id: hdd(1),
+        state: DiskState::NoWrite,
     });
     registry
         .apply(Some(REQUEST), eggs_proto::encode(&set))
         .unwrap();
     let mut full = blocks_heartbeat(0);
-    full.services[0].available_bytes = 0;
-    full.services[1].io_errors = 12;
+    full.disks[0].available_bytes = 0;
+    full.disks[1].io_errors = 12;
     registry.observe(1000, vec![full]);
     let note = RegistryCommand::from(ReportSchemes {
         node: replicas(ProcessRole::Shard)[0],
@@ -61,7 +61,7 @@ fn everything() -> Registry {
     events.drain(1..events.len() - 1); // those of one process and of one disk
     let events = RegistryCommand::NoteEvents(events);
     registry.command(&events).unwrap();
-    let code = RegistryCommand::ChangeGrants(GrantChange::Issue {
+    let code = RegistryCommand::ChangeTokens(TokenChange::Issue {
         enrolled: eggs_proto::Time(0),
         token: TokenHash::of_token("code"),
         kind: TokenKind::Code(DashboardRole::Operator),

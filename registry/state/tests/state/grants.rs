@@ -6,15 +6,15 @@ use eggs_proto::sign_in::{
     TokenKind,
 };
 use eggs_proto::{CallError, Refusal, Time};
-use eggs_registry_state::{GrantChange, RegistryCommand, RegistryOutcome, dashboard_grant};
+use eggs_registry_state::{RegistryCommand, RegistryOutcome, TokenChange, token_record};
 
 use crate::support::Registry;
 
 const NOT_FOUND: RegistryOutcome = Err(CallError::Refused(Refusal::NotFound));
 
-fn change(registry: &mut Registry, change: GrantChange) -> RegistryOutcome {
+fn change(registry: &mut Registry, change: TokenChange) -> RegistryOutcome {
     registry.clock += 10;
-    registry.command(&RegistryCommand::ChangeGrants(change))
+    registry.command(&RegistryCommand::ChangeTokens(change))
 }
 
 /// The holder is the part of the token before its dash.
@@ -23,7 +23,7 @@ fn issue(registry: &mut Registry, token: &str, kind: TokenKind) -> RegistryOutco
     let token = TokenHash::of_token(token);
     change(
         registry,
-        GrantChange::Issue {
+        TokenChange::Issue {
             enrolled: Time(0),
             token,
             kind,
@@ -36,12 +36,12 @@ fn sign_in(registry: &mut Registry, tokens: [&str; 2]) -> RegistryOutcome {
     let [code, session] = tokens.map(TokenHash::of_token);
     change(
         registry,
-        GrantChange::SignIn(CodeExchange { code, session }),
+        TokenChange::SignIn(CodeExchange { code, session }),
     )
 }
 
 fn kind_of(registry: &Registry, token: &str) -> Option<TokenKind> {
-    let grant = dashboard_grant(
+    let grant = token_record(
         &registry.store,
         TokenHash::of_token(token),
         Time(registry.clock),
@@ -114,8 +114,8 @@ fn metrics_tokens_are_bounded_and_end_only_by_revocation() {
         issue(registry, &name, metrics(&name)).unwrap();
     }
     assert!(issue(registry, "new", metrics("new")).is_err());
-    change(registry, GrantChange::SignOut(TokenHash::of_token("0"))).unwrap();
-    let revoke = GrantChange::RevokeMetricsToken("0".into());
+    change(registry, TokenChange::SignOut(TokenHash::of_token("0"))).unwrap();
+    let revoke = TokenChange::RevokeMetricsToken("0".into());
     change(registry, revoke.clone()).unwrap();
     assert_eq!(change(registry, revoke), NOT_FOUND);
     assert_eq!(kind_of(registry, "0"), None);

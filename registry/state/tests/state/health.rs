@@ -20,10 +20,7 @@ fn severity(registry: &Registry) -> Severity {
 #[test]
 fn empty_registry_reports_the_missing_parts() {
     let registry = Registry::new();
-    assert_eq!(
-        registry.codes(),
-        ["GROUP_NOT_REGISTERED", "NO_BLOCK_SERVICES"]
-    );
+    assert_eq!(registry.codes(), ["GROUP_NOT_REGISTERED", "NO_DISKS"]);
     assert_eq!(severity(&registry), Severity::Down);
 }
 
@@ -40,7 +37,7 @@ fn dead_disks_raise_findings() {
     let (mut registry, heartbeats) = Registry::healthy();
     let gone: Vec<NodeId> = (0..2).map(blocks).collect();
     registry.seconds(9, &without(&heartbeats, &gone));
-    assert_eq!(registry.codes(), ["BLOCK_SERVICE_STALE"]);
+    assert_eq!(registry.codes(), ["DISK_STALE"]);
     let finding = check_health(&registry.view()).findings.remove(0);
     assert!(
         finding
@@ -57,7 +54,7 @@ fn dead_disks_raise_findings() {
     registry.seconds(9, &without(&heartbeats, &gone));
     assert_eq!(
         registry.codes(),
-        ["BLOCK_SERVICE_STALE", "FAILURE_DOMAINS_BELOW_SCHEME"]
+        ["DISK_STALE", "FAILURE_DOMAINS_BELOW_SCHEME"]
     );
     assert_eq!(severity(&registry), Severity::Degraded);
 
@@ -85,9 +82,9 @@ fn data_is_unreadable_when_more_domains_are_silent_than_there_is_parity() {
 
     for report in heartbeats
         .iter_mut()
-        .flat_map(|heartbeat| &mut heartbeat.services)
+        .flat_map(|heartbeat| &mut heartbeat.disks)
     {
-        if report.service.0 < 4 {
+        if report.disk_id.0 < 4 {
             report.blocks = 0;
         }
     }
@@ -101,14 +98,14 @@ fn disks_that_are_silent_are_not_full() {
     let (mut registry, mut heartbeats) = Registry::healthy();
     for report in heartbeats
         .iter_mut()
-        .flat_map(|heartbeat| &mut heartbeat.services)
+        .flat_map(|heartbeat| &mut heartbeat.disks)
     {
         report.available_bytes = 60 * GIB; // of 1000
     }
     registry.seconds(9, &without(&heartbeats, &[0, 1, 2, 3].map(blocks)));
     assert_eq!(
         registry.codes(),
-        ["BLOCK_SERVICE_STALE", "FAILURE_DOMAINS_BELOW_SCHEME"]
+        ["DISK_STALE", "FAILURE_DOMAINS_BELOW_SCHEME"]
     );
 }
 
@@ -138,24 +135,24 @@ fn missing_collector_raises_a_finding() {
 }
 
 #[test]
-fn errors_on_many_disks_trigger_the_fence_guard() {
+fn errors_on_many_disks_trigger_the_failing_disks_in_use() {
     let (mut registry, mut heartbeats) = Registry::healthy();
     let mut fence = |domains: u32, heartbeats: &mut Vec<ProcessReport>| {
         for heartbeat in heartbeats.iter_mut() {
             if heartbeat.node.role() == ProcessRole::Blocks && heartbeat.node.index() < domains {
-                heartbeat.services[0].fenced = true;
+                heartbeat.disks[0].fenced = true;
             }
         }
         registry.seconds(1, heartbeats);
         registry.codes()
     };
-    assert_eq!(fence(2, &mut heartbeats), ["BLOCK_SERVICE_FENCED"]);
+    assert_eq!(fence(2, &mut heartbeats), ["DISK_FENCED"]);
     let codes = fence(5, &mut heartbeats);
-    assert!(codes.contains(&"FENCE_GUARD".into()), "{codes:?}");
+    assert!(codes.contains(&"FAILING_DISKS_IN_USE".into()), "{codes:?}");
     let writable = registry
         .view()
         .map
-        .services
+        .disks
         .iter()
         .filter(|s| s.state.takes_writes())
         .count();
@@ -168,9 +165,9 @@ fn full_disks_raise_findings() {
     let mut leave = |disks: usize, available_bytes, heartbeats: &mut Vec<ProcessReport>| {
         let of_disks = heartbeats
             .iter_mut()
-            .filter(|heartbeat| !heartbeat.services.is_empty());
+            .filter(|heartbeat| !heartbeat.disks.is_empty());
         for heartbeat in of_disks.take(disks) {
-            heartbeat.services[0].available_bytes = available_bytes;
+            heartbeat.disks[0].available_bytes = available_bytes;
         }
         registry.seconds(1, heartbeats);
         registry.codes()

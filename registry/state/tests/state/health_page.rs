@@ -37,27 +37,6 @@ const CODES: &[Described] = &[
         action: "[Take a backup](backup.md). If the timer should have done so, `journalctl -u eggsfs-backup` shows why it failed.",
     },
     Described {
-        code: "BLOCK_SERVICE_FENCED",
-        severity: "degraded",
-        meaning: "A write or `fsync` failed on a disk. The disk accepts no new blocks.",
-        effect: "Files stay readable. The collector rebuilds blocks that the disk cannot read.",
-        action: "`grep -i error DIR/log/blocks3.log` shows the cause. Repair or [replace the disk](disks.md), then restart its `eggsblocks`.",
-    },
-    Described {
-        code: "BLOCK_SERVICE_SLOW",
-        severity: "degraded",
-        meaning: "A disk is many times slower than its peers. It accepts no new blocks until it recovers.",
-        effect: "Reads of its blocks use parity when they take too long.",
-        action: "`eggscli disk list` shows latencies. Check the disk with `smartctl`. Replace it: `eggscli disk drain SERVICE`.",
-    },
-    Described {
-        code: "BLOCK_SERVICE_STALE",
-        severity: "degraded",
-        meaning: "A disk has sent no heartbeat for 8 seconds.",
-        effect: "Clients read its blocks from parity. After ten minutes the collector rebuilds them on other disks.",
-        action: "`eggsrun --dir DIR start blocks3`",
-    },
-    Described {
         code: "CLOCK_SKEW",
         severity: "degraded",
         meaning: "The clock of a server or collector differs from the date of the cluster by more than ten seconds.",
@@ -90,7 +69,7 @@ const CODES: &[Described] = &[
         severity: "down",
         meaning: "More failure domains with blocks are silent than an erasure scheme in use has parity blocks.",
         effect: "Reads of some files fail, until enough of these disks are back.",
-        action: "Start the `eggsblocks` processes that are down. If the collector had rebuilt the blocks of disks that will never return, tell the cluster: `eggscli disk set SERVICE decommissioned`.",
+        action: "Start the `eggsblocks` processes that are down. If the collector had rebuilt the blocks of disks that will never return, tell the cluster: `eggscli disk set DISK decommissioned`.",
     },
     Described {
         code: "DATES_IN_FUTURE",
@@ -100,10 +79,17 @@ const CODES: &[Described] = &[
         action: "[Check the clocks, and repair the dates](clocks.md#all-hosts-were-wrong).",
     },
     Described {
+        code: "DISK_FENCED",
+        severity: "degraded",
+        meaning: "A write or `fsync` failed on a disk. The disk accepts no new blocks.",
+        effect: "Files stay readable. The collector rebuilds blocks that the disk cannot read.",
+        action: "`grep -i error DIR/log/blocks3.log` shows the cause. Repair or [replace the disk](disks.md), then restart its `eggsblocks`.",
+    },
+    Described {
         code: "DISK_MISSING",
         severity: "degraded",
         meaning: "A running process finds its disk unmounted, emptied, replaced or hung.",
-        effect: "As for `BLOCK_SERVICE_STALE`.",
+        effect: "As for `DISK_STALE`.",
         action: "`grep -i error DIR/log/blocks3.log` shows the path. [Bring the disk back](copies.md#bring-back-a-missing-disk).",
     },
     Described {
@@ -128,18 +114,32 @@ const CODES: &[Described] = &[
         action: "Wait, and reset no other disk. `eggscli gc status` shows whether repair runs.",
     },
     Described {
+        code: "DISK_SLOW",
+        severity: "degraded",
+        meaning: "A disk is many times slower than its peers. It accepts no new blocks until it recovers.",
+        effect: "Reads of its blocks use parity when they take too long.",
+        action: "`eggscli disk list` shows latencies. Check the disk with `smartctl`. Replace it: `eggscli disk drain DISK`.",
+    },
+    Described {
+        code: "DISK_STALE",
+        severity: "degraded",
+        meaning: "A disk has sent no heartbeat for 8 seconds.",
+        effect: "Clients read its blocks from parity. After ten minutes the collector rebuilds them on other disks.",
+        action: "`eggsrun --dir DIR start blocks3`",
+    },
+    Described {
+        code: "FAILING_DISKS_IN_USE",
+        severity: "down",
+        meaning: "Too many failure domains report I/O errors at once. The registry keeps some of these disks in use.",
+        effect: "Writes to these disks fail, and clients repeat them elsewhere.",
+        action: "Look for one common cause, such as a controller or a driver: `grep -i error DIR/log/blocks3.log`.",
+    },
+    Described {
         code: "FAILURE_DOMAINS_BELOW_SCHEME",
         severity: "degraded or down",
         meaning: "Fewer failure domains accept blocks than an erasure scheme needs. A scheme counts for 48 hours after its last use.",
         effect: "Degraded: new files have fewer parity blocks at first. Down: new files with this scheme cannot be written.",
         action: "Start the `eggsblocks` processes that are down. On a small cluster, [set a narrower scheme](../use/policies.md); `eggscli policy list` shows where one is set.",
-    },
-    Described {
-        code: "FENCE_GUARD",
-        severity: "down",
-        meaning: "Too many failure domains report I/O errors at once. The registry keeps some of these disks in use.",
-        effect: "Writes to these disks fail, and clients repeat them elsewhere.",
-        action: "Look for one common cause, such as a controller or a driver: `grep -i error DIR/log/blocks3.log`.",
     },
     Described {
         code: "FILES_ENDANGERED",
@@ -186,7 +186,7 @@ const CODES: &[Described] = &[
     Described {
         code: "GROUP_REPLICAS_LOST",
         severity: "degraded",
-        meaning: "A recovery has founded groups anew without some processes, which are not replaced yet.",
+        meaning: "A recovery has bootstrapped groups anew without some processes, which are not replaced yet.",
         effect: "Everything works, but the metadata has fewer copies, perhaps only one.",
         action: "[Start new processes](lost-quorum.md#start-new-hosts), and replace each lost one with `eggscli meta replace`.",
     },
@@ -233,7 +233,7 @@ const CODES: &[Described] = &[
         action: "`eggsrun --dir DIR start shard1`. If its host is gone for good, [replace the process](by-hand.md#later).",
     },
     Described {
-        code: "NO_BLOCK_SERVICES",
+        code: "NO_DISKS",
         severity: "down",
         meaning: "No disk has registered.",
         effect: "Only files of up to 4 KiB can be written.",
@@ -296,7 +296,7 @@ const CODES: &[Described] = &[
         action: "Check `--advertise` and the firewall.",
     },
     Described {
-        code: "SLOW_GUARD",
+        code: "SLOW_DISK_IN_USE",
         severity: "degraded",
         meaning: "A disk is slow, but too few failure domains would be left without it.",
         effect: "Writes to this disk are slow.",

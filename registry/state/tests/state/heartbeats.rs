@@ -1,7 +1,7 @@
 //! The leader logs only what has changed, and the state still ends with the last report.
 
 use eggs_proto::registry::{Heartbeat, ProcessReport};
-use eggs_proto::{BlockServiceId, Refusal, ServiceState, StorageClass};
+use eggs_proto::{DiskId, DiskState, Refusal, StorageClass};
 use eggs_registry_state::{ReportUrgency, STALE_MS};
 
 use crate::support::{
@@ -12,17 +12,17 @@ use crate::support::{
 fn change(available_bytes: Option<u64>) -> Heartbeat {
     let mut heartbeat = Heartbeat::from(blocks_heartbeat(1));
     heartbeat.since = Some(0);
-    heartbeat.report.services[0].available_bytes = available_bytes.unwrap_or(0);
+    heartbeat.report.disks[0].available_bytes = available_bytes.unwrap_or(0);
     heartbeat
         .report
-        .services
+        .disks
         .truncate(available_bytes.iter().len());
     heartbeat
 }
 
-fn state_and_space(registry: &Registry) -> (ServiceState, u64) {
+fn state_and_space(registry: &Registry) -> (DiskState, u64) {
     let map = registry.view().map;
-    let info = map.service(hdd(1)).unwrap();
+    let info = map.disk(hdd(1)).unwrap();
     (info.state, info.available_bytes)
 }
 
@@ -41,7 +41,7 @@ fn only_changes_are_logged_and_only_some_at_once() {
         assert_eq!(registry.receive(change(available_bytes)), Ok(urgency));
         assert_eq!(registry.log_second(), [reports]);
     }
-    assert_eq!(state_and_space(&registry), (ServiceState::Active, 0));
+    assert_eq!(state_and_space(&registry), (DiskState::Active, 0));
     let of_a_copy = Heartbeat {
         since: Some(7),
         ..change(None)
@@ -60,7 +60,7 @@ fn an_empty_heartbeat_makes_up_for_a_lost_entry_and_for_a_late_registration() {
             registry.receive(change(None)).unwrap();
             registry.log_second();
         }
-        assert_eq!(state_and_space(&registry), (ServiceState::Active, GIB));
+        assert_eq!(state_and_space(&registry), (DiskState::Active, GIB));
         registry.register(blocks_registration(1));
     }
 }
@@ -70,9 +70,9 @@ fn a_large_cluster_splits_its_entries_and_logs_small_changes_late() {
     let (mut registry, mut all) = (Registry::new(), vec![blocks_heartbeat(1)]);
     registry.register(blocks_registration(1));
     for host in 2..70 {
-        let disks = (0..250).map(|bay| BlockServiceId(u64::from(host) * 1000 + bay));
+        let disks = (0..250).map(|bay| DiskId(u64::from(host) * 1000 + bay));
         let mut registration = blocks_registration(host);
-        registration.services = disks
+        registration.disks = disks
             .clone()
             .map(|it| disk(it, host, StorageClass::Hdd))
             .collect();
@@ -80,7 +80,7 @@ fn a_large_cluster_splits_its_entries_and_logs_small_changes_late() {
         all.push(ProcessReport {
             node: blocks(host),
             leads: vec![],
-            services: disks.map(report).collect(),
+            disks: disks.map(report).collect(),
         });
     }
     for report in all {
@@ -89,19 +89,13 @@ fn a_large_cluster_splits_its_entries_and_logs_small_changes_late() {
     assert_eq!(registry.log_second(), [65, 4]);
 
     registry.seconds(10, &[]);
-    assert_eq!(state_and_space(&registry).0, ServiceState::Stale);
+    assert_eq!(state_and_space(&registry).0, DiskState::Stale);
     registry.receive(change(Some(899 * GIB))).unwrap();
     assert_eq!(registry.log_second(), [0]);
-    assert_eq!(
-        state_and_space(&registry),
-        (ServiceState::Active, 900 * GIB)
-    );
+    assert_eq!(state_and_space(&registry), (DiskState::Active, 900 * GIB));
     for _ in 0..19 {
         registry.receive(change(None)).unwrap();
         registry.log_second();
     }
-    assert_eq!(
-        state_and_space(&registry),
-        (ServiceState::Active, 899 * GIB)
-    );
+    assert_eq!(state_and_space(&registry), (DiskState::Active, 899 * GIB));
 }

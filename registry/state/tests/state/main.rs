@@ -6,7 +6,6 @@ mod support;
 
 mod copies;
 mod data;
-mod duties;
 mod events;
 mod golden;
 mod grants;
@@ -14,6 +13,7 @@ mod health;
 mod health_page;
 mod heartbeats;
 mod identities;
+mod jobs;
 mod large;
 mod members;
 mod properties;

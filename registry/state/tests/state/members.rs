@@ -1,6 +1,6 @@
 //! Incarnations of processes, voters of groups, and retired processes.
 
-use eggs_proto::founding::Founding;
+use eggs_proto::generation::ClusterGeneration;
 use eggs_proto::meta::GroupMembers;
 use eggs_proto::recovery::{LostProcess, NewGroup, RecoveryPlan};
 use eggs_proto::registry::{ClaimName, ReportMetricsAddress, RetireNode};
@@ -145,7 +145,7 @@ fn recovery_retires_lost_processes_and_health_names_them_until_replaced() {
     };
     let recovery = || {
         RegistryCommand::from(RecoveryPlan {
-            founding: Founding::default().after_recovery(1),
+            generation: ClusterGeneration::default().after_recovery(1),
             time: Time(0),
             groups: vec![NewGroup {
                 group: GROUP,

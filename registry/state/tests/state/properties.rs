@@ -2,12 +2,11 @@
 
 use eggs_machine::{Command, CommandHeader, Entry, Fault, MemoryStore, apply_entry};
 use eggs_proto::registry::{
-    DiskLatencies, Latency, ProcessLatencies, ProcessReport, ReportSchemes, SchemeInUse,
-    ServiceReport, SetServiceState,
+    DiskFigures, DiskLatencies, Latency, ProcessLatencies, ProcessReport, ReportSchemes,
+    SchemeInUse, SetDiskState,
 };
 use eggs_proto::{
-    BlockServiceId, ClusterMap, GroupId, NodeId, ProcessRole, Scheme, ServiceState, StorageClass,
-    Time, encode,
+    ClusterMap, DiskId, DiskState, GroupId, NodeId, ProcessRole, Scheme, StorageClass, Time, encode,
 };
 use eggs_registry_state::{
     ClusterTotals, ClusterView, FillLevel, Observation, RegistryCommand, RegistryMachine,
@@ -17,10 +16,10 @@ use proptest::prelude::*;
 
 use crate::support::{blocks, blocks_registration, hdd, replica_registration, shard_node};
 
-fn report() -> impl Strategy<Value = ServiceReport> {
+fn report() -> impl Strategy<Value = DiskFigures> {
     (0..8u64, prop_oneof![0..100u64, Just(50u64)], any::<bool>()).prop_map(
-        |(service, available_bytes, fenced)| ServiceReport {
-            service: BlockServiceId(service),
+        |(disk_id, available_bytes, fenced)| DiskFigures {
+            disk_id: DiskId(disk_id),
             capacity_bytes: 100,
             available_bytes,
             used_bytes: 1,
@@ -34,34 +33,29 @@ fn report() -> impl Strategy<Value = ServiceReport> {
 fn heartbeat() -> impl Strategy<Value = ProcessReport> {
     let node = prop_oneof![(0..4u32).prop_map(blocks), (0..4u32).prop_map(shard_node)];
     let leads = proptest::collection::vec((0..3u16).prop_map(GroupId), 0..3);
-    (node, leads, proptest::collection::vec(report(), 0..3)).prop_map(|(node, leads, services)| {
-        ProcessReport {
-            node,
-            leads,
-            services,
-        }
-    })
+    (node, leads, proptest::collection::vec(report(), 0..3))
+        .prop_map(|(node, leads, disks)| ProcessReport { node, leads, disks })
 }
 
 fn command() -> impl Strategy<Value = Vec<u8>> {
     let states = prop_oneof![
-        Just(ServiceState::Active),
-        Just(ServiceState::NoRead),
-        Just(ServiceState::NoWrite),
-        Just(ServiceState::Stale),
-        Just(ServiceState::Decommissioned),
+        Just(DiskState::Active),
+        Just(DiskState::NoRead),
+        Just(DiskState::NoWrite),
+        Just(DiskState::Stale),
+        Just(DiskState::Decommissioned),
     ];
     let register_blocks = (0..4u32, 0..4u32).prop_map(|(node, disks)| {
         let mut registration = blocks_registration(node);
-        registration.services = blocks_registration(disks).services;
+        registration.disks = blocks_registration(disks).disks;
         RegistryCommand::from(registration)
     });
     let register_shard = (0..4u32, 0..3u16).prop_map(|(node, group)| {
         RegistryCommand::from(replica_registration(shard_node(node), &[GroupId(group)]))
     });
-    let set = (0..8u64, states).prop_map(|(service, state)| {
-        RegistryCommand::from(SetServiceState {
-            service: BlockServiceId(service),
+    let set = (0..8u64, states).prop_map(|(disk_id, state)| {
+        RegistryCommand::from(SetDiskState {
+            disk_id: DiskId(disk_id),
             state,
         })
     });
@@ -79,14 +73,14 @@ fn command() -> impl Strategy<Value = Vec<u8>> {
                 unchanged: Vec::new(),
             })
         });
-    let latency = (0..8u64, 0..4u32, 0..4u32).prop_map(|(service, reads, writes)| {
+    let latency = (0..8u64, 0..4u32, 0..4u32).prop_map(|(disk_id, reads, writes)| {
         let latency = |log: u32| Latency {
             count: 20,
             p95_us: 100u32.pow(log),
             ..Latency::default()
         };
         DiskLatencies {
-            service: BlockServiceId(service),
+            disk_id: DiskId(disk_id),
             reads: latency(reads),
             writes: latency(writes),
         }
@@ -142,13 +136,13 @@ fn what_matters(map: &ClusterMap) -> ClusterMap {
         node.last_seen = Time(0);
         node.started = Time(0);
     }
-    for service in &mut map.services {
-        service.last_seen = Time(0);
-        service.available_bytes =
-            FillLevel::from_space(service.capacity_bytes, service.available_bytes) as u64;
-        service.capacity_bytes = 0;
-        service.used_bytes = 0;
-        service.blocks = 0;
+    for info in &mut map.disks {
+        info.last_seen = Time(0);
+        info.available_bytes =
+            FillLevel::from_space(info.capacity_bytes, info.available_bytes) as u64;
+        info.capacity_bytes = 0;
+        info.used_bytes = 0;
+        info.blocks = 0;
     }
     map
 }
@@ -182,7 +176,7 @@ proptest! {
                 let known_fills = wants_fills.then_some(map.fill_epoch);
                 map.apply_changes(eggs_registry_state::map_changes(&store, map.epoch, known_fills).unwrap().unwrap());
                 prop_assert_eq!(what_matters(map), what_matters(&after.map));
-                for (known, real) in map.services.iter().zip(&after.map.services).filter(|_| *wants_fills) {
+                for (known, real) in map.disks.iter().zip(&after.map.disks).filter(|_| *wants_fills) {
                     let error = known.available_bytes.abs_diff(real.available_bytes);
                     prop_assert!(error <= 2 * (known.capacity_bytes.max(real.capacity_bytes) / 100));
                 }
@@ -220,6 +214,6 @@ proptest! {
 
 #[test]
 fn ids_of_the_strategies_exist() {
-    assert_eq!(hdd(3), BlockServiceId(6));
+    assert_eq!(hdd(3), DiskId(6));
     assert_eq!(blocks(1), NodeId::new(ProcessRole::Blocks, 1));
 }

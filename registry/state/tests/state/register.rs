@@ -1,11 +1,11 @@
 //! Registration of processes, groups and disks.
 
-use eggs_proto::registry::SetServiceState;
+use eggs_proto::registry::SetDiskState;
 use eggs_proto::{
-    BlockServiceId, FailureDomainId, GroupId, InvalidArgument, NodeId, ProcessRole, Refusal,
-    RequestId, ServiceKey, ServiceState, StorageClass, encode,
+    DiskId, DiskKey, DiskState, FailureDomainId, GroupId, InvalidArgument, NodeId, ProcessRole,
+    Refusal, RequestId, StorageClass, encode,
 };
-use eggs_registry_state::{RegistryCommand, service_keys};
+use eggs_registry_state::{RegistryCommand, disk_keys};
 
 use crate::support::{
     self, Registry, blocks, blocks_heartbeat, blocks_registration, disk, hdd, replica_registration,
@@ -20,13 +20,10 @@ fn processes_groups_and_disks_appear_on_the_map() {
     let map = registry.view().map;
     assert_eq!(map.nodes.len(), 2);
     assert_eq!(map.node(blocks(3)).unwrap().address, "127.0.0.1:20003");
-    let service = map.service(hdd(3)).unwrap();
-    assert_eq!(service.domain, FailureDomainId(3));
-    assert_eq!(service.state, ServiceState::Active);
-    assert_eq!(
-        service.available_bytes, 0,
-        "nothing is placed before a report"
-    );
+    let info = map.disk(hdd(3)).unwrap();
+    assert_eq!(info.domain, FailureDomainId(3));
+    assert_eq!(info.state, DiskState::Active);
+    assert_eq!(info.available_bytes, 0, "nothing is placed before a report");
     assert_eq!(map.groups.len(), 258);
     assert_eq!(map.groups[7].replicas, replicas(ProcessRole::Shard));
     assert!(map.groups[8].replicas.is_empty());
@@ -36,8 +33,8 @@ fn processes_groups_and_disks_appear_on_the_map() {
 fn keys_are_kept_apart_from_the_map() {
     let mut registry = Registry::new();
     registry.register(blocks_registration(40));
-    let keys = service_keys(&registry.store, [hdd(40), hdd(41)]).unwrap();
-    assert_eq!(keys, [(hdd(40), ServiceKey::new([80; 32]))]);
+    let keys = disk_keys(&registry.store, [hdd(40), hdd(41)]).unwrap();
+    assert_eq!(keys, [(hdd(40), DiskKey::new([80; 32]))]);
     let map = encode(&registry.view().map);
     assert!(!map.windows(32).any(|window| window == [80; 32]));
 }
@@ -48,9 +45,9 @@ fn a_disk_name_belongs_to_its_key() {
     registry.register(blocks_registration(1));
     let before = registry.view();
     let mut thief = blocks_registration(2);
-    thief.services = vec![disk(BlockServiceId(99), 2, StorageClass::Hdd), {
+    thief.disks = vec![disk(DiskId(99), 2, StorageClass::Hdd), {
         let mut stolen = disk(hdd(1), 2, StorageClass::Hdd);
-        stolen.key = ServiceKey::new([7; 32]);
+        stolen.key = DiskKey::new([7; 32]);
         stolen
     }];
     let refusal = registry.refusal(&RegistryCommand::from(thief));
@@ -66,13 +63,13 @@ fn a_disk_may_move_to_another_host() {
     registry.seconds(1, &[support::blocks_heartbeat(1)]);
     let epoch = registry.epoch();
     let mut moved = blocks_registration(2);
-    moved.services = vec![disk(hdd(1), 2, StorageClass::Hdd)];
+    moved.disks = vec![disk(hdd(1), 2, StorageClass::Hdd)];
     registry.register(moved);
     assert!(registry.epoch() > epoch);
     let map = registry.view().map;
-    assert_eq!(map.service(hdd(1)).unwrap().node, blocks(2));
+    assert_eq!(map.disk(hdd(1)).unwrap().node, blocks(2));
     let mut report = support::blocks_heartbeat(1);
-    report.services.truncate(1);
+    report.disks.truncate(1);
     assert_eq!(registry.receive(report.clone()), Err(Refusal::NotFound));
     report.node = blocks(2);
     assert!(registry.receive(report).is_ok());
@@ -111,13 +108,13 @@ fn invalid_registrations_are_refused() {
         cases.push((what.into(), bad));
     }
     let mut bad = good();
-    bad.services = blocks_registration(0).services;
+    bad.disks = blocks_registration(0).disks;
     cases.push(("disks of a shard process".into(), bad));
     let mut bad = blocks_registration(0);
-    bad.services = vec![bad.services[0].clone(); 257];
+    bad.disks = vec![bad.disks[0].clone(); 257];
     cases.push(("too many disks".into(), bad));
     let mut bad = blocks_registration(0);
-    bad.services = vec![];
+    bad.disks = vec![];
     bad.node = NodeId::new(ProcessRole::Client, 1);
     cases.push(("a client".into(), bad));
     let mut bad = good();
@@ -162,8 +159,8 @@ fn registering_again_is_no_news_and_a_retry_is_not_applied() {
     );
     assert!(after.map.nodes[0].started > before.map.nodes[0].started);
     assert_eq!(
-        after.map.services[0].capacity_bytes,
-        before.map.services[0].capacity_bytes
+        after.map.disks[0].capacity_bytes,
+        before.map.disks[0].capacity_bytes
     );
 }
 
@@ -171,31 +168,26 @@ fn registering_again_is_no_news_and_a_retry_is_not_applied() {
 fn states_are_set_by_hand() {
     let mut registry = Registry::new();
     registry.register(blocks_registration(1));
-    let set = |service, state| RegistryCommand::from(SetServiceState { service, state });
+    let set = |disk_id, state| RegistryCommand::from(SetDiskState { disk_id, state });
     let epoch = registry.epoch();
     registry
-        .command(&set(hdd(1), ServiceState::Decommissioned))
+        .command(&set(hdd(1), DiskState::Decommissioned))
         .unwrap();
     let map = registry.view().map;
-    assert_eq!(
-        map.service(hdd(1)).unwrap().state,
-        ServiceState::Decommissioned
-    );
+    assert_eq!(map.disk(hdd(1)).unwrap().state, DiskState::Decommissioned);
     assert_eq!(map.epoch.0, epoch + 1);
     registry
-        .command(&set(hdd(1), ServiceState::Decommissioned))
+        .command(&set(hdd(1), DiskState::Decommissioned))
         .unwrap();
     assert_eq!(registry.epoch(), epoch + 1);
-    registry
-        .command(&set(hdd(1), ServiceState::Active))
-        .unwrap();
+    registry.command(&set(hdd(1), DiskState::Active)).unwrap();
     assert_eq!(registry.epoch(), epoch + 2);
     assert_eq!(
-        registry.refusal(&set(hdd(1), ServiceState::Stale)),
+        registry.refusal(&set(hdd(1), DiskState::Stale)),
         Refusal::Invalid(InvalidArgument::Range)
     );
     assert_eq!(
-        registry.refusal(&set(BlockServiceId(77), ServiceState::NoRead)),
+        registry.refusal(&set(DiskId(77), DiskState::NoRead)),
         Refusal::NotFound
     );
 }
@@ -203,9 +195,9 @@ fn states_are_set_by_hand() {
 #[test]
 fn one_process_cannot_add_disks_without_end() {
     let (mut registry, mut new) = (Registry::new(), blocks_registration(1));
-    new.services.truncate(1);
+    new.disks.truncate(1);
     let added = (1..2000).take_while(|number| {
-        new.services[0].service = eggs_proto::BlockServiceId(*number);
+        new.disks[0].disk_id = eggs_proto::DiskId(*number);
         registry
             .command(&eggs_registry_state::RegistryCommand::from(new.clone()))
             .is_ok()

@@ -1,10 +1,9 @@
 //! The erasure schemes in use determine which failure domains the cluster needs.
 
 use eggs_proto::registry::{
-    ProcessReport, ReplaceSchemes, ReportSchemes, SCHEMES_MAX, SchemeInUse, SetServiceState,
-    Severity,
+    ProcessReport, ReplaceSchemes, ReportSchemes, SCHEMES_MAX, SchemeInUse, SetDiskState, Severity,
 };
-use eggs_proto::{InvalidArgument, ProcessRole, Refusal, Scheme, ServiceState, StorageClass};
+use eggs_proto::{DiskState, InvalidArgument, ProcessRole, Refusal, Scheme, StorageClass};
 use eggs_registry_state::{
     RegistryCommand, Remedy, SCHEME_AGAIN_MS, SCHEME_KEPT_MS, SchemeNeeds, check_health,
     schemes_need_note,
@@ -35,10 +34,10 @@ fn widest(registry: &Registry) -> Vec<String> {
 fn small_cluster_is_healthy_with_schemes_that_fit() {
     let (mut registry, mut heartbeats) = Registry::healthy();
     for domain in 6..16 {
-        for service in [hdd(domain).0, hdd(domain).0 + 1] {
-            let service = eggs_proto::BlockServiceId(service);
-            let state = ServiceState::Decommissioned;
-            let command = RegistryCommand::from(SetServiceState { service, state });
+        for disk_id in [hdd(domain).0, hdd(domain).0 + 1] {
+            let disk_id = eggs_proto::DiskId(disk_id);
+            let state = DiskState::Decommissioned;
+            let command = RegistryCommand::from(SetDiskState { disk_id, state });
             registry.command(&command).unwrap();
         }
     }
@@ -104,8 +103,8 @@ fn full_disks_are_reported_even_in_an_unused_class() {
         .command(&note(&[used(StorageClass::Hdd, 4, 2)]))
         .unwrap();
     for heartbeat in &mut heartbeats {
-        for report in &mut heartbeat.services {
-            if !report.service.0.is_multiple_of(2) {
+        for report in &mut heartbeat.disks {
+            if !report.disk_id.0.is_multiple_of(2) {
                 report.available_bytes = 0;
             }
         }
@@ -125,14 +124,14 @@ fn reports_of_errors_are_honoured_as_far_as_the_parity_in_use_goes() {
             .command(&note(&[used(StorageClass::Hdd, data, parity)]))
             .unwrap();
         for heartbeat in &mut heartbeats {
-            for report in &mut heartbeat.services {
-                report.fenced = report.service.0.is_multiple_of(2) && report.service.0 < 16;
+            for report in &mut heartbeat.disks {
+                report.fenced = report.disk_id.0.is_multiple_of(2) && report.disk_id.0 < 16;
             }
         }
         registry.seconds(3, &heartbeats);
         let view = registry.view();
-        let states = view.map.services.iter().map(|info| info.state);
-        let out = states.filter(|state| *state == ServiceState::NoWrite);
+        let states = view.map.disks.iter().map(|info| info.state);
+        let out = states.filter(|state| *state == DiskState::NoWrite);
         assert_eq!(out.count(), expected, "{data}+{parity}");
     }
 }

@@ -1,7 +1,7 @@
 //! Silent disks become stale, and recover with their next report. Only observed time counts.
 
-use eggs_proto::registry::{ProcessReport, SetServiceState};
-use eggs_proto::{BlockServiceId, GroupId, ServiceState};
+use eggs_proto::registry::{ProcessReport, SetDiskState};
+use eggs_proto::{DiskId, DiskState, GroupId};
 use eggs_registry_state::{ELAPSED_MS_MAX, RegistryCommand};
 
 use crate::support::{
@@ -9,8 +9,8 @@ use crate::support::{
     shard_node,
 };
 
-fn state(registry: &Registry, service: BlockServiceId) -> ServiceState {
-    registry.view().map.service(service).unwrap().state
+fn state(registry: &Registry, disk_id: DiskId) -> DiskState {
+    registry.view().map.disk(disk_id).unwrap().state
 }
 
 fn two() -> Registry {
@@ -26,15 +26,15 @@ fn silent_disks_become_stale_and_come_back() {
     let mut registry = two();
     let epoch = registry.epoch();
     registry.seconds(8, &[blocks_heartbeat(0)]);
-    assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
+    assert_eq!(state(&registry, hdd(1)), DiskState::Active);
     assert_eq!(registry.epoch(), epoch);
     registry.seconds(1, &[blocks_heartbeat(0)]);
-    assert_eq!(state(&registry, hdd(1)), ServiceState::Stale);
-    assert_eq!(state(&registry, hdd(0)), ServiceState::Active);
+    assert_eq!(state(&registry, hdd(1)), DiskState::Stale);
+    assert_eq!(state(&registry, hdd(0)), DiskState::Active);
     assert_eq!(registry.epoch(), epoch + 1);
     assert!(!registry.view().is_up(blocks(1)));
     registry.seconds(1, &[blocks_heartbeat(0), blocks_heartbeat(1)]);
-    assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
+    assert_eq!(state(&registry, hdd(1)), DiskState::Active);
     assert_eq!(registry.epoch(), epoch + 2);
 }
 
@@ -45,10 +45,10 @@ fn new_leader_restarts_the_silence_timers() {
     registry.term = 2;
     registry.observe(0, vec![]);
     registry.seconds(8, &[]);
-    assert_eq!(state(&registry, hdd(0)), ServiceState::Active);
+    assert_eq!(state(&registry, hdd(0)), DiskState::Active);
     registry.seconds(1, &[blocks_heartbeat(1)]);
-    assert_eq!(state(&registry, hdd(0)), ServiceState::Stale);
-    assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
+    assert_eq!(state(&registry, hdd(0)), DiskState::Stale);
+    assert_eq!(state(&registry, hdd(1)), DiskState::Active);
 }
 
 #[test]
@@ -56,16 +56,16 @@ fn outage_or_clock_jump_makes_no_disk_stale() {
     let mut registry = two();
     // The leader was stopped for a day.
     registry.observe(24 * 3600 * 1000, vec![]);
-    assert_eq!(state(&registry, hdd(0)), ServiceState::Active);
+    assert_eq!(state(&registry, hdd(0)), DiskState::Active);
     // The wall clock jumps ahead by a day; the monotonic one does not.
     registry.clock += 24 * 3600 * 1000;
     registry.seconds(1, &[]);
-    assert_eq!(state(&registry, hdd(0)), ServiceState::Active);
+    assert_eq!(state(&registry, hdd(0)), DiskState::Active);
     // It jumps back: silence is still noticed.
     registry.clock -= 24 * 3600 * 1000;
     registry.seconds(9, &[blocks_heartbeat(1)]);
-    assert_eq!(state(&registry, hdd(0)), ServiceState::Stale);
-    assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
+    assert_eq!(state(&registry, hdd(0)), DiskState::Stale);
+    assert_eq!(state(&registry, hdd(1)), DiskState::Active);
 }
 
 #[test]
@@ -74,34 +74,34 @@ fn a_pause_just_below_the_limit_counts() {
     for _ in 0..3 {
         registry.observe(ELAPSED_MS_MAX, vec![]);
     }
-    assert_eq!(state(&registry, hdd(0)), ServiceState::Stale);
+    assert_eq!(state(&registry, hdd(0)), DiskState::Stale);
 }
 
 #[test]
 fn manual_state_survives_silence() {
     let mut registry = two();
-    let service = hdd(1);
-    let state_by_hand = ServiceState::NoWrite;
-    let set = RegistryCommand::from(SetServiceState {
-        service,
+    let disk_id = hdd(1);
+    let state_by_hand = DiskState::NoWrite;
+    let set = RegistryCommand::from(SetDiskState {
+        disk_id,
         state: state_by_hand,
     });
     registry.command(&set).unwrap();
     registry.seconds(9, &[blocks_heartbeat(0)]);
-    assert_eq!(state(&registry, service), ServiceState::Stale);
+    assert_eq!(state(&registry, disk_id), DiskState::Stale);
     registry.seconds(1, &[blocks_heartbeat(1)]);
-    assert_eq!(state(&registry, service), ServiceState::NoWrite);
+    assert_eq!(state(&registry, disk_id), DiskState::NoWrite);
 }
 
 #[test]
 fn fenced_disks_take_no_writes() {
     let mut registry = two();
     let mut heartbeat = blocks_heartbeat(1);
-    heartbeat.services[0].fenced = true;
+    heartbeat.disks[0].fenced = true;
     registry.seconds(1, &[blocks_heartbeat(0), heartbeat]);
-    assert_eq!(state(&registry, hdd(1)), ServiceState::NoWrite);
+    assert_eq!(state(&registry, hdd(1)), DiskState::NoWrite);
     registry.seconds(1, &[blocks_heartbeat(0), blocks_heartbeat(1)]);
-    assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
+    assert_eq!(state(&registry, hdd(1)), DiskState::Active);
 }
 
 #[test]
@@ -109,14 +109,14 @@ fn report_on_a_foreign_disk_is_ignored() {
     let mut registry = two();
     let epoch = registry.epoch();
     let mut heartbeat = blocks_heartbeat(0);
-    heartbeat.services[0].service = hdd(1);
-    heartbeat.services[0].fenced = true;
+    heartbeat.disks[0].disk_id = hdd(1);
+    heartbeat.disks[0].fenced = true;
     let stranger = ProcessReport {
         node: blocks(9),
         ..blocks_heartbeat(1)
     };
     registry.seconds(1, &[heartbeat, stranger]);
-    assert_eq!(state(&registry, hdd(1)), ServiceState::Active);
+    assert_eq!(state(&registry, hdd(1)), DiskState::Active);
     assert_eq!(registry.epoch(), epoch);
 }
 
@@ -150,16 +150,16 @@ fn leaders_are_hints() {
 #[test]
 fn drained_server_leaves_the_list_when_it_stops() {
     let (mut registry, mut heartbeats) = Registry::healthy();
-    let both = Vec::from_iter(blocks_heartbeat(0).services.iter().map(|it| it.service));
+    let both = Vec::from_iter(blocks_heartbeat(0).disks.iter().map(|it| it.disk_id));
     let mut is_listed = |heard: &[_], drained: &[_]| {
         registry.seconds(10, heard);
         let mut map = registry.view().map;
         for disk in map
-            .services
+            .disks
             .iter_mut()
-            .filter(|it| drained.contains(&it.service))
+            .filter(|it| drained.contains(&it.disk_id))
         {
-            disk.state = ServiceState::Decommissioned;
+            disk.state = DiskState::Decommissioned;
         }
         map.current_nodes().any(|it| it.node == blocks(0))
     };

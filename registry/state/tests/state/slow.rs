@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_proto::registry::{
-    DiskLatencies, Latency, ProcessLatencies, ProcessReport, SetServiceState, StateReason,
+    DiskLatencies, Latency, ProcessLatencies, ProcessReport, SetDiskState, StateReason,
 };
-use eggs_proto::{BlockServiceId, FailureDomainId, ServiceState, StorageClass};
+use eggs_proto::{DiskId, DiskState, FailureDomainId, StorageClass};
 use eggs_registry_state::{RegistryCommand, SlowRules, check_health};
 use proptest::prelude::*;
 
@@ -39,7 +39,7 @@ fn timed(domain: u32, p95_us: u32) -> ProcessLatencies {
     ProcessLatencies {
         node: blocks(domain),
         disks: vec![DiskLatencies {
-            service: hdd(domain),
+            disk_id: hdd(domain),
             reads: latency(5_000),
             writes: latency(p95_us),
         }],
@@ -85,15 +85,15 @@ fn rounds(
     }
 }
 
-fn state(registry: &Registry, domain: u32) -> ServiceState {
-    registry.view().map.service(hdd(domain)).unwrap().state
+fn state(registry: &Registry, domain: u32) -> DiskState {
+    registry.view().map.disk(hdd(domain)).unwrap().state
 }
 
 fn reason(registry: &Registry, domain: u32) -> Option<StateReason> {
     let all = registry.view().disks_after(None).collect::<Vec<_>>();
     let found = all
         .iter()
-        .find(|disk| disk.latencies.service == hdd(domain));
+        .find(|disk| disk.latencies.disk_id == hdd(domain));
     found.unwrap().reason
 }
 
@@ -101,28 +101,28 @@ fn reason(registry: &Registry, domain: u32) -> Option<StateReason> {
 fn a_slow_disk_is_set_aside_and_taken_back() {
     let (mut registry, heartbeats) = cluster(16);
     rounds(&mut registry, &heartbeats, &[3], 900_000, 3);
-    assert_eq!(state(&registry, 3), ServiceState::Active, "not at once");
+    assert_eq!(state(&registry, 3), DiskState::Active, "not at once");
     let epoch = registry.epoch();
     rounds(&mut registry, &heartbeats, &[3], 900_000, 2);
-    assert_eq!(state(&registry, 3), ServiceState::NoWrite);
+    assert_eq!(state(&registry, 3), DiskState::NoWrite);
     assert_eq!(reason(&registry, 3), Some(StateReason::Slow));
     assert!(
         registry.epoch() > epoch,
         "clients and shards have to hear of it"
     );
-    assert!(registry.codes().contains(&"BLOCK_SERVICE_SLOW".to_owned()));
+    assert!(registry.codes().contains(&"DISK_SLOW".to_owned()));
     let settled = registry.epoch();
     rounds(&mut registry, &heartbeats, &[3], 900_000, 5);
     assert_eq!(registry.epoch(), settled, "nothing new");
     // Half of the limit does not yet count as recovered.
     rounds(&mut registry, &heartbeats, &[3], 130_000, 20);
-    assert_eq!(state(&registry, 3), ServiceState::NoWrite);
+    assert_eq!(state(&registry, 3), DiskState::NoWrite);
     rounds(&mut registry, &heartbeats, &[], 0, 6);
-    assert_eq!(state(&registry, 3), ServiceState::NoWrite, "not at once");
+    assert_eq!(state(&registry, 3), DiskState::NoWrite, "not at once");
     rounds(&mut registry, &heartbeats, &[], 0, 2);
-    assert_eq!(state(&registry, 3), ServiceState::Active);
+    assert_eq!(state(&registry, 3), DiskState::Active);
     assert_eq!(reason(&registry, 3), None);
-    assert!(!registry.codes().contains(&"BLOCK_SERVICE_SLOW".to_owned()));
+    assert!(!registry.codes().contains(&"DISK_SLOW".to_owned()));
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn uniformly_slow_disks_are_not_marked() {
     rounds(&mut registry, &heartbeats, &all, 2_000_000, 10);
     assert!(
         all.iter()
-            .all(|domain| state(&registry, *domain) == ServiceState::Active)
+            .all(|domain| state(&registry, *domain) == DiskState::Active)
     );
 }
 
@@ -150,14 +150,14 @@ fn latency_below_the_floor_is_never_slow() {
             })
             .unwrap();
     }
-    assert_eq!(state(&registry, 3), ServiceState::Active);
+    assert_eq!(state(&registry, 3), DiskState::Active);
 }
 
 #[test]
 fn disk_without_peers_is_never_slow() {
     let (mut registry, heartbeats) = cluster(3);
     rounds(&mut registry, &heartbeats, &[1], 2_000_000, 10);
-    assert_eq!(state(&registry, 1), ServiceState::Active);
+    assert_eq!(state(&registry, 1), DiskState::Active);
 }
 
 #[test]
@@ -170,8 +170,8 @@ fn slow_disks_yield_to_errors() {
             .collect()
     };
     assert_eq!(aside(&registry), [1, 2, 3, 4]);
-    assert!(registry.codes().contains(&"SLOW_GUARD".to_owned()));
-    heartbeats[9].services[0].fenced = true;
+    assert!(registry.codes().contains(&"SLOW_DISK_IN_USE".to_owned()));
+    heartbeats[9].disks[0].fenced = true;
     registry.observe(1000, heartbeats.clone());
     assert_eq!(reason(&registry, 9), Some(StateReason::Errors));
     assert_eq!(aside(&registry), [1, 2, 3]);
@@ -189,24 +189,24 @@ fn slow_disks_yield_to_errors() {
 fn operator_overrides_the_slow_state() {
     let (mut registry, heartbeats) = cluster(16);
     let set = |registry: &mut Registry, state| {
-        let service = hdd(3);
+        let disk_id = hdd(3);
         registry
-            .command(&RegistryCommand::from(SetServiceState { service, state }))
+            .command(&RegistryCommand::from(SetDiskState { disk_id, state }))
             .unwrap();
     };
     rounds(&mut registry, &heartbeats, &[3], 900_000, 5);
-    assert_eq!(state(&registry, 3), ServiceState::NoWrite);
-    set(&mut registry, ServiceState::Active);
-    assert_eq!(state(&registry, 3), ServiceState::Active);
+    assert_eq!(state(&registry, 3), DiskState::NoWrite);
+    set(&mut registry, DiskState::Active);
+    assert_eq!(state(&registry, 3), DiskState::Active);
     rounds(&mut registry, &heartbeats, &[3], 900_000, 20);
-    assert_eq!(state(&registry, 3), ServiceState::Active, "pardoned");
-    set(&mut registry, ServiceState::NoRead);
+    assert_eq!(state(&registry, 3), DiskState::Active, "pardoned");
+    set(&mut registry, DiskState::NoRead);
     rounds(&mut registry, &heartbeats, &[3], 900_000, 400);
-    assert_eq!(state(&registry, 3), ServiceState::NoRead);
+    assert_eq!(state(&registry, 3), DiskState::NoRead);
     // A wish for no writes outlives the finding.
-    set(&mut registry, ServiceState::NoWrite);
+    set(&mut registry, DiskState::NoWrite);
     rounds(&mut registry, &heartbeats, &[], 0, 100);
-    assert_eq!(state(&registry, 3), ServiceState::NoWrite);
+    assert_eq!(state(&registry, 3), DiskState::NoWrite);
     assert_eq!(reason(&registry, 3), Some(StateReason::ByHand));
 }
 
@@ -219,16 +219,16 @@ enum Event {
     Mended(u32),
     Silent(u32),
     Heard(u32),
-    ByHand(u32, ServiceState),
+    ByHand(u32, DiskState),
     Rounds(u64),
 }
 
 fn event() -> impl Strategy<Value = Event> {
     let states = prop_oneof![
-        Just(ServiceState::Active),
-        Just(ServiceState::NoRead),
-        Just(ServiceState::NoWrite),
-        Just(ServiceState::Decommissioned),
+        Just(DiskState::Active),
+        Just(DiskState::NoRead),
+        Just(DiskState::NoWrite),
+        Just(DiskState::Decommissioned),
     ];
     let domain = || 0..16u32;
     prop_oneof![
@@ -260,15 +260,15 @@ impl Story {
             Event::Silent(domain) => drop(self.silent.insert(domain)),
             Event::Heard(domain) => drop(self.silent.remove(&domain)),
             Event::ByHand(domain, state) => {
-                let service = hdd(domain % domains);
-                let set = RegistryCommand::from(SetServiceState { service, state });
+                let disk_id = hdd(domain % domains);
+                let set = RegistryCommand::from(SetDiskState { disk_id, state });
                 registry.command(&set).unwrap();
                 registry.observe(0, vec![]);
             }
             Event::Rounds(count) => {
                 let heartbeat = |domain: u32| {
                     let mut heartbeat = blocks_heartbeat(domain);
-                    heartbeat.services[0].fenced = self.failing.contains(&domain);
+                    heartbeat.disks[0].fenced = self.failing.contains(&domain);
                     heartbeat
                 };
                 let heard = (0..domains).filter(|domain| !self.silent.contains(domain));
@@ -288,9 +288,9 @@ impl Story {
 fn guarded(registry: &Registry) {
     let view = registry.view();
     let mut by_domain: BTreeMap<(StorageClass, FailureDomainId), (usize, bool)> = BTreeMap::new();
-    for (info, condition) in view.map.services.iter().zip(&view.services) {
+    for (info, condition) in view.map.disks.iter().zip(&view.disks) {
         let hand_rules = condition.manual.is_none() || !condition.latency.set_aside;
-        assert!(hand_rules, "{} was set by hand", info.service);
+        assert!(hand_rules, "{} was set by hand", info.disk_id);
         assert!(!condition.latency.set_aside || condition.latency.found_slow);
         if condition.is_decommissioned() {
             continue;
@@ -341,7 +341,7 @@ fn latencies_of_a_foreign_disk_are_ignored() {
     let mut foreign = timed(3, 900_000);
     foreign.node = blocks(4);
     foreign.disks.push(DiskLatencies {
-        service: BlockServiceId(999),
+        disk_id: DiskId(999),
         ..foreign.disks[0]
     });
     let (rules, timed) = (RULES, vec![foreign]);

@@ -1,12 +1,10 @@
 //! A registry in memory, driven as production drives it.
 
 use eggs_machine::{Command, CommandHeader, Entry, MemoryStore, apply_entry};
-use eggs_proto::registry::{
-    Heartbeat, ProcessReport, RegisterNode, ServiceRegistration, ServiceReport,
-};
+use eggs_proto::registry::{DiskFigures, DiskRegistration, Heartbeat, ProcessReport, RegisterNode};
 use eggs_proto::{
-    BlockServiceId, CallError, FailureDomainId, GroupId, NodeId, ProcessRole, Refusal, RequestId,
-    ServiceKey, StorageClass, Time, decode, encode,
+    CallError, DiskId, DiskKey, FailureDomainId, GroupId, NodeId, ProcessRole, Refusal, RequestId,
+    StorageClass, Time, decode, encode,
 };
 use eggs_registry_state::{
     ClusterView, HeardProcesses, Observation, RegistryCommand, RegistryMachine, RegistryOutcome,
@@ -32,14 +30,14 @@ pub fn shard_node(index: u32) -> NodeId {
 }
 
 /// The HDD of a failure domain that has one.
-pub fn hdd(domain: u32) -> BlockServiceId {
-    BlockServiceId(u64::from(domain) * 2)
+pub fn hdd(domain: u32) -> DiskId {
+    DiskId(u64::from(domain) * 2)
 }
 
-pub fn disk(service: BlockServiceId, domain: u32, class: StorageClass) -> ServiceRegistration {
-    ServiceRegistration {
-        service,
-        key: ServiceKey::new([service.0 as u8; 32]),
+pub fn disk(disk_id: DiskId, domain: u32, class: StorageClass) -> DiskRegistration {
+    DiskRegistration {
+        disk_id,
+        key: DiskKey::new([disk_id.0 as u8; 32]),
         domain: FailureDomainId(domain),
         class,
     }
@@ -52,9 +50,9 @@ pub fn blocks_registration(index: u32) -> RegisterNode {
         node: blocks(index),
         address: format!("127.0.0.1:{}", 20_000 + index),
         groups: vec![],
-        services: vec![
+        disks: vec![
             disk(first, index, StorageClass::Hdd),
-            disk(BlockServiceId(first.0 + 1), index, StorageClass::Flash),
+            disk(DiskId(first.0 + 1), index, StorageClass::Flash),
         ],
     }
 }
@@ -69,13 +67,13 @@ pub fn replica_registration(node: NodeId, groups: &[GroupId]) -> RegisterNode {
         node,
         address: format!("127.0.0.1:{}", 10_000 + node.get() % 1000),
         groups: groups.iter().map(with_members).collect(),
-        services: vec![],
+        disks: vec![],
     }
 }
 
-pub fn report(service: BlockServiceId) -> ServiceReport {
-    ServiceReport {
-        service,
+pub fn report(disk_id: DiskId) -> DiskFigures {
+    DiskFigures {
+        disk_id,
         capacity_bytes: 1000 * GIB,
         available_bytes: 900 * GIB,
         used_bytes: 10 * GIB,
@@ -89,7 +87,7 @@ pub fn blocks_heartbeat(index: u32) -> ProcessReport {
     ProcessReport {
         node: blocks(index),
         leads: vec![],
-        services: vec![report(hdd(index)), report(BlockServiceId(hdd(index).0 + 1))],
+        disks: vec![report(hdd(index)), report(DiskId(hdd(index).0 + 1))],
     }
 }
 
@@ -97,7 +95,7 @@ pub fn replica_heartbeat(node: NodeId, leads: &[GroupId]) -> ProcessReport {
     ProcessReport {
         node,
         leads: leads.to_vec(),
-        services: vec![],
+        disks: vec![],
     }
 }
 

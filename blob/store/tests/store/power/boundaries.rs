@@ -10,8 +10,10 @@ use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockId, FailureDomainId};
 
 use super::{Acknowledged, with_power, without_a_cut};
-use crate::common::{Aligned, DIRECT, NOW, content, files_below, may_erase, may_write, refusal};
-use crate::common::{find_content, open_as};
+use crate::common::{
+    Aligned, DIRECT, NOW, content, files_below, find_content, may_erase, may_write, open_as,
+    refusal,
+};
 
 /// Under which the disk is opened in the second half: its label is written anew.
 const MOVED: DiskOptions = DiskOptions {

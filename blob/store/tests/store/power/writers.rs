@@ -48,8 +48,8 @@ fn cut_again_and_again(layout: DiskLayout) {
             });
         })
         .unwrap();
-        let mut fate = CrashPolicy::new(SurvivalRate::Some, rng.random());
-        tree = left.survivor(&mut fate);
+        let mut ending = CrashPolicy::new(SurvivalRate::Some, rng.random());
+        tree = left.survivor(&mut ending);
     }
     let known = known.into_inner();
     println!(

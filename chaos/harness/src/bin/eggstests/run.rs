@@ -9,11 +9,11 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail};
 use eggs_harness::check::HistoryOutcome;
 use eggs_harness::interpose::{Interposer, InterposerOptions, ServerNetwork};
-use eggs_harness::namespaces;
 use eggs_harness::nemesis::NEMESES;
 use eggs_harness::workload::Workload;
 use eggs_harness::{
-    ChaosPlan, ChaosReport, CleanupGuard, ClusterOptions, TestCluster, copy_logs, run_chaos,
+    ChaosPlan, ChaosReport, CleanupGuard, ClusterOptions, TestCluster, copy_logs, namespaces,
+    run_chaos,
 };
 use tokio::signal::unix::{Signal, SignalKind, signal};
 

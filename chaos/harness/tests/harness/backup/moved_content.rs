@@ -120,7 +120,7 @@ fn drain_the_last_host(cluster: &mut HandCluster) -> Result<()> {
     let disks = cluster.json("disk list")?;
     let disks = disks.as_array().into_iter().flatten();
     let ours = disks.filter(|disk| disk["node"] == "blocks3");
-    let ours: Vec<&str> = ours.filter_map(|disk| disk["service"].as_str()).collect();
+    let ours: Vec<&str> = ours.filter_map(|disk| disk["disk_id"].as_str()).collect();
     shell(
         cluster,
         &format!("eggscli disk drain --force --wait {}", ours.join(" ")),

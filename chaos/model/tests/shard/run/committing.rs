@@ -3,7 +3,7 @@
 use eggs_model::{Entry, File, Piece, Target};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    CommitContent, ContentChange, DraftFate, DraftTerms, EndDraft, KeepOld, LastContent,
+    CommitContent, ContentChange, DraftEnding, DraftTerms, EndDraft, KeepOld, LastContent,
     NewContent, NewTransient, PageEdit, RenewDraft, Replace, SaveDraft, ShardQuery, ShardReply,
 };
 use eggs_proto::{Checksum, InodeId, PAGE_BYTES, QuotaRule, Refusal};
@@ -87,8 +87,8 @@ impl Run {
                 self.replace(file, new, at, |run| run.change(commit(change)))
             }
             ContentWay::Edit(_) => unreachable!("it has its own content"),
-            ContentWay::Draft { replaces, fate } => {
-                self.draft(content, at, replaces.then_some(file), fate)
+            ContentWay::Draft { replaces, ending } => {
+                self.draft(content, at, replaces.then_some(file), ending)
             }
         };
         // Its number may come back as that of replaced content.
@@ -166,7 +166,7 @@ impl Run {
         content: NewContent,
         at: &Entry,
         replaces: Option<InodeId>,
-        fate: DraftFate,
+        ending: DraftEnding,
     ) -> (Outcome, Outcome) {
         let NewContent { file, cookie, .. } = content;
         // A new file needs a name without an inode. A reservation does not keep it out.
@@ -184,7 +184,7 @@ impl Run {
             owner: 1,
             place: place(at),
             replaces,
-            at_deadline: fate,
+            at_deadline: ending,
         };
         let renew = RenewDraft {
             file,
@@ -211,17 +211,17 @@ impl Run {
             run.change(EndDraft {
                 file,
                 cookie,
-                fate,
+                ending,
                 new_name,
                 is_unrecalled: false,
             })
         };
-        match (fate, replaces) {
-            (DraftFate::Show, Some(replaced)) => self.replace(replaced, file, at, end),
-            (DraftFate::Show, None) => {
+        match (ending, replaces) {
+            (DraftEnding::Show, Some(replaced)) => self.replace(replaced, file, at, end),
+            (DraftEnding::Show, None) => {
                 (end(self), self.model.publish(file, false, &named).map(drop))
             }
-            (DraftFate::SetAside, _) => {
+            (DraftEnding::SetAside, _) => {
                 let real = end(self);
                 let Some(File::Transient { content, .. }) = self.model.files.get(&file).cloned()
                 else {

@@ -12,7 +12,9 @@ use eggs_client::{Client, FollowLast};
 use eggs_mirror::{BucketKey, MirrorBucket, TransferState};
 use eggs_proto::Name;
 use eggs_proto::activity::to_label;
-use eggs_proto::registry::{DutyKind, DutyStatus, ListSnapshotDuties, ReportSnapshotDuty};
+use eggs_proto::registry::{
+    ListScheduledJobs, ReportScheduledJob, ScheduledJobKind, ScheduledJobStatus,
+};
 use serde::Serialize;
 use serde_json::json;
 
@@ -164,14 +166,14 @@ async fn delete_snapshots(
 }
 
 /// Each continuous mirror, after its target.
-async fn list_mirrors(client: &Client) -> Result<Vec<(String, DutyStatus)>, VerbFailure> {
-    let duties = client.call_registry(ListSnapshotDuties).await;
-    let duties = duties.map_err(|error| VerbFailure::remote("list", "the mirrors", &error))?;
-    let mirrors = duties
+async fn list_mirrors(client: &Client) -> Result<Vec<(String, ScheduledJobStatus)>, VerbFailure> {
+    let jobs = client.call_registry(ListScheduledJobs).await;
+    let jobs = jobs.map_err(|error| VerbFailure::remote("list", "the mirrors", &error))?;
+    let mirrors = jobs
         .into_iter()
-        .filter_map(|status| match &status.duty.kind {
-            DutyKind::Mirror { target } => Some((target.clone(), status)),
-            DutyKind::Schedule => None,
+        .filter_map(|status| match &status.job.kind {
+            ScheduledJobKind::Mirror { target } => Some((target.clone(), status)),
+            ScheduledJobKind::Schedule => None,
         });
     Ok(mirrors.collect())
 }
@@ -233,7 +235,7 @@ async fn forget_mirror(
     mirrors.retain(|(found, status)| {
         let is_tree = tree
             .as_ref()
-            .is_some_and(|tree| tree.inode == status.duty.tree);
+            .is_some_and(|tree| tree.inode == status.job.tree);
         *found == label && (status.path == path || is_tree)
     });
     if mirrors.is_empty() {
@@ -242,10 +244,10 @@ async fn forget_mirror(
         );
         return Err(VerbFailure::new(ExitStatus::Failed, sentence));
     }
-    for (_, DutyStatus { duty, .. }) in mirrors {
+    for (_, ScheduledJobStatus { job, .. }) in mirrors {
         let retired = client
-            .call_registry(ReportSnapshotDuty {
-                duty,
+            .call_registry(ReportScheduledJob {
+                job,
                 progress: None,
             })
             .await;

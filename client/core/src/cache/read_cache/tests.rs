@@ -2,8 +2,9 @@
 
 use std::os::unix::fs::MetadataExt as _;
 
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
-use rand::{SeedableRng as _, rngs::StdRng};
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 
 use super::super::piece::PAGE;

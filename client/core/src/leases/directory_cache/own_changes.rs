@@ -1,4 +1,4 @@
-//! How the cache follows the changes and loans of its own client.
+//! How the cache follows the changes and delegations of its own client.
 
 use std::time::Duration;
 
@@ -132,13 +132,13 @@ impl DirectoryCache {
         self.directories.entry(dir).or_default().is_own = true;
     }
 
-    /// This client has queued a new directory below a borrowed one.
-    pub(crate) fn add_lent_directory(&mut self, parent: InodeId, attributes: Attributes) {
+    /// This client has queued a new directory below a delegated one.
+    pub(crate) fn add_delegated_directory(&mut self, parent: InodeId, attributes: Attributes) {
         let directory = CachedDirectory {
-            lent_until: self
+            delegated_until: self
                 .directories
                 .get(&parent)
-                .map_or(Duration::ZERO, |it| it.lent_until),
+                .map_or(Duration::ZERO, |it| it.delegated_until),
             is_held: true,
             is_own: true,
             complete: true,
@@ -148,10 +148,10 @@ impl DirectoryCache {
         self.directories.insert(attributes.inode, directory);
     }
 
-    /// Begins or extends the loan of a directory, or ends it with `None`.
-    pub(crate) fn set_loan(&mut self, now: Duration, dir: InodeId, until: Option<Duration>) {
+    /// Begins or extends the delegation of a directory, or ends it with `None`.
+    pub(crate) fn set_delegation(&mut self, now: Duration, dir: InodeId, until: Option<Duration>) {
         let directory = self.directories.entry(dir).or_default();
-        directory.lent_until = until.unwrap_or_default();
+        directory.delegated_until = until.unwrap_or_default();
         directory.is_held &= until.is_some();
         directory.try_hold(now);
     }

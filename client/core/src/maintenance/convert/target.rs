@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use eggs_proto::{
-    Attributes, ClusterMap, DATA_BLOCKS_MAX, Extent, ExtentBody, ExtentLayout, ExtentPlan,
-    PARITY_BLOCKS_MAX, PolicySet, Scheme, ServiceState, StorageClass, Time,
+    Attributes, ClusterMap, DATA_BLOCKS_MAX, DiskState, Extent, ExtentBody, ExtentLayout,
+    ExtentPlan, PARITY_BLOCKS_MAX, PolicySet, Scheme, StorageClass, Time,
 };
 
 /// No scheme needs more failure domains.
@@ -37,9 +37,9 @@ impl ClassDomains {
     pub fn from_map(map: &ClusterMap) -> Self {
         let count = |class| {
             let mut seen = BTreeSet::new();
-            let disks = map.services.iter();
+            let disks = map.disks.iter();
             disks
-                .filter(|disk| disk.class == class && disk.state != ServiceState::Decommissioned)
+                .filter(|disk| disk.class == class && disk.state != DiskState::Decommissioned)
                 .filter(|disk| seen.insert(disk.domain))
                 .take(DOMAINS_MAX)
                 .count()

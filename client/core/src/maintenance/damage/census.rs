@@ -6,7 +6,7 @@
 //! **Invariant:** a count stops early only if health has a finding without the rest.
 
 use eggs_proto::ShardId;
-use eggs_proto::damage::{DataNews, DataStatus, DiskFacts, SHARD_EXAMPLES_MAX, ShardDamage};
+use eggs_proto::damage::{DataEvent, DataStatus, DiskFacts, SHARD_EXAMPLES_MAX, ShardDamage};
 use eggs_proto::registry::GetDataStatus;
 use eggs_proto::shard::FileStage;
 use futures::stream::{FuturesUnordered, StreamExt as _};
@@ -46,8 +46,8 @@ impl Maintenance<'_> {
     /// # Errors
     /// `Forbidden` without the cluster secret. Also the [common errors](crate#errors). A retry is
     /// safe.
-    pub async fn report_data(self, news: DataNews) -> Result<(), ClientError> {
-        self.call_registry(news).await
+    pub async fn report_data(self, event: DataEvent) -> Result<(), ClientError> {
+        self.call_registry(event).await
     }
 
     /// Counts the damaged files of these shards for the health report.
@@ -76,7 +76,7 @@ impl Maintenance<'_> {
             }
         }
         census.shards.sort_by_key(|(shard, _)| *shard);
-        self.report_data(DataNews::Counted(census.shards.clone()))
+        self.report_data(DataEvent::Counted(census.shards.clone()))
             .await?;
         Ok(census)
     }

@@ -13,7 +13,7 @@ use eggs_proto::damage::{DiskFacts, ExtentRisk};
 use eggs_proto::location::DiskReview;
 use eggs_proto::registry::ListReviews;
 use eggs_proto::shard::{FileOwners, FileStage, ShardQuery, ShardReply};
-use eggs_proto::{BlockServiceId, InodeId, LIST_ENTRIES_MAX, ShardId};
+use eggs_proto::{DiskId, InodeId, LIST_ENTRIES_MAX, ShardId};
 use futures::future::try_join_all;
 
 use crate::client::Client;
@@ -68,7 +68,7 @@ impl<'a> Maintenance<'a> {
         let reviews: Vec<DiskReview> = self.call_registry(ListReviews).await?;
         let mut facts = DiskFacts::from_map(self.refresh_silences().await?);
         for review in reviews.iter().filter(|review| review.is_moved) {
-            facts.add_moved_disk(review.service);
+            facts.add_moved_disk(review.disk_id);
         }
         Ok(facts)
     }
@@ -153,15 +153,15 @@ impl<'a> Maintenance<'a> {
     }
 
     /// Lists files of a shard that have blocks on a disk. Also returns where the list goes on.
-    async fn files_on_service(
+    async fn files_on_disk(
         self,
         shard: ShardId,
-        service: BlockServiceId,
+        disk_id: DiskId,
         after: Option<InodeId>,
         limit: u32,
     ) -> Result<(Vec<InodeId>, Option<InodeId>), ClientError> {
-        let query = ShardQuery::FilesOnService {
-            service,
+        let query = ShardQuery::FilesOnDisk {
+            disk_id,
             after,
             limit,
         };
@@ -226,18 +226,18 @@ impl DamageSearch<'_> {
         let suspects = if self.reads_all_lists {
             self.facts.suspects()
         } else {
-            &[BlockServiceId::NOWHERE]
+            &[DiskId::NOWHERE]
         };
         let limit = CANDIDATES_MAX / suspects.len().max(1);
         let limit = limit.clamp(PAGE_MIN, LIST_ENTRIES_MAX as usize) as u32;
         let mut pages = Vec::new();
         for some in suspects.chunks(PARALLEL) {
             let mut asked = Vec::new();
-            for service in some {
+            for disk_id in some {
                 asked.push(
                     client
                         .maintenance()
-                        .files_on_service(shard, *service, after, limit),
+                        .files_on_disk(shard, *disk_id, after, limit),
                 );
             }
             pages.extend(try_join_all(asked).await?);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
-use eggs_proto::damage::DataNews;
+use eggs_proto::damage::DataEvent;
 use eggs_proto::shard::MarkBlocks;
 use eggs_proto::{BlockState, Extent, ExtentBlock, ExtentBody, InodeId};
 use futures::future::join_all;
@@ -19,7 +19,7 @@ pub enum BlockCondition {
     Intact,
     /// The block is missing, damaged or unreadable, or has other content.
     Damaged,
-    /// The service could not check the block.
+    /// The disk could not check the block.
     Unknown,
 }
 
@@ -42,13 +42,13 @@ pub fn marks_for(
     offset: u64,
     checked: &[(ExtentBlock, BlockCondition)],
 ) -> Option<MarkBlocks> {
-    let news = |before: BlockState, found: BlockCondition| {
+    let event = |before: BlockState, found: BlockCondition| {
         let blocks = checked.iter();
         let changed = blocks.filter(|(block, is)| block.state == before && *is == found);
         changed.map(|(block, _)| block.block).collect::<Vec<_>>()
     };
-    let damaged = news(BlockState::Stored, BlockCondition::Damaged);
-    let intact = news(BlockState::Damaged, BlockCondition::Intact);
+    let damaged = event(BlockState::Stored, BlockCondition::Damaged);
+    let intact = event(BlockState::Damaged, BlockCondition::Intact);
     (!damaged.is_empty() || !intact.is_empty()).then_some(MarkBlocks {
         file,
         offset,
@@ -60,12 +60,12 @@ pub fn marks_for(
 impl Maintenance<'_> {
     /// Lets the disk read and verify a whole block of so many bytes.
     pub async fn check_block(self, block: &ExtentBlock, bytes: u64) -> BlockCondition {
-        let service = block.service;
+        let disk_id = block.disk_id;
         let request = BlockRequest::Check {
-            service,
+            disk_id,
             block: block.block,
         };
-        match self.block_request(service, request, Bytes::new()).await {
+        match self.block_request(disk_id, request, Bytes::new()).await {
             Ok((BlockReply::Checked { checksum, size }, _))
                 if checksum == block.checksum && size == bytes =>
             {
@@ -91,13 +91,13 @@ impl Maintenance<'_> {
     /// `Forbidden` without the cluster secret. Also the [common errors](crate#errors). A retry is
     /// safe.
     pub async fn report_if_absent(self, block: &ExtentBlock) -> Result<(), ClientError> {
-        let (service, block) = (block.service, block.block);
-        let request = BlockRequest::Check { service, block };
-        match self.block_request(service, request, Bytes::new()).await {
+        let (disk_id, block) = (block.disk_id, block.block);
+        let request = BlockRequest::Check { disk_id, block };
+        match self.block_request(disk_id, request, Bytes::new()).await {
             Err(ClientError::Block {
                 refusal: BlockRefusal::NotFound,
                 ..
-            }) => self.report_data(DataNews::BlockAbsent(service)).await,
+            }) => self.report_data(DataEvent::BlockAbsent(disk_id)).await,
             Ok(_) | Err(_) => Ok(()),
         }
     }

@@ -5,7 +5,7 @@ use eggs_proto::shard::{
     AbortTransient, BeginRepair, FinishRepair, PlacedBlock, RepairTarget, ShardChange, ShardReply,
     StartedFile,
 };
-use eggs_proto::{BlockServiceId, Cookie, Extent, ExtentBody, InodeId, MacTag};
+use eggs_proto::{Cookie, DiskId, Extent, ExtentBody, InodeId, MacTag};
 
 /// What the repair of an extent has restored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,13 +44,13 @@ pub enum RepairEvent {
     Written(Vec<Option<MacTag>>),
 }
 
-/// Restores blocks of one extent of a published file on other block services.
+/// Restores blocks of one extent of a published file on other disks.
 ///
 /// **Invariant:** the file does not change before the last request. So repair may stop anywhere.
 #[derive(Debug)]
 pub struct ExtentRepair {
     target: RepairTarget,
-    exclude: Vec<BlockServiceId>,
+    exclude: Vec<DiskId>,
     step: RepairStep,
 }
 
@@ -70,13 +70,13 @@ struct Scratch {
 }
 
 impl ExtentRepair {
-    /// Starts to repair the blocks at `indexes`, on services outside of `exclude`. Returns `None`
+    /// Starts to repair the blocks at `indexes`, on disks outside of `exclude`. Returns `None`
     /// if the extent has no blocks. The first event is [`RepairEvent::Begun`].
     pub fn new(
         file: InodeId,
         extent: &Extent,
         indexes: &[u8],
-        exclude: Vec<BlockServiceId>,
+        exclude: Vec<DiskId>,
     ) -> Option<Self> {
         let ExtentBody::Blocks { blocks, .. } = &extent.body else {
             return None;

@@ -11,11 +11,11 @@ mod extent_repair;
 
 use bytes::Bytes;
 use eggs_proto::shard::PlacedBlock;
-use eggs_proto::{BlockServiceId, EXCLUDE_MAX, Extent, InodeId, MacTag};
+use eggs_proto::{DiskId, EXCLUDE_MAX, Extent, InodeId, MacTag};
 use futures::future::join_all;
 
 use crate::error::ClientError;
-use crate::health::ServiceFault;
+use crate::health::DiskFault;
 use crate::maintenance::Maintenance;
 use crate::raw::shard::unexpected_reply;
 use crate::read::RebuildSource;
@@ -24,7 +24,7 @@ use crate::write::write_block;
 pub use extent_repair::{ExtentRepair, RepairAction, RepairEvent, Repaired};
 
 impl Maintenance<'_> {
-    /// Restores blocks of one extent of a published file on other block services.
+    /// Restores blocks of one extent of a published file on other disks.
     ///
     /// `indexes` are positions in the extent, at most [`eggs_proto::REPAIR_BLOCKS_MAX`]. All of
     /// these blocks are in memory at the same time. The time-out applies to each request.
@@ -45,9 +45,10 @@ impl Maintenance<'_> {
             .await
     }
 
-    /// Like [`Maintenance::repair_extent`], for intact blocks: it copies them instead of decoding them.
+    /// Like [`Maintenance::repair_extent`], for intact blocks: it copies them instead of decoding
+    /// them.
     ///
-    /// Places no block on the services in `avoid`. Of a long list, only the first ones count: see
+    /// Places no block on the disks in `avoid`. Of a long list, only the first ones count: see
     /// [`EXCLUDE_MAX`].
     ///
     /// # Errors
@@ -57,7 +58,7 @@ impl Maintenance<'_> {
         file: InodeId,
         extent: &Extent,
         indexes: &[u8],
-        avoid: &[BlockServiceId],
+        avoid: &[DiskId],
     ) -> Result<Repaired, ClientError> {
         self.replace_blocks(file, extent, indexes, avoid, RebuildSource::Original)
             .await
@@ -68,11 +69,11 @@ impl Maintenance<'_> {
         file: InodeId,
         extent: &Extent,
         indexes: &[u8],
-        avoid: &[BlockServiceId],
+        avoid: &[DiskId],
         source: RebuildSource,
     ) -> Result<Repaired, ClientError> {
         let shard = file.shard();
-        let mut exclude = self.inner.service_health.avoided().failed;
+        let mut exclude = self.inner.disk_health.avoided().failed;
         exclude.extend(avoid.iter().take(EXCLUDE_MAX.saturating_sub(exclude.len())));
         let Some(mut repair) = ExtentRepair::new(file, extent, indexes, exclude) else {
             return Ok(Repaired::default());
@@ -133,11 +134,11 @@ impl Maintenance<'_> {
     ) -> Result<MacTag, ClientError> {
         let written = write_block(&self.inner, place, bytes.into(), self.deadline()).await;
         if let Err(error) = &written {
-            let service = place.facts.service;
+            let disk_id = place.facts.disk_id;
             self.inner
-                .service_health
-                .record_fault(service, ServiceFault::WriteRefused);
-            tracing::info!(%service, %error, "cannot write a repaired block");
+                .disk_health
+                .record_fault(disk_id, DiskFault::WriteRefused);
+            tracing::info!(%disk_id, %error, "cannot write a repaired block");
         }
         written
     }

@@ -1,6 +1,5 @@
 use eggs_proto::{
-    BlockId, BlockServiceId, BlockState, Checksum, ExtentBlock, ExtentLayout, InodeId, InodeKind,
-    ShardId,
+    BlockId, BlockState, Checksum, DiskId, ExtentBlock, ExtentLayout, InodeId, InodeKind, ShardId,
 };
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -54,7 +53,7 @@ impl ModelFile {
             self.next_block += 1;
             let block = ExtentBlock {
                 block: BlockId(self.next_block),
-                service: BlockServiceId(1),
+                disk_id: DiskId(1),
                 checksum: Checksum(0),
                 state: BlockState::Stored,
             };

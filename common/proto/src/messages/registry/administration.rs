@@ -13,7 +13,6 @@ pub struct GetSettings;
 /// Sets or removes a quota. A cluster has at most [`QUOTAS_MAX`](crate::QUOTAS_MAX).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetQuota {
-    /// The directory.
     pub dir: InodeId,
     /// Its limits; `None` removes the quota.
     pub limits: Option<QuotaLimits>,
@@ -82,7 +81,6 @@ pub struct VerifyToken(pub TokenHash);
 pub struct IssueMetricsToken {
     /// The name by which operators refer to it.
     pub name: String,
-    /// The token.
     pub token: TokenHash,
 }
 

@@ -2,29 +2,28 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{BlockServiceId, FailureDomainId, NodeId, ServiceKey, ServiceState, StorageClass};
+use crate::{DiskId, DiskKey, DiskState, FailureDomainId, NodeId, StorageClass};
 
 /// Returns the keys of disks. Unknown disks are omitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetKeys {
     /// At most [`NAMED_ENTRIES_MAX`](crate::NAMED_ENTRIES_MAX).
-    pub services: Vec<BlockServiceId>,
+    pub disks: Vec<DiskId>,
 }
 
 /// Sets the state of a disk for the operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SetServiceState {
-    /// The disk.
-    pub service: BlockServiceId,
+pub struct SetDiskState {
+    pub disk_id: DiskId,
     /// Its new state.
-    pub state: ServiceState,
+    pub state: DiskState,
 }
 
 /// Returns the condition of at most [`PAGE_DISKS_MAX`](crate::PAGE_DISKS_MAX) disks, ordered by id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListDisks {
     /// The last disk of the previous page.
-    pub after: Option<BlockServiceId>,
+    pub after: Option<DiskId>,
 }
 
 /// Returns the first disks under review, ordered by id.
@@ -34,9 +33,7 @@ pub struct ListReviews;
 /// The recent latencies of the disks of a process. The leader replicates them in batches.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessLatencies {
-    /// The process.
     pub node: NodeId,
-    /// Its disks.
     pub disks: Vec<DiskLatencies>,
 }
 
@@ -50,22 +47,20 @@ pub struct ListDamageReporters;
 
 /// A disk as its process knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServiceRegistration {
+pub struct DiskRegistration {
     /// Its name, from its label.
-    pub service: BlockServiceId,
+    pub disk_id: DiskId,
     /// Its key, from its label.
-    pub key: ServiceKey,
+    pub key: DiskKey,
     /// Its failure domain.
     pub domain: FailureDomainId,
-    /// Its class.
     pub class: StorageClass,
 }
 
 /// The space and errors of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServiceReport {
-    /// The disk.
-    pub service: BlockServiceId,
+pub struct DiskFigures {
+    pub disk_id: DiskId,
     /// Bytes of the disk.
     pub capacity_bytes: u64,
     /// Bytes that can still be written, the reserve excluded.
@@ -96,9 +91,7 @@ pub struct Latency {
 /// The recent service times of a disk, without queueing and network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskLatencies {
-    /// The disk.
-    pub service: BlockServiceId,
-    /// Reads.
+    pub disk_id: DiskId,
     pub reads: Latency,
     /// Writes and erasures, with their fsync.
     pub writes: Latency,

@@ -4,7 +4,7 @@
 
 mod administration;
 mod disks;
-mod duties;
+mod jobs;
 mod processes;
 mod reports;
 mod status;
@@ -13,23 +13,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::activity::LoadSources;
 use crate::authority::{CertificateChange, CertificateList};
-use crate::damage::{DataNews, DataStatus};
+use crate::damage::{DataEvent, DataStatus};
 use crate::location::{ClaimVerdicts, DiskReview, LocationClaim, ReviewProgress};
 use crate::meta::GroupMembers;
 use crate::recovery::{LastKnown, LostProcess, RecoveryPlan};
 use crate::replicas::StorePosition;
 use crate::settings::{ClusterSettings, RateLimits, SettingChange};
-use crate::sign_in::{CodeExchange, DashboardGrant};
+use crate::sign_in::{CodeExchange, TokenRecord};
 use crate::upgrade::{Admission, UpgradeStatus};
 use crate::work::WorkStatus;
 use crate::{
-    BlockServiceId, ClientIdentity, ClusterMap, IssuedIdentity, MapChanges, MapPart, NodeId,
-    RequestId, ServiceKey, UnexpectedReply,
+    ClientIdentity, ClusterMap, DiskId, DiskKey, IssuedIdentity, MapChanges, MapPart, NodeId,
+    RequestId, UnexpectedReply,
 };
 
 pub use administration::*;
 pub use disks::*;
-pub use duties::*;
+pub use jobs::*;
 pub use processes::*;
 pub use reports::*;
 pub use status::*;
@@ -37,7 +37,6 @@ pub use status::*;
 /// A message to an `eggsshuckle` process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegistryCall {
-    /// The request.
     pub request: RegistryRequest,
     /// A retry of a change carries the same id, and gets the first reply. Queries need none.
     pub id: Option<RequestId>,
@@ -87,11 +86,11 @@ macro_rules! registry_requests {
             ReportSchemes(ReportSchemes) -> (),
             ReplaceSchemes(ReplaceSchemes) -> (),
             ReportWork(ReportWork) -> Vec<WorkStatus>,
-            NoteData(DataNews) -> (),
+            NoteData(DataEvent) -> (),
             GetClock(GetClock) -> ClockReading,
             ReportClock(ReportClock) -> ClockReading,
-            GetKeys(GetKeys) -> Vec<(BlockServiceId, ServiceKey)>,
-            SetServiceState(SetServiceState) -> (),
+            GetKeys(GetKeys) -> Vec<(DiskId, DiskKey)>,
+            SetDiskState(SetDiskState) -> (),
             ListDisks(ListDisks) -> Vec<DiskCondition>,
             ListReviews(ListReviews) -> Vec<DiskReview>,
             NoteReview(ReviewProgress) -> (),
@@ -109,15 +108,15 @@ macro_rules! registry_requests {
             GetRateAllowance(GetRateAllowance) -> RateLimits,
             ListCertificates(ListCertificates) -> CertificateList,
             ChangeCertificates(CertificateChange) -> (),
-            IssueSignInCode(IssueSignInCode) -> DashboardGrant,
-            SignIn(CodeExchange) -> DashboardGrant,
+            IssueSignInCode(IssueSignInCode) -> TokenRecord,
+            SignIn(CodeExchange) -> TokenRecord,
             SignOut(SignOut) -> (),
-            VerifyToken(VerifyToken) -> DashboardGrant,
-            IssueMetricsToken(IssueMetricsToken) -> DashboardGrant,
+            VerifyToken(VerifyToken) -> TokenRecord,
+            IssueMetricsToken(IssueMetricsToken) -> TokenRecord,
             RevokeMetricsToken(RevokeMetricsToken) -> (),
-            ListMetricsTokens(ListMetricsTokens) -> Vec<DashboardGrant>,
-            ReportSnapshotDuty(ReportSnapshotDuty) -> (),
-            ListSnapshotDuties(ListSnapshotDuties) -> Vec<DutyStatus>,
+            ListMetricsTokens(ListMetricsTokens) -> Vec<TokenRecord>,
+            ReportScheduledJob(ReportScheduledJob) -> (),
+            ListScheduledJobs(ListScheduledJobs) -> Vec<ScheduledJobStatus>,
             GetLoadSources(GetLoadSources) -> Option<LoadSources>,
         }
     };
@@ -157,7 +156,7 @@ macro_rules! define_replies {
 
 define_replies! {
     Map(ClusterMap),
-    Keys(Vec<(BlockServiceId, ServiceKey)>),
+    Keys(Vec<(DiskId, DiskKey)>),
     Health(HealthReport),
     Members(Vec<GroupMembers>),
     Disks(Vec<DiskCondition>),
@@ -177,11 +176,11 @@ define_replies! {
     LostProcesses(Vec<LostProcess>),
     Data(DataStatus),
     Clock(ClockReading),
-    Grant(DashboardGrant),
-    Grants(Vec<DashboardGrant>),
+    TokenRecord(TokenRecord),
+    TokenRecords(Vec<TokenRecord>),
     Heard(Option<HeartbeatAck>),
     MapChanges(MapChanges),
     Nodes(Vec<NodeId>),
-    Duties(Vec<DutyStatus>),
+    ScheduledJobs(Vec<ScheduledJobStatus>),
     Load(Option<LoadSources>),
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::DiskLatencies;
-use super::disks::{ServiceRegistration, ServiceReport};
+use super::disks::{DiskFigures, DiskRegistration};
 use crate::activity::{ActivityReport, ProcessDescription};
 use crate::upgrade::ProgramVersion;
 use crate::{Checksum, Epoch, GroupId, NodeId, Time};
@@ -11,7 +11,6 @@ use crate::{Checksum, Epoch, GroupId, NodeId, Time};
 /// Reports the version of a process before it registers. The reply says whether it may run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportProgram {
-    /// The process.
     pub node: NodeId,
     /// Its version and feature levels.
     pub program: ProgramVersion,
@@ -20,20 +19,18 @@ pub struct ReportProgram {
 /// Registers a process that has started or changed its address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterNode {
-    /// The process.
     pub node: NodeId,
     /// IP address and port at which it serves.
     pub address: String,
     /// Groups that it replicates, with all their members.
     pub groups: Vec<(GroupId, Vec<NodeId>)>,
     /// Disks that it serves.
-    pub services: Vec<ServiceRegistration>,
+    pub disks: Vec<DiskRegistration>,
 }
 
 /// Reports where a process runs. Refused with `NotFound` until the process has registered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DescribeNode {
-    /// The process.
     pub node: NodeId,
     /// Its host and its drives.
     pub description: ProcessDescription,
@@ -42,7 +39,6 @@ pub struct DescribeNode {
 /// Reports where a process serves its metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportMetricsAddress {
-    /// The process.
     pub node: NodeId,
     /// IP address and port; `None` if it serves no metrics.
     pub address: Option<String>,
@@ -83,24 +79,18 @@ impl From<ProcessReport> for Heartbeat {
 /// What a process leads, and the condition of its disks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessReport {
-    /// The process.
     pub node: NodeId,
     /// Groups that it leads.
     pub leads: Vec<GroupId>,
     /// Space and errors of its disks.
-    pub services: Vec<ServiceReport>,
+    pub disks: Vec<DiskFigures>,
 }
 
 impl ProcessReport {
     /// Returns true if both reports have the same groups and disks, in the same order.
     pub fn has_same_parts(&self, other: &Self) -> bool {
-        let id = |disk: &ServiceReport| disk.service;
-        self.leads == other.leads
-            && self
-                .services
-                .iter()
-                .map(id)
-                .eq(other.services.iter().map(id))
+        let id = |disk: &DiskFigures| disk.disk_id;
+        self.leads == other.leads && self.disks.iter().map(id).eq(other.disks.iter().map(id))
     }
 }
 
@@ -122,7 +112,6 @@ pub struct HeartbeatAck {
 /// with `Exists` if another directory has the name, or if the process has retired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimName {
-    /// The process.
     pub node: NodeId,
     /// The random number that identifies its data directory.
     pub incarnation: u64,
@@ -150,7 +139,6 @@ pub struct NameSuccessor {
 /// `NotEmpty` while the process is a voter of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetireNode {
-    /// The process.
     pub node: NodeId,
 }
 

@@ -12,7 +12,6 @@ use crate::{NodeId, Scheme, StorageClass};
 /// and returns those that the sender lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportMembers {
-    /// The process.
     pub node: NodeId,
     /// The groups that it replicates.
     pub groups: Vec<GroupMembers>,
@@ -21,7 +20,6 @@ pub struct ReportMembers {
 /// Reports the condition of the replicas of a process. It replaces the last report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportReplicas {
-    /// The process.
     pub node: NodeId,
     /// The position of its log store, and its unhealthy replicas.
     pub report: ReplicaReport,
@@ -30,14 +28,12 @@ pub struct ReportReplicas {
 /// Returns the last position that a process has reported for its log store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetStorePosition {
-    /// The process.
     pub node: NodeId,
 }
 
 /// Reports the free space on the metadata disk of a process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportSpace {
-    /// The process.
     pub node: NodeId,
     /// Free space and its level.
     pub report: SpaceReport,
@@ -46,7 +42,6 @@ pub struct ReportSpace {
 /// Reports the erasure schemes that the shards of a process have used recently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportSchemes {
-    /// The process.
     pub node: NodeId,
     /// Each scheme once, at most [`SCHEMES_MAX`].
     pub in_use: Vec<SchemeInUse>,
@@ -73,7 +68,6 @@ pub struct GetClock;
 /// Like [`GetClock`], and reports the sender's own clock skew.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportClock {
-    /// The process.
     pub node: NodeId,
     /// `None` if its clock is correct.
     pub skew: Option<ClockSkew>,

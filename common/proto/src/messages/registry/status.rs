@@ -56,9 +56,8 @@ pub enum Severity {
 /// One finding about the cluster's health.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HealthFinding<R = String> {
-    /// Stable code, as in `BLOCK_SERVICE_STALE`.
+    /// Stable code, as in `DISK_STALE`.
     pub code: String,
-    /// Its severity.
     pub severity: Severity,
     /// What is wrong.
     pub what: String,

@@ -7,7 +7,6 @@ use crate::{AttributeChange, InodeId, Policy, PolicyKind, XattrMode, XattrName};
 /// Changes attributes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetAttributes {
-    /// The inode.
     pub inode: InodeId,
     /// What to change.
     pub change: AttributeChange,
@@ -30,7 +29,6 @@ pub struct SetXattr {
 /// Removes an extended attribute; `NoAttribute` if there is none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveXattr {
-    /// The inode.
     pub inode: InodeId,
     /// The name of the attribute.
     pub name: XattrName,
@@ -39,16 +37,13 @@ pub struct RemoveXattr {
 /// Sets a policy for a directory and the tree below it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetPolicy {
-    /// The directory.
     pub dir: InodeId,
-    /// The policy.
     pub policy: Policy,
 }
 
 /// Removes a policy from a directory, which then inherits it again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClearPolicy {
-    /// The directory.
     pub dir: InodeId,
     /// The kind of the policy.
     pub kind: PolicyKind,

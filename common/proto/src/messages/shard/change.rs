@@ -5,28 +5,24 @@ use serde::{Deserialize, Serialize};
 use super::{
     AbandonDirectory, AbortForeign, AbortTransient, AddExtent, AddHole, AddInline, AddReference,
     AdvanceTime, AllowLongLeases, Ancestors, AssignToHdd, AttachDirectory, BeginCollect,
-    BeginRepair, BorrowDirectories, BorrowedDirectory, CertifyExtent, ClearPolicy, CollectVersion,
-    CommitContent, CommittedFile, ConvertExtent, CreateDirectory, CreateFile, CreateSymlink,
-    CreateTransient, CreateWithExtent, DestroyTransient, DetachDirectory, DiscardUnnamed,
-    DiscardVersion, DraftSuccessor, DropReference, EndDraft, FinishRepair, GarbageErased,
-    GrantExtents, HardLink, JobProgress, KeepAlive, LoanBatch, LockDentry, LockRange, LockVersion,
-    LockedDentry, MakeSubdirectory, MarkBlocks, MarkDeleted, MoveFile, NewDentry, NewTransient,
-    PlacedBlock, Publish, ReleaseDentry, RelinkExtent, RemoveDirectory, RemoveSubdirectory,
-    RemoveXattr, RenameDentry, RenewDraft, ReplaceBlocks, ReportReferences, ReportTrees,
-    ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory, SaveDraft, SetAttributes, SetLocks,
-    SetPolicy, SetXattr, SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees,
-    ShardReply, ShareExtents, SharedExtents, StartedFile, TraceAncestors, UndeleteFile, UnlinkFile,
-    WatchFiles,
+    BeginRepair, BeginSnapshot, CertifyExtent, ClearPolicy, CollectVersion, CommitContent,
+    CommittedFile, ConvertExtent, CreateDirectory, CreateFile, CreateSymlink, CreateTransient,
+    CreateWithExtent, DelegateDirectories, DelegatedDirectory, DelegationBatch, DestroyTransient,
+    DetachDirectory, DiscardUnnamed, DiscardVersion, DraftSuccessor, DropReference, EndDraft,
+    FinishRepair, FreezeInodes, GarbageErased, HardLink, JobProgress, KeepAlive, LockDentry,
+    LockRange, LockVersion, LockedDentry, MakeSubdirectory, MarkBlocks, MarkDeleted, MoveFile,
+    NewDentry, NewTransient, PlacedBlock, PreallocateExtents, Publish, RecordEntries,
+    ReleaseDentry, ReleaseSnapshot, RelinkExtent, RemoveDirectory, RemoveSubdirectory, RemoveXattr,
+    RenameDentry, RenewDraft, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles,
+    ReserveName, RestoreDentry, ReviveDirectory, SaveDraft, ScheduleSnapshots, SetAttributes,
+    SetLocks, SetPolicy, SetXattr, SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees,
+    ShardReply, ShareExtents, SharedExtents, StartedFile, StoreDigests, TraceAncestors,
+    UndeleteFile, UnlinkFile, UpdateSnapshot, WatchFiles,
 };
-use super::{
-    BeginSnapshot, FreezeInodes, RecordEntries, ReleaseSnapshot, ScheduleSnapshots, StoreDigests,
-    UpdateSnapshot,
-};
-use crate::Time;
 use crate::fsck::ShardFix;
 use crate::snapshot::SnapshotInfo;
 use crate::tree::TreeReport;
-use crate::{Attributes, Cookie, InodeId};
+use crate::{Attributes, Cookie, InodeId, Time};
 
 /// A request for one kind of change.
 pub trait ChangeRequest: Into<ShardChange> {
@@ -105,7 +101,7 @@ macro_rules! shard_changes {
             DiscardUnnamed(DiscardUnnamed) -> (),
             MarkDeleted(MarkDeleted) -> NewDentry,
             DiscardVersion(DiscardVersion) -> (),
-            Loan(LoanBatch) -> (),
+            Delegation(DelegationBatch) -> (),
             AllowLongLeases(AllowLongLeases) -> (),
             BeginSnapshot(BeginSnapshot) -> Box<SnapshotInfo>,
             UpdateSnapshot(UpdateSnapshot) -> (),
@@ -118,8 +114,8 @@ macro_rules! shard_changes {
             RemoveSubdirectory(RemoveSubdirectory) -> Time,
             MoveFile(MoveFile) -> Option<NewDentry>,
             TraceAncestors(TraceAncestors) -> Ancestors,
-            Borrow(BorrowDirectories) -> Vec<BorrowedDirectory>,
-            Grant(GrantExtents) -> Vec<StartedFile>,
+            Delegate(DelegateDirectories) -> Vec<DelegatedDirectory>,
+            Preallocate(PreallocateExtents) -> Vec<StartedFile>,
         }
     };
 }

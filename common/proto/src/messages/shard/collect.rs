@@ -9,7 +9,6 @@ use crate::{BlockId, InodeId, MacTag, ReferenceId};
 /// marked old version under any policy, so this is also how an operator purges one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BeginCollect {
-    /// The directory.
     pub dir: InodeId,
     /// Which old version.
     pub key: VersionKey,
@@ -21,7 +20,6 @@ pub struct BeginCollect {
 /// owned inode of another shard see `AbortForeign`, which must have come first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectVersion {
-    /// The directory.
     pub dir: InodeId,
     /// Which old version.
     pub key: VersionKey,
@@ -43,7 +41,6 @@ pub struct AbortForeign {
 pub struct DropReference {
     /// The file or symlink.
     pub file: InodeId,
-    /// Which reference.
     pub reference: ReferenceId,
 }
 
@@ -51,7 +48,6 @@ pub struct DropReference {
 /// longer exists.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveDirectory {
-    /// The directory.
     pub dir: InodeId,
 }
 
@@ -59,7 +55,6 @@ pub struct RemoveDirectory {
 /// removes the inode.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DestroyTransient {
-    /// The file.
     pub file: InodeId,
 }
 
@@ -75,9 +70,8 @@ pub struct GarbageErased {
 /// A block that has been erased.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErasedBlock {
-    /// The block.
     pub block: BlockId,
-    /// The block service's proof of the erasure.
+    /// The disk's proof of the erasure.
     pub proof: MacTag,
 }
 

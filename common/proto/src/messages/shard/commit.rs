@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::{DraftFate, LastContent};
+use super::{DraftEnding, LastContent};
 use crate::cdc::EntryName;
 use crate::{Attributes, ContentStamp, Cookie, FileTime, InodeId, QuotaRule};
 
@@ -32,10 +32,9 @@ pub struct CommitContent {
 /// The right to change a draft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DraftAccess {
-    /// Its cookie.
     pub cookie: Cookie,
     /// What happens at its deadline from now on.
-    pub at_deadline: DraftFate,
+    pub at_deadline: DraftEnding,
 }
 
 /// What happens to the content of a file.
@@ -145,7 +144,6 @@ pub enum KeepOld {
 pub struct NewContent {
     /// The transient file.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
     /// The part of its content that the client has not sent or certified yet.
     pub last: LastContent,
@@ -154,7 +152,6 @@ pub struct NewContent {
 /// A file after a change of its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommittedFile {
-    /// Its attributes.
     pub attributes: Attributes,
     /// A draft that belongs among the old versions of a directory of another shard. The client asks
     /// the CDC to set it aside. If it does not, the collector does so at the deadline.

@@ -12,14 +12,14 @@ use crate::{Cookie, FileTime, InodeId, NewAttributes, QuotaRule};
 
 /// How a draft ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DraftFate {
+pub enum DraftEnding {
     /// It gets its name, or becomes the content of the file that it replaces.
     Show,
     /// It becomes an old version of its name, which `undelete` brings back.
     SetAside,
 }
 
-/// The owner of a draft, its destination, and its fate at the deadline.
+/// The owner of a draft, its destination, and its ending at the deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DraftTerms {
     /// The client that answers recalls, as in the ids of its changes.
@@ -31,7 +31,7 @@ pub struct DraftTerms {
     pub replaces: Option<InodeId>,
     /// What happens if the owner does not renew it for [`DRAFT_MS`](crate::DRAFT_MS). A draft that
     /// cannot be shown then is set aside.
-    pub at_deadline: DraftFate,
+    pub at_deadline: DraftEnding,
 }
 
 /// Turns a transient file into a draft, which is never destroyed. From then on, only
@@ -43,7 +43,6 @@ pub struct DraftTerms {
 pub struct SaveDraft {
     /// The transient file. It keeps its extended attributes and its reserved name.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
     /// This same file, or another one whose content replaces all that this one has.
     pub content: NewContent,
@@ -63,7 +62,6 @@ pub struct SaveDraft {
 pub struct RenewDraft {
     /// The draft.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
     /// Its owner and destination.
     pub terms: DraftTerms,
@@ -78,10 +76,9 @@ pub struct RenewDraft {
 pub struct EndDraft {
     /// The draft.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
     /// What becomes of it.
-    pub fate: DraftFate,
+    pub ending: DraftEnding,
     /// The name of a new file, for the holders of leases; `None` for a draft that replaces a file.
     /// Refused with `Changed` if the terms say otherwise.
     pub new_name: Option<EntryName>,
@@ -94,7 +91,7 @@ pub struct EndDraft {
 /// replies after half of the time-out, or after [`LONG_LEASE_MS`](crate::LONG_LEASE_MS).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecallRequest {
-    /// The owner of drafts, loans or long leases on this shard.
+    /// The owner of drafts, delegations or long leases on this shard.
     pub owner: u64,
     /// The recall in the last reply. The owner has ended all drafts whose files were closed before
     /// it got that reply.
@@ -110,12 +107,12 @@ pub struct RecallId(pub u64);
 pub struct Recall {
     /// What the owner answers with.
     pub id: RecallId,
-    /// The directories whose loans and leases have to end; `None` for all of the shard.
+    /// The directories whose delegations and leases have to end; `None` for all of the shard.
     pub directories: Option<Vec<InodeId>>,
 }
 
 impl Recall {
-    /// Returns true if the loan or lease of this directory of the shard has to end.
+    /// Returns true if the delegation or lease of this directory of the shard has to end.
     pub fn covers(&self, dir: InodeId) -> bool {
         self.directories
             .as_ref()

@@ -15,7 +15,7 @@ macro_rules! transient_write {
         $crate::shard::ShardChange::CreateTransient(_)
             | $crate::shard::ShardChange::CreateWithExtent(_)
             | $crate::shard::ShardChange::Reserve(_)
-            | $crate::shard::ShardChange::Grant(_)
+            | $crate::shard::ShardChange::Preallocate(_)
             | $crate::shard::ShardChange::AddInline(_)
             | $crate::shard::ShardChange::AddHole(_)
             | $crate::shard::ShardChange::AddExtent(_)
@@ -224,8 +224,8 @@ impl C {
             C::EndDraft(c) => c.new_name.as_ref().map_or(nothing, |at| alters_dir(at.dir)),
             C::SetPolicy(c) => alters_dir(c.dir),
             C::ClearPolicy(c) => alters_dir(c.dir),
-            C::Borrow(c) => (c.directories.iter().copied().collect(), None, Nothing),
-            C::Loan(c) => {
+            C::Delegate(c) => (c.directories.iter().copied().collect(), None, Nothing),
+            C::Delegation(c) => {
                 let changed = c.changes.iter().flat_map(|change| change.directories());
                 (
                     changed.chain(c.directories.iter().copied()).collect(),
@@ -257,7 +257,7 @@ impl C {
             C::RelinkExtent(c) => alters_file(c.file),
             C::Fix(fix) => match fix {
                 ShardFix::File { file } | ShardFix::Owners { file, .. } => alters_file(*file),
-                ShardFix::ServiceIndex { .. } | ShardFix::DeadlineIndex { .. } => nothing,
+                ShardFix::DiskIndex { .. } | ShardFix::DeadlineIndex { .. } => nothing,
                 _other => (Touched::Any, None, Nothing),
             },
             C::BeginCollect(_) | C::CollectVersion(_) => nothing,

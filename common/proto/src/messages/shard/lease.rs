@@ -62,9 +62,7 @@ pub struct Lease {
 /// A name in a leased directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeasedName {
-    /// The name.
     pub name: Name,
-    /// Its inode.
     pub inode: InodeId,
     /// Creation time of the name.
     pub created: Time,
@@ -76,7 +74,6 @@ pub struct LeasedName {
 /// A file that no other client changes while the lease lasts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeasedFile {
-    /// Its attributes.
     pub attributes: Attributes,
     /// All its extents, if the client asked for them and they fit into the reply. Repair may move
     /// their blocks during the lease.

@@ -13,7 +13,6 @@ use crate::{InodeId, NewAttributes};
 pub struct MakeSubdirectory {
     /// Its name, which must be free.
     pub entry: EntryName,
-    /// Its attributes.
     pub attributes: NewAttributes,
     /// An empty transient file, if the client has to know the number in advance. The request
     /// removes it, and the directory is its [`InodeId::to_subdirectory`].
@@ -23,7 +22,6 @@ pub struct MakeSubdirectory {
 /// Removes an empty directory that its shard has made, and that has never had another parent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveSubdirectory {
-    /// Its name.
     pub entry: EntryName,
     /// The directory that the client has found under this name.
     pub dir: InodeId,

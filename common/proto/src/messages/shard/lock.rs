@@ -30,13 +30,11 @@ pub enum LockSpace {
 /// A lock of some bytes of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LockRange {
-    /// Its space.
     pub space: LockSpace,
     /// The first byte.
     pub first: u64,
     /// The last byte, not before the first one.
     pub last: u64,
-    /// Its kind.
     pub kind: LockKind,
 }
 

@@ -4,10 +4,10 @@ mod attributes;
 mod change;
 mod collect;
 mod commit;
+mod delegation;
 mod draft;
 mod footprint;
 mod lease;
-mod loan;
 mod local;
 mod lock;
 mod names;
@@ -37,23 +37,23 @@ pub use commit::{
     CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, NewContent, PageEdit,
     ShownName,
 };
+pub use delegation::{
+    DelegateDirectories, DelegatedAction, DelegatedChange, DelegatedDirectory, DelegationBatch,
+    DelegationStage, FinishedFile,
+};
 pub use draft::{
-    DraftFate, DraftTerms, EndDraft, Recall, RecallId, RecallRequest, RenewDraft, SaveDraft,
+    DraftEnding, DraftTerms, EndDraft, Recall, RecallId, RecallRequest, RenewDraft, SaveDraft,
 };
 pub use footprint::{ChangeFootprint, ChangeInput, Touched};
 pub use lease::{
     AllowLongLeases, Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName, LeasedNames,
-};
-pub use loan::{
-    BorrowDirectories, BorrowedDirectory, FinishedFile, LentAction, LentChange, LoanBatch,
-    LoanStage,
 };
 pub use local::{MakeSubdirectory, MoveFile, RemoveSubdirectory};
 pub use lock::{LockKind, LockRange, LockSpace, SetLocks};
 pub use names::{
     CreateSymlink, HardLink, RenameDentry, Replace, UndeleteFile, UnlinkFile, VersionKey,
 };
-pub use place::{FilePlace, HeldInode, InodeHolder};
+pub use place::{FilePlace, HeldInode, InodeOwner};
 pub use query::{DirectoryCursor, ShardQuery};
 pub use relink::{DiscardUnnamed, FoundContent, RelinkExtent};
 pub use repair::{
@@ -84,8 +84,9 @@ pub use transaction::{
 pub use versioning::{DiscardVersion, MarkDeleted, MarkerKind, VersionKind};
 pub use write::{
     AbortTransient, AddExtent, AddHole, AddInline, CertifyExtent, CreateFile, CreateTransient,
-    CreateWithExtent, ExtentProofs, GrantExtents, GrantedExtent, KeepAlive, LastContent, NewExtent,
-    Publish, PublishTarget, ReplaceBlocks, ReserveFiles, ReserveName, ShareExtents,
+    CreateWithExtent, ExtentProofs, KeepAlive, LastContent, NewExtent, PreallocateExtents,
+    PreallocatedExtent, Publish, PublishTarget, ReplaceBlocks, ReserveFiles, ReserveName,
+    ShareExtents,
 };
 
 /// A request and the shard it is for.
@@ -121,12 +122,11 @@ pub enum ShardRequest {
         place: Option<FilePlace>,
         /// Whether it may wait for other changes.
         urgency: Urgency,
-        /// The change.
         change: ShardChange,
     },
     /// Asks for a lease of a directory. → `Leased`
     Lease(LeaseRequest),
-    /// Waits until another client needs a draft or loan of the sender. → `Recall`
+    /// Waits until another client needs a draft or delegation of the sender. → `Recall`
     AwaitRecall(RecallRequest),
     /// The quotas that limit a directory. The server gathers them from other shards. → `Quotas`
     Quotas(InodeId),
@@ -141,7 +141,6 @@ pub enum ShardRequest {
 /// A shard whose leader has had no change for a while (ADR 108).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuietShard {
-    /// The shard.
     pub shard: ShardId,
     /// The index of its last entry. An election adds an entry, too.
     pub applied: u64,
@@ -165,8 +164,8 @@ pub enum QueryRoute {
     /// Any replica. A follower first asks the leader for a read index. Only the leader answers the
     /// queries of fsck.
     AnyReplica,
-    /// The leader, without recalling the loan that this client holds.
-    LoanHolder(u64),
+    /// The leader, without recalling the delegation that this client holds.
+    DelegationHolder(u64),
     /// The leader, without any recall. A client needs this while recalls wait for it.
     Unrecalled,
 }

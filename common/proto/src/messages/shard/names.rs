@@ -30,23 +30,19 @@ pub struct VersionKey {
 /// Creates a symlink, or a special file if the mode says so.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateSymlink {
-    /// The directory.
     pub dir: InodeId,
     /// The name; must be free.
     pub name: Name,
     /// Where it points; the number of the device in decimal digits for a special file.
     #[serde(with = "serde_bytes")]
     pub target: Vec<u8>,
-    /// Its attributes.
     pub attributes: NewAttributes,
 }
 
 /// Deletes a file or symlink: its dentry becomes an old version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnlinkFile {
-    /// The directory.
     pub dir: InodeId,
-    /// The name.
     pub name: Name,
     /// Refuse with `Changed` unless the name refers to this file.
     pub expected: Option<crate::ExpectedFile>,
@@ -71,7 +67,6 @@ pub struct HardLink {
 /// Renames within one directory. Two names of one file stay as they are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RenameDentry {
-    /// The directory.
     pub dir: InodeId,
     /// The old name.
     pub source: Name,
@@ -85,7 +80,6 @@ pub struct RenameDentry {
 /// Directories need the CDC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UndeleteFile {
-    /// The directory.
     pub dir: InodeId,
     /// Which old version.
     pub key: VersionKey,

@@ -17,7 +17,7 @@ pub enum FilePlace {
 
 /// What holds an inode, according to its shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum InodeHolder {
+pub enum InodeOwner {
     /// This directory holds the file, or is the inode itself.
     Directory(InodeId),
     /// The client that knows the cookie is writing the file.
@@ -33,7 +33,7 @@ pub enum InodeHolder {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeldInode {
     /// What holds it.
-    pub holder: InodeHolder,
+    pub holder: InodeOwner,
     /// Its owner, group and mode; `None` if the shard has no such inode.
     pub ownership: Option<Ownership>,
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::VersionKey;
 use crate::fsck::{FsckCursor, TreeCursor};
 use crate::snapshot::SnapshotRange;
-use crate::{BlockId, BlockServiceId, Cookie, InodeId, Name, NameHash, Time, XattrName};
+use crate::{BlockId, Cookie, DiskId, InodeId, Name, NameHash, Time, XattrName};
 
 /// Position in a directory listing: the next entry is the first one after it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -20,20 +20,11 @@ pub struct DirectoryCursor {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ShardQuery {
     /// The current dentry of a name. → `Dentry`
-    Lookup {
-        /// The directory.
-        dir: InodeId,
-        /// The name.
-        name: Name,
-    },
+    Lookup { dir: InodeId, name: Name },
     /// Attributes. Transient files are found too. → `Attributes`
-    Stat {
-        /// The inode.
-        inode: InodeId,
-    },
+    Stat { inode: InodeId },
     /// A page of a directory in order of (hash, name). → `Listing`
     List {
-        /// The directory.
         dir: InodeId,
         /// Where to begin; `None` for the beginning.
         after: Option<DirectoryCursor>,
@@ -47,7 +38,6 @@ pub enum ShardQuery {
     },
     /// Extents from the one that holds byte `offset` on. → `Extents`
     Extents {
-        /// The file.
         file: InodeId,
         /// First byte of interest.
         offset: u64,
@@ -60,13 +50,9 @@ pub enum ShardQuery {
         version: Option<InodeId>,
     },
     /// The parent, policies and attributes of a directory. → `Directory`
-    Directory {
-        /// The directory.
-        dir: InodeId,
-    },
+    Directory { dir: InodeId },
     /// Old versions in a directory, in order of (hash, name, time of removal). → `Versions`
     Versions {
-        /// The directory.
         dir: InodeId,
         /// The last entry of the previous page.
         after: Option<VersionKey>,
@@ -94,17 +80,16 @@ pub enum ShardQuery {
         /// The maximum number of entries.
         limit: u32,
     },
-    /// Servers only: blocks to be erased, with certificates. → `Garbage`
+    /// Servers only: blocks to be erased, with capabilities. → `Garbage`
     VisitGarbage {
         /// The last entry of the previous page.
         after: Option<BlockId>,
         /// The maximum number of entries.
         limit: u32,
     },
-    /// Files that have blocks on a service. → `Inodes`
-    FilesOnService {
-        /// The service.
-        service: BlockServiceId,
+    /// Files that have blocks on a disk. → `Inodes`
+    FilesOnDisk {
+        disk_id: DiskId,
         /// The last entry of the previous page.
         after: Option<InodeId>,
         /// The maximum number of entries.
@@ -122,16 +107,12 @@ pub enum ShardQuery {
     },
     /// One extended attribute. → `Xattr`
     GetXattr {
-        /// The inode.
         inode: InodeId,
         /// The name of the attribute.
         name: XattrName,
     },
     /// All extended attributes, in order of their names. → `Xattrs`
-    ListXattrs {
-        /// The inode.
-        inode: InodeId,
-    },
+    ListXattrs { inode: InodeId },
     /// Checks a part of the shard. → `Fsck`
     Fsck {
         /// Where to resume; `None` for the beginning.
@@ -140,10 +121,7 @@ pub enum ShardQuery {
         limit: u32,
     },
     /// The totals below a directory. They lag a few seconds per level of directories. → `Tree`
-    Tree {
-        /// The directory.
-        dir: InodeId,
-    },
+    Tree { dir: InodeId },
     /// The totals that directories of the shard store for their children, and those to be reported.
     /// → `TreeFsck`
     FsckTrees {
@@ -154,7 +132,6 @@ pub enum ShardQuery {
     },
     /// A lock of another client that conflicts with this one. → `LockConflict`
     TestLock {
-        /// The file.
         file: InodeId,
         /// The client, as in `SetLocks`.
         client: u64,
@@ -162,10 +139,7 @@ pub enum ShardQuery {
         wanted: super::LockRange,
     },
     /// Where the names of a published file or a draft are. → `Owners`
-    Owners {
-        /// The file.
-        file: InodeId,
-    },
+    Owners { file: InodeId },
     /// A page of a directory in the order of names. → `Sorted`
     ListSorted(super::SortedListing),
     /// Like `VisitDirectories`, only those with old versions. The others cost nothing. → `Inodes`
@@ -218,9 +192,8 @@ pub enum ShardQuery {
     },
     /// The directories below one that are on its shard, the nearest first. → `Inodes`
     Subdirectories {
-        /// The directory.
         dir: InodeId,
-        /// Maximum number to return, at most `LOAN_DIRECTORIES_MAX`.
+        /// Maximum number to return, at most `DELEGATION_DIRECTORIES_MAX`.
         limit: u32,
     },
     /// A part of a directory, with all that a copy of its files needs. → `Images`
@@ -233,10 +206,7 @@ pub enum ShardQuery {
         after: Option<DirectoryCursor>,
     },
     /// The frozen files that have content of this file or old version. → `HoldingFiles`
-    HoldingFiles {
-        /// The file.
-        file: InodeId,
-    },
+    HoldingFiles { file: InodeId },
 }
 
 impl ShardQuery {
@@ -266,7 +236,7 @@ impl ShardQuery {
             | Self::VisitVersionDirectories { .. }
             | Self::VisitFiles { .. }
             | Self::VisitGarbage { .. }
-            | Self::FilesOnService { .. }
+            | Self::FilesOnDisk { .. }
             | Self::VisitCatalogs { .. }
             | Self::VisitSnapshots { .. }
             | Self::HeldSpace { .. }

@@ -9,7 +9,6 @@ use crate::{BlockFacts, BlockId, Cookie, ExtentBlock, ExtentLayout, InodeId, Sto
 /// sender saw.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RelinkExtent {
-    /// The file.
     pub file: InodeId,
     /// First byte of the extent.
     pub offset: u64,
@@ -32,13 +31,12 @@ pub enum FoundContent {
         /// The blocks in order. The shard gives each missing one a new number.
         blocks: Vec<ExtentBlock>,
         /// Transient files that name some of the blocks. The shard destroys them.
-        holders: Vec<InodeId>,
+        owners: Vec<InodeId>,
     },
     /// In the only extent of a transient file, which is certified. This change removes it.
     Copy {
         /// The transient file.
         scratch: InodeId,
-        /// Its cookie.
         cookie: Cookie,
     },
 }

@@ -3,12 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use crate::cdc::EntryName;
-use crate::{BlockId, BlockServiceId, Cookie, InodeId, MacTag};
+use crate::{BlockId, Cookie, DiskId, InodeId, MacTag};
 
 /// The blocks of a published file that have to be rebuilt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RepairTarget {
-    /// The file.
     pub file: InodeId,
     /// The extent.
     pub offset: u64,
@@ -23,10 +22,9 @@ pub struct RepairTarget {
 /// out. The reply has the positions in the extent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BeginRepair {
-    /// Which blocks.
     pub target: RepairTarget,
-    /// Block services that placement must avoid.
-    pub exclude: Vec<BlockServiceId>,
+    /// Disks that placement must avoid.
+    pub exclude: Vec<DiskId>,
 }
 
 /// Swaps rebuilt blocks into their extent, and moves the old blocks to the garbage.
@@ -34,7 +32,6 @@ pub struct BeginRepair {
 pub struct FinishRepair {
     /// The transient file of `BeginRepair`; this change removes it.
     pub scratch: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
     /// Which blocks: the positions as answered by `BeginRepair`.
     pub target: RepairTarget,
@@ -46,7 +43,6 @@ pub struct FinishRepair {
 /// repaired. Refused with `NoSpace` unless hard disks could take all of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssignToHdd {
-    /// The file.
     pub file: InodeId,
     /// First byte of the extent.
     pub offset: u64,
@@ -59,7 +55,6 @@ pub struct AssignToHdd {
 /// `NotCertified` unless all new blocks are stored. A refusal leaves the transient file as it was.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConvertExtent {
-    /// The file.
     pub file: InodeId,
     /// First byte of the extent.
     pub offset: u64,
@@ -70,7 +65,6 @@ pub struct ConvertExtent {
     pub dir: InodeId,
     /// A transient file whose only extent is the new encoding. This change removes it.
     pub scratch: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
 }
 
@@ -78,7 +72,6 @@ pub struct ConvertExtent {
 /// draft. The shard ignores blocks that the extent does not have any more.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MarkBlocks {
-    /// The file.
     pub file: InodeId,
     /// First byte of the extent.
     pub offset: u64,
@@ -106,7 +99,6 @@ pub struct FileOwners {
 pub struct ContentPart {
     /// The offset in the file of the inode's first byte.
     pub start: u64,
-    /// The inode.
     pub inode: InodeId,
 }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Ancestors, BorrowedDirectory, CommittedFile, DirectoryDifferences, DraftSuccessor, FileOwners,
+    Ancestors, CommittedFile, DelegatedDirectory, DirectoryDifferences, DraftSuccessor, FileOwners,
     FrozenInode, FrozenPage, HeldSpacePage, HoldingFile, Lease, LockRange, Recall, SortedPage,
     VersionKey, VersionKind,
 };
@@ -129,8 +129,8 @@ pub enum ShardReply {
     Owners(FileOwners),
     /// A page of a directory in the order of names.
     Sorted(SortedPage),
-    /// Directories were lent.
-    Lent(Vec<BorrowedDirectory>),
+    /// Directories were delegated.
+    Delegated(Vec<DelegatedDirectory>),
     /// A snapshot has begun.
     Snapshot(Box<SnapshotInfo>),
     /// Inodes were frozen.
@@ -153,8 +153,8 @@ pub enum ShardReply {
     Renamed(Option<NewDentry>),
     /// The directories above a directory.
     Ancestors(Ancestors),
-    /// Extents were granted.
-    Granted(Vec<StartedFile>),
+    /// Extents were preallocated.
+    Preallocated(Vec<StartedFile>),
     /// The first leases of a request, as many as fit into a reply.
     ManyLeased(Vec<Option<Lease>>),
     /// The quiesced shards that a process leads.
@@ -186,12 +186,12 @@ variants! {
     Dentry(Dentry)
     DentryLocked(LockedDentry)
     Directory(DirectoryInfo)
-    Lent(Vec<BorrowedDirectory>)
+    Delegated(Vec<DelegatedDirectory>)
     Removed(Time)
     Renamed(Option<NewDentry>)
     Ancestors(Ancestors)
     Settled(DraftSuccessor)
-    Granted(Vec<StartedFile>)
+    Preallocated(Vec<StartedFile>)
     Published(NewDentry)
     LockConflict(Option<LockRange>)
     Owners(FileOwners)
@@ -213,20 +213,15 @@ variants! {
 /// A new transient file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewTransient {
-    /// The file.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
 }
 
 /// A new transient file with its first blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StartedFile {
-    /// The file.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
-    /// The blocks.
     pub blocks: Vec<PlacedBlock>,
 }
 
@@ -267,7 +262,7 @@ pub struct Dentry {
     pub inode: InodeId,
     /// When the name was given.
     pub created: Time,
-    /// Attributes, if the inode is on the same shard and is no lent directory.
+    /// Attributes, if the inode is on the same shard and is no delegated directory.
     pub attributes: Option<Attributes>,
 }
 
@@ -276,7 +271,6 @@ pub struct Dentry {
 pub struct ListEntry {
     /// The hash of the name, which orders the listing.
     pub hash: NameHash,
-    /// The name.
     pub name: Name,
     /// The inode that it refers to.
     pub dentry: Dentry,
@@ -285,7 +279,6 @@ pub struct ListEntry {
 /// The parent, policies and state of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DirectoryInfo {
-    /// Attributes.
     pub attributes: Attributes,
     /// The parent; root is its own.
     pub parent: InodeId,
@@ -325,7 +318,6 @@ pub struct OldVersion {
 /// A file being written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransientInfo {
-    /// The file.
     pub file: InodeId,
     /// Until when it may be finished, in steady time of its shard.
     pub deadline: Time,
@@ -343,10 +335,10 @@ pub struct GarbageBlock {
     /// The block; for one that was never proved to be written, size and checksum are what was
     /// certified.
     pub facts: BlockFacts,
-    /// When the last certificate to write it expires.
+    /// When the last capability to write it expires.
     pub write_expiry: Time,
-    /// Permission to erase it; `None` where the shard does not know the key of the service.
-    pub certificate: Option<MacTag>,
+    /// Permission to erase it; `None` where the shard does not know the key of the disk.
+    pub capability: Option<MacTag>,
 }
 
 /// A block to be written.
@@ -354,12 +346,11 @@ pub struct GarbageBlock {
 pub struct PlacedBlock {
     /// Position in the extent.
     pub index: u8,
-    /// The block.
     pub facts: BlockFacts,
-    /// When the certificate expires.
+    /// When the capability expires.
     pub expiry: Time,
     /// Permission to write it. All zero in the replicated reply: the leader signs on the way out.
-    pub certificate: MacTag,
+    pub capability: MacTag,
 }
 
 /// Counters of a shard.
@@ -367,7 +358,6 @@ pub struct PlacedBlock {
 pub struct Usage {
     /// Published files and symlinks, old versions included.
     pub files: u64,
-    /// Directories.
     pub directories: u64,
     /// Transient files.
     pub transients: u64,

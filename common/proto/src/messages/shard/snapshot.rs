@@ -32,7 +32,6 @@ pub struct BeginSnapshot {
 /// Changes a snapshot in its catalog. Refused with `NoSnapshot` if it is gone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpdateSnapshot {
-    /// The snapshot.
     pub snapshot: SnapshotId,
     /// The change.
     pub update: SnapshotUpdate,
@@ -65,7 +64,6 @@ pub enum SnapshotUpdate {
 pub struct ScheduleSnapshots {
     /// The directory.
     pub tree: InodeId,
-    /// The schedule.
     pub schedule: Option<SnapshotSchedule>,
 }
 
@@ -85,7 +83,6 @@ pub struct InodeImage {
 /// is no longer being recorded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FreezeInodes {
-    /// The snapshot.
     pub snapshot: SnapshotId,
     /// Each inode, after the frozen directory that names it. For the root, that is the catalog.
     pub inodes: Vec<(InodeId, InodeImage)>,
@@ -98,7 +95,6 @@ pub struct FreezeInodes {
 pub struct RecordEntries {
     /// The snapshot, which has frozen the directories.
     pub snapshot: SnapshotId,
-    /// The entries.
     pub entries: Vec<RecordedEntry>,
 }
 
@@ -107,7 +103,6 @@ pub struct RecordEntries {
 pub struct RecordedEntry {
     /// The frozen directory.
     pub dir: InodeId,
-    /// The name.
     pub name: Name,
     /// What it refers to. [`EntryTarget::Inode`] names a result of [`FreezeInodes`].
     pub target: EntryTarget,
@@ -197,7 +192,6 @@ pub struct FrozenInode {
 /// An entry of a frozen directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FrozenEntry {
-    /// The name.
     pub name: Name,
     /// The frozen inode.
     pub inode: InodeId,
@@ -224,15 +218,12 @@ pub enum EntryDetails {
     Elsewhere,
     /// All that the digest of its directory needs. It has one name, and no extended attributes.
     Hashed {
-        /// Its owner.
         uid: u32,
-        /// Its group.
         gid: u32,
         /// Its modification time.
         mtime: FileTime,
         /// The `mode` of its attributes.
         mode: u32,
-        /// Its digest.
         digest: MerkleDigest,
     },
     /// Everything.
@@ -271,7 +262,6 @@ pub struct HoldingFile {
 /// A pinned inode, and what its snapshot has of it so far.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CapturedInode {
-    /// The inode.
     pub image: InodeImage,
     /// The frozen copy that the snapshot inherits from its chain, or has made already.
     pub inherited: Option<InodeId>,
@@ -282,7 +272,6 @@ pub struct CapturedInode {
 /// A name that may differ between a directory and its frozen copy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NameDifference {
-    /// The name.
     pub name: Name,
     /// What it refers to in the directory.
     pub target: EntryTarget,

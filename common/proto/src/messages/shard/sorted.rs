@@ -20,7 +20,6 @@ pub enum NameScope {
 /// Asks for a page of a directory in the order of sort keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SortedListing {
-    /// The directory.
     pub dir: InodeId,
     /// The beginning of all sort keys in the page. At most `SORT_BOUND_BYTES_MAX` bytes.
     #[serde(with = "serde_bytes")]
@@ -39,7 +38,6 @@ pub struct SortedListing {
 /// One entry of a sorted listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SortedEntry {
-    /// The name.
     pub name: Name,
     /// The current dentry; `None` if the sort key has only old versions. A directory has no
     /// attributes here.

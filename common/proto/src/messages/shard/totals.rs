@@ -41,7 +41,6 @@ pub struct SettleTrees {
 pub struct ReferenceReport {
     /// The file, on another shard.
     pub file: InodeId,
-    /// Which reference.
     pub reference: ReferenceId,
     /// Whether a name has it. If not, an old version does.
     pub named: bool,

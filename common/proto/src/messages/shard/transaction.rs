@@ -11,11 +11,8 @@ use crate::{InodeId, Name, NewAttributes, TransactionId};
 pub struct CreateDirectory {
     /// Chosen by the CDC.
     pub dir: InodeId,
-    /// Its parent.
     pub parent: InodeId,
-    /// Its attributes.
     pub attributes: NewAttributes,
-    /// The transaction.
     pub transaction: TransactionId,
     /// The default ACL of its parent.
     pub default_acl: crate::EncodedAcl,
@@ -24,35 +21,28 @@ pub struct CreateDirectory {
 /// Undoes `CreateDirectory` before the directory was attached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbandonDirectory {
-    /// The directory.
     pub dir: InodeId,
-    /// The transaction.
     pub transaction: TransactionId,
 }
 
 /// Gives a new directory its name in its parent. A repeat succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttachDirectory {
-    /// The parent.
     pub parent: InodeId,
     /// The name; must be free.
     pub name: Name,
     /// The new directory.
     pub dir: InodeId,
-    /// The transaction.
     pub transaction: TransactionId,
 }
 
 /// Locks a current dentry. Succeeds if this transaction already holds the lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockDentry {
-    /// The directory.
     pub dir: InodeId,
-    /// The name.
     pub name: Name,
     /// What it is locked for.
     pub purpose: LockPurpose,
-    /// The transaction.
     pub transaction: TransactionId,
 }
 
@@ -84,13 +74,10 @@ pub enum LockPurpose {
 /// Unlocks a dentry, with or without changing it. Succeeds without effect if the lock was released.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleaseDentry {
-    /// The directory.
     pub dir: InodeId,
-    /// The name.
     pub name: Name,
     /// What becomes of the dentry.
     pub action: ReleaseAction,
-    /// The transaction.
     pub transaction: TransactionId,
 }
 
@@ -100,20 +87,14 @@ pub enum ReleaseAction {
     /// The dentry stays unchanged.
     Keep,
     /// The name now refers to this inode; the previous inode becomes an owned version.
-    Set {
-        /// The inode.
-        inode: InodeId,
-    },
+    Set { inode: InodeId },
     /// The name is removed. It leaves an old version that owns nothing, because the inode lives on
     /// elsewhere.
     RemoveMoved,
     /// The name is removed and leaves an owned version.
     RemoveDeleted,
     /// The free name now refers to a file that has other names. `AddReference` has come first.
-    SetLink {
-        /// The file.
-        file: InodeId,
-    },
+    SetLink { file: InodeId },
     /// The dentry stays unchanged, but the file now has other names.
     KeepLinked,
     /// The dentry stays unchanged, and its name gets another old version. The shard of the file has
@@ -129,9 +110,7 @@ pub enum ReleaseAction {
 /// Bars an empty directory from getting new entries, until `SettleDirectory`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DetachDirectory {
-    /// The directory.
     pub dir: InodeId,
-    /// The transaction.
     pub transaction: TransactionId,
     /// What the client has asked for, besides that the directory is empty.
     pub condition: Option<RemovalCondition>,
@@ -140,11 +119,9 @@ pub struct DetachDirectory {
 /// Lifts the bar of `DetachDirectory`: the directory stays, is removed, or gets a new parent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettleDirectory {
-    /// The directory.
     pub dir: InodeId,
     /// What becomes of it.
     pub outcome: DirectoryOutcome,
-    /// The transaction.
     pub transaction: TransactionId,
 }
 
@@ -166,9 +143,7 @@ pub enum DirectoryOutcome {
 /// A repeat succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReviveDirectory {
-    /// The directory.
     pub dir: InodeId,
-    /// The transaction.
     pub transaction: TransactionId,
 }
 
@@ -184,7 +159,6 @@ pub struct LockVersion {
     pub key: VersionKey,
     /// The directory that the old version must refer to.
     pub inode: InodeId,
-    /// The transaction.
     pub transaction: TransactionId,
 }
 
@@ -194,13 +168,11 @@ pub struct LockVersion {
 pub struct RestoreDentry {
     /// The parent.
     pub dir: InodeId,
-    /// The name.
     pub name: Name,
     /// Its old version.
     pub key: VersionKey,
     /// The directory.
     pub inode: InodeId,
-    /// The transaction.
     pub transaction: TransactionId,
 }
 
@@ -211,7 +183,6 @@ pub struct AddReference {
     pub file: InodeId,
     /// A name that it has. If it is on another shard, this transaction has locked it.
     pub source: EntryName,
-    /// The transaction.
     pub transaction: TransactionId,
 }
 
@@ -247,7 +218,6 @@ pub enum AbandonedStep {
 /// Tells the CDC the parents that only the shard knows, for its check against loops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TraceAncestors {
-    /// The directory.
     pub dir: InodeId,
 }
 

@@ -50,9 +50,7 @@ impl From<MarkerKind> for VersionKind {
 /// the time of the marker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MarkDeleted {
-    /// The directory.
     pub dir: InodeId,
-    /// The name.
     pub name: Name,
     /// Refused with `Changed` unless the name refers to this file.
     pub expected: Option<crate::ExpectedFile>,
@@ -73,9 +71,7 @@ pub struct MarkDeleted {
 /// the name. It reads the newest ones first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiscardVersion {
-    /// The directory.
     pub dir: InodeId,
-    /// The name.
     pub name: Name,
     /// The file, or the number of the marker. Refused with `NoVersion` if the name has neither.
     pub inode: InodeId,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Replace;
 use crate::{
-    BlockServiceId, Checksum, ContentStamp, Cookie, ExtentLayout, FileTime, InodeId, MacTag, Name,
+    Checksum, ContentStamp, Cookie, DiskId, ExtentLayout, FileTime, InodeId, MacTag, Name,
     NewAttributes, QuotaRule, Scheme, StorageClass,
 };
 
@@ -15,7 +15,6 @@ pub struct CreateTransient {
     /// The directory whose policies it follows. It is on another shard if the content is meant for
     /// a file that has moved there.
     pub dir: InodeId,
-    /// Its attributes.
     pub attributes: NewAttributes,
     /// Its intended name, shown to operators; at most 255 bytes are kept.
     pub note: String,
@@ -27,7 +26,6 @@ pub struct CreateWithExtent {
     /// The directory whose policies it follows. It is on another shard if the content is meant for
     /// a file that has moved there.
     pub dir: InodeId,
-    /// Its attributes.
     pub attributes: NewAttributes,
     /// Its intended name, shown to operators; at most 255 bytes are kept.
     pub note: String,
@@ -45,15 +43,15 @@ pub struct ReserveFiles {
     pub count: u8,
 }
 
-/// Starts several grants (ADR 86) whose blocks are on the same disks. So one request to a disk can
-/// write the blocks of many files.
+/// Starts several preallocations (ADR 86) whose blocks are on the same disks. So one request to a
+/// disk can write the blocks of many files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GrantExtents {
+pub struct PreallocateExtents {
     /// A directory, as in [`CreateTransient`].
     pub dir: InodeId,
-    /// The extent of each: see [`NewExtent::for_grant`].
+    /// The extent of each: see [`NewExtent::for_preallocation`].
     pub extent: NewExtent,
-    /// How many, 1 to `GRANT_EXTENTS_MAX`.
+    /// How many, 1 to `PREALLOCATION_EXTENTS_MAX`.
     pub count: u8,
 }
 
@@ -64,7 +62,6 @@ pub struct GrantExtents {
 pub struct ReserveName {
     /// The transient file.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
     /// A directory of the same shard.
     pub dir: InodeId,
@@ -75,9 +72,7 @@ pub struct ReserveName {
 /// Appends bytes kept in the metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddInline {
-    /// The file.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
     /// Must be the end of the file so far.
     pub offset: u64,
@@ -89,9 +84,7 @@ pub struct AddInline {
 /// Appends a hole: zeros that take no space.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddHole {
-    /// The file.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
     /// Must be the end of the file so far.
     pub offset: u64,
@@ -102,13 +95,10 @@ pub struct AddHole {
 /// Appends an extent in blocks. The reply says where to write each block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddExtent {
-    /// The file.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
     /// Must be the end of the file so far.
     pub offset: u64,
-    /// The extent.
     pub extent: NewExtent,
     /// Certify the extent before this one at the same time: its offset and proofs.
     pub certify: Option<(u64, Vec<Option<MacTag>>)>,
@@ -125,18 +115,18 @@ pub struct NewExtent {
     pub layout: ExtentLayout,
     /// One for each of the `D+P` blocks.
     pub checksums: Vec<Checksum>,
-    /// Block services that placement must avoid.
-    pub exclude: Vec<BlockServiceId>,
+    /// Disks that placement must avoid.
+    pub exclude: Vec<DiskId>,
 }
 
 impl NewExtent {
-    /// An extent whose content is not known yet. The certificates of its blocks permit any content.
-    pub fn for_grant(class: StorageClass, scheme: Scheme, exclude: Vec<BlockServiceId>) -> Self {
+    /// An extent whose content is not known yet. The capabilities of its blocks permit any content.
+    pub fn for_preallocation(class: StorageClass, scheme: Scheme, exclude: Vec<DiskId>) -> Self {
         Self {
             size: 1,
             class,
             layout: ExtentLayout::for_size(1, scheme, 1),
-            checksums: vec![Checksum::OF_GRANT; scheme.blocks()],
+            checksums: vec![Checksum::OF_PREALLOCATION; scheme.blocks()],
             exclude,
         }
     }
@@ -147,7 +137,6 @@ impl NewExtent {
 pub struct ShareExtents {
     /// The transient file.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
     /// Must be the end of the file so far.
     pub offset: u64,
@@ -168,28 +157,24 @@ pub struct ShareExtents {
 /// Allocates replacements for blocks that could not be written. The reply has just these blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplaceBlocks {
-    /// The file.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
     /// The extent.
     pub offset: u64,
     /// Positions of the blocks in the extent; they must be pending.
     pub indexes: Vec<u8>,
-    /// Block services that placement must avoid.
-    pub exclude: Vec<BlockServiceId>,
+    /// Disks that placement must avoid.
+    pub exclude: Vec<DiskId>,
 }
 
 /// Proves that the blocks of an extent are stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertifyExtent {
-    /// The file.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
     /// The extent.
     pub offset: u64,
-    /// One for each block in order; `None` where no service could be found. At least
+    /// One for each block in order; `None` where no disk could be found. At least
     /// `Scheme::blocks_min` must be there.
     pub proofs: Vec<Option<MacTag>>,
 }
@@ -199,34 +184,28 @@ pub struct CertifyExtent {
 pub struct ExtentProofs {
     /// The extent.
     pub offset: u64,
-    /// One for each block in order; `None` where no service could be found.
+    /// One for each block in order; `None` where no disk could be found.
     pub proofs: Vec<Option<MacTag>>,
 }
 
 /// Extends the deadline of a transient file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeepAlive {
-    /// The file.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
 }
 
 /// Aborts a transient file: it expires at once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbortTransient {
-    /// The file.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
 }
 
 /// Makes a transient file visible.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Publish {
-    /// The file.
     pub file: InodeId,
-    /// Its cookie.
     pub cookie: Cookie,
     /// The part of its content that the client has not sent or certified yet.
     pub content: LastContent,
@@ -247,7 +226,6 @@ pub enum PublishTarget {
     Name {
         /// A directory of the same shard.
         dir: InodeId,
-        /// The name.
         name: Name,
         /// What to do if the name is taken. What is replaced becomes an old version.
         replace: Replace,
@@ -257,7 +235,6 @@ pub enum PublishTarget {
     Version {
         /// A directory of the same shard.
         dir: InodeId,
-        /// The name.
         name: Name,
         /// The file that this one replaces.
         of: InodeId,
@@ -276,41 +253,37 @@ pub enum LastContent {
     /// Proofs of the last extents, at most `CERTIFY_EXTENTS_MAX`. The extents may already be
     /// certified by the same proofs.
     Proofs(Vec<ExtentProofs>),
-    /// All bytes of a file to which nothing was added yet, in blocks that were granted ahead.
-    Granted(GrantedExtent),
+    /// All bytes of a file to which nothing was added yet, in blocks that were preallocated ahead.
+    Preallocated(PreallocatedExtent),
 }
 
-/// An extent that a client has written into granted blocks (ADR 86).
+/// An extent that a client has written into preallocated blocks (ADR 86).
 ///
-/// A grant is a transient file whose only extent is [`NewExtent::for_grant`]. The request moves
-/// that extent into its own file, and removes the grant.
+/// A preallocation is a transient file whose only extent is [`NewExtent::for_preallocation`]. The
+/// request moves that extent into its own file, and removes the preallocation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GrantedExtent {
-    /// The grant, on the same shard.
-    pub grant: InodeId,
-    /// Its cookie.
+pub struct PreallocatedExtent {
+    /// The preallocation, on the same shard.
+    pub preallocation: InodeId,
     pub cookie: Cookie,
     /// Bytes of the file in the extent.
     pub size: u64,
-    /// Its layout. The scheme is that of the grant, and a block has at most
-    /// [`GRANTED_BLOCK_BYTES_MAX`](crate::GRANTED_BLOCK_BYTES_MAX).
+    /// Its layout. The scheme is that of the preallocation, and a block has at most
+    /// [`PREALLOCATED_BLOCK_BYTES_MAX`](crate::PREALLOCATED_BLOCK_BYTES_MAX).
     pub layout: ExtentLayout,
     /// One for each of the `D+P` blocks.
     pub checksums: Vec<Checksum>,
-    /// One for each block; `None` where no service could be found.
+    /// One for each block; `None` where no disk could be found.
     pub proofs: Vec<Option<MacTag>>,
 }
 
 /// Creates and publishes a file with inline content in one step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateFile {
-    /// The directory.
     pub dir: InodeId,
-    /// The name.
     pub name: Name,
     /// What to do if the name is taken.
     pub replace: Replace,
-    /// Its attributes.
     pub attributes: NewAttributes,
     /// Up to `INLINE_BYTES_MAX` bytes, possibly none.
     #[serde(with = "serde_bytes")]

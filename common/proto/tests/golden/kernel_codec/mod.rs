@@ -74,8 +74,8 @@ fn the_kernel_codec_is_current() {
         )*};
     }
     trace! {
-        Urgency FilePlace QueryRoute Replace XattrMode NewTime StorageClass BlockState ServiceState ExtentBody
-        EditPolicy DurabilityPolicy Policy LastContent PublishTarget LockKind LockSpace DraftFate KeepOld
+        Urgency FilePlace QueryRoute Replace XattrMode NewTime StorageClass BlockState DiskState ExtentBody
+        EditPolicy DurabilityPolicy Policy LastContent PublishTarget LockKind LockSpace DraftEnding KeepOld
         QuotaRule ContentChange ShardQuery ShardChange ShardRequest ShardCall ShardReply
         CdcOperation CdcRequest CdcReply BlockRequest BlockReply BlockRefusal RegistryRequest
         RegistryCall RegistryReply CallError

@@ -10,8 +10,7 @@ use tokio::time::Instant;
 
 use super::disk;
 use super::space_level::{DiskSpace, ReserveAction, SpaceThresholds};
-use crate::node::NodeInner;
-use crate::node::maintenance;
+use crate::node::{NodeInner, maintenance};
 use crate::storage::blocking::spawn_blocking;
 
 /// Interval of the checks.

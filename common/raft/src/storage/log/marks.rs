@@ -56,8 +56,8 @@ impl GroupLog {
         }
     }
 
-    /// True if this log has entries that its group has lost. That ends when an operator founds the
-    /// group anew from this log, which appends to it.
+    /// True if this log has entries that its group has lost. That ends when an operator bootstraps
+    /// the group anew from this log, which appends to it.
     pub(crate) fn is_forked(&self) -> bool {
         self.marks.has_forked.load(Ordering::Relaxed) && {
             let forked_at = *self.marks.forked_at.lock();

@@ -12,12 +12,11 @@ use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::{mpsc, oneshot};
 
-use super::RecoveredLog;
 use super::batch::{Completion, LogChange, LogRecord, WriteJob};
 use super::db::{LogDb, QUEUE_BYTES_MAX};
-use super::keys;
 use super::marks::LogMarks;
 use super::tail::{LogTail, RecentEntry};
+use super::{RecoveredLog, keys};
 use crate::storage::codec;
 use crate::types::{LogEntry, LogId, TypeConfig, Vote};
 

@@ -8,8 +8,7 @@ use bytes::Bytes;
 use eggs_proto::GroupId;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 
-use super::keys;
-use super::{GroupLog, LogDb};
+use super::{GroupLog, LogDb, keys};
 use crate::fatal::FaultReporter;
 use crate::history::witness::ResetWitness;
 use crate::storage::rocks::SharedMemory;

@@ -39,8 +39,7 @@ impl Operation for SetXattr {
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{AbortTransient, RemoveXattr, SetXattr, ShardQuery, ShardReply};
-    use eggs_proto::{InodeId, XattrName};
-    use eggs_proto::{ShardId, XATTRS_MAX};
+    use eggs_proto::{InodeId, ShardId, XATTRS_MAX, XattrName};
 
     use super::*;
     use crate::testing::{Answer, Bench, ROOT, directory_id};

@@ -4,7 +4,7 @@
 //! A draft is not destroyed: it ends as its terms say.
 
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::shard::{DestroyTransient, DraftFate, DraftTerms, JobProgress};
+use eggs_proto::shard::{DestroyTransient, DraftEnding, DraftTerms, JobProgress};
 use eggs_proto::{InodeId, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
@@ -60,15 +60,15 @@ fn end_draft(
     mut file: FileRecord,
     terms: &DraftTerms,
 ) -> OpResult<JobProgress> {
-    let fate = match terms.at_deadline {
-        DraftFate::Show if state.draft_obstacle(id, terms)?.is_none() => DraftFate::Show,
-        DraftFate::Show | DraftFate::SetAside => DraftFate::SetAside,
+    let ending = match terms.at_deadline {
+        DraftEnding::Show if state.draft_obstacle(id, terms)?.is_none() => DraftEnding::Show,
+        DraftEnding::Show | DraftEnding::SetAside => DraftEnding::SetAside,
     };
     // The content appears only now. A program that has set the time has made the two differ.
-    if fate == DraftFate::Show && file.attributes.mtime == file.attributes.ctime {
+    if ending == DraftEnding::Show && file.attributes.mtime == file.attributes.ctime {
         (file.attributes.mtime, file.attributes.ctime) = (state.now.into(), state.now.into());
     }
-    let ended = state.end_draft(id, file, terms, fate)?;
+    let ended = state.end_draft(id, file, terms, ending)?;
     Ok(JobProgress {
         finished: ended.away != Some(id),
     })

@@ -29,7 +29,7 @@ impl Operation for GarbageErased {
             let Some(record) = read.garbage(*block)? else {
                 continue;
             };
-            let key = (context.keys)(record.facts.service);
+            let key = (context.keys)(record.facts.disk_id);
             if !key.is_some_and(|key| key.verify(Statement::Erased, &record.facts, proof)) {
                 let index = u8::try_from(at).unwrap_or(u8::MAX);
                 return Err(Refusal::BadProof { index }.into());
@@ -66,7 +66,7 @@ mod tests {
     fn erased(bench: &mut Bench, blocks: &[GarbageBlock], statement: Statement) -> Answer {
         let proved = |block: &GarbageBlock| ErasedBlock {
             block: block.facts.block,
-            proof: key_of(block.facts.service)
+            proof: key_of(block.facts.disk_id)
                 .unwrap()
                 .sign(statement, &block.facts),
         };
@@ -86,9 +86,9 @@ mod tests {
         bench.destroy(file).unwrap();
         let blocks = bench.garbage();
         for block in &blocks {
-            let key = key_of(block.facts.service).unwrap();
+            let key = key_of(block.facts.disk_id).unwrap();
             let may_erase = Statement::MayErase(block.write_expiry);
-            assert!(key.verify(may_erase, &block.facts, &block.certificate.unwrap()));
+            assert!(key.verify(may_erase, &block.facts, &block.capability.unwrap()));
         }
         let forged = erased(&mut bench, &blocks, Statement::Written);
         assert_eq!(forged, Err(Refusal::BadProof { index: 0 }));

@@ -1,7 +1,7 @@
 //! Garbage collection.
 //!
 //! An expired old version becomes an expired transient file. Destroying that file moves its blocks
-//! to the garbage, where they stay until a block service proves that it has erased them.
+//! to the garbage, where they stay until a disk proves that it has erased them.
 
 mod abort_foreign;
 mod advance_time;

@@ -8,10 +8,9 @@ use crate::ops::write::last_content::{
     LastProofs, complete_content, growth_of, take_content, verify_last,
 };
 use crate::prepare::PrepareContext;
-use crate::records::{CommonAttributes, FileHolders, FileLifecycle, FileRecord, InodeRecord};
+use crate::records::{CommonAttributes, CountingParents, FileLifecycle, FileRecord, InodeRecord};
 use crate::result::OpResult;
-use crate::state::OpenDirectory;
-use crate::state::{FileOffset, OpenTransient, ShardState, StateReader};
+use crate::state::{FileOffset, OpenDirectory, OpenTransient, ShardState, StateReader};
 
 impl Operation for SaveDraft {
     type Decision = LastProofs;
@@ -58,7 +57,7 @@ impl Operation for SaveDraft {
             content,
             lifecycle: FileLifecycle::Transient(open.transient),
             cache_owner: None,
-            holders: FileHolders::default(),
+            parents: CountingParents::default(),
             lineage: None,
         };
         state.renew_draft(id, &mut file, self.terms.clone())?;

@@ -106,7 +106,7 @@ fn plan_moves(
 mod tests {
     use eggs_proto::fsck::ShardFix;
     use eggs_proto::shard::{DestroyTransient, NewTransient, ShardChange, ShardQuery, UnlinkFile};
-    use eggs_proto::{CERTIFICATE_MS, FileTime};
+    use eggs_proto::{CAPABILITY_MS, FileTime};
 
     use super::*;
     use crate::testing::{Bench, ROOT, name};
@@ -136,7 +136,7 @@ mod tests {
             assert_eq!(early, Err(Refusal::Changed));
         }
         let placed = bench.add_extent(NewTransient { file, cookie }, 0).unwrap();
-        assert_eq!(placed[0].expiry, bench.now.plus_ms(CERTIFICATE_MS));
+        assert_eq!(placed[0].expiry, bench.now.plus_ms(CAPABILITY_MS));
         let fresh = bench.create_file("b");
         assert_eq!(bench.stat(fresh).unwrap().mtime, FileTime::from(bench.now));
     }

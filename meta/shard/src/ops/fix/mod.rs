@@ -32,8 +32,8 @@ impl Operation for ShardFix {
         match self {
             ShardFix::Directory { dir } => return recount::count_directory(state, dir),
             ShardFix::File { file } => return recount::count_file(state, file),
-            ShardFix::ServiceIndex { service, file } => {
-                return recount::count_service(state, file, service);
+            ShardFix::DiskIndex { disk_id, file } => {
+                return recount::count_disk(state, file, disk_id);
             }
             ShardFix::Recount { from, .. } => return recount::count_shard(state, from),
             ShardFix::GoOn { inode } => return recount::continue_recount(state, Some(inode)),

@@ -1,4 +1,4 @@
-//! Corrects the number of names that own a file, and its holders. This operation checks that the
+//! Corrects the number of names that own a file, and its parents. This operation checks that the
 //! given names own it. Only fsck can know that there are no others.
 
 use std::collections::BTreeSet;
@@ -42,15 +42,15 @@ pub(super) fn set_owners(
         }
     }
     state.put_file(id, file)?;
-    state.change_holders(id, |holders| {
-        holders.local.clear();
+    state.change_parents(id, |parents| {
+        parents.local.clear();
         for owner in owners {
-            let mut holder = holders.in_directory(owner.dir());
+            let mut holder = parents.in_directory(owner.dir());
             match owner {
                 OwnerKey::Current { .. } => holder.current += 1,
                 OwnerKey::OldVersion { .. } => holder.old += 1,
             }
-            holders.set_holder(holder);
+            parents.set_holder(holder);
         }
     })?;
     Ok(())

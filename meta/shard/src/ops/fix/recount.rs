@@ -6,7 +6,7 @@
 
 use eggs_proto::fsck::RecountFrom;
 use eggs_proto::shard::{JobProgress, ShardReply};
-use eggs_proto::{BlockServiceId, InodeId, Refusal};
+use eggs_proto::{DiskId, InodeId, Refusal};
 
 use crate::result::OpReply;
 use crate::state::ShardState;
@@ -35,16 +35,12 @@ pub(super) fn count_file(state: &mut ShardState<'_>, file: InodeId) -> OpReply {
     count_batch(state)
 }
 
-/// Recounts the index entry of a service. The file need not exist.
-pub(super) fn count_service(
-    state: &mut ShardState<'_>,
-    file: InodeId,
-    service: BlockServiceId,
-) -> OpReply {
+/// Recounts the index entry of a disk. The file need not exist.
+pub(super) fn count_disk(state: &mut ShardState<'_>, file: InodeId, disk_id: DiskId) -> OpReply {
     if file.is_directory() {
         return Err(Refusal::IsDirectory.into());
     }
-    state.begin_recount_of_file(file, Some(service));
+    state.begin_recount_of_file(file, Some(disk_id));
     count_batch(state)
 }
 

@@ -1,8 +1,7 @@
 //! Moves a file between two directories of one shard.
 
 use eggs_proto::Refusal;
-use eggs_proto::shard::NewDentry;
-use eggs_proto::shard::{LockPurpose, MoveFile, ReleaseAction, Replace};
+use eggs_proto::shard::{LockPurpose, MoveFile, NewDentry, ReleaseAction, Replace};
 
 use super::{lock_name, release_name};
 use crate::operation::{Growth, Operation, PeerRole};

@@ -56,9 +56,8 @@ impl Operation for MarkDeleted {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use eggs_proto::InodeId;
-    use eggs_proto::Refusal;
     use eggs_proto::shard::{MarkerKind, ShardReply, VersionKind};
+    use eggs_proto::{InodeId, Refusal};
 
     use super::*;
     use crate::testing::{Bench, ROOT, name};

@@ -1,8 +1,7 @@
 //! Renames within one directory. The source leaves an old version that owns nothing. A replaced
 //! file becomes an owned version.
 
-use eggs_proto::shard::NewDentry;
-use eggs_proto::shard::{RenameDentry, Replace};
+use eggs_proto::shard::{NewDentry, RenameDentry, Replace};
 use eggs_proto::{InodeId, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};

@@ -36,7 +36,7 @@ impl Operation for CreateSymlink {
             lifecycle: FileLifecycle::NAMED,
             cache_owner: Some(dir.cache_owner(&self.name)),
             lineage: None,
-            holders: crate::records::FileHolders::default(),
+            parents: crate::records::CountingParents::default(),
         };
         let cached = CachedAttributes::from_file(&record);
 
@@ -53,9 +53,8 @@ impl Operation for CreateSymlink {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::NewAttributes;
     use eggs_proto::shard::{CreateSymlink, SetAttributes, ShardQuery, ShardReply};
-    use eggs_proto::{AttributeChange, Refusal};
+    use eggs_proto::{AttributeChange, NewAttributes, Refusal};
 
     use super::*;
     use crate::testing::{Answer, Bench, NEW, ROOT, name};

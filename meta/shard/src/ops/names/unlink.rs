@@ -1,9 +1,8 @@
 //! Deletes a file or symlink. Its dentry becomes an owned version.
 
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::Refusal;
-use eggs_proto::Time;
 use eggs_proto::shard::UnlinkFile;
+use eggs_proto::{Refusal, Time};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;

@@ -66,13 +66,13 @@ mod tests {
     #[test]
     fn only_the_class_changes_and_only_with_a_hard_disk_for_each_block() {
         let mut bench = Bench::new();
-        let all = bench.map.services.clone();
+        let all = bench.map.disks.clone();
         let hard_disks = |bench: &mut Bench, count: u64| {
-            bench.map.services.clone_from(&all);
+            bench.map.disks.clone_from(&all);
             bench
                 .map
-                .services
-                .retain(|info| info.class == StorageClass::Flash || info.service.0 <= count);
+                .disks
+                .retain(|info| info.class == StorageClass::Flash || info.disk_id.0 <= count);
         };
         hard_disks(&mut bench, 0);
         let file = bench.create_big_file("a");

@@ -11,23 +11,23 @@ use std::collections::BTreeSet;
 
 use eggs_proto::shard::{BeginRepair, RepairTarget, StartedFile};
 use eggs_proto::{
-    BlockServiceId, BlockState, CERTIFICATE_MS, Cookie, Extent, ExtentBlock, ExtentBody,
-    ExtentLayout, InodeKind, InvalidArgument, NewAttributes, REPAIR_BLOCKS_MAX, Refusal, Scheme,
-    StorageClass, TRANSIENT_MS,
+    BlockState, CAPABILITY_MS, Cookie, DiskId, Extent, ExtentBlock, ExtentBody, ExtentLayout,
+    InodeKind, InvalidArgument, NewAttributes, REPAIR_BLOCKS_MAX, Refusal, Scheme, StorageClass,
+    TRANSIENT_MS,
 };
 
-use crate::RepairServices;
+use crate::RepairDisks;
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::ops::write::add_extent::{name_block, place_block};
 use crate::placement::relocation::{BlockRelocation, blocks_at};
 use crate::placement::too_few_domains;
-use crate::prepare::{PrepareContext, check_exclude, services_of};
+use crate::prepare::{PrepareContext, check_exclude, disks_of};
 use crate::records::{CommonAttributes, ExtentRecord, TransientState};
 use crate::result::OpResult;
 use crate::state::{OpenTransient, ShardState, StateReader};
 
 impl Operation for BeginRepair {
-    type Decision = RepairServices;
+    type Decision = RepairDisks;
     const CALLER: PeerRole = PeerRole::Server;
     const GROWTH: Growth = Growth::Finishes;
 
@@ -35,7 +35,7 @@ impl Operation for BeginRepair {
         &self,
         read: StateReader<'_>,
         context: &PrepareContext<'_>,
-    ) -> OpResult<RepairServices> {
+    ) -> OpResult<RepairDisks> {
         check_exclude(&self.exclude)?;
         let target = &self.target;
         let record = read.extent(target.file, target.offset)?;
@@ -58,26 +58,26 @@ impl Operation for BeginRepair {
             exclude: self.exclude.clone(),
         };
         // A disk that returned a damaged block may take its successor, but is not preferred.
-        let mut sticky = services_of(read, target.file, target.offset)?;
-        sticky.retain(|service| {
-            blocks_at(&blocks, &target.indexes).all(|block| block.service != *service)
+        let mut sticky = disks_of(read, target.file, target.offset)?;
+        sticky.retain(|disk_id| {
+            blocks_at(&blocks, &target.indexes).all(|block| block.disk_id != *disk_id)
         });
-        Ok(RepairServices {
+        Ok(RepairDisks {
             cookie: context.new_cookie(),
-            services: places.choose_apart(context, &sticky),
+            disks: places.choose_apart(context, &sticky),
         })
     }
 
     fn apply(
         self,
         state: &mut ShardState<'_>,
-        RepairServices { cookie, services }: RepairServices,
+        RepairDisks { cookie, disks }: RepairDisks,
     ) -> OpResult<StartedFile> {
         let target = &self.target;
         let (class, layout, blocks) = open_extent(state, target)?.1;
-        check_services(&blocks, target, &services)?;
-        let chosen: Vec<(u8, BlockServiceId)> = (target.indexes.iter().zip(&services))
-            .filter_map(|(index, service)| Some((*index, (*service)?)))
+        check_disks(&blocks, target, &disks)?;
+        let chosen: Vec<(u8, DiskId)> = (target.indexes.iter().zip(&disks))
+            .filter_map(|(index, disk_id)| Some((*index, (*disk_id)?)))
             .collect();
         let parity = chosen.len().checked_sub(1).ok_or(too_few_domains(0, 1))?;
         let copies = ExtentLayout {
@@ -85,11 +85,11 @@ impl Operation for BeginRepair {
                 .ok_or(InvalidArgument::List)?,
             ..layout
         };
-        let expiry = state.date.plus_ms(CERTIFICATE_MS);
+        let expiry = state.date.plus_ms(CAPABILITY_MS);
         let (mut named, mut placed) = (Vec::new(), Vec::new());
-        for (index, service) in chosen {
+        for (index, disk_id) in chosen {
             let checksum = block_at(&blocks, index)?.checksum;
-            let block = name_block(state, Some(service), checksum);
+            let block = name_block(state, Some(disk_id), checksum);
             placed.push(place_block(index, &layout, &block, expiry));
             named.push(block);
         }
@@ -155,10 +155,10 @@ pub(super) fn block_at(blocks: &[ExtentBlock], index: u8) -> Result<&ExtentBlock
 }
 
 /// Refuses the leader's choice if the extent has changed since.
-fn check_services(
+fn check_disks(
     blocks: &[ExtentBlock],
     target: &RepairTarget,
-    services: &[Option<BlockServiceId>],
+    disks: &[Option<DiskId>],
 ) -> OpResult<()> {
     let stays = |index: &u8, block: &ExtentBlock| {
         block.state != BlockState::Missing && !target.indexes.contains(index)
@@ -166,10 +166,10 @@ fn check_services(
     let kept = (0u8..)
         .zip(blocks)
         .filter(|(index, block)| stays(index, block));
-    let taken = kept.map(|(_, block)| block.service);
-    let all: Vec<_> = taken.chain(services.iter().flatten().copied()).collect();
+    let taken = kept.map(|(_, block)| block.disk_id);
+    let all: Vec<_> = taken.chain(disks.iter().flatten().copied()).collect();
     let distinct: BTreeSet<_> = all.iter().collect();
-    if services.len() != target.indexes.len() || distinct.len() != all.len() {
+    if disks.len() != target.indexes.len() || distinct.len() != all.len() {
         return Err(Refusal::Locked.into());
     }
     Ok(())
@@ -209,7 +209,7 @@ fn create_scratch(
 mod tests {
     use eggs_proto::hello::PeerRole;
     use eggs_proto::shard::{BeginRepair, PlacedBlock, ShardChange, ShardReply};
-    use eggs_proto::{InodeId, ServiceState};
+    use eggs_proto::{DiskState, InodeId};
 
     use super::*;
     use crate::testing::{Answer, Bench, EXTENT_SIZE};
@@ -243,14 +243,14 @@ mod tests {
         let mut bench = Bench::new();
         let file = bench.create_big_file("a");
         let before = bench.extents(file);
-        let services: Vec<_> = crate::state::block_services(&before[0]).collect();
+        let disks: Vec<_> = crate::state::disks(&before[0]).collect();
         let change = begin_change(&bench, file, &[4, 1]);
         let new = placed(bench.serve(change));
         assert_eq!((new[0].index, new[1].index), (4, 1));
         assert_eq!(new[0].facts.checksum.0, 4);
-        let kept = [0, 2, 3, 5].map(|at| services[at]);
+        let kept = [0, 2, 3, 5].map(|at| disks[at]);
         for block in &new {
-            assert!(!kept.contains(&block.facts.service));
+            assert!(!kept.contains(&block.facts.disk_id));
         }
         assert_eq!(bench.extents(file), before);
         assert_eq!(bench.usage().transients, 1);
@@ -264,11 +264,11 @@ mod tests {
         for spare in 1..4 {
             let mut bench = Bench::new();
             let file = bench.create_big_file("a");
-            let services: Vec<_> = crate::state::block_services(&bench.extents(file)[0]).collect();
+            let disks: Vec<_> = crate::state::disks(&bench.extents(file)[0]).collect();
             // There are so few domains that nearly all of them hold a block.
             let mut kept = 0;
-            bench.map.services.retain(|info| {
-                let holds = services.contains(&info.service);
+            bench.map.disks.retain(|info| {
+                let holds = disks.contains(&info.disk_id);
                 let is_spare = !holds && info.class == class && kept < spare;
                 kept += usize::from(is_spare);
                 holds || is_spare
@@ -276,7 +276,7 @@ mod tests {
             for _ in 0..50 {
                 let change = begin_change(&bench, file, &[4, 1, 2]);
                 for block in placed(bench.serve(change)) {
-                    let old = services.iter().position(|old| *old == block.facts.service);
+                    let old = disks.iter().position(|old| *old == block.facts.disk_id);
                     assert!(
                         old.is_none_or(|old| old == usize::from(block.index)),
                         "{old:?}"
@@ -310,22 +310,22 @@ mod tests {
     fn repair_accepts_fewer_targets_but_refuses_zero() {
         let mut bench = Bench::new();
         let file = bench.create_big_file("a");
-        let services: Vec<_> = crate::state::block_services(&bench.extents(file)[0]).collect();
-        let held = |domain: u32| services.contains(&BlockServiceId(u64::from(domain) + 1));
+        let disks: Vec<_> = crate::state::disks(&bench.extents(file)[0]).collect();
+        let held = |domain: u32| disks.contains(&DiskId(u64::from(domain) + 1));
         let spare = (0..16).find(|domain| !held(*domain)).unwrap();
         let class = StorageClass::Hdd;
-        for info in &mut bench.map.services {
+        for info in &mut bench.map.disks {
             // Only the disks that stay are open, and one in a spare domain.
             let open = info.class == class && (held(info.domain.0) || info.domain.0 == spare);
-            let leaves = [services[2], services[3]].contains(&info.service);
+            let leaves = [disks[2], disks[3]].contains(&info.disk_id);
             if !open || leaves {
-                info.state = ServiceState::NoWrite;
+                info.state = DiskState::NoWrite;
             }
         }
         let new = placed(bench.serve(begin_change(&bench, file, &[2, 3])));
         assert_eq!(new.len(), 1);
-        assert_eq!(new[0].facts.service, BlockServiceId(u64::from(spare) + 1));
-        bench.map.services.retain(|info| info.domain.0 != spare);
+        assert_eq!(new[0].facts.disk_id, DiskId(u64::from(spare) + 1));
+        bench.map.disks.retain(|info| info.domain.0 != spare);
         let refused = bench.serve(begin_change(&bench, file, &[2]));
         assert_eq!(refused, Err(too_few_domains(0, 1)));
     }
@@ -334,13 +334,10 @@ mod tests {
     fn repair_falls_back_to_the_disk_of_the_damaged_block() {
         let mut bench = Bench::new();
         let file = bench.create_big_file("a");
-        let services: Vec<_> = crate::state::block_services(&bench.extents(file)[0]).collect();
-        bench
-            .map
-            .services
-            .retain(|info| services.contains(&info.service));
+        let disks: Vec<_> = crate::state::disks(&bench.extents(file)[0]).collect();
+        bench.map.disks.retain(|info| disks.contains(&info.disk_id));
         let new = placed(bench.serve(begin_change(&bench, file, &[3])));
-        assert_eq!(new[0].facts.service, services[3]);
+        assert_eq!(new[0].facts.disk_id, disks[3]);
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! writer. Only [`relink_extent`](super::relink_extent) can name it again.
 
 use eggs_proto::shard::DiscardUnnamed;
-use eggs_proto::{CERTIFICATE_MS, InvalidArgument, LIST_ENTRIES_MAX, Refusal};
+use eggs_proto::{CAPABILITY_MS, InvalidArgument, LIST_ENTRIES_MAX, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
@@ -26,8 +26,8 @@ impl Operation for DiscardUnnamed {
         for facts in self.blocks {
             state.check_issued(facts.block)?;
             if state.read().garbage(facts.block)?.is_none() {
-                // A certificate of the forgotten state may still be valid.
-                let expiry = state.date.plus_ms(CERTIFICATE_MS);
+                // A capability of the forgotten state may still be valid.
+                let expiry = state.date.plus_ms(CAPABILITY_MS);
                 state.discard_block(facts, expiry)?;
             }
         }

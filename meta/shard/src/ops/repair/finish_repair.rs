@@ -110,12 +110,12 @@ fn blocks_of(record: &ExtentRecord) -> usize {
     }
 }
 
-/// Refuses two blocks on one service. The comparison with `seen` already excludes this; a mistake
+/// Refuses two blocks on one disk. The comparison with `seen` already excludes this; a mistake
 /// here would lose data.
 fn check_distinct(blocks: &[ExtentBlock]) -> OpResult<()> {
     let present = blocks.iter().filter(|b| b.state != BlockState::Missing);
-    let services: Vec<_> = present.map(|block| block.service).collect();
-    if services.iter().collect::<BTreeSet<_>>().len() != services.len() {
+    let disks: Vec<_> = present.map(|block| block.disk_id).collect();
+    if disks.iter().collect::<BTreeSet<_>>().len() != disks.len() {
         return Err(Refusal::Changed.into());
     }
     Ok(())
@@ -127,7 +127,7 @@ mod tests {
         BeginRepair, CollectVersion, FinishRepair, NewTransient, PlacedBlock, Replace, ReserveName,
         ShardChange, ShardQuery, ShardReply, ShareExtents, StartedFile, UnlinkFile,
     };
-    use eggs_proto::{BlockServiceId, MacTag, TRANSIENT_MS};
+    use eggs_proto::{DiskId, MacTag, TRANSIENT_MS};
 
     use super::*;
     use crate::testing::{Bench, ROOT, map_of, name, proof, proofs};
@@ -194,8 +194,8 @@ mod tests {
     }
 
     fn degraded(bench: &Bench) -> Vec<InodeId> {
-        let query = ShardQuery::FilesOnService {
-            service: BlockServiceId::NOWHERE,
+        let query = ShardQuery::FilesOnDisk {
+            disk_id: DiskId::NOWHERE,
             after: None,
             limit: 100,
         };
@@ -216,7 +216,7 @@ mod tests {
         proofs[0] = None;
         assert_eq!(bench.serve(finish(&begun, proofs)), Ok(ShardReply::Done));
         let after = blocks(&bench, file);
-        assert_eq!(after[1].service, begun.placed[1].facts.service);
+        assert_eq!(after[1].disk_id, begun.placed[1].facts.disk_id);
         assert_eq!(after[1].state, BlockState::Stored);
         let same = |at: usize| before[at] == after[at];
         assert!([0, 2, 3, 4, 5].into_iter().all(same));
@@ -265,7 +265,7 @@ mod tests {
         let proofs = all(&begun);
         assert_eq!(bench.serve(finish(&begun, proofs)), Ok(ShardReply::Done));
         let repaired = blocks(&bench, file);
-        assert_eq!(repaired[4].service, begun.placed[0].facts.service);
+        assert_eq!(repaired[4].disk_id, begun.placed[0].facts.disk_id);
         assert_eq!(blocks(&bench, copy.file), repaired);
         assert_eq!(bench.garbage().len(), 1);
     }

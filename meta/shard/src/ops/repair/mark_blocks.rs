@@ -44,7 +44,7 @@ impl Operation for MarkBlocks {
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{ShardQuery, ShardReply};
-    use eggs_proto::{BlockId, BlockServiceId, ExtentBlock, InodeId};
+    use eggs_proto::{BlockId, DiskId, ExtentBlock, InodeId};
 
     use super::*;
     use crate::testing::Bench;
@@ -56,9 +56,9 @@ mod tests {
         }
     }
 
-    fn is_listed(bench: &Bench, file: InodeId, service: BlockServiceId) -> bool {
-        let query = ShardQuery::FilesOnService {
-            service,
+    fn is_listed(bench: &Bench, file: InodeId, disk_id: DiskId) -> bool {
+        let query = ShardQuery::FilesOnDisk {
+            disk_id,
             after: None,
             limit: 10,
         };
@@ -81,17 +81,17 @@ mod tests {
         assert_eq!(bench.change(mark(&bad, &[])), Err(Refusal::Forbidden));
         let too_many = bench.serve(mark(&[bad[0]; 40], &[]));
         assert_eq!(too_many, Err(Refusal::Invalid(InvalidArgument::List)));
-        assert!(!is_listed(&bench, file, BlockServiceId::NOWHERE));
+        assert!(!is_listed(&bench, file, DiskId::NOWHERE));
 
         assert_eq!(bench.serve(mark(&bad, &[])), Ok(ShardReply::Done));
         let mut expected = before.clone();
         expected[1].state = BlockState::Damaged;
         assert_eq!(blocks(&bench, file), expected);
-        assert!(is_listed(&bench, file, BlockServiceId::NOWHERE));
-        assert!(is_listed(&bench, file, before[1].service));
+        assert!(is_listed(&bench, file, DiskId::NOWHERE));
+        assert!(is_listed(&bench, file, before[1].disk_id));
 
         assert_eq!(bench.serve(mark(&[], &bad)), Ok(ShardReply::Done));
         assert_eq!(blocks(&bench, file), before);
-        assert!(!is_listed(&bench, file, BlockServiceId::NOWHERE));
+        assert!(!is_listed(&bench, file, DiskId::NOWHERE));
     }
 }

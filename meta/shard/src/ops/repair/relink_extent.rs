@@ -49,13 +49,13 @@ impl Operation for RelinkExtent {
                 class,
                 layout,
                 mut blocks,
-                holders,
+                owners,
             } => {
                 check_blocks(&layout, &blocks, old.extent.stored_bytes())?;
-                if holders.len() > blocks.len() {
+                if owners.len() > blocks.len() {
                     return Err(InvalidArgument::List.into());
                 }
-                for holder in holders {
+                for holder in owners {
                     destroy_transient(state, holder)?;
                 }
                 for block in &mut blocks {
@@ -85,11 +85,11 @@ fn check_blocks(
     size: u64,
 ) -> Result<(), InvalidArgument> {
     let placed = blocks.iter().filter(|b| b.state != BlockState::Missing);
-    let services: BTreeSet<_> = placed.clone().map(|block| block.service).collect();
+    let disks: BTreeSet<_> = placed.clone().map(|block| block.disk_id).collect();
     let numbers: BTreeSet<_> = placed.clone().map(|block| block.block).collect();
     let is_valid = layout.can_hold(size)
         && blocks.len() == layout.scheme.blocks()
-        && [services.len(), numbers.len()] == [placed.count(); 2]
+        && [disks.len(), numbers.len()] == [placed.count(); 2]
         && blocks.iter().all(|b| b.state != BlockState::Pending);
     is_valid.then_some(()).ok_or(InvalidArgument::List)
 }

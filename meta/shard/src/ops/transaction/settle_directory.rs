@@ -26,8 +26,10 @@ impl Operation for SettleDirectory {
         let before = record.clone();
         settle_status(&mut record, self.outcome, self.transaction)?;
         if record != before {
-            if self.outcome == DirectoryOutcome::Removed && state.read().loan(self.dir)?.is_some() {
-                state.put_loan(self.dir, None);
+            if self.outcome == DirectoryOutcome::Removed
+                && state.read().delegation(self.dir)?.is_some()
+            {
+                state.put_delegation(self.dir, None);
             }
             record.attributes.ctime = FileTime::from(state.now);
             state.put_directory(self.dir, record)?;

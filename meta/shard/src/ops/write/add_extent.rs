@@ -1,6 +1,6 @@
-//! Appends an extent in blocks. The leader has chosen the block services.
+//! Appends an extent in blocks. The leader has chosen the disks.
 //!
-//! A block without a service gets a number, service 0 and the state `Missing`. The reply has no
+//! A block without a disk gets a number, disk 0 and the state `Missing`. The reply has no
 //! [`PlacedBlock`] for it.
 
 use std::collections::BTreeSet;
@@ -8,19 +8,19 @@ use std::collections::BTreeSet;
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::{AddExtent, NewExtent, PlacedBlock};
 use eggs_proto::{
-    BlockServiceId, BlockState, CERTIFICATE_MS, Checksum, EXCLUDE_MAX, Extent, ExtentBlock,
-    ExtentBody, ExtentLayout, ExtentProblem, InvalidArgument, MacTag,
+    BlockState, CAPABILITY_MS, Checksum, DiskId, EXCLUDE_MAX, Extent, ExtentBlock, ExtentBody,
+    ExtentLayout, ExtentProblem, InvalidArgument, MacTag,
 };
 
 use super::certify_extent::{certify_extent, verify_proofs};
-use crate::ChosenServices;
+use crate::ChosenDisks;
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::prepare::{PrepareContext, choose_services, services_of};
+use crate::prepare::{PrepareContext, choose_disks, disks_of};
 use crate::result::OpResult;
 use crate::state::{OpenTransient, ShardState, StateReader, block_facts};
 
 impl Operation for AddExtent {
-    type Decision = ChosenServices;
+    type Decision = ChosenDisks;
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Grows;
 
@@ -28,18 +28,18 @@ impl Operation for AddExtent {
         &self,
         read: StateReader<'_>,
         context: &PrepareContext<'_>,
-    ) -> OpResult<ChosenServices> {
+    ) -> OpResult<ChosenDisks> {
         let certified = match &self.certify {
             Some((offset, proofs)) => {
                 Some(verify_proofs(read, context, self.file, *offset, proofs)?)
             }
             None => None,
         };
-        let sticky = services_of(read, self.file, self.offset)?;
-        let (class, services) = choose_services(context, &self.extent, &sticky)?;
-        Ok(ChosenServices {
+        let sticky = disks_of(read, self.file, self.offset)?;
+        let (class, disks) = choose_disks(context, &self.extent, &sticky)?;
+        Ok(ChosenDisks {
             class,
-            services,
+            disks,
             certified,
         })
     }
@@ -47,7 +47,7 @@ impl Operation for AddExtent {
     fn apply(
         self,
         state: &mut ShardState<'_>,
-        placement: ChosenServices,
+        placement: ChosenDisks,
     ) -> OpResult<Vec<PlacedBlock>> {
         let mut file = OpenTransient::open(state, self.file, self.cookie)?;
         check_placement(&self.extent, &placement)?;
@@ -69,12 +69,12 @@ pub(crate) fn append_extent(
     state: &mut ShardState<'_>,
     file: &mut OpenTransient,
     new: &NewExtent,
-    placement: &ChosenServices,
+    placement: &ChosenDisks,
 ) -> OpResult<Vec<PlacedBlock>> {
-    let expiry = state.date.plus_ms(CERTIFICATE_MS);
-    let named = placement.services.iter().zip(&new.checksums);
+    let expiry = state.date.plus_ms(CAPABILITY_MS);
+    let named = placement.disks.iter().zip(&new.checksums);
     let blocks: Vec<ExtentBlock> = named
-        .map(|(service, checksum)| name_block(state, *service, *checksum))
+        .map(|(disk_id, checksum)| name_block(state, *disk_id, *checksum))
         .collect();
     let placed = (0u8..)
         .zip(&blocks)
@@ -97,7 +97,7 @@ pub(crate) fn append_extent(
 }
 
 /// Checks that the request and the leader's choice match.
-pub(crate) fn check_placement(extent: &NewExtent, placement: &ChosenServices) -> OpResult<()> {
+pub(crate) fn check_placement(extent: &NewExtent, placement: &ChosenDisks) -> OpResult<()> {
     let scheme = extent.layout.scheme;
     if !extent.layout.fits_size(extent.size) || extent.checksums.len() != scheme.blocks() {
         return Err(ExtentProblem::Sizes.into());
@@ -105,10 +105,10 @@ pub(crate) fn check_placement(extent: &NewExtent, placement: &ChosenServices) ->
     if extent.exclude.len() > EXCLUDE_MAX {
         return Err(InvalidArgument::List.into());
     }
-    let chosen: Vec<_> = placement.services.iter().flatten().collect();
+    let chosen: Vec<_> = placement.disks.iter().flatten().collect();
     let distinct: BTreeSet<_> = chosen.iter().collect();
-    if placement.services.len() != scheme.blocks()
-        || (distinct.len() != chosen.len() && !planted(Bug::ServiceTakenTwice))
+    if placement.disks.len() != scheme.blocks()
+        || (distinct.len() != chosen.len() && !planted(Bug::DiskTakenTwice))
         || chosen.len() < scheme.blocks_min()
     {
         return Err(InvalidArgument::Encoding.into());
@@ -116,17 +116,17 @@ pub(crate) fn check_placement(extent: &NewExtent, placement: &ChosenServices) ->
     Ok(())
 }
 
-/// Gives a block its number, on the service chosen for it.
+/// Gives a block its number, on the disk chosen for it.
 pub(crate) fn name_block(
     state: &mut ShardState<'_>,
-    service: Option<BlockServiceId>,
+    disk_id: Option<DiskId>,
     checksum: Checksum,
 ) -> ExtentBlock {
     ExtentBlock {
         block: state.fresh_block(),
-        service: service.unwrap_or(BlockServiceId(0)),
+        disk_id: disk_id.unwrap_or(DiskId(0)),
         checksum,
-        state: match service {
+        state: match disk_id {
             Some(_) => BlockState::Pending,
             None => BlockState::Missing,
         },
@@ -144,7 +144,7 @@ pub(crate) fn place_block(
         index,
         facts: block_facts(layout, block),
         expiry,
-        certificate: MacTag([0; 16]),
+        capability: MacTag([0; 16]),
     }
 }
 
@@ -152,7 +152,7 @@ pub(crate) fn place_block(
 mod tests {
     use eggs_proto::hello::PeerRole;
     use eggs_proto::shard::{ShardChange, ShardReply};
-    use eggs_proto::{ExtentProblem, Refusal, ServiceState, Time};
+    use eggs_proto::{DiskState, ExtentProblem, Refusal, Time};
 
     use super::*;
     use crate::LeaderDecision;
@@ -167,12 +167,12 @@ mod tests {
         assert_eq!(indexes, [0, 1, 2, 3, 4, 5]);
         let domains: BTreeSet<_> = placed
             .iter()
-            .map(|block| bench.map.service(block.facts.service).unwrap().domain)
+            .map(|block| bench.map.disk(block.facts.disk_id).unwrap().domain)
             .collect();
         assert_eq!(domains.len(), 6);
         let names: BTreeSet<_> = placed.iter().map(|block| block.facts.block).collect();
         assert_eq!(names.len(), 6);
-        let expiry = bench.now.plus_ms(CERTIFICATE_MS);
+        let expiry = bench.now.plus_ms(CAPABILITY_MS);
         assert!(placed.iter().all(|block| block.expiry == expiry));
         let stat = bench.stat(file.file).unwrap();
         assert_eq!((stat.size, stat.physical_bytes), (EXTENT_SIZE, 6 * 28672));
@@ -205,7 +205,7 @@ mod tests {
             panic!("no blocks");
         };
         assert_eq!(blocks[5].state, BlockState::Missing);
-        assert_eq!(blocks[5].service, BlockServiceId(0));
+        assert_eq!(blocks[5].disk_id, DiskId(0));
         assert_eq!(
             bench.certify(file, 0, proofs(&placed, 5)),
             Ok(ShardReply::Done)
@@ -258,25 +258,25 @@ mod tests {
     }
 
     #[test]
-    fn file_keeps_its_services_unless_excluded_or_gone() {
+    fn file_keeps_its_disks_unless_excluded_or_gone() {
         let mut bench = Bench::new();
         let file = bench.create_transient();
-        let services = |placed: &[PlacedBlock]| -> BTreeSet<BlockServiceId> {
-            placed.iter().map(|block| block.facts.service).collect()
+        let disks = |placed: &[PlacedBlock]| -> BTreeSet<DiskId> {
+            placed.iter().map(|block| block.facts.disk_id).collect()
         };
-        let first = services(&bench.add_extent(file, 0).unwrap());
-        let second = services(&bench.add_extent(file, EXTENT_SIZE).unwrap());
+        let first = disks(&bench.add_extent(file, 0).unwrap());
+        let second = disks(&bench.add_extent(file, EXTENT_SIZE).unwrap());
         assert_eq!(first, second);
         let mut left: Vec<_> = first.iter().copied().collect();
         let gone = left.pop().unwrap();
-        let at = bench.map.services.iter().position(|s| s.service == gone);
-        bench.map.services[at.unwrap()].state = ServiceState::Stale;
+        let at = bench.map.disks.iter().position(|s| s.disk_id == gone);
+        bench.map.disks[at.unwrap()].state = DiskState::Stale;
         let mut request = extent_request(file, 2 * EXTENT_SIZE);
         request.extent.exclude = vec![left.pop().unwrap()];
         let Ok(ShardReply::Placed(third)) = bench.change(ShardChange::AddExtent(request)) else {
             panic!("refused");
         };
-        assert_eq!(services(&third).intersection(&first).count(), 4);
+        assert_eq!(disks(&third).intersection(&first).count(), 4);
     }
 
     #[test]
@@ -284,7 +284,7 @@ mod tests {
         const SIZE: u64 = 20 << 20;
         let mut bench = Bench::new();
         bench.map = map_of(128);
-        let disks = &mut bench.map.services;
+        let disks = &mut bench.map.disks;
         disks.retain(|info| info.class == eggs_proto::StorageClass::Hdd);
         let (file, scheme) = (
             bench.create_transient(),
@@ -306,7 +306,7 @@ mod tests {
             };
             // Readers fetch only the data blocks.
             for block in &placed[..10] {
-                *read.entry(block.facts.service).or_insert(0_u32) += 1;
+                *read.entry(block.facts.disk_id).or_insert(0_u32) += 1;
             }
         }
         let (busiest, mean) = (read.values().max().unwrap(), 1000 * 10 / 128);

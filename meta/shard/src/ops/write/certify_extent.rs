@@ -70,14 +70,14 @@ pub(crate) fn verify_blocks(
     let proves_another = |tag: &MacTag| {
         let proves = |block: &ExtentBlock| {
             let facts = block_facts(&layout, block);
-            (context.keys)(facts.service)
+            (context.keys)(facts.disk_id)
                 .is_some_and(|key| key.verify(Statement::Written, &facts, tag))
         };
         planted(Bug::ProofOfAnotherBlockAccepted) && blocks.iter().any(proves)
     };
     let check = |(block, proof): (&ExtentBlock, &Option<MacTag>)| {
         let facts = block_facts(&layout, block);
-        let verdict = match (proof, (context.keys)(facts.service)) {
+        let verdict = match (proof, (context.keys)(facts.disk_id)) {
             (None, _) => ProofVerdict::Absent,
             (Some(_), None) => ProofVerdict::NoKey,
             (Some(tag), Some(key))
@@ -261,9 +261,9 @@ mod tests {
         assert_eq!(short, Err(Refusal::BadExtent(ExtentProblem::Sizes)));
         let nowhere = bench.certify(file, EXTENT_SIZE, proofs(&placed, 6));
         assert_eq!(nowhere, Err(Refusal::BadExtent(ExtentProblem::Missing)));
-        // A certificate is no proof.
-        let certificates = placed.iter().map(|block| Some(block.certificate)).collect();
-        let refused = bench.certify(file, 0, certificates);
+        // A capability is no proof.
+        let capabilities = placed.iter().map(|block| Some(block.capability)).collect();
+        let refused = bench.certify(file, 0, capabilities);
         assert_eq!(refused, Err(Refusal::BadProof { index: 0 }));
     }
 }

@@ -27,7 +27,7 @@ impl Operation for CreateFile {
             lifecycle: FileLifecycle::NAMED,
             cache_owner: Some(dir.cache_owner(&self.name)),
             lineage: None,
-            holders: crate::records::FileHolders::default(),
+            parents: crate::records::CountingParents::default(),
         };
         let cached = CachedAttributes::from_file(&record);
         state.put_fresh_inode(inode, &InodeRecord::File(record));

@@ -5,34 +5,34 @@ use eggs_proto::shard::{CreateTransient, CreateWithExtent, StartedFile};
 use super::add_extent::{append_extent, check_placement};
 use super::create_transient::new_transient;
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::prepare::{PrepareContext, choose_services};
+use crate::prepare::{PrepareContext, choose_disks};
 use crate::result::OpResult;
 use crate::state::{ShardState, StateReader};
-use crate::{ChosenServices, FirstServices};
+use crate::{ChosenDisks, FirstDisks};
 
 impl Operation for CreateWithExtent {
-    type Decision = FirstServices;
+    type Decision = FirstDisks;
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Grows;
 
-    fn prepare(&self, _: StateReader<'_>, context: &PrepareContext<'_>) -> OpResult<FirstServices> {
-        let (class, services) = choose_services(context, &self.extent, &[])?;
-        Ok(FirstServices {
+    fn prepare(&self, _: StateReader<'_>, context: &PrepareContext<'_>) -> OpResult<FirstDisks> {
+        let (class, disks) = choose_disks(context, &self.extent, &[])?;
+        Ok(FirstDisks {
             cookie: context.new_cookie(),
             class,
-            services,
+            disks,
         })
     }
 
-    fn apply(self, state: &mut ShardState<'_>, first: FirstServices) -> OpResult<StartedFile> {
-        let FirstServices {
+    fn apply(self, state: &mut ShardState<'_>, first: FirstDisks) -> OpResult<StartedFile> {
+        let FirstDisks {
             cookie,
             class,
-            services,
+            disks,
         } = first;
-        let placement = ChosenServices {
+        let placement = ChosenDisks {
             class,
-            services,
+            disks,
             certified: None,
         };
         let request = CreateTransient {

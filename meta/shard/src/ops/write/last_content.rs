@@ -7,7 +7,7 @@ use eggs_proto::{
 
 use super::add_inline::check_size;
 use super::certify_extent::{certify_extent, verify_proofs};
-use super::granted_extent;
+use super::preallocated_extent;
 use crate::CheckedProof;
 use crate::operation::Growth;
 use crate::prepare::PrepareContext;
@@ -22,7 +22,7 @@ pub(crate) type LastProofs = Option<Vec<Vec<CheckedProof>>>;
 pub(crate) const fn growth_of(last: &LastContent) -> Growth {
     match last {
         LastContent::Inline(_) => Growth::Grows,
-        LastContent::Proofs(_) | LastContent::Granted(_) => Growth::Finishes,
+        LastContent::Proofs(_) | LastContent::Preallocated(_) => Growth::Finishes,
     }
 }
 
@@ -35,9 +35,11 @@ pub(crate) fn verify_last(
 ) -> OpResult<LastProofs> {
     let extents = match last {
         LastContent::Inline(_) => return Ok(None),
-        LastContent::Granted(granted) => {
-            return Ok(Some(vec![granted_extent::verify_granted(
-                read, context, granted,
+        LastContent::Preallocated(preallocated) => {
+            return Ok(Some(vec![preallocated_extent::verify_preallocated(
+                read,
+                context,
+                preallocated,
             )?]));
         }
         LastContent::Proofs(extents) => extents,
@@ -81,7 +83,7 @@ pub(crate) fn take_content(
     })
 }
 
-/// Adds the last content: an inline extent, a granted one, or proofs.
+/// Adds the last content: an inline extent, a preallocated one, or proofs.
 fn add_last(
     state: &mut ShardState<'_>,
     file: &mut OpenTransient,
@@ -101,14 +103,14 @@ fn add_last(
             }
             Ok(file.extents())
         }
-        LastContent::Inline(_) | LastContent::Granted(_) if file.size > 0 => {
+        LastContent::Inline(_) | LastContent::Preallocated(_) if file.size > 0 => {
             Err(ExtentProblem::NotAtEnd.into())
         }
-        LastContent::Granted(granted) => {
+        LastContent::Preallocated(preallocated) => {
             let [proofs] = proved else {
                 return Err(InvalidArgument::Encoding.into());
             };
-            granted_extent::adopt_granted(state, file, &granted, proofs)?;
+            preallocated_extent::adopt_preallocated(state, file, &preallocated, proofs)?;
             Ok(file.extents())
         }
         LastContent::Inline(bytes) if bytes.len() <= WHOLE_BYTES_MAX => {

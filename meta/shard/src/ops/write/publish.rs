@@ -93,10 +93,9 @@ mod tests {
         CreateFile, ExtentProofs, LastContent, NewTransient, PlacedBlock, ShardChange,
     };
     use eggs_proto::{
-        CERTIFY_EXTENTS_MAX, Cookie, ExtentProblem, FileTime, INLINE_BYTES_MAX, InvalidArgument,
-        MacTag, NewAttributes, TRANSIENT_MS,
+        CERTIFY_EXTENTS_MAX, ContentStamp, Cookie, ExtentProblem, FileTime, INLINE_BYTES_MAX,
+        InodeId, InvalidArgument, MacTag, NewAttributes, Refusal, TRANSIENT_MS,
     };
-    use eggs_proto::{ContentStamp, InodeId, Refusal};
 
     use super::*;
     use crate::records::WHOLE_BYTES_MAX;

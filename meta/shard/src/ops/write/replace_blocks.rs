@@ -7,22 +7,22 @@ use std::collections::BTreeSet;
 
 use eggs_proto::shard::{PlacedBlock, ReplaceBlocks};
 use eggs_proto::{
-    BlockServiceId, BlockState, CERTIFICATE_MS, ExtentBlock, ExtentBody, ExtentProblem,
-    InvalidArgument, Refusal,
+    BlockState, CAPABILITY_MS, DiskId, ExtentBlock, ExtentBody, ExtentProblem, InvalidArgument,
+    Refusal,
 };
 
 use super::add_extent::{name_block, place_block};
-use crate::ReplacementServices;
+use crate::ReplacementDisks;
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::placement::relocation::{BlockRelocation, blocks_at};
 use crate::placement::too_few_domains;
-use crate::prepare::{PrepareContext, check_exclude, services_of};
+use crate::prepare::{PrepareContext, check_exclude, disks_of};
 use crate::records::ExtentRecord;
 use crate::result::OpResult;
 use crate::state::{OpenTransient, ShardState, StateReader, block_facts};
 
 impl Operation for ReplaceBlocks {
-    type Decision = ReplacementServices;
+    type Decision = ReplacementDisks;
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Finishes;
 
@@ -30,7 +30,7 @@ impl Operation for ReplaceBlocks {
         &self,
         read: StateReader<'_>,
         context: &PrepareContext<'_>,
-    ) -> OpResult<ReplacementServices> {
+    ) -> OpResult<ReplacementDisks> {
         check_exclude(&self.exclude)?;
         let extent = read.extent(self.file, self.offset)?;
         let Some(ExtentBody::Blocks {
@@ -39,13 +39,13 @@ impl Operation for ReplaceBlocks {
             blocks,
         }) = extent.map(|record| record.extent.body)
         else {
-            return Ok(ReplacementServices::default()); // `apply` refuses
+            return Ok(ReplacementDisks::default()); // `apply` refuses
         };
         if self.indexes.len() > blocks.len() {
-            return Ok(ReplacementServices::default());
+            return Ok(ReplacementDisks::default());
         }
-        // The writer asks because writes to these services failed, so they are excluded.
-        let failed = blocks_at(&blocks, &self.indexes).map(|block| block.service);
+        // The writer asks because writes to these disks failed, so they are excluded.
+        let failed = blocks_at(&blocks, &self.indexes).map(|block| block.disk_id);
         let places = BlockRelocation {
             class,
             block_bytes: layout.block_bytes(),
@@ -53,16 +53,16 @@ impl Operation for ReplaceBlocks {
             indexes: &self.indexes,
             exclude: self.exclude.iter().copied().chain(failed).collect(),
         };
-        Ok(ReplacementServices {
+        Ok(ReplacementDisks {
             seen: blocks.iter().map(|block| block.block).collect(),
-            services: places.choose_together(context, &services_of(read, self.file, self.offset)?),
+            disks: places.choose_together(context, &disks_of(read, self.file, self.offset)?),
         })
     }
 
     fn apply(
         self,
         state: &mut ShardState<'_>,
-        replacement: ReplacementServices,
+        replacement: ReplacementDisks,
     ) -> OpResult<Vec<PlacedBlock>> {
         let mut file = OpenTransient::open(state, self.file, self.cookie)?;
         let mut record = state
@@ -75,14 +75,14 @@ impl Operation for ReplaceBlocks {
             return Err(ExtentProblem::State.into());
         };
         check_indexes(blocks, &self.indexes, &replacement)?;
-        let expiry = state.date.plus_ms(CERTIFICATE_MS);
+        let expiry = state.date.plus_ms(CAPABILITY_MS);
         let mut placed = Vec::new();
-        for (index, service) in self.indexes.iter().zip(&replacement.services) {
+        for (index, disk_id) in self.indexes.iter().zip(&replacement.disks) {
             let Some(block) = blocks.get_mut(usize::from(*index)) else {
                 continue; // checked above
             };
             state.discard_block(block_facts(layout, block), write_expiry)?;
-            *block = name_block(state, *service, block.checksum);
+            *block = name_block(state, *disk_id, block.checksum);
             if block.state == BlockState::Pending {
                 placed.push(place_block(*index, layout, block, expiry));
             }
@@ -111,7 +111,7 @@ impl Operation for ReplaceBlocks {
 fn check_indexes(
     blocks: &[ExtentBlock],
     indexes: &[u8],
-    ReplacementServices { seen, services }: &ReplacementServices,
+    ReplacementDisks { seen, disks }: &ReplacementDisks,
 ) -> OpResult<()> {
     let distinct: BTreeSet<u8> = indexes.iter().copied().collect();
     if indexes.is_empty() || indexes.len() > blocks.len() || distinct.len() != indexes.len() {
@@ -131,9 +131,9 @@ fn check_indexes(
     let kept = (0u8..)
         .zip(blocks)
         .filter(|(index, block)| block.state != BlockState::Missing && !distinct.contains(index))
-        .map(|(_, block)| block.service);
-    let all: Vec<BlockServiceId> = kept.chain(services.iter().flatten().copied()).collect();
-    if services.len() != indexes.len() || all.iter().collect::<BTreeSet<_>>().len() != all.len() {
+        .map(|(_, block)| block.disk_id);
+    let all: Vec<DiskId> = kept.chain(disks.iter().flatten().copied()).collect();
+    if disks.len() != indexes.len() || all.iter().collect::<BTreeSet<_>>().len() != all.len() {
         return Err(InvalidArgument::Encoding.into());
     }
     Ok(())
@@ -150,7 +150,7 @@ mod tests {
     fn replace_change(
         NewTransient { file, cookie }: NewTransient,
         indexes: &[u8],
-        exclude: &[BlockServiceId],
+        exclude: &[DiskId],
     ) -> ShardChange {
         ShardChange::ReplaceBlocks(ReplaceBlocks {
             file,
@@ -175,9 +175,9 @@ mod tests {
         let old = bench.add_extent(file, 0).unwrap();
         let new = placed(bench.change(replace_change(file, &[4, 1], &[])));
         assert_eq!((new[0].index, new[1].index), (4, 1));
-        let old_services: Vec<_> = old.iter().map(|block| block.facts.service).collect();
+        let old_disks: Vec<_> = old.iter().map(|block| block.facts.disk_id).collect();
         for block in &new {
-            assert!(!old_services.contains(&block.facts.service));
+            assert!(!old_disks.contains(&block.facts.disk_id));
         }
         let garbage: Vec<_> = bench.garbage().iter().map(|block| block.facts).collect();
         assert_eq!(garbage, [old[1].facts, old[4].facts]);
@@ -192,18 +192,18 @@ mod tests {
     }
 
     #[test]
-    fn excluded_services_are_not_chosen() {
+    fn excluded_disks_are_not_chosen() {
         let mut bench = Bench::new();
         bench.map = map_of(8);
         let file = bench.create_transient();
         let old = bench.add_extent(file, 0).unwrap();
-        let held: Vec<_> = old.iter().map(|block| block.facts.service).collect();
-        let free = |service: &BlockServiceId| !held.contains(service);
-        let free: Vec<_> = (1..=8).map(BlockServiceId).filter(free).collect();
+        let held: Vec<_> = old.iter().map(|block| block.facts.disk_id).collect();
+        let free = |disk_id: &DiskId| !held.contains(disk_id);
+        let free: Vec<_> = (1..=8).map(DiskId).filter(free).collect();
         for (excluded, left) in [(free[0], free[1]), (free[1], free[0])] {
             let mut bench = bench.clone();
             let new = bench.change(replace_change(file, &[0], &[excluded]));
-            assert_eq!(placed(new)[0].facts.service, left);
+            assert_eq!(placed(new)[0].facts.disk_id, left);
         }
     }
 
@@ -216,7 +216,7 @@ mod tests {
         assert_eq!(bench.change(replace_change(file, &[], &[])), list);
         assert_eq!(bench.change(replace_change(file, &[1, 1], &[])), list);
         assert_eq!(bench.change(replace_change(file, &[0; 300], &[])), list);
-        let many = vec![BlockServiceId(1); 257];
+        let many = vec![DiskId(1); 257];
         assert_eq!(bench.change(replace_change(file, &[1], &many)), list);
         let state = Err(Refusal::BadExtent(ExtentProblem::State));
         assert_eq!(bench.change(replace_change(file, &[6], &[])), state);

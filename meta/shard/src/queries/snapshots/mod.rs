@@ -40,7 +40,7 @@ pub(crate) fn read_only_subject(query: &Q) -> Option<InodeId> {
         | Q::HoldingFiles { .. }
         | Q::ListImages { .. }
         | Q::Subdirectories { .. }
-        | Q::FilesOnService { .. }
+        | Q::FilesOnDisk { .. }
         | Q::Usage
         | Q::Fsck { .. }
         | Q::FsckTrees { .. } => return None,

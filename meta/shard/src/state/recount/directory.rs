@@ -4,7 +4,7 @@
 //! of the recount. So numbers from an earlier recount are ignored.
 //!
 //! Each file of this shard gets such a record, too. The last part moves its numbers into the
-//! holders of the file and counts its bytes. So a file may grow at any time without a restart.
+//! parents of the file and counts its bytes. So a file may grow at any time without a restart.
 
 use eggs_machine::{Fault, Table, from_bytes};
 use eggs_proto::tree::TreeTotals;
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::RunningRecount;
 use crate::keys;
-use crate::records::{DentryRecord, DentryTarget, InodeRecord, LocalHolder, VersionRecord};
+use crate::records::{DentryRecord, DentryTarget, InodeRecord, LocalParent, VersionRecord};
 use crate::state::trees::{add_multiple, adjust_count};
 use crate::state::{
     KeyRange, NameCounts, ShardState, TreeChild, TreeRecord, ValueChange, bytes_of, unit_sums,
@@ -379,8 +379,8 @@ impl ShardState<'_> {
         if !self.read().is_child(child) {
             let CountedNames { current, old, .. } = known.names_counted_since(recount.began);
             let dir = recount.dir;
-            let holder = LocalHolder { dir, current, old };
-            let bytes = self.change_holders(child, |holders| holders.set_holder(holder))?;
+            let holder = LocalParent { dir, current, old };
+            let bytes = self.change_parents(child, |parents| parents.set_holder(holder))?;
             recount.direct = recount.direct.plus(holder.totals_for(bytes));
             self.store.delete(keys::TREE_CHILDREN, key);
             return Ok(());

@@ -1,27 +1,27 @@
-//! Recounts the extents and references of a file, or its blocks on one block service.
+//! Recounts the extents and references of a file, or its blocks on one disk.
 
 use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, from_bytes};
-use eggs_proto::{BlockServiceId, InodeId};
+use eggs_proto::{DiskId, InodeId};
 use serde::{Deserialize, Serialize};
 
 use super::{CountChange, RunningRecount};
 use crate::keys;
 use crate::records::{ExtentRecord, FileContent, FileLifecycle, InodeRecord};
-use crate::state::{KeyRange, ShardState, block_services, visit_range};
+use crate::state::{KeyRange, ShardState, disks, visit_range};
 
 /// A running recount of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileRecount {
     file: InodeId,
-    /// The block service whose index entry is recounted; `None` for the file's own counts.
-    service: Option<BlockServiceId>,
+    /// The disk whose index entry is recounted; `None` for the file's own counts.
+    disk_id: Option<DiskId>,
     /// The offset of the last extent counted.
     after: Option<u64>,
     physical_bytes: u64,
     pending: u32,
-    /// The number of blocks on the service.
+    /// The number of blocks on the disk.
     blocks: u64,
 }
 
@@ -37,8 +37,8 @@ impl FileRecount {
             CountChange::Less => sum.wrapping_sub(part),
         };
         self.physical_bytes = sum(self.physical_bytes, extent.physical_bytes());
-        let on_service = block_services(extent).filter(|on| Some(*on) == self.service);
-        self.blocks = sum(self.blocks, on_service.count() as u64);
+        let on_disk = disks(extent).filter(|on| Some(*on) == self.disk_id);
+        self.blocks = sum(self.blocks, on_disk.count() as u64);
         if !extent.is_certified() {
             let sign = i32::from(weight == CountChange::More) * 2 - 1;
             self.pending = self.pending.wrapping_add_signed(sign);
@@ -48,10 +48,10 @@ impl FileRecount {
 
 impl ShardState<'_> {
     /// Starts a recount of a file.
-    pub(crate) fn begin_recount_of_file(&mut self, file: InodeId, service: Option<BlockServiceId>) {
+    pub(crate) fn begin_recount_of_file(&mut self, file: InodeId, disk_id: Option<DiskId>) {
         self.recount = Some(RunningRecount::File(FileRecount {
             file,
-            service,
+            disk_id,
             after: None,
             physical_bytes: 0,
             pending: 0,
@@ -120,8 +120,8 @@ impl ShardState<'_> {
 
     fn finish_file(&mut self, recount: &FileRecount) -> Result<(), Fault> {
         let file = recount.file;
-        if let Some(service) = recount.service {
-            self.set_service_index(service, file, recount.blocks);
+        if let Some(disk_id) = recount.disk_id {
+            self.set_disk_index(disk_id, file, recount.blocks);
             return Ok(());
         }
         let mut record = match self.read().inode(file)? {

@@ -1,7 +1,6 @@
 //! Recounts directories and files with wrong counts, while they change between the requests.
 
-use eggs_machine::{Store as _, Table, from_bytes, to_bytes};
-use eggs_machine::{StoreRead as _, Stored};
+use eggs_machine::{Store as _, StoreRead as _, Stored, Table, from_bytes, to_bytes};
 use eggs_proto::fsck::{RecountFrom, ShardFix};
 use eggs_proto::shard::{
     AbandonDirectory, AttachDirectory, CollectVersion, CommitContent, ContentChange,
@@ -208,7 +207,7 @@ impl Crowd {
         self.bench.store.put(table, key, &to_bytes(&value));
     }
 
-    /// Stores wrong counts, wrong sums, wrong holders, and wrong, missing or additional child
+    /// Stores wrong counts, wrong sums, wrong parents, and wrong, missing or additional child
     /// records.
     fn damage(&mut self) {
         self.edit(keys::INODES, &keys::inode(ROOT), |record| match record {
@@ -227,9 +226,9 @@ impl Crowd {
         let inodes = before.iter().filter(|(table, ..)| *table == keys::INODES);
         for (n, (table, key, _)) in inodes.enumerate() {
             self.edit(table, key, |record| match (record, n % 3) {
-                (InodeRecord::File(file), 0) => file.holders.local.clear(),
+                (InodeRecord::File(file), 0) => file.parents.local.clear(),
                 (InodeRecord::File(file), 1) => {
-                    file.holders
+                    file.parents
                         .local
                         .iter_mut()
                         .for_each(|holder| holder.current += 1);
@@ -278,7 +277,7 @@ fn a_directory_in_use_is_counted_exactly() {
                 crowd.act();
             }
         }
-        // Wrong holders show only when their files grow.
+        // Wrong parents show only when their files grow.
         for n in 0..40 {
             crowd.append(&format!("n{n}"));
         }

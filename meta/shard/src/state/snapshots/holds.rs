@@ -20,8 +20,8 @@ use crate::records::snapshot::{
     ContentHold, FrozenBody, FrozenRecord, HeldSums, HoldList, is_unchanged,
 };
 use crate::records::{
-    ExtentRecord, FileContent, FileHolders, FileLifecycle, FileLineage, FileRecord, InodeRecord,
-    TransientState,
+    CountingParents, ExtentRecord, FileContent, FileLifecycle, FileLineage, FileRecord,
+    InodeRecord, TransientState,
 };
 use crate::result::{OpError, OpResult};
 use crate::state::{ShardState, StateReader, bytes_of};
@@ -296,7 +296,7 @@ impl ShardState<'_> {
         let kept = FileRecord {
             content,
             cache_owner: None,
-            holders: FileHolders::default(),
+            parents: CountingParents::default(),
             lineage: Some(FileLineage {
                 shared_bytes,
                 ..FileLineage::default()

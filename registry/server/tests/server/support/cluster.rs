@@ -1,41 +1,39 @@
 //! The other processes of a cluster, as the registry sees them.
 
 use eggs_cluster::{ClusterClient, Condition, Member, announce_process};
-use eggs_proto::registry::{ClaimName, ServiceRegistration, ServiceReport};
-use eggs_proto::{
-    BlockServiceId, FailureDomainId, GroupId, NodeId, ProcessRole, ServiceKey, StorageClass,
-};
+use eggs_proto::registry::{ClaimName, DiskFigures, DiskRegistration};
+use eggs_proto::{DiskId, DiskKey, FailureDomainId, GroupId, NodeId, ProcessRole, StorageClass};
 use tokio_util::sync::CancellationToken;
 
 use crate::support::TIMEOUT;
 
 const GB: u64 = 1_000_000_000;
 
-pub fn disk(domain: u32, class: StorageClass) -> BlockServiceId {
+pub fn disk(domain: u32, class: StorageClass) -> DiskId {
     let place = match class {
         StorageClass::Hdd => 0,
         StorageClass::Flash => 1,
     };
-    BlockServiceId(0xd15c_0000_0000_0000 + u64::from(domain) * 2 + place)
+    DiskId(0xd15c_0000_0000_0000 + u64::from(domain) * 2 + place)
 }
 
-pub fn registration(domain: u32, class: StorageClass) -> ServiceRegistration {
-    ServiceRegistration {
-        service: disk(domain, class),
-        key: ServiceKey::new([domain as u8; 32]),
+pub fn registration(domain: u32, class: StorageClass) -> DiskRegistration {
+    DiskRegistration {
+        disk_id: disk(domain, class),
+        key: DiskKey::new([domain as u8; 32]),
         domain: FailureDomainId(domain),
         class,
     }
 }
 
-pub fn report(domain: u32, class: StorageClass) -> ServiceReport {
+pub fn report(domain: u32, class: StorageClass) -> DiskFigures {
     let capacity_bytes = match class {
         StorageClass::Hdd => 8000 * GB,
         StorageClass::Flash => 1000 * GB,
     };
     let used_bytes = capacity_bytes / 100 * u64::from(domain * 5 + 7).min(97);
-    ServiceReport {
-        service: disk(domain, class),
+    DiskFigures {
+        disk_id: disk(domain, class),
         capacity_bytes,
         available_bytes: capacity_bytes - used_bytes,
         used_bytes,
@@ -52,13 +50,13 @@ pub fn blocks(domain: u32) -> (Member, Condition) {
         node: NodeId::new(ProcessRole::Blocks, domain),
         address: format!("127.0.0.1:{}", 12_000 + domain),
         groups: vec![],
-        services: classes.map(|class| registration(domain, class)).into(),
+        disks: classes.map(|class| registration(domain, class)).into(),
         devices: Vec::new(),
         http: Some(([127, 0, 0, 1], 13_000 + domain as u16).into()),
     };
     let condition = Condition {
         leads: vec![],
-        services: classes.map(|class| report(domain, class)).into(),
+        disks: classes.map(|class| report(domain, class)).into(),
         ..Condition::default()
     };
     (member, condition)
@@ -75,7 +73,7 @@ pub fn replica(role: ProcessRole, index: u32, groups: &[GroupId]) -> (Member, Co
             .iter()
             .map(|group| (*group, members.clone()))
             .collect(),
-        services: vec![],
+        disks: vec![],
         devices: Vec::new(),
         http: None,
     };
@@ -84,7 +82,7 @@ pub fn replica(role: ProcessRole, index: u32, groups: &[GroupId]) -> (Member, Co
         .filter(|group| u32::from(group.0) % 3 == index);
     let condition = Condition {
         leads: led.copied().collect(),
-        services: vec![],
+        disks: vec![],
         ..Condition::default()
     };
     (member, condition)

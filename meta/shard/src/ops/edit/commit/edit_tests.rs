@@ -1,7 +1,7 @@
 use std::ops::Range;
 
 use eggs_proto::shard::{
-    AddHole, CollectVersion, DraftFate, LastContent, NewContent, NewTransient, SetLocks,
+    AddHole, CollectVersion, DraftEnding, LastContent, NewContent, NewTransient, SetLocks,
     ShardQuery, UnlinkFile,
 };
 use eggs_proto::tree::TreeTotals;
@@ -181,7 +181,7 @@ fn only_a_hidden_replacement_of_a_finished_file_begins_a_generation() {
     let replace = |bench: &mut Bench, bytes: &[u8]| {
         let draft = bench.inline_content(bytes);
         bench.save(&draft, terms(place("a"), Some(file))).unwrap();
-        bench.end(&draft, DraftFate::Show, None).unwrap();
+        bench.end(&draft, DraftEnding::Show, None).unwrap();
         bench.listed("a").unwrap().attributes.unwrap().generation
     };
     assert_eq!(replace(&mut bench, b"other"), 1);

@@ -12,7 +12,7 @@ use super::*;
 use crate::invariants::check;
 use crate::testing::{Bench, NEW, ROOT, T1, commit, directory_id, name, place, replace, terms};
 use crate::{DraftSubject, draft_owners, keys};
-use DraftFate::{SetAside, Show};
+use DraftEnding::{SetAside, Show};
 
 fn draft(bench: &mut Bench, terms: DraftTerms) -> NewContent {
     let content = bench.inline_content(b"draft");
@@ -383,7 +383,7 @@ fn a_directory_gets_new_times_only_if_a_client_may_have_missed_the_file() {
         let end = super::EndDraft {
             file: draft.file,
             cookie: draft.cookie,
-            fate: DraftFate::Show,
+            ending: DraftEnding::Show,
             new_name: Some(place("f")),
             is_unrecalled,
         };
