@@ -71,8 +71,6 @@ impl Collector for ProcessCollector {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-
     #[test]
     fn process_metrics_have_standard_names() {
         let text = crate::Metrics::new("test").encode();

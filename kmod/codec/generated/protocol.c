@@ -71,6 +71,14 @@ void wire_put_block_request_read(struct eggs_writer *w, const struct wire_block_
 	wire_put_option_u64(w, &v->checksum);
 }
 
+void wire_put_block_request_report(struct eggs_writer *w, const struct wire_block_request_report *v)
+{
+	eggs_put_int(w, v->disk_id);
+	eggs_put_int(w, v->block);
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->offset);
+}
+
 void wire_put_block_request(struct eggs_writer *w, const struct wire_block_request *v)
 {
 	eggs_put_int(w, v->kind);
@@ -80,6 +88,9 @@ void wire_put_block_request(struct eggs_writer *w, const struct wire_block_reque
 		break;
 	case wire_block_request_is_read:
 		wire_put_block_request_read(w, &v->read);
+		break;
+	case wire_block_request_is_report:
+		wire_put_block_request_report(w, &v->report);
 		break;
 	default:
 		w->bad = true;
@@ -463,9 +474,9 @@ void wire_put_list_extent_proofs(struct eggs_writer *w, const struct wire_list_e
 		wire_put_extent_proofs(w, &v->items[i]);
 }
 
-void wire_put_granted_extent(struct eggs_writer *w, const struct wire_granted_extent *v)
+void wire_put_preallocated_extent(struct eggs_writer *w, const struct wire_preallocated_extent *v)
 {
-	eggs_put_int(w, v->grant);
+	eggs_put_int(w, v->preallocation);
 	eggs_put_int(w, v->cookie);
 	eggs_put_int(w, v->size);
 	wire_put_extent_layout(w, &v->layout);
@@ -483,8 +494,8 @@ void wire_put_last_content(struct eggs_writer *w, const struct wire_last_content
 	case wire_last_content_is_proofs:
 		wire_put_list_extent_proofs(w, &v->proofs);
 		break;
-	case wire_last_content_is_granted:
-		wire_put_granted_extent(w, &v->granted);
+	case wire_last_content_is_preallocated:
+		wire_put_preallocated_extent(w, &v->preallocated);
 		break;
 	default:
 		w->bad = true;

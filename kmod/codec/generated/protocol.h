@@ -23,7 +23,7 @@
 #define EGGS_LOCK_RANGES_MAX 256U
 #define EGGS_DEPTH_MAX 4096U
 #define EGGS_QUOTAS_MAX 10000U
-#define EGGS_PROTOCOL_VERSION 13U
+#define EGGS_PROTOCOL_VERSION 14U
 
 struct wire_option_u64 {
 	bool is_some;
@@ -84,8 +84,8 @@ enum {
 	wire_registry_request_is_renew_identity = 42,
 	wire_registry_request_is_revoke_identity = 43,
 	wire_registry_request_is_get_rate_allowance = 44,
-	wire_registry_request_is_list_capabilities = 45,
-	wire_registry_request_is_change_capabilities = 46,
+	wire_registry_request_is_list_certificates = 45,
+	wire_registry_request_is_change_certificates = 46,
 	wire_registry_request_is_issue_sign_in_code = 47,
 	wire_registry_request_is_sign_in = 48,
 	wire_registry_request_is_sign_out = 49,
@@ -148,6 +148,14 @@ struct wire_block_request_read {
 };
 void wire_put_block_request_read(struct eggs_writer *w, const struct wire_block_request_read *v);
 
+struct wire_block_request_report {
+	u64 disk_id;
+	u64 block;
+	u64 file;
+	u64 offset;
+};
+void wire_put_block_request_report(struct eggs_writer *w, const struct wire_block_request_report *v);
+
 enum {
 	wire_block_request_is_write = 0,
 	wire_block_request_is_read = 1,
@@ -168,6 +176,7 @@ struct wire_block_request {
 	union {
 		struct wire_block_request_write write;
 		struct wire_block_request_read read;
+		struct wire_block_request_report report;
 	};
 };
 void wire_put_block_request(struct eggs_writer *w, const struct wire_block_request *v);
@@ -539,20 +548,20 @@ struct wire_list_extent_proofs {
 };
 void wire_put_list_extent_proofs(struct eggs_writer *w, const struct wire_list_extent_proofs *v);
 
-struct wire_granted_extent {
-	u64 grant;
+struct wire_preallocated_extent {
+	u64 preallocation;
 	u64 cookie;
 	u64 size;
 	struct wire_extent_layout layout;
 	struct wire_list_u64 checksums;
 	struct wire_list_option_bytes16 proofs;
 };
-void wire_put_granted_extent(struct eggs_writer *w, const struct wire_granted_extent *v);
+void wire_put_preallocated_extent(struct eggs_writer *w, const struct wire_preallocated_extent *v);
 
 enum {
 	wire_last_content_is_inlined = 0,
 	wire_last_content_is_proofs = 1,
-	wire_last_content_is_granted = 2,
+	wire_last_content_is_preallocated = 2,
 };
 
 struct wire_last_content {
@@ -560,7 +569,7 @@ struct wire_last_content {
 	union {
 		struct eggs_bytes inlined;
 		struct wire_list_extent_proofs proofs;
-		struct wire_granted_extent granted;
+		struct wire_preallocated_extent preallocated;
 	};
 };
 void wire_put_last_content(struct eggs_writer *w, const struct wire_last_content *v);
@@ -1014,7 +1023,7 @@ enum {
 	wire_shard_change_is_move_file = 75,
 	wire_shard_change_is_trace_ancestors = 76,
 	wire_shard_change_is_delegate = 77,
-	wire_shard_change_is_grant = 78,
+	wire_shard_change_is_preallocate = 78,
 };
 
 struct wire_shard_change {
@@ -1225,7 +1234,7 @@ enum {
 	wire_registry_reply_is_upgrade = 9,
 	wire_registry_reply_is_identities = 10,
 	wire_registry_reply_is_issued = 11,
-	wire_registry_reply_is_capabilities = 12,
+	wire_registry_reply_is_certificates = 12,
 	wire_registry_reply_is_settings = 13,
 	wire_registry_reply_is_work = 14,
 	wire_registry_reply_is_rate_allowance = 15,
@@ -1236,12 +1245,12 @@ enum {
 	wire_registry_reply_is_lost_processes = 20,
 	wire_registry_reply_is_data = 21,
 	wire_registry_reply_is_clock = 22,
-	wire_registry_reply_is_grant = 23,
-	wire_registry_reply_is_grants = 24,
+	wire_registry_reply_is_token_record = 23,
+	wire_registry_reply_is_token_records = 24,
 	wire_registry_reply_is_heard = 25,
 	wire_registry_reply_is_map_changes = 26,
 	wire_registry_reply_is_nodes = 27,
-	wire_registry_reply_is_jobs = 28,
+	wire_registry_reply_is_scheduled_jobs = 28,
 	wire_registry_reply_is_load = 29,
 };
 
@@ -1630,11 +1639,12 @@ enum {
 	wire_shard_reply_is_removed = 43,
 	wire_shard_reply_is_renamed = 44,
 	wire_shard_reply_is_ancestors = 45,
-	wire_shard_reply_is_granted = 46,
+	wire_shard_reply_is_preallocated = 46,
 	wire_shard_reply_is_many_leased = 47,
 	wire_shard_reply_is_quiet = 48,
 	wire_shard_reply_is_images = 49,
 	wire_shard_reply_is_holding_files = 50,
+	wire_shard_reply_is_settled = 51,
 };
 
 struct wire_shard_reply {

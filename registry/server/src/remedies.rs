@@ -204,7 +204,29 @@ mod tests {
                 commands += &(manager.command_for(&remedy, &map) + "\n");
             }
         }
-        expect_test::expect![[r#""#]].assert_eq(&commands);
+        expect_test::expect![[r#"
+            eggsrun --dir '/my eggs' start blocks3
+            ssh fd00::3 systemctl start eggsblocks@3
+            ssh fd00::3 systemctl start eggsblocks@3  # without systemd, start it as you did before
+            eggsrun --dir '/my eggs' start blocks0
+            systemctl start eggsblocks@0
+            systemctl start eggsblocks@0  # without systemd, start it as you did before
+            eggsrun --dir '/my eggs' status  # if they are lost for good: eggscli meta recover --cluster-secret-file '/my eggs'/secret/cluster
+            ssh 10.0.0.1 systemctl start eggsshuckle@0; ssh 10.0.0.2 systemctl start eggsshuckle@1  # if they are lost for good: eggscli meta recover --cluster-secret-file /etc/eggsfs/cluster
+            ssh 10.0.0.1 systemctl start eggsshuckle@0; ssh 10.0.0.2 systemctl start eggsshuckle@1  # without systemd, start them as you did before  # if they are lost for good: eggscli meta recover --cluster-secret-file /etc/eggsfs/cluster
+            tail -n 50 '/my eggs'/log/blocks3.log
+            ssh fd00::3 journalctl --no-pager -n 50 -u eggsblocks@3
+            ssh fd00::3 journalctl --no-pager -n 50 -u eggsblocks@3  # without systemd, read its standard error
+            eggscli meta status --cluster-secret-file '/my eggs'/secret/cluster
+            eggscli meta status --cluster-secret-file /etc/eggsfs/cluster
+            eggscli meta status --cluster-secret-file /etc/eggsfs/cluster
+            df -h '/my eggs'
+            ssh 10.0.0.2 df -h
+            ssh 10.0.0.2 df -h
+            eggscli disk list
+            eggscli disk list
+            eggscli disk list
+        "#]].assert_eq(&commands);
     }
 
     #[test]

@@ -61,7 +61,7 @@ fn other_directories_are_refused_with_a_sentence() {
     };
     let version = sentence(&good.replace("\"format_version\": 3", "\"format_version\": 5"));
     assert!(
-        version.contains("has format version 3, but this program knows only those up to 2"),
+        version.contains("has format version 5, but this program writes version 4"),
         "{version}"
     );
     for damaged in [

@@ -7,7 +7,7 @@ use eggs_proto::{DiskState, FeatureLevel, GroupId, InodeId};
 use serde::{Deserialize, Serialize};
 
 /// Version of images and pieces. Other versions are refused.
-pub(super) const FORMAT: u32 = 8;
+pub(super) const FORMAT: u32 = 9;
 
 /// The metadata at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

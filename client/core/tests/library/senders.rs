@@ -71,7 +71,7 @@ const CHANGES: &[(&str, Sender)] = &[
     ("SettleTrees", SHARD),
     ("AdvanceTime", COLLECTOR),
     ("AssignToHdd", COLLECTOR),
-    ("MarkBlocks", Library("damage/verify.rs")),
+    ("MarkBlocks", Library("maintenance/damage/verify.rs")),
     ("ConvertExtent", Library("write/convert.rs")),
     ("RelinkExtent", Library("write/refill.rs")),
     ("DiscardUnnamed", Other("`eggscli meta sweep`")),
@@ -96,8 +96,14 @@ const CHANGES: &[(&str, Sender)] = &[
     ("WatchFiles", SHARD),
     ("AllowLongLeases", SHARD),
     ("SettleAbandoned", COORDINATOR),
-    ("BeginRepair", Library("repair/extent_repair.rs")),
-    ("FinishRepair", Library("repair/extent_repair.rs")),
+    (
+        "BeginRepair",
+        Library("maintenance/repair/extent_repair.rs"),
+    ),
+    (
+        "FinishRepair",
+        Library("maintenance/repair/extent_repair.rs"),
+    ),
     ("ShareExtents", Library("write/share.rs")),
     ("BeginSnapshot", Library("snapshot/create.rs")),
     ("UpdateSnapshot", Library("snapshot/catalog.rs")),
@@ -127,7 +133,7 @@ const QUERIES: &[(&str, Sender)] = &[
     ("DescribeFrozen", Library("snapshot/listing.rs")),
     ("ListFrozen", Library("snapshot/listing.rs")),
     ("VisitGarbage", COLLECTOR),
-    ("FilesOnDisk", Library("damage/search.rs")),
+    ("FilesOnDisk", Library("maintenance/damage/search.rs")),
     ("Usage", Library("namespace/statistics.rs")),
     ("Walk", Library("namespace/lookup.rs")),
     ("GetXattr", Library("namespace/xattr.rs")),
@@ -142,7 +148,7 @@ const QUERIES: &[(&str, Sender)] = &[
     ("ListImages", Library("../../sync/src/source/cluster.rs")),
     ("HoldingFiles", Library("../../admin/src/reports/copies.rs")),
     ("TestLock", Library("namespace/locks.rs")),
-    ("Owners", Library("damage/search.rs")),
+    ("Owners", Library("maintenance/damage/search.rs")),
     ("ListSorted", Library("namespace/sorted_listing.rs")),
 ];
 

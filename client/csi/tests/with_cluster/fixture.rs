@@ -214,7 +214,7 @@ async fn start_controller(cluster: &SmallCluster) -> (DriverProcess, Channel) {
     let mut command = Command::new(cluster.program("eggscsi"));
     command.arg("controller").arg("--endpoint").arg(&socket);
     // A name that does not resolve stands for a pod that is down.
-    let registry = format!("no port,{}", cluster.registry());
+    let registry = format!("down.invalid:7000,{}", cluster.registry());
     command.env("EGGS_REGISTRY", registry);
     command.env("EGGS_CLUSTER_SECRET_FILE", cluster_secret(cluster));
     let process = DriverProcess::start(&mut command);

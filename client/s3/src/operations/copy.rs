@@ -137,7 +137,6 @@ impl S3Call {
     }
 }
 
-/// Reads a directive. With `COPY`, S3 ignores the metadata or tags of the request by definition.
 /// s3s takes a `+` in the header literally. Amazon reads it as a space, and s5cmd relies on that.
 pub(super) fn parse_source(headers: &hyper::HeaderMap) -> S3Result<CopySource> {
     let text = headers
@@ -148,6 +147,7 @@ pub(super) fn parse_source(headers: &hyper::HeaderMap) -> S3Result<CopySource> {
         .map_err(|error| answer!(InvalidArgument, "x-amz-copy-source: {error}"))
 }
 
+/// Reads a directive. With `COPY`, S3 ignores the metadata or tags of the request by definition.
 fn is_replace(directive: Option<&str>) -> S3Result<bool> {
     match directive {
         None | Some(MetadataDirective::COPY) => Ok(false),

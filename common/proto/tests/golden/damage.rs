@@ -66,6 +66,7 @@ fn data_events_is_pinned() {
         expect![[r#"
             NoRoom 00010203
             DisksFailed 01
+            ChangesLost 02
         "#]]
     );
 }

@@ -223,6 +223,7 @@ fn shard_replies_are_pinned() {
             Quiet 30010304
             Images 31000000000000
             HoldingFiles 320181848080808080048186808080808008
+            Settled 33018186808080808008
         "#]]
     );
 }
@@ -310,7 +311,7 @@ fn shard_message_parts_are_pinned() {
             RemoveDeleted 03
             SetLink 048186808080808008
             KeepLinked 05
-            SetAside 068186808080808008
+            SetAside 068186808080808008018186808080808008
         "#]]
     );
     pin!(

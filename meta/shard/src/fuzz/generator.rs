@@ -755,10 +755,8 @@ impl ChangeGenerator {
 
     /// A decision that no correct leader makes.
     pub(super) fn decision(&mut self) -> LeaderDecision {
-        let make_disk = |n: u64| Some(DiskId(n % 20)).filter(|_| !n.is_multiple_of(7));
-        let disks: Vec<_> = (0..self.below(8))
-            .map(|_| make_disk(self.number()))
-            .collect();
+        let disk = |n: u64| Some(DiskId(n % 20)).filter(|_| !n.is_multiple_of(7));
+        let disks: Vec<_> = (0..self.below(8)).map(|_| disk(self.number())).collect();
         match self.below(8) {
             7 => LeaderDecision::Repair(RepairDisks {
                 cookie: Cookie(self.below(3)),

@@ -10,14 +10,15 @@ use std::collections::BTreeSet;
 
 use eggs_machine::Fault;
 use eggs_proto::registry::{NameSuccessor, Succession, SuccessionWait};
+use eggs_proto::replicas::{ReplicaTrouble, TroubleKind};
 use eggs_proto::{GroupId, InvalidArgument, NodeId, ProcessRole, Refusal};
 
-use crate::SUCCESSION_PAUSE_MS;
 use crate::record::{
     GroupRecord, IncarnationRecord, IncarnationState, NodeRecord, SuccessorRecord,
 };
 use crate::tables::{self, GROUPS, INCARNATIONS, NODES, SUCCESSORS};
 use crate::transaction::{ApplyRequest, CommandError, Transaction};
+use crate::{SUCCESSION_PAUSE_MS, replica_report};
 
 /// All incarnations of one process, one after the other.
 struct IncarnationChain {
@@ -158,7 +159,15 @@ fn wait_for_group(
         if successor.is_some() {
             return Ok(Some(SuccessionWait::Rebuilding(*other)));
         }
-        heard += usize::from(is_alive(tx, *other)?);
+        // A replica with another history takes no part in the group.
+        let is_forked = replica_report(tx.store, *other)?
+            .troubles
+            .contains(&ReplicaTrouble {
+                group,
+                node: *other,
+                kind: TroubleKind::Forked,
+            });
+        heard += usize::from(!is_forked && is_alive(tx, *other)?);
     }
     let majority = record.replicas.len() / 2 + 1;
     Ok((heard < majority).then_some(SuccessionWait::NoMajority(group)))

@@ -8,7 +8,7 @@ use eggs_registry_state::{RegistryCommand, replica_report};
 use crate::support::{Registry, shard_node};
 
 /// The process `from` reports these troubles of replicas of one group.
-fn report(registry: &mut Registry, from: u32, troubles: &[(u32, TroubleKind)]) {
+pub(crate) fn report(registry: &mut Registry, from: u32, troubles: &[(u32, TroubleKind)]) {
     let trouble = |(index, kind): &(u32, TroubleKind)| ReplicaTrouble {
         group: GroupId(7),
         node: shard_node(*index),

@@ -4,9 +4,11 @@ use eggs_proto::meta::GroupMembers;
 use eggs_proto::registry::{
     ClaimName, NameSuccessor, ProcessReport, RegistryReply, RetireNode, Succession, SuccessionWait,
 };
+use eggs_proto::replicas::TroubleKind;
 use eggs_proto::{GroupId, NodeId, ProcessRole, Refusal};
 use eggs_registry_state::{RegistryCommand, SUCCESSION_PAUSE_MS, check_health};
 
+use crate::replicas::report;
 use crate::support::{Registry, replica_heartbeat, replica_registration, shard_node};
 
 const GROUP: GroupId = GroupId(7);
@@ -324,4 +326,16 @@ fn registry_never_gives_up_a_needed_process() {
     members_are(&mut registry, 5, &nodes);
     let heir = named(shuckle(1).successor().unwrap(), &[shuckle(1)]);
     assert_eq!(shuckle_succeeds(&mut registry, 1, (Some(11), 100)), heir);
+}
+
+#[test]
+fn store_is_kept_while_its_group_has_a_forked_replica_elsewhere() {
+    let mut registry = three();
+    report(&mut registry, 1, &[(1, TroubleKind::Forked)]);
+    let waits = Succession::Waits(SuccessionWait::NoMajority(GROUP));
+    assert_eq!(name_successor(&mut registry, Some(10), 99), waits);
+    report(&mut registry, 1, &[]);
+    report(&mut registry, 0, &[(0, TroubleKind::Forked)]);
+    let answer = name_successor(&mut registry, Some(10), 99);
+    assert_eq!(answer, named(next(0), &[shard_node(0)]));
 }
