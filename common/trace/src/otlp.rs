@@ -46,11 +46,11 @@ pub(crate) fn start_layer(program: &'static str) -> Option<impl Layer<Registry>>
     let exporter = SpanExporter::builder().with_http().build();
     // The log has not started yet.
     let report = |error| eprintln!("{program}: cannot export traces; check OTEL_*: {error}");
-    let disk_id = read_variable("OTEL_SERVICE_NAME").unwrap_or_else(|| program.to_owned());
+    let service = read_variable("OTEL_SERVICE_NAME").unwrap_or_else(|| program.to_owned());
     let builder = SdkTracerProvider::builder()
         .with_batch_exporter(exporter.map_err(report).ok()?)
         .with_id_generator(RequestIds)
-        .with_resource(Resource::builder().with_service_name(disk_id).build());
+        .with_resource(Resource::builder().with_service_name(service).build());
     let tracer = PROVIDER.get_or_init(|| builder.build()).tracer("eggsfs");
     Some(
         tracing_opentelemetry::layer()

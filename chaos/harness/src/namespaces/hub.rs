@@ -20,7 +20,7 @@ const LINKS_MAX: usize = 250;
 /// Rules of the hub. They replace loopback source addresses, so that receivers can answer.
 const RULES: &str = r#"
 table ip eggs {
-  map ports { type inet_disk : ipv4_addr; }
+  map ports { type inet_service : ipv4_addr; }
   chain pre {
     type nat hook prerouting priority -100;
     iifname "v*" dnat to tcp dport map @ports

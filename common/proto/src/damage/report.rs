@@ -31,7 +31,7 @@ pub enum DataEvent {
     BlockAbsent(DiskId),
     /// These block servers have not answered a collector for a while. At most [`EXAMPLES_MAX`].
     Unreachable(Vec<NodeId>),
-    /// `eggscli clock fix` has left no dates in the future.
+    /// `eggscli meta clock fix` has left no dates in the future.
     DatesFixed,
     /// A shard accepted an extent with missing blocks.
     DegradedWrite,
