@@ -50,7 +50,9 @@ check "copy while two block servers are frozen and two are dead" while_copying s
 # write_while_cut_off NAME CONDITION: the guest writes a file, and reaches no block server until the condition holds.
 write_while_cut_off() {
 	local ports wait
-	ports=$(cli status | awk '$1 ~ /^blocks[0-9]+$/ { sub(/.*:/, "", $2); print $2 }' | paste -sd,)
+	ports=$(cli status --json | python3 -c '
+import json, sys
+print(",".join(it["address"].split(":")[-1] for it in json.load(sys.stdin)["nodes"] if it["node"].startswith("blocks")))')
 	head -c 300000 /dev/urandom >"$WORK/made.$1"
 	nft "table ip cut { chain input { type filter hook input priority 0; iifname tap0 tcp dport { $ports } counter reject with tcp reset; }; }" || return
 	guest "(cp /mnt/work/made.$1 $1 2>/mnt/work/said.$1; : >/mnt/work/ended.$1) &"

@@ -171,10 +171,13 @@ fn clones_are_refused_while_their_originals_run() -> Result<()> {
         start_clone(cluster, "blocks")?;
         let clone = cluster.path("127.0.1.4:7003", 0).display().to_string();
         eventually(BOUND, || {
-            let status = cluster.run("eggscli status")?.stdout;
-            let mut lines = status.lines();
-            let has_name = lines.any(|line| line.starts_with("blocks0") && line.contains(&clone));
-            ensure!(has_name && !status.contains(" stale "), "{status}");
+            let status = cluster.json("status")?;
+            let mut nodes = status["nodes"].as_array().into_iter().flatten();
+            let has_name = nodes.any(|it| it["node"] == "blocks0" && it["address"] == clone);
+            ensure!(
+                has_name && !status.to_string().contains("\"stale\""),
+                "{status}"
+            );
             Ok(())
         })?;
         cluster.write_files("/new", 8, FILE_BYTES)?;
@@ -188,7 +191,7 @@ fn clones_are_refused_while_their_originals_run() -> Result<()> {
             cluster.type_command(command, 3)?;
         }
         cluster.run("eggscli gc resume repair")?.ok()?;
-        cluster.wait_for_status("blocks3")?;
+        crate::lost_quorum::wait_for_process(cluster, "blocks3")?;
         cluster.wait_healthy()?;
         check_without(cluster, "blocks1", &["/old", "/new"])
     })

@@ -10,6 +10,15 @@ const PAGE: OperatorPage<'_> =
 const BOUND: Duration = Duration::from_secs(180);
 const LOST: [&str; 6] = ["shuckle1", "shuckle2", "shard1", "shard2", "cdc1", "cdc2"];
 
+pub fn wait_for_process(cluster: &HandCluster, name: &str) -> Result<()> {
+    eventually(BOUND, || {
+        let status = cluster.json("status")?;
+        let mut nodes = status["nodes"].as_array().into_iter().flatten();
+        ensure!(nodes.any(|it| it["node"] == name), "no {name} in {status}");
+        Ok(())
+    })
+}
+
 #[test]
 fn a_lagging_survivor_recovers_refuses_the_lost_hosts_and_grows_back() -> Result<()> {
     crate::by_hand::hosts()?.with_logs(|cluster| {
@@ -64,7 +73,7 @@ fn a_lagging_survivor_recovers_refuses_the_lost_hosts_and_grows_back() -> Result
             cluster.define("OLD=1 NEW=3 ADDRESS=127.0.1.2", variables);
             cluster.follow(PAGE.section("Start new hosts")?, &[host])?;
             for role in ["shuckle", "shard", "cdc"] {
-                cluster.wait_for_status(&format!("\n{role}{} ", host + 2))?;
+                wait_for_process(cluster, &format!("{role}{}", host + 2))?;
             }
             cluster.follow(PAGE.section("Give them the replicas")?, &[0])?;
             cluster.start(&format!("blocks{host}"), "")?;
