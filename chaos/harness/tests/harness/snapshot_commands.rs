@@ -142,7 +142,7 @@ fn snapshots_are_digested_compared_cloned_and_restored() -> Result<()> {
 
 fn compare_digests(shell: &Shell<'_>) -> Result<()> {
     shell.run(LOCAL_TREE)?;
-    let digest = shell.run("eggscli --registry 127.0.0.1:1 digest local")?;
+    let digest = shell.run("eggscli --registry 127.0.0.1:1 snapshot digest --local local")?;
     shell.run("eggscli put -r local /data")?;
     let created = shell.json("snapshot create /data plain")?;
     ensure!(

@@ -22,6 +22,8 @@ impl ApplyRequest for SetDiskState {
         };
         let before = record.condition.effective_state();
         record.condition.manual = manual;
+        // The redundancy guard heeds the setting, also if the state of this disk stays.
+        tx.cluster.states_valid_ms = 0;
         if manual.is_none() {
             record.condition.latency.pardon(tx.cluster.observed_ms);
             disks::put_latency(tx.store, disk_id, &record.condition.latency);
