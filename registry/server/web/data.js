@@ -80,7 +80,7 @@ const showMirrors = table(byId("mirror-list"), {
   empty: "No mirror runs continuously.",
   columns: [
     ["Mirror of", "prose", (mirror) => mirror.path],
-    ["Target", "prose", (mirror) => mirror.target],
+    ["Target", "serial", (mirror) => mirror.target],
     ["Lag", "", (mirror) => span(mirror.lag_ms)],
     ["Last verified", "", (mirror) => (mirror.verified_ms === null ? badge("warn", "never") : moment(mirror.verified_ms))],
     ["State", "", (mirror) => (mirror.is_behind ? badge("warn", "behind") : badge("ok", "ok"))],

@@ -186,7 +186,7 @@ fn compare_digests(shell: &Shell<'_>) -> Result<()> {
         &["small"],
     )?;
     shell.run(&format!(
-        "for verb in stat find tree du; do eggscli $verb {inside}; done"
+        "for verb in stat find 'ls --tree' du; do eggscli $verb {inside}; done"
     ))?;
     shell.run(&format!(
         "eggscli stat {inside}/large; eggscli stat /data/.snapshots"
