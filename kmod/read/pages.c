@@ -32,7 +32,8 @@ static int read_extent(struct inode *inode, const struct eggsfs_sink *sink, u64 
 		eggsfs_fill(sink, pos, NULL, *upto - pos);
 		break;
 	case EGGS_BLOCKS:
-		err = eggsfs_read_blocks(&eggsfs_of(inode->i_sb)->cluster, inode->i_ino, extent,
+		err = eggsfs_read_blocks(&eggsfs_of(inode->i_sb)->cluster,
+					 READ_ONCE(eggsfs_inode_of(inode)->file), extent,
 					 pos - extent->offset, *upto - extent->offset, sink,
 					 tries_all, &is_degraded);
 		if (is_degraded) {
