@@ -87,6 +87,15 @@ impl World {
             let (from, to) = (step_label(&before.change), step_label(&after.change));
             self.coverage.hit(format!("cdc: {from} then {to}"));
         }
+        if let Some(step) = &after
+            && let ShardChange::ReleaseDentry(release) = &step.change
+            && let ReleaseAction::SetAside {
+                successor: Some(file),
+                ..
+            } = release.action
+        {
+            self.oracle.created.remove(&file); // the old version takes the time of the name
+        }
         let names = &self.oracle.names;
         if let Some(known) = self.oracle.transactions.get_mut(&transaction)
             && let CdcOperation::Rename { source, target, .. } = &known.operation
